@@ -69,6 +69,8 @@ type fakeSocket struct {
 	full, woken bool
 	watched     bool
 	interest    reactor.Interest
+	// lowWater is how many bytes make it readable for the poller.
+	lowWater int
 }
 
 // fakePipe is a pipe; both its descriptors lead to it.
@@ -105,8 +107,9 @@ func (f *fakeSystem) system() system {
 				s.shut, s.woken = true, true
 				return nil
 			},
-			Close:  f.closeDescriptor,
-			Splice: f.splice, Pipe: f.openPipe, Resize: f.resize,
+			LowWater: f.setLowWater,
+			Close:    f.closeDescriptor,
+			Splice:   f.splice, Pipe: f.openPipe, Resize: f.resize,
 		},
 	}
 }
@@ -277,6 +280,13 @@ func (f *fakeSystem) send(fd int, p []byte) (int, error) {
 	return n, nil
 }
 
+func (f *fakeSystem) setLowWater(fd, bytes int) error {
+	s := f.socket(fd)
+	s.lowWater = bytes
+	s.woken = s.woken || len(s.in) >= max(1, bytes)
+	return nil
+}
+
 func (f *fakeSystem) openPipe(fds []int, _ int) error {
 	if f.once(4) {
 		return unix.EMFILE
@@ -376,7 +386,7 @@ func (f *fakeSystem) event(fd int) bool {
 	s.woken = false
 	over := s.reset || s.ended && s.shut
 	e := reactor.Edges{
-		Readable: over || s.ended || s.interest&reactor.InterestRead != 0 && len(s.in) > 0,
+		Readable: over || s.ended || s.interest&reactor.InterestRead != 0 && len(s.in) >= max(1, s.lowWater),
 		Writable: over || s.interest&reactor.InterestWrite != 0 && (s.shut || s.failed || 3*len(s.out) <= 2*s.room),
 		HungUp:   over || s.ended,
 		Failed:   over,

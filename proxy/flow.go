@@ -84,6 +84,9 @@ type flow struct {
 	bulk bool
 	// spliced: a part of the bytes that stream now went through a pipe.
 	spliced bool
+	// slow: the present frame was incomplete at a tick. Its rest gets no low-water mark, so that no byte
+	// waits for longer, and deadlines here and at the peer see the progress of a slow sender.
+	slow bool
 	// done: the end of this direction was seen and passed on.
 	done bool
 	// left is how many bytes of the present frame have not come yet.
@@ -226,6 +229,9 @@ func (f *flow) encrypted() bool { return f.from.Encrypted() || f.to.Encrypted() 
 
 // watch has the reactor report new bytes if the flow can use them.
 func (f *flow) watch() error {
+	if err := f.from.SetLowWater(f.lowWater()); err != nil {
+		return err
+	}
 	if f.blocked() {
 		return f.from.Pause()
 	}

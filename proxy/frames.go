@@ -159,7 +159,7 @@ func (f *flow) begin(rest []byte) error {
 	}
 	f.part, f.left, f.begun, f.lookAt = part, codec.SizeLen+int64(codec.Size(rest)), true, 0
 	f.frames++
-	f.spliced = false
+	f.spliced, f.slow = false, false
 	switch part {
 	case partHold:
 		f.bulk = false

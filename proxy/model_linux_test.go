@@ -927,6 +927,8 @@ func (w *world) check() {
 				kept += m.Size() / 2
 			}
 		}
+		w.checkMark(&s.requests)
+		w.checkMark(&s.responses)
 		if s.buffered < kept {
 			w.fail("%s keeps %d bytes and accounts for %d", s.peer, kept, s.buffered)
 		}
@@ -951,6 +953,15 @@ func (w *world) check() {
 	for _, p := range w.pairs {
 		if reason := w.reasons[p.name]; reason == "malformed" && !p.broken && !p.crazy {
 			w.fail("%s ended: %s", p.name, reason)
+		}
+	}
+}
+
+// checkMark checks that a flow waits for no more bytes than its frame still has. Ticks would hide that.
+func (w *world) checkMark(f *flow) {
+	if socket := w.os.socks[f.from.State().Descriptor]; socket != nil && !f.from.CanRead() && !f.from.Ended() {
+		if left := max(0, f.left-int64(len(f.carry))); int64(socket.lowWater) > left {
+			w.fail("%s waits for %d bytes, its frame has %d more", f.session.peer, socket.lowWater, left)
 		}
 	}
 }

@@ -97,3 +97,23 @@ func TestWrongOrderAfterALargeFrame(t *testing.T) {
 		t.Errorf("%v sessions ended as %s, want 1", got, reasonOrder)
 	}
 }
+
+// The end of the broker's direction is not read while a pipe has bytes for the client: the session
+// would begin to close, and a slow client would lose the end of its response.
+func TestSlowClientGetsTheLastLargeFrame(t *testing.T) {
+	f, s, client, broker := oneSession(t, 100_000)
+	client.arrive(request(1, 11, 1))
+	client.end()
+	f.round()
+	sent := response(1, make([]byte, 400_000)...)
+	broker.arrive(sent)
+	broker.end()
+	var got []byte
+	for range 6 {
+		f.round()
+		f.now = f.now.Add(closingTimeout)
+		s.loops[0].tick(f.now)
+		got = append(got, client.read(1<<20)...)
+	}
+	compare(t, "what the client got", got, sent)
+}

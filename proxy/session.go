@@ -458,6 +458,7 @@ func (s *session) linger() {
 
 // tick runs about once a second.
 func (s *session) tick() {
+	s.requests.slow, s.responses.slow = true, true // until their next frames begin
 	s.linger()
 	s.requests.noteStall()
 	s.responses.noteStall()

@@ -3,7 +3,11 @@
 
 package reactor
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
 
 // Conn is one socket of a loop, plaintext or with TLS. The zero value is not open: it has no
 // bytes and takes none. All methods are for the loop's goroutine. None calls the owner.
@@ -26,6 +30,8 @@ type Conn struct {
 	ended bool
 	// shut: our direction was shut down, or writing failed: nothing more goes there.
 	shut bool
+	// lowWater is the mark that the socket has; see SetLowWater.
+	lowWater int
 	// unsent are bytes for this socket that it did not take yet. Under TLS they are
 	// plaintext that is not encrypted yet, and come after tls.sealed.
 	unsent backlog
@@ -157,6 +163,18 @@ func (c *Conn) Pause() error {
 		return c.watch(c.interest | InterestRead)
 	}
 	return c.watch(c.interest &^ InterestRead)
+}
+
+// SetLowWater has the socket reported as readable only when it has so many bytes; 0 means any. Its end,
+// a failure and a full receive buffer are reported too. An owner that uses marks calls it with each
+// Watch and Pause, because it does nothing until the socket is drained. Not every system has marks.
+func (c *Conn) SetLowWater(bytes int) error {
+	if bytes == c.lowWater || c.readable || c.ended || c.loop.sys.LowWater == nil {
+		return nil
+	}
+	c.lowWater = bytes
+	c.loop.counts.Controls++
+	return os.NewSyscallError("setsockopt SO_RCVLOWAT", c.loop.sys.LowWater(c.fd, bytes))
 }
 
 // watch sets the interest: as given in reading, and in writing where unsent bytes wait for room.

@@ -8,7 +8,8 @@ package reactor
 // CanSplice says whether the system can move bytes between sockets without copying them.
 const CanSplice = false
 
-func (*System) addPipes() {}
+func (*System) addPipes()    {}
+func (*System) addLowWater() {}
 
 type pipe struct{}
 

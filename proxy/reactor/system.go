@@ -15,6 +15,9 @@ type System struct {
 	Receive, Peek, Send, SendMore func(fd int, p []byte) (int, error)
 	// Linger sets SO_LINGER: whether closing resets the connection.
 	Linger func(fd int, l *unix.Linger) error
+	// LowWater sets SO_RCVLOWAT. The poller reports a socket that has so many bytes already. It is
+	// nil on systems that do not promise that.
+	LowWater func(fd, bytes int) error
 	// Shutdown ends a socket's directions as in shutdown(2).
 	Shutdown func(fd, how int) error
 	// Close closes a socket or an end of a pipe.
@@ -35,5 +38,6 @@ func Kernel() System {
 		Linger: setLinger, Shutdown: unix.Shutdown, Close: unix.Close,
 	}
 	s.addPipes()
+	s.addLowWater()
 	return s
 }

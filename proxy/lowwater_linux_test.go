@@ -1,0 +1,110 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"tiergate/codec"
+	"tiergate/rewrite"
+)
+
+// trickle has a peer send p in segments, with a round of the loop after each.
+func (f *fakeSystem) trickle(s *fakeSocket, p []byte) {
+	for segment := range slices.Chunk(p, 1448) {
+		s.arrive(segment)
+		f.round()
+	}
+}
+
+// A large frame wakes the loop for its first segment, for each maxLowWater, and for its last
+// byte. The small frame after it does not wait.
+func TestLargeFramesWakeRarely(t *testing.T) {
+	for _, tt := range []struct {
+		size   int
+		events uint64
+	}{{spliceMin + 2000, 2}, {maxLowWater, 2}, {2*maxLowWater + 100_000, 4}} {
+		f, s, client, broker := oneSession(t, 4<<20)
+		pass := func(from, to *fakeSocket, frame []byte, want uint64) {
+			t.Helper()
+			before := s.loops[0].events
+			f.trickle(from, frame)
+			compare(t, "what the peer got", to.read(4<<20), frame)
+			if got := s.loops[0].events - before; got != want {
+				t.Errorf("%d events for a frame of %d bytes, want %d", got, len(frame), want)
+			}
+		}
+		body := make([]byte, tt.size)
+		pass(client, broker, request(1, 11, 1), 1)
+		pass(broker, client, response(1, body...), tt.events)
+		s.loops[0].tick(f.now.Add(time.Second)) // it does not affect later frames
+		pass(client, broker, request(1, 11, 2, body...), tt.events)
+		pass(broker, client, response(2), 1)
+		pass(client, broker, request(1, 11, 3), 1)
+	}
+}
+
+// Bytes below the mark are passed on at the next tick, and when their sender closes.
+func TestBytesBelowTheMarkArrive(t *testing.T) {
+	for _, after := range []string{"tick", "close"} {
+		f, s, client, broker := oneSession(t, 1<<20)
+		f.trickle(client, request(1, 11, 1))
+		sent := response(1, make([]byte, 900_000)...)[:100_000]
+		f.trickle(broker, sent)
+		if len(broker.in) == 0 {
+			t.Fatal("no bytes wait below a mark")
+		}
+		if after == "tick" {
+			s.loops[0].tick(f.now.Add(time.Second))
+		} else {
+			broker.end()
+		}
+		f.round()
+		compare(t, "what the client got after the "+after, client.read(1<<20), sent)
+	}
+}
+
+func TestNoMarkBeforeAuthentication(t *testing.T) {
+	f, _, client, broker := oneSession(t, 1<<20)
+	sent := request(1, 11, 1, make([]byte, 400_000)...)[:100_000]
+	f.trickle(client, sent)
+	compare(t, "what the broker got", broker.read(1<<20), sent)
+}
+
+// With a mark that cannot be lowered, small frames would wait for ever.
+func TestMarkCannotBeLowered(t *testing.T) {
+	f, s, client, broker := oneSession(t, 1<<20)
+	f.trickle(client, request(1, 11, 1))
+	sent := response(1, make([]byte, 400_000)...)
+	f.trickle(broker, sent[:10_000])
+	s.sys.LowWater = func(int, int) error { return unix.ENOMEM }
+	f.trickle(broker, sent[10_000:])
+	if !client.gone || !broker.gone {
+		t.Error("the session is still open")
+	}
+}
+
+// The kernel reports the last byte of a frame wherever the frame is cut. No tick helps here.
+func TestMarksOnRealSockets(t *testing.T) {
+	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{})
+	c := connect(t, s)
+	random := rand.New(rand.NewPCG(1, 1))
+	for id := range int32(100) {
+		body := make([]byte, random.IntN(3*maxLowWater)>>(id%3*4))
+		for rest := request(1, 11, id, body...); len(rest) > 0; {
+			n := 1 + random.IntN(len(rest))
+			mustWrite(t, c, rest[:n])
+			rest = rest[n:]
+			onLoop(t, s.loops[0], func() {}) // mostly the loop has drained the socket by then
+		}
+		if got := codec.ResponseCorrelationID(mustRead(t, c)); got != id {
+			t.Fatalf("response %d, want %d", got, id)
+		}
+	}
+}
