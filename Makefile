@@ -100,7 +100,7 @@ DETAIL := docs/performance-detail.md
 bench: build ## beside HAProxy, nginx and io.Copy; writes docs/performance-detail.md
 	bin/tiergate-loadtest run bench --out bin/bench --doc $(DETAIL)
 
-load: build ## maximum and half load on a real broker, beside HAProxy; writes docs/performance-detail.md
+load: build ## maximum and half load on a real broker, beside HAProxy and nginx; writes docs/performance-detail.md
 	bin/tiergate-loadtest run maximum-and-half --out bin/load --doc $(DETAIL)
 
 profile: build ## records anew what the compiler optimises tiergate for, in 6 minutes

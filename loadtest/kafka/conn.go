@@ -99,13 +99,29 @@ func (c *Conn) SendBytes(ctx context.Context, b []byte) error {
 // Receive returns the next response frame, size field included. io.EOF means that the
 // other side closed the connection between two frames.
 func (c *Conn) Receive(ctx context.Context) ([]byte, error) {
-	stop := context.AfterFunc(ctx, func() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) }) // fails once it is closed, as the read then does
-	defer stop()
+	defer c.interruptReads(ctx)()
 	frame, err := readFrame(c.reader)
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("no response: %w", ctx.Err())
 	}
 	return frame, err
+}
+
+// Discard reads the next response frame without keeping it. size includes the size field.
+func (c *Conn) Discard(ctx context.Context) (correlationID int32, size int, err error) {
+	defer c.interruptReads(ctx)()
+	head, err := c.reader.Peek(codec.ResponseFixedLen)
+	if err != nil {
+		return 0, 0, err
+	}
+	correlationID = codec.ResponseCorrelationID(head)
+	size, err = c.reader.Discard(codec.SizeLen + int(codec.Size(head)))
+	return correlationID, size, err
+}
+
+// interruptReads has reads fail if ctx ends before stop is called.
+func (c *Conn) interruptReads(ctx context.Context) (stop func() bool) {
+	return context.AfterFunc(ctx, func() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) }) // fails once it is closed, as the read then does
 }
 
 // Request sends one request and returns its decoded response. No other request may be in flight.
@@ -225,8 +241,7 @@ func (c *Conn) rawToken(ctx context.Context, token []byte) ([]byte, error) {
 	if err := c.SendBytes(ctx, append(binary.BigEndian.AppendUint32(nil, uint32(len(token))), token...)); err != nil {
 		return nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) })
-	defer stop()
+	defer c.interruptReads(ctx)()
 	size := make([]byte, 4)
 	if _, err := io.ReadFull(c.reader, size); err != nil {
 		return nil, fmt.Errorf("no response to a token: %w", err)

@@ -54,6 +54,8 @@ func retrySoon(tries int) time.Duration {
 	return min(20*time.Millisecond<<min(tries, 6), time.Second)
 }
 
+const clientID = "tiergate-loadtest"
+
 // baseOptions are the options of every client of the harness.
 func baseOptions(a access) []kgo.Opt {
 	opts := []kgo.Opt{

@@ -44,11 +44,13 @@ func (w *Workload) bulk() bool {
 	return w.Kind == WorkloadStalled || w.Kind == WorkloadFrames && w.Frame > 4<<10 && (w.API == "fetch" || w.API == "produce")
 }
 
-// exchange returns the requests and responses.
-func (w *Workload) exchange() raw.Exchange {
-	keys := map[string]int16{"fetch": codec.KeyFetch, "produce": codec.KeyProduce, "list-offsets": codec.KeyListOffsets, "metadata": codec.KeyMetadata}
-	return raw.NewExchange(keys[w.API], int(w.Frame))
+// key returns the API key of what is requested.
+func (w *Workload) key() int16 {
+	return map[string]int16{"fetch": codec.KeyFetch, "produce": codec.KeyProduce, "list-offsets": codec.KeyListOffsets, "metadata": codec.KeyMetadata}[w.API]
 }
+
+// exchange returns the requests and responses.
+func (w *Workload) exchange() raw.Exchange { return raw.NewExchange(w.key(), int(w.Frame)) }
 
 // framesText describes the workload in one line.
 func (w *Workload) framesText() string {
@@ -214,7 +216,7 @@ func (u *turn) reportCounts(w *watch, t *report.Target) {
 			}
 			to, counted := into.Round(u.round-u.phase.Rounds), m.meter.round(u.round)
 			units := float64(counted.Operations()) / 1e3
-			if m.workload.Operation == report.OperationFrames {
+			if m.workload.ByBytes() {
 				units = float64(counted.Bytes()) / 1e9
 			}
 			if to == nil || units == 0 {

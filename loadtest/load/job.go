@@ -89,6 +89,8 @@ func newJob(s setting) job {
 		return &consumeJob{setting: s}
 	case WorkloadConnections, WorkloadAdmin:
 		return &clientsJob{setting: s}
+	case WorkloadRequests:
+		return &requestsJob{setting: s}
 	case WorkloadPendingUpload:
 		return &pendingUploadJob{setting: s}
 	case WorkloadTiering:

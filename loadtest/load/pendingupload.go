@@ -8,8 +8,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 	"sync"
 	"time"
 
@@ -259,85 +257,18 @@ func (a *offsetClient) received(c *offsetConn, frame []byte, now time.Time) erro
 
 // connect opens a connection to each leader, through the target.
 func (a *offsetClient) connect(ctx context.Context) error {
-	leaders, err := a.leaders(ctx)
+	leaders, _, err := a.job.leaders(ctx)
 	if err != nil {
 		return err
 	}
 	for address, partitions := range leaders {
-		c, err := a.open(ctx, address, partitions)
+		req := listOffsetsRequest(a.job.spec.Topic, partitions, int64(a.job.spec.Timestamp))
+		conn, err := a.job.dialFor(ctx, address, req)
 		if err != nil {
 			return err
 		}
-		a.conns = append(a.conns, c)
+		frame, _ := conn.Frame(req)
+		a.conns = append(a.conns, &offsetConn{conn: conn, version: req.Version, frame: frame, partitions: len(partitions)})
 	}
 	return nil
-}
-
-// leaders returns the partitions of the topic by the address of their leader.
-func (a *offsetClient) leaders(ctx context.Context) (map[string][]int32, error) {
-	conn, err := a.job.target.access().dial(ctx, a.job.target.bootstrap[0])
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = kmsg.StringPtr(a.job.spec.Topic)
-	req := kmsg.NewPtrMetadataRequest()
-	req.Version, req.Topics = 9, []kmsg.MetadataRequestTopic{topic}
-	response, err := conn.Request(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	resp := response.(*kmsg.MetadataResponse)
-	addresses := make(map[int32]string)
-	for _, b := range resp.Brokers {
-		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-	}
-	leaders := make(map[string][]int32)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			address, ok := addresses[p.Leader]
-			if p.ErrorCode != 0 || !ok {
-				return nil, fmt.Errorf("partition %d has no leader", p.Partition)
-			}
-			leaders[address] = append(leaders[address], p.Partition)
-		}
-	}
-	if len(leaders) == 0 {
-		return nil, fmt.Errorf("topic %s has no partitions", a.job.spec.Topic)
-	}
-	return leaders, nil
-}
-
-const clientID = "tiergate-loadtest"
-
-// open connects to a broker and encodes the request, in the newest common version.
-func (a *offsetClient) open(ctx context.Context, address string, partitions []int32) (*offsetConn, error) {
-	conn, err := a.job.target.access().dial(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	response, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	c := &offsetConn{conn: conn, partitions: len(partitions)}
-	for _, k := range response.(*kmsg.ApiVersionsResponse).ApiKeys {
-		if k.ApiKey == kmsg.ListOffsets.Int16() {
-			c.version = min(k.MaxVersion, 11)
-		}
-	}
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = a.job.spec.Topic
-	for _, n := range partitions {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = n, int64(a.job.spec.Timestamp)
-		topic.Partitions = append(topic.Partitions, p)
-	}
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID, req.TimeoutMillis = c.version, -1, 10_000
-	req.Topics = []kmsg.ListOffsetsRequestTopic{topic}
-	c.frame, _ = conn.Frame(req)
-	return c, nil
 }

@@ -71,7 +71,7 @@ func TestQuick(t *testing.T) {
 		}
 	}
 	const want = "produce mix mix-consumed keyed keyed-consumed transactions transactions-consumed slow slow-consumed churn churn-consumed " +
-		"admin connections consume catch-up pending-upload mix-under-faults mix-under-faults-consumed lookups-under-faults"
+		"admin connections consume catch-up raw-fetch list-offsets metadata pending-upload mix-under-faults mix-under-faults-consumed lookups-under-faults"
 	if got := strings.Join(measured, " "); got != want {
 		t.Errorf("workloads\n%s\nwant\n%s", got, want)
 	}

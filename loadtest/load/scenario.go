@@ -113,11 +113,11 @@ type Phase struct {
 // Workload is what some clients do.
 type Workload struct {
 	Name string       `yaml:"name"`
-	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin pending-upload tiering-changes frames frames-idle frames-stalled"`
+	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin requests pending-upload tiering-changes frames frames-idle frames-stalled"`
 	// Targets that it runs on; empty: those of the phase.
 	Targets []string `yaml:"targets"`
 	// Topic is one of Scenario.Topics; empty: a new one for each turn.
-	Topic string `yaml:"topic" for:"consume catch-up pending-upload"`
+	Topic string `yaml:"topic" for:"consume catch-up requests pending-upload"`
 	// Clients is the number of producers, consumers, members or connections.
 	Clients int `yaml:"clients" min:"1" default:"1"`
 
@@ -147,7 +147,7 @@ type Workload struct {
 	Consumers int `yaml:"consumers" min:"1" default:"1" for:"produce-consume group-churn"`
 	// ConsumeRate bounds the records per second of each consumer; 0: no bound.
 	ConsumeRate float64 `yaml:"consume_rate" min:"0" for:"reading"`
-	FetchBytes  Size    `yaml:"fetch_bytes" min:"1" default:"1MiB" for:"reading"`
+	FetchBytes  Size    `yaml:"fetch_bytes" min:"1" default:"1MiB" for:"reading requests"`
 
 	// Every is the time between two changes of a group's members, or two requests of a client.
 	Every Duration `yaml:"every" for:"group-churn pending-upload tiering-changes"`
@@ -157,9 +157,9 @@ type Workload struct {
 	// Timestamp is the timestamp that pending-upload requests.
 	Timestamp int `yaml:"timestamp" default:"-6" for:"pending-upload"`
 
-	// API, Frame and TLS are for workloads of frames: what is requested, the length of the larger
+	// API is what is requested. Frame and TLS are for workloads of frames: the length of the larger
 	// frame, and whether clients use TLS.
-	API   string `yaml:"api" oneof:"fetch produce list-offsets metadata" default:"fetch" for:"framed"`
+	API   string `yaml:"api" oneof:"fetch produce list-offsets metadata" default:"fetch" for:"framed requests"`
 	Frame Size   `yaml:"frame" min:"64" default:"1MiB" for:"framed"`
 	TLS   bool   `yaml:"tls" for:"framed"`
 }

@@ -75,6 +75,8 @@ phases:
 		`s.yaml:8:52: phases[0].workloads[2].transaction: want 0, or acks: all and idempotent: true`)
 	f("topic without effect", strings.Replace(ok, "produce", "admin, topic: t", 1)+"topics: [{name: t}]\n",
 		`s.yaml:5:38: phases[0].workloads[0].topic: not allowed with kind: admin`)
+	f("requests that change", strings.Replace(ok, "produce", "requests, topic: t", 1)+"topics: [{name: t, tiered: true, records: 1}]\n",
+		`s.yaml:5:41: phases[0].workloads[0].topic: want a topic with records that is not tiered, so that responses stay the same`)
 	f("names", `name: a
 clusters: [{name: c, kind: sim}]
 targets: [{kind: direct, cluster: d}, {kind: nginx, baseline: y}]
@@ -168,8 +170,8 @@ func TestOverrides(t *testing.T) {
 	if len(c.Targets) != 3 || c.Clusters[0].Kind != ClusterSim || c.Phases[0].Rounds != 2 || c.Phases[2].Duration != Duration(time.Second) {
 		t.Errorf("%+v", c)
 	}
-	// haproxy is left out because it rewrites no addresses, and so are its bounds.
-	if len(missing) != 10 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 1 || c.Bounds[0].Against != "direct" {
+	// haproxy and nginx are left out because they rewrite no addresses, and so are their bounds.
+	if len(missing) != 15 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 1 || c.Bounds[0].Against != "direct" {
 		t.Errorf("missing %q, bounds %+v", missing, c.Bounds)
 	}
 	if _, _, err := s.with(Options{Cluster: "nowhere"}); err == nil || err.Error() != `invalid cluster "nowhere": want "real", "sim", or addresses host:port,host:port` {
@@ -194,7 +196,7 @@ func TestOverrides(t *testing.T) {
 	f("pending-upload-storm", "scenario pending-upload-storm compares clusters older and native, which are both kafka:9092 here: "+
 		"choose targets of one of them with --target", Options{Cluster: "kafka:9092"})
 	f("pending-upload-storm", "<nil>", Options{Cluster: "kafka:9092", Targets: []string{"tiergate", "latest-tiered"}})
-	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 4 || len(s.Bounds) != 10 {
+	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 5 || len(s.Bounds) != 14 {
 		t.Errorf("the scenario itself was changed: %+v", s)
 	}
 }

@@ -154,11 +154,15 @@ func (v *validator) workloadFaults(path string, p *Phase, w *Workload) {
 		}
 	}
 	v.named(path+".topic", w.Topic, "topic", v.isTopic)
-	if slices.Contains([]WorkloadKind{WorkloadConsume, WorkloadCatchUp, WorkloadPendingUpload}, w.Kind) {
+	if slices.Contains([]WorkloadKind{WorkloadConsume, WorkloadCatchUp, WorkloadRequests, WorkloadPendingUpload}, w.Kind) {
 		v.need(rule{path + ".topic", w.Topic != "", "the name of one of the scenario's topics"})
 	}
 	if t := v.scenario.topic(w.Topic); t != nil && (w.Kind == WorkloadConsume || w.Kind == WorkloadCatchUp) {
 		v.need(rule{path + ".topic", t.Records > 0 && t.Flow == 0, "a topic with records and without flow, so that all of them are known"})
+	}
+	if t := v.scenario.topic(w.Topic); t != nil && w.Kind == WorkloadRequests {
+		v.need(rule{path + ".api", w.API != "produce", "fetch, list-offsets or metadata"})
+		v.need(rule{path + ".topic", w.API != "fetch" || t.Records > 0 && !t.Tiered, "a topic with records that is not tiered, so that responses stay the same"})
 	}
 	v.numberFaults(path, w)
 }

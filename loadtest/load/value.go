@@ -126,6 +126,7 @@ const (
 	WorkloadGroupChurn     WorkloadKind = "group-churn"
 	WorkloadConnections    WorkloadKind = "connections"
 	WorkloadAdmin          WorkloadKind = "admin"
+	WorkloadRequests       WorkloadKind = "requests"
 	WorkloadPendingUpload  WorkloadKind = "pending-upload"
 	WorkloadTiering        WorkloadKind = "tiering-changes"
 	WorkloadFrames         WorkloadKind = "frames"

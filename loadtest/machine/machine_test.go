@@ -13,11 +13,7 @@ import (
 )
 
 func TestProcText(t *testing.T) {
-	got, err := cpuOfStat([]byte("42 (a) b (c) S 1 42 42 0 -1 4194560 1 2 3 4 150 27 8 9 20 0 5 0 100 200 300\n"))
-	if err != nil || got != 1770*time.Millisecond {
-		t.Errorf("CPU of a process: %v, %v, want 1.77s", got, err)
-	}
-	got, err = busyOfStat([]byte("cpu  100 1 20 5000 7 3 4 2 50 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n"))
+	got, err := busyOfStat([]byte("cpu  100 1 20 5000 7 3 4 2 50 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n"))
 	if err != nil || got != 1300*time.Millisecond {
 		t.Errorf("CPU of the machine: %v, %v, want 1.3s", got, err)
 	}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // clockTick is the unit of CPU times in /proc: USER_HZ, which is 100 on every Linux that
@@ -36,15 +38,11 @@ func Of(pids ...int) (Usage, error) {
 }
 
 func (u *Usage) add(pid int) error {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return err
-	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return err
 	}
-	cpu, cpuErr := cpuOfStat(stat)
+	cpu, cpuErr := cpuOf(pid)
 	now, nowErr := kilobytes(status, "VmRSS:")
 	peak, peakErr := kilobytes(status, "VmHWM:")
 	u.CPU += cpu
@@ -54,24 +52,14 @@ func (u *Usage) add(pid int) error {
 }
 
 // Own returns the CPU time of this process, without its children.
-func Own() (time.Duration, error) {
-	stat, err := os.ReadFile("/proc/self/stat")
-	if err != nil {
-		return 0, err
-	}
-	return cpuOfStat(stat)
-}
+func Own() (time.Duration, error) { return cpuOf(os.Getpid()) }
 
-// cpuOfStat reads utime and stime, the 14th and 15th field of /proc/PID/stat. The
-// second field is a name that may hold anything, so fields are counted after its end.
-func cpuOfStat(stat []byte) (time.Duration, error) {
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("unexpected stat %q", stat)
-	}
-	user, userErr := strconv.ParseInt(fields[11], 10, 64)
-	system, systemErr := strconv.ParseInt(fields[12], 10, 64)
-	return time.Duration(user+system) * clockTick, errors.Join(userErr, systemErr)
+// cpuOf reads the CPU clock of a process, on Linux. /proc/PID/stat counts in steps of 10 ms, which
+// is several percent of what a proxy uses in a short round.
+func cpuOf(pid int) (time.Duration, error) {
+	var t unix.Timespec
+	err := unix.ClockGettime(^int32(pid)<<3|2, &t) // the id that clock_getcpuclockid(3) returns
+	return time.Duration(t.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 
 // Busy returns the CPU time that all processes of the machine have used.

@@ -138,9 +138,14 @@ func (w *Workload) Round(number int) *Round {
 	return find(w.Rounds, func(r *Round) bool { return r.Round == number })
 }
 
+// ByBytes reports whether the figures of the workload are per GB, and not per operation.
+func (w *Workload) ByBytes() bool {
+	return w.Operation == OperationRecords || w.Operation == OperationFrames
+}
+
 // work returns the figure for the work that the workload did, and the one for its CPU cost.
 func (w *Workload) work() (work, cost Figure) {
-	if w.Operation == OperationRecords || w.Operation == OperationFrames {
+	if w.ByBytes() {
 		return FigureThroughput, FigureCPUPerGB
 	}
 	return FigureRate, FigureCPUPerMillion

@@ -67,7 +67,7 @@ phases:
 bounds:
   - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.95,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.15,
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.1,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1,
      workloads: [down-64KiB-16, up-64KiB-16]}

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 name: maximum-and-half
-about: Throughput and CPU at the maximum, latency at half of it, beside HAProxy and no proxy, on a real 4.1.1 broker.
+about: Throughput and CPU at the maximum, latency at half of it, beside HAProxy, nginx and no proxy, on a real 4.1.1 broker.
 
 clusters:
   - name: main
@@ -19,12 +19,14 @@ topics:
 targets:
   - {name: direct, kind: direct}
   - {name: haproxy, kind: haproxy, baseline: direct}
+  - {name: nginx, kind: nginx, baseline: haproxy}
   - {name: tiergate, kind: tiergate, baseline: haproxy}
   - {name: tiergate-epoll, kind: tiergate, baseline: haproxy, config: {event_loop: epoll}}
 
 phases:
   - name: maximum-produce
     rounds: 5
+    counting: 1
     warm_up: 2s
     duration: 5s
     workloads:
@@ -35,6 +37,16 @@ phases:
     duration: 5s
     workloads:
       - {name: consume, kind: consume, topic: prepared, clients: 4}
+  # HAProxy splices here too, which does not suit small requests: their bounds compare with nginx.
+  - name: requests
+    one_by_one: true
+    rounds: 5
+    warm_up: 500ms
+    duration: 3s
+    workloads:
+      - {name: raw-fetch, kind: requests, topic: prepared, clients: 4}
+      - {name: list-offsets, kind: requests, api: list-offsets, topic: prepared, clients: 16}
+      - {name: metadata, kind: requests, api: metadata, topic: prepared, clients: 16}
   - name: half
     rounds: 5
     warm_up: 2s
@@ -56,12 +68,16 @@ phases:
       - {name: produce-light, kind: produce, clients: 2, partitions: 12, rate: 2000}
 
 bounds:
-  - {text: produce throughput at the maximum, target: tiergate, workload: produce, figure: throughput, by: ratio, against: haproxy, at_least: 0.95}
-  - {text: consume throughput at the maximum, target: tiergate, workload: consume, figure: throughput, by: ratio, against: haproxy, at_least: 0.95}
-  - {text: CPU per GB produced at the maximum, target: tiergate, workload: produce, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.3}
-  - {text: CPU per GB consumed at the maximum, target: tiergate, workload: consume, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.1}
-  - {text: 'CPU per GB produced, event_loop: epoll', target: tiergate-epoll, workload: produce, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
-  - {text: 'CPU per GB consumed, event_loop: epoll', target: tiergate-epoll, workload: consume, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
+  - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
+  - {text: 'CPU per GB', target: tiergate, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.3}
+  - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.1}
+  - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1}
+  - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
+  - {text: 'throughput, event_loop: epoll', target: tiergate-epoll, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
+  - {text: 'CPU per GB, event_loop: epoll', target: tiergate-epoll, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
+  - {text: 'CPU per GB, event_loop: epoll', target: tiergate-epoll, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
+  - {text: 'CPU per request, event_loop: epoll', target: tiergate-epoll, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1}
+  - {text: 'epoll waits per GB, event_loop: epoll', target: tiergate-epoll, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 1.5}
   - {text: added p50 at half of the maximum (us), target: tiergate, workload: produce-half, figure: p50, by: difference, against: direct, at_most: 100}
   - {text: p99 at half of the maximum beyond the spread of HAProxy's rounds, target: tiergate, workload: produce-half, figure: p99, by: spread, against: haproxy, at_most: 1}
   - {text: p50 at 2000 records a second beyond the spread of HAProxy's rounds, target: tiergate, workload: produce-light, figure: p50, by: spread, against: haproxy, at_most: 1}

@@ -9,6 +9,7 @@ clusters:
 
 topics:
   - {name: tiered, partitions: 6, tiered: true, records: 6000, record_size: 256, uploaded: true}
+  - {name: plain, partitions: 3, records: 1200, record_size: 256}
   - {name: moving, partitions: 12, tiered: true, records: 1200, record_size: 100, flow: 200, uploaded: true}
 
 targets:
@@ -38,6 +39,9 @@ phases:
     workloads:
       - {name: consume, kind: consume, topic: tiered, clients: 2}
       - {name: catch-up, kind: catch-up, topic: tiered}
+      - {name: raw-fetch, kind: requests, topic: plain}
+      - {name: list-offsets, kind: requests, api: list-offsets, topic: tiered}
+      - {name: metadata, kind: requests, api: metadata, topic: tiered}
   - name: lookups
     warm_up: 300ms
     duration: 2s

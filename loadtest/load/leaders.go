@@ -1,0 +1,89 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/loadtest/kafka"
+)
+
+// leaders returns the partitions of the topic by the address of their leader, and its id.
+func (s *setting) leaders(ctx context.Context) (leaders map[string][]int32, id [16]byte, err error) {
+	req := metadataRequest(s.spec.Topic)
+	conn, err := s.dialFor(ctx, s.target.bootstrap[0], req)
+	if err != nil {
+		return nil, id, err
+	}
+	defer conn.Close()
+	response, err := conn.Request(ctx, req)
+	if err != nil {
+		return nil, id, err
+	}
+	resp := response.(*kmsg.MetadataResponse)
+	addresses := make(map[int32]string)
+	for _, b := range resp.Brokers {
+		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	leaders = make(map[string][]int32)
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			address, ok := addresses[p.Leader]
+			if p.ErrorCode != 0 || !ok {
+				return nil, id, fmt.Errorf("partition %d has no leader", p.Partition)
+			}
+			leaders[address] = append(leaders[address], p.Partition)
+		}
+	}
+	if len(leaders) == 0 {
+		return nil, id, fmt.Errorf("topic %s has no partitions", s.spec.Topic)
+	}
+	return leaders, resp.Topics[0].TopicID, nil
+}
+
+// dialFor connects to an address of the target, and sets req to the newest common version.
+func (s *setting) dialFor(ctx context.Context, address string, req kmsg.Request) (*kafka.Conn, error) {
+	conn, err := s.target.access().dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	response, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	for _, k := range response.(*kmsg.ApiVersionsResponse).ApiKeys {
+		if k.ApiKey == req.Key() {
+			req.SetVersion(min(k.MaxVersion, req.MaxVersion()))
+		}
+	}
+	return conn, nil
+}
+
+func metadataRequest(name string) *kmsg.MetadataRequest {
+	topic := kmsg.NewMetadataRequestTopic()
+	topic.Topic = &name
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{topic}
+	return req
+}
+
+func listOffsetsRequest(name string, partitions []int32, timestamp int64) *kmsg.ListOffsetsRequest {
+	topic := kmsg.NewListOffsetsRequestTopic()
+	topic.Topic = name
+	for _, n := range partitions {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = n, timestamp
+		topic.Partitions = append(topic.Partitions, p)
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.ReplicaID, req.TimeoutMillis = -1, 10_000
+	req.Topics = []kmsg.ListOffsetsRequestTopic{topic}
+	return req
+}
