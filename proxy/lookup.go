@@ -47,34 +47,54 @@ const apiVersionsKey = 18
 // listOffsets deals with a ListOffsets request above the broker's version. What it
 // returns goes to the broker. frame is the caller's again afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
-	var step rewrite.Step
-	var out []byte
-	var machine *pendingupload.Machine
-	id, version, size := codec.RequestCorrelationID(frame), codec.RequestVersion(frame), len(frame)
-	return s.work(&s.requests, size, func() (err error) {
-		if step, out, machine, err = s.talk.ListOffsets(frame); err != nil {
-			return fmt.Errorf("list offsets request: %w", err)
-		}
-		return nil
-	}, func() ([]byte, error) {
-		switch step {
-		case rewrite.NeedVersions:
-			if err := s.requestVersions(frame); err != nil {
-				return nil, err
-			}
-			s.lookup = &lookup{waiting: bytes.Clone(frame), size: int64(size), heard: s.loop.now}
-			s.requests.stall = stallLookup
-			return nil, nil
-		case rewrite.LookUp:
-			s.lookup = &lookup{machine: machine, version: version, heard: s.loop.now}
-			s.requests.stall = stallLookup
-			_, err := s.proceed()
+	if len(frame) <= largeFrame {
+		// What work is given escapes to the heap, and most requests are small and pass.
+		var r listOffsetsRequest
+		if err := r.parse(s, frame); err != nil {
 			return nil, err
-		case rewrite.Forward:
 		}
-		s.forward(exchange{correlationID: id, key: codec.RequestKey(out), version: codec.RequestVersion(out)})
-		return out, nil
-	})
+		return r.start(s)
+	}
+	var r listOffsetsRequest
+	return s.work(&s.requests, len(frame), func() error { return r.parse(s, frame) }, func() ([]byte, error) { return r.start(s) })
+}
+
+// listOffsetsRequest is the result of Conversation.ListOffsets, with the version that the client used.
+type listOffsetsRequest struct {
+	step    rewrite.Step
+	frame   []byte
+	machine *pendingupload.Machine
+	version int16
+}
+
+// parse decides what becomes of the request. It may run off the loop.
+func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
+	r.version = codec.RequestVersion(frame)
+	if r.step, r.frame, r.machine, err = s.talk.ListOffsets(frame); err != nil {
+		return fmt.Errorf("list offsets request: %w", err)
+	}
+	return nil
+}
+
+// start does what parse has decided. What it returns goes to the broker.
+func (r *listOffsetsRequest) start(s *session) ([]byte, error) {
+	switch r.step {
+	case rewrite.NeedVersions:
+		if err := s.requestVersions(r.frame); err != nil {
+			return nil, err
+		}
+		s.lookup = &lookup{waiting: bytes.Clone(r.frame), size: int64(len(r.frame)), heard: s.loop.now}
+		s.requests.stall = stallLookup
+		return nil, nil
+	case rewrite.LookUp:
+		s.lookup = &lookup{machine: r.machine, version: r.version, heard: s.loop.now}
+		s.requests.stall = stallLookup
+		_, err := s.proceed()
+		return nil, err
+	case rewrite.Forward:
+	}
+	s.forward(exchange{correlationID: codec.RequestCorrelationID(r.frame), key: codec.KeyListOffsets, version: codec.RequestVersion(r.frame)})
+	return r.frame, nil
 }
 
 // work runs do, which reads a frame of the given size that came through f, and then
