@@ -145,21 +145,18 @@ type frameHandler interface {
 	opaque() bool
 }
 
-// pump moves bytes until one side would block, the flow stalls, or the budget is used.
+// pump moves bytes until one side would block, the flow stalls, or it has moved limit bytes or more.
+// In the last case the caller must call it again, if the flow is still flowing.
 // An error is a fault of the protocol that must end the session.
-func (f *flow) pump() error {
-	budget := f.session.loop.budget
-	if f.encrypted() {
-		budget = min(budget, tlsBudget)
-	}
+func (f *flow) pump(limit int) (moved int, err error) {
 	for {
 		f.to.Flush()
 		switch {
 		case f.to.HasUnsent():
-			return nil
+			return moved, nil
 		case f.done:
 			f.to.Shutdown()
-			return nil
+			return moved, nil
 		case f.stall == stallClosed:
 			// A broker may drop its TLS connection, and responses with it, once it has read our end: it
 			// comes after them.
@@ -167,12 +164,9 @@ func (f *flow) pump() error {
 				f.to.Shutdown()
 			}
 			f.discard()
-			return nil
-		case f.stall != goes:
-			return nil
-		case budget <= 0:
-			f.goOnLater()
-			return nil
+			return moved, nil
+		case f.stall != goes, moved >= limit:
+			return moved, nil
 		}
 		if f.splices() {
 			n, ok, err := f.splice()
@@ -180,13 +174,13 @@ func (f *flow) pump() error {
 				f.finish(err)
 			}
 			if ok {
-				budget -= n
+				moved += n
 				continue
 			}
 		}
 		begun, err := f.peek()
 		if err != nil {
-			return err
+			return moved, err
 		}
 		if begun {
 			continue
@@ -201,15 +195,36 @@ func (f *flow) pump() error {
 				// TLS records without data in them.
 				f.goOnLater()
 			}
-			return nil
+			return moved, nil
 		}
 		used, err := f.scan(window)
 		if err != nil {
-			return err
+			return moved, err
 		}
-		budget -= max(used, f.from.Cost())
+		moved += max(used, f.from.Cost())
 		f.keep(window[used:])
 	}
+}
+
+// budget returns how many bytes the flow may move before other sessions are served.
+func (f *flow) budget() int {
+	if f.encrypted() {
+		return min(f.session.loop.budget, tlsBudget)
+	}
+	return f.session.loop.budget
+}
+
+// opposite returns the session's other flow.
+func (f *flow) opposite() *flow {
+	if f == &f.session.requests {
+		return &f.session.responses
+	}
+	return &f.session.requests
+}
+
+// flowing reports whether the flow would move bytes if its sender had any.
+func (f *flow) flowing() bool {
+	return f.session.state != stateEnded && f.stall == goes && !f.done && !f.to.HasUnsent()
 }
 
 // goOnLater lets the flow go on after the other events of this round.

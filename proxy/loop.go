@@ -24,6 +24,9 @@ const (
 	// tlsBudget is the same where bytes are encrypted or decrypted, which takes longer: key
 	// updates, of which a record is nearly all that it costs, most of all.
 	tlsBudget = pumpBudget / 4
+	// pumpStride is what one flow may move before the opposite flow of its session is served. That
+	// costs one read, mostly in vain (docs/performance-detail.md, "Both directions").
+	pumpStride = 256 << 10
 )
 
 // loop is an event loop with the state of all its sessions.
@@ -37,8 +40,8 @@ type loop struct {
 	joined []byte
 	// scratch is what its sessions rewrite responses with.
 	scratch rewrite.Scratch
-	// budget is pumpBudget, but in tests.
-	budget int
+	// budget and stride are pumpBudget and pumpStride, except in tests.
+	budget, stride int
 	// events counts the events of sockets.
 	events uint64
 	// now is the time of the last tick: coarse, and free to read.
@@ -59,7 +62,7 @@ func newLoop(s *Server) (*loop, error) {
 	return &loop{
 		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().pipesOfLoop()),
 		sessions: map[*session]struct{}{}, buf: make([]byte, bufferSize),
-		budget: pumpBudget, now: s.sys.now(), watch: newStopwatch(),
+		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(),
 	}, nil
 }
 

@@ -295,6 +295,7 @@ func newWorld(t *rapid.T, null *os.File, a identity) *world {
 	}
 	w.server, w.loop = s, s.loops[0]
 	w.loop.budget = []int{100, 100_000, pumpBudget}[w.number(3, "budget")]
+	w.loop.stride = []int{1, 5000, pumpStride}[w.number(3, "stride")]
 	return w
 }
 

@@ -245,25 +245,64 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 	}
 }
 
-// advance pumps a flow and does what follows from it.
+// advance moves the bytes of a flow, up to its budget. After each stride it serves the opposite flow:
+// a peer that waits for a small frame there would else run out of work.
 func (s *session) advance(f *flow) {
 	if s.state == stateDialing {
 		return
 	}
-	if !s.pump(f) {
-		return
+	for budget := f.budget(); budget > 0; {
+		limit := min(budget, s.loop.stride)
+		moved := s.step(f, limit)
+		if moved < limit || !f.flowing() {
+			return
+		}
+		budget -= moved + s.interleave(f.opposite())
+		if s.state == stateEnded {
+			return
+		}
+	}
+	f.goOnLater()
+}
+
+// interleave moves one stride of a flow without waiting for its event, and returns the bytes moved.
+func (s *session) interleave(f *flow) int {
+	if f.scheduled || !f.flowing() {
+		return 0
+	}
+	// Its frames must not be measured with the time of the strides around them.
+	s.loop.watch.end()
+	defer s.loop.watch.end()
+	f.from.AssumeReadable()
+	moved := s.step(f, s.loop.stride)
+	if moved >= s.loop.stride {
+		f.goOnLater()
+	}
+	return moved
+}
+
+// step pumps a flow and does what follows from it. limit and the result are those of flow.pump.
+func (s *session) step(f *flow, limit int) int {
+	moved, ok := s.pump(f, limit)
+	if !ok {
+		return moved
 	}
 	// What is read when one stall is over may bring the next, and that may be over too.
 	for next := s.nextStall(); next != s.requests.stall; next = s.nextStall() {
 		s.requests.stall = next
-		if !s.pump(&s.requests) {
-			return
+		resumed, ok := s.pump(&s.requests, limit)
+		if !ok {
+			return moved
+		}
+		if resumed >= limit {
+			s.requests.goOnLater()
 		}
 	}
 	if s.requests.stall == stallLookup && s.lookup.machine != nil {
 		s.sendLookups()
 	}
 	s.settle()
+	return moved
 }
 
 // rest brings up to date what others know of the session, after each piece of work for it.
@@ -313,17 +352,12 @@ func (s *session) serve() {
 }
 
 // pump pumps a flow; a fault of the protocol ends the session.
-func (s *session) pump(f *flow) bool {
-	err := f.pump()
-	if err == nil {
-		return true
+func (s *session) pump(f *flow, limit int) (moved int, ok bool) {
+	moved, err := f.pump(limit)
+	if err != nil {
+		s.fail(f, reasonOf(err), fmt.Errorf("from the %s: %w", f.opposite().reader(), err))
 	}
-	side := "client"
-	if f == &s.responses {
-		side = "broker"
-	}
-	s.fail(f, reasonOf(err), fmt.Errorf("from the %s: %w", side, err))
-	return false
+	return moved, err == nil
 }
 
 // fail ends the session for bytes of one side that cannot be read on. What was sent before

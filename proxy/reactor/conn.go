@@ -90,6 +90,10 @@ func (c *Conn) CanRead() bool {
 	return !c.ended && (c.readable || c.tls != nil && c.tls.pending)
 }
 
+// AssumeReadable lets the owner read before the poller has reported new bytes. As after an event, the
+// owner then reads until there are none.
+func (c *Conn) AssumeReadable() { c.readable = true }
+
 // Ended reports whether reading is over: nothing more comes.
 func (c *Conn) Ended() bool { return c.ended }
 
