@@ -18,12 +18,13 @@ targets:
 phases:
   # Up to 4 KiB a frame, operations count: requests per second, latency, and CPU per request. Above
   # that, bytes do: throughput and CPU per GB. A frame of 66,048 bytes is one batch of 64 KiB.
+  # Rounds are many and short, because the speed of a shared machine changes within seconds.
   - name: plain
     one_by_one: true
-    rounds: 3
+    rounds: 11
     counting: 1
-    warm_up: 375ms
-    duration: 1500ms
+    warm_up: 150ms
+    duration: 400ms
     workloads:
       - {name: down-1MiB-1, kind: frames, frame: 1MiB, clients: 1, requests_in_flight: 2}
       - {name: down-1MiB-16, kind: frames, frame: 1MiB, clients: 16, requests_in_flight: 2}
@@ -41,9 +42,9 @@ phases:
   - name: tls
     one_by_one: true
     targets: [tiergate, tiergate-epoll, haproxy, nginx, io.Copy]
-    rounds: 3
-    warm_up: 375ms
-    duration: 1500ms
+    rounds: 11
+    warm_up: 150ms
+    duration: 400ms
     workloads:
       - {name: tls-down-1MiB-16, kind: frames, tls: true, frame: 1MiB, clients: 16, requests_in_flight: 2}
       - {name: tls-up-1MiB-16, kind: frames, tls: true, api: produce, frame: 1MiB, clients: 16, requests_in_flight: 2}

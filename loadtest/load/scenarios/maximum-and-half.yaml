@@ -25,24 +25,24 @@ targets:
 
 phases:
   - name: maximum-produce
-    rounds: 5
+    rounds: 11
     counting: 1
-    warm_up: 2s
-    duration: 5s
+    warm_up: 1s
+    duration: 2s
     workloads:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
   - name: maximum-consume
-    rounds: 5
-    warm_up: 1s
-    duration: 5s
+    rounds: 11
+    warm_up: 500ms
+    duration: 2s
     workloads:
       - {name: consume, kind: consume, topic: prepared, clients: 4}
   # HAProxy splices here too, which does not suit small requests: their bounds compare with nginx.
   - name: requests
     one_by_one: true
-    rounds: 5
-    warm_up: 500ms
-    duration: 3s
+    rounds: 15
+    warm_up: 250ms
+    duration: 1s
     workloads:
       - {name: raw-fetch, kind: requests, topic: prepared, clients: 4}
       - {name: list-offsets, kind: requests, api: list-offsets, topic: prepared, clients: 16}
