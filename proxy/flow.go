@@ -206,7 +206,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 	}
 }
 
-// budget returns how many bytes the flow may move before other sessions are served.
+// budget returns how many bytes session.advance may move before other sessions are served.
 func (f *flow) budget() int {
 	if f.encrypted() {
 		return min(f.session.loop.budget, tlsBudget)

@@ -17,7 +17,7 @@ type interval uint8
 
 const (
 	// requestAdded and responseAdded are the times that a frame spends in tiergate: from the
-	// event in which its last bytes were read, or its first ones if it streams, until it was
+	// event in which its last bytes were read, or its first ones if it streams, until that stride was
 	// written, or left to a side that does not read. What it waits at limits counts.
 	requestAdded interval = iota
 	responseAdded

@@ -48,7 +48,7 @@ const apiVersionsKey = 18
 // returns goes to the broker. frame is the caller's again afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
 	if len(frame) <= largeFrame {
-		// What work is given escapes to the heap, and most requests are small and pass.
+		// Closures passed to s.work escape to the heap. Most requests are small and need none.
 		var r listOffsetsRequest
 		if err := r.parse(s, frame); err != nil {
 			return nil, err

@@ -19,13 +19,14 @@ const (
 	// bufferSize leaves room before a read for what a flow carried over: at most the
 	// head of one request, or one buffer that waited for its session to go on.
 	bufferSize = codec.MaxRequestHead + reactor.ReadSize
-	// pumpBudget is what one flow may move before other sessions are served.
+	// pumpBudget is after how many bytes, of both flows of a session, other sessions are served.
 	pumpBudget = 4 << 20
 	// tlsBudget is the same where bytes are encrypted or decrypted, which takes longer: key
 	// updates, of which a record is nearly all that it costs, most of all.
 	tlsBudget = pumpBudget / 4
-	// pumpStride is what one flow may move before the opposite flow of its session is served. That
-	// costs one read, mostly in vain (docs/performance-detail.md, "Both directions").
+	// pumpStride is after how many bytes of a flow the opposite flow is served. That costs one read,
+	// mostly in vain (docs/performance-detail.md, "Both directions"). A read or a splice is never
+	// shortened for a stride, nor a stride of the opposite flow for a budget.
 	pumpStride = 256 << 10
 )
 

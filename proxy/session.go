@@ -246,7 +246,7 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 }
 
 // advance moves the bytes of a flow, up to its budget. After each stride it serves the opposite flow:
-// a peer that waits for a small frame there would else run out of work.
+// a peer that waits for a small frame there would otherwise run out of work.
 func (s *session) advance(f *flow) {
 	if s.state == stateDialing {
 		return
@@ -267,12 +267,12 @@ func (s *session) advance(f *flow) {
 
 // interleave moves one stride of a flow without waiting for its event, and returns the bytes moved.
 func (s *session) interleave(f *flow) int {
-	if f.scheduled || !f.flowing() {
-		return 0
-	}
-	// Its frames must not be measured with the time of the strides around them.
+	// Frames must not be measured with the time of the strides around their own.
 	s.loop.watch.end()
 	defer s.loop.watch.end()
+	if !f.flowing() {
+		return 0
+	}
 	f.from.AssumeReadable()
 	moved := s.step(f, s.loop.stride)
 	if moved >= s.loop.stride {

@@ -34,7 +34,7 @@ func TestSmallFrameCrossesALargeOne(t *testing.T) {
 			fakeRounds(f)
 			compare(t, "the large frame", receiver.read(pumpBudget), large)
 			compare(t, "the small frame", sender.read(pumpBudget), small)
-			if most := pumpStride + maxLowWater; waitedFor == 0 || waitedFor > most {
+			if most := pumpStride + f.pipes[fakePipes].size; waitedFor == 0 || waitedFor > most {
 				t.Errorf("the small frame was sent after %d bytes of the large one, want 1 to %d", waitedFor, most)
 			}
 		})

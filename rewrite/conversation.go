@@ -132,7 +132,8 @@ func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 
 // ListOffsets decides about a whole ListOffsets request that Request said to hold. It
 // may change frame in place; for Forward the returned slice, of the same array, is
-// what the broker gets. For LookUp the machine is returned and keeps its own copy.
+// what the broker gets. For NeedVersions it is frame, unchanged.
+// For LookUp the machine is returned and keeps its own copy.
 func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
 	version := codec.RequestVersion(frame)
 	if v.broker.support == SupportUnknown {
