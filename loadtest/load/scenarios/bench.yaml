@@ -57,7 +57,8 @@ phases:
     duration: 1m
     workloads:
       - {name: idle-1000, kind: frames-idle, frame: 200, clients: 1000}
-      - {name: idle-9000, kind: frames-idle, frame: 200, clients: 9000}
+      # io.Copy keeps two pipes for each client: 54,000 descriptors are more than many machines allow.
+      - {name: idle-9000, kind: frames-idle, frame: 200, clients: 9000, targets: [tiergate, tiergate-epoll, haproxy, nginx]}
   - name: stalled
     one_by_one: true
     warm_up: 5s
