@@ -41,8 +41,6 @@ UNIT = $$($(GO) list ./... | grep -v -e /internal/e2e -e /loadtest/kafka -e $(BU
 unit: ## tests that need Go only
 	$(GO) test -pgo=off $(UNIT)
 	$(GO) test -pgo=off -count 1 $$($(GO) list ./... | grep -e $(BUILDING))
-	@# The event loop that is not the default, where there is one.
-	@[ "$$($(GO) env GOOS)" != linux ] || TIERGATE_EVENT_LOOP=epoll $(GO) test -pgo=off ./proxy
 
 # What failed is said again at the end, below the brokers' logs.
 SUMMARY := 2>&1 | awk -f .ci/failures.awk
@@ -65,7 +63,6 @@ race: SHELL := bash
 race: .SHELLFLAGS := -o pipefail -c
 race: ## the Go-only tests of what has goroutines, under the race detector
 	CGO_ENABLED=1 $(GO) test -race -pgo=off -timeout 20m $(RACE) $(SUMMARY)
-	@[ "$$($(GO) env GOOS)" != linux ] || TIERGATE_EVENT_LOOP=epoll CGO_ENABLED=1 $(GO) test -race -pgo=off -timeout 20m ./proxy $(SUMMARY)
 
 # Full size: 4 GB each way past sleeping readers, 5,000 connections cut, 400 that stall; 10,000
 # connections opened during 20 upgrades.
@@ -103,11 +100,11 @@ bench: build ## beside HAProxy, nginx and io.Copy; writes docs/performance-detai
 load: build ## maximum and half load on a real broker, beside HAProxy and nginx; writes docs/performance-detail.md
 	bin/tiergate-loadtest run maximum-and-half --out bin/load --doc $(DETAIL)
 
-profile: build ## records anew what the compiler optimises tiergate for, in 6 minutes
+profile: build ## records anew what the compiler optimises tiergate for, in 3 minutes
 	@# Exit code 2: a bound of the scenario does not hold, which one round does not decide.
 	GOFLAGS="$$GOFLAGS -trimpath" bin/tiergate-loadtest run bench --profile --phase ping-64 --phase list-offsets --phase metadata --phase down-64KiB --phase up-1MiB-16 --phase tls \
-	  --target tiergate --target tiergate-epoll --rounds 1 --duration 6s --out bin/profile || [ $$? = 2 ]
-	@[ $$(ls bin/profile/loadtest-logs/*/*.pprof | wc -l) = 18 ] || { echo 'some profiles are missing: run it again'; exit 1; }
+	  --target tiergate --rounds 1 --duration 6s --out bin/profile || [ $$? = 2 ]
+	@[ $$(ls bin/profile/loadtest-logs/*/*.pprof | wc -l) = 9 ] || { echo 'some profiles are missing: run it again'; exit 1; }
 	@# Dots take the place of this folder's name: what is as long keeps the file valid.
 	$(GO) tool pprof -proto bin/profile/loadtest-logs/*/*.pprof >bin/profile/all.gz
 	gzip -dc bin/profile/all.gz >bin/profile/all

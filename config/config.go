@@ -27,11 +27,9 @@ type Config struct {
 	Cluster
 	// Clusters are those of a file that lists several. Cluster is unused then.
 	Clusters []NamedCluster `yaml:"clusters"`
-	// EventLoop is how event loops wait for sockets.
-	EventLoop EventLoop `yaml:"event_loop"`
-	Limits    Limits    `yaml:"limits"`
-	Log       Log       `yaml:"log"`
-	Admin     Admin     `yaml:"admin"`
+	Limits   Limits         `yaml:"limits"`
+	Log      Log            `yaml:"log"`
+	Admin    Admin          `yaml:"admin"`
 }
 
 // All returns every cluster, in the order of the file. A file with one cluster at the top
@@ -204,9 +202,8 @@ func Defaults() Config {
 			LingerTimeout:           Duration(30 * time.Second),
 			DrainTimeout:            Duration(30 * time.Second),
 		},
-		EventLoop: EventLoopGnet,
-		Log:       Log{Level: LogLevelInfo, Format: LogFormatText},
-		Admin:     Admin{Address: HostPort{Host: "127.0.0.1", Port: 9644}},
+		Log:   Log{Level: LogLevelInfo, Format: LogFormatText},
+		Admin: Admin{Address: HostPort{Host: "127.0.0.1", Port: 9644}},
 	}
 	c.setDefaults()
 	return c
@@ -279,16 +276,6 @@ const (
 	LogLevelInfo  LogLevel = "info"
 	LogLevelWarn  LogLevel = "warn"
 	LogLevelError LogLevel = "error"
-)
-
-// EventLoop is how event loops wait for sockets.
-type EventLoop string
-
-const (
-	// EventLoopGnet is gnet's event loop, on every platform.
-	EventLoopGnet EventLoop = "gnet"
-	// EventLoopEpoll is an event loop of tiergate's own, on Linux.
-	EventLoopEpoll EventLoop = "epoll"
 )
 
 // LogFormat is the form of a log line.

@@ -70,9 +70,8 @@ func TestParseIssue3(t *testing.T) {
 			LingerTimeout:           Duration(30 * time.Second),
 			DrainTimeout:            Duration(30 * time.Second),
 		},
-		EventLoop: EventLoopGnet,
-		Log:       Log{Level: LogLevelInfo, Format: LogFormatText},
-		Admin:     Admin{Address: HostPort{"127.0.0.1", 9644}},
+		Log:   Log{Level: LogLevelInfo, Format: LogFormatText},
+		Admin: Admin{Address: HostPort{"127.0.0.1", 9644}},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -108,7 +107,6 @@ tiering:
   max_tiered_partitions: 8
   max_in_flight_segments: 9
   tiered_topics: [orders, "42", a.b_c-d]
-event_loop: epoll
 limits:
   max_request_bytes: 100MiB
   max_response_bytes: 1 GiB
@@ -170,9 +168,8 @@ admin: {address: "0.0.0.0:9644"}
 			LingerTimeout: Duration(3 * time.Second), DrainTimeout: Duration(4 * time.Second),
 			FirstRequestTimeout: Duration(5 * time.Second), ProgressTimeout: Duration(6 * time.Second), LookupTimeout: Duration(7 * time.Second),
 		},
-		EventLoop: EventLoopEpoll,
-		Log:       Log{Level: LogLevelDebug, Format: LogFormatJSON},
-		Admin:     Admin{Address: HostPort{"0.0.0.0", 9644}},
+		Log:   Log{Level: LogLevelDebug, Format: LogFormatJSON},
+		Admin: Admin{Address: HostPort{"0.0.0.0", 9644}},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -218,11 +215,11 @@ func TestFileFaults(t *testing.T) {
 	f("{}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("log: {level: info}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, "+
-		"tiering, monitor, clusters, event_loop, limits, log, admin, or remove the key")
+		"tiering, monitor, clusters, limits, log, admin, or remove the key")
 	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, "+
-		"tiering, monitor, clusters, event_loop, limits, log, admin")
+		"tiering, monitor, clusters, limits, log, admin")
 	f("just words", `f:1:1: invalid value "just words" (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, `+
-		"tiering, monitor, clusters, event_loop, limits, log, admin")
+		"tiering, monitor, clusters, limits, log, admin")
 	f(issue3+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
 	f("a: \"x\n", "f:1:4: invalid YAML: could not find end character of double-quoted text")
@@ -280,7 +277,7 @@ func TestKeyFaults(t *testing.T) {
 		"f:12:17: limits.max_inflight: anchors, aliases and tags are not supported: want a decimal integer")
 	f(issue3+"limits:\n  <<: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(issue3+"7: 3\n",
-		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, tiering, monitor, clusters, event_loop, limits, log, admin`)
+		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, tiering, monitor, clusters, limits, log, admin`)
 }
 
 // Inside braces the library splits plain text at a colon.
@@ -355,7 +352,6 @@ func TestTypeFaults(t *testing.T) {
 		`f:11:35: tiering.tiered_topics[2]: invalid topic name "..": want at most 249 letters, digits, ".", "_" and "-" (quote a number)`)
 	f(issue3+"tiering: {tiered_topics: [__remote_log_metadata, _orders]}\n",
 		`f:11:27: tiering.tiered_topics[0]: invalid topic "__remote_log_metadata": Kafka never tiers its internal topics; remove it`)
-	f(issue3+"event_loop: kqueue\n", `f:11:13: event_loop: invalid value "kqueue": want gnet or epoll`)
 	f(issue3+"log: {level: trace, format: logfmt}\n",
 		`f:11:14: log.level: invalid value "trace": want debug, info, warn or error`,
 		`f:11:29: log.format: invalid value "logfmt": want text or json`)

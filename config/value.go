@@ -333,11 +333,6 @@ func (l *LogLevel) UnmarshalText(text []byte) error {
 }
 
 // UnmarshalText accepts the constants.
-func (e *EventLoop) UnmarshalText(text []byte) error {
-	return codec.ParseName(e, text, EventLoopGnet, EventLoopEpoll)
-}
-
-// UnmarshalText accepts the constants.
 func (f *LogFormat) UnmarshalText(text []byte) error {
 	return codec.ParseName(f, text, LogFormatText, LogFormatJSON)
 }

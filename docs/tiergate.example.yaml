@@ -116,9 +116,6 @@ tiering:
 #     upstream: {bootstrap_servers: ["orders-0:9092"]}
 #     listeners: [{name: orders, bootstrap: "0.0.0.0:9192", nodes: "0.0.0.0:9200-9209", advertised_host: kafka.example.com}]
 
-# How tiergate waits for sockets: gnet, or epoll (Linux only), which needs less CPU time for producing.
-# event_loop: gnet
-
 limits:
   # Sizes are bytes, or numbers with KiB, MiB or GiB.
   # The largest request that clients may send.

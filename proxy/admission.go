@@ -11,6 +11,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"tiergate/proxy/reactor"
 )
 
 // Why a connection gets no session: the values of a metric's label.
@@ -229,8 +231,8 @@ func idlest(all []seated, n int) []seated {
 
 // Descriptors that are not for sessions.
 const (
-	// ownDescriptors are for the admin port (64), the service client, files and loops.
-	ownDescriptors = 160
+	// ownDescriptors are for the admin port (64), the service client and files.
+	ownDescriptors = 150
 	// pipePart and pendingPart are the parts of all descriptors that pipes and connections
 	// without a session may have.
 	pipePart, pendingPart = 16, 8
@@ -248,7 +250,7 @@ func (o *Options) share() (sessions int) {
 		o.MaxPendingConnections = min(o.MaxPendingConnections, max(1, o.MaxDescriptors/pendingPart))
 		all -= o.MaxPendingConnections
 	}
-	return max(1, (all-ownDescriptors-len(o.Endpoints))/2)
+	return max(1, (all-ownDescriptors-o.Loops*reactor.PollerDescriptors-len(o.Endpoints))/2)
 }
 
 // paced waits until AcceptRate allows one more connection: this one waits here, those

@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -149,18 +150,19 @@ func TestNoPlaceIsTakenInVain(t *testing.T) {
 	}
 }
 
-// What descriptors allow leaves some for all else: sessions take two each, pipes two, and
+// What descriptors allow leaves some for all else: sessions take two each, pipes two, loops five, and
 // connections without a session one.
 func TestDescriptorsAreShared(t *testing.T) {
 	for _, c := range []struct {
-		descriptors, maxSessions, sessions, pipes, pending int
-		tls                                                bool
+		descriptors, loops, maxSessions, sessions, pipes, pending int
+		tls                                                       bool
 	}{
 		{descriptors: 400, sessions: 107, pipes: 12, pending: 4096},
 		{descriptors: 400, sessions: 82, pipes: 12, pending: 50, tls: true},
 		{descriptors: 1024, sessions: 399, pipes: 32, pending: 4096},
 		{descriptors: 65536, sessions: 32559, pipes: 128, pending: 4096},
 		{descriptors: 65536, sessions: 30511, pipes: 128, pending: 4096, tls: true},
+		{descriptors: 65536, loops: 64, sessions: 32404, pipes: 128, pending: 4096},
 		{descriptors: 65536, maxSessions: 100, sessions: 100, pipes: 128, pending: 4096},
 		{descriptors: 400, maxSessions: 1000, sessions: 107, pipes: 12, pending: 4096},
 		{descriptors: 20, sessions: 1, pipes: 1, pending: 4096},
@@ -170,7 +172,7 @@ func TestDescriptorsAreShared(t *testing.T) {
 		j := &journal{}
 		cert, _ := testCert(t)
 		s := unstarted(t, refuse, rewrite.Rules{}, loggingTo(j), func(o *Options) {
-			o.MaxDescriptors, o.MaxSessions = c.descriptors, c.maxSessions
+			o.MaxDescriptors, o.Loops, o.MaxSessions = c.descriptors, cmp.Or(c.loops, 2), c.maxSessions
 			if c.tls {
 				tlsFor(cert)(o)
 			}

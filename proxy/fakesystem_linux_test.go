@@ -92,7 +92,7 @@ func newFakeSystem(seed uint64, null *os.File) *fakeSystem {
 // system is what loops get.
 func (f *fakeSystem) system() system {
 	return system{
-		openPoller: func(Options) (reactor.Poller, error) { return f, nil },
+		openPoller: func(reactor.PollerOptions) (reactor.Poller, error) { return f, nil },
 		spawn:      func(_ *sync.WaitGroup, job func()) { f.jobs = append(f.jobs, job) },
 		now:        func() time.Time { return f.now },
 		System: reactor.System{

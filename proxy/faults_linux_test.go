@@ -39,11 +39,11 @@ func (f *failing) Run(event func(int, reactor.Edges), again func()) error {
 func TestStartWithoutPollers(t *testing.T) {
 	s := unstarted(t, refuse, rewrite.Rules{}, func(o *Options) { o.Loops = 2 })
 	opened := 0
-	s.sys.openPoller = func(o Options) (reactor.Poller, error) {
+	s.sys.openPoller = func(o reactor.PollerOptions) (reactor.Poller, error) {
 		if opened++; opened == 2 {
 			return nil, unix.EMFILE
 		}
-		return openPoller(o)
+		return reactor.OpenGnet(o)
 	}
 	if err := s.Start(); !errors.Is(err, unix.EMFILE) {
 		t.Fatalf("Start: %v, want %v", err, unix.EMFILE)
@@ -56,8 +56,8 @@ func TestPollerFails(t *testing.T) {
 	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, loggingTo(j))
 	s.tickEvery = 1 << 60
 	f := &failing{runs: errors.New("lost")}
-	s.sys.openPoller = func(o Options) (_ reactor.Poller, err error) {
-		f.Poller, err = openPoller(o)
+	s.sys.openPoller = func(o reactor.PollerOptions) (_ reactor.Poller, err error) {
+		f.Poller, err = reactor.OpenGnet(o)
 		return f, err
 	}
 	if err := s.Start(); err != nil {
@@ -77,8 +77,8 @@ func TestRegistrationFails(t *testing.T) {
 		b := newBroker(t, silence)
 		s := unstarted(t, b.dial, rewrite.Rules{}, loggingTo(j))
 		r := &refusing{refused: refused}
-		s.sys.openPoller = func(o Options) (_ reactor.Poller, err error) {
-			r.Poller, err = openPoller(o)
+		s.sys.openPoller = func(o reactor.PollerOptions) (_ reactor.Poller, err error) {
+			r.Poller, err = reactor.OpenGnet(o)
 			return r, err
 		}
 		if err := s.Start(); err != nil {
@@ -377,9 +377,9 @@ func TestReclaimEnds(t *testing.T) {
 	}
 }
 
-// An epoll loop moves what is too much for one turn, past readers that stop.
-func TestEpollWithBackPressure(t *testing.T) {
-	s := newServer(t, newBroker(t, bodyOf(16<<20)).dial, rewrite.Rules{}, func(o *Options) { o.EventLoop = EventLoopEpoll })
+// A loop moves what is too much for one round, past readers that stop.
+func TestLargeResponseWithBackPressure(t *testing.T) {
+	s := newServer(t, newBroker(t, bodyOf(16<<20)).dial, rewrite.Rules{})
 	c := connect(t, s)
 	mustWrite(t, c, request(30, 1, 1))
 	awaitSession(t, s, "the client's socket takes no more", func(se *session) bool { return se.client.HasUnsent() && !se.client.State().Writable })

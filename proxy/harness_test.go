@@ -215,21 +215,12 @@ func hideSendQueues(t *testing.T, s *Server) {
 	onLoop(t, s.loops[0], func() { s.sys.Unacknowledged = func(int) int { return 0 } })
 }
 
-// eventLoop is the event loop of these tests: `make unit` runs them with each.
-func eventLoop() EventLoop {
-	if os.Getenv("TIERGATE_EVENT_LOOP") == "epoll" {
-		return EventLoopEpoll
-	}
-	return EventLoopGnet
-}
-
 // unstarted makes the proxy of newServer.
 func unstarted(t *testing.T, dial Dial, rules rewrite.Rules, change ...func(*Options)) *Server {
 	t.Helper()
 	opts := Options{
 		Endpoints: []Endpoint{{Listener: "test", Address: "127.0.0.1:0", Broker: "broker", Dial: dial, Rules: &rules, RemoteStorage: noRemoteStorage{}}},
 		Loops:     1,
-		EventLoop: eventLoop(),
 		Logger:    slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 	for _, f := range change {

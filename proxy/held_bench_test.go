@@ -50,7 +50,7 @@ func loopHeld(b *testing.B, n int) (longest time.Duration) {
 			_, _ = c.Write(respondToLookup(frame))
 		}
 	}()
-	s, err := New(Options{Loops: 1, EventLoop: eventLoop(), Endpoints: []Endpoint{{
+	s, err := New(Options{Loops: 1, Endpoints: []Endpoint{{
 		Address: "127.0.0.1:0", RemoteStorage: noRemoteStorage{}, Rules: &rewrite.Rules{},
 		Dial: (&broker{listener: ln}).dial,
 	}}, MaxUnauthenticatedBytes: 32 << 20})

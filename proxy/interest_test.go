@@ -104,7 +104,7 @@ func TestInterestCannotBeChanged(t *testing.T) {
 	j := &journal{}
 	s := unstarted(t, newBroker(t, bodyOf(16<<20)).dial, rewrite.Rules{}, loggingTo(j))
 	real := s.sys.openPoller
-	s.sys.openPoller = func(o Options) (reactor.Poller, error) {
+	s.sys.openPoller = func(o reactor.PollerOptions) (reactor.Poller, error) {
 		p, err := real(o)
 		return &unmodifiable{p}, err
 	}
@@ -135,7 +135,7 @@ func TestCallsOfAnExchange(t *testing.T) {
 	onLoop(t, s.loops[0], func() {
 		l := s.loops[0]
 		got := l.reactor.TakeCounts()
-		got.Bytes, got.Waits = 0, 0
+		got.Bytes = 0
 		if want := (reactor.Counts{Reads: 2, Writes: 2}); got != want || l.count.events != 2 || l.count.useless != 0 {
 			t.Errorf("%+v, %d events, %d of them useless; want %+v, 2 and 0", got, l.count.events, l.count.useless, want)
 		}

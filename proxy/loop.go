@@ -56,7 +56,7 @@ type loop struct {
 
 // newLoop opens a poller. The caller runs the loop in a goroutine.
 func newLoop(s *Server) (*loop, error) {
-	poller, err := s.sys.openPoller(*s.opts.Load())
+	poller, err := s.sys.openPoller(reactor.PollerOptions{WatchRuntime: len(s.loops) == 0})
 	if err != nil {
 		return nil, fmt.Errorf("open poller: %w", err)
 	}

@@ -153,7 +153,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	}, func() float64 { return float64(s.admission.limit()) })
 	m.unspliced = prometheus.NewCounter(counter("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left."))
 	m.events = prometheus.NewCounterVec(counter("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done."), []string{"outcome"})
-	m.calls = prometheus.NewCounterVec(counter("loop_system_calls_total", "System calls of the event loops, by call. Waits are counted with event_loop: epoll only."), []string{"call"})
+	m.calls = prometheus.NewCounterVec(counter("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted."), []string{"call"})
 	m.touch()
 	return m, m.register()
 }
@@ -246,7 +246,7 @@ func (m *metrics) add(c *counts) {
 	m.events.WithLabelValues("used").Add(float64(c.events - c.useless))
 	m.events.WithLabelValues("useless").Add(float64(c.useless))
 	for call, n := range map[string]uint64{
-		"wait": c.loop.Waits, "control": c.loop.Controls, "read": c.loop.Reads, "write": c.loop.Writes, "splice": c.loop.Splices,
+		"control": c.loop.Controls, "read": c.loop.Reads, "write": c.loop.Writes, "splice": c.loop.Splices,
 	} {
 		m.calls.WithLabelValues(call).Add(float64(n))
 	}

@@ -105,12 +105,6 @@ type Options struct {
 	Inherited []net.Listener
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
-	// EventLoop is the poller of the loops. Default gnet's.
-	EventLoop EventLoop
-	// SpareProcessors is of use to EventLoopEpoll only. It is how many processors (GOMAXPROCS) this proxy's loops leave to all
-	// else in the process. Above zero, loops wait without the Go scheduler and keep theirs
-	// meanwhile (see reactor.OpenEpoll), which is cheapest. Default 0: they do not.
-	SpareProcessors int
 	// MaxRequestBytes bounds the size field of a request. Default 256 MiB: above every
 	// sane socket.request.max.bytes (Kafka's default is 100 MiB) and below what TLS or
 	// HTTP bytes read as.

@@ -444,8 +444,8 @@ func TestBudgetOfAnEndlessFlow(t *testing.T) {
 	small := newEcho(t)
 	s := unstarted(t, small.dial, rewrite.Rules{}, func(o *Options) { o.MaxPipes = -1 })
 	events := &delivering{}
-	s.sys.openPoller = func(o Options) (_ reactor.Poller, err error) {
-		events.Poller, err = openPoller(o)
+	s.sys.openPoller = func(o reactor.PollerOptions) (_ reactor.Poller, err error) {
+		events.Poller, err = reactor.OpenGnet(o)
 		return events, err
 	}
 	if err := s.Start(); err != nil {

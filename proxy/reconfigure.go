@@ -135,7 +135,7 @@ func (e *endpoint) leadsTo(next *endpoint) bool {
 }
 
 // Reconfigure replaces the endpoints and the limits of a running server, or returns an error
-// and changes nothing. Loops, EventLoop, SpareProcessors, MaxPipes, Logger and Registerer stay
+// and changes nothing. Loops, MaxPipes, Logger and Registerer stay
 // as they are.
 //
 // Sockets stay open where an endpoint has the address of a previous one, and so do sessions. Their
@@ -150,7 +150,7 @@ func (s *Server) Reconfigure(opts Options) error {
 		return errors.New("the proxy is stopping")
 	}
 	old := s.opts.Load()
-	opts.Loops, opts.EventLoop, opts.SpareProcessors, opts.MaxPipes = old.Loops, old.EventLoop, old.SpareProcessors, old.MaxPipes
+	opts.Loops, opts.MaxPipes = old.Loops, old.MaxPipes
 	opts.Logger, opts.Registerer, opts.Inherited = old.Logger, old.Registerer, nil
 	sessions, err := opts.complete()
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 // kernel's, to have calls fail that do so rarely, and to do without sockets and goroutines.
 type system struct {
 	reactor.System
-	// openPoller opens a loop's poller; see the function of that name.
-	openPoller func(Options) (reactor.Poller, error)
+	// openPoller opens a loop's poller.
+	openPoller func(reactor.PollerOptions) (reactor.Poller, error)
 	// spawn runs f in a goroutine that is counted.
 	spawn func(work *sync.WaitGroup, f func())
 	// now is the clock, where the time of the last tick is too coarse.
@@ -24,5 +24,5 @@ type system struct {
 
 // kernel is the real system.
 func kernel() system {
-	return system{System: reactor.Kernel(), openPoller: openPoller, spawn: (*sync.WaitGroup).Go, now: time.Now}
+	return system{System: reactor.Kernel(), openPoller: reactor.OpenGnet, spawn: (*sync.WaitGroup).Go, now: time.Now}
 }

@@ -30,7 +30,7 @@ func allEndpoints(c *config.Config, to clusters, tls *certs.Store, fallbacks *sn
 	return all
 }
 
-// proxyOptions returns all options except the endpoints and the event loops.
+// proxyOptions returns all options except the endpoints.
 func proxyOptions(c *config.Config, log *slog.Logger, metrics prometheus.Registerer) proxy.Options {
 	pipes := c.Limits.MaxPipes
 	if pipes == 0 {

@@ -211,7 +211,7 @@ func TestUpstreamOptions(t *testing.T) {
 func TestDefaultsAreAccepted(t *testing.T) {
 	c := config.Defaults()
 	c.Upstream.BootstrapServers = []config.HostPort{{Host: "127.0.0.1", Port: 1}}
-	g, err := newGateway(&c, nil, 0, nil, &Streams{Err: queued(t, io.Discard)})
+	g, err := newGateway(&c, nil, nil, &Streams{Err: queued(t, io.Discard)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ type setup struct {
 
 // newGateway returns a gateway that does not listen yet, except on inherited sockets. The caller
 // closes it.
-func newGateway(cfg *config.Config, load func() (*config.Config, error), loops int, inherited []net.Listener, streams *Streams) (*gateway, error) {
+func newGateway(cfg *config.Config, load func() (*config.Config, error), inherited []net.Listener, streams *Streams) (*gateway, error) {
 	g := &gateway{load: load, level: &slog.LevelVar{}, recent: &recentLines{}, lines: streams.Err, metrics: newRegistry(), trace: streams.Trace}
 	g.level.Set(logLevel(cfg.Log.Level))
 	g.log = keepRecent(newQueuedLogger(cfg.Log.Format, g.level, streams.Err), g.recent)
@@ -66,10 +66,7 @@ func newGateway(cfg *config.Config, load func() (*config.Config, error), loops i
 		return nil, err
 	}
 	opts := g.options(first)
-	opts.Loops, opts.Inherited = loops, inherited
-	if cfg.EventLoop == config.EventLoopEpoll {
-		opts.EventLoop, opts.SpareProcessors = proxy.EventLoopEpoll, loops // serve sets GOMAXPROCS to twice the loops
-	}
+	opts.Inherited = inherited
 	if g.server, err = proxy.New(opts); err != nil {
 		first.to.close()
 		return nil, err
@@ -171,7 +168,6 @@ func fixedKeys(old, next *config.Config) []string {
 		name      string
 		old, next any
 	}{
-		{"event_loop", old.EventLoop, next.EventLoop},
 		{"admin", old.Admin, next.Admin},
 		{"log.format", old.Log.Format, next.Log.Format},
 		{"limits.max_pipes", old.Limits.MaxPipes, next.Limits.MaxPipes},

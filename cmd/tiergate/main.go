@@ -43,6 +43,9 @@ const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffs
 Begin with "tiergate-loadtest demo". Then write a configuration, try it with "tiergate check" and run it with "tiergate serve".`
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "serve" {
+		slowSysmon() // before signals are handled, which takes threads
+	}
 	stop, done := program.StopAtSignals()
 	code := run(os.Args[1:], stop, os.Stdout, splitStderr())
 	done()

@@ -111,7 +111,7 @@ func TestReloadCommand(t *testing.T) {
 	for _, c := range []struct{ old, with, want string }{
 		{"bootstrap:", "bootstrop:", "bootstrop"},
 		{fmt.Sprintf(":%d-%d\"", more+1, more+1), fmt.Sprintf(":%d-%d\"", more+1, more+2), "address already in use"},
-		{"upstream:", "event_loop: epoll\nupstream:", `a running process cannot change event_loop: run "tiergate upgrade"`},
+		{"upstream:", "limits: {max_pipes: 3}\nupstream:", `a running process cannot change limits.max_pipes: run "tiergate upgrade"`},
 		{"upstream: {", "upstream: {tls: {insecure_skip_verify: true}, ", "the new settings of upstream do not work, and the previous ones do"},
 		{`bootstrap_servers: ["127.0.0.1:`, `bootstrap_servers: ["127.0.0.2:`, "the new settings of upstream do not work, and the previous ones do"},
 	} {

@@ -14,7 +14,6 @@ import (
 	"os"
 	"os/signal"
 	"reflect"
-	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
@@ -94,13 +93,6 @@ func (c *ServeCmd) run(from *predecessor, stop program.Stop, streams *Streams) e
 		_, err := fmt.Fprintf(streams.Out, "\n%s is valid; no port was opened. Next: tiergate check --config %s\n", c.Config, c.Config)
 		return err
 	}
-	loops := runtime.GOMAXPROCS(0)
-	if cfg.EventLoop == config.EventLoopEpoll {
-		// Each of these loops occupies one of Go's processors while it waits. Accepting,
-		// dialing and TLS handshakes get as many processors again; the kernel schedules them
-		// all on the machine's CPUs.
-		runtime.GOMAXPROCS(2 * loops)
-	}
 	// Go kills a process that writes to standard output or standard error after the reader
 	// has closed the pipe, unless this signal is ignored. Then the write fails with EPIPE.
 	signal.Ignore(syscall.SIGPIPE)
@@ -113,7 +105,7 @@ func (c *ServeCmd) run(from *predecessor, stop program.Stop, streams *Streams) e
 		}()
 		streams.Trace = &proxy.Trace{Client: c.Trace, Write: func(line []byte) { _, _ = lines.Write(line) }}
 	}
-	return serve(cfg, load, from, loops, stop, streams)
+	return serve(cfg, load, from, stop, streams)
 }
 
 const (
@@ -185,9 +177,9 @@ func heapLimit(buffered int64, used heap, container uint64) int64 {
 }
 
 // serve runs the proxy of cfg until stop, or until another process has taken over. load reads
-// the configuration again. loops is proxy.Options.Loops.
-func serve(cfg *config.Config, load func() (*config.Config, error), from *predecessor, loops int, stop program.Stop, streams *Streams) error {
-	g, err := newGateway(cfg, load, loops, from.listeners, streams)
+// the configuration again.
+func serve(cfg *config.Config, load func() (*config.Config, error), from *predecessor, stop program.Stop, streams *Streams) error {
+	g, err := newGateway(cfg, load, from.listeners, streams)
 	if err != nil {
 		return err
 	}

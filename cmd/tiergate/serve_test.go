@@ -100,7 +100,7 @@ func TestHealthOfEventLoops(t *testing.T) {
 	var out lockedBuffer
 	stderr := queued(t, io.Discard)
 	go func() {
-		ended <- serve(cfg, nil, &predecessor{}, 0, program.Stop{Soon: ctx, Now: t.Context()}, &Streams{Out: &out, Err: stderr, Trace: trace})
+		ended <- serve(cfg, nil, &predecessor{}, program.Stop{Soon: ctx, Now: t.Context()}, &Streams{Out: &out, Err: stderr, Trace: trace})
 	}()
 	await(t, "the map", func() bool { return out.String() != "" })
 	health := func(want int) {
@@ -147,7 +147,7 @@ func TestServeLeavesNothingRunning(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- serve(cfg, nil, &predecessor{}, 0, program.Stop{Soon: ctx, Now: t.Context()}, &Streams{Out: &out, Err: stderr})
+		ended <- serve(cfg, nil, &predecessor{}, program.Stop{Soon: ctx, Now: t.Context()}, &Streams{Out: &out, Err: stderr})
 	}()
 	await(t, "the map", func() bool { return out.String() != "" })
 	client, err := net.Dial("tcp", cfg.Listeners[0].Bootstrap.String())

@@ -117,7 +117,7 @@ upstream:
 	ended := make(chan error, 1)
 	stderr := queued(t, &g.log)
 	go func() {
-		ended <- serve(cfg, load, &predecessor{}, 0, program.Stop{Soon: ctx, Now: ctx}, &Streams{Out: &out, Err: stderr})
+		ended <- serve(cfg, load, &predecessor{}, program.Stop{Soon: ctx, Now: ctx}, &Streams{Out: &out, Err: stderr})
 	}()
 	t.Cleanup(func() {
 		cancel()

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package reactor moves bytes between sockets without a goroutine for each: event loops,
-// pollers, connections with TLS, and pipes in the kernel. It knows nothing of Kafka.
+// their poller, connections with TLS, and pipes in the kernel. It knows nothing of Kafka.
 //
 // # How it is used
 //
@@ -32,7 +32,7 @@
 //
 // Loop.Post, Loop.Stop, Handshake, Detach and Socket.Reset may be called by any goroutine,
 // everything else by the loop's only. So there are no locks. The package starts no goroutine, and
-// has no clock: the owner calls Tick about once a second.
+// has no ticker: the owner calls Tick about once a second.
 //
 // # Errors
 //

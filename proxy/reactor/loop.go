@@ -32,8 +32,8 @@ type Task interface {
 
 // Counts are what a loop has done.
 type Counts struct {
-	// Waits are system calls for events, Controls those that change what is waited for.
-	Waits, Controls uint64
+	// Controls are system calls that change what is waited for.
+	Controls uint64
 	// Reads and Writes are those of sockets, Splices those between a socket and a pipe.
 	Reads, Writes, Splices uint64
 	// Bytes is what the latter have moved; a splice from a socket and one to a socket count both.

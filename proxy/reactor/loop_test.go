@@ -28,8 +28,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type runningLoop struct{ *Loop }
 
 // startLoop runs a loop until the end of the test.
-func startLoop(t *testing.T, p Poller) runningLoop {
+func startLoop(t *testing.T) runningLoop {
 	t.Helper()
+	p, err := OpenGnet(PollerOptions{WatchRuntime: true})
+	if err != nil {
+		t.Fatal(err)
+	}
 	sys := Kernel()
 	l := runningLoop{NewLoop(p, &sys, 2)}
 	var running sync.WaitGroup
@@ -150,21 +154,6 @@ func (r *relay) Run() {
 	r.from.loop.Schedule(r)
 }
 
-// pollers are the pollers of this platform.
-func pollers(t *testing.T, f func(t *testing.T, p Poller)) {
-	for name, open := range map[string]func() (Poller, error){
-		"gnet": OpenGnet, "epoll": func() (Poller, error) { return OpenEpoll(false) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			p, err := open()
-			if err != nil {
-				t.Fatal(err)
-			}
-			f(t, p)
-		})
-	}
-}
-
 // Bytes pass from one connection to the other in order, each once, and so does the end: read and
 // written, through pipes, and with TLS on the side that sends.
 func TestRelay(t *testing.T) {
@@ -172,43 +161,41 @@ func TestRelay(t *testing.T) {
 	for i := range want {
 		want[i] = byte(i / 251)
 	}
-	pollers(t, func(t *testing.T, p Poller) {
-		l := startLoop(t, p)
-		for _, how := range []string{"copied", "spliced", "TLS"} {
-			r := &relay{splices: how == "spliced" && CanSplice}
-			from, sender := pair(t)
-			to, reader := pair(t)
-			var layer *TLS
-			if how == "TLS" {
-				layer, sender = greet(t, from, sender)
+	l := startLoop(t)
+	for _, how := range []string{"copied", "spliced", "TLS"} {
+		r := &relay{splices: how == "spliced" && CanSplice}
+		from, sender := pair(t)
+		to, reader := pair(t)
+		var layer *TLS
+		if how == "TLS" {
+			layer, sender = greet(t, from, sender)
+		}
+		l.open(t, &r.to, to, nil, r)
+		l.open(t, &r.from, from, layer, r)
+		var sending sync.WaitGroup
+		sending.Go(func() {
+			if _, err := sender.Write(want); err != nil {
+				t.Error(err)
 			}
-			l.open(t, &r.to, to, nil, r)
-			l.open(t, &r.from, from, layer, r)
-			var sending sync.WaitGroup
-			sending.Go(func() {
-				if _, err := sender.Write(want); err != nil {
-					t.Error(err)
-				}
-				_ = sender.(interface{ CloseWrite() error }).CloseWrite()
-			})
-			got, err := io.ReadAll(reader)
-			sending.Wait()
-			if err != nil || !bytes.Equal(got, want) {
-				t.Errorf("%s: got %d bytes and %v, want the %d that were sent", how, len(got), err, len(want))
-			}
-			l.do(t, func() {
-				if r.err != nil {
-					t.Errorf("%s: %v", how, r.err)
-				}
-				r.from.Close()
-				r.to.Close()
-			})
+			_ = sender.(interface{ CloseWrite() error }).CloseWrite()
+		})
+		got, err := io.ReadAll(reader)
+		sending.Wait()
+		if err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s: got %d bytes and %v, want the %d that were sent", how, len(got), err, len(want))
 		}
 		l.do(t, func() {
-			if s := l.State(); s.Conns != 0 || s.Pipes != s.IdlePipes {
-				t.Errorf("left: %+v", s)
+			if r.err != nil {
+				t.Errorf("%s: %v", how, r.err)
 			}
+			r.from.Close()
+			r.to.Close()
 		})
+	}
+	l.do(t, func() {
+		if s := l.State(); s.Conns != 0 || s.Pipes != s.IdlePipes {
+			t.Errorf("left: %+v", s)
+		}
 	})
 }
 
@@ -271,15 +258,13 @@ func TestUnsentBytes(t *testing.T) {
 
 // A task that schedules itself runs once a round, and others are not kept waiting.
 func TestSchedule(t *testing.T) {
-	pollers(t, func(t *testing.T, p Poller) {
-		l := startLoop(t, p)
-		e := &endless{loop: l.Loop}
-		l.do(t, e.Run)
-		for range 3 {
-			l.do(t, func() {}) // runs although there is always a task
-		}
-		l.do(t, func() { e.over = true })
-	})
+	l := startLoop(t)
+	e := &endless{loop: l.Loop}
+	l.do(t, e.Run)
+	for range 3 {
+		l.do(t, func() {}) // runs although there is always a task
+	}
+	l.do(t, func() { e.over = true })
 }
 
 // endless is a task without an end.

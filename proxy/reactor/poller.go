@@ -4,7 +4,7 @@
 package reactor
 
 // Poller reports which sockets of a loop changed, and runs what other goroutines post.
-// OpenGnet and OpenEpoll open one; tests have their own. All methods but Post and Stop are for
+// OpenGnet opens one; tests have their own. All methods but Post and Stop are for
 // the loop's goroutine.
 type Poller interface {
 	// Add registers a socket for InterestRead, edge-triggered.
@@ -24,6 +24,13 @@ type Poller interface {
 	Count(c *Counts)
 	// Close closes the poller, after Run.
 	Close()
+}
+
+// PollerOptions are the settings of a poller.
+type PollerOptions struct {
+	// WatchRuntime has the loop yield to goroutines as soon as their sockets are ready. One loop of a
+	// process should have it. It has an effect only on Linux.
+	WatchRuntime bool
 }
 
 // Interest is what the poller reports of a socket, beside the end of the peer's direction

@@ -23,32 +23,57 @@ type gnetPoller struct {
 	// none is left.)
 	wakeRead, wakeSend int
 	// controls counts the calls that change what is waited for.
-	controls uint64
+	controls  uint64
+	scheduler *scheduler
+	// runtimePoller is the descriptor of the Go runtime's poller, or -1 if it is not watched.
+	runtimePoller int
+	// yield: other goroutines may wait for the loop's processor. gnet yields only when there is no
+	// event, which may be never.
+	yield bool
 }
 
+// PollerDescriptors is how many descriptors a poller keeps open at most: two of gnet, the wake pipe, and
+// one of the scheduler.
+const PollerDescriptors = 5
+
 // OpenGnet opens gnet's poller, which every platform has.
-func OpenGnet() (Poller, error) {
+func OpenGnet(o PollerOptions) (Poller, error) {
 	gnet, err := netpoll.OpenPoller()
 	if err != nil {
 		return nil, err
 	}
-	p := &gnetPoller{gnet: gnet}
+	p := &gnetPoller{gnet: gnet, wakeRead: -1, wakeSend: -1, runtimePoller: -1}
+	if err := p.open(o); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// open opens and registers the poller's own descriptors.
+func (p *gnetPoller) open(o PollerOptions) (err error) {
 	var fds [2]int
 	if err = unix.Pipe(fds[:]); err != nil {
-		_ = gnet.Close()
-		return nil, fmt.Errorf("open wake pipe: %w", err)
+		return fmt.Errorf("open wake pipe: %w", err)
 	}
 	p.wakeRead, p.wakeSend = fds[0], fds[1]
-	err = gnet.AddRead(&netpoll.PollAttachment{FD: p.wakeRead}, false)
+	err = p.gnet.AddRead(&netpoll.PollAttachment{FD: p.wakeRead}, false)
 	for _, fd := range fds {
 		unix.CloseOnExec(fd)
 		err = errors.Join(err, unix.SetNonblock(fd, true))
 	}
 	if err != nil {
-		p.Close()
-		return nil, fmt.Errorf("wake pipe: %w", err)
+		return fmt.Errorf("wake pipe: %w", err)
 	}
-	return p, nil
+	if p.scheduler, err = openScheduler(); err != nil || !o.WatchRuntime {
+		return err
+	}
+	// If it is not found, goroutines wait as in any Go program whose processors are busy.
+	if fd, found := p.scheduler.runtimePoller(); found {
+		p.runtimePoller = fd
+		return p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true)
+	}
+	return nil
 }
 
 // Close closes the poller, after run.
@@ -56,6 +81,9 @@ func (p *gnetPoller) Close() {
 	_ = unix.Close(p.wakeRead)
 	_ = unix.Close(p.wakeSend)
 	_ = p.gnet.Close()
+	if p.scheduler != nil {
+		p.scheduler.close()
+	}
 }
 
 // Post has f run between events, after what was posted before. Safe for any goroutine.
@@ -64,6 +92,7 @@ func (p *gnetPoller) Post(f func()) error {
 	// High priority keeps all tasks in one queue, and so in order.
 	return p.gnet.Trigger(queue.HighPriority, func(any) error {
 		f()
+		p.yield = true // f may have started or woken a goroutine
 		return nil
 	}, nil)
 }
@@ -88,13 +117,21 @@ func (p *gnetPoller) Count(c *Counts) {
 // Run calls event for each socket that changed, and again when Again was called.
 func (p *gnetPoller) Run(event func(fd int, e Edges), again func()) error {
 	err := p.gnet.Polling(func(fd int, ev netpoll.IOEvent, flags netpoll.IOFlags) error {
-		if fd != p.wakeRead {
-			event(fd, edgesOfGnet(ev, flags))
-			return nil
+		if p.yield {
+			p.yield = false
+			p.scheduler.yield()
 		}
-		var drop [8]byte
-		_, _ = unix.Read(p.wakeRead, drop[:])
-		again()
+		switch fd {
+		case p.wakeRead:
+			var drop [8]byte
+			_, _ = unix.Read(p.wakeRead, drop[:])
+			again()
+		case p.runtimePoller:
+			p.scheduler.yield()
+			p.yield = true // to the goroutines that this has made runnable
+		default:
+			event(fd, edgesOfGnet(ev, flags))
+		}
 		return nil
 	})
 	if errors.Is(err, gneterrors.ErrEngineShutdown) {

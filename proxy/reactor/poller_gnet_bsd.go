@@ -10,9 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// OpenEpoll opens gnet's poller: epoll is Linux's.
-func OpenEpoll(bool) (Poller, error) { return OpenGnet() }
-
 // Add registers a socket for both directions, always: kqueue reports them apart.
 func (p *gnetPoller) Add(fd int) error {
 	p.controls++

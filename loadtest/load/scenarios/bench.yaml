@@ -10,7 +10,6 @@ clusters:
 targets:
   - {name: direct, kind: direct}
   - {name: tiergate, kind: tiergate, baseline: direct}
-  - {name: tiergate-epoll, kind: tiergate, baseline: direct, config: {event_loop: epoll}}
   - {name: haproxy, kind: haproxy, baseline: direct}
   - {name: nginx, kind: nginx, baseline: direct}
   - {name: io.Copy, kind: copy, baseline: direct}
@@ -41,7 +40,7 @@ phases:
       - {name: metadata-64x8, kind: frames, api: metadata, clients: 64, requests_in_flight: 8}
   - name: tls
     one_by_one: true
-    targets: [tiergate, tiergate-epoll, haproxy, nginx, io.Copy]
+    targets: [tiergate, haproxy, nginx, io.Copy]
     rounds: 11
     warm_up: 150ms
     duration: 400ms
@@ -52,13 +51,13 @@ phases:
   # Here the duration is the most that the work may take.
   - name: idle
     one_by_one: true
-    targets: [tiergate, tiergate-epoll, haproxy, nginx, io.Copy]
+    targets: [tiergate, haproxy, nginx, io.Copy]
     rounds: 2
     duration: 1m
     workloads:
       - {name: idle-1000, kind: frames-idle, frame: 200, clients: 1000}
       # io.Copy keeps two pipes for each client: 54,000 descriptors are more than many machines allow.
-      - {name: idle-9000, kind: frames-idle, frame: 200, clients: 9000, targets: [tiergate, tiergate-epoll, haproxy, nginx]}
+      - {name: idle-9000, kind: frames-idle, frame: 200, clients: 9000, targets: [tiergate, haproxy, nginx]}
   - name: stalled
     one_by_one: true
     warm_up: 5s
@@ -73,27 +72,17 @@ bounds:
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1,
      workloads: [down-64KiB-16, up-64KiB-16]}
-  - {text: 'CPU per GB of all three processes, event_loop: epoll', target: tiergate-epoll, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1,
-     workloads: [down-64KiB-16, up-64KiB-16]}
   - {text: 'epoll waits per GB', target: tiergate, figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2,
-     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'epoll waits per GB, event_loop: epoll', target: tiergate-epoll, figure: epoll_waits, by: ratio, against: haproxy, at_most: 1.5,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'system calls per GB', target: tiergate, figure: system_calls, by: ratio, against: haproxy, at_most: 2,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'system calls per GB, event_loop: epoll', target: tiergate-epoll, figure: system_calls, by: ratio, against: haproxy, at_most: 1.5,
-     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'useless events per GB', target: tiergate, figure: useless_events, by: value, at_most: 100,
-     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'useless events per GB, event_loop: epoll', target: tiergate-epoll, figure: useless_events, by: value, at_most: 100,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'ping-pong requests/s', target: tiergate, figure: rate, by: ratio, best_of: [haproxy, nginx], at_least: 0.9,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
   - {text: 'ping-pong CPU per request', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.15,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
   - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1,
-     workloads: [list-offsets-64x8, metadata-64x8]}
-  - {text: 'CPU per request of an API, event_loop: epoll', target: tiergate-epoll, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1,
      workloads: [list-offsets-64x8, metadata-64x8]}
   - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.15,
      workloads: [tls-down-1MiB-16, tls-up-1MiB-16]}

@@ -21,18 +21,17 @@ targets:
   - {name: haproxy, kind: haproxy, baseline: direct}
   - {name: nginx, kind: nginx, baseline: haproxy}
   - {name: tiergate, kind: tiergate, baseline: haproxy}
-  - {name: tiergate-epoll, kind: tiergate, baseline: haproxy, config: {event_loop: epoll}}
 
 phases:
   - name: maximum-produce
-    rounds: 11
+    rounds: 15
     counting: 1
     warm_up: 1s
     duration: 2s
     workloads:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
   - name: maximum-consume
-    rounds: 11
+    rounds: 15
     warm_up: 500ms
     duration: 2s
     workloads:
@@ -40,9 +39,9 @@ phases:
   # HAProxy splices here too, which does not suit small requests: their bounds compare with nginx.
   - name: requests
     one_by_one: true
-    rounds: 15
+    rounds: 31
     warm_up: 250ms
-    duration: 1s
+    duration: 500ms
     workloads:
       - {name: raw-fetch, kind: requests, topic: prepared, clients: 4}
       - {name: list-offsets, kind: requests, api: list-offsets, topic: prepared, clients: 16}
@@ -66,6 +65,14 @@ phases:
     duration: 4s
     workloads:
       - {name: produce-light, kind: produce, clients: 2, partitions: 12, rate: 2000}
+  # New connections while every event loop has traffic.
+  - name: connecting
+    rounds: 5
+    warm_up: 500ms
+    duration: 2s
+    workloads:
+      - {name: produce-beside, kind: produce, clients: 4, partitions: 12, rate: 2000}
+      - {name: connections, kind: connections, clients: 16, rate: 50}
 
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
@@ -73,12 +80,7 @@ bounds:
   - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.1}
   - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1}
   - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
-  - {text: 'throughput, event_loop: epoll', target: tiergate-epoll, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
-  - {text: 'CPU per GB, event_loop: epoll', target: tiergate-epoll, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
-  - {text: 'CPU per GB, event_loop: epoll', target: tiergate-epoll, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.05}
-  - {text: 'CPU per request, event_loop: epoll', target: tiergate-epoll, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1}
-  - {text: 'epoll waits per GB, event_loop: epoll', target: tiergate-epoll, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 1.5}
   - {text: added p50 at half of the maximum (us), target: tiergate, workload: produce-half, figure: p50, by: difference, against: direct, at_most: 100}
   - {text: p99 at half of the maximum beyond the spread of HAProxy's rounds, target: tiergate, workload: produce-half, figure: p99, by: spread, against: haproxy, at_most: 1}
   - {text: p50 at 2000 records a second beyond the spread of HAProxy's rounds, target: tiergate, workload: produce-light, figure: p50, by: spread, against: haproxy, at_most: 1}
-  - {text: 'p50 at 2000 records a second beyond that spread, event_loop: epoll', target: tiergate-epoll, workload: produce-light, figure: p50, by: spread, against: haproxy, at_most: 1}
+  - {text: p50 of a new connection, target: tiergate, workload: connections, figure: p50, by: ratio, against: haproxy, at_most: 2}
