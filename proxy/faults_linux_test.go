@@ -40,6 +40,9 @@ func TestStartWithoutPollers(t *testing.T) {
 	s := unstarted(t, refuse, rewrite.Rules{}, func(o *Options) { o.Loops = 2 })
 	opened := 0
 	s.sys.openPoller = func(o reactor.PollerOptions) (reactor.Poller, error) {
+		if o.WatchRuntime != (opened == 0) {
+			t.Errorf("loop %d has %+v; only the first is to watch the runtime", opened, o)
+		}
 		if opened++; opened == 2 {
 			return nil, unix.EMFILE
 		}

@@ -178,7 +178,7 @@ func (m *metrics) touch() {
 	for _, outcome := range []string{"used", "useless"} {
 		m.events.WithLabelValues(outcome)
 	}
-	for _, call := range []string{"wait", "control", "read", "write", "splice"} {
+	for _, call := range []string{"control", "read", "write", "splice"} {
 		m.calls.WithLabelValues(call)
 	}
 	m.unaccepted.WithLabelValues("local_shortage")

@@ -19,6 +19,8 @@ const (
 	// spareThreads are for signals, the runtime's poller, the log and files. Each processor gets two more:
 	// one that runs on it, and one for a loop that waits.
 	spareThreads = 8
+	// maxProcessors bounds the threads. sysmon is one thread, so with more processors it costs little.
+	maxProcessors = 16
 )
 
 // slowSysmon has the Go runtime's monitor thread (sysmon) wake up every 8 to 18 ms.
@@ -27,12 +29,16 @@ const (
 // wakes up every 20 µs for as long as it finds more to take. That is a fifth of tiergate's CPU time.
 // Go has no setting for it, so the thread gets a large timer slack (prctl(2)).
 //
-// It must run before anything else starts threads. It does nothing in a binary that is linked with cgo,
-// or where prctl is not allowed: tiergate then needs more CPU time, and works the same.
+// It must run before anything else starts threads. sysmon stays as it is in a binary that is linked with
+// cgo, or where prctl is not allowed: tiergate then needs more CPU time, and works the same.
 func slowSysmon() {
+	processors := runtime.GOMAXPROCS(0)
+	if processors > maxProcessors {
+		return
+	}
 	// With one processor, no thread starts another one before it has its slack back. Setting the number
-	// also stops Go from lowering it with the container's limit: each loop needs a processor.
-	processors := runtime.GOMAXPROCS(1)
+	// also stops Go from changing it with the container's limit: each loop needs a processor.
+	runtime.GOMAXPROCS(1)
 	defer runtime.GOMAXPROCS(processors)
 	// Without privileges a thread can only set its own slack, and sysmon runs no goroutine. So all
 	// threads get the large one, and then all that run goroutines take the usual one.

@@ -17,6 +17,7 @@ import (
 // short sleeps, and with them the event loops. With cgo (the race detector) no thread has it.
 func TestOnlySysmonIsSlow(t *testing.T) {
 	s := newServing(t)
+	s.cmd.Env = append(s.cmd.Environ(), "GOMAXPROCS=2")
 	s.start(t)
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", s.cmd.Process.Pid))
 	if err != nil {
@@ -25,8 +26,12 @@ func TestOnlySysmonIsSlow(t *testing.T) {
 	got := map[string]int{}
 	for _, thread := range threads {
 		slack, err := os.ReadFile("/proc/" + thread.Name() + "/timerslack_ns")
-		if errors.Is(err, fs.ErrPermission) && os.Getenv("CI") != "true" {
-			t.Skip("reading the timer slack of other threads needs CAP_SYS_NICE: run this test as root")
+		if errors.Is(err, fs.ErrPermission) {
+			const missing = "this test needs CAP_SYS_NICE: run it as root, and in Docker with --cap-add SYS_NICE"
+			if os.Getenv("CI") != "true" {
+				t.Skip(missing)
+			}
+			t.Fatal(missing)
 		}
 		if err != nil {
 			t.Fatal(err)

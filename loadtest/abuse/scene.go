@@ -144,6 +144,9 @@ limits:
   %s
 `, s.cluster[0].address(), kafka.Loopback(ports[0]), ports[1], ports[3], listener, drainTimeout, s.attack.buffered(), s.attack.limits)
 	o := gate.Options{Binary: binary, Folder: s.folder, Config: config, Admin: s.admin, MaxFiles: s.attack.files}
+	if o.MaxFiles > 0 {
+		o.Env = []string{"GOMAXPROCS=2"} // event loops take descriptors: the same number is left on every machine
+	}
 	if s.attack.stalled {
 		if o.Stderr, err = s.openPipe(); err != nil {
 			return err

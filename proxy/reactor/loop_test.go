@@ -91,15 +91,6 @@ type idle struct{}
 
 func (idle) Event(*Conn, Edges) {}
 
-// connect gives the loop a connection that nobody reads.
-func (l runningLoop) connect(t *testing.T) (*Conn, net.Conn) {
-	t.Helper()
-	ours, peer := pair(t)
-	c := &Conn{}
-	l.open(t, c, ours, nil, idle{})
-	return c, peer
-}
-
 // open gives the loop a connection of package net, as c.
 func (l runningLoop) open(t *testing.T, c *Conn, from net.Conn, layer *TLS, o Owner) {
 	t.Helper()

@@ -8,6 +8,7 @@ package reactor
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	gneterrors "github.com/panjf2000/gnet/v2/pkg/errors"
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
@@ -27,9 +28,35 @@ type gnetPoller struct {
 	scheduler *scheduler
 	// runtimePoller is the descriptor of the Go runtime's poller, or -1 if it is not watched.
 	runtimePoller int
-	// yield: other goroutines may wait for the loop's processor. gnet yields only when there is no
-	// event, which may be never.
+	// runtimeEvents limits the events of runtimePoller that are served.
+	runtimeEvents burst
+	// yield is set when other goroutines may wait for the loop's processor. gnet yields only when there
+	// is no event, which may be never.
 	yield bool
+}
+
+// A burst is at most maxBurst events, each less than burstGap after the one before.
+const (
+	maxBurst = 8
+	burstGap = time.Millisecond
+)
+
+// burst counts the events of a burst. The zero value is ready.
+type burst struct {
+	events int
+	last   time.Time
+}
+
+// allow counts an event, unless the burst is full.
+func (b *burst) allow(now time.Time) bool {
+	if now.Sub(b.last) >= burstGap {
+		b.events = 0
+	}
+	if b.events == maxBurst {
+		return false
+	}
+	b.events, b.last = b.events+1, now
+	return true
 }
 
 // PollerDescriptors is how many descriptors a poller keeps open at most: two of gnet, the wake pipe, and
@@ -68,10 +95,9 @@ func (p *gnetPoller) open(o PollerOptions) (err error) {
 	if p.scheduler, err = openScheduler(); err != nil || !o.WatchRuntime {
 		return err
 	}
-	// If it is not found, goroutines wait as in any Go program whose processors are busy.
-	if fd, found := p.scheduler.runtimePoller(); found {
+	// If it cannot be watched, goroutines wait as in any Go program whose processors are busy.
+	if fd, found := p.scheduler.runtimePoller(); found && p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true) == nil {
 		p.runtimePoller = fd
-		return p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true)
 	}
 	return nil
 }
@@ -117,6 +143,12 @@ func (p *gnetPoller) Count(c *Counts) {
 // Run calls event for each socket that changed, and again when Again was called.
 func (p *gnetPoller) Run(event func(fd int, e Edges), again func()) error {
 	err := p.gnet.Polling(func(fd int, ev netpoll.IOEvent, flags netpoll.IOFlags) error {
+		if fd == p.runtimePoller && !p.runtimeEvents.allow(time.Now()) {
+			// The runtime's epoll can stay readable: only a blocking poll clears the runtime's own
+			// wake-up (netpollBreak). Each yield then causes the next event, so one must be left out.
+			p.yield = false
+			return nil
+		}
 		if p.yield {
 			p.yield = false
 			p.scheduler.yield()

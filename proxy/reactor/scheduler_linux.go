@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxYield is after how long a loop that has yielded runs again, once the goroutine that has its
-	// processor blocks or is preempted. After runtime.Gosched it would wait for all goroutines.
+	// maxYield is how long a loop waits when it yields. It then runs as soon as the running goroutine
+	// blocks or is preempted. After runtime.Gosched it would wait for all goroutines.
 	maxYield = time.Millisecond
 	// searchedDescriptors bounds the search for the runtime's epoll. The runtime opens it for its first
 	// file or timer, so only inherited descriptors and a few others have lower numbers.

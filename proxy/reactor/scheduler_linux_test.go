@@ -4,11 +4,14 @@
 package reactor
 
 import (
+	"encoding/binary"
+	"errors"
 	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
 
+	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
 )
 
@@ -77,6 +80,47 @@ func TestBusyLoopYields(t *testing.T) {
 type taskFunc func()
 
 func (f taskFunc) Run() { f() }
+
+// The runtime's epoll may stay readable after a yield. The loop must not yield again and again then.
+func TestYieldsDoNotRepeat(t *testing.T) {
+	// In place of the runtime's, an epoll with the same eventfd that nobody polls.
+	stuck, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Close(stuck) })
+	l := startLoop(t)
+	p := l.poller.(*gnetPoller)
+	const rounds = 10000
+	left, done := rounds, make(chan struct{})
+	var round taskFunc
+	round = func() {
+		if left--; left == 0 {
+			close(done)
+			return
+		}
+		l.Schedule(round)
+	}
+	l.do(t, func() {
+		err = errors.Join(
+			p.gnet.Delete(p.runtimePoller),
+			unix.EpollCtl(stuck, unix.EPOLL_CTL_ADD, p.scheduler.fd, &unix.EpollEvent{Events: unix.EPOLLIN}),
+			p.gnet.AddRead(&netpoll.PollAttachment{FD: stuck}, true))
+		p.runtimePoller = stuck
+		round()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-done
+	var counter [8]byte
+	if _, err := unix.Read(p.scheduler.fd, counter[:]); err != nil {
+		t.Fatal(err)
+	}
+	if yields := binary.NativeEndian.Uint64(counter[:]); yields > rounds/10 {
+		t.Errorf("%d yields in %d rounds, want a few", yields, rounds)
+	}
+}
 
 // The search for the runtime's epoll leaves other epolls as they were.
 func TestRuntimePollerIsFound(t *testing.T) {

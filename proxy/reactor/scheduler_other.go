@@ -7,8 +7,8 @@ package reactor
 
 import "runtime"
 
-// scheduler lets a loop share its processor with other goroutines. Only on Linux it makes the runtime poll
-// their sockets.
+// scheduler lets a loop share its processor with other goroutines. It makes the runtime poll their sockets
+// only on Linux.
 type scheduler struct{}
 
 func openScheduler() (*scheduler, error) { return &scheduler{}, nil }
