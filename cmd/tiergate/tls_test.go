@@ -451,13 +451,39 @@ func (g *served) shows(t *testing.T, c *tls.Config) string {
 	return conn.ConnectionState().PeerCertificates[0].Subject.CommonName
 }
 
+// gapless is a connection that writes nothing after a failed write. A kgo client that closes may
+// abort the write of a Fetch request. crypto/tls then still sends close_notify, with a gap in the
+// numbers of its records, and tiergate logs "bad record MAC".
+type gapless struct {
+	net.Conn
+	err error
+}
+
+func (g *gapless) Write(p []byte) (n int, err error) {
+	if g.err == nil {
+		n, g.err = g.Conn.Write(p)
+	}
+	return n, g.err
+}
+
 // wantPendingUpload requests -6 of orders-0 with a client that connects to the addresses in
 // responses, and reads the records from there.
 func wantPendingUpload(t *testing.T, g *served, c *tls.Config) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(g.bootstrap), kgo.DialTLSConfig(c), kgo.DisableClientMetrics(),
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err != nil || c == nil {
+			return conn, err
+		}
+		named := c.Clone()
+		if named.ServerName == "" {
+			named.ServerName, _, _ = net.SplitHostPort(address)
+		}
+		return tls.Client(&gapless{Conn: conn}, named), nil
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(g.bootstrap), kgo.Dialer(dial), kgo.DisableClientMetrics(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"orders": {0: kgo.NewOffset().At(4200)}}))
 	if err != nil {
 		t.Fatal(err)
