@@ -196,7 +196,7 @@ func TestOverrides(t *testing.T) {
 	f("pending-upload-storm", "scenario pending-upload-storm compares clusters older and native, which are both kafka:9092 here: "+
 		"choose targets of one of them with --target", Options{Cluster: "kafka:9092"})
 	f("pending-upload-storm", "<nil>", Options{Cluster: "kafka:9092", Targets: []string{"tiergate", "latest-tiered"}})
-	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 4 || len(s.Bounds) != 14 {
+	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 4 || len(s.Bounds) != 9 {
 		t.Errorf("the scenario itself was changed: %+v", s)
 	}
 }
