@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// sysmonSlack is how much longer than it wants the kernel may let sysmon sleep. 3 ms saved half
-	// as much CPU time (docs/gnet.md).
+	// sysmonSlack is how late the kernel may wake sysmon. 3 ms saved only half as much
+	// CPU time (docs/gnet.md).
 	sysmonSlack = 8 * time.Millisecond
 	// usualSlack is the kernel's default.
 	usualSlack = 50 * time.Microsecond
@@ -26,7 +26,7 @@ const (
 // slowSysmon has the Go runtime's monitor thread (sysmon) wake up every 8 to 18 ms.
 //
 // An event loop waits in a system call. sysmon takes the processor (P) of such a thread away, and then
-// wakes up every 20 µs for as long as it finds more to take. That is a fifth of tiergate's CPU time.
+// wakes up every 20 µs for as long as it finds more to take. That is up to a fifth of tiergate's CPU time.
 // Go has no setting for it, so the thread gets a large timer slack (prctl(2)).
 //
 // It must run before anything else starts threads. sysmon stays as it is in a binary that is linked with

@@ -162,7 +162,7 @@ func (p *gnetPoller) Run(event func(fd int, e Edges), again func()) error {
 			p.scheduler.yield()
 			p.yield = true // to the goroutines that this has made runnable
 		default:
-			event(fd, edgesOfGnet(ev, flags))
+			event(fd, edgesOf(ev, flags))
 		}
 		return nil
 	})

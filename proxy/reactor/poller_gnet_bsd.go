@@ -19,9 +19,9 @@ func (p *gnetPoller) Add(fd int) error {
 // Modify does nothing; see add.
 func (*gnetPoller) Modify(int, Interest, Interest) error { return nil }
 
-// edgesOfGnet reads a kqueue event: one filter each, with the end of the peer's direction
+// edgesOf reads a kqueue event: one filter each, with the end of the peer's direction
 // as a flag.
-func edgesOfGnet(ev netpoll.IOEvent, flags netpoll.IOFlags) Edges {
+func edgesOf(ev netpoll.IOEvent, flags netpoll.IOFlags) Edges {
 	failed := netpoll.IsErrorEvent(ev, flags)
 	return Edges{
 		Readable: failed || netpoll.IsReadEvent(ev),

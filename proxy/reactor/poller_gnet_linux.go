@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
+	"golang.org/x/sys/unix"
 )
 
 // Add registers a socket for InterestRead.
@@ -34,5 +35,15 @@ func (p *gnetPoller) Modify(fd int, from, to Interest) error {
 	return errors.Join(p.gnet.Delete(fd), p.gnet.AddWrite(at, true))
 }
 
-// edgesOfGnet reads an event of gnet's poller.
-func edgesOfGnet(ev netpoll.IOEvent, _ netpoll.IOFlags) Edges { return edgesOf(ev) }
+// edgesOf reads an epoll event.
+func edgesOf(ev netpoll.IOEvent, _ netpoll.IOFlags) Edges {
+	failed := ev&(unix.EPOLLERR|unix.EPOLLHUP) != 0
+	return Edges{
+		// A failed socket is Readable: reading tells the error.
+		Readable: failed || ev&(unix.EPOLLIN|unix.EPOLLRDHUP) != 0,
+		Writable: failed || ev&unix.EPOLLOUT != 0,
+		HungUp:   failed || ev&unix.EPOLLRDHUP != 0,
+		Failed:   failed,
+		Urgent:   ev&unix.EPOLLPRI != 0,
+	}
+}

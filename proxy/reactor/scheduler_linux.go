@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxYield is how long a loop waits when it yields. It then runs as soon as the running goroutine
+	// maxYield is the longest wait of a loop that yields. It then runs as soon as the running goroutine
 	// blocks or is preempted. After runtime.Gosched it would wait for all goroutines.
 	maxYield = time.Millisecond
 	// searchedDescriptors bounds the search for the runtime's epoll. The runtime opens it for its first
