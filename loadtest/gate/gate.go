@@ -66,7 +66,18 @@ func New(o Options) (*Gate, error) {
 		o.Log = "tiergate.log"
 	}
 	g := &Gate{options: o}
-	return g, os.WriteFile(g.ConfigPath(), fmt.Appendf(nil, "%sadmin:\n  address: %q\n  control: %t\n", o.Config, o.Admin, o.Control), 0o600)
+	return g, g.Configure(o.Config)
+}
+
+// Configure replaces Options.Config in the file. It applies from the next start or Reload on.
+func (g *Gate) Configure(config string) error {
+	return os.WriteFile(g.ConfigPath(), fmt.Appendf(nil, "%sadmin:\n  address: %q\n  control: %t\n", config, g.options.Admin, g.options.Control), 0o600)
+}
+
+// Reload returns when the process uses the configuration in its file. It needs Options.Control.
+func (g *Gate) Reload(ctx context.Context) error {
+	_, err := request(ctx, http.MethodPost, "http://"+g.options.Admin+"/reload")
+	return err
 }
 
 // Start is New and Gate.Start. The caller must stop or kill the process.
@@ -153,7 +164,11 @@ func (g *Gate) Get(ctx context.Context, path string) (string, error) {
 
 // Get returns a page of any server.
 func Get(ctx context.Context, url string) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	return request(ctx, http.MethodGet, url)
+}
+
+func request(ctx context.Context, method, url string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, nil)
 	if err != nil {
 		return "", err
 	}

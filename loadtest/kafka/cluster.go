@@ -79,6 +79,9 @@ type NodeOptions struct {
 	Properties map[string]string
 	// JVM are more options of this node's Java, beside Options.JVM.
 	JVM []string
+	// Version of Kafka that this node runs, as in a rolling upgrade: Options.Version formats it, and
+	// so decides metadata.version. Default: Options.Version.
+	Version string
 }
 
 // Listener is one more listener of a node.
@@ -185,6 +188,11 @@ func (c *Cluster) launch(ctx context.Context) error {
 	began := time.Now()
 	if err := each(c.nodes, func(n *Node) error { return n.format(ctx) }); err != nil {
 		return err
+	}
+	for _, n := range c.nodes {
+		if err := n.SetVersion(ctx, cmp.Or(n.options.Version, c.jars.Version)); err != nil {
+			return err
+		}
 	}
 	if err := c.StartNodes(ctx); err != nil {
 		return err

@@ -13,6 +13,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -29,9 +31,20 @@ const (
 	Kafka41 = "4.1.1"
 	Kafka42 = "4.2.2"
 	Kafka43 = "4.3.0"
+	Kafka44 = "4.4.0"
 	// KafkaNewest is the newest Kafka that is served.
-	KafkaNewest = "4.4.0"
+	KafkaNewest = Kafka44
 )
+
+// AtLeast reports whether a version of the form 4.1.1 is that of a release or a later one.
+func AtLeast(version string, major, minor int) bool {
+	var numbers []int
+	for part := range strings.SplitSeq(version, ".") {
+		n, _ := strconv.Atoi(part) // Fetch rejects other forms
+		numbers = append(numbers, n)
+	}
+	return slices.Compare(numbers, []int{major, minor}) >= 0
+}
 
 // CacheEnv names the environment variable that moves the cache of jars elsewhere.
 const CacheEnv = "TIERGATE_KAFKA_CACHE"
@@ -187,12 +200,16 @@ type artifact struct{ group, name, version, classifier string }
 // kafka-clients. slf4j-simple prints the brokers' log: Kafka 4 names no backend of
 // slf4j 1.7, and that of 3.9 (reload4j) is left out so that there is one.
 func brokerJars(version string) []byte {
+	tests := "test"
+	if AtLeast(version, 4, 4) {
+		tests = "test-fixtures" // shared test classes have their own jars there
+	}
 	return pom(
 		artifact{"org.apache.kafka", "kafka_2.13", version, ""},
 		artifact{"org.apache.kafka", "kafka-tools", version, ""},
 		artifact{"org.apache.kafka", "kafka-storage", version, ""},
-		artifact{"org.apache.kafka", "kafka-storage", version, "test"},
-		artifact{"org.apache.kafka", "kafka-clients", version, "test"},
+		artifact{"org.apache.kafka", "kafka-storage", version, tests},
+		artifact{"org.apache.kafka", "kafka-clients", version, tests},
 		artifact{"org.slf4j", "slf4j-simple", "1.7.36", ""},
 	)
 }

@@ -157,6 +157,17 @@ func (n *Node) Kill() {
 	}
 }
 
+// Wipe gives a node that is down an empty, newly formatted log directory, like a replaced disk.
+func (n *Node) Wipe(ctx context.Context) error {
+	if n.Running() {
+		return fmt.Errorf("node %d is running", n.options.NodeID)
+	}
+	if err := os.RemoveAll(n.DataDir()); err != nil {
+		return fmt.Errorf("wipe node %d: %w", n.options.NodeID, err)
+	}
+	return n.format(ctx)
+}
+
 // format writes the metadata that a KRaft node wants to find before its first start.
 func (n *Node) format(ctx context.Context) error {
 	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", clusterID, "-c", n.propertiesPath()}})
@@ -254,7 +265,7 @@ func (n *Node) ready(ctx context.Context) error {
 	return n.started()
 }
 
-// Lines of the broker's log, the same in 3.9 to 4.3.
+// Lines of the broker's log, the same in 3.9 to 4.4.
 const (
 	// All listeners are bound. One of them may respond while another still fails to bind,
 	// which ends the broker.
