@@ -4,6 +4,7 @@
 package main
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"time"
@@ -11,36 +12,38 @@ import (
 	"tiergate/internal/program"
 	"tiergate/loadtest/follower"
 	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/report"
 )
 
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
-	Kafka      []string `help:"Kafka versions; each gets three brokers. Default: an older one and a native one." placeholder:"VERSION"`
-	Only       string   `help:"all: the table and the headline; table: small topics, every case; headline: one large topic." enum:"all,table,headline" default:"all"`
+	Kafka      []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
+	Only       string   `help:"all: everything; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate." enum:"all,table,headline,cost" default:"all"`
 	BinaryFlag `embed:""`
 	Out        string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
 }
 
 // Help returns the text for --help.
 func (c *FollowerCmd) Help() string {
-	return `Measures how many bytes an empty replica copies until it is in the ISR, with ListOffsets -6 (KIP-1023) and without. ` +
-		`It starts real brokers with tiered storage (needs Java 17 and Maven), stops one, and simulates its replicas. ` +
-		`They fetch from older brokers through tiergate, and from native ones directly and through tiergate. ` +
-		`All must make the same decisions. docs/follower.md explains the table.
+	return `Wipes a real broker, and measures how many bytes it copies and how long it takes until it is in the ISR, ` +
+		`with replica_bootstrap off and always. The broker then becomes the leader and must deliver the same records as the old one. ` +
+		`It also measures what tiergate on the replication path costs a producer with acks=all. ` +
+		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk. docs/follower.md explains the tables.
 
 Examples:
 
     tiergate-loadtest follower
     tiergate-loadtest follower --only headline --kafka 4.1.1
+    tiergate-loadtest follower --only cost --kafka 4.1.1
 
 Exit codes:
 
-    0   every replica is in sync and complete, with the same decisions on all brokers
+    0   every replica is in sync and complete, and starts at the same offset in all versions
     1   a replica is not, or the run could not start, or failed
     64  invalid command line`
 }
 
-// Run simulates the followers and writes the tables.
+// Run measures the followers and writes the tables.
 func (c *FollowerCmd) Run(stop program.Stop, streams *Streams) error {
 	if len(c.Kafka) == 0 {
 		c.Kafka = []string{kafka.Kafka41, kafka.Kafka43}
@@ -57,21 +60,45 @@ func (c *FollowerCmd) Run(stop program.Stop, streams *Streams) error {
 	if err != nil {
 		return err
 	}
-	options := follower.Options{Versions: c.Kafka, Binary: binary, Logger: slog.New(slog.NewTextHandler(streams.Err, nil))}
-	if c.Only != "table" {
-		options.Cases = append(options.Cases, follower.Headline())
-	}
-	if c.Only != "headline" {
-		options.Cases = append(options.Cases, follower.Cases()...)
-	}
 	if err := os.MkdirAll(c.Out, 0o750); err != nil {
 		return err
 	}
 	began := time.Now()
-	rows, runErr := follower.Run(stop.Soon, options)
+	results, runErr := c.measure(stop.Soon, binary, slog.New(slog.NewTextHandler(streams.Err, nil)))
 	var faults []string
 	if runErr != nil {
 		faults = []string{runErr.Error()}
 	}
-	return write(tables("follower", began, faults, follower.Tables(rows)), c.Out, "", streams, runErr)
+	return write(tables("follower", began, faults, results), c.Out, "", streams, runErr)
+}
+
+// measure returns the tables that --only selects; after an error, those that it has so far.
+func (c *FollowerCmd) measure(ctx context.Context, binary string, log *slog.Logger) ([]report.Table, error) {
+	selected := func(part string) bool { return c.Only == "all" || c.Only == part }
+	options := follower.Options{Versions: c.Kafka, Binary: binary, Logger: log}
+	if selected("headline") {
+		options.Cases = append(options.Cases, follower.Headline())
+	}
+	if selected("table") {
+		options.Cases = append(options.Cases, follower.Cases()...)
+	}
+	var results []report.Table
+	if len(options.Cases) > 0 {
+		rows, err := follower.Run(ctx, options)
+		if results = follower.Tables(rows); err != nil {
+			return results, err
+		}
+	}
+	if !selected("cost") {
+		return results, nil
+	}
+	var costs []follower.Cost
+	for _, version := range c.Kafka {
+		paths, err := follower.MeasureCost(ctx, follower.CostOptions{Version: version, Binary: binary, Logger: log})
+		if err != nil {
+			return append(results, follower.CostTable(costs)), err
+		}
+		costs = append(costs, paths...)
+	}
+	return append(results, follower.CostTable(costs)), nil
 }

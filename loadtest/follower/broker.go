@@ -31,6 +31,8 @@ const heartbeatInterval = 500 * time.Millisecond
 // into the ISR only while its broker is registered and not fenced, and only if the broker
 // epoch of its fetches is that of the registration (KIP-841, KIP-903). All methods are safe
 // for concurrent use.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Broker struct {
 	cluster *kafka.Cluster
 	node    *kafka.Node
@@ -54,6 +56,8 @@ const (
 
 // Register registers the node, fenced, and keeps its session until Close. The node must be
 // down. The client is one of the cluster.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 func Register(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client, node *kafka.Node) (*Broker, error) {
 	req, err := registration(ctx, cluster, client, node)
 	if err != nil {

@@ -16,26 +16,21 @@ type Case struct {
 
 	shape   shape
 	configs map[string]string
-	// build brings a new topic into the state.
+	// build brings a new topic into the state, while the follower runs.
 	build step
-	// seed returns what the replica has when it comes, given the leader's log; nil: nothing.
-	seed func(leader []batch) []batch
-	// between is done after the first Fetch that brought records.
-	between step
-	// waitsFor is what an empty replica waits for under EarliestPendingUpload; "" if nothing.
+	// stale is done while the follower is down, and the replica keeps its log. If it is nil, the
+	// replica is wiped.
+	stale step
+	// changesLeader is true if a third broker becomes the leader while the replica copies.
+	changesLeader bool
+	// waitsFor is what a follower that requests -6 itself may wait for, and unblock ends that wait.
 	waitsFor string
-	// ownLogs is in the exception that Kafka's own follower logs while it waits.
-	ownLogs string
-	// unblock ends that wait.
-	unblock step
-	// maxBytes is replica.fetch.max.bytes; 0: the default.
-	maxBytes int32
-	// changes is true when a catch-up changes the topic, so that each needs its own.
-	changes bool
+	unblock  step
 }
 
 // shape is the size of a topic's log.
 type shape struct {
+	partitions     int32
 	valueSize      int // of a record, in bytes
 	batchRecords   int64
 	segmentBatches int // of a full segment
@@ -43,12 +38,13 @@ type shape struct {
 }
 
 // Headline returns the case whose saving is the headline: most of what the leader has locally is
-// in remote storage too. The segments have 16 MiB.
+// in remote storage too. The segments have 2 MiB, and the active ones are half full.
 func Headline() Case {
+	const batchBytes = 262_125
 	return Case{
-		Name:    "324 MiB: 64 uploaded and gone locally, 256 uploaded and still local, 4 not uploaded",
-		shape:   shape{valueSize: 16*1024 - 16, batchRecords: 16, segmentBatches: 64, activeBatches: 16},
-		configs: partLocal(272_610_000), build: steps(segments(20), active, uploaded(4096)),
+		Name:    "50 partitions, 2250 MiB: 100 uploaded and gone locally, 2100 uploaded and still local, 50 not uploaded",
+		shape:   shape{partitions: 50, valueSize: 16*1024 - 16, batchRecords: 16, segmentBatches: 8, activeBatches: 4},
+		configs: partLocal((21*8 + 4) * batchBytes), build: steps(segments(22), active, uploaded(128)),
 	}
 }
 
@@ -57,14 +53,17 @@ func Headline() Case {
 func Cases() []Case {
 	cases := slices.Concat(emptyCases(), otherCases(), outOfRangeCases())
 	for i := range cases {
-		cases[i].shape = shape{valueSize: 1000, batchRecords: 10, segmentBatches: 10, activeBatches: 5}
+		cases[i].shape = shape{partitions: 1, valueSize: 1000, batchRecords: 10, segmentBatches: 10, activeBatches: 5}
 	}
 	return cases
 }
 
+// smallBatchBytes is the size of a batch in the topics of Cases.
+const smallBatchBytes = 10_151
+
 // keepsThree are the local.retention.bytes that keep three segments and the active one, exactly:
 // 35 batches.
-const keepsThree = 35 * 10_151
+const keepsThree = 35 * smallBatchBytes
 
 // tiered returns the configs of a topic that keeps all segments locally.
 func tiered() map[string]string { return map[string]string{"remote.storage.enable": "true"} }
@@ -81,8 +80,7 @@ func emptyCases() []Case {
 		{
 			// -6 is the log start, and no remote segment holds the offset before it.
 			Name: "nothing uploaded, log start above 0", configs: tiered(), build: steps(active, deleteBefore(25)),
-			waitsFor: "an upload", ownLogs: "Couldn't build the state from remote store",
-			unblock: steps(roll, active, uploaded(25)), changes: true,
+			waitsFor: "an upload", unblock: steps(roll, active, uploaded(25)),
 		},
 		{Name: "uploaded, all still local", configs: tiered(), build: steps(segments(5), active, uploaded(0))},
 		{
@@ -102,13 +100,11 @@ func emptyCases() []Case {
 				segments(5), alter(map[string]string{"segment.ms": "1000", "local.retention.ms": "1000"}),
 				uploaded(500), alter(map[string]string{"segment.ms": strconv.Itoa(segmentMillis), "local.retention.ms": "-2"}),
 			),
-			waitsFor: "a record", ownLogs: "the leader does not know the earliest pending upload offset",
-			unblock: active, changes: true,
 		},
 	}
 }
 
-// otherCases are topics without remote storage, and a leader that changes.
+// otherCases are topics without remote storage, and leaders that change.
 func otherCases() []Case {
 	return []Case{
 		{Name: "remote storage off", build: steps(segments(5), active)},
@@ -117,36 +113,30 @@ func otherCases() []Case {
 			// What is uploaded has several leader epochs, and the leader changes again after the
 			// first records that the replica copied.
 			Name: "leader change while copying", configs: partLocal(keepsThree),
-			build:    steps(segments(2), moveLeader, segments(2), moveLeader, segments(1), active, uploaded(200)),
-			maxBytes: 25_000, // two batches and a part of the third
-			between:  moveLeader, changes: true,
+			build:         steps(segments(2), elect(spareNode), segments(2), elect(leaderNode), segments(1), active, uploaded(200)),
+			changesLeader: true,
+		},
+		{
+			Name: "a leader epoch starts at the first offset that is not uploaded", configs: partLocal(keepsThree),
+			build: steps(segments(5), elect(wipedNode), elect(leaderNode), active, uploaded(200)),
 		},
 	}
 }
 
-// outOfRangeCases are replicas that have something, which neither policy begins anew for.
+// outOfRangeCases are replicas that are not empty.
 func outOfRangeCases() []Case {
-	// tooLong returns the whole log and one batch more of an epoch, which the leader does not
-	// have: what unclean leader election leaves behind.
-	tooLong := func(epoch int32) func([]batch) []batch {
-		return func(leader []batch) []batch {
-			end := leader[len(leader)-1].last + 1
-			return append(leader, batch{first: end, last: end + 9, epoch: epoch})
-		}
-	}
 	return []Case{
 		{
-			Name: "replica ends below the log start", configs: partLocal(keepsThree),
-			build: steps(segments(5), active, uploaded(200), deleteBefore(155), uploaded(200)),
-			seed:  func([]batch) []batch { return []batch{{last: 149}} },
+			Name: "replica ends below the log start", configs: partLocal(keepsThree), build: segments(1),
+			stale: steps(segments(4), active, uploaded(200), deleteBefore(155), uploaded(200)),
 		},
 		{
 			Name: "replica ends above the end, epoch unknown", configs: tiered(),
-			build: steps(segments(5), active, uploaded(0)), seed: tooLong(99),
+			build: steps(segments(5), active, uploaded(0)), stale: extraBatch(99),
 		},
 		{
 			Name: "replica ends above the end, epoch known", configs: tiered(),
-			build: steps(segments(5), active, uploaded(0)), seed: tooLong(0),
+			build: steps(segments(5), active, uploaded(0)), stale: extraBatch(0),
 		},
 	}
 }

@@ -12,10 +12,14 @@ import (
 
 // Epochs is a leader epoch cache: the epochs that have records, ascending, each with the
 // offset that it begins at. Source: LeaderEpochFileCache.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Epochs []kafka.Position
 
 // EpochEnd is a result of OffsetForLeaderEpoch: the largest epoch that is not above the requested
 // one, and its end offset. Both are -1 if there is none.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type EpochEnd struct {
 	Epoch  int32
 	Offset int64

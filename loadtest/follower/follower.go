@@ -15,20 +15,10 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// Policy is where an empty replica of a tiered topic starts to copy.
-type Policy string
-
-const (
-	// EarliestLocal is KIP-405, the default of every broker: at the leader's earliest local
-	// offset (ListOffsets -4).
-	EarliestLocal Policy = "-4"
-	// EarliestPendingUpload is KIP-1023, follower.fetch.last.tiered.offset.enable=true: at
-	// the first offset that is not in remote storage (ListOffsets -6).
-	EarliestPendingUpload Policy = "-6"
-)
-
 // Leader is the broker that a replica fetches from. An error that is a *kerr.Error is the
 // broker's response; any other ends the catch-up.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Leader interface {
 	// Fetch requests records at the replica's end.
 	Fetch(ctx context.Context, request FetchRequest) (Fetched, error)
@@ -39,6 +29,8 @@ type Leader interface {
 }
 
 // FetchRequest is a replica's Fetch of one partition.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type FetchRequest struct {
 	CurrentEpoch     int32 // of the leader, as the replica knows it
 	Offset           int64
@@ -47,6 +39,8 @@ type FetchRequest struct {
 }
 
 // Fetched is the response. LogStart is the leader's, also with an error.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Fetched struct {
 	Batches       []byte
 	HighWatermark int64
@@ -56,23 +50,31 @@ type Fetched struct {
 }
 
 // Finder finds the leader, as a broker's metadata does.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Finder interface {
 	Leader(ctx context.Context) (leader Leader, epoch int32, err error)
 }
 
 // Segment is a segment in remote storage, with the leader epochs up to its end.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Segment struct {
 	First, Last int64
 	Epochs      Epochs
 }
 
 // Remote is the remote storage of the partition.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Remote interface {
 	// Segment returns the segment that holds an offset written under an epoch, if there is one.
 	Segment(offset int64, epoch int32) (Segment, bool, error)
 }
 
 // Follower catches up with a leader. All fields but Between and Wait are required.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Follower struct {
 	Policy Policy
 	// Tiered is whether the topic has remote.storage.enable.
@@ -89,26 +91,6 @@ type Follower struct {
 	leader  Leader
 	epoch   int32
 	outcome Outcome
-}
-
-// Outcome is what a catch-up did. Everything but the durations follows from the leader's log.
-type Outcome struct {
-	// Steps are the decisions, in order. Repeated decisions while the replica waits, and
-	// consecutive fetches of records, are listed once.
-	Steps []string
-	// Start is the first offset that was copied, or would have been.
-	Start int64
-	// LogStart and End are the replica's, in sync.
-	LogStart int64
-	End      int64
-	// CopiedBytes are the record batches that were copied, dropped ones too.
-	CopiedBytes int64
-	// LeaderChanges is the number of leader changes.
-	LeaderChanges int
-	// Waits is how often it fetched again because something was not ready.
-	Waits int
-	// CaughtUp is the time from the first Fetch to the last record, including waits.
-	CaughtUp time.Duration
 }
 
 // errNotReady means that the leader or the remote storage does not have yet what the replica

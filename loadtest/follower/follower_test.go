@@ -364,14 +364,6 @@ func TestWithoutRepeats(t *testing.T) {
 	}
 }
 
-func TestVersionsSince(t *testing.T) {
-	for version, want := range map[string]bool{"3.9.1": false, "4.1.1": false, "4.2.0": true, "4.3.0": true, "4.10.0": true, "5.0.0": true, "x": false} {
-		if got := since(version, 2); got != want {
-			t.Errorf("%s: %v", version, got)
-		}
-	}
-}
-
 // Segments of LocalTieredStorage as it lays them out, one of them not uploaded whole yet.
 func TestLocalRemote(t *testing.T) {
 	dir := t.TempDir()
@@ -386,7 +378,7 @@ func TestLocalRemote(t *testing.T) {
 	} {
 		must(t, os.WriteFile(filepath.Join(folder, name), []byte(content), 0o644))
 	}
-	remote := remoteOf(dir, "orders")
+	remote := LocalRemote(filepath.Join(folder, "*.log"))
 	for _, c := range []struct {
 		offset int64
 		epoch  int32

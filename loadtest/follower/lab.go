@@ -4,18 +4,20 @@
 package follower
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"strings"
+	"slices"
+	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/loadtest/gate"
+	"tiergate/internal/replication"
 	"tiergate/loadtest/kafka"
 )
 
@@ -28,315 +30,283 @@ type Options struct {
 	Cases  []Case
 	// Logger gets the progress.
 	Logger *slog.Logger
+	// Policies are measured one after the other. Default: both.
+	Policies []Policy
+	// Followers are versions of Kafka from 4.3 on, in ascending order. The wiped broker runs each of
+	// them in place of the cluster's version, and requests -6 itself under EarliestPendingUpload.
+	Followers []string
 }
 
-// Row is one catch-up.
+// Policy is where an empty replica of a tiered topic starts to copy.
+type Policy string
+
+const (
+	// EarliestLocal is KIP-405, the default of every broker: at the leader's earliest local
+	// offset (ListOffsets -4). Run sets replica_bootstrap to off for it.
+	EarliestLocal Policy = "-4"
+	// EarliestPendingUpload is KIP-1023: at the first offset that is not in remote storage
+	// (ListOffsets -6). Run sets replica_bootstrap to always for it, or to requested with
+	// Options.Followers.
+	EarliestPendingUpload Policy = "-6"
+)
+
+// Row is the rebuild of one case's replicas.
 type Row struct {
 	Case, Kafka string
 	Path        Path
 	Policy      Policy
 	Outcome
-	// WaitsFor is what the replica had to wait for, in the words of the case, or what Kafka's own
-	// follower logs while it waits; "" if nothing.
+	// WaitsFor is what the replica had to wait for; "" if nothing.
 	WaitsFor string
+	// Follower is the version of the wiped broker, if it is one of Options.Followers.
+	Follower string
+	// BrokerStart is the part of CaughtUp until the broker and its tiered storage were ready.
+	BrokerStart time.Duration
+}
+
+// Outcome is what a catch-up did. Everything but the durations follows from the leader's log.
+type Outcome struct {
+	// Steps are the decisions, in order; in a Row, those that tiergate logged for partition 0.
+	// Repeated decisions are listed once.
+	Steps []string
+	// Start is the first offset that was copied, or would have been.
+	Start int64
+	// LogStart and End are the replica's, in sync.
+	LogStart int64
+	End      int64
+	// CopiedBytes are the record batches that were copied, of all partitions.
+	CopiedBytes int64
+	// LeaderChanges is the number of leader changes.
+	LeaderChanges int
+	// Waits is how often the replica fetched again because something was not ready. A Row has it
+	// only together with WaitsFor.
+	Waits int
+	// CaughtUp is the time until the replica was in sync, including waits. In a Row it starts with
+	// the broker's process.
+	CaughtUp time.Duration
 }
 
 // Path is how a replica reaches its leader.
 type Path string
 
 const (
-	// Direct and Through are those of a simulated replica.
-	Direct  Path = "directly"
+	// Through is the path of every row of Run.
 	Through Path = "through tiergate"
-	// Own is Kafka's own follower instead: the broker itself, started without any of the topics.
-	// Its Outcome has only Start, which is -1 while it waits.
+	// Direct is a simulated replica without tiergate.
+	//
+	// Deprecated: Run returns no such row.
+	Direct Path = "directly"
+	// Own is Kafka's own follower without tiergate.
+	//
+	// Deprecated: Run returns no such row.
 	Own Path = "by itself"
 )
 
-// Run simulates the followers of every case, version, path and policy, and runs Kafka's own
-// followers too. It returns what it has measured, and an error if a follower has an unexpected
-// log, or they do not all make the same decisions.
+// The nodes of a cluster. The third one runs only if a case needs another leader.
+const (
+	leaderNode int32 = 1 + iota
+	wipedNode
+	spareNode
+)
+
+// Run rebuilds the replicas of every case, version and policy on a real broker. It returns what it
+// has measured, and an error if a replica does not join the ISR, delivers other records than the old
+// leader, or starts at different offsets in different versions.
 func Run(ctx context.Context, o Options) ([]Row, error) {
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if len(o.Policies) == 0 {
+		o.Policies = []Policy{EarliestLocal, EarliestPendingUpload}
+	}
+	if i := slices.IndexFunc(o.Followers, func(v string) bool { return !kafka.AtLeast(v, 4, 3) }); i >= 0 {
+		return nil, fmt.Errorf("invalid follower version %q: want 4.3.0 or later", o.Followers[i])
+	}
 	var rows []Row
 	for _, version := range o.Versions {
-		l := &lab{version: version, log: o.Logger}
-		err := l.open(ctx, o.Binary)
-		if err == nil {
-			err = l.run(ctx, o.Cases)
-		}
-		rows = append(rows, l.rows...)
-		if err = errors.Join(err, l.close()); err != nil {
-			return rows, err
+		l := &lab{options: o, version: version}
+		err := l.run(ctx)
+		if rows = append(rows, l.rows...); err != nil {
+			return rows, fmt.Errorf("cluster of Kafka %s: %w", version, err)
 		}
 	}
 	return rows, unequal(rows)
 }
 
-// lab is a cluster of three brokers of which one is played, and tiergate in front of it.
+// lab is the cluster of one version.
 type lab struct {
+	options Options
 	version string
-	log     *slog.Logger
-	dir     string
-	cluster *kafka.Cluster
+	cluster *replication.Cluster
 	client  *kgo.Client
-	gate    *gate.Gate
-	through string  // tiergate's bootstrap address
-	broker  *Broker // nil while the node itself runs
-	topics  []*topic
+	topics  int // created so far
 	rows    []Row
 }
 
-// playedNode is the node that is stopped; its replicas are simulated.
-const playedNode int32 = 3
-
-// open starts everything.
-func (l *lab) open(ctx context.Context, binary string) (err error) {
-	if l.dir, err = os.MkdirTemp("", "tiergate-follower-"); err != nil {
-		return err
-	}
-	properties := kafka.Undisturbed()
-	// No partition of it may go with the node that is stopped.
-	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "3"
-	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
-	// Leaders change only where a case says so.
-	properties["auto.leader.rebalance.enable"] = "false"
-	l.cluster, err = kafka.Launch(ctx, kafka.Options{
-		Version: l.version, TieredStorage: kafka.TieredStorageOn, Logger: l.log, Dir: l.dir,
-		Nodes: []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2}, {NodeID: playedNode}}, Properties: properties,
-	})
-	if err != nil {
-		return err
-	}
-	if l.client, err = l.cluster.Client(); err != nil {
-		return err
-	}
-	if err := l.cluster.Node(playedNode).Stop(ctx); err != nil {
-		return err
-	}
-	if l.broker, err = Register(ctx, l.cluster, l.client, l.cluster.Node(playedNode)); err != nil {
-		return err
-	}
-	return l.startGate(ctx, binary)
+// round is one start of the wiped broker.
+type round struct {
+	cases    []Case
+	policy   Policy
+	follower string // one of Options.Followers, or ""
 }
 
-// startGate runs tiergate with one listener in front of all nodes.
-func (l *lab) startGate(ctx context.Context, binary string) error {
-	ports, err := kafka.FreePorts(4)
-	if err != nil {
-		return err
+// requests reports whether the follower requests -6 itself.
+func (r round) requests() bool { return r.follower != "" && r.policy == EarliestPendingUpload }
+
+func (r round) mode() replication.Mode {
+	switch {
+	case r.policy == EarliestLocal:
+		return replication.Off
+	case r.requests():
+		return replication.Requested
 	}
-	l.through = kafka.Loopback(ports[0])
-	l.gate, err = gate.Start(ctx, gate.Options{Binary: binary, Folder: l.dir, Config: fmt.Sprintf(`
-upstream:
-  bootstrap_servers: ["%s"]
-listeners:
-  - name: followers
-    bootstrap: %q
-    nodes: "127.0.0.1:%d-%d"
-    first_node_id: 1
-    advertised_host: "127.0.0.1"
-`, strings.Join(l.cluster.BootstrapServers(), `", "`), l.through, ports[1], ports[3])})
-	return err
+	return replication.Always
 }
 
-// close ends everything and removes the files.
-func (l *lab) close() error {
-	var errs []error
-	if l.broker != nil {
-		errs = append(errs, l.broker.Close())
+// rounds puts cases of one shape together, so that small topics do not wait for a large one.
+func rounds(o Options) []round {
+	var groups [][]Case
+	for _, c := range o.Cases {
+		i := slices.IndexFunc(groups, func(g []Case) bool { return g[0].shape == c.shape })
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], c)
 	}
-	if l.gate != nil {
-		errs = append(errs, l.gate.Stop())
+	followers := o.Followers
+	if len(followers) == 0 {
+		followers = []string{""}
 	}
-	for _, t := range l.topics {
-		t.producer.Close()
-	}
-	if l.client != nil {
-		l.client.Close()
-	}
-	if l.cluster != nil {
-		l.cluster.Close()
-	}
-	return errors.Join(append(errs, os.RemoveAll(l.dir))...)
-}
-
-// since reports whether a version of Kafka is at least 4.minor.
-func since(version string, minor int) bool {
-	var a, b int
-	_, err := fmt.Sscanf(version, "%d.%d", &a, &b)
-	return err == nil && (a > 4 || a == 4 && b >= minor)
-}
-
-// way is how replicas catch up.
-type way struct {
-	path   Path
-	policy Policy
-}
-
-// ways returns the ways of a version. One that does not support -6 is tested only through
-// tiergate, and its own followers have only one policy.
-func ways(version string) []way {
-	var all []way
-	if since(version, 2) {
-		all = []way{{Direct, EarliestLocal}, {Direct, EarliestPendingUpload}}
-	}
-	all = append(all, way{Through, EarliestLocal}, way{Through, EarliestPendingUpload}, way{Own, EarliestLocal})
-	if since(version, 3) {
-		all = append(all, way{Own, EarliestPendingUpload})
+	var all []round
+	for _, follower := range followers {
+		for _, cases := range groups {
+			for _, policy := range o.Policies {
+				all = append(all, round{cases: cases, policy: policy, follower: follower})
+			}
+		}
 	}
 	return all
 }
 
-// catchUp is one that is to be done.
-type catchUp struct {
-	Case
-	way
-	topic *topic
-}
-
-// run does all catch-ups of the cases, one after the other.
-func (l *lab) run(ctx context.Context, cases []Case) error {
-	all, err := l.plan(ctx, cases)
-	if err != nil {
+func (l *lab) run(ctx context.Context) (err error) {
+	options := replication.Options{Version: l.version, Binary: l.options.Binary, Logger: l.options.Logger}
+	if slices.ContainsFunc(l.options.Cases, func(c Case) bool { return c.changesLeader }) {
+		options.Brokers = int(spareNode)
+	}
+	if l.cluster, err = replication.Launch(ctx, options); err != nil {
 		return err
 	}
-	for i, c := range all {
-		measure, prepare := l.simulate, l.leaveISRs
-		if c.path == Own {
-			measure, prepare = l.watchOwn, l.startOwn
+	defer l.cluster.Close()
+	if l.client, err = l.cluster.Client(kgo.ProduceRequestTimeout(kafka.WaitTimeout)); err != nil {
+		return err
+	}
+	defer l.client.Close()
+	for _, r := range rounds(l.options) {
+		if err := l.rebuild(ctx, r); err != nil {
+			return fmt.Errorf("replica_bootstrap %s, follower %s: %w\nthe follower logged:\n%s",
+				r.mode(), cmp.Or(r.follower, l.version), err, l.cluster.Node(wipedNode).LogTail())
 		}
-		var row Row
-		if i == 0 || c.way != all[i-1].way {
-			err = prepare(ctx, c.policy)
-		}
-		if err == nil {
-			row, err = measure(ctx, c)
-		}
-		if err != nil {
-			return fmt.Errorf("case %q, policy %s, Kafka %s %s: %w", c.Name, c.policy, l.version, c.path, err)
-		}
-		row.Case, row.Kafka, row.Path, row.Policy = c.Name, l.version, c.path, c.policy
-		l.log.Info("in sync", "kafka", l.version, "path", string(c.path), "case", c.Name, "policy", string(c.policy),
-			"start", row.Start, "bytes", row.CopiedBytes, "took", row.CaughtUp.Round(time.Millisecond).String())
-		l.rows = append(l.rows, row)
 	}
 	return nil
 }
 
-// buildsAtOnce bounds how many topics are built at the same time.
-const buildsAtOnce = 8
+// rebuild runs one round on topics of its own, because a rebuild changes leader epochs and logs.
+func (l *lab) rebuild(ctx context.Context, r round) error {
+	var topics []*topic
+	for _, c := range r.cases {
+		l.topics++
+		topics = append(topics, newTopic(l.cluster, l.client, fmt.Sprintf("follower-%03d", l.topics), c))
+	}
+	node := l.cluster.Node(wipedNode)
+	l.options.Logger.Info("filling topics", "kafka", l.version, "replica_bootstrap", string(r.mode()), "topics", len(topics))
+	if err := forAll(ctx, topics, func(ctx context.Context, t *topic) error { return steps(create, t.build)(ctx, t) }); err != nil {
+		return err
+	}
+	if err := l.wipe(ctx, topics); err != nil {
+		return err
+	}
+	if err := forAll(ctx, topics, whileDown); err != nil {
+		return err
+	}
+	if err := l.configure(ctx, r); err != nil {
+		return err
+	}
+	launched := time.Now()
+	if err := node.Start(ctx); err != nil {
+		return err
+	}
+	row := Row{Kafka: l.version, Follower: r.follower, Path: Through, Policy: r.policy, BrokerStart: time.Since(launched)}
+	if err := forAll(ctx, topics, func(ctx context.Context, t *topic) error {
+		t.row = row
+		return t.catchUp(ctx, r, launched)
+	}); err != nil {
+		return err
+	}
+	for _, t := range topics {
+		l.options.Logger.Info("in sync", "kafka", l.version, "follower", node.Version(), "case", t.Name, "replica_bootstrap", string(r.mode()),
+			"start", t.row.Start, "bytes", t.row.CopiedBytes, "took", t.row.CaughtUp.Round(time.Millisecond).String())
+		l.rows = append(l.rows, t.row)
+	}
+	if err := forAll(ctx, topics, verify); err != nil {
+		return err
+	}
+	deleted, err := l.cluster.Admin().DeleteTopics(ctx, names(topics)...)
+	return cmp.Or(err, deleted.Error())
+}
 
-// topicPrefix begins the names of all topics.
-const topicPrefix = "follower-"
+// wipe stops the follower. It loses its whole disk, unless a case needs what its replica has.
+func (l *lab) wipe(ctx context.Context, topics []*topic) error {
+	empty := slices.DeleteFunc(slices.Clone(topics), func(t *topic) bool { return t.stale != nil })
+	if len(empty) == len(topics) {
+		return l.cluster.WipeDisk(ctx, wipedNode, names(topics)...)
+	}
+	if err := l.cluster.WipeTopics(ctx, wipedNode, names(empty)...); err != nil {
+		return err
+	}
+	return l.cluster.AwaitOutOfISR(ctx, wipedNode, names(topics)...)
+}
 
-// plan returns all catch-ups, those of one way after each other, and brings their topics into the
-// states of the cases.
-func (l *lab) plan(ctx context.Context, cases []Case) ([]catchUp, error) {
-	builds, ctx := errgroup.WithContext(ctx)
-	builds.SetLimit(buildsAtOnce)
-	built := make(map[string]*topic)
-	topicOf := func(c Case) *topic {
-		if t := built[c.Name]; t != nil && !c.changes {
-			return t
+// configure prepares tiergate and the stopped follower for a round.
+func (l *lab) configure(ctx context.Context, r round) error {
+	node := l.cluster.Node(wipedNode)
+	fetchBytes := 1 << 20 // Kafka's default
+	if slices.ContainsFunc(r.cases, func(c Case) bool { return c.changesLeader }) {
+		// The leader sends a throttled replica one response for each quota window, about 11 s. With
+		// one batch in each, the copy is not complete before the leader changes.
+		fetchBytes = smallBatchBytes
+		rate := []kadm.AlterConfig{{Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}
+		altered, err := l.cluster.Admin().AlterBrokerConfigs(ctx, rate, leaderNode)
+		for _, a := range altered {
+			err = errors.Join(err, a.Err)
 		}
-		t := newTopic(l.cluster, l.client, fmt.Sprintf("%s%03d", topicPrefix, len(l.topics)), c.shape)
-		l.topics, built[c.Name] = append(l.topics, t), t
-		builds.Go(func() error {
-			if err := steps(create(c.configs), c.build)(ctx, t); err != nil {
-				return fmt.Errorf("case %q: %w", c.Name, err)
+		if err != nil {
+			return fmt.Errorf("throttle the leader: %w", err)
+		}
+	}
+	return errors.Join(
+		l.cluster.SetMode(ctx, r.mode()),
+		node.SetVersion(ctx, cmp.Or(r.follower, l.version)),
+		node.SetProperty(replication.LastTieredOffset, strconv.FormatBool(r.requests())),
+		node.SetProperty("replica.fetch.max.bytes", strconv.Itoa(fetchBytes)),
+	)
+}
+
+// forAll does a step for all topics at the same time.
+func forAll(ctx context.Context, topics []*topic, do step) error {
+	group, ctx := errgroup.WithContext(ctx)
+	for _, t := range topics {
+		group.Go(func() error {
+			if err := do(ctx, t); err != nil {
+				return fmt.Errorf("case %q: %w", t.Name, err)
 			}
 			return nil
 		})
-		return t
 	}
-	var all []catchUp
-	for _, w := range ways(l.version) {
-		for _, c := range cases {
-			if w.path != Own || c.seed == nil {
-				all = append(all, catchUp{Case: c, way: w, topic: topicOf(c)})
-			}
-		}
-	}
-	return all, builds.Wait()
+	return group.Wait()
 }
 
-// leaveISRs removes the simulated replicas from all ISRs and allows them again: the controller
-// fences their broker meanwhile.
-func (l *lab) leaveISRs(ctx context.Context, _ Policy) error {
-	if err := l.broker.Fence(ctx); err != nil {
-		return err
+func names(topics []*topic) []string {
+	var all []string
+	for _, t := range topics {
+		all = append(all, t.name)
 	}
-	for _, t := range l.topics {
-		if err := t.producer.InSync(ctx, OutOfISR); err != nil {
-			return err
-		}
-	}
-	return l.broker.Unfence(ctx)
-}
-
-// simulate simulates one replica, waits until it is in the ISR, and verifies it.
-func (l *lab) simulate(ctx context.Context, c catchUp) (Row, error) {
-	replica := new(Replica)
-	if c.seed != nil {
-		log, err := c.topic.localLog(ctx)
-		if err != nil {
-			return Row{}, err
-		}
-		for _, b := range c.seed(log) {
-			replica.add(b)
-		}
-	}
-	peers := &Peers{Bootstrap: l.through, Topic: c.topic.name, As: l.broker.Identity(), MaxBytes: c.maxBytes}
-	if c.path == Direct {
-		peers.Bootstrap = l.cluster.BootstrapServers()[0]
-	}
-	defer peers.Close()
-	remote := remoteOf(l.cluster.RemoteDir(), c.topic.name)
-	outcome, err := c.follower(replica, peers, remote).CatchUp(ctx)
-	if err != nil {
-		return Row{}, err
-	}
-	row := Row{Outcome: outcome}
-	if outcome.Waits > outcome.LeaderChanges {
-		row.WaitsFor = c.waitsFor
-	}
-	if err := peers.InSync(ctx, InISR); err != nil {
-		return row, err
-	}
-	if err := c.topic.verify(ctx, replica, peers, remote); err != nil {
-		return row, fmt.Errorf("after %q: %w", outcome.Steps, err)
-	}
-	return row, nil
-}
-
-// waitsBeforeUnblock is how often a replica must have waited in vain before the case helps
-// it: that it waits is what the case shows.
-const waitsBeforeUnblock = 3
-
-// backoff is what a replica waits before it fetches again. A broker's
-// replica.fetch.backoff.ms is 1000.
-const backoff = 100 * time.Millisecond
-
-// follower returns the follower of the catch-up.
-func (c catchUp) follower(replica *Replica, peers *Peers, remote Remote) *Follower {
-	f := &Follower{Policy: c.policy, Tiered: c.configs["remote.storage.enable"] == "true", Finder: peers, Remote: remote, Replica: replica}
-	if c.between != nil {
-		f.Between = func(ctx context.Context) error { return c.between(ctx, c.topic) }
-	}
-	waits := 0
-	f.Wait = func(ctx context.Context, why error) error {
-		if !movedLeader(why) {
-			waits++
-		}
-		if waits == waitsBeforeUnblock && c.unblock != nil {
-			waits++ // once
-			return c.unblock(ctx, c.topic)
-		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-		}
-		return nil
-	}
-	return f
+	return all
 }

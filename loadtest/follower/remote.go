@@ -17,12 +17,9 @@ import (
 // LocalRemote is partition 0 of a topic in the remote storage of the launcher's clusters,
 // LocalTieredStorage: one folder per topic partition, and in it for every segment a .log file, a
 // .leader_epoch_checkpoint file and others. Its value is the pattern of the .log files.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type LocalRemote string
-
-// remoteOf returns the remote storage of a topic in Cluster.RemoteDir.
-func remoteOf(dir, topic string) LocalRemote {
-	return LocalRemote(filepath.Join(dir, "*", topic+"-0-*", "*.log"))
-}
 
 // Segment looks for the segment in the folder. Uploads go on; one that is not whole yet is
 // none, as it is for the broker's metadata.

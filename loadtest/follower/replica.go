@@ -12,6 +12,8 @@ import (
 // Replica is the log that a follower has: the record batches that came from the leader, without
 // their records, and the leader epoch cache. The zero value is an empty replica. One goroutine
 // may use it.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Replica struct {
 	// Epochs is the leader epoch cache, of the batches and, after Restore, of what is in remote
 	// storage only.

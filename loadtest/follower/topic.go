@@ -5,8 +5,11 @@ package follower
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,8 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/codec"
-	"tiergate/loadtest/fault"
+	"tiergate/internal/replication"
 	"tiergate/loadtest/kafka"
 )
 
@@ -26,39 +28,59 @@ import (
 // never by size or waiting, so that every segment ends where it should.
 const segmentMillis = 10 * 60 * 1000
 
-// topic is a topic of one partition, with a replica on each node.
+// topic is the topic of a case. All its partitions have the same offsets.
 type topic struct {
-	name     string
-	shape    shape
-	cluster  *kafka.Cluster
-	client   *kgo.Client // of the cluster
-	producer *Peers
-	now      time.Time // timestamp of the next batch
+	Case
+
+	name    string
+	cluster *replication.Cluster
+	client  *kgo.Client
+	leader  int32
+	now     time.Time // timestamp of the next batch
 	// The log start offset, the end of the last full segment, and the log end offset.
 	start, rolled, end int64
+	// What a follower that is not wiped had when it stopped, and where that ended.
+	kept    replication.LocalLog
+	keptEnd int64
+	row     Row
 }
 
-func newTopic(cluster *kafka.Cluster, client *kgo.Client, name string, s shape) *topic {
-	return &topic{
-		name: name, shape: s, cluster: cluster, client: client, now: time.Now().Add(-24 * time.Hour),
-		producer: &Peers{Bootstrap: cluster.BootstrapServers()[0], Topic: name},
+func newTopic(cluster *replication.Cluster, client *kgo.Client, name string, c Case) *topic {
+	return &topic{Case: c, name: name, cluster: cluster, client: client, leader: leaderNode, now: time.Now().Add(-24 * time.Hour)}
+}
+
+// poll is kafka.Poll with the usual time limit.
+func poll(ctx context.Context, what string, cond func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
+	defer cancel()
+	return kafka.Poll(ctx, what, cond)
+}
+
+func create(ctx context.Context, t *topic) error {
+	configs := map[string]string{"segment.ms": strconv.Itoa(segmentMillis), "retention.ms": "-1", "min.insync.replicas": "1"}
+	maps.Copy(configs, t.configs)
+	replicas := []int32{leaderNode, wipedNode}
+	if t.changesLeader {
+		replicas = append(replicas, spareNode)
 	}
-}
-
-// create creates the topic. The played node must be fenced, so that it does not lead.
-func create(configs map[string]string) step {
-	return func(ctx context.Context, t *topic) error {
-		all := map[string]string{"segment.ms": strconv.Itoa(segmentMillis), "retention.ms": "-1", "min.insync.replicas": "1"}
-		maps.Copy(all, configs)
-		return t.cluster.CreateTopic(ctx, t.name, 1, int16(len(t.cluster.Nodes())), all)
+	if err := t.cluster.CreateAssigned(ctx, t.name, t.shape.partitions, replicas, configs); err != nil {
+		return err
 	}
+	return t.cluster.AwaitISR(ctx, wipedNode, t.name)
 }
 
-// append produces batches.
+// append produces batches to every partition.
 func (t *topic) append(ctx context.Context, batches int) error {
 	for range batches {
-		batch := newBatch(int(t.shape.batchRecords), t.shape.valueSize, t.now.UnixMilli())
-		if err := kafka.Poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) error { return t.produce(ctx, batch) }); err != nil {
+		var pending []kmsg.ProduceRequestTopicPartition
+		for p := range t.shape.partitions {
+			pending = append(pending, kmsg.ProduceRequestTopicPartition{Partition: p, Records: t.nextBatch()})
+		}
+		err := poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) (err error) {
+			pending, err = t.produce(ctx, pending)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 		t.end += t.shape.batchRecords
@@ -66,24 +88,34 @@ func (t *topic) append(ctx context.Context, batches int) error {
 	return nil
 }
 
-// produce sends one batch and checks its offset. A leader may not know yet that it leads.
-func (t *topic) produce(ctx context.Context, batch []byte) error {
-	if _, _, err := t.producer.Leader(ctx); err != nil {
-		return err
+func (t *topic) nextBatch() []byte {
+	return newBatch(int(t.shape.batchRecords), t.shape.valueSize, t.now.UnixMilli())
+}
+
+// produce sends batches, and returns those that failed: a leader may not know yet that it leads.
+func (t *topic) produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) ([]kmsg.ProduceRequestTopicPartition, error) {
+	metadata, err := kafka.TopicMetadata(ctx, t.client, t.name)
+	if err != nil {
+		return batches, err
 	}
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(kafka.WaitTimeout.Milliseconds()) // a batch that is sent again is there twice
-	partition := kmsg.ProduceRequestTopicPartition{Records: batch}
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: t.name, TopicID: t.producer.topicID, Partitions: []kmsg.ProduceRequestTopicPartition{partition}}}
-	resp, err := t.producer.leader.request(ctx, req)
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: t.name, TopicID: metadata.TopicID, Partitions: batches}}
+	resp, err := req.RequestWith(ctx, t.client.Broker(int(t.leader)))
 	if err != nil {
-		return err
+		return batches, err
 	}
-	got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-	if got.ErrorCode == 0 && got.BaseOffset != t.end {
-		return fmt.Errorf("got offset %d, not %d", got.BaseOffset, t.end)
+	for _, got := range resp.Topics[0].Partitions {
+		switch {
+		case got.ErrorCode != 0:
+			err = kerr.ErrorForCode(got.ErrorCode)
+		case got.BaseOffset != t.end:
+			err = fmt.Errorf("got offset %d, want %d", got.BaseOffset, t.end)
+		default:
+			batches = slices.DeleteFunc(batches, func(b kmsg.ProduceRequestTopicPartition) bool { return b.Partition == got.Partition })
+		}
 	}
-	return kerr.ErrorForCode(got.ErrorCode)
+	return batches, err
 }
 
 // segments appends full segments.
@@ -102,7 +134,7 @@ func roll(_ context.Context, t *topic) error {
 	return nil
 }
 
-// deleteBefore moves the log start offset.
+// deleteBefore moves the log start offset of partition 0.
 func deleteBefore(offset int64) step {
 	return func(ctx context.Context, t *topic) error {
 		t.start = offset
@@ -110,9 +142,12 @@ func deleteBefore(offset int64) step {
 	}
 }
 
-// moveLeader makes the other running node the leader.
-func moveLeader(ctx context.Context, t *topic) error {
-	return fault.NewLeaderMove(t.client, t.name).Begin(ctx)
+// elect makes a node the leader.
+func elect(node int32) step {
+	return func(ctx context.Context, t *topic) error {
+		t.leader = node
+		return t.cluster.Elect(ctx, node, t.name)
+	}
 }
 
 func alter(configs map[string]string) step {
@@ -122,87 +157,36 @@ func alter(configs map[string]string) step {
 // uploaded waits until all full segments are uploaded and the local log starts at an offset.
 func uploaded(local int64) step {
 	return func(ctx context.Context, t *topic) error {
-		want := map[int64]int64{
-			codec.EarliestTimestamp: t.start, codec.EarliestLocalTimestamp: local, codec.LatestTieredTimestamp: t.rolled - 1, codec.LatestTimestamp: t.end,
-		}
-		return kafka.Poll(ctx, fmt.Sprintf("%s: offsets %v", t.name, want), func(ctx context.Context) error {
-			got := make(map[int64]int64)
-			for timestamp := range want {
-				of, err := t.cluster.ListOffsets(ctx, []string{t.name}, []int32{0}, timestamp)
-				if err != nil {
-					return err
+		want := [...]int64{t.start, local, t.rolled - 1, t.end}
+		return poll(ctx, fmt.Sprintf("%s: offsets %v at -2, -4, -5 and -1", t.name, want), func(ctx context.Context) error {
+			all, err := kafka.LookUp(ctx, t.client, t.name, int(t.shape.partitions))
+			for p, got := range all {
+				if [...]int64{got.Start.Offset, got.Local.Offset, got.Tiered.Offset, got.Last.Offset} != want {
+					return fmt.Errorf("partition %d has %v", p, got)
 				}
-				got[timestamp] = of[t.name][0].Offset
 			}
-			if !maps.Equal(got, want) {
-				return fmt.Errorf("they are %v", got)
-			}
-			return nil
+			return err
 		})
 	}
 }
 
-// localLog returns what the leader has on its disk.
-func (t *topic) localLog(ctx context.Context) ([]batch, error) {
-	_, node, err := t.cluster.LeaderEpoch(ctx, t.name)
-	if err != nil {
-		return nil, err
-	}
-	return readLog(filepath.Join(t.cluster.Node(node).DataDir(), t.name+"-0", "*.log"))
-}
-
-// verify compares a replica with the log of its leader: its batches are the last ones of the
-// leader, remote storage has everything before them, and the leader epochs are the same.
-func (t *topic) verify(ctx context.Context, r *Replica, peers *Peers, remote LocalRemote) error {
-	if r.End() != t.end || r.LogStart != t.start {
-		return fmt.Errorf("the replica is [%d, %d), the log [%d, %d)", r.LogStart, r.End(), t.start, t.end)
-	}
-	local, err := t.localLog(ctx)
-	if err != nil {
-		return err
-	}
-	if from := len(local) - len(r.batches); from < 0 || !slices.Equal(local[from:], r.batches) {
-		return fmt.Errorf("the leader has the batches\n%v\nand the replica\n%v", local, r.batches)
-	}
-	uploaded, err := readLog(string(remote))
-	if err != nil {
-		return err
-	}
-	at := t.start
-	for _, b := range uploaded {
-		if b.first <= at {
-			at = max(at, b.last+1)
+// extraBatch appends a batch to the files of the stopped follower, as an unclean leader election
+// leaves one. The log so far must have only epoch 0.
+func extraBatch(epoch int32) step {
+	return func(_ context.Context, t *topic) error {
+		folder := filepath.Join(t.cluster.Node(wipedNode).DataDir(), t.name+"-0")
+		segment, err := os.OpenFile(filepath.Join(folder, fmt.Sprintf("%020d.log", t.rolled)), os.O_WRONLY|os.O_APPEND, 0)
+		if err != nil {
+			return err
 		}
-	}
-	if at < r.Start() {
-		return fmt.Errorf("the replica begins at %d, and remote storage lacks %d", r.Start(), at)
-	}
-	return verifyEpochs(ctx, r, peers)
-}
-
-// verifyEpochs requests every epoch from the leader and compares the response with the replica's
-// own. The leader also knows epochs without records: they end where the log does.
-func verifyEpochs(ctx context.Context, r *Replica, peers *Peers) error {
-	leader, epoch, err := peers.Leader(ctx)
-	if err != nil {
-		return err
-	}
-	var all []int32
-	for e := range epoch + 1 {
-		all = append(all, e)
-	}
-	ends, err := leader.EpochEnds(ctx, epoch, all)
-	if err != nil {
-		return err
-	}
-	for i, got := range ends {
-		own := r.Epochs.EndOf(all[i], r.End())
-		if all[i] > r.Epochs.Latest() {
-			own = EpochEnd{Epoch: got.Epoch, Offset: r.End()}
+		extra := t.nextBatch()
+		binary.BigEndian.PutUint64(extra, uint64(t.end))
+		binary.BigEndian.PutUint32(extra[batchEpochAt:], uint32(epoch))
+		_, err = segment.Write(extra)
+		if err = errors.Join(err, segment.Close()); err != nil || epoch == 0 {
+			return err
 		}
-		if got != own {
-			return fmt.Errorf("epoch %d: the leader returns %+v; the replica, whose epochs are %v, would return %+v", all[i], got, r.Epochs, own)
-		}
+		// The version, the number of epochs, and each with its first offset.
+		return os.WriteFile(filepath.Join(folder, "leader-epoch-checkpoint"), fmt.Appendf(nil, "0\n2\n0 0\n%d %d\n", epoch, t.end), 0o644)
 	}
-	return nil
 }

@@ -20,6 +20,9 @@ import (
 // clientID of the follower's connections, in brokers' request logs and metrics.
 const clientID = "tiergate-follower"
 
+// playedNode is the node whose membership Peers.InSync waits for.
+const playedNode int32 = 3
+
 // fetchMaxBytes is the default of replica.fetch.response.max.bytes.
 const fetchMaxBytes = 10 << 20
 
@@ -67,6 +70,8 @@ func (s *session) request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 }
 
 // Identity is a replica, by its node id and broker epoch (KIP-903).
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Identity struct {
 	NodeID      int32
 	BrokerEpoch int64
@@ -74,6 +79,8 @@ type Identity struct {
 
 // Peers are the brokers of a cluster, at the addresses in its metadata: their own, or those of a
 // proxy. It is a Finder, and the Leader that it found last. It is not safe for concurrent use.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Peers struct {
 	// Bootstrap is the address for metadata requests.
 	Bootstrap string
@@ -166,7 +173,7 @@ func (p *Peers) Leader(ctx context.Context) (Leader, int32, error) {
 	return p, epoch, err
 }
 
-// InSync waits until the membership of the played node in the ISR is want.
+// InSync waits until the membership of node 3 in the ISR is want.
 func (p *Peers) InSync(ctx context.Context, want Membership) error {
 	return kafka.Poll(ctx, fmt.Sprintf("replica of %s %s", p.Topic, want), func(ctx context.Context) error {
 		_, partition, err := p.metadata(ctx)
@@ -178,12 +185,18 @@ func (p *Peers) InSync(ctx context.Context, want Membership) error {
 }
 
 // Membership is whether a replica is in the ISR, according to the leader and the controller.
+//
+// Deprecated: only the simulated replica needs it; Run measures a real broker.
 type Membership string
 
 const (
 	// InISR is a replica that is in the ISR.
+	//
+	// Deprecated: see Membership.
 	InISR Membership = "in the ISR"
 	// OutOfISR is one that is not.
+	//
+	// Deprecated: see Membership.
 	OutOfISR Membership = "out of the ISR"
 )
 

@@ -4,14 +4,11 @@
 package follower
 
 import (
-	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/follower"
@@ -19,112 +16,128 @@ import (
 	"tiergate/loadtest/report"
 )
 
-func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafka.Kafka43})) }
-
-// want is a row: what a replica copies from where on, in records of the small shape, whose
-// segments hold 100.
-type want struct {
-	start, end map[follower.Policy]int64
+func TestMain(m *testing.M) {
+	os.Exit(stand.Main(m, []string{kafka.Kafka39, kafka.Kafka40, kafka.Kafka41, kafka.Kafka43, kafka.Kafka44}))
 }
 
-// rows are the exact offsets of every case, written down by hand.
-func rows() map[string]want {
-	both := func(local, pending int64) map[follower.Policy]int64 {
-		return map[follower.Policy]int64{follower.EarliestLocal: local, follower.EarliestPendingUpload: pending}
-	}
-	return map[string]want{
-		"nothing uploaded":                               {start: both(0, 0), end: both(50, 50)},
-		"nothing uploaded, log start above 0":            {start: both(20, 50), end: both(50, 100)},
-		"uploaded, all still local":                      {start: both(0, 0), end: both(550, 550)},
-		"uploaded, all still local, log start above 0":   {start: both(150, 500), end: both(550, 550)},
-		"uploaded, part gone locally":                    {start: both(200, 500), end: both(550, 550)},
-		"uploaded, part gone locally, log start above 0": {start: both(200, 500), end: both(550, 550)},
-		"everything uploaded and gone locally":           {start: both(500, 500), end: both(500, 550)},
-		"remote storage off":                             {start: both(0, 0), end: both(550, 550)},
-		"remote storage off, log start above 0":          {start: both(150, 150), end: both(550, 550)},
-		"leader change while copying":                    {start: both(200, 500), end: both(550, 550)},
-		"replica ends below the log start":               {start: both(200, 200), end: both(550, 550)},
-		"replica ends above the end, epoch unknown":      {start: both(550, 550), end: both(550, 550)},
-		"replica ends above the end, epoch known":        {start: both(550, 550), end: both(550, 550)},
+// caseStarts are the first offsets that the replica of a case copies, by replica_bootstrap; under
+// requested the follower sends -6 itself. A segment has 100 records, and a batch 10.
+type caseStarts struct{ off, always, requested, end int64 }
+
+// caseThatWaits is the one case in which a follower that requests -6 stays out of the ISR.
+const caseThatWaits = "nothing uploaded, log start above 0"
+
+func expectedStarts() map[string]caseStarts {
+	return map[string]caseStarts{
+		"nothing uploaded": {0, 0, 0, 50},
+		// After -6 a follower always reads the remote segment before the result, and there is none.
+		caseThatWaits:               {20, 20, 50, 50},
+		"uploaded, all still local": {0, 0, 0, 550},
+		// The log start is local, so the follower does not request -4.
+		"uploaded, all still local, log start above 0":                   {150, 150, 500, 550},
+		"uploaded, part gone locally":                                    {200, 500, 500, 550},
+		"uploaded, part gone locally, log start above 0":                 {200, 500, 500, 550},
+		"everything uploaded and gone locally":                           {500, 500, 500, 500},
+		"remote storage off":                                             {0, 0, 0, 550},
+		"remote storage off, log start above 0":                          {150, 150, 150, 550},
+		"leader change while copying":                                    {200, 500, 500, 550},
+		"a leader epoch starts at the first offset that is not uploaded": {200, 200, 200, 550},
+		// Only an empty replica requests -6.
+		"replica ends below the log start":          {200, 500, 200, 550},
+		"replica ends above the end, epoch unknown": {550, 550, 550, 550},
+		"replica ends above the end, epoch known":   {550, 550, 550, 550},
 	}
 }
 
-// batchBytes is the size of a batch of the small shape: a header of 61 bytes, and ten records
-// of 1009 bytes, of which the value is 1000.
-const batchBytes = 61 + 10*1009
+// caseBatchBytes is the size of a batch: a header of 61 bytes, and ten records of 1009 bytes.
+const caseBatchBytes = 61 + 10*1009
 
-// TestFollowers plays every case before an older broker and a native one. Run itself checks
-// every byte that the replicas end up with, their leader epochs, the ISR, and Kafka's own
-// follower of each version; what is left is to compare the rows with what was written down,
-// and with each other.
+// TestFollowers rebuilds a real broker with the topics of all cases. Run itself checks that every
+// replica joins the ISR, and that as leader it delivers what the old leader did.
 func TestFollowers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
-	defer cancel()
-	followers, err := follower.Run(ctx, follower.Options{
-		Versions: []string{kafka.Kafka41, kafka.Kafka43}, Binary: stand.Binary(), Cases: follower.Cases(),
-		Logger: slog.New(slog.NewTextHandler(os.Stdout, nil)),
+	withRule := []follower.Policy{follower.EarliestPendingUpload}
+	for _, c := range []struct {
+		name, version string
+		policies      []follower.Policy
+		followers     []string
+	}{
+		{"3.9 always", kafka.Kafka39, withRule, nil},
+		{"4.0 always", kafka.Kafka40, withRule, nil},
+		{"4.1 off and always", kafka.Kafka41, []follower.Policy{follower.EarliestLocal, follower.EarliestPendingUpload}, nil},
+		{"4.3 and 4.4 behind 4.1 requested", kafka.Kafka41, withRule, []string{kafka.Kafka43, kafka.Kafka44}},
+		{"4.4 always", kafka.Kafka44, withRule, nil},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			rows, err := follower.Run(t.Context(), follower.Options{
+				Versions: []string{c.version}, Followers: c.followers, Policies: c.policies, Cases: follower.Cases(),
+				Binary: stand.Binary(), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+			})
+			t.Log("\n" + report.Text(&report.Run{Tables: follower.Tables(rows)}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want := len(expectedStarts()) * len(c.policies) * max(1, len(c.followers)); len(rows) != want {
+				t.Errorf("%d rows, want %d", len(rows), want)
+			}
+			for _, row := range rows {
+				checkRebuild(t, row)
+			}
+		})
+	}
+}
+
+func checkRebuild(t *testing.T, r follower.Row) {
+	t.Helper()
+	want, ok := expectedStarts()[r.Case]
+	if !ok {
+		t.Errorf("case %q has no expected offsets", r.Case)
+		return
+	}
+	start, end, waitsFor := want.always, want.end, ""
+	switch {
+	case r.Policy == follower.EarliestLocal:
+		start = want.off
+	case r.Follower != "" && r.Case == caseThatWaits:
+		start, end, waitsFor = want.requested, 100, "an upload" // which takes a second segment
+	case r.Follower != "":
+		start = want.requested
+	}
+	if bytes := (end - start) / 10 * caseBatchBytes; r.Start != start || r.End != end || r.CopiedBytes != bytes || r.WaitsFor != waitsFor {
+		t.Errorf("%q, policy %s, follower %q: copied [%d, %d), %d bytes, waited for %q; want [%d, %d), %d bytes, %q; decisions: %q",
+			r.Case, r.Policy, r.Follower, r.Start, r.End, r.CopiedBytes, r.WaitsFor, start, end, bytes, waitsFor, r.Steps)
+	}
+	if waitsFor != "" {
+		return // the upload may come between the response and its use, so either decision leads to that start
+	}
+	skipped := slices.ContainsFunc(r.Steps, func(step string) bool { return strings.Contains(step, "outcome=skipped") })
+	if skipped != (start > want.off) {
+		t.Errorf("%q, policy %s, follower %q: starts at %d, and at %d without the rule, but tiergate logged %q",
+			r.Case, r.Policy, r.Follower, start, want.off, r.Steps)
+	}
+}
+
+// TestCostComparesBothPaths checks that one path has tiergate in it and the other does not.
+func TestCostComparesBothPaths(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
+	}
+	costs, err := follower.MeasureCost(t.Context(), follower.CostOptions{
+		Version: kafka.Kafka41, Binary: stand.Binary(), Rounds: 1, Records: 5000, PacedRecords: 200,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Log("\n" + report.Text(&report.Run{Tables: follower.Tables(followers)}))
-	own := slices.DeleteFunc(slices.Clone(followers), func(r follower.Row) bool { return r.Path != follower.Own })
-	checkRows(t, slices.DeleteFunc(followers, func(r follower.Row) bool { return r.Path == follower.Own }))
-	checkOwn(t, own)
-}
-
-// checkRows compares every row with what was written down.
-func checkRows(t *testing.T, simulated []follower.Row) {
-	t.Helper()
-	count := make(map[string]int)
-	for _, r := range simulated {
-		w, ok := rows()[r.Case]
-		if !ok {
-			t.Errorf("case %q is not written down here", r.Case)
-			continue
-		}
-		start, end := w.start[r.Policy], w.end[r.Policy]
-		if r.Start != start || r.End != end || r.CopiedBytes != (end-start)/10*batchBytes {
-			t.Errorf("%s %s, %q, policy %s: copied [%d, %d), %d bytes, want [%d, %d), %d bytes", r.Kafka, r.Path, r.Case, r.Policy,
-				r.Start, r.End, r.CopiedBytes, start, end, (end-start)/10*batchBytes)
-		}
-		if requested := slices.ContainsFunc(r.Steps, func(step string) bool { return strings.HasPrefix(step, "-6: ") }); requested && r.Policy != follower.EarliestPendingUpload {
-			t.Errorf("%s %s, %q: requested -6 under policy %s: %q", r.Kafka, r.Path, r.Case, r.Policy, r.Steps)
-		}
-		count[fmt.Sprint(r.Kafka, " ", r.Path, " ", r.Policy)]++
+	t.Log("\n" + report.Text(&report.Run{Tables: []report.Table{follower.CostTable(costs)}}))
+	if len(costs) != 2 || costs[0].Proxied || !costs[1].Proxied || len(costs[0].Rounds) != 1 || len(costs[1].Rounds) != 1 {
+		t.Fatalf("got %+v, want one round of the direct path and one through tiergate", costs)
 	}
-	for _, way := range []string{"4.1.1 through tiergate", "4.3.0 directly", "4.3.0 through tiergate"} {
-		for _, policy := range []follower.Policy{follower.EarliestLocal, follower.EarliestPendingUpload} {
-			if n := count[way+" "+string(policy)]; n != len(rows()) {
-				t.Errorf("%s, policy %s: %d rows, want %d", way, policy, n, len(rows()))
-			}
-		}
+	if direct := costs[0].Rounds[0]; direct.ProxiedBytes != 0 {
+		t.Errorf("tiergate received %d bytes of the direct path, want 0", direct.ProxiedBytes)
 	}
-}
-
-// checkOwn compares Kafka's own followers, which come to every case but those of a replica
-// that has something.
-func checkOwn(t *testing.T, own []follower.Row) {
-	t.Helper()
-	if got, want := len(own), 3*10; got != want {
-		t.Errorf("%d rows of Kafka's own followers, want %d", got, want)
-	}
-	waits := map[string]string{
-		"nothing uploaded, log start above 0":  "Couldn't build the state from remote store",
-		"everything uploaded and gone locally": "the leader does not know the earliest pending upload offset",
-	}
-	for _, o := range own {
-		if says, ok := waits[o.Case]; ok && o.Policy == follower.EarliestPendingUpload {
-			if o.Start != -1 || !strings.Contains(o.WaitsFor, says) {
-				t.Errorf("own follower of %s, %q: begins at %d and says %q, want it to wait and say %q", o.Kafka, o.Case, o.Start, o.WaitsFor, says)
-			}
-			continue
-		}
-		if want := rows()[o.Case].start[o.Policy]; o.Start != want {
-			t.Errorf("own follower of %s, %q, policy %s: begins at %d, want %d", o.Kafka, o.Case, o.Policy, o.Start, want)
-		}
+	if proxied := costs[1].Rounds[0]; proxied.ProxiedBytes < proxied.Bytes {
+		t.Errorf("tiergate received %d bytes, want at least the %d that were acknowledged", proxied.ProxiedBytes, proxied.Bytes)
 	}
 }
