@@ -48,6 +48,9 @@ const (
 	// ApiVersionsFlexible is the first flexible version of ApiVersions' bodies, and the first in
 	// which clients name their software (KIP-511). The response header is never flexible.
 	ApiVersionsFlexible int16 = 3
+	// FetchGuard is the version of Fetch that aborted transactions are looked up with: the first
+	// with zstd, and the last that a leader cannot refer to a follower (KIP-392).
+	FetchGuard int16 = 10
 	// MetadataTopicIDs is the version of Metadata that topic ids are looked up with.
 	MetadataTopicIDs int16 = 12
 )

@@ -43,10 +43,11 @@ func (c *Config) All() []NamedCluster {
 
 // Cluster is one Kafka cluster and its listeners.
 type Cluster struct {
-	Upstream              Upstream              `yaml:"upstream"`
-	Listeners             []Listener            `yaml:"listeners"`
-	EarliestPendingUpload rewrite.PendingUpload `yaml:"earliest_pending_upload"`
-	Tiering               Tiering               `yaml:"tiering"`
+	Upstream              Upstream                 `yaml:"upstream"`
+	Listeners             []Listener               `yaml:"listeners"`
+	EarliestPendingUpload rewrite.PendingUpload    `yaml:"earliest_pending_upload"`
+	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
+	Tiering               Tiering                  `yaml:"tiering"`
 	// Monitor exports how far uploads are; nil: off.
 	Monitor *Monitor `yaml:"monitor"`
 }

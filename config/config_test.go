@@ -214,11 +214,11 @@ func TestFileFaults(t *testing.T) {
 		`or with name and direct`
 	f("{}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("log: {level: info}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
-	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, "+
+	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
 		"tiering, monitor, clusters, limits, log, admin, or remove the key")
-	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, "+
+	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
 		"tiering, monitor, clusters, limits, log, admin")
-	f("just words", `f:1:1: invalid value "just words" (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, `+
+	f("just words", `f:1:1: invalid value "just words" (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
 		"tiering, monitor, clusters, limits, log, admin")
 	f(issue3+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
@@ -277,7 +277,7 @@ func TestKeyFaults(t *testing.T) {
 		"f:12:17: limits.max_inflight: anchors, aliases and tags are not supported: want a decimal integer")
 	f(issue3+"limits:\n  <<: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(issue3+"7: 3\n",
-		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, tiering, monitor, clusters, limits, log, admin`)
+		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin`)
 }
 
 // Inside braces the library splits plain text at a colon.

@@ -89,6 +89,12 @@ listeners:
 #   off             none
 # earliest_pending_upload: auto
 
+# Which followers skip what is in remote storage, where replication passes through tiergate:
+#   requested  those of Kafka 4.3 and later that request it (KIP-1023) while older brokers are left
+#   always     all followers of Kafka 3.9 and later
+#   off        none
+# replica_bootstrap: requested
+
 tiering:
   # How long the remote storage status of a topic is used before it is read again.
   # status_ttl: 1s

@@ -9,6 +9,7 @@ import (
 
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
+	"tiergate/rewrite/pendingupload"
 )
 
 // How many times its size a collected frame takes in memory until it has been dealt with: a
@@ -48,7 +49,7 @@ func (f *flow) mayCollect(n int64) error {
 // one read always has room.
 func (f *flow) grow(n int) bool {
 	need := len(f.partial) + n
-	if need <= cap(f.partial) || len(f.partial) == 0 && (int64(n) == f.left || f.part == partFront) {
+	if need <= cap(f.partial) || f.part == partSkim || len(f.partial) == 0 && (int64(n) == f.left || f.part == partFront) {
 		return true // a front that is there with the first read is not collected
 	}
 	size := int(min(int64(max(need, 2*cap(f.partial))), int64(len(f.partial))+f.left))
@@ -85,6 +86,9 @@ const minFront = 512
 // reaches, and deals with it once it is there. It returns how many bytes of the piece it took.
 // What the window has whole is not copied.
 func (f *flow) collect(piece []byte) (int, error) {
+	if f.part == partSkim {
+		return len(piece), f.skim(piece)
+	}
 	if f.part == partFront && len(f.partial) == 0 {
 		// What follows the front is not to be copied with it.
 		for n := minFront; n < len(piece); n *= 2 {
@@ -129,6 +133,20 @@ func (f *flow) collect(piece []byte) (int, error) {
 		f.join(out)
 	}
 	return len(piece), nil
+}
+
+// skim takes the next piece of a frame of which only the first bytes are kept: less than one read.
+func (f *flow) skim(piece []byte) error {
+	f.left -= int64(len(piece))
+	f.partial = append(f.partial, piece[:min(len(piece), pendingupload.GuardFront-len(f.partial))]...)
+	if f.left > 0 {
+		return nil
+	}
+	front := f.partial
+	f.partial, f.part = nil, partPass
+	out, err := f.handler.collected(front, 0)
+	f.join(out)
+	return err
 }
 
 // look gives the handler what was collected of a frame, or returns errNeedMore.

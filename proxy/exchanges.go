@@ -16,8 +16,8 @@ const (
 	handleFront
 	// handleWalk: it streams to the client, and its end may be changed.
 	handleWalk
-	// handleLookup: it is the response to a lookup request. It is collected whole and never
-	// sent to the client.
+	// handleLookup: it is the response to a lookup request. It is collected, whole unless it is
+	// that to a Fetch, and never sent to the client.
 	handleLookup
 	// handleHandshake: it is a SaslHandshake response of version 0. What follows a success has
 	// no Kafka header.

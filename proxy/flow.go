@@ -54,6 +54,8 @@ const (
 	// partWalk streams to the other side while flow.stream follows its structure; its end
 	// is then collected.
 	partWalk
+	// partSkim is dropped, but for its first bytes, which are collected.
+	partSkim
 )
 
 // Signals of frameHandler.open: the frame is left where it is.
@@ -134,7 +136,8 @@ type frameHandler interface {
 	// the frame. errNeedMore and errStalled mean that nothing was
 	// done and the call will come again; any other error ends the session.
 	open(head []byte) (part, error)
-	// collected is called with a whole frame of partHold, or with the first bytes, at least
+	// collected is called with a whole frame of partHold, with the first bytes of one of partSkim
+	// that has ended, or with the first bytes, at least
 	// the fixed fields, of a frame of partFront, of which more bytes follow; there errNeedMore
 	// wants a call with a longer front. It may change frame, which is the flow's again
 	// afterwards. What it returns takes the place of frame on the flow's other side and may

@@ -37,7 +37,7 @@ func (f *flow) scan(window []byte) (int, error) {
 			}
 			head = at
 		}
-		if f.part != partHold && f.part != partFront {
+		if f.part == partPass || f.part == partWalk {
 			n, err := f.pass(rest)
 			if err != nil {
 				f.emit(window[run:at])
@@ -140,7 +140,7 @@ func (f *flow) streams() int64 {
 		return f.left
 	case partWalk:
 		return f.opaque
-	case partHold, partFront:
+	case partHold, partFront, partSkim:
 	}
 	return 0
 }
@@ -175,7 +175,7 @@ func (f *flow) begin(rest []byte) error {
 		binary.BigEndian.PutUint32(rest, uint32(longer))
 	case partPass:
 		f.bulk = f.splicable(f.left)
-	case partFront:
+	case partFront, partSkim:
 		f.bulk = false
 	}
 	return nil

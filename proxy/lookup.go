@@ -26,6 +26,8 @@ type lookup struct {
 	version int16
 	// size is what the lookup takes in the account of memory.
 	size int64
+	// began is when the machine was made.
+	began time.Time
 	// heard is when the broker responded last, for LookupTimeout; received is what had come from it
 	// at the last tick, in bytes.
 	heard    time.Time
@@ -44,7 +46,7 @@ const minRowBytes = 27
 // supports (KIP-511, KIP-896).
 const apiVersionsKey = 18
 
-// listOffsets deals with a ListOffsets request above the broker's version. What it
+// listOffsets deals with a ListOffsets request that was collected. What it
 // returns goes to the broker. frame is the caller's again afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
 	if len(frame) <= largeFrame {
@@ -87,7 +89,7 @@ func (r *listOffsetsRequest) start(s *session) ([]byte, error) {
 		s.requests.stall = stallLookup
 		return nil, nil
 	case rewrite.LookUp:
-		s.lookup = &lookup{machine: r.machine, version: r.version, heard: s.loop.now}
+		s.lookup = &lookup{machine: r.machine, version: r.version, began: s.loop.now, heard: s.loop.now}
 		s.requests.stall = stallLookup
 		_, err := s.proceed()
 		return nil, err
@@ -185,6 +187,10 @@ func (s *session) requestVersions(frame []byte) error {
 
 // lookupResponse takes the response to a lookup request. What it returns goes to the client.
 func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
+	if s.abandoned > 0 {
+		s.abandoned--
+		return nil, nil
+	}
 	s.lookup.heard = s.loop.now
 	if machine := s.lookup.machine; machine != nil {
 		return s.work(&s.responses, len(frame), func() error {
@@ -333,14 +339,20 @@ func (s *session) resume(err error, proceed func() ([]byte, error)) {
 
 // report counts a request whose response is complete, and passes on what it proved.
 func (s *session) report(m *pendingupload.Machine) {
-	r := m.Report()
 	s.loop.count.responses[keyPlace(codec.KeyListOffsets)]++
-	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.came)
 	if s.traced {
 		s.trace(func(line []byte) []byte {
 			return codec.AppendResponseTrace(line, codec.KeyListOffsets, s.lookup.version, m.Response())
 		})
 	}
+	if replicaID, decisions, ok := m.Decisions(); ok {
+		for _, d := range decisions {
+			s.loop.server.metrics.replicas.observe(s, replicaID, d)
+		}
+		return
+	}
+	r := m.Report()
+	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.came)
 	s.talk.PendingUploadDone(r)
 	s.observeTiered(m)
 }

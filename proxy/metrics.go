@@ -79,6 +79,7 @@ type metrics struct {
 	bytes      *prometheus.CounterVec
 	unmapped   *prometheus.CounterVec
 	lookups    lookupMetrics
+	replicas   *replicaDecisions
 	refused    *prometheus.CounterVec
 	delayed    prometheus.Counter
 	buffered   prometheus.GaugeFunc
@@ -123,6 +124,7 @@ func newMetrics(s *Server) (*metrics, error) {
 			Namespace: "tiergate", Name: "long_stalled_sessions", Help: "Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.",
 		}, []string{"side"}),
 		lookups:  newLookupMetrics(),
+		replicas: newReplicaDecisions(),
 		bytes:    prometheus.NewCounterVec(counter("received_bytes_total", "Bytes received: requests from clients, responses from brokers."), []string{"direction"}),
 		unmapped: prometheus.NewCounterVec(counter("unmapped_nodes_total", "Broker addresses in responses whose node has no address on the listener."), []string{"listener"}),
 	}
@@ -192,7 +194,7 @@ func (m *metrics) touch() {
 func (m *metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		m.sessions, m.opened, m.ended, m.frames, m.bytes, m.unmapped, m.unknown, m.latencies, m.lag, m.stalls, m.stalled, m.long,
-		m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.refused, m.delayed, m.buffered,
+		m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.replicas.partitions, m.refused, m.delayed, m.buffered,
 		m.handshakes, m.pending, m.unaccepted, m.pipes, m.unspliced, m.waits, m.waiting, m.unbound, m.limit, m.events, m.calls,
 	}
 }

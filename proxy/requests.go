@@ -42,7 +42,7 @@ func (s requestHandler) open(head []byte) (part, error) {
 	if e.key == apiVersionsKey || !s.requests.begun {
 		s.identify(head)
 	}
-	request, response, err := s.talk.Request(e.key, e.version)
+	request, response, err := s.treatment(e, head)
 	if err != nil {
 		return 0, err
 	}
@@ -81,6 +81,21 @@ func (s requestHandler) open(head []byte) (part, error) {
 	s.requested(e, head)
 	s.forward(e)
 	return partPass, nil
+}
+
+// treatment says how a request and its response are treated.
+func (s requestHandler) treatment(e exchange, head []byte) (request, response rewrite.Treatment, err error) {
+	request, response, err = s.talk.Request(e.key, e.version)
+	if e.key != codec.KeyListOffsets || request == rewrite.Hold {
+		return request, response, err
+	}
+	switch replica, err := s.talk.HoldsForReplica(head); {
+	case err != nil:
+		return request, response, errNeedMore
+	case replica:
+		request = rewrite.Hold
+	}
+	return request, response, nil
 }
 
 // forward enters a request of the client that is sent to the broker in this piece of work.

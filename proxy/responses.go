@@ -72,6 +72,8 @@ func (s responseHandler) open(head []byte) (part, error) {
 		return partWalk, nil
 	case e.handling == handleFront:
 		return partFront, nil
+	case e.handling == handleLookup && e.key == codec.KeyFetch:
+		return partSkim, nil
 	}
 	return partHold, nil
 }

@@ -72,6 +72,8 @@ type session struct {
 	// the client's frames are now; tokensOwed: the broker may send tokens.
 	handshake, tokens tokens
 	tokensOwed        bool
+	// abandoned is how many of the next responses to lookup requests nobody waits for any more.
+	abandoned int
 	// lookupID is the correlation id of the last lookup request.
 	lookupID int32
 	// cancel ends work off the loop: dialing, looking statuses up.
@@ -530,6 +532,7 @@ func (s *session) tick() {
 		s.end(why, nil)
 		return
 	}
+	s.expireReplica()
 	if s.state != stateOpen {
 		return
 	}

@@ -134,11 +134,13 @@ func (v *Conversation) Learn(version int16, frame []byte) error {
 
 // learn keeps what the rows of a response without an error say.
 func (v *Conversation) learn(rows []versionRow) {
-	offers := codec.NoVersions()
+	offers, fetches := codec.NoVersions(), false
 	for _, r := range rows {
+		fetches = fetches || r.key == codec.KeyFetch && r.min <= codec.FetchGuard && codec.FetchGuard <= r.max
 		offers.Add(r.key, r.min, r.max)
 	}
 	v.broker = brokerVersions{support: v.rules.SupportOf(offers), listOffsets: max(0, offers.ListOffsets.Highest)}
+	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) && offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
 }
 
 // apiVersions changes an ApiVersions response that goes to the client. The rows'

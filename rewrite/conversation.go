@@ -35,6 +35,8 @@ var ErrUnrewritable = errors.New("its response carries broker addresses that can
 type brokerVersions struct {
 	support     Support
 	listOffsets int16
+	// guards: it has the versions of all lookups for a replica.
+	guards bool
 }
 
 // Conversation is the memory that the rules need of one session: what this broker
@@ -130,8 +132,8 @@ func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 	}
 }
 
-// ListOffsets decides about a whole ListOffsets request that Request said to hold. It
-// may change frame in place; for Forward the returned slice, of the same array, is
+// ListOffsets decides about a whole ListOffsets request that Request or HoldsForReplica said to
+// hold. It may change frame in place; for Forward the returned slice, of the same array, is
 // what the broker gets. For NeedVersions it is frame, unchanged.
 // For LookUp the machine is returned and keeps its own copy.
 func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
@@ -139,12 +141,19 @@ func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.M
 	if v.broker.support == SupportUnknown {
 		return NeedVersions, frame, nil, nil
 	}
-	if v.listOffsetsTreatment(version) == Opaque {
+	opaque := v.listOffsetsTreatment(version) == Opaque
+	if replica, _ := v.HoldsForReplica(frame); opaque && !replica { // a whole frame is never short
 		return Forward, frame, nil, nil
 	}
 	r, err := pendingupload.ParseRequest(frame)
 	if err != nil {
 		return Forward, frame, nil, err
+	}
+	if m := v.replicaMachine(r); m != nil {
+		return LookUp, nil, m, nil
+	}
+	if opaque {
+		return Forward, frame, nil, nil
 	}
 	if v.broker.support == SupportMetadataTopic && r.WantsTiered() || r.PendingUpload > 0 && version >= codec.ListOffsetsPendingUpload {
 		m, err := pendingupload.New(r, min(v.broker.listOffsets, codec.ListOffsetsTimeout), v.plan)

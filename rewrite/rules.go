@@ -85,6 +85,8 @@ type Uploads interface {
 type Rules struct {
 	// PendingUpload is the mode of -6.
 	PendingUpload PendingUpload
+	// ReplicaBootstrap is the mode for replicas.
+	ReplicaBootstrap ReplicaBootstrap
 	// Uploads makes -5 and -6 in front of brokers whose ListOffsets ends at 8 (Kafka 3.6 to
 	// 3.8), unless PendingUpload is off. Nil leaves such brokers alone.
 	Uploads Uploads

@@ -29,7 +29,7 @@ func endpoints(c *config.Config, of config.NamedCluster, to dialer, tls *certs.S
 	var all []proxy.Endpoint
 	uploads := uploadsOf(of, to)
 	for _, l := range of.Listeners {
-		rules := &rewrite.Rules{PendingUpload: of.EarliestPendingUpload, Uploads: uploads}
+		rules := &rewrite.Rules{PendingUpload: of.EarliestPendingUpload, ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads}
 		if !l.IsDirect() {
 			rules.Addresses, rules.Unmapped, rules.Nodes = addresses(c, l), l.UnmappedNodes, to
 		}

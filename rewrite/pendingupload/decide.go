@@ -14,6 +14,8 @@ import (
 func (m *Machine) apply(k kind, i int, at point) {
 	complete := m.parts[i].flags&seenLookups == m.stage.seen()
 	switch {
+	case m.replica != nil:
+		m.applyReplica(k, i, at)
 	case m.older != nil:
 		m.older.parts[i].apply(k, at)
 	case k == localStart, m.stage == twoLookups && k == highestRemote:

@@ -143,6 +143,11 @@
 //     read. Only an unclean election that took records back which were uploaded leads there.
 //     It then looks as if nothing was uploaded, and the result is the log start.
 //
+// # Replicas
+//
+// A machine of NewReplica decides where a follower starts, by a rule of its own: see replica.go
+// and guard.go.
+//
 // # Brokers without -5
 //
 // Brokers of Kafka 3.6 to 3.8 end at version 8. In front of them a Machine has another one make

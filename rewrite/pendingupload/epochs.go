@@ -94,6 +94,8 @@ func (m *Machine) epochs(i int) int {
 	switch {
 	case m.parts[i].outcome != stages[m.stage].of:
 		return 0
+	case m.replica != nil:
+		return 1
 	case m.older != nil:
 		return m.older.parts[i].epochs(m.stage)
 	}
@@ -102,7 +104,10 @@ func (m *Machine) epochs(i int) int {
 
 // epoch returns one of them.
 func (m *Machine) epoch(i, k int) int32 {
-	if m.older != nil {
+	switch {
+	case m.replica != nil:
+		return m.result.epochs[i]
+	case m.older != nil:
 		return m.older.parts[i].epoch(m.stage, k)
 	}
 	return m.boundsOf(i).candidate(k, m.width)
@@ -155,7 +160,7 @@ func (r *round) take(i int, row []byte) {
 	if i != r.i {
 		r.end()
 		*r = round{m: m, i: i, requested: m.epochs(i)}
-		if m.older == nil {
+		if m.stage == epochSearch {
 			r.known = m.boundsOf(i)
 		}
 	}
@@ -168,9 +173,12 @@ func (r *round) take(i int, row []byte) {
 		p.fail(unknownServerError)
 	default:
 		e := epochEnd{int32At(row, endEpoch), int64At(row, endEndOffset)}
-		if m.older != nil {
+		switch {
+		case m.replica != nil:
+			m.takeReplicaEnd(i, e)
+		case m.older != nil:
 			m.takeEnd(i, r.taken, r.last, e)
-		} else {
+		default:
 			r.narrow(e)
 		}
 		r.taken++

@@ -9,8 +9,12 @@ import "tiergate/codec"
 // partitions of the table patched. What the machine knows of them is dropped.
 func (m *Machine) finish() {
 	m.patch()
-	m.addMissing()
-	m.count()
+	if m.replica != nil {
+		m.concludeReplica()
+	} else {
+		m.addMissing()
+		m.count()
+	}
 	m.stage, m.sent, m.received = finished, 0, 0
 	m.parts, m.topics, m.result, m.spare = nil, topics{}, column{}, column{}
 	if m.older != nil {
@@ -22,6 +26,9 @@ func (m *Machine) finish() {
 func (m *Machine) patch() {
 	frame := m.response
 	_, err := m.eachRow(frame, listOffsetsLayout(), func(_ *topic, i, off int) {
+		if m.replica != nil && m.parts[i].outcome != withOffset {
+			return
+		}
 		// What the broker refused stays as the broker said it.
 		if code := int16At(frame, off+rowError); code == 0 || m.older != nil && m.parts[i].precedes(code) {
 			m.put(i, frame[off:])
@@ -88,7 +95,7 @@ func (m *Machine) count() {
 				m.report.Codes = map[int16]int{}
 			}
 			m.report.Codes[p.errorCode]++
-		case undecided, searching, doubtful, outdated:
+		case undecided, searching, doubtful, outdated, unguarded:
 			panic("pending upload: finished with a partition undecided")
 		}
 	}

@@ -41,10 +41,11 @@ func headerOf(r *Request) header {
 
 // ownLookup makes the client's own request, in which collect has replaced timestamps, a lookup.
 func (m *Machine) ownLookup() Lookup {
-	frame, times := m.own.Lower(m.version), m.own.times
+	version := min(m.version, m.own.Version) // a replica's may be below that of the other lookups
+	frame, times := m.own.Lower(version), m.own.times
 	codec.PutRequestCorrelationID(frame, 0)
 	m.own = Request{}
-	return Lookup{Key: codec.KeyListOffsets, Version: m.version, Frame: frame, Patient: times}
+	return Lookup{Key: codec.KeyListOffsets, Version: version, Frame: frame, Patient: times}
 }
 
 // lookup returns a ListOffsets request for the undecided partitions.

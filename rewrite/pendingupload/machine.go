@@ -147,6 +147,8 @@ type Machine struct {
 	// latestTiered makes the -5 that this machine looks up, while it does so and if the broker
 	// has none.
 	latestTiered *Machine
+	// replica is nil unless NewReplica made the machine.
+	replica *replica
 }
 
 // New returns a machine for a client's ListOffsets request. version is the highest one of the
@@ -210,6 +212,8 @@ func (m *Machine) Ready() (a Lookup, ok bool) {
 		return m.epochLookup(), true
 	case k == topicIDs:
 		return m.topicIDLookup(), true
+	case k == abortedTransactions:
+		return m.guardLookup(), true
 	case k == m.ownKind && m.own.frame != nil:
 		return m.ownLookup(), true
 	default:
@@ -225,9 +229,9 @@ func (m *Machine) State() State {
 	return stages[m.stage].state
 }
 
-// Step takes a whole response frame, the response to the oldest lookup without one. Its
-// correlation id is the caller's to check. response is the caller's again after the
-// call. After an error the machine is of no further use.
+// Step takes a whole response frame, the response to the oldest lookup without one; of a Fetch
+// response the first GuardFront bytes are enough. Its correlation id is the caller's to check.
+// response is the caller's again after the call. After an error the machine is of no further use.
 func (m *Machine) Step(response []byte) error {
 	if m.broken != nil {
 		return m.broken
@@ -244,7 +248,11 @@ func (m *Machine) Step(response []byte) error {
 	kinds := stages[m.stage].lookups
 	k := kinds[m.received]
 	m.received++
-	if m.broken = m.take(k, response); m.broken != nil {
+	take := m.take
+	if m.replica != nil {
+		take = m.takeForReplica
+	}
+	if m.broken = take(k, response); m.broken != nil {
 		return m.broken
 	}
 	if m.received == len(kinds) {
@@ -261,6 +269,9 @@ func (m *Machine) take(k kind, response []byte) error {
 		return m.takeEpochs(response)
 	case k == topicIDs:
 		return m.takeTopicIDs(response)
+	case k == abortedTransactions:
+		m.takeGuard(response)
+		return nil
 	case k == m.ownKind && m.response == nil:
 		// The first one is the response to the client's own request.
 		m.response = slices.Clone(response)
@@ -364,7 +375,7 @@ func (m *Machine) SetRemoteStorage(of func(topic string) codec.RemoteStorage) {
 	m.advance()
 }
 
-// Response returns, in Done, the whole response frame of version 11 with the client's
+// Response returns, in Done, the whole response frame with the client's
 // correlation id; before that, nil. It belongs to the caller.
 func (m *Machine) Response() []byte {
 	if m.stage != finished {
@@ -387,6 +398,9 @@ func (m *Machine) Size() int64 {
 	}
 	if m.older != nil {
 		size += m.older.size()
+	}
+	if m.replica != nil {
+		size += m.replica.size()
 	}
 	if m.latestTiered != nil {
 		size += m.latestTiered.Size()

@@ -23,6 +23,8 @@ const (
 	doubtful
 	// outdated partitions wait for newer knowledge of what is uploaded: see older.go.
 	outdated
+	// unguarded partitions wait for their Fetch: see guard.go.
+	unguarded
 	// withOffset: the partition has an offset.
 	withOffset
 	// empty partitions have nothing that waits for an upload.

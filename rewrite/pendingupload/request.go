@@ -53,6 +53,8 @@ type Request struct {
 	spans  []span
 	// times: a partition requests the offset of a time.
 	times bool
+	// local: a partition requests -4.
+	local bool
 }
 
 // span is a topic of a request: the place of its name in the frame, and how many of
@@ -86,7 +88,7 @@ func ParseRequest(frame []byte) (Request, error) {
 	}
 	c := codec.NewCursor(frame, codec.Flexible)
 	c.Skip(r.body + replicaAndIsolation)
-	r.parseTopics(&c)
+	r.parseTopics(&c, codec.LatestTieredTimestamp)
 	if r.Version >= codec.ListOffsetsTimeout {
 		r.timeoutOff = c.Off()
 		c.Skip(timeoutLen)
@@ -98,16 +100,18 @@ func ParseRequest(frame []byte) (Request, error) {
 	return r, nil
 }
 
-// parseTopics parses the topics and notes the partitions that request -5 or below.
-func (r *Request) parseTopics(c *codec.Cursor) {
+// parseTopics parses the topics and notes the partitions that request highest or below.
+func (r *Request) parseTopics(c *codec.Cursor, highest int64) {
 	var topic span
+	r.PendingUpload = 0
 	l := layout{tags: requestTags}
 	followTopics(c, l.arrayLen(c, minTopicLen), l, func(name []byte) {
 		topic = span{nameOff: int32(c.Off() - len(name)), nameLen: int32(len(name))}
 	}, func(off int) {
 		timestamp := int64At(r.frame, off+requestTimestamp)
 		r.times = r.times || timestamp >= 0
-		if timestamp > codec.LatestTieredTimestamp {
+		r.local = r.local || timestamp == codec.EarliestLocalTimestamp
+		if timestamp > highest {
 			return
 		}
 		if topic.tiered == 0 {

@@ -19,6 +19,8 @@ const (
 	epochEnds = lookups
 	// topicIDs is a Metadata request.
 	topicIDs = epochEnds + 1
+	// abortedTransactions is a Fetch request.
+	abortedTransactions = topicIDs + 1
 )
 
 // timestamp returns what a ListOffsets lookup requests.
@@ -53,6 +55,14 @@ const (
 	// uploadedPartsAgain: it is found out once more.
 	uploadedPartsAgain
 
+	// replicaLookups: -4, -5 and -1 are requested. This stage and the next two are of a machine
+	// that serves a replica: see replica.go.
+	replicaLookups
+	// replicaEpochs: the end of the last uploaded offset's epoch is requested.
+	replicaEpochs
+	// replicaGuard: the aborted transactions of one partition are requested.
+	replicaGuard
+
 	// finished: the response is complete.
 	finished
 )
@@ -79,6 +89,10 @@ var stages = [...]struct {
 	lineage:            {AwaitResponses, undecided, []kind{epochEnds, topicIDs}, []stage{lineage, floors, uploadedPartsAgain}},
 	floors:             {AwaitResponses, searching, []kind{epochEnds}, []stage{floors, uploadedPartsAgain}},
 	uploadedPartsAgain: {AwaitUploaded, outdated, nil, []stage{lineage, floors}},
+
+	replicaLookups: {AwaitResponses, undecided, []kind{localStart, highestRemote, lastFetchable}, []stage{replicaEpochs, replicaGuard}},
+	replicaEpochs:  {AwaitResponses, searching, []kind{epochEnds}, []stage{replicaGuard}},
+	replicaGuard:   {AwaitResponses, unguarded, []kind{abortedTransactions}, []stage{replicaGuard}},
 
 	finished: {state: Done},
 }
@@ -136,6 +150,6 @@ func (m *Machine) conclude() {
 		m.endLineage()
 	case floors:
 		m.endFloors()
-	case epochSearch, olderLookups, twoStatuses, fourStatuses, uploadedParts, uploadedPartsAgain, finished:
+	case epochSearch, olderLookups, twoStatuses, fourStatuses, uploadedParts, uploadedPartsAgain, replicaLookups, replicaEpochs, replicaGuard, finished:
 	}
 }

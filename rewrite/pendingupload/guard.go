@@ -1,0 +1,94 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package pendingupload
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"tiergate/codec"
+)
+
+// The guard.
+//
+// A replica that is rebuilt from remote storage has no producer state. It does not index the abort
+// of a transaction that began below its first offset X, and as leader it delivers the aborted
+// records to read_committed consumers. So one read_committed Fetch at X-1 lists the aborted
+// transactions there. A segment is uploaded only below the last stable offset, so every transaction
+// that began below X has ended, and the list is complete.
+//
+// The Fetch is a consumer's, outside any fetch session: with the replica's id it would tell the
+// leader that the replica has that offset. It names one partition, since only the first one gets
+// a batch beyond the limit of bytes, and with it a list.
+//
+// Source: FetchRequest.json, FetchResponse.json, ReplicaManager.readFromLog,
+// ProducerStateManager.truncateFullyAndReloadSnapshots.
+
+// GuardFront is how much Step needs of the response to a Fetch lookup, in bytes: room for 1,000
+// aborted transactions. The batch comes after them, and is not read.
+const GuardFront = 16 << 10
+
+// guardLookup returns the Fetch for the next partition that needs one.
+func (m *Machine) guardLookup() Lookup {
+	i := slices.IndexFunc(m.parts, func(p partition) bool { return p.outcome == unguarded })
+	m.replica.guarded = i
+	const consumer, readCommitted, noSession, finalEpoch, noLogStart = -1, 1, 0, -1, -1
+	b := make([]byte, codec.SizeLen)
+	int32s := func(values ...int32) {
+		for _, v := range values {
+			b = binary.BigEndian.AppendUint32(b, uint32(v))
+		}
+	}
+	b = binary.BigEndian.AppendUint16(b, uint16(codec.KeyFetch))
+	b = binary.BigEndian.AppendUint16(b, uint16(codec.FetchGuard))
+	int32s(0) // CorrelationId
+	b = codec.AppendNullableString(b, codec.Classic, m.header.clientID)
+	int32s(consumer, 0, 0, 1) // ReplicaId, MaxWaitMs, MinBytes, MaxBytes
+	b = append(b, readCommitted)
+	int32s(noSession, finalEpoch, 1) // one topic
+	b = codec.AppendString(b, codec.Classic, m.replica.decisions[i].Topic)
+	int32s(1, m.parts[i].index, m.parts[i].currentEpoch) // one partition
+	for _, offset := range []int64{m.result.offsets[i] - 1, noLogStart} {
+		b = binary.BigEndian.AppendUint64(b, uint64(offset))
+	}
+	int32s(1, 0) // PartitionMaxBytes, no ForgottenTopicsData
+	codec.PutSize(b)
+	return Lookup{Key: codec.KeyFetch, Version: codec.FetchGuard, Frame: b}
+}
+
+// takeGuard decides a partition from the front of the response to its Fetch.
+func (m *Machine) takeGuard(front []byte) {
+	i := m.replica.guarded
+	p, x := &m.parts[i], m.result.offsets[i]
+	c := codec.NewCursor(front[:min(len(front), GuardFront)], codec.Classic)
+	c.Skip(codec.ResponseFixedLen + 4) // ThrottleTimeMs
+	if code := c.Int16(); code != 0 {
+		p.fail(code)
+		return
+	}
+	c.Int32() // SessionId
+	// A response that a quota throttles has no topic.
+	if c.Int32() != 1 || string(c.String()) != m.replica.decisions[i].Topic || c.Int32() != 1 || c.Int32() != p.index {
+		m.fallBack(i, BootstrapFailed)
+		return
+	}
+	if code := c.Int16(); code != 0 {
+		p.fail(code)
+		return
+	}
+	_, lastStable, _ := c.Int64(), c.Int64(), c.Int64()
+	aborted := c.Int32()
+	for n := aborted; n > 0 && c.Err() == nil; n-- {
+		if _, first := c.Int64(), c.Int64(); c.Err() == nil && first < x {
+			m.fallBack(i, BootstrapAbortedTransaction)
+			return
+		}
+	}
+	// The broker makes the list only for records that it returns.
+	if records := c.Int32(); c.Err() != nil || aborted < 0 || records <= 0 || lastStable < x {
+		m.fallBack(i, BootstrapFailed)
+		return
+	}
+	p.outcome = withOffset
+}

@@ -1,0 +1,241 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package pendingupload
+
+import (
+	"fmt"
+	"slices"
+
+	"tiergate/codec"
+)
+
+// Where a replica starts.
+//
+// A follower that starts anew requests -4, or with KIP-1023 -6. It takes the leader epochs from
+// the remote segment with the offset before the response, and fetches from that segment's end.
+// One rule serves both timestamps. L is the leader's -4, and X the offset after its -5. The
+// replica gets X if all of these hold, and otherwise the broker's own response to -4:
+//
+//  1. X is above L and below the log end.
+//  2. X has the leader epoch of the offset before it. After an unclean election -5 is cut to the
+//     end of its epoch, while the remote segment goes on with records that the log has lost. A
+//     replica would start after these.
+//  3. No aborted transaction begins below X and reaches it: see guard.go.
+//
+// The request itself, with -4 in place, is the first lookup. So the fallback is there before
+// anything else can fail, and it is patched only for a partition that has passed every check.
+//
+// Source: TierStateMachine.buildRemoteLogAuxState, RemoteLogManager.findHighestRemoteOffset.
+
+// MaxReplicaPartitions is how many partitions of one request the rule is applied to; the others
+// get -4. Each may cost a Fetch, and Kafka's followers request one at a time.
+const MaxReplicaPartitions = 64
+
+// Timestamps says which timestamps of a replica the rule serves.
+type Timestamps uint8
+
+const (
+	// OnlyPendingUpload serves -6.
+	OnlyPendingUpload Timestamps = iota
+	// AlsoEarliestLocal serves -6 and -4.
+	AlsoEarliestLocal
+)
+
+// Bootstrap is the outcome of the rule for a partition. With all but the first, the replica
+// gets the broker's own response to -4.
+type Bootstrap uint8
+
+const (
+	// BootstrapSkipped: the replica starts at the earliest pending upload offset.
+	BootstrapSkipped Bootstrap = iota
+	// BootstrapNothingToSkip: no uploaded record is local, or no record is pending.
+	BootstrapNothingToSkip
+	// BootstrapAbortedTransaction: an aborted transaction begins below that offset and reaches it.
+	BootstrapAbortedTransaction
+	// BootstrapEpochBoundary: that offset is not known to have the epoch of the one before it.
+	BootstrapEpochBoundary
+	// BootstrapDenied: the replica's principal may not read the topic.
+	BootstrapDenied
+	// BootstrapFailed: a lookup had an error, or a response that proves nothing.
+	BootstrapFailed
+	// BootstrapTimeout: the lookups took too long.
+	BootstrapTimeout
+	// BootstrapBrokerError: the broker's own response is an error.
+	BootstrapBrokerError
+	// Bootstraps is the number of outcomes.
+	Bootstraps
+)
+
+// String returns the name that logs and metrics use.
+func (b Bootstrap) String() string {
+	return [Bootstraps]string{
+		"skipped", "nothing_to_skip", "aborted_transaction", "epoch_boundary", "denied", "failed", "timeout", "broker_error",
+	}[b]
+}
+
+// Decision says where a replica of one partition starts.
+type Decision struct {
+	Topic     string
+	Partition int32
+	Outcome   Bootstrap
+	// Start is the offset in the response, and Local the broker's own -4: the replica does not
+	// copy the offsets between them. Both are -1 with BootstrapBrokerError.
+	Start, Local int64
+	// ErrorCode is that of the lookup that failed; 0 if none had one.
+	ErrorCode int16
+}
+
+// replica is what a machine needs besides that serves a replica.
+type replica struct {
+	// decisions are those of the first partitions of the machine.
+	decisions []Decision
+	// guarded is the partition whose Fetch is under way.
+	guarded int
+}
+
+// ReplicaID returns the replica id of the request: a node id, or below 0 for other clients.
+func (r *Request) ReplicaID() int32 { return int32At(r.frame, r.body) }
+
+// NewReplica returns a machine that decides where a replica starts, or nil if the request has
+// none of the timestamps. highest is the broker's highest version of ListOffsets, 9 or more. The
+// machine keeps no part of the request's frame, and waits only for responses.
+func NewReplica(r Request, highest int16, served Timestamps) *Machine {
+	replicas := func(timestamp int64) (partition, int64, bool) {
+		local := served == AlsoEarliestLocal && timestamp == codec.EarliestLocalTimestamp
+		return partition{}, codec.EarliestLocalTimestamp, local || timestamp == codec.EarliestPendingUploadTimestamp
+	}
+	if r.PendingUpload == 0 && (served == OnlyPendingUpload || !r.local) {
+		return nil
+	}
+	r.frame, r.tiered, r.spans = slices.Clone(r.frame), nil, nil
+	c := codec.NewCursor(r.frame, codec.Flexible)
+	c.Skip(r.body + replicaAndIsolation)
+	r.parseTopics(&c, codec.EarliestLocalTimestamp)
+
+	version := max(codec.ListOffsetsTiered, min(r.Version, highest, codec.ListOffsetsTimeout))
+	m := machineFor(r, version, localStart, replicas)
+	m.stage, m.replica = replicaLookups, &replica{}
+	for _, t := range m.topics.list {
+		for i := t.first; i < t.end; i++ {
+			if i >= MaxReplicaPartitions {
+				m.parts[i].outcome = empty
+				continue
+			}
+			m.replica.decisions = append(m.replica.decisions, Decision{
+				Topic: string(m.topics.name(&t)), Partition: m.parts[i].index, Outcome: BootstrapFailed, Start: -1, Local: -1,
+			})
+		}
+	}
+	return m
+}
+
+// applyReplica takes what a ListOffsets lookup says of a replica's partition.
+func (m *Machine) applyReplica(k kind, i int, at point) {
+	p, d := &m.parts[i], &m.replica.decisions[i]
+	switch {
+	case k == localStart:
+		d.Local = max(at.offset, -1)
+	case k == highestRemote:
+		m.result.put(i, point{after(at.offset), at.epoch})
+	case p.flags&seenLookups != m.stage.seen():
+	case d.Local < 0:
+		m.fallBack(i, BootstrapFailed)
+	case m.result.offsets[i] <= d.Local, m.result.offsets[i] >= at.offset:
+		m.fallBack(i, BootstrapNothingToSkip)
+	case m.result.epochs[i] < 0:
+		m.fallBack(i, BootstrapEpochBoundary)
+	case m.result.epochs[i] == at.epoch: // the leader's own epoch reaches to the log end
+		p.outcome = unguarded
+	default:
+		p.outcome = searching
+	}
+}
+
+// takeReplicaEnd takes where the epoch of the last uploaded offset ends.
+func (m *Machine) takeReplicaEnd(i int, end epochEnd) {
+	if x := m.result.at(i); end.epoch == x.epoch && end.endOffset > x.offset {
+		m.parts[i].outcome = unguarded
+		return
+	}
+	m.fallBack(i, BootstrapEpochBoundary)
+}
+
+// fallBack leaves a partition the broker's own response.
+func (m *Machine) fallBack(i int, why Bootstrap) {
+	m.parts[i].outcome, m.replica.decisions[i].Outcome = empty, why
+}
+
+// Expire ends the wait of a replica's machine: the partitions that are not decided get the
+// broker's own response, and the machine is Done. It returns the number of lookups whose responses
+// the caller must drop. ok is false, and nothing changes, for other machines and as long as the
+// broker has not responded to the request itself.
+func (m *Machine) Expire() (unanswered int, ok bool) {
+	if m.replica == nil || m.response == nil || m.stage == finished || m.broken != nil {
+		return 0, false
+	}
+	unanswered = m.sent - m.received
+	m.abandon(BootstrapTimeout)
+	m.finish()
+	return unanswered, true
+}
+
+// abandon leaves every partition that is not decided the broker's own response.
+func (m *Machine) abandon(why Bootstrap) {
+	for i := range m.replica.decisions {
+		if o := m.parts[i].outcome; o == undecided || o == searching || o == unguarded {
+			m.fallBack(i, why)
+		}
+	}
+}
+
+// takeForReplica reads one response. Only that to the request itself must be readable.
+func (m *Machine) takeForReplica(k kind, response []byte) error {
+	own := m.response == nil
+	err := m.take(k, response)
+	if err != nil && own {
+		return fmt.Errorf("replica: %w", err)
+	}
+	if err != nil {
+		m.abandon(BootstrapFailed)
+	}
+	return nil
+}
+
+// concludeReplica completes the decisions.
+func (m *Machine) concludeReplica() {
+	for i := range m.replica.decisions {
+		p, d := &m.parts[i], &m.replica.decisions[i]
+		d.Start, d.ErrorCode = d.Local, p.errorCode
+		switch {
+		case p.outcome == withOffset:
+			d.Outcome, d.Start = BootstrapSkipped, m.result.offsets[i]
+		case d.Local < 0:
+			d.Outcome = BootstrapBrokerError
+		case p.errorCode == topicDenied:
+			d.Outcome = BootstrapDenied
+		}
+	}
+}
+
+// Decisions returns the replica id and, in Done, where that replica starts, for at most
+// MaxReplicaPartitions. ok is false for a machine that NewReplica did not make.
+func (m *Machine) Decisions() (replicaID int32, decisions []Decision, ok bool) {
+	if m.replica == nil {
+		return 0, nil, false
+	}
+	if m.stage == finished {
+		decisions = m.replica.decisions
+	}
+	return int32At(m.header.replicaAndIsolation[:], 0), decisions, true
+}
+
+// size is the number of bytes that the decisions hold.
+func (r *replica) size() int64 {
+	const decisionSize = 48
+	size := int64(cap(r.decisions)) * decisionSize
+	for _, d := range r.decisions {
+		size += int64(len(d.Topic))
+	}
+	return size
+}
