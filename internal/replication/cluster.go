@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -79,6 +80,8 @@ type Cluster struct {
 	dir     string
 	client  *kgo.Client
 	proxies map[int32]*proxy
+	// bootstrap are the quoted addresses of all brokers: a reload fails if none of them is up.
+	bootstrap []string
 }
 
 // proxy is the tiergate in front of one broker.
@@ -102,14 +105,21 @@ func Launch(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
-func (c *Cluster) launch(ctx context.Context) (err error) {
+func (c *Cluster) launch(ctx context.Context) error {
 	o := c.options
 	brokers := cmp.Or(o.Brokers, 2)
 	options := kafka.Options{Version: o.Version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Logger: o.Logger, Properties: properties(brokers)}
 	maps.Copy(options.Properties, o.Properties)
-	for id := int32(1); int(id) <= brokers; id++ {
-		p, err := c.launchProxy(id)
-		if err != nil {
+	ports, err := kafka.FreePorts(2 * brokers)
+	if err != nil {
+		return err
+	}
+	for _, port := range ports[brokers:] {
+		c.bootstrap = append(c.bootstrap, strconv.Quote(kafka.Loopback(port)))
+	}
+	for i := range brokers {
+		id, p := int32(i+1), &proxy{front: ports[i], back: ports[brokers+i]}
+		if err := c.launchProxy(id, p); err != nil {
 			return err
 		}
 		listener := kafka.Listener{Name: Listener, Protocol: o.Protocol, Port: p.back}
@@ -152,24 +162,19 @@ func properties(brokers int) map[string]string {
 }
 
 // launchProxy does not wait for tiergate, which is ready only when it has reached a broker.
-func (c *Cluster) launchProxy(id int32) (*proxy, error) {
-	ports, err := kafka.FreePorts(2)
-	if err != nil {
-		return nil, err
-	}
+func (c *Cluster) launchProxy(id int32, p *proxy) (err error) {
 	folder := filepath.Join(c.dir, fmt.Sprintf("tiergate-%d", id))
 	if err := os.Mkdir(folder, 0o750); err != nil {
-		return nil, err
+		return err
 	}
-	p := &proxy{front: ports[0], back: ports[1]}
 	if p.gate, err = gate.New(gate.Options{Binary: c.options.Binary, Folder: folder, Config: c.config(p), Control: true}); err != nil {
-		return nil, err
+		return err
 	}
 	if err := p.gate.Launch(); err != nil {
-		return nil, err
+		return err
 	}
 	c.proxies[id] = p
-	return p, nil
+	return nil
 }
 
 // config returns the configuration of one tiergate.
@@ -181,8 +186,8 @@ func (c *Cluster) config(p *proxy) string {
 		return ", " + keys
 	}
 	o := c.options
-	config := fmt.Sprintf("upstream: {bootstrap_servers: [%[1]q]%[3]s}\nlisteners: [{name: replication, direct: {%[2]q: %[1]q}%[4]s}]\n%[5]s\n",
-		kafka.Loopback(p.back), kafka.Loopback(p.front), more(o.UpstreamYAML), more(o.ListenerYAML), o.YAML)
+	config := fmt.Sprintf("upstream: {bootstrap_servers: [%s]%s}\nlisteners: [{name: replication, direct: {%q: %q}%s}]\n%s\n",
+		strings.Join(c.bootstrap, ", "), more(o.UpstreamYAML), kafka.Loopback(p.front), kafka.Loopback(p.back), more(o.ListenerYAML), o.YAML)
 	if o.Mode != "" {
 		config += fmt.Sprintf("replica_bootstrap: %s\n", o.Mode)
 	}
