@@ -269,10 +269,11 @@ func (l *lab) configure(ctx context.Context, r round) error {
 	node := l.cluster.Node(wipedNode)
 	fetchBytes := 1 << 20 // Kafka's default
 	if slices.ContainsFunc(r.cases, func(c Case) bool { return c.changesLeader }) {
-		// The leader sends a throttled replica one response for each quota window, about 11 s. With
-		// one batch in each, the copy is not complete before the leader changes.
+		// The leader sends a throttled replica one batch for each quota window, about 11 s, so the copy
+		// is not complete before the leader changes. Empty responses count too: at a much lower rate
+		// the replica would get nothing.
 		fetchBytes = smallBatchBytes
-		rate := []kadm.AlterConfig{{Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("1")}}
+		rate := []kadm.AlterConfig{{Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("500")}}
 		altered, err := l.cluster.Admin().AlterBrokerConfigs(ctx, rate, leaderNode)
 		for _, a := range altered {
 			err = errors.Join(err, a.Err)
