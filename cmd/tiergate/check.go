@@ -37,6 +37,7 @@ type CheckCmd struct {
 func (c *CheckCmd) Help() string {
 	return `Checks the file, then connects to every broker of the cluster. Prints the address that is advertised for each broker, and how ` +
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
+		`It says whether replicas pass through tiergate, and what they get. ` +
 		`It opens no port, so it can run beside a serving tiergate. Problems and notes are printed below the tables, one per line. ` +
 		`Only a line with "PROBLEM" changes the exit code.
 
@@ -108,10 +109,13 @@ type brokers struct {
 	tiered []error
 	// denied: the service client may not read the configs of all topics.
 	denied bool
+	// replicas are the addresses of direct listeners.
+	replicas []replicaRoute
 }
 
 func probeBrokers(ctx context.Context, cfg *config.Config, of *cluster) brokers {
 	found := capabilities(ctx, cfg, of)
+	found.replicas = probeReplicas(ctx, of, found.direct)
 	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
 		found.servers = of.brokers.BootstrapServers(ctx)
 	}
@@ -230,6 +234,7 @@ func printCheck(w io.Writer, found findings) error {
 	if err := printMap(w, rows); err != nil {
 		return err
 	}
+	printReplicas(w, found)
 	fmt.Fprintln(w, "\nSupport for EARLIEST_PENDING_UPLOAD (-6):")
 	fmt.Fprintln(w)
 	if err := printTable(w, found.lines()); err != nil {

@@ -70,6 +70,7 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 	if uploads, on := uploadTable(of.to, now); on {
 		p.Tables = append(p.Tables, uploads)
 	}
+	p.Tables = append(p.Tables, replicaTables(figures)...)
 	p.Tables = append(p.Tables, sessions, warningTable(g.recent.newestFirst()), addressTable(of.to.rows()), certificateTable(of.tls.Lives(), now))
 	p.Tables = append(p.Tables, settingTables(of.cfg.Settings())...)
 	for i := range p.Tables {
