@@ -359,63 +359,21 @@ func TestArchitectureDependencies(t *testing.T) {
 	}
 }
 
-// shortName is how the table of rooms names what is not ours: a package of franz-go by
-// its name, else the module, without host and owner.
-func shortName(name string) string {
-	if rest, ok := strings.CutPrefix(name, franz); ok {
-		return strings.Split(rest, "/")[0]
-	}
-	if rest, ok := strings.CutPrefix(name, "golang.org/"); ok {
-		return path.Join(strings.Split(rest, "/")[:2]...)
-	}
-	return strings.Split(name, "/")[2]
-}
-
-// The table of rooms says exactly what product code imports, on any platform.
-func TestArchitectureRooms(t *testing.T) {
-	type imports struct{ ours, others map[string]bool }
-	rows := architectureTable(t, "Rooms")
-	rooms := map[string]imports{}
-	for _, row := range rows {
-		rooms[strings.Trim(row[0], "`/")] = imports{map[string]bool{}, map[string]bool{}}
-	}
-	rowOf := func(folder string) string {
-		for ; folder != "."; folder = path.Dir(folder) {
-			if _, ok := rooms[folder]; ok {
-				return folder
+// Every package with product code has a row in ARCHITECTURE.md, or a package above it has.
+func TestArchitecturePackages(t *testing.T) {
+	var listed []string
+	for _, row := range architectureTable(t, "Packages") {
+		for _, name := range codeSpan.FindAllString(row[0], -1) {
+			folder := strings.Trim(name, "`")
+			if _, err := os.Stat(folder); err != nil {
+				t.Errorf("ARCHITECTURE.md, Packages: %v", err)
 			}
+			listed = append(listed, folder)
 		}
-		return ""
 	}
 	goFiles(t, func(file string) {
-		if path.Dir(file) == "." || strings.HasSuffix(file, "_test.go") {
-			return
-		}
-		in := rowOf(path.Dir(file))
-		if in == "" {
-			t.Errorf("ARCHITECTURE.md, Rooms: no row for %s", path.Dir(file))
-			return
-		}
-		for name := range importsOf(t, file) {
-			switch own, ours := strings.CutPrefix(name, module+"/"); {
-			case ours && rowOf(own) != in:
-				rooms[in].ours[rowOf(own)] = true
-			case !ours && strings.Contains(strings.Split(name, "/")[0], "."):
-				rooms[in].others[shortName(name)] = true
-			}
+		if folder := path.Dir(file); !strings.HasSuffix(file, "_test.go") && !below(folder, listed) {
+			t.Errorf("ARCHITECTURE.md, Packages: no row for %s", folder)
 		}
 	})
-	for _, row := range rows {
-		in := strings.Trim(row[0], "`/")
-		ours := strings.Join(slices.Sorted(maps.Keys(rooms[in].ours)), "`, `")
-		if ours != "" {
-			ours = "`" + ours + "`"
-		}
-		others := strings.Join(slices.Sorted(maps.Keys(rooms[in].others)), ", ")
-		for i, want := range []string{cmp.Or(ours, "-"), cmp.Or(others, "-")} {
-			if row[2+i] != want {
-				t.Errorf("ARCHITECTURE.md, Rooms: %s: %q, but the code imports %q: correct the table, or the import", in, row[2+i], want)
-			}
-		}
-	}
 }

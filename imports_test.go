@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tiergate_test holds what is true of the module as a whole: which room may
-// import what, and the licence header of every file. ARCHITECTURE.md has the rooms;
+// Package tiergate_test holds what is true of the module as a whole: which package may
+// import what, and the licence header of every file. ARCHITECTURE.md has the packages;
 // depguard in .golangci.yml says the coarse half of it again, in the editor.
 package tiergate_test
 
@@ -135,22 +135,22 @@ func may(folder, name string, test bool) (why string) {
 	r, ok := roomOf(folder)
 	switch own, ours := strings.CutPrefix(name, module+"/"); {
 	case !ok:
-		return "its folder is no room of imports_test.go"
+		return "its folder has no rule in imports_test.go"
 	case below(name, []string{gnet}) && r.folder != "proxy/reactor":
 		return "gnet is imported by proxy/reactor only"
 	case ours && below(own, []string{"config"}) && r.folder != "cmd/tiergate" && r.folder != "config":
-		return "config is imported by cmd/tiergate only: rooms take their own Options"
+		return "config is imported by cmd/tiergate only: packages take their own Options"
 	case ours && (below(own, r.ours) || below(own, []string{folder})):
 		return "" // also: a test of package x_test imports x, and a room's packages those below them
 	case ours && test && (own == "internal/testkit/tierlog" || own == "internal/testkit/authority" || below(own, r.tests)):
 		return ""
 	case ours:
-		return "the room imports of ours " + only(r.ours)
+		return "the package imports of ours " + only(r.ours)
 	case strings.Contains(strings.Split(name, "/")[0], "."):
 		if test || below(name, r.others) {
 			return ""
 		}
-		return "the room imports of others " + only(r.others)
+		return "the package imports of others " + only(r.others)
 	case r.core && !test && below(name, notInCores()):
 		return "a core has no socket, goroutine or clock"
 	}

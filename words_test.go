@@ -24,7 +24,7 @@ type habit struct {
 }
 
 // habits returns phrases that have no other use in this project, so that a match is always
-// a finding. Words that also have a proper use, such as "answers -6", are left to reviewers.
+// a finding. Words that also have a proper use, such as "answers -6", are not checked.
 func habits() []habit {
 	of := func(pattern, better string) habit {
 		return habit{regexp.MustCompile(`(?i)\b(` + pattern + `)\b`), better}
