@@ -13,9 +13,9 @@
 // Each session has two flows, requests (client to broker) and responses (broker to
 // client). A flow is pumped: it reads a piece into the loop's one buffer, finds the frames
 // in it, and writes it to the other side. What the other side does not take at once is
-// unsent; while a side has unsent bytes, nothing is read for it. That is all the flow
-// control there is: the kernel's window closes and the sender waits. So a session's memory
-// is bounded by what one read brings, twice, plus what is collected of one frame.
+// unsent; while a side has unsent bytes, nothing is read for it. The kernel's window
+// then closes and the sender waits, as it does for the stalls that flow.go lists. So a session's
+// memory is bounded by what one read brings, twice, plus what is collected of one frame.
 //
 //	          socket readable                      socket writable
 //	client ──► pump(requests): read ► scan ► write ──► broker

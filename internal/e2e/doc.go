@@ -6,7 +6,7 @@
 // outside: through Java tools, franz-go clients, raw connections, and recorders on both
 // sides of it.
 //
-// Each of the three tops (TestKafka43, TestKafka41, TestKafka39) starts one broker,
-// brings its logs into every state of the -6 specification, and shares both among its
+// Each test of a version, such as TestKafka43, starts one broker, brings its logs into
+// every state of docs/earliest-pending-upload.md, and shares both among its
 // subtests. TestSeveralBrokers has a cluster of its own.
 package e2e

@@ -41,7 +41,7 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 		}},
 		{"history", func(t *testing.T) { testHistoryOf(t, ctx, s, (*tierlog.Log).LearnTiered) }},
 		// A leader that was there when uploaded records were deleted remembers them until
-		// then: one of the differences that docs/operations.md names.
+		// then: one of the differences that docs/earliest-pending-upload.md names.
 		{"memory after a restart", func(t *testing.T) {
 			s.restart(t, ctx)
 			s.awaitTieredOffsets(t, ctx)

@@ -56,7 +56,7 @@ func (c compared) String() string {
 		c.partitions, c.uploaded, len(c.different), c.causes)
 }
 
-// cause is why the broker and what is derived differ, as docs/operations.md says.
+// cause is why the broker and what is derived differ, as docs/earliest-pending-upload.md says.
 type cause string
 
 const (

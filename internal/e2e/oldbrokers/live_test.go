@@ -39,7 +39,7 @@ func TestTieredOffsetsBesideLatestTiered(t *testing.T) {
 	}
 }
 
-// liveCount counts comparisons, and differences by the causes of docs/operations.md.
+// liveCount counts comparisons, and differences by the causes of docs/earliest-pending-upload.md.
 type liveCount struct{ LatestTiered, PendingUpload, CopyDisabled, DeletedEpochs int }
 
 // compareLive compares every log once.
