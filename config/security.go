@@ -40,6 +40,8 @@ type UpstreamTLS struct {
 	// CertFile and KeyFile are the client certificate and its key; empty: none.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
+	// ShareIdentity says that clients are meant to get the rights of the client certificate.
+	ShareIdentity bool `yaml:"share_identity"`
 	// ServerName is the name that every broker's certificate must have; empty: the host
 	// that was dialed.
 	ServerName Host `yaml:"server_name"`

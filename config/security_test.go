@@ -180,9 +180,10 @@ func TestSecurityFaults(t *testing.T) {
 	const envWanted = "want the name of an environment variable, e.g. KAFKA_PASSWORD, not the password itself"
 	const fileWanted = "want the name of a file that contains the password, not the password itself"
 	upstream := func(block string, want ...string) { t.Helper(); check(secured("  "+block+"\n", ""), want...) }
-	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, server_name, "+
+	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, share_identity, server_name, "+
 		"insecure_skip_verify, min_version, {} for all defaults, or remove the key")
 	upstream("tls: {ca_file: none.pem}", `f:3:18: upstream.tls.ca_file: "none.pem" cannot be read: no such file or directory`)
+	upstream("tls: {share_identity: true}", "f:3:25: upstream.tls.share_identity: has no effect without cert_file: remove it")
 	upstream("tls: {cert_file: a.pem}", "f:3:8: upstream.tls.key_file: missing, but cert_file is set: "+keyWanted)
 	upstream("tls: {key_file: a.key}", "f:3:8: upstream.tls.cert_file: missing, but key_file is set: "+certWanted)
 	upstream("tls: {cert_file: a.pem, key_file: b.key}", `f:3:37: upstream.tls.key_file: "b.key" is not the key of the certificate in "a.pem"; want the matching key`)

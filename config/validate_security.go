@@ -86,6 +86,9 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 		d.Fault(path+".cert_file", "missing, but key_file is set: want %s", wantCertFile)
 	}
 	d.keyPair(path, t.CertFile, t.KeyFile)
+	if t.ShareIdentity && d.Missing(path+".cert_file") {
+		d.Fault(path+".share_identity", "has no effect without cert_file: remove it")
+	}
 	if d.Given(path+".server_name") && isWildcard(string(t.ServerName)) {
 		d.Fault(path+".server_name", "invalid host %q: want the name in the certificates of the brokers", t.ServerName)
 	}

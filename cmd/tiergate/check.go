@@ -37,7 +37,7 @@ type CheckCmd struct {
 func (c *CheckCmd) Help() string {
 	return `Checks the file, then connects to every broker of the cluster. Prints the address that is advertised for each broker, and how ` +
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
-		`It opens no port, so it can run beside a serving tiergate. Problems and notes are printed below the tables, one per line. ` +
+		`It opens no port, so it can run beside a serving tiergate. Problems, insecure settings and notes are printed below the tables, one per line. ` +
 		`Only a line with "PROBLEM" changes the exit code.
 
 Example:
@@ -235,24 +235,29 @@ func printCheck(w io.Writer, found findings) error {
 	if err := printTable(w, found.lines()); err != nil {
 		return err
 	}
-	problems, notes := found.problems(), found.notes()
-	if len(problems)+len(notes) > 0 {
+	problems, warnings, notes := found.problems(), found.warnings(), found.notes()
+	if len(problems)+len(warnings)+len(notes) > 0 {
 		fmt.Fprintln(w)
 	}
 	for _, p := range problems {
 		fmt.Fprintln(w, "PROBLEM:", p)
 	}
+	for _, text := range warnings {
+		fmt.Fprintln(w, "INSECURE:", text)
+	}
 	for _, n := range notes {
 		fmt.Fprintln(w, "note:", n)
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n", conclusion(problems, notes))
+	_, err := fmt.Fprintf(w, "\n%s\n", conclusion(problems, warnings, notes))
 	return err
 }
 
-func conclusion(problems, notes []string) string {
+func conclusion(problems, warnings, notes []string) string {
 	switch {
 	case len(problems) > 0:
 		return program.Count(len(problems), "problem") + " found."
+	case len(warnings) > 0:
+		return "OK, but INSECURE: see above."
 	case len(notes) > 0:
 		return "OK, see notes."
 	}
@@ -282,6 +287,15 @@ func (f findings) problems() []string {
 		list = append(list, b.named(b.problems())...)
 	}
 	return append(list, expired(f.lives, time.Now())...)
+}
+
+// warnings are the insecure settings.
+func (f findings) warnings() []string {
+	var list []string
+	for _, b := range f.clusters {
+		list = append(list, b.named(insecure(b.NamedCluster))...)
+	}
+	return list
 }
 
 // notes are what an operator should know but may intend.

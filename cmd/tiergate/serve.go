@@ -264,28 +264,6 @@ func keepCurrent(tls *certs.Store) (stop func()) {
 	}
 }
 
-// warnInsecure logs the insecure settings of the configuration.
-func warnInsecure(log *slog.Logger, cfg *config.Config) {
-	for _, of := range cfg.All() {
-		log := log
-		if of.Name != "" {
-			log = log.With("cluster", string(of.Name))
-		}
-		tls, sasl := of.Upstream.TLS, of.Upstream.SASL
-		if tls != nil && tls.InsecureSkipVerify {
-			log.Warn("INSECURE: upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network " +
-				"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
-		}
-		if tls == nil && sasl != nil && sasl.Mechanism == config.SASLPlain {
-			log.Warn("INSECURE: upstream.sasl uses PLAIN without upstream.tls, so the password is sent unencrypted; " +
-				"configure upstream.tls, or use a SCRAM mechanism")
-		}
-		if tls == nil && sasl != nil && sasl.Mechanism == config.SASLOAuthBearer {
-			log.Warn("INSECURE: upstream.sasl uses OAUTHBEARER without upstream.tls, so the token is sent unencrypted; configure upstream.tls")
-		}
-	}
-}
-
 // logListeners logs the addresses of each listener that was not there before.
 func logListeners(log *slog.Logger, cfg, before *config.Config) {
 	known := map[config.Name]config.Listener{}

@@ -19,7 +19,7 @@ import (
 func (s *secured) testMutualTLS(t *testing.T, ctx context.Context) {
 	on := s.tlsSide(mutualListener, "always")
 	on.user = ""
-	on.upstream = fmt.Sprintf("  tls: {ca_file: %q, cert_file: %q, key_file: %q}\n", s.file("ca.pem"), s.file("gate.pem"), s.file("gate.key"))
+	on.upstream = fmt.Sprintf("  tls: {ca_file: %q, cert_file: %q, key_file: %q, share_identity: true}\n", s.file("ca.pem"), s.file("gate.pem"), s.file("gate.key"))
 	g := s.guard(t, ctx, on)
 	conn := dialAs(t, ctx, g.node, g.tls)
 	for _, l := range s.logs {
