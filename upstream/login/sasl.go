@@ -5,9 +5,12 @@ package login
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -115,7 +118,7 @@ func (s *SASL) issuedToken() func() (string, error) {
 	return func() (string, error) {
 		token, err := source.Token()
 		if err != nil {
-			return "", fmt.Errorf("no token for client id %q from %s: %w", s.Username, shownURL(s.TokenEndpoint), withoutURL(err))
+			return "", fmt.Errorf("no token for client id %q from %s: %w", s.Username, shownURL(s.TokenEndpoint), err)
 		}
 		return token.AccessToken, nil
 	}
@@ -152,8 +155,46 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	defer cancel()
 	client := clientcredentials.Config{ClientID: e.of.Username, ClientSecret: secret, TokenURL: e.of.TokenEndpoint, Scopes: e.of.Scopes}
 	token, err := client.Token(ctx)
-	if err == nil && token.Expiry.IsZero() {
+	if err != nil {
+		return nil, e.explain(err, secret)
+	}
+	if token.Expiry.IsZero() {
 		token.Expiry = time.Now() // zero would mean that it never expires
 	}
-	return token, err
+	return token, nil
+}
+
+// maxEndpointText bounds each text of a token endpoint in an error, in bytes.
+const maxEndpointText = 200
+
+// explain returns a short error without the client secret. That of oauth2 has the whole response,
+// which may repeat the request.
+func (e endpoint) explain(err error, secret string) error {
+	basic := base64.StdEncoding.EncodeToString([]byte(url.QueryEscape(e.of.Username) + ":" + url.QueryEscape(secret)))
+	shown := func(text string) string {
+		if secret != "" {
+			text = strings.NewReplacer(basic, "[hidden]", url.QueryEscape(secret), "[hidden]", secret, "[hidden]").Replace(text)
+		}
+		if len(text) > maxEndpointText {
+			text = strings.ToValidUTF8(text[:maxEndpointText], "") + "..."
+		}
+		return text
+	}
+	var refused *oauth2.RetrieveError
+	if !errors.As(err, &refused) {
+		err = withoutURL(err)
+		if text := shown(err.Error()); text != err.Error() { // net/http quotes what is not HTTP
+			return errors.New(text)
+		}
+		return err
+	}
+	code := refused.Response.StatusCode
+	status := strings.TrimSpace(fmt.Sprintf("status %d %s", code, http.StatusText(code)))
+	switch {
+	case refused.ErrorCode == "":
+		return fmt.Errorf("%s, without an OAuth error (is this a token endpoint?)", status)
+	case refused.ErrorDescription == "":
+		return fmt.Errorf("%s, error %q", status, shown(refused.ErrorCode))
+	}
+	return fmt.Errorf("%s, error %q: %q", status, shown(refused.ErrorCode), shown(refused.ErrorDescription))
 }
