@@ -52,6 +52,7 @@ func (p javaProperties) take(key string) string {
 
 // FromProperties reads a properties file for Kafka's Java clients. ignored are the keys in it
 // that have no effect here, sorted. Keys that have one but are not supported are an error.
+// Lines that do not look like a client's property may be secrets, so the last element only counts them.
 func FromProperties(file string) (l Login, ignored []string, err error) {
 	content, err := os.ReadFile(file)
 	if err != nil {
@@ -59,15 +60,33 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	}
 	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true} // as java.util.Properties
 	parsed, err := loader.LoadBytes(content)
-	if err != nil {
-		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
+	if err != nil { // which may quote the file
+		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
 	}
 	p := javaProperties(parsed.Map())
 	if l, err = p.login(); err != nil {
 		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
 	}
-	return l, slices.Sorted(maps.Keys(p)), nil
+	for _, key := range slices.Sorted(maps.Keys(p)) {
+		if clientKey.MatchString(key) && p[key] != "" {
+			ignored = append(ignored, key)
+		}
+	}
+	switch others := len(p) - len(ignored); {
+	case others == 0:
+	case others == parsed.Len():
+		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
+	default:
+		ignored = append(ignored, fmt.Sprintf("%d more (not shown)", others))
+	}
+	return l, ignored, nil
 }
+
+var errNotProperties = errors.New("not a properties file of a Kafka client: want lines such as security.protocol=SSL")
+
+// clientKey is the form of the keys of Kafka's clients. Any text parses as properties, a private
+// key or a password too: the first word of each line is a key then.
+var clientKey = regexp.MustCompile(`^(acks|retries|debug|[a-z][a-z0-9]*(\.[a-z0-9_-]+)+)$`)
 
 func (p javaProperties) login() (l Login, err error) {
 	var faults []error

@@ -4,9 +4,12 @@
 package login
 
 import (
+	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -56,4 +59,35 @@ func TestTokenEndpointErrors(t *testing.T) {
 			t.Errorf("got  %.400s\nwant %s", fmt.Sprint(err), want)
 		}
 	}
+}
+
+// Nothing is printed of a file with secrets that is given as --command-config by mistake.
+func TestCommandConfigOfAnotherKind(t *testing.T) {
+	dir := files(t, "")
+	key, err := os.ReadFile(filepath.Join(dir, "client.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	block, _ := pem.Decode(key)
+	file := filepath.Join(dir, "client.properties")
+	f := func(content, want string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, got, err := Flags{CommandConfig: file}.Login()
+		if err != nil {
+			got = err.Error()
+		}
+		if got != want {
+			t.Errorf("got  %q\nwant %q", got, want)
+		}
+	}
+	refused := "--command-config: " + file + ": not a properties file of a Kafka client: want lines such as security.protocol=SSL"
+	for _, content := range []string{string(key), string(block.Bytes), "hunter2\n", "correct.horse\n", "eyJhbGc.eyJzdWI.c2ln", `{"private_key": "hunter2"}`, `a=\uhunter2`} {
+		f(content, refused)
+	}
+	f("client.id=me\nhunter2\nMIIEvQ==\n", file+": these keys have no effect here: client.id, 2 more (not shown)")
+	f("security.protocol=SSL\nhunter2\n", file+": these keys have no effect here: 1 more (not shown)")
+	f("# empty\n", "")
 }
