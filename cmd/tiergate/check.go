@@ -240,13 +240,13 @@ func printCheck(w io.Writer, found findings) error {
 		fmt.Fprintln(w)
 	}
 	for _, p := range problems {
-		fmt.Fprintln(w, "PROBLEM:", p)
+		fmt.Fprintln(w, "PROBLEM:", program.Printable(p))
 	}
 	for _, text := range warnings {
 		fmt.Fprintln(w, "INSECURE:", text)
 	}
 	for _, n := range notes {
-		fmt.Fprintln(w, "note:", n)
+		fmt.Fprintln(w, "note:", program.Printable(n))
 	}
 	_, err := fmt.Fprintf(w, "\n%s\n", conclusion(problems, warnings, notes))
 	return err

@@ -10,8 +10,11 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strconv"
 	"syscall"
 	"time"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -109,9 +112,30 @@ func texts(addresses []config.HostPort) []string {
 func newLogger(format config.LogFormat, level slog.Leveler, w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
 	if format == config.LogFormatJSON {
-		return slog.New(slog.NewJSONHandler(w, opts))
+		return slog.New(slog.NewJSONHandler(escapedJSON{w}, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+// escapedJSON escapes the control characters that JSON allows in strings, and that terminals obey.
+type escapedJSON struct{ to io.Writer }
+
+// Write takes one line of slog's JSON handler, which is valid UTF-8.
+func (e escapedJSON) Write(line []byte) (int, error) {
+	out := make([]byte, 0, len(line))
+	for _, r := range string(line) {
+		if r == '\n' || strconv.IsGraphic(r) {
+			out = utf8.AppendRune(out, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	if _, err := e.to.Write(out); err != nil {
+		return 0, err
+	}
+	return len(line), nil
 }
 
 // newQueuedLogger logs to a queue. The queue reports dropped lines in the same format.

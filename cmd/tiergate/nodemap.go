@@ -14,6 +14,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/program"
 )
 
 // mapRow is one line of the map of addresses.
@@ -159,12 +160,16 @@ func printMap(w io.Writer, rows []mapRow) error {
 	return printTable(w, lines)
 }
 
-// printTable aligns columns.
+// printTable aligns columns. Cells may have text of brokers.
 func printTable(w io.Writer, lines [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, cells := range lines {
+		shown := make([]string, len(cells))
+		for i, cell := range cells {
+			shown[i] = program.Printable(cell)
+		}
 		// There is no tab after the last cell, so it is not padded.
-		if _, err := fmt.Fprintln(t, strings.Join(cells, "\t")); err != nil {
+		if _, err := fmt.Fprintln(t, strings.Join(shown, "\t")); err != nil {
 			return err
 		}
 	}

@@ -143,11 +143,11 @@ func (p Program) exitCode(err error, stderr io.Writer) int {
 		return ExitFault
 	case errors.As(err, &exit):
 		if exit.Err != nil {
-			fmt.Fprintf(stderr, "%s: %v\n", p.Name, exit.Err)
+			fmt.Fprintf(stderr, "%s: %s\n", p.Name, printableLines(exit.Err))
 		}
 		return exit.Code
 	default:
-		fmt.Fprintf(stderr, "%s: %v\n", p.Name, err)
+		fmt.Fprintf(stderr, "%s: %s\n", p.Name, printableLines(err))
 		return ExitFault
 	}
 }
