@@ -33,7 +33,9 @@ type admin struct {
 	status *statusPage
 	// upstreamReady returns an error if no broker can be reached.
 	upstreamReady func() error
-	stopping      atomic.Bool
+	// rebound reports whether a web page may read the response to a request.
+	rebound  func(*http.Request) bool
+	stopping atomic.Bool
 }
 
 // loopTimeout is how long /healthz waits for an event loop, which nothing occupies for more than some
@@ -57,7 +59,7 @@ func newRegistry() *prometheus.Registry {
 // startAdmin serves at a socket until Close.
 func startAdmin(bound net.Listener, c *control) (*admin, error) {
 	g, log := c.gateway, c.log
-	a := &admin{upstreamReady: g.serving}
+	a := &admin{upstreamReady: g.serving, rebound: g.rebound}
 	listener, err := newLimitedListener(bound, g.metrics)
 	if err != nil {
 		return nil, err
@@ -71,17 +73,21 @@ func startAdmin(bound net.Listener, c *control) (*admin, error) {
 	if cfg.Control {
 		guarded.HandleFunc("POST /reload", notFromPages(lasting(c.postReload)))
 		guarded.HandleFunc("POST /drain", notFromPages(c.postDrain))
-		guarded.HandleFunc("GET /debug/pprof/", lasting(pprof.Index)) // the package also registers them at DefaultServeMux, which nothing serves
-		guarded.HandleFunc("GET /debug/pprof/profile", lasting(pprof.Profile))
-		guarded.HandleFunc("GET /debug/pprof/trace", lasting(pprof.Trace))
+		guarded.HandleFunc("GET /debug/pprof/", notFromOtherSites(&cfg, lasting(pprof.Index))) // the package also registers them at DefaultServeMux, which nothing serves
+		guarded.HandleFunc("GET /debug/pprof/profile", notFromOtherSites(&cfg, lasting(pprof.Profile)))
+		guarded.HandleFunc("GET /debug/pprof/trace", notFromOtherSites(&cfg, lasting(pprof.Trace)))
 	}
 	a.status = newStatusPage(c, func() error { return cmp.Or(a.ready(), g.ready()) })
 	guarded.Handle("GET /status", a.status)
 	guarded.Handle("GET /{$}", http.RedirectHandler("status", http.StatusFound))
 
 	mux := http.NewServeMux()
-	mux.Handle("/", guard(&cfg, guarded))
-	mux.HandleFunc("GET /process", c.process) // for `tiergate reload` and `tiergate upgrade`
+	if cfg.PasswordFile == "" {
+		mux.Handle("/", g.notRebound(guarded))
+	} else {
+		mux.Handle("/", guard(&cfg, guarded))
+	}
+	mux.Handle("GET /process", g.notRebound(http.HandlerFunc(c.process))) // for `tiergate reload` and `tiergate upgrade`
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), loopTimeout)
 		defer cancel()
@@ -152,11 +158,8 @@ func (h withoutClientFaults) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // guard lets requests through that have the password of admin.password_file: in basic
-// authentication, with any user name, or as a bearer token. Without the option it lets all through.
+// authentication, with any user name, or as a bearer token.
 func guard(cfg *config.Admin, to http.Handler) http.Handler {
-	if cfg.PasswordFile == "" {
-		return to
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		want, err := cfg.Password()
 		if err != nil {
@@ -184,9 +187,13 @@ func (a *admin) Close() {
 	a.status.close()
 }
 
-func (a *admin) readyz(w http.ResponseWriter, _ *http.Request) {
+func (a *admin) readyz(w http.ResponseWriter, r *http.Request) {
 	if err := a.ready(); err != nil {
-		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+		text := "not ready"
+		if !a.rebound(r) { // the reason may name brokers
+			text += ": " + err.Error()
+		}
+		http.Error(w, text, http.StatusServiceUnavailable)
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ready")

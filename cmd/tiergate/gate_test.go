@@ -296,7 +296,7 @@ func TestExplainListen(t *testing.T) {
 
 func TestAdminReady(t *testing.T) {
 	var reachable error
-	a := &admin{upstreamReady: func() error { return reachable }}
+	a := &admin{upstreamReady: func() error { return reachable }, rebound: fromBrowser}
 	f := func(stopping bool, upstream error, want string) {
 		t.Helper()
 		a.stopping.Store(stopping)
