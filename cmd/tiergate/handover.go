@@ -191,14 +191,37 @@ func startSuccessor(ctx context.Context, adminAddress string, clusters []string,
 	return 0, fmt.Errorf("the new process failed: %s", text)
 }
 
-// successor is the command of a successor. Its program is what the path in the command line
-// leads to now: a new version, if that has been installed.
-func successor(pipe *os.File, adminAddress string, clusters []string, sockets []net.Listener) (*exec.Cmd, error) {
+// startedAs is the path by which this process was started, with its links unresolved. It is empty
+// if the command line has a bare name that PATH did not lead to.
+var startedAs = func() string {
+	if strings.Contains(os.Args[0], "/") {
+		return os.Args[0]
+	}
 	path, err := exec.LookPath(os.Args[0])
 	if err != nil {
-		if path, err = os.Executable(); err != nil {
-			return nil, err
-		}
+		return ""
+	}
+	return path
+}()
+
+// successorPath returns what the name in the command line leads to now: a new version, if that has been
+// installed. If the path of the start is broken, the installation has failed, and no other program may
+// be started in its place.
+func successorPath() (string, error) {
+	if startedAs == "" {
+		return os.Executable()
+	}
+	if _, err := exec.LookPath(startedAs); err != nil {
+		return "", fmt.Errorf("the program cannot be started again: %w", err)
+	}
+	return exec.LookPath(os.Args[0])
+}
+
+// successor is the command of a successor.
+func successor(pipe *os.File, adminAddress string, clusters []string, sockets []net.Listener) (*exec.Cmd, error) {
+	path, err := successorPath()
+	if err != nil {
+		return nil, err
 	}
 	cmd := exec.Command(path) //nolint:gosec // its own path; it outlives this process
 	cmd.Args = os.Args
