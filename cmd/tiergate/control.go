@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/signal"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,7 +29,7 @@ const (
 type control struct {
 	gateway *gateway
 	log     *slog.Logger
-	signals chan os.Signal
+	signals <-chan os.Signal
 	// posted are the requests to POST /reload. Each gets one result.
 	posted chan chan error
 	// drain begins what the first SIGTERM begins. More calls change nothing.
@@ -67,13 +66,13 @@ func (s processStatus) here() bool {
 	return s.PID > 0 && s.Start != "" && s.Start == processStart(s.PID)
 }
 
-// newControl receives signals from now on. The caller calls signal.Stop.
-func newControl(g *gateway, admin net.Listener) *control {
+// newControl returns a control that makes no change before start.
+func newControl(g *gateway, admin net.Listener, signals <-chan os.Signal) *control {
 	gauge := func(name, help string) prometheus.Gauge {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "tiergate", Name: name, Help: help})
 	}
 	c := &control{
-		gateway: g, log: g.log, admin: admin, signals: make(chan os.Signal, 2), posted: make(chan chan error), successor: make(chan int, 1), ended: make(chan struct{}),
+		gateway: g, log: g.log, admin: admin, signals: signals, posted: make(chan chan error), successor: make(chan int, 1), ended: make(chan struct{}),
 		succeeded:   gauge("config_last_reload_successful", "Whether the last reload or upgrade succeeded: 1 or 0. After a failed one the previous configuration stays in use."),
 		succeededAt: gauge("config_last_reload_success_timestamp_seconds", "When the configuration in use was loaded, in Unix time."),
 		status:      processStatus{PID: os.Getpid(), Start: processStart(os.Getpid())},
@@ -81,7 +80,6 @@ func newControl(g *gateway, admin net.Listener) *control {
 	g.metrics.MustRegister(c.succeeded, c.succeededAt)
 	c.succeeded.Set(1)
 	c.succeededAt.SetToCurrentTime()
-	signal.Notify(c.signals, signalReload, signalUpgrade)
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"os/signal"
 	"time"
 
 	"tiergate/cmd/tiergate/output"
@@ -24,6 +25,8 @@ type Streams struct {
 	Err *output.Queue
 	// Trace is the client whose requests and responses serve prints to Out, or nil.
 	Trace *proxy.Trace
+	// Changes has the signals for a reload or an upgrade; nil: serve gets none.
+	Changes <-chan os.Signal
 }
 
 type cli struct {
@@ -44,7 +47,8 @@ Begin with "tiergate-loadtest demo". Then write a configuration, try it with "ti
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
-		slowSysmon() // before signals are handled, which takes threads
+		signal.Ignore(signalReload) // until serve handles it, which is before it reads the file
+		slowSysmon()                // before signals are handled, which takes threads
 	}
 	stop, done := program.StopAtSignals()
 	code := run(os.Args[1:], stop, os.Stdout, splitStderr())

@@ -66,6 +66,10 @@ Exit codes:
 
 // Run serves until stop.
 func (c *ServeCmd) Run(stop program.Stop, streams *Streams) error {
+	// Signals wait until the start is complete. They are caught until the exit: SIGHUP would kill the process.
+	changes := make(chan os.Signal, 2)
+	signal.Notify(changes, signalReload, signalUpgrade)
+	streams.Changes = changes
 	from, err := findPredecessor()
 	if err == nil {
 		err = c.run(&from, stop, streams)
@@ -191,8 +195,7 @@ func serve(cfg *config.Config, load func() (*config.Config, error), from *predec
 	defer bound.Close()
 	notify := newNotifier(g.log)
 	defer notify.close()
-	changes := newControl(g, bound)
-	defer signal.Stop(changes.signals)
+	changes := newControl(g, bound, streams.Changes)
 	stop.Soon, changes.drain = context.WithCancel(stop.Soon)
 	defer changes.drain()
 	g.log.Info("tiergate is starting", "version", readBuild().String())

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -116,8 +117,11 @@ upstream:
 	var out lockedBuffer
 	ended := make(chan error, 1)
 	stderr := queued(t, &g.log)
+	changes := make(chan os.Signal, 1)
+	signal.Notify(changes, signalReload)
+	t.Cleanup(func() { signal.Stop(changes) })
 	go func() {
-		ended <- serve(cfg, load, &predecessor{}, program.Stop{Soon: ctx, Now: ctx}, &Streams{Out: &out, Err: stderr})
+		ended <- serve(cfg, load, &predecessor{}, program.Stop{Soon: ctx, Now: ctx}, &Streams{Out: &out, Err: stderr, Changes: changes})
 	}()
 	t.Cleanup(func() {
 		cancel()
