@@ -140,6 +140,20 @@ func (l launch) ends() error {
 	return nil
 }
 
+// supervisor returns the name of a supervisor that knows a service only as its own child, or "". It
+// would lose a successor, and start tiergate again beside it.
+func supervisor() string {
+	if os.Getenv("SUPERVISOR_ENABLED") != "" {
+		return "supervisord"
+	}
+	comm, _ := os.ReadFile("/proc/" + strconv.Itoa(os.Getppid()) + "/comm") // 15 characters at most
+	switch name := strings.TrimSpace(string(comm)); name {
+	case "runsv", "s6-supervise", "supervise", "supervise-daemo": // runit, s6, daemontools, OpenRC
+		return name
+	}
+	return ""
+}
+
 // startSuccessor starts this command again, with the sockets, and waits until it serves. It
 // returns its process id. If there is an error, the successor has ended.
 func startSuccessor(ctx context.Context, adminAddress string, clusters []string, sockets []net.Listener) (pid int, err error) {
@@ -147,6 +161,9 @@ func startSuccessor(ctx context.Context, adminAddress string, clusters []string,
 	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"), os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
 	if err := this.ends(); err != nil {
 		return 0, err
+	}
+	if name := supervisor(); name != "" {
+		return 0, fmt.Errorf("tiergate runs under %s, which cannot supervise a new process: restart the service, or use \"tiergate reload\" for a new configuration", name)
 	}
 	read, write, err := os.Pipe()
 	if err != nil {
