@@ -186,10 +186,12 @@ func (j *recordsJob) prepare(ctx context.Context) error {
 	}
 	if w.Kind == WorkloadProduceConsume {
 		j.got = j.measure("-consumed", w.consumeText(), "records", "from when a record was due until a consumer received it", j.loop())
+		j.got.meter.source = j.sent.meter
 		return j.consume(j.got.meter)
 	}
 	if w.Kind == WorkloadGroupChurn {
 		j.got = j.measure("-consumed", w.churnText(), "records", "from when a record was due until a member of the group received it", j.loop())
+		j.got.meter.source = j.sent.meter
 		j.reading = []*reading{newReading(j.ledger)}
 		j.group = &group{spec: w, at: j.target.access(), topic: j.topic, reading: j.reading[0], gauge: j.got.meter.gauge()}
 	}

@@ -37,7 +37,9 @@ type stream struct {
 	mu sync.Mutex
 	// acked records must arrive, aborted ones must not; others may.
 	acked, aborted bitmap
-	sent           int64
+	// failed records are not acknowledged by the commit of their transaction.
+	failed bitmap
+	sent   int64
 }
 
 func newLedger(run uint64) *ledger { return &ledger{run: run, streams: make(map[streamKey]*stream)} }
@@ -73,9 +75,16 @@ func (s *stream) take() uint64 { return s.next.Add(1) - 1 }
 func (s *stream) ack(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.acked.add(number) {
+	if !s.failed.has(number) && !s.acked.add(number) {
 		s.sent++
 	}
+}
+
+// fail records that the client has reported an error for a record.
+func (s *stream) fail(number uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failed.add(number)
 }
 
 // abort records that a record must not arrive.

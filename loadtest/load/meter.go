@@ -26,6 +26,8 @@ const (
 // client records into a gauge.
 type meter struct {
 	loop loop
+	// source measures the producers of this meter's consumers; nil: none.
+	source *meter
 
 	mu     sync.Mutex
 	gauges []*gauge
@@ -48,6 +50,7 @@ type gauge struct {
 	errors     int64
 	retriable  int64
 	begun      bool // an operation has ended, also in the warm-up
+	succeeded  bool // and one was not an error
 }
 
 func newMeter(l loop) *meter {
@@ -76,7 +79,7 @@ func (g *gauge) counts(from, to time.Time) bool {
 func (g *gauge) record(from, to time.Time, bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.begun = true
+	g.begun, g.succeeded = true, true
 	if g.counts(from, to) {
 		g.now.Record(to.Sub(from))
 		g.bytes += int64(bytes)
@@ -120,19 +123,24 @@ func (g *gauge) retry() {
 	g.retriable++
 }
 
-// begun reports whether an operation has ended.
+// begun reports whether an operation has ended, or none can be expected: all records of the source
+// have failed so far.
 func (m *meter) begun() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, g := range m.gauges {
-		g.mu.Lock()
-		begun := g.begun
-		g.mu.Unlock()
-		if begun {
+	if m.source != nil {
+		if begun, succeeded := m.source.state(); begun && !succeeded {
 			return true
 		}
 	}
-	return false
+	begun, _ := m.state()
+	return begun
+}
+
+// state reports whether an operation has ended, and whether one with a latency has succeeded.
+func (m *meter) state() (begun, succeeded bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.each(func(g *gauge) { begun, succeeded = begun || g.begun, succeeded || g.succeeded })
+	return begun, succeeded
 }
 
 // each runs f with every gauge, locked. The caller holds m.mu.
@@ -221,6 +229,9 @@ func (m *meter) round(number int) report.Round {
 	r.Series = m.points
 	for _, p := range m.points {
 		r.Counts.Errors += p.Errors
+	}
+	if r.Counts.Errors > 0 && r.Seconds > 0 { // the operations of the series include the failed ones
+		r.Figures = map[report.Figure]float64{report.FigureRate: float64(r.Operations()-r.Counts.Errors) / r.Seconds}
 	}
 	for _, g := range m.gauges {
 		g.mu.Lock()

@@ -102,6 +102,7 @@ func (p *producer) done(s *slot, err error) {
 	switch {
 	case err != nil && p.life.Err() == nil && !errors.Is(err, kgo.ErrAborting) && !errors.Is(err, kgo.ErrClientClosed):
 		p.failed.CompareAndSwap(nil, &err)
+		s.stream.fail(s.number)
 		p.gauge.fail(s.due, now)
 	case err == nil:
 		if p.spec.Transaction == 0 {

@@ -325,6 +325,9 @@ func (r *runner) resolveRates(p *Phase) error {
 		if !reached.Known() {
 			return fmt.Errorf("workload %s: its rate is a share of the rate of %s on %s, which was not measured", w.Name, w.RateOf.Workload, w.RateOf.Target)
 		}
+		if reached.Median == 0 {
+			return fmt.Errorf("workload %s: its rate is a share of the rate of %s on %s, where no operation succeeded", w.Name, w.RateOf.Workload, w.RateOf.Target)
+		}
 		w.Rate = reached.Median * w.RateOf.Share
 		r.Progress.Say("workload %s: %.0f records/s, %.0f %% of the %.0f that %s reached on %s", w.Name, w.Rate, 100*w.RateOf.Share, reached.Median, w.RateOf.Workload, w.RateOf.Target)
 	}
