@@ -196,24 +196,27 @@ func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by support, w
 	case session == rewrite.SupportSynthesised:
 		return supportSynthesised, fmt.Sprintf("the broker's highest ListOffsets version is %d; tiergate looks up -4, -2, -5 and -1 instead", highest)
 	}
-	return supportNone, lacking(c.Versions, mode)
+	return supportNone, lacking(c)
 }
 
-// lacking returns what a broker lacks for -6.
-func lacking(b codec.BrokerVersions, mode rewrite.PendingUpload) string {
-	switch {
+// lacking returns what a broker without support for -6 lacks. What no setting can change comes first.
+func lacking(c upstream.Capability) string {
+	switch b := c.Versions; {
 	case b.ListOffsets.Highest < 0:
 		return "the broker does not support ListOffsets at all (is this a Kafka broker?)"
 	case b.ListOffsets.Highest < codec.ListOffsetsLocal:
 		return fmt.Sprintf("the broker's highest ListOffsets version is %d; tiered storage needs Kafka 3.6 or later", b.ListOffsets.Highest)
-	case b.ListOffsets.Highest < codec.ListOffsetsTiered && mode != rewrite.PendingUploadMetadataTopic:
+	case !b.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup):
+		return "the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6"
+	case !b.Metadata.Has(codec.MetadataTopicIDs):
+		return "the broker does not support Metadata version 12, which is needed for topic ids"
+	case c.RemoteStorage == codec.RemoteStorageDisabled:
+		return fmt.Sprintf("the broker's highest ListOffsets version is %d (Kafka 3.6 to 3.8), and its tiered storage is off: "+
+			"-6 needs remote.log.storage.system.enable=true there, and then earliest_pending_upload: metadata_topic", b.ListOffsets.Highest)
+	default:
 		return fmt.Sprintf("the broker's highest ListOffsets version is %d (Kafka 3.6 to 3.8); -6 is computed from -5 (latest tiered offset), "+
 			"which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both "+
 			"from the topic __remote_log_metadata", b.ListOffsets.Highest)
-	case !b.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup):
-		return "the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6"
-	default:
-		return "the broker does not support Metadata version 12, which is needed for topic ids"
 	}
 }
 
@@ -497,7 +500,7 @@ func (b brokers) problems() []string {
 		}
 		advertised := addresses(b.cfg, l)
 		list = append(list, loops(l, advertised, b.known())...)
-		if text := unmappedNodes(l, advertised, b.known()); text != "" && l.UnmappedNodes == rewrite.UnmappedReject {
+		if text := unmappedNodes(b.cfg, l, b.known()); text != "" && l.UnmappedNodes == rewrite.UnmappedReject {
 			list = append(list, text)
 		}
 	}
@@ -519,7 +522,8 @@ func loops(l config.Listener, advertised rewrite.Addresses, nodes []codec.Node) 
 
 // unmappedNodes names the nodes that a listener has no address for, and the effect on
 // clients. It is empty if there are none.
-func unmappedNodes(l config.Listener, advertised rewrite.Addresses, nodes []codec.Node) string {
+func unmappedNodes(cfg *config.Config, l config.Listener, nodes []codec.Node) string {
+	advertised := addresses(cfg, l)
 	var names []string
 	var ids []int32
 	for _, n := range nodes {
@@ -540,18 +544,24 @@ func unmappedNodes(l config.Listener, advertised rewrite.Addresses, nodes []code
 	case l.Kind() == config.KindAddresses:
 		return text + "clients cannot connect there: add them to node_addresses"
 	}
-	return text + "clients cannot connect there: " + widerRange(l, ids)
+	return text + "clients cannot connect there: " + widerRange(l, ids, ports(cfg))
 }
 
 // widerRange suggests a range that also has ports for the nodes, and keeps the ports of the
-// others.
-func widerRange(l config.Listener, ids []int32) string {
+// others. used are the ports of the configuration.
+func widerRange(l config.Listener, ids, used []int32) string {
 	least, most := min(slices.Min(ids), l.FirstNodeID), slices.Max(ids)
 	first := int64(l.Nodes.First) - (int64(l.FirstNodeID) - int64(least))
 	last := max(int64(l.Nodes.Last), int64(l.Nodes.First)+int64(most)-int64(l.FirstNodeID))
 	if first < 1 || last > math.MaxUint16 {
 		return fmt.Sprintf("no range with node %d at port %d can include them, since ports are from 1 to 65535; add another listener for them, with first_node_id: %d",
 			l.FirstNodeID, l.Nodes.First, slices.Min(ids))
+	}
+	for _, port := range used {
+		if p := int64(port); first <= p && p <= last && (p < int64(l.Nodes.First) || p > int64(l.Nodes.Last)) {
+			return fmt.Sprintf("a range that includes them would have port %d, which this configuration already uses; "+
+				"move the range with nodes and first_node_id, or use node_addresses", port)
+		}
 	}
 	wider := fmt.Sprintf("nodes: %q", net.JoinHostPort(l.Nodes.Host, fmt.Sprintf("%d-%d", first, last)))
 	if least < l.FirstNodeID {
@@ -583,7 +593,7 @@ func (b brokers) notes() []string {
 		if l.IsDirect() || l.UnmappedNodes == rewrite.UnmappedReject {
 			continue // unmapped nodes are a problem there
 		}
-		if text := unmappedNodes(l, addresses(b.cfg, l), b.known()); text != "" {
+		if text := unmappedNodes(b.cfg, l, b.known()); text != "" {
 			list = append(list, text)
 		}
 	}

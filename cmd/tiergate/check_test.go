@@ -72,6 +72,14 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, -1), rewrite.PendingUploadAuto, "unsupported: the broker does not support ListOffsets at all (is this a Kafka broker?)")
 	f(noEpochs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	f(noTopicIDs, rewrite.PendingUploadMetadataTopic, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
+	// metadata_topic is advised only where it helps.
+	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
+	noTopicIDs.Versions = versions(8, 3, 12)
+	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
+	notTiered := broker(1, 8)
+	notTiered.RemoteStorage = codec.RemoteStorageDisabled
+	f(notTiered, rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8), and its tiered storage is off: "+
+		"-6 needs remote.log.storage.system.enable=true there, and then earliest_pending_upload: metadata_topic")
 	f(down, rewrite.PendingUploadAuto, "unreachable: connection refused")
 	f(down, rewrite.PendingUploadOff, "unreachable: connection refused")
 }
@@ -106,7 +114,7 @@ func TestWiderRange(t *testing.T) {
 	f := func(nodes string, first int32, ids []int32, want string) {
 		t.Helper()
 		_, l := listener(t, fmt.Sprintf("{name: a, bootstrap: \"h:1\", nodes: %q, first_node_id: %d, advertised_host: h}", nodes, first))
-		if got := widerRange(l, ids); got != want {
+		if got := widerRange(l, ids, nil); got != want {
 			t.Errorf("%s from %d for %v: got %s, want %s", nodes, first, ids, got, want)
 		}
 	}
@@ -120,6 +128,23 @@ func TestWiderRange(t *testing.T) {
 		`no range with node 0 at port 9200 can include them, since ports are from 1 to 65535; add another listener for them, with first_node_id: 56336`)
 	f("h:9200-9209", 10000, []int32{1},
 		`no range with node 10000 at port 9200 can include them, since ports are from 1 to 65535; add another listener for them, with first_node_id: 1`)
+}
+
+// A wider range is not advised if the configuration would then be invalid.
+func TestWiderRangeOverOtherPorts(t *testing.T) {
+	f := func(bootstrap, first, node int32, want string) {
+		t.Helper()
+		c, _ := listener(t, fmt.Sprintf(`{name: a, bootstrap: "0.0.0.0:%d", nodes: "0.0.0.0:9200-9209", first_node_id: %d, advertised_host: h}`, bootstrap, first))
+		found := brokers{cfg: c, NamedCluster: c.All()[0], nodes: []upstream.Capability{broker(node, 10)}}
+		if _, got, _ := strings.Cut(strings.Join(found.problems(), "\n"), "cannot connect there: "); got != want {
+			t.Errorf("node %d:\ngot  %s\nwant %s", node, got, want)
+		}
+	}
+	const taken = "a range that includes them would have port %d, which this configuration already uses; move the range with nodes and first_node_id, or use node_addresses"
+	f(9192, 0, 1001, fmt.Sprintf(taken, 9644)) // the admin port
+	f(9192, 100, 1, fmt.Sprintf(taken, 9192))
+	f(9210, 0, 10, fmt.Sprintf(taken, 9210))
+	f(9211, 0, 10, `set nodes: "0.0.0.0:9200-9210"`)
 }
 
 // A bootstrap server that cannot be reached has one row, also when a direct listener leads there.
@@ -157,7 +182,7 @@ listeners:
 	down.Err = errors.New("kafka-7:9092: connection refused")
 	loop := broker(5, 10)
 	loop.Host, loop.Port, loop.NodeID = "kafka-3", 9203, 3
-	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(8, -1, -1), RemoteStorageErr: errors.New("no node id")}
+	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(8, 4, 12), RemoteStorageErr: errors.New("no node id")}
 	found := findings{clusters: []brokers{{
 		cfg: c, NamedCluster: c.All()[0],
 		nodes:  []upstream.Capability{own, off, unknown, twin, loop, down},
