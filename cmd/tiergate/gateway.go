@@ -104,6 +104,7 @@ func (g *gateway) use(next *setup) {
 		next.to.use(previous.to, &next.surroundings)
 		previous.endWatch() // which may take a while
 	}
+	g.fallbacks.keep(next.cfg)
 	warnInsecure(g.log, next.cfg)
 }
 

@@ -50,6 +50,22 @@ func newSNIFallbacks(log *slog.Logger) *sniFallbacks {
 	}, []string{"listener"})}
 }
 
+// keep forgets the listeners that have no sni in a new configuration.
+func (s *sniFallbacks) keep(cfg *config.Config) {
+	kept := map[config.Name]bool{}
+	for _, of := range cfg.All() {
+		for _, l := range of.Listeners {
+			kept[l.Name] = l.Kind() == config.KindSNI
+		}
+	}
+	for key := range s.warned.Range {
+		if name := key.(config.Name); !kept[name] {
+			s.warned.Delete(name)
+			s.count.DeleteLabelValues(string(name))
+		}
+	}
+}
+
 // add counts a client, and logs the first one of each listener.
 func (s *sniFallbacks) add(l config.Listener, serverName string) {
 	s.count.WithLabelValues(string(l.Name)).Inc()
