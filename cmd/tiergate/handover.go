@@ -140,6 +140,20 @@ func (l launch) ends() error {
 	return nil
 }
 
+// supervisor returns the name of a supervisor that knows a service only as its own child, or "". It
+// would lose a successor, and start tiergate again beside it.
+func supervisor() string {
+	if os.Getenv("SUPERVISOR_ENABLED") != "" {
+		return "supervisord"
+	}
+	comm, _ := os.ReadFile("/proc/" + strconv.Itoa(os.Getppid()) + "/comm") // 15 characters at most
+	switch name := strings.TrimSpace(string(comm)); name {
+	case "runsv", "s6-supervise", "supervise", "supervise-daemo": // runit, s6, daemontools, OpenRC
+		return name
+	}
+	return ""
+}
+
 // startSuccessor starts this command again, with the sockets, and waits until it serves. It
 // returns its process id. If there is an error, the successor has ended.
 func startSuccessor(ctx context.Context, adminAddress string, clusters []string, sockets []net.Listener) (pid int, err error) {
@@ -147,6 +161,9 @@ func startSuccessor(ctx context.Context, adminAddress string, clusters []string,
 	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"), os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
 	if err := this.ends(); err != nil {
 		return 0, err
+	}
+	if name := supervisor(); name != "" {
+		return 0, fmt.Errorf("tiergate runs under %s, which cannot supervise a new process: restart the service, or use \"tiergate reload\" for a new configuration", name)
 	}
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -191,14 +208,37 @@ func startSuccessor(ctx context.Context, adminAddress string, clusters []string,
 	return 0, fmt.Errorf("the new process failed: %s", text)
 }
 
-// successor is the command of a successor. Its program is what the path in the command line
-// leads to now: a new version, if that has been installed.
-func successor(pipe *os.File, adminAddress string, clusters []string, sockets []net.Listener) (*exec.Cmd, error) {
+// startedAs is the path by which this process was started, with its links unresolved. It is empty
+// if the command line has a bare name that PATH did not lead to.
+var startedAs = func() string {
+	if strings.Contains(os.Args[0], "/") {
+		return os.Args[0]
+	}
 	path, err := exec.LookPath(os.Args[0])
 	if err != nil {
-		if path, err = os.Executable(); err != nil {
-			return nil, err
-		}
+		return ""
+	}
+	return path
+}()
+
+// successorPath returns what the name in the command line leads to now: a new version, if that has been
+// installed. If the path of the start is broken, the installation has failed, and no other program may
+// be started in its place.
+func successorPath() (string, error) {
+	if startedAs == "" {
+		return os.Executable()
+	}
+	if _, err := exec.LookPath(startedAs); err != nil {
+		return "", fmt.Errorf("the program cannot be started again: %w", err)
+	}
+	return exec.LookPath(os.Args[0])
+}
+
+// successor is the command of a successor.
+func successor(pipe *os.File, adminAddress string, clusters []string, sockets []net.Listener) (*exec.Cmd, error) {
+	path, err := successorPath()
+	if err != nil {
+		return nil, err
 	}
 	cmd := exec.Command(path) //nolint:gosec // its own path; it outlives this process
 	cmd.Args = os.Args

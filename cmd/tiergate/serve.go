@@ -66,6 +66,10 @@ Exit codes:
 
 // Run serves until stop.
 func (c *ServeCmd) Run(stop program.Stop, streams *Streams) error {
+	// Signals wait until the start is complete. They are caught until the exit: SIGHUP would kill the process.
+	changes := make(chan os.Signal, 2)
+	signal.Notify(changes, signalReload, signalUpgrade)
+	streams.Changes = changes
 	from, err := findPredecessor()
 	if err == nil {
 		err = c.run(&from, stop, streams)
@@ -191,8 +195,7 @@ func serve(cfg *config.Config, load func() (*config.Config, error), from *predec
 	defer bound.Close()
 	notify := newNotifier(g.log)
 	defer notify.close()
-	changes := newControl(g, bound)
-	defer signal.Stop(changes.signals)
+	changes := newControl(g, bound, streams.Changes)
 	stop.Soon, changes.drain = context.WithCancel(stop.Soon)
 	defer changes.drain()
 	g.log.Info("tiergate is starting", "version", readBuild().String())
@@ -260,28 +263,6 @@ func keepCurrent(tls *certs.Store) (stop func()) {
 		select {
 		case <-ended:
 		case <-time.After(flushTime): // a stalled disk or file server must not delay the exit
-		}
-	}
-}
-
-// warnInsecure logs the insecure settings of the configuration.
-func warnInsecure(log *slog.Logger, cfg *config.Config) {
-	for _, of := range cfg.All() {
-		log := log
-		if of.Name != "" {
-			log = log.With("cluster", string(of.Name))
-		}
-		tls, sasl := of.Upstream.TLS, of.Upstream.SASL
-		if tls != nil && tls.InsecureSkipVerify {
-			log.Warn("INSECURE: upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network " +
-				"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
-		}
-		if tls == nil && sasl != nil && sasl.Mechanism == config.SASLPlain {
-			log.Warn("INSECURE: upstream.sasl uses PLAIN without upstream.tls, so the password is sent unencrypted; " +
-				"configure upstream.tls, or use a SCRAM mechanism")
-		}
-		if tls == nil && sasl != nil && sasl.Mechanism == config.SASLOAuthBearer {
-			log.Warn("INSECURE: upstream.sasl uses OAUTHBEARER without upstream.tls, so the token is sent unencrypted; configure upstream.tls")
 		}
 	}
 }
