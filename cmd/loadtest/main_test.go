@@ -152,7 +152,7 @@ func TestProgress(t *testing.T) {
 		Phase: "p", Target: "tiergate", Round: 2, Rounds: 3, Elapsed: 4e9, Duration: 10e9, Workloads: []string{"produce"},
 		Points: []report.Point{{Bytes: 300e6, Operations: 1000, P99: 1234, Errors: 2}},
 	})
-	if want := "p 2/3 tiergate 4s of 10s | produce 1000/s 300 MB/s p99 1.23ms 2 ERRORS"; got != want {
+	if want := "p 2/3 tiergate 4s of 10s | produce 998/s 300 MB/s p99 1.23ms 2 ERRORS"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	var b bytes.Buffer

@@ -77,7 +77,7 @@ func line(s load.Second) string {
 		fmt.Fprintf(&b, " %s of %s", s.Elapsed.Round(time.Second), s.Duration.Round(time.Second))
 	}
 	for i, p := range s.Points {
-		fmt.Fprintf(&b, " | %s %d/s", s.Workloads[i], p.Operations)
+		fmt.Fprintf(&b, " | %s %d/s", s.Workloads[i], p.Operations-p.Errors)
 		if p.Bytes > 1e6 {
 			fmt.Fprintf(&b, " %.0f MB/s", float64(p.Bytes)/1e6)
 		}

@@ -23,6 +23,6 @@
 //   - -6 offsets are compared with lookups on the brokers themselves before and after: see
 //     bounds.go.
 //
-// The harness is a client of the product, like its users: it imports only codec, and starts
-// the binary.
+// The harness is a client of the product, like its users: of its packages it imports only
+// codec and upstream/login, and it starts the binary.
 package load

@@ -30,7 +30,7 @@ type tieringJob struct {
 }
 
 // How long the old offset is still right after every broker has a change, for changes through
-// the target and for direct ones. docs/operations.md documents these times.
+// the target and for direct ones. docs/earliest-pending-upload.md documents these times.
 const (
 	freshThrough = 3 * time.Second
 	freshPast    = 15 * time.Second

@@ -151,7 +151,7 @@ func (r *Run) workPlot(workload string) plot {
 	}
 	for i := range r.Targets {
 		p.Series = append(p.Series, r.overRounds(i, workload, r.Targets[i].Name, func(round *Round, p Point) float64 {
-			n := p.Operations
+			n := p.Operations - p.Errors
 			if f == FigureThroughput {
 				n = p.Bytes
 			}
