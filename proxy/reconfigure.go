@@ -139,10 +139,10 @@ func (e *endpoint) leadsTo(next *endpoint) bool {
 // as they are.
 //
 // Sockets stay open where an endpoint has the address of a previous one, and so do sessions. Their
-// responses carry the new Addresses from now on; the rest of their Rules stays. Only sessions whose
-// address is gone, or leads to another Broker or to a cluster with another RemoteStorage, or that
-// need Uploads which are gone, end: each after a response, when it has no open exchange, and all
-// within DrainTimeout.
+// responses carry the new Addresses from now on, and replicas get the new mode; the rest of their
+// Rules stays. Only sessions whose address is gone, or leads to another Broker or to a cluster with
+// another RemoteStorage, or that need Uploads which are gone, end: each after a response, when it
+// has no open exchange, and all within DrainTimeout.
 func (s *Server) Reconfigure(opts Options) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()

@@ -119,6 +119,27 @@ func TestReplicaBootstrapModes(t *testing.T) {
 	}
 }
 
+// A reload reaches a follower's open connection.
+func TestReplicaBootstrapFollowsAReload(t *testing.T) {
+	l, b := newLeader(t, 10, 100)
+	s := newServer(t, b.dial, rewrite.Rules{})
+	c := connect(t, s)
+	for _, step := range []struct {
+		mode rewrite.ReplicaBootstrap
+		want string
+	}{{rewrite.ReplicaBootstrapRequested, "100"}, {rewrite.ReplicaBootstrapAlways, "400"}, {rewrite.ReplicaBootstrapOff, "100"}} {
+		e := s.endpoints[0].Endpoint
+		e.Address, e.Rules = s.Addr(0).String(), &rewrite.Rules{ReplicaBootstrap: step.mode}
+		if err := s.Reconfigure(Options{Endpoints: []Endpoint{e}}); err != nil {
+			t.Fatal(err)
+		}
+		mustWrite(t, c, l.requestOf(2, 10, -4))
+		if got := startIn(t, mustRead(t, c)); got != step.want {
+			t.Errorf("%v: got %s, want %s", step.mode, got, step.want)
+		}
+	}
+}
+
 // A batch far above every limit of memory is dropped as it comes, and the connection goes on.
 func TestGuardKeepsOnlyTheFrontOfItsBatch(t *testing.T) {
 	l, b := newLeader(t, 10, 24<<20)

@@ -86,8 +86,12 @@ func (s requestHandler) open(head []byte) (part, error) {
 // treatment says how a request and its response are treated.
 func (s requestHandler) treatment(e exchange, head []byte) (request, response rewrite.Treatment, err error) {
 	request, response, err = s.talk.Request(e.key, e.version)
-	if e.key != codec.KeyListOffsets || request == rewrite.Hold {
+	if e.key != codec.KeyListOffsets {
 		return request, response, err
+	}
+	s.follow() // a follower's connection lasts for days
+	if request == rewrite.Hold {
+		return request, response, nil
 	}
 	switch replica, err := s.talk.HoldsForReplica(head); {
 	case err != nil:

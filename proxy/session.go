@@ -442,7 +442,7 @@ func (s *session) settle() {
 func gone(c *reactor.Conn) bool { return c.Ended() && c.Shut() }
 
 // follow has the next response carry the addresses that the last reload has given to the listener,
-// as long as the session's own address leads to the same broker.
+// and replicas get its mode, as long as the session's own address leads to the same broker.
 func (s *session) follow() {
 	if now := s.endpoint.socket.endpoint.Load(); now != s.advertised && now.tenure == s.endpoint.tenure {
 		s.advertised = now

@@ -43,23 +43,23 @@ type brokerVersions struct {
 // connection said in ApiVersions. It belongs to the session's loop.
 type Conversation struct {
 	rules *Rules
-	// addresses are the rules for addresses in responses: see Advertise.
-	addresses *Rules
-	broker    brokerVersions
-	plan      pendingupload.Plan
+	// latest are the rules for addresses in responses, and for replicas: see Advertise.
+	latest *Rules
+	broker brokerVersions
+	plan   pendingupload.Plan
 	// scratch is nil, or shared with other conversations of the goroutine.
 	scratch *Scratch
 }
 
 // NewConversation returns the memory of a new session. rules must not change.
 func NewConversation(rules *Rules) Conversation {
-	return Conversation{rules: rules, addresses: rules}
+	return Conversation{rules: rules, latest: rules}
 }
 
 // Advertise has the next responses get their addresses by other rules, which must not change: by
-// their Addresses, Unmapped and Nodes. Both rules have Addresses. All else stays as the client
-// knows it from ApiVersions.
-func (v *Conversation) Advertise(rules *Rules) { v.addresses = rules }
+// their Addresses, Unmapped and Nodes. Both rules have Addresses, or neither. The mode for replicas
+// follows too. All else stays as the client knows it from ApiVersions.
+func (v *Conversation) Advertise(rules *Rules) { v.latest = rules }
 
 // Use has the conversation use scratch, which must outlive it.
 func (v *Conversation) Use(scratch *Scratch) { v.scratch = scratch }
@@ -173,7 +173,7 @@ func (v *Conversation) Stream(key, version int16) *Stream {
 }
 
 func (v *Conversation) stream(key, version int16) Stream {
-	return Stream{layout: bearerOf(key).stream, version: version, rules: v.addresses, scratch: v.scratch}
+	return Stream{layout: bearerOf(key).stream, version: version, rules: v.latest, scratch: v.scratch}
 }
 
 // Response changes a response that is there whole and that Request said not to be opaque.
@@ -189,7 +189,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 	if bearerOf(key).stream == nil {
 		return v.Front(key, version, frame, 0)
 	}
-	a := v.scratch.begin(v.addresses)
+	a := v.scratch.begin(v.latest)
 	a.stream = v.stream(key, version)
 	if out, err = a.stream.whole(frame, a); err != nil {
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, err)
@@ -211,7 +211,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 func (v *Conversation) Front(key, version int16, front []byte, more int64) (out []byte, unmapped []int32, err error) {
 	b := bearerOf(key)
 	enc := codec.EncodingOf(version, b.firstFlexible)
-	a := v.scratch.begin(v.addresses)
+	a := v.scratch.begin(v.latest)
 	list := v.scratch.list(key, version)
 	known := list.repeat(a, version, front)
 	c := &a.cursor

@@ -250,7 +250,7 @@ func TestRepeatedBrokerLists(t *testing.T) {
 		want, wantUnmapped, wantErr := v.Front(codec.KeyMetadata, version, front, int64(len(frame)-len(front)))
 		want, observed[1], observed[0] = bytes.Clone(want), observed[0], nil
 		v.Use(&scratch)
-		if scratch.list(codec.KeyMetadata, version).repeat(scratch.begin(v.addresses), version, front) {
+		if scratch.list(codec.KeyMetadata, version).repeat(scratch.begin(v.latest), version, front) {
 			repeated++
 		}
 		got, gotUnmapped, err := v.Front(codec.KeyMetadata, version, front, int64(len(frame)-len(front)))

@@ -46,7 +46,7 @@ func (v *Conversation) servesReplicas(version int16) bool {
 	if v.broker.support != SupportUnknown && !v.broker.guards {
 		return false
 	}
-	switch v.rules.Replicas() {
+	switch v.latest.Replicas() {
 	case ReplicaBootstrapRequested:
 		return version == codec.ListOffsetsTiered || version == codec.ListOffsetsTimeout
 	case ReplicaBootstrapAlways:
@@ -82,7 +82,7 @@ func (v *Conversation) replicaMachine(r pendingupload.Request) *pendingupload.Ma
 		return nil
 	}
 	served := pendingupload.OnlyPendingUpload
-	if v.rules.ReplicaBootstrap == ReplicaBootstrapAlways {
+	if v.latest.ReplicaBootstrap == ReplicaBootstrapAlways {
 		served = pendingupload.AlsoEarliestLocal
 	}
 	return pendingupload.NewReplica(r, v.broker.listOffsets, served)

@@ -8,7 +8,7 @@ import "tiergate/cmd/tiergate/status"
 // replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
 var replicaMeanings = map[string]string{
 	"skipped":             "The replica copies only what is not uploaded yet.",
-	"nothing_to_skip":     "No uploaded record is local, or no record is pending.",
+	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
 	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
 	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
 	"denied":              "The brokers' principal needs READ on the topic.",

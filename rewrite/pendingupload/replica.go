@@ -49,7 +49,7 @@ type Bootstrap uint8
 const (
 	// BootstrapSkipped: the replica starts at the earliest pending upload offset.
 	BootstrapSkipped Bootstrap = iota
-	// BootstrapNothingToSkip: no uploaded record is local, or no record is pending.
+	// BootstrapNothingToSkip: the leader knows of no uploaded record that is local, or none is pending.
 	BootstrapNothingToSkip
 	// BootstrapAbortedTransaction: an aborted transaction begins below that offset and reaches it.
 	BootstrapAbortedTransaction
