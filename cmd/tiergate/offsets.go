@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
+	"tiergate/internal/upload"
 )
 
 // column is an offset of the table.
@@ -82,21 +84,10 @@ type partitionRow struct {
 	leader  int32 // -1: none
 	cells   [columnCount]cell
 	topicID [16]byte
+	// config is read only if the offsets do not show how far the partition is uploaded.
+	config upload.Topic
 	// oldest is the timestamp of the first record that is not uploaded yet, with --watch.
 	oldest time.Time
-}
-
-// pending returns the number of records that are not uploaded yet. known is false if one of
-// the two offsets is missing.
-func (r *partitionRow) pending() (records int64, known bool) {
-	from, end := r.cells[columnPendingUpload], r.cells[columnEnd]
-	switch {
-	case from.state != cellReturned || end.state != cellReturned:
-		return 0, false
-	case from.offset < 0:
-		return 0, true
-	}
-	return max(end.offset-from.offset, 0), true
 }
 
 // leaderVersions is what one broker supports.
@@ -120,14 +111,18 @@ func requestOffsets(ctx context.Context, client *kgo.Client, topics []string) (*
 	if err := t.requestPartitions(ctx, client, topics); err != nil {
 		return nil, err
 	}
-	t.requestVersions(ctx, client)
-	byID := make(map[partitionID]*partitionRow, len(t.rows))
+	byLeader := map[int32][]*partitionRow{}
 	for _, r := range t.rows {
-		byID[r.partitionID] = r
+		if t.leaders[r.leader] != nil { // otherwise requestPartitions has set an error
+			byLeader[r.leader] = append(byLeader[r.leader], r)
+		}
 	}
-	for i := range columnCount {
-		t.requestColumn(ctx, client, i, byID)
+	// Each leader has the whole time, so one that does not respond costs only its own partitions.
+	var leaders sync.WaitGroup
+	for id, rows := range byLeader {
+		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, client.Broker(int(id)), rows) })
 	}
+	leaders.Wait()
 	return t, nil
 }
 
@@ -182,23 +177,40 @@ func (r *partitionRow) fail(err error) {
 	}
 }
 
-// requestVersions gets the ListOffsets version of every leader, so that only supported
-// timestamps are requested.
-func (t *offsetTable) requestVersions(ctx context.Context, client *kgo.Client) {
-	done := map[int32]bool{}
-	for _, r := range t.rows {
-		leader, ok := t.leaders[r.leader]
-		if !ok {
-			continue // no leader; requestPartitions set an error
-		}
-		if !done[r.leader] {
-			done[r.leader] = true
-			leader.request(ctx, client.Broker(int(r.leader)))
-		}
-		if leader.err != nil {
-			r.fail(leader.err)
+// requestRows fills in the partitions of one leader. Only timestamps that it supports are requested.
+func (l *leaderVersions) requestRows(ctx context.Context, client *kgo.Client, broker *kgo.Broker, rows []*partitionRow) {
+	l.request(ctx, broker)
+	byID := make(map[partitionID]*partitionRow, len(rows))
+	for _, r := range rows {
+		byID[r.partitionID] = r
+		if l.err != nil {
+			r.fail(l.err)
 		}
 	}
+	for i := range columnCount {
+		req := l.columnRequest(i, rows)
+		if len(req.Topics) == 0 {
+			continue
+		}
+		resp, err := req.RequestWith(ctx, broker)
+		shards := []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
+		if ctx.Err() == nil && (err != nil || mayHaveMoved(resp)) {
+			// The client finds the current leaders and retries. That involves other brokers.
+			shards = client.RequestSharded(ctx, req)
+		}
+		for _, shard := range shards {
+			takeShard(shard, i, byID)
+		}
+	}
+	requestConfigs(ctx, broker, rows)
+}
+
+func mayHaveMoved(resp *kmsg.ListOffsetsResponse) bool {
+	return slices.ContainsFunc(resp.Topics, func(t kmsg.ListOffsetsResponseTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool {
+			return kerr.IsRetriable(kerr.ErrorForCode(p.ErrorCode))
+		})
+	})
 }
 
 func (l *leaderVersions) request(ctx context.Context, broker *kgo.Broker) {
@@ -219,17 +231,16 @@ func (l *leaderVersions) request(ctx context.Context, broker *kgo.Broker) {
 	}
 }
 
-// requestColumn requests one offset of every partition whose leader supports it.
-func (t *offsetTable) requestColumn(ctx context.Context, client *kgo.Client, i int, byID map[partitionID]*partitionRow) {
+// columnRequest returns the request for one offset of rows, or marks it as unsupported.
+func (l *leaderVersions) columnRequest(i int, rows []*partitionRow) *kmsg.ListOffsetsRequest {
 	col := columns()[i]
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
-	for _, r := range t.rows {
-		leader := t.leaders[r.leader]
+	for _, r := range rows {
 		switch {
-		case r.cells[i].state != cellMissing || leader == nil:
+		case r.cells[i].state != cellMissing:
 			continue
-		case leader.listOffsets < col.since:
+		case l.listOffsets < col.since:
 			r.cells[i] = cell{state: cellUnsupported}
 			continue
 		}
@@ -243,16 +254,10 @@ func (t *offsetTable) requestColumn(ctx context.Context, client *kgo.Client, i i
 		rt := &req.Topics[len(req.Topics)-1]
 		rt.Partitions = append(rt.Partitions, rp)
 	}
-	if len(req.Topics) == 0 {
-		return
-	}
-	// The client splits the request by leader, and retries if a leader has moved.
-	for _, shard := range client.RequestSharded(ctx, req) {
-		t.takeShard(shard, i, byID)
-	}
+	return req
 }
 
-func (t *offsetTable) takeShard(shard kgo.ResponseShard, i int, byID map[partitionID]*partitionRow) {
+func takeShard(shard kgo.ResponseShard, i int, byID map[partitionID]*partitionRow) {
 	if shard.Err != nil {
 		for _, topic := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 			for _, p := range topic.Partitions {
@@ -319,14 +324,27 @@ func (t *offsetTable) olderBrokers() string {
 	if len(old) == 0 {
 		return ""
 	}
-	var names []string
+	var names, hopeless []string
 	for _, id := range slices.Sorted(maps.Keys(old)) {
 		l := t.leaders[id]
-		names = append(names, fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)",
-			id, l.address, release(l.release, l.listOffsets), l.listOffsets))
+		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)", id, l.address, release(l.release, l.listOffsets), l.listOffsets)
+		if l.listOffsets < codec.ListOffsetsLocal {
+			hopeless = append(hopeless, name)
+		} else {
+			names = append(names, name)
+		}
 	}
-	return fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-		"Run tiergate in front of them, and use its bootstrap address: tiergate check --config FILE, then tiergate serve --config FILE. "+
-		"For Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
-		codec.ListOffsetsPendingUpload, strings.Join(names, "; "))
+	var texts []string
+	if len(names) > 0 {
+		texts = append(texts, fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
+			"Run tiergate in front of them, and use its bootstrap address: tiergate check --config FILE, then tiergate serve --config FILE. "+
+			"For Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
+			codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
+	}
+	if len(hopeless) > 0 {
+		texts = append(texts, fmt.Sprintf("brokers without ListOffsets version %d have no offsets of Kafka's tiered storage, and tiergate cannot add them: %s.\n"+
+			"Upgrade Apache Kafka to 3.6 or later. For another Kafka-compatible server, use its own tools",
+			codec.ListOffsetsLocal, strings.Join(hopeless, "; ")))
+	}
+	return strings.Join(texts, "\n")
 }

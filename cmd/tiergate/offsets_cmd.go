@@ -31,13 +31,14 @@ type OffsetsCmd struct {
 func (c *OffsetsCmd) Help() string {
 	return `Requests the tiered storage offsets from the leader of each partition and prints one line per partition: ` +
 		`the log start (-2), the local log start (-4), the latest offset in remote storage (-5), the earliest offset that is not uploaded yet (-6), ` +
-		`the end (-1), and the number of records that are not uploaded yet. "-" means none: no record is uploaded, or no record is pending. ` +
+		`the end (-1), and the number of records that are not uploaded yet. "-" means none: the leader returned no offset. ` +
+		`"unknown" means that the offsets do not show how many records are pending, as after a restart of the leader; a note has the reason. ` +
 		`If the broker returns an error, its name is printed instead of the offset. "unsupported" means that the broker is too old. ` +
 		`Internal topics are listed only if they are named.
 
 With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
 		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
-		`The key errors has the errors, by the key of the offset.
+		`The key errors has the errors, by the key of the offset. If the pending records are unknown, records_pending is null, and errors has the reason.
 
 Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address for these.
 
@@ -79,6 +80,7 @@ func (c *OffsetsCmd) Run(ctx context.Context, streams *Streams) error {
 	if err := c.show(table, streams.Out); err != nil {
 		return err
 	}
+	fmt.Fprint(streams.Err, table.notes())
 	if !table.incomplete() {
 		return nil
 	}
@@ -118,5 +120,7 @@ func (c *OffsetsCmd) client(as login.Login) (*kgo.Client, error) {
 		kgo.SoftwareNameAndVersion("tiergate", readBuild().software()),
 		kgo.DisableClientMetrics(),
 		kgo.RetryTimeout(c.Timeout/2),
+		// A bootstrap server that does not respond must leave time for the next one.
+		kgo.RequestTimeoutOverhead(min(max(c.Timeout/4, time.Second), 10*time.Second)),
 	)...)
 }

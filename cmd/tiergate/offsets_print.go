@@ -42,8 +42,10 @@ func (r *partitionRow) line() []string {
 		line = append(line, c.String())
 	}
 	pending := "-"
-	if n, known := r.pending(); known {
+	if n, known := r.progress().Pending(); known {
 		pending = strconv.FormatInt(n, 10)
+	} else if r.unknown() != "" {
+		pending = "unknown"
 	}
 	return append(line, pending)
 }
@@ -134,11 +136,14 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 			PendingUpload: r.cells[columnPendingUpload].nullable(),
 			End:           r.cells[columnEnd].nullable(),
 		}
-		if n, known := r.pending(); known {
+		if n, known := r.progress().Pending(); known {
 			line.RecordsPending = &n
 		}
 		if !r.oldest.IsZero() {
 			line.OldestPending = &r.oldest
+		}
+		if why := r.unknown(); why != "" {
+			line.Errors = map[string]string{"records_pending": why.Error()}
 		}
 		for i, c := range columns() {
 			if p := r.cells[i].problem(); p != "" {

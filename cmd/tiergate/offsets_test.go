@@ -6,12 +6,19 @@ package main
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/internal/testkit/sim"
+	"tiergate/internal/testkit/tierlog"
 )
 
 // row returns a line with the offsets in the order of the columns.
@@ -151,5 +158,72 @@ func TestRequestOffsets(t *testing.T) {
 	}
 	if len(table.rows) != 1 || table.rows[0].topic != "__consumer_offsets" || table.rows[0].cells[columnEnd].String() != "40" {
 		t.Errorf("got %d rows, first %q; want one of __consumer_offsets", len(table.rows), table.rows[0].line())
+	}
+}
+
+func runOffsets(t *testing.T, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	var out, errs bytes.Buffer
+	code = run(append([]string{"offsets"}, args...), program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &errs)
+	return code, out.String(), errs.String()
+}
+
+// A leader that has restarted returns no offset for -6, as if nothing were pending.
+func TestOffsetsThatAreUnknown(t *testing.T) {
+	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	if err := cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }); err != nil {
+		t.Fatal(err)
+	}
+	f := func(wantOut, wantErr string, args ...string) {
+		t.Helper()
+		code, out, errs := runOffsets(t, append(args, "--bootstrap-servers", cluster.Addresses()[0])...)
+		if code != program.ExitOK || !strings.Contains(out, wantOut) || errs != wantErr {
+			t.Errorf("exit code %d\n%s%s\nwant 0 and\n%s\n%s", code, out, errs, wantOut, wantErr)
+		}
+	}
+	const note = "note: the pending records of orders-0 are unknown: the leader does not know what is uploaded\n"
+	f("5200          unknown\n", note)
+	f(`"end":5200,"records_pending":null,"errors":{"records_pending":"the leader does not know what is uploaded"}}`, note, "--json")
+	f(`"end":900,"records_pending":0}`, "", "--json", "--topic", "sessions")
+	cluster.SetDescribeConfigs(sim.DescribeConfigsDenied)
+	f(`"end":900,"records_pending":null,`, "note: the pending records of sessions-0 are unknown: no offset is uploaded or pending, "+
+		"and the topic's config cannot be read (it needs DESCRIBE_CONFIGS)\n", "--json", "--topic", "sessions")
+}
+
+func TestOffsetsWithASilentLeader(t *testing.T) {
+	wake := make(chan struct{})
+	defer close(wake)
+	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: sim.SampleTopics(), OnRequest: func(node int32, _ []byte) {
+		if node == 1 {
+			<-wake
+		}
+	}})
+	for partition, node := range []int32{1, 0, 2} {
+		if err := cluster.MoveLeader("orders", int32(partition), node); err != nil {
+			t.Fatal(err)
+		}
+	}
+	code, out, errs := runOffsets(t, "--bootstrap-servers", cluster.Addresses()[0], "--topic", "orders", "--json", "--timeout", "6s")
+	if code != program.ExitIncomplete || !strings.Contains(errs, cluster.Addresses()[1]) ||
+		!strings.Contains(out, `"end":2500,"records_pending":500}`) || !strings.Contains(out, `"end":1800,"records_pending":800}`) {
+		t.Errorf("exit code %d, want 2 and the partitions of nodes 0 and 2\n%s%s", code, out, errs)
+	}
+}
+
+func TestAdviceForBrokersWithoutTieredStorage(t *testing.T) {
+	r := row("orders", 0, 0)
+	r.cells[columnPendingUpload].state = cellUnsupported
+	table := &offsetTable{rows: []*partitionRow{r}, leaders: map[int32]*leaderVersions{0: {address: "kafka-0:9092", listOffsets: 7}}}
+	const want = "brokers without ListOffsets version 8 have no offsets of Kafka's tiered storage, and tiergate cannot add them: " +
+		"node 0 at kafka-0:9092 (Kafka before 3.6, ListOffsets up to 7).\n" +
+		"Upgrade Apache Kafka to 3.6 or later. For another Kafka-compatible server, use its own tools"
+	if got := table.olderBrokers(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestNoAgeOfARecordFromTheFuture(t *testing.T) {
+	if got := (&partitionRow{oldest: time.Now().Add(50 * time.Minute)}).age(); got != "-" {
+		t.Errorf("age %q, want none", got)
 	}
 }

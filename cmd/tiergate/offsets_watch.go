@@ -51,7 +51,9 @@ func (c *OffsetsCmd) watch(ctx context.Context, client *kgo.Client, as login.Log
 		}
 		switch {
 		case err == nil:
-			err = c.show(table, w)
+			if err = c.show(table, w); err == nil && !c.JSON {
+				_, err = io.WriteString(w, table.notes())
+			}
 		case c.JSON:
 			_, err = fmt.Fprintln(streams.Err, err)
 		default:
@@ -75,10 +77,11 @@ func (c *OffsetsCmd) findOldest(ctx context.Context, client *kgo.Client, t *offs
 	t.watched = true
 	next := map[pendingRecord]time.Time{}
 	for _, r := range t.rows {
-		if pending, ok := r.pending(); !ok || pending == 0 {
+		offset, ok := r.progress().First()
+		if !ok {
 			continue
 		}
-		first := pendingRecord{r.topicID, r.partition, r.cells[columnPendingUpload].offset}
+		first := pendingRecord{r.topicID, r.partition, offset}
 		at, ok := known[first]
 		if !ok {
 			var err error
@@ -93,10 +96,11 @@ func (c *OffsetsCmd) findOldest(ctx context.Context, client *kgo.Client, t *offs
 
 // age returns the text in the table.
 func (r *partitionRow) age() string {
-	if r.oldest.IsZero() {
+	age := time.Since(r.oldest)
+	if r.oldest.IsZero() || age < 0 { // the producer's clock is ahead
 		return "-"
 	}
-	return max(0, time.Since(r.oldest)).Round(time.Second).String()
+	return age.Round(time.Second).String()
 }
 
 func isTerminal(w io.Writer) bool {

@@ -1,0 +1,95 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package upload decides from the offsets of a partition how far it is uploaded to remote storage.
+// No offset for -6 means either that nothing is pending or that the leader does not know, so
+// everything that shows pending records gets them here.
+package upload
+
+import "tiergate/codec"
+
+// Offsets are the responses of a leader; -1: it returned none. End must be requested after
+// LatestTiered and PendingUpload.
+type Offsets struct {
+	LogStart, LatestTiered, PendingUpload, End int64
+}
+
+// Topic is what the config of a topic says about uploads.
+type Topic struct {
+	RemoteStorage codec.RemoteStorage
+	// CopyDisabled is remote.log.copy.disable.
+	CopyDisabled bool
+}
+
+// Reason is why the progress is unknown. It is a label of metrics and an error.
+type Reason string
+
+const (
+	// NoOffsets: a request failed, or the leader does not support it.
+	NoOffsets Reason = "no_offsets"
+	// NoConfig: the offsets are also those of a topic without remote storage.
+	NoConfig Reason = "no_config"
+	// LeaderUnaware: the leader has not read the remote log metadata.
+	LeaderUnaware Reason = "leader_unaware"
+	// CopyDisabled: a leader that does not copy never reads the remote log metadata.
+	CopyDisabled Reason = "copy_disabled"
+)
+
+// Reasons returns all reasons.
+func Reasons() []Reason { return []Reason{NoOffsets, NoConfig, LeaderUnaware, CopyDisabled} }
+
+// Error returns the reason in words.
+func (r Reason) Error() string {
+	switch r {
+	case NoConfig:
+		return "no offset is uploaded or pending, and the topic's config cannot be read (it needs DESCRIBE_CONFIGS)"
+	case LeaderUnaware:
+		return "the leader does not know what is uploaded"
+	case CopyDisabled:
+		return "the leader does not know what is uploaded, because remote.log.copy.disable is set"
+	case NoOffsets:
+	}
+	return "an offset is missing"
+}
+
+// Progress is how far a partition is uploaded. The zero value is unknown, for NoOffsets.
+type Progress struct {
+	known          bool
+	why            Reason
+	first, pending int64
+}
+
+// Of returns the progress of a partition.
+func Of(o Offsets, t Topic) Progress {
+	from := func(first int64) Progress { return Progress{known: true, first: first, pending: max(o.End-first, 0)} }
+	switch {
+	case o.PendingUpload >= 0:
+		return from(o.PendingUpload)
+	case o.LatestTiered >= 0: // all was uploaded, but records may have come before End was requested
+		return from(max(o.LatestTiered+1, o.LogStart))
+	case o.End <= max(o.LogStart, 0), t.RemoteStorage == codec.RemoteStorageDisabled:
+		return from(o.End)
+	case t.RemoteStorage != codec.RemoteStorageEnabled:
+		return Progress{why: NoConfig}
+	case t.CopyDisabled:
+		return Progress{why: CopyDisabled}
+	}
+	return Progress{why: LeaderUnaware}
+}
+
+// NeedsTopic reports whether the result of Of depends on the topic.
+func (o Offsets) NeedsTopic() bool { return !Of(o, Topic{}).known }
+
+// Pending returns the number of records that are not uploaded yet.
+func (p Progress) Pending() (records int64, known bool) { return p.pending, p.known }
+
+// First returns the offset of the first pending record, if there is one.
+func (p Progress) First() (offset int64, ok bool) { return p.first, p.pending > 0 }
+
+// Unknown returns why the progress is unknown, or "".
+func (p Progress) Unknown() Reason {
+	if !p.known && p.why == "" {
+		return NoOffsets
+	}
+	return p.why
+}
