@@ -38,6 +38,7 @@ type Cluster struct {
 	warned  warnings
 	client  *Client // the service client; connects when it has a request
 	failed  *failures
+	silent  *silence
 	prefer  preference
 	nodes   cache.Nodes
 	missing missingNodes
@@ -91,6 +92,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	for _, topic := range opts.TieredTopics {
 		c.tiered[topic] = struct{}{}
 	}
+	c.silent = &silence{of: c, addresses: map[string]bool{}}
 	c.running, c.stop = context.WithCancel(context.Background())
 	if c.client, err = c.NewClient(); err != nil {
 		return nil, fmt.Errorf("upstream: service client: %w", err)
@@ -147,6 +149,7 @@ func (c *Cluster) Close() {
 		c.statuses.Close()
 		c.system.Close()
 		c.client.Close() // again: lists may have been in progress
+		c.silent.close()
 	})
 	c.loops.Wait()
 }

@@ -52,7 +52,8 @@ func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
 		kgo.SeedBrokers(servers...),
 		kgo.ClientID(c.opts.ClientID),
 		kgo.SoftwareNameAndVersion("tiergate", c.opts.Version),
-		kgo.Dialer(c.dialService),
+		kgo.Dialer(c.silent.dial),
+		kgo.WithHooks(c.silent),
 		kgo.RequestTimeoutOverhead(min(max(c.opts.RequestTimeout, 100*time.Millisecond), 15*time.Minute)), // kgo takes no others
 		kgo.RetryTimeout(2 * c.opts.RequestTimeout),
 		// Brokers that are down fail from memory in no time: go on to the next quickly.

@@ -1,0 +1,167 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+)
+
+// silentAfter is the longest wait without a byte that is not held against a broker. It is below
+// the default DialTimeout and RequestTimeout, since callers may give up before those.
+const silentAfter = 2 * time.Second
+
+// silence remembers the brokers that let a request of tiergate's own time out.
+//
+// Why: kgo sends requests for any broker to one after the other, and a broker that accepts
+// connections and responds to nothing would cost a timeout each time. Its connections and dials
+// fail at once instead, so kgo continues with the next broker. A probe finds out when it is back.
+// Sessions are not affected.
+type silence struct {
+	of *Cluster
+
+	mu sync.Mutex
+	// addresses has the silent ones; true: a probe is in progress.
+	addresses map[string]bool
+	probes    sync.WaitGroup
+}
+
+// patience is the wait after which a failure counts as silence.
+func (s *silence) patience() time.Duration {
+	return min(silentAfter, s.of.opts.RequestTimeout) * 9 / 10
+}
+
+// OnBrokerRead implements kgo.HookBrokerRead. A broker may delay the response to a Fetch.
+func (s *silence) OnBrokerRead(broker kgo.BrokerMetadata, key int16, bytes int, _, waited time.Duration, err error) {
+	if err != nil && bytes == 0 && key != kmsg.Fetch.Int16() {
+		s.failed(codec.Node{Host: broker.Host, Port: broker.Port}.Address(), waited)
+	}
+}
+
+// failed takes a request or dial that has failed after some time.
+func (s *silence) failed(address string, waited time.Duration) {
+	if waited < s.patience() || !s.hasOther(address) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, known := s.addresses[address]; known || s.of.running.Err() != nil {
+		return
+	}
+	if len(s.addresses) >= manyFailures { // brokers of the past
+		clear(s.addresses)
+	}
+	s.of.opts.Logger.Warn("a broker does not respond; tiergate sends its own requests to the others until it does", "address", address)
+	s.startProbe(address)
+}
+
+// hasOther reports whether a broker at another address is not silent. The last one is always tried.
+func (s *silence) hasOther(address string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	responds := func(other string) bool {
+		_, silent := s.addresses[other]
+		return other != address && !silent
+	}
+	if nodes := s.of.nodes.Snapshot(); len(nodes) > 0 {
+		return slices.ContainsFunc(nodes, func(n codec.Node) bool { return responds(n.Address()) })
+	}
+	return slices.ContainsFunc(s.of.opts.BootstrapServers, responds)
+}
+
+// refusal returns an error if address is silent. It starts a probe unless one is in progress.
+func (s *silence) refusal(address string) error {
+	s.mu.Lock()
+	probing, silent := s.addresses[address]
+	if silent && !probing && s.of.running.Err() == nil {
+		s.startProbe(address)
+	}
+	s.mu.Unlock()
+	if !silent {
+		return nil
+	}
+	return fmt.Errorf("%s: the broker does not respond", address)
+}
+
+// startProbe needs s.mu.
+func (s *silence) startProbe(address string) {
+	s.addresses[address] = true
+	s.probes.Go(func() {
+		began := time.Now()
+		err := s.probe(address)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err != nil && time.Since(began) >= s.patience() {
+			s.addresses[address] = false
+			return
+		}
+		delete(s.addresses, address) // a broker that fails at once delays nobody
+		if err == nil {
+			s.of.opts.Logger.Info("the broker responds again", "address", address)
+		}
+	})
+}
+
+func (s *silence) probe(address string) error {
+	opts, err := s.of.serviceOptions(address)
+	if err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(append(opts, kgo.Dialer(s.of.dialService))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(s.of.running, s.of.opts.DialTimeout+s.of.opts.RequestTimeout)
+	defer cancel()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // none; nil requests all
+	_, err = req.RequestWith(ctx, client.SeedBrokers()[0])
+	return err
+}
+
+// close waits for the probes. Cluster.running has ended, so that none starts after the lock.
+func (s *silence) close() {
+	s.mu.Lock()
+	clear(s.addresses)
+	s.mu.Unlock()
+	s.probes.Wait()
+}
+
+// dial is dialService for brokers that are not silent.
+func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if err := s.refusal(address); err != nil {
+		return nil, brokerDialError{&net.OpError{Op: "dial", Net: network, Err: err}}
+	}
+	began := time.Now()
+	conn, err := s.of.dialService(ctx, network, address)
+	if err != nil {
+		s.failed(address, time.Since(began))
+		return nil, err
+	}
+	return guardedConn{conn, s, address}, nil
+}
+
+// guardedConn spares a client the timeout that another one has had.
+type guardedConn struct {
+	net.Conn
+	silence *silence
+	address string
+}
+
+func (c guardedConn) Write(b []byte) (int, error) {
+	if err := c.silence.refusal(c.address); err != nil {
+		return 0, &net.OpError{Op: "write", Net: "tcp", Err: err}
+	}
+	return c.Conn.Write(b)
+}
