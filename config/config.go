@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"time"
 
+	"tiergate/codec"
 	"tiergate/rewrite"
 )
 
@@ -103,13 +104,34 @@ type Tiering struct {
 type Monitor struct {
 	// Topics are names or patterns; empty: all topics with remote storage.
 	Topics []TopicPattern `yaml:"topics"`
+	// ExcludeTopics are names or patterns of topics that are left out.
+	ExcludeTopics []TopicPattern `yaml:"exclude_topics"`
+	// Series is the finest level that has series.
+	Series Series `yaml:"series"`
 	// Interval is the time between two rounds of requests.
 	Interval Duration `yaml:"interval"`
-	// MaxPartitions bounds the monitored partitions.
+	// MaxPartitions bounds the monitored partitions, with SeriesPartition.
 	MaxPartitions int `yaml:"max_partitions"`
 }
 
-func (m *Monitor) setDefaults() { m.Interval, m.MaxPartitions = Duration(30*time.Second), 2000 }
+func (m *Monitor) setDefaults() {
+	m.Series, m.Interval, m.MaxPartitions = SeriesPartition, Duration(30*time.Second), 2000
+}
+
+// Series is the finest level for which the upload monitor exports series.
+type Series string
+
+const (
+	// SeriesPartition is series for each partition and each topic.
+	SeriesPartition Series = "partition"
+	// SeriesTopic is series for each topic only.
+	SeriesTopic Series = "topic"
+)
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *Series) UnmarshalText(text []byte) error {
+	return codec.ParseName(s, text, SeriesPartition, SeriesTopic)
+}
 
 // Limits bound memory and time.
 type Limits struct {

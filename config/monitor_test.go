@@ -12,8 +12,9 @@ import (
 func TestMonitor(t *testing.T) {
 	for block, want := range map[string]*Monitor{
 		"":              nil,
-		"monitor: {}\n": {Interval: Duration(30 * time.Second), MaxPartitions: 2000},
-		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Interval: Duration(10 * time.Second), MaxPartitions: 2000},
+		"monitor: {}\n": {Series: SeriesPartition, Interval: Duration(30 * time.Second), MaxPartitions: 2000},
+		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Series: SeriesPartition, Interval: Duration(10 * time.Second), MaxPartitions: 2000},
+		"monitor: {exclude_topics: [a], series: topic}\n":  {ExcludeTopics: []TopicPattern{"a"}, Series: SeriesTopic, Interval: Duration(30 * time.Second), MaxPartitions: 2000},
 	} {
 		c, err := Parse("f", []byte(secured("", "")+block))
 		if err != nil {
@@ -22,10 +23,25 @@ func TestMonitor(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", block, c.Monitor, want)
 		}
 	}
+	wantFaults(t, secured("", "")+"monitor: {series: topic, max_partitions: 5}\n",
+		`f:6:42: monitor.max_partitions: has no effect with series: topic, which monitors all partitions: remove it`)
 	wantFaults(t, secured("", "")+"monitor: {interval: 1ms}\n",
 		`f:6:21: monitor.interval: invalid interval 1ms: want at least 100ms, because every round has requests to every broker`)
 	wantFaults(t, secured("", "")+"monitor: {topics: [\"a b\"], interval: 0s, max_partitions: 0}\n",
 		`f:6:20: monitor.topics[0]: invalid topic pattern "a b": want a topic name, in which * stands for any text and ? for any character, e.g. "orders-*"`,
 		`f:6:38: monitor.interval: invalid value "0s": want a positive value with a unit, e.g. 500ms, 10s or 5m; otherwise brokers are queried without a pause`,
 		`f:6:58: monitor.max_partitions: invalid value "0": want a positive number of partitions; otherwise nothing is monitored`)
+}
+
+func TestMonitorNeedsNoListener(t *testing.T) {
+	const upstream = `upstream: {bootstrap_servers: ["kafka-0:9092"]}`
+	for _, text := range []string{
+		upstream + "\nmonitor: {}\n",
+		upstream + "\nmonitor: {}\nlisteners: []\n",
+		"clusters: [{name: a, " + upstream + ", monitor: {}}]\n",
+	} {
+		if _, err := Parse("f", []byte(text)); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 }

@@ -94,7 +94,9 @@ const shortestInterval = 100 * time.Millisecond
 // cluster checks one cluster; names are those of the earlier listeners.
 func (d *decoder) cluster(c located, names map[Name]string) {
 	d.bootstrapServers(c.path, c.Upstream.BootstrapServers)
-	d.listeners(strictyaml.Join(c.path, "listeners"), c.Listeners, names)
+	if len(c.Listeners) > 0 || !d.present(strictyaml.Join(c.path, "monitor")) { // the monitor alone needs no listener
+		d.listeners(strictyaml.Join(c.path, "listeners"), c.Listeners, names)
+	}
 	d.positive([]positive{
 		{strictyaml.Join(c.path, "upstream.metadata_refresh"), int64(c.Upstream.MetadataRefresh), wantDuration, "brokers are queried without a pause"},
 		{strictyaml.Join(c.path, "tiering.status_ttl"), int64(c.Tiering.StatusTTL), wantDuration, "brokers are queried for every -6 request"},
@@ -106,6 +108,9 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 	if m := c.Monitor; m != nil {
 		if path := strictyaml.Join(c.path, "monitor.interval"); m.Interval > 0 && time.Duration(m.Interval) < shortestInterval {
 			d.Fault(path, "invalid interval %v: want at least %v, because every round has requests to every broker", time.Duration(m.Interval), shortestInterval)
+		}
+		if path := strictyaml.Join(c.path, "monitor.max_partitions"); m.Series == SeriesTopic && d.Given(path) {
+			d.Fault(path, "has no effect with series: topic, which monitors all partitions: remove it")
 		}
 		d.positive([]positive{
 			{strictyaml.Join(c.path, "monitor.interval"), int64(m.Interval), wantDuration, "brokers are queried without a pause"},

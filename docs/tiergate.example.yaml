@@ -106,6 +106,8 @@ tiering:
 # Exports for each partition how far uploads to remote storage are; off without this block.
 # monitor:
 #   topics: [orders, "payments-*"]      # default: all topics with remote storage
+#   exclude_topics: ["payments-test-*"]
+#   series: partition                   # or topic, for large clusters
 #   interval: 30s
 #   max_partitions: 2000
 

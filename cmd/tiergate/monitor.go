@@ -26,13 +26,16 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 	}
 	opts := monitor.Options{
 		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
-		RemoteStorage: to, Logger: log, Registerer: metrics,
+		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
 	}
 	if of.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic {
 		opts.Uploads = uploads{to}
 	}
 	for _, topic := range of.Monitor.Topics {
 		opts.Topics = append(opts.Topics, string(topic))
+	}
+	for _, topic := range of.Monitor.ExcludeTopics {
+		opts.ExcludeTopics = append(opts.ExcludeTopics, string(topic))
 	}
 	return monitor.New(opts)
 }

@@ -22,6 +22,7 @@ import (
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/testkit/sim"
+	"tiergate/internal/testkit/tierlog"
 	"tiergate/upstream"
 )
 
@@ -220,4 +221,20 @@ func TestFigures(t *testing.T) {
 	f(span(59*time.Second), "59s")
 	f(span(61*time.Minute), "1h 1m")
 	f(span(76*time.Hour), "3d 4h")
+}
+
+func TestStatusOfALeaderThatHasRestarted(t *testing.T) {
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	if err := cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }); err != nil {
+		t.Fatal(err)
+	}
+	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [orders], interval: 100ms}`)
+	var rows []string
+	await(t, "a round of the upload monitor", func() bool {
+		rows = tableRows(p.get(t, "/status"), "uploads")
+		return len(rows) == 3
+	})
+	if want := regexp.MustCompile(`^orders-0\|\d\|unknown\|.*200\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
+		t.Errorf("the first row is %q, want %s", rows[0], want)
+	}
 }

@@ -19,6 +19,7 @@ import (
 	"tiergate/cmd/tiergate/status"
 	"tiergate/config"
 	"tiergate/internal/program"
+	"tiergate/internal/upload"
 	"tiergate/upstream/monitor"
 )
 
@@ -186,13 +187,21 @@ func uploadTable(to clusters, now time.Time) (t status.Table, on bool) {
 		}
 	}
 	age := func(p partition) time.Duration {
-		if p.Oldest.IsZero() {
-			return 0
+		age, _ := p.Age(now)
+		return age
+	}
+	// Faults come first. Partitions with disabled copying come last: they would hide those that are behind.
+	rank := func(p partition) int {
+		switch {
+		case p.Err == nil:
+			return 1
+		case errors.Is(p.Err, upload.CopyDisabled):
+			return 2
 		}
-		return now.Sub(p.Oldest)
+		return 0
 	}
 	slices.SortStableFunc(all, func(a, b partition) int {
-		return cmp.Or(cmp.Compare(errorText(b.Err), errorText(a.Err)), cmp.Compare(age(b), age(a)), cmp.Compare(b.Pending(), a.Pending()))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(age(b), age(a)), cmp.Compare(b.Pending(), a.Pending()))
 	})
 	t.Total = len(all)
 	for _, p := range all[:min(len(all), maxWorst)] {
@@ -202,11 +211,16 @@ func uploadTable(to clusters, now time.Time) (t status.Table, on bool) {
 			row[4] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Pending records in the last %d rounds: from %s to %s, at most %s",
 				len(p.Trend), grouped(p.Trend[0]), grouped(p.Trend[len(p.Trend)-1]), grouped(slices.Max(p.Trend)))}
 		}
-		if !p.Oldest.IsZero() {
+		if age(p) > 0 {
 			row[5].Text = span(age(p))
 		}
-		if p.Err != nil {
-			row[3].Text, row[5].Text, row[6].Text, row[7].Text, row[8].Text, row[9].Mark = "-", "-", "-", "-", "-", status.Bad
+		switch p.Progress().Unknown() {
+		case upload.NoOffsets:
+			row[3].Text, row[6].Text, row[7].Text, row[8].Text, row[9].Mark = "-", "-", "-", "-", status.Bad
+		case upload.NoConfig, upload.LeaderUnaware:
+			row[3].Text, row[9].Mark = "unknown", status.Bad
+		case upload.CopyDisabled:
+			row[3].Text = "unknown"
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. The runbook of each is the section of its name in docs/operations.md.
+# Alerts for Prometheus. The runbook of each is the section of its name in docs/operations.md or docs/monitor.md.
 # Rates are those of 5 minutes: scrape at least once a minute.
 groups:
   - name: tiergate
@@ -143,10 +143,35 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has dropped log lines"
           runbook: docs/operations.md#tiergateloglinesdropped
+      # Leaders that do not know what is uploaded are counted here too, but have the next alert.
       - alert: TiergateUploadsUnread
-        expr: tiergate_monitor_partitions_without_offsets > 0
+        expr: >-
+          tiergate_monitor_partitions_without_offsets > 0
+          unless tiergate_monitor_partitions_without_offsets == ignoring (reason) tiergate_monitor_partitions_unknown{reason="leader_unaware"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The upload monitor of {{ $labels.instance }} has no offsets of {{ $value }} partitions"
           runbook: docs/operations.md#tiergateuploadsunread
+      # After a restart, a leader does not know for about 30 seconds.
+      - alert: TiergateUploadsUnknown
+        expr: tiergate_monitor_partitions_unknown{reason="leader_unaware"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Leaders of {{ $value }} partitions do not know what is uploaded, according to {{ $labels.instance }}"
+          runbook: docs/monitor.md#tiergateuploadsunknown
+      - alert: TiergateUploadsStuck
+        expr: tiergate_monitor_topic_upload_overdue_seconds > 15 * 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A closed segment of {{ $labels.topic }} has been due for upload for {{ $value | humanizeDuration }}"
+          runbook: docs/monitor.md#tiergateuploadsstuck
+      - alert: TiergateUploadsOverLimit
+        expr: tiergate_monitor_partitions_over_limit > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The upload monitor of {{ $labels.instance }} leaves out {{ $value }} partitions"
+          runbook: docs/monitor.md#tiergateuploadsoverlimit

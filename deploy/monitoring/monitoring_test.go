@@ -128,24 +128,38 @@ func TestExpressions(t *testing.T) {
 	}
 }
 
-// The alert that docs/monitor.md proposes works with several instances, and respects the
-// configured delay of a topic.
-func TestLateUploads(t *testing.T) {
-	_, after, _ := strings.Cut(string(read(t, "../../docs/monitor.md")), "\n## Alerts\n")
-	_, after, _ = strings.Cut(after, "```\n")
-	expr, _, _ := strings.Cut(after, "```\n")
-	load := "load 1m\n"
-	for _, instance := range []string{"a", "b"} {
-		for _, topic := range []string{"late", "delayed"} {
-			labels := `{instance="` + instance + `",topic="` + topic + `"`
-			load += "  tiergate_monitor_oldest_pending_age_seconds" + labels + `,partition="0"} 10000x60` + "\n" +
-				"  tiergate_monitor_log_end_offset" + labels + `,partition="0"} 5x60` + "\n"
+// Each state of uploads has its own alert, or none.
+func TestUploadAlerts(t *testing.T) {
+	const without, unknown = "tiergate_monitor_partitions_without_offsets", "tiergate_monitor_partitions_unknown"
+	for name, c := range map[string]struct{ series, want []string }{
+		"quiet, or a backfill": {series: []string{
+			`tiergate_monitor_topic_oldest_pending_age_seconds{topic="t"} 259200+60x60`, `tiergate_monitor_topic_upload_overdue_seconds{topic="t"} 0x60`,
+		}},
+		"an upload of 10 minutes": {series: []string{`tiergate_monitor_topic_upload_overdue_seconds{topic="t"} 0x20 0+60x10 0x30`}},
+		"copying disabled":        {series: []string{without + " 0x60", unknown + `{reason="copy_disabled"} 3x60`}},
+		"restart":                 {series: []string{without + " 0x20 3x3 0x40", unknown + `{reason="leader_unaware"} 0x22 3x1 0x40`}},
+		"no remote log metadata":  {[]string{without + " 3x60", unknown + `{reason="leader_unaware"} 3x60`}, []string{"TiergateUploadsUnknown"}},
+		"and a leader is down": {
+			[]string{without + " 5x60", unknown + `{reason="leader_unaware"} 3x60`}, []string{"TiergateUploadsUnread", "TiergateUploadsUnknown"},
+		},
+		"stuck": {[]string{`tiergate_monitor_topic_upload_overdue_seconds{topic="t"} 0+60x60`}, []string{"TiergateUploadsStuck"}},
+	} {
+		at := newDatabase(t, "load 1m\n  "+strings.Join(c.series, "\n  ")+"\n")
+		var fired []string
+		for _, rule := range alerts(t) {
+			var lasted time.Duration
+			for now := time.Duration(0); now <= time.Hour && lasted <= time.Duration(rule.For); now += time.Minute {
+				if lasted += time.Minute; len(at(rule.Expr, now)) == 0 {
+					lasted = 0
+				}
+			}
+			if lasted > time.Duration(rule.For) {
+				fired = append(fired, rule.Alert)
+			}
 		}
-		load += `  tiergate_monitor_copy_lag_seconds{instance="` + instance + `",topic="delayed"} 3600x60` + "\n"
-	}
-	found := newDatabase(t, load)(expr, time.Hour)
-	if len(found) != 1 || found[0].Metric.Get("topic") != "late" {
-		t.Errorf("%s finds %v, want only the topic without a delay", expr, found)
+		if !slices.Equal(fired, c.want) {
+			t.Errorf("%s: %q fire, want %q", name, fired, c.want)
+		}
 	}
 }
 
@@ -250,6 +264,9 @@ func TestAlerts(t *testing.T) {
 		"TiergateTLSReloadFailed":      {`tiergate_tls_reloads_total{result="failed"}`, still, growing},
 		"TiergateLogLinesDropped":      {`tiergate_log_lines_dropped_total`, still, growing},
 		"TiergateUploadsUnread":        {`tiergate_monitor_partitions_without_offsets`, still, "0x60 1x60"},
+		"TiergateUploadsUnknown":       {`tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, still, "0x60 1x60"},
+		"TiergateUploadsStuck":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
+		"TiergateUploadsOverLimit":     {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}
 	const others = `  tiergate_sessions_limit 1000x121
   tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="0.1"} 0+100x121
@@ -257,7 +274,6 @@ func TestAlerts(t *testing.T) {
   tiergate_loop_lag_seconds_bucket{le="0.5"} 0+100x121
   tiergate_loop_lag_seconds_bucket{le="+Inf"} 0+100x121
 `
-	runbook := strings.ToLower(string(read(t, "../../docs/operations.md")))
 	for _, rule := range alerts(t) {
 		f, ok := faults[rule.Alert]
 		if !ok {
@@ -279,9 +295,10 @@ func TestAlerts(t *testing.T) {
 				break
 			}
 		}
-		anchor, _ := strings.CutPrefix(rule.Annotations["runbook"], "docs/operations.md#")
+		page, anchor, _ := strings.Cut(rule.Annotations["runbook"], "#")
+		runbook := strings.ToLower(string(read(t, "../../"+page)))
 		if anchor != strings.ToLower(rule.Alert) || !strings.Contains(runbook, "\n### "+anchor+"\n") {
-			t.Errorf("%s: docs/operations.md has no section for %q", rule.Alert, rule.Annotations["runbook"])
+			t.Errorf("%s: there is no section %q", rule.Alert, rule.Annotations["runbook"])
 		}
 	}
 	for alert := range faults {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -30,6 +31,15 @@ type broker struct {
 	requests prometheus.Counter
 	// lastFetched is the partition whose age was requested last. The next round begins after it.
 	lastFetched topicPartition
+	// configs are those of the monitored topics. They are not changed.
+	configs map[string]topicConfig
+	// denied is when a Fetch of a topic was last denied.
+	denied map[string]time.Time
+	// sizesDenied: the last DescribeLogDirs was denied, and the next is not sent before sizesAfter.
+	sizesDenied bool
+	sizesAfter  time.Time
+	// failed: the last round got no offsets from the broker.
+	failed bool
 }
 
 // listOffsets returns the response that a client of tiergate would get. After an error the

@@ -9,10 +9,13 @@
 //
 //	Metadata               of the monitored topics, from any broker
 //	from each leader, one request after the other:
-//	  ListOffsets -5, -6, -1   for all of its partitions
-//	  Fetch                    one batch, for each partition whose -6 has changed
+//	  ListOffsets -4, -5, -6, -1   for all of its partitions
+//	  ListOffsets -2               where -6 has no offset although -5 is not at the end
+//	  DescribeLogDirs              for partitions with pending records (see stall.go)
+//	  Fetch                        one batch, for each partition whose -6 has changed, or whose
+//	                               segment may have been closed by segment.ms
 //
-// Offsets only grow, and each of the three is at most the next one, so the number of pending
+// Offsets only grow, and each of -5, -6 and -1 is at most the next one, so the number of pending
 // records is never negative. Where a broker does not support -6, it is composed as for clients: a
 // rewrite.Conversation decides what the broker lacks, and its pendingupload.Machine makes the
 // response from lookups. Only the transport differs: here requests are sent by a Kafka client

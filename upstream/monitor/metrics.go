@@ -5,8 +5,11 @@ package monitor
 
 import (
 	"strconv"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"tiergate/internal/upload"
 )
 
 // metrics are the counters of a Monitor, and the gauges of its partitions, which are made from
@@ -19,6 +22,10 @@ type metrics struct {
 	duration prometheus.Gauge
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
+
+	localStart, stalled, overdue, unknown, copyDisabled *prometheus.Desc
+
+	topicPartitions, topicUnknown, topicPending, topicAge, topicStalled, topicOverdue *prometheus.Desc
 }
 
 func newMetrics(m *Monitor) *metrics {
@@ -36,15 +43,28 @@ func newMetrics(m *Monitor) *metrics {
 		skipped:  prometheus.NewGauge(prometheus.GaugeOpts(opts("partitions_over_limit", "Partitions that are not monitored because of monitor.max_partitions."))),
 		duration: prometheus.NewGauge(prometheus.GaugeOpts(opts("round_duration_seconds", "Duration of the last round."))),
 
-		pendingUpload: desc("earliest_pending_upload_offset", "First offset that is not in remote storage yet (-6). Absent if all is uploaded.", one...),
-		latestTiered:  desc("latest_tiered_offset", "Last offset in remote storage (-5). Absent if nothing is uploaded.", one...),
+		pendingUpload: desc("earliest_pending_upload_offset", "First offset that is not in remote storage yet (-6). Absent if all is uploaded, or if the leader does not know.", one...),
+		latestTiered:  desc("latest_tiered_offset", "Last offset in remote storage (-5). Absent if nothing is uploaded, or if the leader does not know.", one...),
 		end:           desc("log_end_offset", "Offset after the last record that consumers can read (-1).", one...),
 		pending:       desc("records_pending", "Records that are not in remote storage yet.", one...),
 		age:           desc("oldest_pending_age_seconds", "Time since the timestamp of the first record that is not in remote storage yet; 0 if all is uploaded.", one...),
 		lagSeconds:    desc("copy_lag_seconds", "Configured delay of uploads by time (remote.copy.lag.ms, KIP-1241).", "topic"),
 		lagBytes:      desc("copy_lag_bytes", "Configured delay of uploads by size (remote.copy.lag.bytes, KIP-1241).", "topic"),
 		partitions:    desc("partitions", "Monitored partitions."),
-		faults:        desc("partitions_without_offsets", "Monitored partitions whose offsets could not be read in the last round."),
+		faults:        desc("partitions_without_offsets", "Monitored partitions whose offsets could not be read in the last round, or do not show what is uploaded although copying is enabled."),
+
+		localStart:   desc("local_log_start_offset", "First offset on the disk of the leader (-4).", one...),
+		stalled:      desc("upload_stalled_seconds", "Time for which records were appended while the first pending record stayed the same.", one...),
+		overdue:      desc("upload_overdue_seconds", "Time for which a closed segment has been due for upload; 0 if none is known to be.", one...),
+		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
+		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
+
+		topicPartitions: desc("topic_partitions", "Monitored partitions of the topic.", "topic"),
+		topicUnknown:    desc("topic_partitions_unknown", "Monitored partitions of the topic whose pending records are unknown.", "topic"),
+		topicPending:    desc("topic_records_pending", "Records of the topic that are not in remote storage yet. Absent unless all partitions are known.", "topic"),
+		topicAge:        desc("topic_oldest_pending_age_seconds", "Highest known oldest_pending_age_seconds of the topic's partitions.", "topic"),
+		topicStalled:    desc("topic_upload_stalled_seconds", "Highest known upload_stalled_seconds of the topic's partitions.", "topic"),
+		topicOverdue:    desc("topic_upload_overdue_seconds", "Highest known upload_overdue_seconds of the topic's partitions.", "topic"),
 	}
 	for _, result := range []string{"ok", "failed"} {
 		all.rounds.WithLabelValues(result)
@@ -61,7 +81,11 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	for _, c := range m.collectors() {
 		c.Describe(out)
 	}
-	for _, d := range []*prometheus.Desc{m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults} {
+	for _, d := range []*prometheus.Desc{
+		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
+		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled,
+		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
+	} {
 		out <- d
 	}
 }
@@ -71,42 +95,129 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	for _, c := range m.collectors() {
 		c.Collect(out)
 	}
-	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
-	}
 	m.of.mu.Lock()
-	partitions, lags := m.of.partitions, m.of.lags
+	partitions, cutTopic, configs := m.of.partitions, m.of.cutTopic, m.of.configs
 	m.of.mu.Unlock()
-	faults := 0
+	to, now := gauges(out), m.of.opts.Now()
+	faults, unknown, topics := 0, map[upload.Reason]int{}, map[string]*topicSum{}
 	for _, p := range partitions {
-		if p.Err != nil {
+		if p.faulty() {
 			faults++
-			continue
 		}
-		labels := []string{p.Topic, strconv.Itoa(int(p.Partition))}
-		gauge(m.end, float64(p.End), labels...)
-		gauge(m.pending, float64(p.Pending()), labels...)
-		if p.LatestTiered >= 0 {
-			gauge(m.latestTiered, float64(p.LatestTiered), labels...)
+		unknown[p.Progress().Unknown()]++
+		of := measure(p, configs[p.Topic], now)
+		if topics[p.Topic] == nil {
+			topics[p.Topic] = &topicSum{measures: of}
 		}
-		if p.PendingUpload >= 0 {
-			gauge(m.pendingUpload, float64(p.PendingUpload), labels...)
-		}
-		switch {
-		case p.Pending() == 0:
-			gauge(m.age, 0, labels...)
-		case !p.Oldest.IsZero():
-			gauge(m.age, max(0, m.of.opts.Now().Sub(p.Oldest).Seconds()), labels...)
+		topics[p.Topic].add(of)
+		if !m.of.opts.ByTopic {
+			m.collectPartition(to, p, of)
 		}
 	}
-	for topic, l := range lags {
-		if l.milliseconds >= 0 {
-			gauge(m.lagSeconds, float64(l.milliseconds)/1000, topic)
+	for topic, sum := range topics {
+		if topic == cutTopic {
+			sum.merge(measures{})
 		}
-		if l.bytes >= 0 {
-			gauge(m.lagBytes, float64(l.bytes), topic)
-		}
+		to.set(m.topicPartitions, float64(sum.partitions), topic)
+		to.set(m.topicUnknown, float64(sum.unknown), topic)
+		to.setKnown(m.topicPending, sum.pending, topic)
+		to.setKnown(m.topicAge, sum.age, topic)
+		to.setKnown(m.topicStalled, sum.stalled, topic)
+		to.setKnown(m.topicOverdue, sum.overdue, topic)
 	}
-	gauge(m.partitions, float64(len(partitions)))
-	gauge(m.faults, float64(faults))
+	for topic, c := range configs {
+		to.setKnown(m.lagSeconds, value{float64(c.lag.milliseconds) / 1000, c.lag.milliseconds >= 0}, topic)
+		to.setKnown(m.lagBytes, value{float64(c.lag.bytes), c.lag.bytes >= 0}, topic)
+		disabled := 0.0
+		if c.copyDisabled {
+			disabled = 1
+		}
+		to.set(m.copyDisabled, disabled, topic)
+	}
+	for _, why := range upload.Reasons() {
+		to.set(m.unknown, float64(unknown[why]), string(why))
+	}
+	to.set(m.partitions, float64(len(partitions)))
+	to.set(m.faults, float64(faults))
+}
+
+func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
+	if p.Progress().Unknown() == upload.NoOffsets {
+		return
+	}
+	labels := []string{p.Topic, strconv.Itoa(int(p.Partition))}
+	offset := func(d *prometheus.Desc, at int64) { to.setKnown(d, value{float64(at), at >= 0}, labels...) }
+	offset(m.end, p.End)
+	offset(m.localStart, p.LocalLogStart)
+	offset(m.latestTiered, p.LatestTiered)
+	offset(m.pendingUpload, p.PendingUpload)
+	to.setKnown(m.pending, of.pending, labels...)
+	to.setKnown(m.age, of.age, labels...)
+	to.setKnown(m.stalled, of.stalled, labels...)
+	to.setKnown(m.overdue, of.overdue, labels...)
+}
+
+type gauges chan<- prometheus.Metric
+
+func (g gauges) set(d *prometheus.Desc, number float64, labels ...string) {
+	g <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, number, labels...)
+}
+
+func (g gauges) setKnown(d *prometheus.Desc, v value, labels ...string) {
+	if v.known {
+		g.set(d, v.number, labels...)
+	}
+}
+
+// value is that of a gauge. One that is not known has no series.
+type value struct {
+	number float64
+	known  bool
+}
+
+// higher returns the higher value. A problem is shown even if the other value is unknown; 0 is not.
+func higher(a, b value) value {
+	number := max(a.number, b.number)
+	return value{number, number > 0 || a.known && b.known}
+}
+
+// measures say how far a partition or a topic is uploaded.
+type measures struct{ pending, age, stalled, overdue value }
+
+func measure(p *Partition, config topicConfig, now time.Time) measures {
+	pending, known := p.Progress().Pending()
+	if !known {
+		return measures{}
+	}
+	age, hasAge := p.Age(now)
+	of := measures{
+		pending: value{float64(pending), true},
+		age:     value{age.Seconds(), hasAge || pending == 0},
+		stalled: value{p.stall.duration().Seconds(), true},
+		overdue: value{0, config.segmentMs > 0 || pending == 0},
+	}
+	if due := p.stall.due; !due.IsZero() {
+		of.overdue = value{now.Sub(due).Seconds(), true}
+	}
+	return of
+}
+
+// topicSum combines the measures of partitions. It begins with those of the first one.
+type topicSum struct {
+	measures
+	partitions, unknown int
+}
+
+func (t *topicSum) add(of measures) {
+	if t.partitions++; t.partitions > 1 {
+		t.merge(of)
+	}
+	if !of.pending.known {
+		t.unknown++
+	}
+}
+
+func (t *topicSum) merge(of measures) {
+	t.pending = value{t.pending.number + of.pending.number, t.pending.known && of.pending.known}
+	t.age, t.stalled, t.overdue = higher(t.age, of.age), higher(t.stalled, of.stalled), higher(t.overdue, of.overdue)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/internal/upload"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
@@ -31,6 +33,10 @@ const (
 	fetchesPerRound = 100
 	// minRoundTime is what a round may take however short the interval is.
 	minRoundTime = 5 * time.Second
+	// readDeniedFor is the pause after a denied Fetch of a topic: less than the default interval.
+	readDeniedFor = 25 * time.Second
+	// sizesDeniedFor is the pause after a denied DescribeLogDirs. Brokers log each denial.
+	sizesDeniedFor = 10 * time.Minute
 )
 
 // RemoteStorage tells the remote storage status of topics, as for sessions.
@@ -59,6 +65,10 @@ type Options struct {
 	Client Client
 	// Topics are names, or patterns of path.Match. Default: all topics with remote storage.
 	Topics []string
+	// ExcludeTopics are names or patterns of topics that are left out. Default: none.
+	ExcludeTopics []string
+	// ByTopic exports no series for partitions, and keeps no trends. MaxPartitions does not apply.
+	ByTopic bool
 	// Interval is the time from the start of one round to that of the next.
 	Interval time.Duration
 	// MaxPartitions bounds the partitions, and with them the series. The first ones are
@@ -82,28 +92,53 @@ type Partition struct {
 	Leader    int32 // node id; -1: none
 	// LatestTiered, PendingUpload and End are the offsets for -5, -6 and -1; -1: there is none.
 	LatestTiered, PendingUpload, End int64
-	// Oldest is the timestamp of the record at PendingUpload. It is zero if there is none, or if
-	// it is not known (yet).
+	// LocalLogStart is the offset for -4.
+	LocalLogStart int64
+	// Oldest is the timestamp of the first pending record. It is zero if there is none, if the
+	// record has no timestamp, or if it is not known (yet).
 	Oldest time.Time
 	// Trend has Pending of the last rounds with offsets, at most 60, the newest last.
 	Trend []int64
-	// Err is why the offsets are not known.
+	// Err is why the offsets are not known, or why they do not show how far the partition is uploaded.
 	Err error
 
 	topicID [16]byte
-	// denied: the record at PendingUpload may not be read.
-	denied bool
+	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
+	logStart int64
+	config   upload.Topic
+	stall    stall
 	// refused is since when the topic cannot be described. Zero: it can.
 	refused time.Time
 }
 
-// Pending returns the number of records that are not uploaded yet.
-func (p *Partition) Pending() int64 {
-	if p.PendingUpload < 0 {
-		return 0
-	}
-	return max(p.End-p.PendingUpload, 0)
+func (p *Partition) offsets() upload.Offsets {
+	return upload.Offsets{LogStart: p.logStart, LatestTiered: p.LatestTiered, PendingUpload: p.PendingUpload, End: p.End}
 }
+
+// Progress returns how far the partition is uploaded, or why that is unknown.
+func (p *Partition) Progress() upload.Progress {
+	if _, hasOffsets := errors.AsType[upload.Reason](p.Err); p.Err != nil && !hasOffsets {
+		return upload.Progress{}
+	}
+	return upload.Of(p.offsets(), p.config)
+}
+
+// Pending returns the number of records that are not uploaded yet. It means nothing if Err is set.
+func (p *Partition) Pending() int64 {
+	records, _ := p.Progress().Pending()
+	return records
+}
+
+// Age returns the time since Oldest. ok is false without Oldest, or if the producer's clock is ahead.
+func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
+	if p.Oldest.IsZero() || !now.After(p.Oldest) {
+		return 0, false
+	}
+	return now.Sub(p.Oldest), true
+}
+
+// faulty reports whether the progress is unknown for a reason that nobody has chosen.
+func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
 
 // Monitor polls one cluster. The methods are safe for concurrent use, and do nothing on nil, for
 // a cluster without a monitor.
@@ -119,10 +154,14 @@ type Monitor struct {
 	brokers    map[int32]*broker
 	failing    bool
 	cut        bool // the limit was logged
+	// What was logged, and is not logged again while it lasts.
+	unmatched, unreadable []string
+	withoutSizes          bool
 
 	mu         sync.Mutex
-	partitions []*Partition // of the last round; not changed afterwards
-	lags       map[string]lag
+	partitions []*Partition           // of the last round; not changed afterwards
+	cutTopic   string                 // the first topic with a partition over the limit
+	configs    map[string]topicConfig // replaced, never changed
 
 	start   sync.Once
 	stop    context.CancelFunc
@@ -233,22 +272,29 @@ func (m *Monitor) round(ctx context.Context) error {
 		all = m.unlocated(err)
 	}
 	fault = errors.Join(fault, err)
-	skipped := max(0, len(all)-m.opts.MaxPartitions)
-	all = all[:len(all)-skipped]
+	skipped, cutTopic := 0, ""
+	if limit := m.opts.MaxPartitions; len(all) > limit && !m.opts.ByTopic {
+		skipped, cutTopic = len(all)-limit, all[limit].Topic
+		all = slices.Clone(all[:limit]) // lets the rest be collected
+	}
 	if skipped > 0 && !m.cut {
-		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: raise it, or name fewer topics in monitor.topics", "max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
+		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: raise it, name fewer topics in monitor.topics, or set monitor.series: topic", "max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
 	}
 	m.cut = skipped > 0
+	inherit(all, m.Partitions())
 	m.fill(ctx, all)
-	extendTrends(all, m.Partitions())
+	m.noteRights()
+	if !m.opts.ByTopic {
+		extendTrends(all)
+	}
 	for _, p := range all {
-		if p.Err != nil {
+		if p.faulty() {
 			fault = errors.Join(fault, fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, p.Err))
 			break
 		}
 	}
 	m.mu.Lock()
-	m.partitions = all
+	m.partitions, m.cutTopic = all, cutTopic
 	m.mu.Unlock()
 	m.metrics.skipped.Set(float64(skipped))
 	m.metrics.duration.Set(m.opts.Now().Sub(began).Seconds())
@@ -266,10 +312,6 @@ func (m *Monitor) unlocated(err error) []*Partition {
 
 // fill requests the offsets of partitions from their leaders.
 func (m *Monitor) fill(ctx context.Context, all []*Partition) {
-	before := map[position]*Partition{}
-	for _, p := range m.Partitions() {
-		before[position{p.topicID, p.Partition, p.PendingUpload}] = p
-	}
 	byLeader := map[int32][]*Partition{}
 	for _, p := range all {
 		if p.Err == nil {
@@ -281,7 +323,7 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) {
 			delete(m.brokers, id)
 		}
 	}
-	var leaders errgroup.Group
+	var leaders, failed errgroup.Group
 	leaders.SetLimit(brokersAtOnce)
 	for id, partitions := range byLeader {
 		b := m.brokers[id]
@@ -292,51 +334,124 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) {
 			m.brokers[id] = b
 		}
 		b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
-		leaders.Go(func() error {
-			if err := b.offsets(ctx, partitions); err != nil {
+		b.configs = m.configs
+		group := &leaders
+		if b.failed { // it may be silent for the whole round, and must not keep others waiting
+			group = &failed
+		}
+		group.Go(func() error {
+			err := b.offsets(ctx, partitions)
+			if b.failed = err != nil; b.failed {
 				for _, p := range partitions {
 					p.Err = fmt.Errorf("node %d: %w", id, err)
 				}
 				b.talk = rewrite.NewConversation(&m.rules)
 				return nil
 			}
-			b.oldest(ctx, partitions, before)
+			now := m.opts.Now()
+			for _, p := range partitions {
+				if p.Err == nil {
+					p.stall.observe(p, now)
+				}
+			}
+			b.sizes(ctx, partitions, now)
+			b.timestamps(ctx, partitions, now)
 			return nil
 		})
 	}
-	_ = leaders.Wait() // errors are in the partitions
+	_, _ = leaders.Wait(), failed.Wait() // errors are in the partitions
 }
 
-// offsets requests -5, -6 and -1 of partitions, in this order (see the package documentation).
+// noteRights logs the rights that leaders have newly denied.
+func (m *Monitor) noteRights() {
+	denied, withoutSizes := map[string]time.Time{}, false
+	for _, b := range m.brokers {
+		maps.Copy(denied, b.denied)
+		withoutSizes = withoutSizes || b.sizesDenied
+	}
+	topics := slices.Sorted(maps.Keys(denied))
+	if added := without(topics, m.unreadable); len(added) > 0 {
+		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client", "topics", len(added), "first", added[0])
+	}
+	if withoutSizes && !m.withoutSizes {
+		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it finds overdue uploads only after segment.ms: grant DESCRIBE on the cluster to the service client")
+	}
+	m.unreadable, m.withoutSizes = topics, withoutSizes
+}
+
+// without returns the names that are not in sorted.
+func without(names, sorted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, found := slices.BinarySearch(sorted, name)
+		return found
+	})
+}
+
+// offsets requests -4, -5, -6 and -1 of partitions, in this order (see the package documentation).
 func (b *broker) offsets(ctx context.Context, partitions []*Partition) error {
 	for _, of := range []struct {
 		timestamp int64
 		offset    func(p *Partition) *int64
 	}{
+		{codec.EarliestLocalTimestamp, func(p *Partition) *int64 { return &p.LocalLogStart }},
 		{codec.LatestTieredTimestamp, func(p *Partition) *int64 { return &p.LatestTiered }},
 		{codec.EarliestPendingUploadTimestamp, func(p *Partition) *int64 { return &p.PendingUpload }},
 		{codec.LatestTimestamp, func(p *Partition) *int64 { return &p.End }},
 	} {
-		resp, err := b.listOffsets(ctx, requestOf(partitions, of.timestamp))
-		if err != nil {
+		if err := b.offset(ctx, partitions, of.timestamp, of.offset); err != nil {
 			return err
 		}
-		found := map[topicPartition]*kmsg.ListOffsetsResponseTopicPartition{}
-		for i := range resp.Topics {
-			for j := range resp.Topics[i].Partitions {
-				p := &resp.Topics[i].Partitions[j]
-				found[topicPartition{resp.Topics[i].Topic, p.Partition}] = p
-			}
+	}
+	return b.explainNone(ctx, partitions)
+}
+
+// explainNone finds out why partitions have no offset for -6 although -5 is not at their end.
+func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error {
+	open := slices.DeleteFunc(slices.Clone(partitions), func(p *Partition) bool {
+		return p.Err != nil || p.PendingUpload >= 0 || p.LatestTiered+1 >= p.End
+	})
+	if len(open) == 0 {
+		return nil
+	}
+	if err := b.offset(ctx, open, codec.EarliestTimestamp, func(p *Partition) *int64 { return &p.logStart }); err != nil {
+		return err
+	}
+	open = slices.DeleteFunc(open, func(p *Partition) bool { return p.Err != nil || !p.offsets().NeedsTopic() })
+	var topics []string
+	for _, p := range open {
+		topics = append(topics, p.Topic)
+	}
+	storage := b.storage.ResolveRemoteStorage(ctx, slices.Compact(topics))
+	for _, p := range open {
+		p.config = upload.Topic{RemoteStorage: storage[p.Topic], CopyDisabled: b.configs[p.Topic].copyDisabled}
+		if why := p.Progress().Unknown(); why != "" {
+			p.Err = why
 		}
-		for _, p := range partitions {
-			got := found[topicPartition{p.Topic, p.Partition}]
-			switch {
-			case p.Err != nil:
-			case got == nil:
-				p.Err = fmt.Errorf("the response to ListOffsets (%d) does not have the partition", of.timestamp)
-			default:
-				*of.offset(p), p.Err = got.Offset, kerr.ErrorForCode(got.ErrorCode)
-			}
+	}
+	return nil
+}
+
+// offset requests one timestamp of partitions. The error of a partition is set in it.
+func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp int64, into func(p *Partition) *int64) error {
+	resp, err := b.listOffsets(ctx, requestOf(partitions, timestamp))
+	if err != nil {
+		return err
+	}
+	found := make(map[topicPartition]*kmsg.ListOffsetsResponseTopicPartition, len(partitions))
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			p := &resp.Topics[i].Partitions[j]
+			found[topicPartition{resp.Topics[i].Topic, p.Partition}] = p
+		}
+	}
+	for _, p := range partitions {
+		got := found[topicPartition{p.Topic, p.Partition}]
+		switch {
+		case p.Err != nil:
+		case got == nil:
+			p.Err = fmt.Errorf("the response to ListOffsets (%d) does not have the partition", timestamp)
+		default:
+			*into(p), p.Err = got.Offset, kerr.ErrorForCode(got.ErrorCode)
 		}
 	}
 	return nil
@@ -363,35 +478,4 @@ func requestOf(partitions []*Partition, timestamp int64) *kmsg.ListOffsetsReques
 		t.Partitions = append(t.Partitions, rp)
 	}
 	return req
-}
-
-// position is a record of a partition.
-type position struct {
-	topicID   [16]byte
-	partition int32
-	offset    int64
-}
-
-// oldest finds the timestamps of the first pending records. before has those that are known.
-func (b *broker) oldest(ctx context.Context, partitions []*Partition, before map[position]*Partition) {
-	fetched := 0
-	first := 1 + slices.IndexFunc(partitions, func(p *Partition) bool { return b.lastFetched == topicPartition{p.Topic, p.Partition} })
-	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
-		if p.Err != nil || p.PendingUpload < 0 || p.PendingUpload >= p.End {
-			continue
-		}
-		if last := before[position{p.topicID, p.Partition, p.PendingUpload}]; last != nil && (last.denied || !last.Oldest.IsZero()) {
-			p.Oldest, p.denied = last.Oldest, last.denied
-			continue
-		}
-		if fetched == fetchesPerRound || ctx.Err() != nil {
-			continue
-		}
-		fetched++
-		b.lastFetched = topicPartition{p.Topic, p.Partition}
-		b.requests.Inc()
-		var err error
-		p.Oldest, err = TimeOfRecord(ctx, b.node, p.Topic, p.topicID, p.Partition, p.PendingUpload)
-		p.denied = errors.Is(err, kerr.TopicAuthorizationFailed)
-	}
 }

@@ -180,7 +180,7 @@ func TestOldest(t *testing.T) {
 	b.clock = b.timeOf("orders", 0, 5000).Add(90 * time.Second)
 	second := b.clock.Sub(b.timeOf("orders", 1, 2000)).Seconds()
 	want := fmt.Sprintf(`
-# HELP tiergate_monitor_earliest_pending_upload_offset First offset that is not in remote storage yet (-6). Absent if all is uploaded.
+# HELP tiergate_monitor_earliest_pending_upload_offset First offset that is not in remote storage yet (-6). Absent if all is uploaded, or if the leader does not know.
 # TYPE tiergate_monitor_earliest_pending_upload_offset gauge
 tiergate_monitor_earliest_pending_upload_offset{partition="0",topic="orders"} 5000
 tiergate_monitor_earliest_pending_upload_offset{partition="1",topic="orders"} 2000
@@ -265,7 +265,7 @@ func TestUnreachable(t *testing.T) {
 		b.note(b.round(t.Context()))
 	}
 	want := `
-# HELP tiergate_monitor_partitions_without_offsets Monitored partitions whose offsets could not be read in the last round.
+# HELP tiergate_monitor_partitions_without_offsets Monitored partitions whose offsets could not be read in the last round, or do not show what is uploaded although copying is enabled.
 # TYPE tiergate_monitor_partitions_without_offsets gauge
 tiergate_monitor_partitions_without_offsets 1
 # HELP tiergate_monitor_rounds_total Rounds of the upload monitor, by result; failed: an offset of a partition is missing.

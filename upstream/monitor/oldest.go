@@ -6,6 +6,7 @@ package monitor
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,8 +18,33 @@ import (
 var errNoRecord = errors.New("the broker returned no record at the offset")
 
 // TimeOfRecord returns the timestamp of the record at an offset, from the leader. The broker
-// reads and sends one batch. It needs READ on the topic.
+// reads and sends one batch. It needs READ on the topic. The time is zero if the record has no
+// timestamp.
 func TimeOfRecord(ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64) (time.Time, error) {
+	times, err := timesOfBatch(ctx, leader, topic, topicID, partition, offset)
+	return times.first, err
+}
+
+// batchTimes are the timestamps of a record, and the highest from there to the end of its batch.
+// Zero: there is none.
+type batchTimes struct{ first, highest time.Time }
+
+func timesOf(records []*kgo.Record) (times batchTimes) {
+	for i, r := range records {
+		if r.Timestamp.UnixMilli() <= 0 { // Kafka's NO_TIMESTAMP is -1; some producers send 0
+			continue
+		}
+		if i == 0 {
+			times.first = r.Timestamp
+		}
+		if r.Timestamp.After(times.highest) {
+			times.highest = r.Timestamp
+		}
+	}
+	return times
+}
+
+func timesOfBatch(ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64) (batchTimes, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = 1 // the first batch comes whole all the same (KIP-74)
 	t := kmsg.NewFetchRequestTopic()
@@ -32,7 +58,7 @@ func TimeOfRecord(ctx context.Context, leader *kgo.Broker, topic string, topicID
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return time.Time{}, err
+		return batchTimes{}, err
 	}
 	for i := range resp.Topics {
 		for j := range resp.Topics[i].Partitions {
@@ -41,11 +67,53 @@ func TimeOfRecord(ctx context.Context, leader *kgo.Broker, topic string, topicID
 			}, &resp.Topics[i].Partitions[j], kgo.DefaultDecompressor(), nil)
 			switch {
 			case got.Err != nil:
-				return time.Time{}, got.Err
+				return batchTimes{}, got.Err
 			case len(got.Records) > 0:
-				return got.Records[0].Timestamp, nil
+				return timesOf(got.Records), nil
 			}
 		}
 	}
-	return time.Time{}, errNoRecord
+	return batchTimes{}, errNoRecord
+}
+
+// timestamps fetches those that the stalls of partitions lack, and then decides about each stall.
+func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now time.Time) {
+	fetches := 0
+	denied := map[string]time.Time{} // without topics that are gone
+	fetch := func(p *Partition, offset int64) (times batchTimes, ok bool) {
+		if at, was := b.denied[p.Topic]; was && denied[p.Topic].IsZero() {
+			denied[p.Topic] = at
+		}
+		if now.Sub(denied[p.Topic]) < readDeniedFor || fetches == fetchesPerRound || ctx.Err() != nil {
+			return times, false
+		}
+		fetches++
+		b.lastFetched = topicPartition{p.Topic, p.Partition}
+		b.requests.Inc()
+		times, err := timesOfBatch(ctx, b.node, p.Topic, p.topicID, p.Partition, offset)
+		if errors.Is(err, kerr.TopicAuthorizationFailed) {
+			denied[p.Topic] = now
+		} else if err == nil {
+			delete(denied, p.Topic)
+			delete(b.denied, p.Topic)
+		}
+		return times, err == nil
+	}
+	first := 1 + slices.IndexFunc(partitions, func(p *Partition) bool { return b.lastFetched == topicPartition{p.Topic, p.Partition} })
+	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
+		if p.Pending() == 0 {
+			continue
+		}
+		s, config := &p.stall, b.configs[p.Topic]
+		if !s.fetched {
+			s.firstBatch, s.fetched = fetch(p, s.first)
+		} else if s.wantsLast(config, now) {
+			if last, ok := fetch(p, s.end-1); ok {
+				s.observeLast(last, config, now)
+			}
+		}
+		s.decide(config, now)
+		p.Oldest = s.firstBatch.first
+	}
+	b.denied = denied
 }

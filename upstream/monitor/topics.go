@@ -38,21 +38,54 @@ const (
 	localRetentionBytes = "local.retention.bytes"
 	retentionTime       = "retention.ms"
 	retentionBytes      = "retention.bytes"
+	copyDisable         = "remote.log.copy.disable"
+	segmentTime         = "segment.ms"
+	segmentBytes        = "segment.bytes"
 )
 
 // lag is how long a broker delays uploads of a topic on purpose. -1: not by this measure, or not
 // known.
 type lag struct{ milliseconds, bytes int64 }
 
-// matches reports whether a topic is monitored.
-func (m *Monitor) matches(topic string) bool {
-	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || slices.ContainsFunc(m.opts.Topics, func(pattern string) bool {
-		matched, _ := path.Match(pattern, topic) // topic names have no slash
-		return matched
-	}))
+// topicConfig is what decides when a broker uploads. The zero value is a config that was not read.
+type topicConfig struct {
+	segmentMs, segmentBytes int64
+	copyDisabled            bool
+	// canDelay: the broker has the configs of lag.
+	canDelay bool
+	lag      lag
 }
 
-// discover finds the topics to monitor, and their lags. Topics without remote storage are left out.
+func matchesAny(patterns []string, topic string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		matched, _ := path.Match(pattern, topic) // topic names have no slash
+		return matched
+	})
+}
+
+// matches reports whether a topic is monitored.
+func (m *Monitor) matches(topic string) bool {
+	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || matchesAny(m.opts.Topics, topic)) && !matchesAny(m.opts.ExcludeTopics, topic)
+}
+
+// noteUnmatched logs the patterns that newly select no topic. Absent names are faults of the round.
+func (m *Monitor) noteUnmatched(monitored []string, listed map[string]bool) {
+	var unmatched []string
+	for _, pattern := range m.opts.Topics {
+		if (listed[pattern] || isPattern(pattern)) && !slices.ContainsFunc(monitored, func(topic string) bool { return matchesAny([]string{pattern}, topic) }) {
+			unmatched = append(unmatched, pattern)
+		}
+	}
+	slices.Sort(unmatched)
+	for _, pattern := range without(unmatched, m.unmatched) {
+		m.opts.Logger.Warn("an entry of monitor.topics selects no topic with remote storage; patterns are not regular expressions: * stands for any text, ? for any character", "pattern", pattern)
+	}
+	m.unmatched = unmatched
+}
+
+func isPattern(name string) bool { return strings.ContainsAny(name, `*?[\`) }
+
+// discover finds the topics to monitor, and their configs. Topics without remote storage are left out.
 // Those of the last round that are not listed any more stay until locate finds that they do not
 // exist, or for refusedFor: the service client may have lost the right DESCRIBE.
 func (m *Monitor) discover(ctx context.Context) error {
@@ -73,7 +106,7 @@ func (m *Monitor) discover(ctx context.Context) error {
 	}
 	m.absent = nil
 	for _, name := range m.opts.Topics {
-		if !listed[name] && !strings.ContainsAny(name, `*?[\`) {
+		if !listed[name] && !isPattern(name) {
 			m.absent = errors.Join(m.absent, fmt.Errorf("topic %q does not exist, or the service client lacks the right DESCRIBE", name))
 		}
 	}
@@ -86,13 +119,14 @@ func (m *Monitor) discover(ctx context.Context) error {
 	names = slices.Compact(names)
 	storage := m.opts.RemoteStorage.ResolveRemoteStorage(ctx, names)
 	names = slices.DeleteFunc(names, func(topic string) bool { return storage[topic] == codec.RemoteStorageDisabled })
-	lags := make(map[string]lag, len(names))
+	m.noteUnmatched(names, listed)
+	configs := make(map[string]topicConfig, len(names))
 	for chunk := range slices.Chunk(names, topicsPerRequest) {
-		m.readLags(ctx, chunk, lags)
+		m.readConfigs(ctx, chunk, configs)
 	}
 	m.topics, m.discovered = names, m.opts.Now()
 	m.mu.Lock()
-	m.lags = lags
+	m.configs = configs
 	m.mu.Unlock()
 	return nil
 }
@@ -113,39 +147,55 @@ func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.Metadata
 	return resp, err
 }
 
-// readLags adds the lags of topics that have one. Brokers that do not know these configs, and
-// those that deny DESCRIBE_CONFIGS, leave them out.
-func (m *Monitor) readLags(ctx context.Context, topics []string, into map[string]lag) {
+// readConfigs adds the configs of topics, except where DESCRIBE_CONFIGS is denied. If the request
+// fails, the last ones stay: alerts must not end because of that.
+func (m *Monitor) readConfigs(ctx context.Context, topics []string, into map[string]topicConfig) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range topics {
 		r := kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, name
-		r.ConfigNames = []string{copyLagTime, copyLagBytes, localRetentionTime, localRetentionBytes, retentionTime, retentionBytes}
+		r.ConfigNames = []string{copyLagTime, copyLagBytes, localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes}
 		req.Resources = append(req.Resources, r)
 	}
 	m.metrics.requests.Inc()
 	resp, err := req.RequestWith(ctx, m.opts.Client)
 	if err != nil {
 		m.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
+		for _, name := range topics {
+			if last, ok := m.configs[name]; ok {
+				into[name] = last
+			}
+		}
 		return
 	}
 	for _, r := range resp.Resources {
-		configs := map[string]int64{}
-		for _, c := range r.Configs {
-			if c.Value != nil {
-				if v, err := strconv.ParseInt(strings.TrimSpace(*c.Value), 10, 64); err == nil {
-					configs[c.Name] = v
-				}
-			}
-		}
-		l := lag{
-			effective(configs, copyLagTime, localRetentionTime, retentionTime),
-			effective(configs, copyLagBytes, localRetentionBytes, retentionBytes),
-		}
-		if l != (lag{-1, -1}) {
-			into[r.ResourceName] = l
+		if r.ErrorCode == 0 {
+			into[r.ResourceName] = configOf(r.Configs)
 		}
 	}
+}
+
+func configOf(all []kmsg.DescribeConfigsResponseResourceConfig) (config topicConfig) {
+	numbers := map[string]int64{}
+	for _, c := range all {
+		if c.Value == nil {
+			continue
+		}
+		if v, err := strconv.ParseInt(strings.TrimSpace(*c.Value), 10, 64); err == nil {
+			numbers[c.Name] = v
+		}
+		config.copyDisabled = config.copyDisabled || c.Name == copyDisable && *c.Value == "true"
+	}
+	config.segmentMs, config.segmentBytes = numbers[segmentTime], numbers[segmentBytes]
+	_, config.canDelay = numbers[copyLagTime]
+	config.lag = lag{
+		effective(numbers, copyLagTime, localRetentionTime, retentionTime),
+		effective(numbers, copyLagBytes, localRetentionBytes, retentionBytes),
+	}
+	if config.lag.milliseconds == 0 || config.lag.bytes == 0 { // a broker uploads when either delay is over
+		config.lag = lag{}
+	}
+	return config
 }
 
 // effective returns a lag as LogConfig.remoteCopyLagMs and remoteCopyLagBytes do: -1 stands for
