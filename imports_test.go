@@ -68,15 +68,16 @@ func rooms() []room {
 		},
 		{folder: "proxy/reactor", others: []string{gnet + "/pkg", "golang.org/x/sys"}},
 		{
-			folder: "upstream/monitor", ours: []string{"codec", "rewrite"},
+			folder: "upstream/monitor", ours: []string{"codec", "rewrite", "internal/upload"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", prometheus, "golang.org/x/sync"},
 			tests:  []string{"internal/testkit"},
 		},
+		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/strictyaml", others: []string{"github.com/goccy/go-yaml"}},
 		{folder: "internal/program", ours: []string{"internal/strictyaml"}, others: []string{"github.com/alecthomas/kong"}},
 		{folder: "config", ours: []string{"codec", "rewrite", "internal/strictyaml"}, others: []string{"github.com/goccy/go-yaml"}},
 		{
-			folder: "cmd/tiergate", ours: []string{"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate", "internal/program"},
+			folder: "cmd/tiergate", ours: []string{"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate", "internal/program", "internal/upload"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "github.com/alecthomas/kong", "github.com/KimMachineGun/automemlimit"},
 			tests:  []string{"internal/testkit", "loadtest/kafka"},
 		},

@@ -22,6 +22,7 @@ upstream:
   #   ca_file: tls/kafka-ca.pem         # default: the system's authorities
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
   #   key_file: tls/tiergate.key
+  #   share_identity: false             # true: clients are meant to have the rights of cert_file
   #   server_name: kafka.internal       # default: the host that is dialed
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
@@ -112,6 +113,8 @@ tiering:
 # Exports for each partition how far uploads to remote storage are; off without this block.
 # monitor:
 #   topics: [orders, "payments-*"]      # default: all topics with remote storage
+#   exclude_topics: ["payments-test-*"]
+#   series: partition                   # or topic, for large clusters
 #   interval: 30s
 #   max_partitions: 2000
 
