@@ -138,7 +138,17 @@ func roll(_ context.Context, t *topic) error {
 func deleteBefore(offset int64) step {
 	return func(ctx context.Context, t *topic) error {
 		t.start = offset
-		return t.cluster.DeleteRecords(ctx, t.name, offset)
+		req := kmsg.NewPtrDeleteRecordsRequest()
+		req.TimeoutMillis = 5000
+		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: t.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
+		// The leader waits for the followers, and on a busy machine that can time out. A repetition is harmless.
+		return poll(ctx, fmt.Sprintf("log start %d of %s", offset, t.name), func(ctx context.Context) error {
+			resp, err := req.RequestWith(ctx, t.client.Broker(int(t.leader)))
+			if err != nil {
+				return err
+			}
+			return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		})
 	}
 }
 
