@@ -11,6 +11,7 @@ var replicaMeanings = map[string]string{
 	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
 	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
 	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
+	"segment_overlap":     "A new leader's next upload may overlap the last one, so the replica copies all local records.",
 	"denied":              "The brokers' principal needs READ on the topic.",
 	"failed":              "A lookup failed, so the replica copies all local records.",
 	"timeout":             "The leader was too slow, so the replica copies all local records.",

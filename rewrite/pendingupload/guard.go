@@ -22,18 +22,33 @@ import (
 // leader that the replica has that offset. It names one partition, since only the first one gets
 // a batch beyond the limit of bytes, and with it a list.
 //
+// A Fetch reads from one segment. So if it has room for more and gets just one batch, although
+// later records are stable, the segment ends there.
+//
 // Source: FetchRequest.json, FetchResponse.json, ReplicaManager.readFromLog,
 // ProducerStateManager.truncateFullyAndReloadSnapshots.
 
 // GuardFront is how much Step needs of the response to a Fetch lookup, in bytes: room for 1,000
-// aborted transactions. The batch comes after them, and is not read.
+// aborted transactions. The batches come after them, and only the length of the first one is read.
 const GuardFront = 16 << 10
+
+const (
+	// segmentProbe is the limit of bytes of a Fetch that must show the end of a segment: eight times
+	// Kafka's default for the largest batch.
+	segmentProbe = 8 << 20
+	// batchPrefix is the length of BaseOffset and BatchLength, which the latter does not count.
+	batchPrefix = 12
+)
 
 // guardLookup returns the Fetch for the next partition that needs one.
 func (m *Machine) guardLookup() Lookup {
 	i := slices.IndexFunc(m.parts, func(p partition) bool { return p.outcome == unguarded })
 	m.replica.guarded = i
 	const consumer, readCommitted, noSession, finalEpoch, noLogStart = -1, 1, 0, -1, -1
+	maxBytes := int32(segmentProbe)
+	if m.parts[i].flags&exact != 0 {
+		maxBytes = 1
+	}
 	b := make([]byte, codec.SizeLen)
 	int32s := func(values ...int32) {
 		for _, v := range values {
@@ -44,7 +59,7 @@ func (m *Machine) guardLookup() Lookup {
 	b = binary.BigEndian.AppendUint16(b, uint16(codec.FetchGuard))
 	int32s(0) // CorrelationId
 	b = codec.AppendNullableString(b, codec.Classic, m.header.clientID)
-	int32s(consumer, 0, 0, 1) // ReplicaId, MaxWaitMs, MinBytes, MaxBytes
+	int32s(consumer, 0, 0, maxBytes) // ReplicaId, MaxWaitMs, MinBytes, MaxBytes
 	b = append(b, readCommitted)
 	int32s(noSession, finalEpoch, 1) // one topic
 	b = codec.AppendString(b, codec.Classic, m.replica.decisions[i].Topic)
@@ -52,7 +67,7 @@ func (m *Machine) guardLookup() Lookup {
 	for _, offset := range []int64{m.result.offsets[i] - 1, noLogStart} {
 		b = binary.BigEndian.AppendUint64(b, uint64(offset))
 	}
-	int32s(1, 0) // PartitionMaxBytes, no ForgottenTopicsData
+	int32s(maxBytes, 0) // PartitionMaxBytes, no ForgottenTopicsData
 	codec.PutSize(b)
 	return Lookup{Key: codec.KeyFetch, Version: codec.FetchGuard, Frame: b}
 }
@@ -60,7 +75,7 @@ func (m *Machine) guardLookup() Lookup {
 // takeGuard decides a partition from the front of the response to its Fetch.
 func (m *Machine) takeGuard(front []byte) {
 	i := m.replica.guarded
-	p, x := &m.parts[i], m.result.offsets[i]
+	p := &m.parts[i]
 	c := codec.NewCursor(front[:min(len(front), GuardFront)], codec.Classic)
 	c.Skip(codec.ResponseFixedLen + 4) // ThrottleTimeMs
 	if code := c.Int16(); code != 0 {
@@ -77,18 +92,31 @@ func (m *Machine) takeGuard(front []byte) {
 		p.fail(code)
 		return
 	}
+	if outcome := m.guard(i, &c); outcome != BootstrapSkipped {
+		m.fallBack(i, outcome)
+		return
+	}
+	p.outcome = withOffset
+}
+
+// guard reads a partition of a Fetch response, from its high watermark on.
+func (m *Machine) guard(i int, c *codec.Cursor) Bootstrap {
+	x := m.result.offsets[i]
 	_, lastStable, _ := c.Int64(), c.Int64(), c.Int64()
 	aborted := c.Int32()
 	for n := aborted; n > 0 && c.Err() == nil; n-- {
 		if _, first := c.Int64(), c.Int64(); c.Err() == nil && first < x {
-			m.fallBack(i, BootstrapAbortedTransaction)
-			return
+			return BootstrapAbortedTransaction
 		}
 	}
 	// The broker makes the list only for records that it returns.
-	if records := c.Int32(); c.Err() != nil || aborted < 0 || records <= 0 || lastStable < x {
-		m.fallBack(i, BootstrapFailed)
-		return
+	records, _, batchLength := c.Int32(), c.Int64(), c.Int32()
+	endsSegment := lastStable > x && records < segmentProbe && records-batchPrefix == batchLength
+	switch {
+	case c.Err() != nil, aborted < 0, records <= 0, lastStable < x:
+		return BootstrapFailed
+	case m.parts[i].flags&exact == 0 && !endsSegment:
+		return BootstrapSegmentOverlap
 	}
-	p.outcome = withOffset
+	return BootstrapSkipped
 }

@@ -42,7 +42,7 @@ const (
 	placed flags = 1 << (iota + lookups)
 	// open: -5 and -1 do not decide.
 	open
-	// exact: the broker gave the epoch of the result.
+	// exact: the broker gave the epoch of the result. For a replica, it is the leader's own.
 	exact
 	// moved: the local log starts above the log start, so something was uploaded.
 	moved

@@ -22,6 +22,9 @@ import (
 //     end of its epoch, while the remote segment goes on with records that the log has lost. A
 //     replica would start after these.
 //  3. No aborted transaction begins below X and reaches it: see guard.go.
+//  4. A segment of the leader begins at X. Otherwise its next upload overlaps the segment before X,
+//     and a replica that finds that upload starts at its end, where nothing was checked. It holds
+//     if the last upload is of the leader's own epoch; else the guard's Fetch must show it.
 //
 // The request itself, with -4 in place, is the first lookup. So the fallback is there before
 // anything else can fail, and it is patched only for a partition that has passed every check.
@@ -55,6 +58,8 @@ const (
 	BootstrapAbortedTransaction
 	// BootstrapEpochBoundary: that offset is not known to have the epoch of the one before it.
 	BootstrapEpochBoundary
+	// BootstrapSegmentOverlap: no segment of the leader is known to begin at that offset.
+	BootstrapSegmentOverlap
 	// BootstrapDenied: the replica's principal may not read the topic.
 	BootstrapDenied
 	// BootstrapFailed: a lookup had an error, or a response that proves nothing.
@@ -70,7 +75,7 @@ const (
 // String returns the name that logs and metrics use.
 func (b Bootstrap) String() string {
 	return [Bootstraps]string{
-		"skipped", "nothing_to_skip", "aborted_transaction", "epoch_boundary", "denied", "failed", "timeout", "broker_error",
+		"skipped", "nothing_to_skip", "aborted_transaction", "epoch_boundary", "segment_overlap", "denied", "failed", "timeout", "broker_error",
 	}[b]
 }
 
@@ -147,6 +152,7 @@ func (m *Machine) applyReplica(k kind, i int, at point) {
 		m.fallBack(i, BootstrapEpochBoundary)
 	case m.result.epochs[i] == at.epoch: // the leader's own epoch reaches to the log end
 		p.outcome = unguarded
+		p.flags |= exact
 	default:
 		p.outcome = searching
 	}

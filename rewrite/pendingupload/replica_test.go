@@ -17,7 +17,7 @@ import (
 // aborted is a transaction from its first record to its marker.
 type aborted struct{ first, marker int64 }
 
-// fetchOf decodes a guard's Fetch, and fails unless it is a consumer's for one batch.
+// fetchOf decodes a guard's Fetch, and fails unless it is a consumer's for one partition.
 func fetchOf(t fataler, frame []byte) (topic string, p kmsg.FetchRequestTopicPartition) {
 	t.Helper()
 	req := kmsg.FetchRequest{Version: codec.RequestVersion(frame)}
@@ -26,7 +26,7 @@ func fetchOf(t fataler, frame []byte) (topic string, p kmsg.FetchRequestTopicPar
 		t.Fatalf("kmsg reads or writes the Fetch in another way: %x", frame)
 	}
 	if req.ReplicaID != -1 || req.IsolationLevel != 1 || req.SessionID != 0 || req.SessionEpoch != -1 || req.MaxWaitMillis != 0 ||
-		req.MaxBytes != 1 || len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
+		len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.MaxBytes != req.Topics[0].Partitions[0].PartitionMaxBytes {
 		t.Fatalf("Fetch %+v", req)
 	}
 	return req.Topics[0].Topic, req.Topics[0].Partitions[0]
@@ -35,13 +35,20 @@ func fetchOf(t fataler, frame []byte) (topic string, p kmsg.FetchRequestTopicPar
 // fetchResponse returns the response to a guard's Fetch, with one batch and these aborted transactions.
 func fetchResponse(topic string, partition int32, lastStable int64, firsts ...int64) *kmsg.FetchResponse {
 	p := kmsg.FetchResponseTopicPartition{
-		Partition: partition, LastStableOffset: lastStable, RecordBatches: make([]byte, 70),
+		Partition: partition, LastStableOffset: lastStable, RecordBatches: batchOf(70),
 		AbortedTransactions: []kmsg.FetchResponseTopicPartitionAbortedTransaction{},
 	}
 	for _, first := range firsts {
 		p.AbortedTransactions = append(p.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: 9, FirstOffset: first})
 	}
 	return &kmsg.FetchResponse{Version: codec.FetchGuard, Topics: []kmsg.FetchResponseTopic{{Topic: topic, Partitions: []kmsg.FetchResponseTopicPartition{p}}}}
+}
+
+// batchOf returns a record batch of n bytes.
+func batchOf(n int) []byte {
+	b := make([]byte, n)
+	putInt32At(b, 8, int32(n-batchPrefix))
+	return b
 }
 
 func encodeFetch(resp *kmsg.FetchResponse) []byte {
@@ -63,6 +70,8 @@ func replicaMachine(t fataler, req *kmsg.ListOffsetsRequest, highest int16) *Mac
 type replicaModel struct {
 	broker
 	aborted []aborted
+	// overlaps: what older leaders uploaded ends inside a segment of this one.
+	overlaps bool
 }
 
 func (b *replicaModel) reply(a Lookup) []byte {
@@ -76,7 +85,12 @@ func (b *replicaModel) reply(a Lookup) []byte {
 			firsts = append(firsts, x.first)
 		}
 	}
-	return encodeFetch(fetchResponse(topic, p.Partition, b.logs[topic][p.Partition].LastStableOffset(), firsts...))
+	lastStable := b.logs[topic][p.Partition].LastStableOffset()
+	resp := fetchResponse(topic, p.Partition, lastStable, firsts...)
+	if b.overlaps && p.PartitionMaxBytes > 70 && lastStable > p.FetchOffset+1 {
+		resp.Topics[0].Partitions[0].RecordBatches = append(batchOf(70), batchOf(70)...)
+	}
+	return encodeFetch(resp)
 }
 
 // skipsTo returns where a replica may start, by the model's native -6.
@@ -84,7 +98,8 @@ func (b *replicaModel) skipsTo(l *tierlog.Log, local int64) (x tierlog.Response,
 	x = l.NativeEarliestPendingUpload(0, 2, -1)
 	before := l.ListOffset(codec.LatestTieredTimestamp, 0, 2, -1)
 	spans := slices.ContainsFunc(b.aborted, func(a aborted) bool { return a.first < x.Offset && a.marker >= x.Offset-1 })
-	return x, x.Offset > local && x.Epoch >= 0 && x.Epoch == before.Epoch && l.LastStableOffset() >= x.Offset && !spans
+	boundary := before.Epoch == l.LeaderEpoch() || !b.overlaps && l.LastStableOffset() > x.Offset
+	return x, boundary && x.Offset > local && x.Epoch >= 0 && x.Epoch == before.Epoch && l.LastStableOffset() >= x.Offset && !spans
 }
 
 // In random histories a replica gets the native -6 exactly where that is safe and saves something, and
@@ -93,7 +108,7 @@ func (b *replicaModel) skipsTo(l *tierlog.Log, local int64) (x tierlog.Response,
 func TestModelOfReplicas(t *testing.T) {
 	var outcomes [Bootstraps]int
 	rapid.Check(t, func(t *rapid.T) {
-		for range 10 {
+		for range 20 {
 			for _, d := range checkReplica(t) {
 				outcomes[d.Outcome]++
 			}
@@ -107,6 +122,7 @@ func TestModelOfReplicas(t *testing.T) {
 
 func checkReplica(t *rapid.T) []Decision {
 	b := &replicaModel{broker: broker{t: t, maxVersion: oneOf[int16](t, "broker", 9, 10, 11), logs: map[string][]*tierlog.Log{}}}
+	b.overlaps = evenly(t, 2, "overlaps") == 0
 	wanted := []partitionRequest{pending("unknown", 0)}
 	for i := range int32(4) {
 		b.logs["t"] = append(b.logs["t"], history(t))

@@ -291,7 +291,7 @@ func transcriptStatus(t *testing.T, d *datadriven.TestData, topic string) codec.
 func printLookup(t *testing.T, a Lookup) string {
 	if a.Key == codec.KeyFetch {
 		topic, p := fetchOf(t, a.Frame)
-		return fmt.Sprintf("> Fetch v%d: %s [%d at %d epoch %d]\n", a.Version, topic, p.Partition, p.FetchOffset, p.CurrentLeaderEpoch)
+		return fmt.Sprintf("> Fetch v%d: %s [%d at %d epoch %d bytes %d]\n", a.Version, topic, p.Partition, p.FetchOffset, p.CurrentLeaderEpoch, p.PartitionMaxBytes)
 	}
 	var b strings.Builder
 	clientID, _, err := codec.RequestBody(a.Frame, codec.Flexible)
