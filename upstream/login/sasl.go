@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -183,6 +184,9 @@ func (e endpoint) explain(err error, secret string) error {
 	var refused *oauth2.RetrieveError
 	if !errors.As(err, &refused) {
 		err = withoutURL(err)
+		if _, network := errors.AsType[*net.OpError](err); network { // no text of the endpoint
+			return err
+		}
 		if text := shown(err.Error()); text != err.Error() { // net/http quotes what is not HTTP
 			return errors.New(text)
 		}
