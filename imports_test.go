@@ -82,7 +82,7 @@ func rooms() []room {
 			tests:  []string{"internal/testkit", "loadtest/kafka"},
 		},
 		{
-			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
+			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
@@ -93,12 +93,13 @@ func rooms() []room {
 			folder: "cmd/loadtest", ours: []string{"loadtest", "upstream/login", "internal/program"}, // the harness is a client of the product, as users are
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
+		{folder: "internal/replication", ours: []string{"codec", "loadtest/gate", "loadtest/kafka"}, others: []string{franz}},
 		{
 			folder: "internal/testkit", ours: []string{"codec", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 			others: []string{franz},
 		},
 		{
-			folder: "loadtest", ours: []string{"codec", "upstream/login", "loadtest", "internal/strictyaml", "internal/testkit"},
+			folder: "loadtest", ours: []string{"codec", "upstream/login", "loadtest", "internal/replication", "internal/strictyaml", "internal/testkit"},
 			others: []string{
 				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", "github.com/goccy/go-yaml",
 				"github.com/prometheus/common", "github.com/HdrHistogram/hdrhistogram-go",
