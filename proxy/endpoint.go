@@ -23,7 +23,7 @@ type endpoint struct {
 	server *Server
 	socket *socket
 	tenure *tenure
-	count  endpointCounts
+	count  *listenerCounts
 	faults quiet
 	// noLookups: a broker too old for -6 is logged once.
 	noLookups sync.Once
@@ -39,7 +39,14 @@ const (
 
 func (s *Server) newEndpoint(o Endpoint) *endpoint {
 	o.Rules = cmp.Or(o.Rules, &rewrite.Rules{})
-	return &endpoint{Endpoint: o, server: s, tenure: &tenure{}, count: s.metrics.of(o.Listener)}
+	return &endpoint{Endpoint: o, server: s, tenure: &tenure{}, count: s.metrics.acquire(o.Listener)}
+}
+
+// retire is called once for endpoints that get no further connections.
+func retire(endpoints []*endpoint) {
+	for _, e := range endpoints {
+		e.server.metrics.release(e.count)
+	}
 }
 
 // accept hands connections to the loops until the socket is closed.

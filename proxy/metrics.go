@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"errors"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -40,15 +41,42 @@ type counts struct {
 	loop reactor.Counts
 }
 
-// endpointCounts are the metrics of an endpoint's listener.
-type endpointCounts struct {
+// listenerCounts are the series of one listener.
+type listenerCounts struct {
+	name             string
 	sessions         prometheus.Gauge
 	opened, unmapped prometheus.Counter
+	// users is the number of its endpoints and sessions. Sessions may outlive their listener, and
+	// count in tiergate_sessions until they end.
+	users int
 }
 
-// of returns the metrics of a listener, and makes them visible.
-func (m *metrics) of(listener string) endpointCounts {
-	return endpointCounts{m.sessions.WithLabelValues(listener), m.opened.WithLabelValues(listener), m.unmapped.WithLabelValues(listener)}
+// acquire returns the series of a listener. They are visible until each caller has called release.
+func (m *metrics) acquire(listener string) *listenerCounts {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := m.listeners[listener]
+	if c == nil {
+		c = &listenerCounts{
+			name: listener, sessions: m.sessions.WithLabelValues(listener),
+			opened: m.opened.WithLabelValues(listener), unmapped: m.unmapped.WithLabelValues(listener),
+		}
+		m.listeners[listener] = c
+	}
+	c.users++
+	return c
+}
+
+// release undoes one call of acquire.
+func (m *metrics) release(c *listenerCounts) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if c.users--; c.users == 0 {
+		delete(m.listeners, c.name)
+		m.sessions.DeleteLabelValues(c.name)
+		m.opened.DeleteLabelValues(c.name)
+		m.unmapped.DeleteLabelValues(c.name)
+	}
 }
 
 // request counts a request.
@@ -65,6 +93,10 @@ func (c *counts) request(key, version int16) {
 
 // metrics are what Prometheus sees.
 type metrics struct {
+	// mu guards listeners and their users.
+	mu        sync.Mutex
+	listeners map[string]*listenerCounts
+
 	registerer prometheus.Registerer
 	sessions   *prometheus.GaugeVec
 	opened     *prometheus.CounterVec
@@ -103,6 +135,7 @@ func newMetrics(s *Server) (*metrics, error) {
 	}
 	m := &metrics{
 		registerer: s.opts.Load().Registerer,
+		listeners:  map[string]*listenerCounts{},
 		sessions: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "tiergate", Name: "sessions", Help: "Sessions that are open now: a client connection and its broker connection.",
 		}, []string{"listener"}),

@@ -455,6 +455,7 @@ func TestBudgetOfAnEndlessFlow(t *testing.T) {
 	source, feeder := socketPair(t)
 	sink, drain := socketPair(t)
 	endless := &session{loop: l, endpoint: s.endpoints[0], peer: s.Addr(0), state: stateOpen, cancel: func() {}, opened: time.Now(), lastActive: time.Now()}
+	endless.count = s.metrics.acquire("test")
 	endless.client.Open(l.reactor, sink, endless)
 	endless.broker.Open(l.reactor, source, endless)
 	endless.requests = flow{session: endless, from: &endless.client, to: &endless.broker}

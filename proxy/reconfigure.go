@@ -68,6 +68,7 @@ func (b *binding) abandon() {
 	for _, k := range b.opened {
 		_ = k.Close()
 	}
+	retire(b.endpoints)
 }
 
 // bind finds or opens a socket for each endpoint. If one cannot be opened, none is left open.
@@ -84,6 +85,7 @@ func (s *Server) bind(opts *Options) (*binding, error) {
 	next := &binding{}
 	for _, o := range opts.Endpoints {
 		e := s.newEndpoint(o)
+		next.endpoints = append(next.endpoints, e)
 		key := bindKey(o.Address)
 		if e.socket = open[key]; e.socket == nil {
 			ln, err := s.listen(o)
@@ -95,7 +97,6 @@ func (s *Server) bind(opts *Options) (*binding, error) {
 			next.opened = append(next.opened, e.socket)
 		}
 		delete(open, key)
-		next.endpoints = append(next.endpoints, e)
 	}
 	for _, k := range open {
 		next.unused = append(next.unused, k)
@@ -125,6 +126,7 @@ func (s *Server) use(next *binding) {
 			old.tenure.end(last)
 		}
 	}
+	retire(s.endpoints)
 	s.endpoints = next.endpoints
 }
 

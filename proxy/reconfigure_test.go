@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
@@ -276,4 +278,57 @@ func TestHandOverEndsIdleSessions(t *testing.T) {
 		}
 		cancel()
 	}
+}
+
+// A listener has series while it is configured or has sessions, and no longer.
+func TestSeriesFollowTheListeners(t *testing.T) {
+	b, registry := newEcho(t), prometheus.NewRegistry()
+	named := func(listener, address string) Endpoint {
+		e := endpointAt(address, "broker", b.dial)
+		e.Listener = listener
+		return e
+	}
+	s := newServer(t, b.dial, rewrite.Rules{}, func(o *Options) {
+		o.Registerer, o.Endpoints = registry, []Endpoint{named("a", "127.0.0.1:0"), named("b", "127.0.0.1:0"), named("c", "127.0.0.1:0")}
+	})
+	// Each listener has its sessions, opened sessions and unmapped nodes.
+	check := func(when, want string) {
+		t.Helper()
+		families, err := registry.Gather()
+		got := map[string][]float64{}
+		for _, family := range families {
+			for _, m := range family.GetMetric() {
+				if labels := m.GetLabel(); len(labels) == 1 && labels[0].GetName() == "listener" {
+					got[labels[0].GetValue()] = append(got[labels[0].GetValue()], m.GetGauge().GetValue()+m.GetCounter().GetValue())
+				}
+			}
+		}
+		if err != nil || fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, %v; want %s", when, got, err, want)
+		}
+	}
+	a := named("a", s.Addr(0).String())
+	served(t, connectTo(t, s.Addr(0)))
+	staying := connectTo(t, s.Addr(1)) // it has had no response, so a reload leaves it open
+	awaitSessions(t, s, 2)
+	reload := func(endpoints ...Endpoint) {
+		t.Helper()
+		if err := s.Reconfigure(Options{Endpoints: endpoints}); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if s.Reconfigure(Options{Endpoints: []Endpoint{a, named("d", "127.0.0.1:0"), named("e", b.listener.Addr().String())}}) == nil {
+		t.Fatal("a port that is in use was accepted")
+	}
+	check("after a failed reload", "map[a:[1 1 0] b:[1 1 0] c:[0 0 0]]")
+	reload(a)
+	check("while a removed listener has a session", "map[a:[1 1 0] b:[1 1 0]]")
+	reload(a, named("b", "127.0.0.1:0"))
+	served(t, connectTo(t, s.Addr(1)))
+	check("when it is back", "map[a:[1 1 0] b:[2 2 0]]")
+	reload(a)
+	staying.Close()
+	awaitSessions(t, s, 1)
+	check("after its last session", "map[a:[1 1 0]]")
 }

@@ -39,6 +39,7 @@ const closingTimeout = 2 * time.Second
 type session struct {
 	loop     *loop
 	endpoint *endpoint
+	count    *listenerCounts
 	// peer is the client; local is the address that it connected to.
 	peer, local net.Addr
 	state       state
@@ -133,8 +134,9 @@ func newSession(l *loop, a *arrival) {
 	}
 	s.ctx, s.cancel = context.WithCancel(l.server.ctx)
 	l.sessions[s] = struct{}{}
-	e.count.opened.Inc()
-	e.count.sessions.Inc()
+	s.count = l.server.metrics.acquire(e.Listener) // a reload may have retired e since the client was accepted
+	s.count.opened.Inc()
+	s.count.sessions.Inc()
 	s.account()
 	s.dial()
 }
@@ -593,7 +595,8 @@ func (s *session) end(why reason, err error) {
 	s.loop.server.admission.leave(s.peer)
 	s.loop.server.account.add(-s.buffered)
 	s.buffered = 0
-	s.endpoint.count.sessions.Dec()
+	s.count.sessions.Dec()
+	s.loop.server.metrics.release(s.count)
 	s.loop.count.reasons[why]++
 	s.requests.noteEnd()
 	s.responses.noteEnd()
