@@ -180,3 +180,131 @@ func fuzzSeeds(f *testing.F) []fuzzSeed {
 	}
 	return seeds
 }
+
+// FuzzReplica plays any bytes as a replica's request and the broker's responses, and lets the wait
+// expire after the last one: no panic, no memory beyond a multiple of what came in, and the
+// broker's own response but for partitions that a Fetch has guarded.
+func FuzzReplica(f *testing.F) {
+	for _, seed := range replicaSeeds(f) {
+		for steps := range uint8(6) {
+			f.Add(seed.request, seed.resps[0], seed.resps[1], seed.resps[2], seed.resps[3], seed.resps[4], seed.resps[5], steps<<3|4)
+		}
+	}
+	f.Fuzz(func(t *testing.T, request, a0, a1, a2, a3, a4, a5 []byte, choice uint8) {
+		r, err := ParseRequest(request)
+		if err != nil || r.Version < codec.ListOffsetsLocal {
+			return
+		}
+		var resps [][]byte
+		total := len(request)
+		for _, a := range [][]byte{a0, a1, a2, a3, a4, a5}[:1+choice>>3%6] {
+			if a = slices.Clone(a); len(a) >= codec.SizeLen {
+				codec.PutSize(a)
+			}
+			resps, total = append(resps, a), total+len(a)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		m := NewReplica(r, 9+int16(choice&3), Timestamps(choice>>2&1))
+		if m == nil {
+			return
+		}
+		guards := fuzzReplica(t, m, resps)
+		runtime.ReadMemStats(&after)
+		if grown := after.TotalAlloc - before.TotalAlloc; grown > 1<<20+uint64(total)*50 {
+			t.Fatalf("%d bytes allocated for %d that came in", grown, total)
+		}
+		if m.State() == Done {
+			checkReplicaResponse(t, m, resps[0], guards)
+		}
+	})
+}
+
+// fuzzReplica runs a replica's machine to its end, unless the first response is unreadable. It returns
+// the Fetch lookups that got a response.
+func fuzzReplica(t *testing.T, m *Machine, resps [][]byte) (guards []Lookup) {
+	var queue []Lookup
+	for i, a := range resps {
+		if queue = append(queue, ready(m)...); len(queue) == 0 {
+			t.Fatal("the machine waits, and no lookup is under way")
+		}
+		if err := m.Step(a); err != nil {
+			if i > 0 {
+				t.Fatalf("response %d costs the connection: %v", i, err)
+			}
+			return nil
+		}
+		if queue[0].Key == codec.KeyFetch {
+			guards = append(guards, queue[0])
+		}
+		if queue = queue[1:]; m.State() == Done {
+			break
+		}
+	}
+	if unanswered, _ := m.Expire(); m.State() != Done || unanswered != len(queue) {
+		t.Fatalf("%v with %d responses to drop, want Done with %d", m.State(), unanswered, len(queue))
+	}
+	return guards
+}
+
+// checkReplicaResponse compares the response with the broker's own.
+func checkReplicaResponse(t *testing.T, m *Machine, own []byte, guards []Lookup) {
+	t.Helper()
+	guarded := map[string]int64{}
+	for _, a := range guards {
+		topic, p := fetchOf(t, a.Frame)
+		guarded[fmt.Sprintf("%q/%d", topic, p.Partition)] = p.FetchOffset + 1
+	}
+	_, decisions, _ := m.Decisions()
+	skipped := map[string]int64{}
+	for _, d := range decisions {
+		name := fmt.Sprintf("%q/%d", d.Topic, d.Partition)
+		if d.Outcome != BootstrapSkipped {
+			continue
+		}
+		if skipped[name] = d.Start; guarded[name] != d.Start || d.Start <= d.Local || d.Local < 0 {
+			t.Fatalf("%+v, and guarded are %v", d, guarded)
+		}
+	}
+	got, want := decodeListOffsets(t, m.Response(), 11), decodeListOffsets(t, own, 11)
+	want.ThrottleMillis = got.ThrottleMillis
+	for i, topic := range want.Topics {
+		for j := range topic.Partitions {
+			p := &topic.Partitions[j]
+			if start, ok := skipped[fmt.Sprintf("%q/%d", topic.Topic, p.Partition)]; ok && p.ErrorCode == 0 {
+				p.Timestamp, p.Offset, p.LeaderEpoch = -1, start, max(0, got.Topics[i].Partitions[j].LeaderEpoch)
+			}
+		}
+	}
+	if !slices.Equal(encodeResponse(got, 0), encodeResponse(want, 0)) {
+		t.Fatalf(" got %+v\nwant %+v", got, want)
+	}
+}
+
+// replicaSeeds are exchanges in which a replica skips, with an epoch round and without.
+func replicaSeeds(f *testing.F) []fuzzSeed {
+	b := uploadedTo399(f, 2)
+	b.aborted = []aborted{{402, 410}}
+	b.logs["e"] = uploadedTo399(f, 1).logs["t"]
+	b.logs["e"][0].NewLeaderEpoch(9)
+	var seeds []fuzzSeed
+	for _, wanted := range [][]partitionRequest{
+		{pending("t", 0)},
+		{pending("e", 0), {"t", 1, codec.EarliestLocalTimestamp, -1}, {"t", 0, codec.LatestTimestamp, -1}, pending("unknown", 0)},
+	} {
+		req := listOffsetsRequest(0, 2, wanted...)
+		seed, m, n := fuzzSeed{request: encodeRequest(req, []byte("c"), 7)}, replicaMachine(f, req, 9), 0
+		for a, ok := m.Ready(); ok; a, ok = m.Ready() {
+			seed.resps[n] = b.reply(a)
+			if err := m.Step(seed.resps[n]); err != nil {
+				f.Fatal(err)
+			}
+			n++
+		}
+		if _, decisions, _ := m.Decisions(); decisions[0].Outcome != BootstrapSkipped {
+			f.Fatalf("the seed does not skip: %+v", decisions)
+		}
+		seeds = append(seeds, seed)
+	}
+	return seeds
+}

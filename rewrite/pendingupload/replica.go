@@ -90,6 +90,8 @@ type Decision struct {
 type replica struct {
 	// decisions are those of the first partitions of the machine.
 	decisions []Decision
+	// nameBytes is the length of their topics' names, each once.
+	nameBytes int64
 	// guarded is the partition whose Fetch is under way.
 	guarded int
 }
@@ -117,13 +119,18 @@ func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	m := machineFor(r, version, localStart, replicas)
 	m.stage, m.replica = replicaLookups, &replica{}
 	for _, t := range m.topics.list {
+		var name string // one copy for all its partitions: it may be as long as the request
+		if t.first < MaxReplicaPartitions {
+			name = string(m.topics.name(&t))
+			m.replica.nameBytes += int64(len(name))
+		}
 		for i := t.first; i < t.end; i++ {
 			if i >= MaxReplicaPartitions {
 				m.parts[i].outcome = empty
 				continue
 			}
 			m.replica.decisions = append(m.replica.decisions, Decision{
-				Topic: string(m.topics.name(&t)), Partition: m.parts[i].index, Outcome: BootstrapFailed, Start: -1, Local: -1,
+				Topic: name, Partition: m.parts[i].index, Outcome: BootstrapFailed, Start: -1, Local: -1,
 			})
 		}
 	}
@@ -233,9 +240,5 @@ func (m *Machine) Decisions() (replicaID int32, decisions []Decision, ok bool) {
 // size is the number of bytes that the decisions hold.
 func (r *replica) size() int64 {
 	const decisionSize = 48
-	size := int64(cap(r.decisions)) * decisionSize
-	for _, d := range r.decisions {
-		size += int64(len(d.Topic))
-	}
-	return size
+	return int64(cap(r.decisions))*decisionSize + r.nameBytes
 }

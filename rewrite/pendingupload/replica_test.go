@@ -4,7 +4,9 @@
 package pendingupload
 
 import (
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -170,7 +172,7 @@ func driveReplica(t *rapid.T, m *Machine, b *replicaModel) (harmed bool) {
 }
 
 // uploadedTo399 returns a leader of n partitions that are local from 0 on.
-func uploadedTo399(t *testing.T, n int) *replicaModel {
+func uploadedTo399(t fataler, n int) *replicaModel {
 	l := tierlog.New(3)
 	l.SetRemoteStorage(codec.RemoteStorageEnabled)
 	l.Append(500)
@@ -240,5 +242,26 @@ func TestReplicaPartitionsBeyondTheLimitGetEarliestLocal(t *testing.T) {
 	}
 	if lookups := m.Report().Lookups; lookups != 3+MaxReplicaPartitions {
 		t.Errorf("%d lookups, want %d", lookups, 3+MaxReplicaPartitions)
+	}
+}
+
+// Any client can claim to be a replica, and a topic's name can fill its request.
+func TestReplicaKeepsALongNameOnce(t *testing.T) {
+	name := strings.Repeat("t", 1<<20)
+	var wanted []partitionRequest
+	for i := range int32(MaxReplicaPartitions) {
+		wanted = append(wanted, pending(name, i))
+	}
+	r, err := ParseRequest(encodeRequest(listOffsetsRequest(0, 2, wanted...), nil, 7))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	m := NewReplica(r, 10, OnlyPendingUpload)
+	runtime.ReadMemStats(&after)
+	// A session has made room for four times the request.
+	if grown, size := int64(after.TotalAlloc-before.TotalAlloc), m.Size(); grown > 4<<20 || size > 4<<20 || size < 3<<20 {
+		t.Errorf("%d bytes allocated and %d counted for a request of 1 MiB, want 3 to 4 MiB", grown, size)
 	}
 }
