@@ -199,8 +199,9 @@ func (s *Server) Listeners() []net.Listener {
 
 // HandOver is Drain for a server whose sockets another process accepts from by now. No client
 // is refused or reset: connections that have just been accepted are served too, and a session
-// ends after a response at the earliest, or idle at ctx's deadline. It returns nil once no session
-// is left, or ctx's error when that ends first. Close must be called afterwards in both cases.
+// ends after a response or a request with acks=0 at the earliest, or idle at ctx's deadline. It
+// returns nil once no session is left, or ctx's error when that ends first. Close must be called
+// afterwards in both cases.
 func (s *Server) HandOver(ctx context.Context) error {
 	s.unbind()
 	s.changing.Lock()

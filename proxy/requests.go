@@ -21,8 +21,7 @@ type requestHandler struct{ *session }
 func (s requestHandler) open(head []byte) (part, error) {
 	switch {
 	case s.leaving():
-		s.requests.stall = stallClosed
-		return 0, errStalled
+		return s.openLate(head)
 	case s.exchanges.len() >= s.loop.server.opts.Load().MaxInflight:
 		s.requests.stall = stallInflight
 		return 0, errStalled
@@ -34,11 +33,7 @@ func (s requestHandler) open(head []byte) (part, error) {
 	if err := s.requests.least(head, codec.RequestFixedLen); err != nil {
 		return 0, err
 	}
-	e := exchange{
-		correlationID: codec.RequestCorrelationID(head),
-		key:           codec.RequestKey(head),
-		version:       codec.RequestVersion(head),
-	}
+	e := exchangeOf(head)
 	if e.key == apiVersionsKey || !s.requests.begun {
 		s.identify(head)
 	}
@@ -73,14 +68,50 @@ func (s requestHandler) open(head []byte) (part, error) {
 			return 0, err
 		}
 		if !responds {
-			s.requested(e, head)
-			s.loop.watch.passes(requestAdded, e.key, s.requests.came)
+			s.passOneWay(e, head)
 			return partPass, nil
 		}
 	}
 	s.requested(e, head)
 	s.forward(e)
 	return partPass, nil
+}
+
+// exchangeOf returns the exchange of a request, given at least its fixed fields.
+func exchangeOf(head []byte) exchange {
+	return exchange{correlationID: codec.RequestCorrelationID(head), key: codec.RequestKey(head), version: codec.RequestVersion(head)}
+}
+
+// openLate is open for a session that is leaving. The client repeats a request that gets no
+// response, so only Produce requests with acks=0 pass. Any other request ends the flow, so
+// that the broker gets the client's requests without a gap.
+func (s requestHandler) openLate(head []byte) (part, error) {
+	if s.tokens != tokensNone {
+		s.requests.stall = stallClosed
+		return 0, errStalled
+	}
+	if err := s.requests.least(head, codec.RequestFixedLen); err != nil {
+		return 0, err
+	}
+	if e := exchangeOf(head); e.key == produceKey && e.version <= codec.ProduceKnown {
+		responds, err := s.produce(&e, head)
+		if err != nil {
+			return 0, err
+		}
+		if !responds {
+			s.passOneWay(e, head)
+			return partPass, nil
+		}
+	}
+	s.requests.stall = stallClosed
+	return 0, errStalled
+}
+
+// passOneWay notes a request that is sent to the broker and gets no response.
+func (s requestHandler) passOneWay(e exchange, head []byte) {
+	s.oneWay = true
+	s.requested(e, head)
+	s.loop.watch.passes(requestAdded, e.key, s.requests.came)
 }
 
 // treatment says how a request and its response are treated.
@@ -136,5 +167,5 @@ func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
 	return s.listOffsets(frame)
 }
 
-// opaque is true: no request is changed before the broker could tell.
-func (requestHandler) opaque() bool { return true }
+// opaque is true unless the request may be dropped: no request is changed before the broker could tell.
+func (s requestHandler) opaque() bool { return !s.leaving() }

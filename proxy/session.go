@@ -25,7 +25,8 @@ const (
 	// stateOpen: both sides are there. One or both may have ended their direction.
 	stateOpen
 	// stateClosing: nothing new is taken up; unsent bytes are flushed, and what still
-	// comes is dropped, until both sides have ended or closeBy has come.
+	// comes is dropped, until both sides have ended or closeBy has come. Only Produce
+	// requests with acks=0 may still pass: see leave.
 	stateClosing
 	// stateEnded: the sockets are closed. Late posts and stale events find this.
 	stateEnded
@@ -59,6 +60,8 @@ type session struct {
 	// authenticated: a response has begun to come other than to ApiVersions and SASL's
 	// requests: the broker takes the client for one of its own.
 	authenticated bool
+	// oneWay: the client has sent a Produce request with acks=0.
+	oneWay bool
 	// leftFirst is the side whose direction ended first, or nil.
 	leftFirst *reactor.Conn
 	exchanges exchanges
@@ -370,7 +373,7 @@ func (s *session) pump(f *flow, limit int) (moved int, ok bool) {
 func (s *session) fail(f *flow, why reason, err error) {
 	s.fault, s.faulty = err, why
 	switch {
-	case f == &s.responses && s.served:
+	case f == &s.responses && s.served, s.state == stateClosing:
 		s.close(why)
 	case f == &s.requests && (s.served || !s.delivered()):
 		f.stall, f.carry, f.partial = stallFault, nil, nil
@@ -429,10 +432,10 @@ func (s *session) settle() {
 		s.end(s.endReason(), nil)
 	case s.fault != nil && s.state == stateOpen && (s.responses.done || s.delivered()):
 		s.close(s.faulty)
-	case s.loop.draining && s.state == stateOpen && s.idle() && !s.served:
+	case s.loop.draining && s.state == stateOpen && s.idle() && !s.served && !s.oneWay:
 		s.end(reasonDrained, nil)
-	case s.leaving() && s.state == stateOpen && s.idle():
-		s.close(reasonDrained)
+	case s.leaving() && s.state == stateOpen && (s.idle() || s.onlyProduces()):
+		s.leave()
 	case s.state == stateOpen && gone(&s.broker):
 		s.close(reasonBrokerClosed)
 	case s.state == stateOpen && gone(&s.client):
@@ -453,10 +456,10 @@ func (s *session) follow() {
 }
 
 // leaving reports whether the session ends as soon as nothing is under way: the server drains,
-// or the session's tenure is over and the client has had a response. Then an ordinary end makes
-// it connect again.
+// or the session's tenure is over and the client has had a response, or expects none. Then an
+// ordinary end makes it connect again.
 func (s *session) leaving() bool {
-	return s.loop.draining || s.authenticated && s.endpoint.tenure.over()
+	return s.loop.draining || (s.authenticated || s.oneWay) && s.endpoint.tenure.over()
 }
 
 // endReason says which side left first.
@@ -473,9 +476,33 @@ func (s *session) endReason() reason {
 // idle reports whether no exchange is under way in either direction.
 func (s *session) idle() bool { return s.requests.left == 0 && s.delivered() }
 
+// onlyProduces reports whether nothing is under way but requests without a response. A busy
+// producer with acks=0 may never be idle.
+func (s *session) onlyProduces() bool {
+	return s.oneWay && s.requests.stall == goes && s.requests.part != partHold && s.responded()
+}
+
 // delivered reports whether no request is unresponded and nothing waits to be written.
-func (s *session) delivered() bool {
-	return s.exchanges.len() == 0 && s.lookup == nil && s.working == 0 && s.responses.left == 0 && !s.client.HasUnsent() && !s.broker.HasUnsent()
+func (s *session) delivered() bool { return s.responded() && !s.broker.HasUnsent() }
+
+// responded reports whether the client's socket has taken every response that is due.
+func (s *session) responded() bool {
+	return s.exchanges.len() == 0 && s.lookup == nil && s.working == 0 && s.responses.left == 0 && !s.client.HasUnsent()
+}
+
+// leave closes a session that is leaving. The client gets the end first, and the broker after the
+// client's own end: requests with acks=0 that are on their way would be lost without an error.
+func (s *session) leave() {
+	if s.requests.stall != goes {
+		s.close(reasonDrained)
+		return
+	}
+	s.state, s.closing = stateClosing, reasonDrained
+	s.closeBy = s.loop.now.Add(closingTimeout)
+	s.responses.stall = stallClosed
+	s.client.Shutdown()
+	s.responses.discard()
+	s.settle()
 }
 
 // close ends the session without losing what was sent to either side.
@@ -497,7 +524,8 @@ func (s *session) delivering() bool {
 	if s.state != stateClosing || now.Sub(s.closeBy) >= s.loop.server.opts.Load().LingerTimeout || s.endpoint.tenure.expired(now) {
 		return false
 	}
-	return s.client.Delivering() || s.broker.Delivering()
+	unread := s.requests.stall == goes && s.client.HungUp() && !s.requests.done
+	return unread || s.client.Delivering() || s.broker.Delivering()
 }
 
 // linger keeps closeBy. A session one side of which has ended its direction lives on
