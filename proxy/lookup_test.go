@@ -131,6 +131,9 @@ func timestampsOf(req *kmsg.ListOffsetsRequest) string {
 
 func (b *oldBroker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	return offsetsResponse(req, func(topic string, p kmsg.ListOffsetsRequestTopicPartition) tierlog.Response {
+		if p.Partition < 0 || int(p.Partition) >= len(b.logs[topic]) {
+			return tierlog.Response{ErrorCode: 3, Offset: -1, Epoch: -1} // UNKNOWN_TOPIC_OR_PARTITION
+		}
 		return b.logs[topic][p.Partition].ListOffset(p.Timestamp, req.IsolationLevel, req.ReplicaID, p.CurrentLeaderEpoch)
 	})
 }
