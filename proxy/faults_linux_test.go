@@ -73,6 +73,57 @@ func TestPollerFails(t *testing.T) {
 	j.awaitLine(t, "ERROR an event loop cannot be woken: restart tiergate, and please report it", "full")
 }
 
+// breaking is a poller whose Run fails when a test stops it.
+type breaking struct{ reactor.Poller }
+
+func (b breaking) Run(event func(int, reactor.Edges), again func()) error {
+	return errors.Join(b.Poller.Run(event, again), unix.EBADF)
+}
+
+// After a poller has failed, no client waits for its loop, the other loops serve the new ones,
+// and the server can be drained. It is not alive, so that a supervisor restarts it.
+func TestFailedLoopLeavesTheRotation(t *testing.T) {
+	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.Loops = 2 })
+	var last reactor.Poller
+	s.sys.openPoller = func(o reactor.PollerOptions) (_ reactor.Poller, err error) {
+		if last, err = reactor.OpenGnet(o); len(s.loops) == 0 {
+			return last, err
+		}
+		return breaking{last}, err
+	}
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	lost, kept := connect(t, s), connect(t, s) // on the second loop, and on the first
+	served(t, lost)
+	served(t, kept)
+	busy := make(chan struct{})
+	s.loops[1].post(func() { <-busy })
+	last.Stop()
+	queued := connect(t, s)
+	await(t, "a client is given to the loop that is about to fail", func() bool { return s.next.Load() == 3 })
+	close(busy)
+	_ = ending(t, lost)
+	if err := ending(t, queued); !errors.Is(err, unix.ECONNRESET) {
+		t.Errorf("the client that waited for the loop saw %v, want a reset", err)
+	}
+	served(t, kept)
+	kept.Close()
+	for range 4 {
+		c := connect(t, s)
+		served(t, c)
+		c.Close()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := s.Alive(ctx); !errors.Is(err, errLoopFailed) {
+		t.Errorf("Alive: %v, want %v", err, errLoopFailed)
+	}
+	if err := s.Drain(ctx); err != nil {
+		t.Errorf("Drain: %v", err)
+	}
+}
+
 // A session whose client or broker the poller refuses leaves nothing.
 func TestRegistrationFails(t *testing.T) {
 	for refused, want := range []string{"WARN client connection closed: the event loop cannot watch its socket", "WARN session closed: the broker cannot be reached"} {

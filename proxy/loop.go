@@ -8,6 +8,8 @@ import (
 	"maps"
 	"runtime/debug"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"tiergate/codec"
@@ -52,6 +54,14 @@ type loop struct {
 	watch    stopwatch
 	// waiting are the flows that wait for room in the account of memory.
 	waiting []*flow
+	// posted are the tasks that have not run yet. The poller only says when to run the next, so
+	// none is lost if it fails. mu guards them.
+	mu     sync.Mutex
+	posted []func()
+	// failed is set from the poller's failure until the loop's stop. Meanwhile wake announces a task,
+	// and stopped the stop.
+	failed        atomic.Bool
+	wake, stopped chan struct{}
 }
 
 // newLoop opens a poller. The caller runs the loop in a goroutine.
@@ -64,6 +74,7 @@ func newLoop(s *Server) (*loop, error) {
 		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().pipesOfLoop()),
 		sessions: map[*session]struct{}{}, buf: make([]byte, bufferSize),
 		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(),
+		wake: make(chan struct{}, 1), stopped: make(chan struct{}, 1),
 	}, nil
 }
 
@@ -71,12 +82,64 @@ func newLoop(s *Server) (*loop, error) {
 func (l *loop) run() {
 	if err := l.reactor.Run(); err != nil {
 		l.server.log.Error("an event loop failed: its clients are disconnected, and new ones may get no response: restart tiergate, and please report it", "error", err)
+		l.runWithoutPoller()
 	}
+	// A task from before the stop is left if it came behind one whose post was still under way.
+	l.runAllPosted()
+	l.endSessions()
+	l.reactor.Close()
+	l.report()
+}
+
+// runWithoutPoller ends the sessions, and runs posted tasks until the stop: tasks own sockets, and
+// drains and limits wait for every loop.
+func (l *loop) runWithoutPoller() {
+	l.failed.Store(true)
+	defer l.failed.Store(false)
+	l.endSessions()
+	for {
+		l.runAllPosted()
+		select {
+		case <-l.wake:
+		case <-l.stopped:
+			return
+		}
+	}
+}
+
+func (l *loop) runAllPosted() {
+	for more := true; more; {
+		more = l.runPosted()
+	}
+}
+
+func (l *loop) endSessions() {
 	for s := range l.sessions {
 		s.end(reasonShutdown, nil)
 	}
-	l.reactor.Close()
-	l.report()
+}
+
+// runPosted runs the oldest task, and reports whether there was one.
+func (l *loop) runPosted() bool {
+	l.mu.Lock()
+	var task func()
+	if len(l.posted) > 0 {
+		task, l.posted[0] = l.posted[0], nil
+		l.posted = l.posted[1:]
+	}
+	l.mu.Unlock()
+	if task != nil {
+		task()
+	}
+	return task != nil
+}
+
+// notify wakes the receiver of c, which has room for one, without waiting for it.
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // report adds what the loop has counted to the metrics.
@@ -88,15 +151,25 @@ func (l *loop) report() {
 }
 
 // post has f run on the loop, after what was posted before. Safe for any goroutine.
-// After the loop's stop was posted, f never runs.
+// After the loop's stop was posted, f may never run.
 func (l *loop) post(f func()) {
-	if err := l.reactor.Post(f); err != nil {
+	l.mu.Lock()
+	l.posted = append(l.posted, f)
+	l.mu.Unlock()
+	if l.failed.Load() {
+		notify(l.wake)
+		return
+	}
+	if err := l.reactor.Post(func() { l.runPosted() }); err != nil {
 		l.server.log.Error("an event loop cannot be woken: restart tiergate, and please report it", "error", err)
 	}
 }
 
 // stop ends run after the tasks posted before it.
-func (l *loop) stop() { l.reactor.Stop() }
+func (l *loop) stop() {
+	l.reactor.Stop()
+	notify(l.stopped) // last: a failed loop closes its poller then
+}
 
 // guard runs f, which works for s: a panic costs that session and no other.
 func (l *loop) guard(s *session, f func()) {

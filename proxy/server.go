@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -141,9 +142,18 @@ func (s *Server) Start() error {
 	return nil
 }
 
+// errLoopFailed says that the poller of an event loop has failed.
+var errLoopFailed = errors.New("an event loop has failed")
+
 // Alive returns nil once every event loop has responded. The error is that of ctx where a
-// loop does not before it ends. It may be called by any goroutine after Start.
-func (s *Server) Alive(ctx context.Context) error { return s.onLoops(ctx, func(*loop) {}) }
+// loop does not before it ends, or says that a loop has failed. It may be called by any goroutine
+// after Start.
+func (s *Server) Alive(ctx context.Context) error {
+	if slices.ContainsFunc(s.loops, func(l *loop) bool { return l.failed.Load() }) {
+		return errLoopFailed
+	}
+	return s.onLoops(ctx, func(*loop) {})
+}
 
 // background runs f in a goroutine that Close waits for. f must end soon after s.ctx.
 // Once Close has begun f does not run, and the result is false: loops still take up what
@@ -287,7 +297,14 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// pick returns the loop for the next session, in turn.
+// pick returns the loop for the next session, in turn. It is a failed one, which resets its
+// clients, only if all have failed.
 func (s *Server) pick() *loop {
-	return s.loops[s.next.Add(1)%uint32(len(s.loops))]
+	first := int(s.next.Add(1) % uint32(len(s.loops)))
+	for i := range s.loops {
+		if l := s.loops[(first+i)%len(s.loops)]; !l.failed.Load() {
+			return l
+		}
+	}
+	return s.loops[first]
 }

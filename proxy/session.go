@@ -124,7 +124,7 @@ func newSession(l *loop, a *arrival) {
 		limits: codec.Limits{Min: codec.ResponseFixedLen - codec.SizeLen, Max: l.server.opts.Load().MaxResponseBytes},
 	}
 	s.client.ResetOnClose() // until it is served
-	if l.draining {
+	if l.draining || l.failed.Load() {
 		s.client.Close()
 		l.server.admission.leave(a.peer)
 		return
