@@ -16,8 +16,8 @@ import (
 	"tiergate/rewrite"
 )
 
-// issue3 is the file of issue 3, item 6, which must work as it stands.
-const issue3 = `upstream:
+// readmeFile is the first file of the README, which must work as it stands.
+const readmeFile = `upstream:
   bootstrap_servers: ["127.0.0.1:29092"]
 listeners:
   - name: clients
@@ -29,8 +29,8 @@ admin:
   address: "127.0.0.1:9644"            # /metrics /healthz /readyz
 `
 
-func TestParseIssue3(t *testing.T) {
-	got, err := Parse("tiergate.yaml", []byte(issue3))
+func TestParseReadmeFile(t *testing.T) {
+	got, err := Parse("tiergate.yaml", []byte(readmeFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestFileFaults(t *testing.T) {
 		"tiering, monitor, clusters, limits, log, admin")
 	f("just words", `f:1:1: invalid value "just words" (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
 		"tiering, monitor, clusters, limits, log, admin")
-	f(issue3+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
+	f(readmeFile+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
 	f("a: \"x\n", "f:1:4: invalid YAML: could not find end character of double-quoted text")
 	const indentation = "; check the indentation of this line and of the one before: keys of one block begin in the same column, after spaces, not tabs"
@@ -230,10 +230,10 @@ func TestFileFaults(t *testing.T) {
 		`f:2:17: invalid YAML: value is not allowed in this context; an IPv6 address needs quotes: "[::1]:9092"`)
 }
 
-// with returns the file of issue 3 with old replaced by new, which must be there.
+// with returns readmeFile with old replaced by new, which must be there.
 func with(t *testing.T, pairs ...string) string {
 	t.Helper()
-	yaml := issue3
+	yaml := readmeFile
 	for i := 0; i < len(pairs); i += 2 {
 		if strings.Count(yaml, pairs[i]) != 1 {
 			t.Fatalf("%q is not once in the file", pairs[i])
@@ -251,32 +251,32 @@ func TestKeyFaults(t *testing.T) {
 		`f:7:5: listeners[0].advertized_host: unknown key: did you mean "advertised_host"?`)
 	f(with(t, "upstream:", "upstreams:"), `f:1:1: upstreams: unknown key: did you mean "upstream"?`)
 	f(with(t, "bootstrap_servers", "Bootstrap_Server"), `f:2:3: upstream.Bootstrap_Server: unknown key: did you mean "bootstrap_servers"?`)
-	f(issue3+"limits:\n  verdict_timeout: 2s\n", `f:12:3: limits.verdict_timeout: renamed key: write "remote_storage_timeout" instead`)
+	f(readmeFile+"limits:\n  verdict_timeout: 2s\n", `f:12:3: limits.verdict_timeout: renamed key: write "remote_storage_timeout" instead`)
 	// The right key beside the misspelt one is still checked.
 	f(with(t, "    nodes:", "    node: x\n    nodes:", "9200-9209\" ", "9209-9200\" "),
 		`f:6:5: listeners[0].node: unknown key: did you mean "nodes"?`,
 		`f:7:12: listeners[0].nodes: invalid port range "127.0.0.1:9209-9200": the range is reversed; want 127.0.0.1:9200-9209`)
 	f(with(t, "    nodes:", "    max_inflight: 3\n    nodes:"),
 		`f:6:5: listeners[0].max_inflight: unknown key here: did you mean "limits.max_inflight"?`)
-	f(issue3+"tls: {}\n",
+	f(readmeFile+"tls: {}\n",
 		`f:11:1: tls: unknown key here: did you mean "upstream.tls" or "listeners[].tls" or "admin.tls"?`)
-	f(issue3+"log: {level: info}\nlog: {level: warn}\n", `f:12:1: log: duplicate key, first on line 11: remove one of them`)
+	f(readmeFile+"log: {level: info}\nlog: {level: warn}\n", `f:12:1: log: duplicate key, first on line 11: remove one of them`)
 	f(with(t, "    nodes:", "    name: other\n    nodes:"), `f:6:5: listeners[0].name: duplicate key, first on line 4: remove one of them`)
-	f(issue3+"limits: {max_inflight: 1, max_inflight: 2}\n",
+	f(readmeFile+"limits: {max_inflight: 1, max_inflight: 2}\n",
 		`f:11:27: limits.max_inflight: duplicate key, first on line 11: remove one of them`)
 	// A section may be empty, as when all of its keys are commented out; a value may not.
-	f(issue3+"limits:\n  max_inflight:\nlog:\ntiering:\n  # status_ttl: 1m\n",
+	f(readmeFile+"limits:\n  max_inflight:\nlog:\ntiering:\n  # status_ttl: 1m\n",
 		"f:12:16: limits.max_inflight: missing value: want a decimal integer, or remove the key")
-	f(issue3+"log:\n  level:\n", "f:12:10: log.level: missing value: want debug, info, warn or error, or remove the key")
+	f(readmeFile+"log:\n  level:\n", "f:12:10: log.level: missing value: want debug, info, warn or error, or remove the key")
 	f(with(t, "upstream:\n  bootstrap_servers: [\"127.0.0.1:29092\"]", "upstream:"),
 		`f:1:10: upstream.bootstrap_servers: missing: want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`)
 	f(with(t, "listeners:\n", "listeners:\n  -\n"),
 		`f:4:4: listeners[0].name: missing: want at most 64 letters, digits, ".", "_" and "-" (quote a number)`,
 		`f:4:4: listeners[0]: no address to listen on: `+wantKind)
-	f(issue3+"limits:\n  max_inflight: &few 3\n",
+	f(readmeFile+"limits:\n  max_inflight: &few 3\n",
 		"f:12:17: limits.max_inflight: anchors, aliases and tags are not supported: want a decimal integer")
-	f(issue3+"limits:\n  <<: 3\n", "f:12:3: limits: invalid key: want plain text")
-	f(issue3+"7: 3\n",
+	f(readmeFile+"limits:\n  <<: 3\n", "f:12:3: limits: invalid key: want plain text")
+	f(readmeFile+"7: 3\n",
 		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin`)
 }
 
@@ -325,7 +325,7 @@ func TestTypeFaults(t *testing.T) {
 		`f:2:29: upstream.bootstrap_servers[1]: invalid value true (a boolean): want host:port, e.g. "kafka-0:9092"`,
 		`f:2:35: upstream.bootstrap_servers[2]: invalid value (a mapping): want host:port, e.g. "kafka-0:9092"`)
 	f(with(t, `["127.0.0.1:29092"]`, `[]`), `f:2:22: upstream.bootstrap_servers: empty list: want at least one broker, better three`)
-	f("upstream: [kafka-0:9092]\n"+strings.SplitAfterN(issue3, "\n", 3)[2],
+	f("upstream: [kafka-0:9092]\n"+strings.SplitAfterN(readmeFile, "\n", 3)[2],
 		`f:1:11: upstream: invalid value (a list): want a mapping with the keys bootstrap_servers, metadata_refresh, hosts, tls, sasl, send_proxy_protocol`)
 	f(with(t, "earliest_pending_upload: auto", "earliest_pending_upload: on"),
 		`f:8:26: earliest_pending_upload: invalid value "on": want auto, metadata_topic, always or off`)
@@ -333,26 +333,26 @@ func TestTypeFaults(t *testing.T) {
 		`f:8:26: earliest_pending_upload: invalid value true (a boolean): want auto, metadata_topic, always or off`)
 	f(with(t, `name: clients`, `name: false`),
 		`f:4:11: listeners[0].name: invalid value false (a boolean): want at most 64 letters, digits, ".", "_" and "-" (quote a number)`)
-	f(issue3+"log: {level: false}\n", `f:11:14: log.level: invalid value false (a boolean): want debug, info, warn or error`)
+	f(readmeFile+"log: {level: false}\n", `f:11:14: log.level: invalid value false (a boolean): want debug, info, warn or error`)
 	f(with(t, `"127.0.0.1:9644"`, `9644`), `f:10:12: admin.address: invalid value 9644 (a number): want host:port, e.g. "kafka-0:9092"`)
 	f(with(t, `name: clients`, `name: 9192`),
 		`f:4:11: listeners[0].name: invalid value 9192 (a number): want at most 64 letters, digits, ".", "_" and "-" (quote a number)`)
-	f(issue3+"limits: {dial_timeout: 10, drain_timeout: 1.5, linger_timeout: 5 s}\n",
+	f(readmeFile+"limits: {dial_timeout: 10, drain_timeout: 1.5, linger_timeout: 5 s}\n",
 		`f:11:24: limits.dial_timeout: invalid value 10 (a number): want a positive value with a unit, e.g. 500ms, 10s or 5m`,
 		`f:11:43: limits.drain_timeout: invalid value 1.5 (a number): want a positive value with a unit, e.g. 500ms, 10s or 5m`,
 		`f:11:64: limits.linger_timeout: invalid duration "5 s": want a positive value with a unit, e.g. 500ms, 10s or 5m`)
-	f(issue3+"limits: {max_inflight: \"3\"}\n", `f:11:24: limits.max_inflight: invalid value "3" (text): want a decimal integer`)
-	f(issue3+"limits: {max_inflight: 0x10}\n", `f:11:24: limits.max_inflight: invalid value 0x10 (out of range, or not decimal): want a decimal integer`)
-	f(issue3+"limits: {max_inflight: 010}\n", `f:11:24: limits.max_inflight: invalid value 010 (out of range, or not decimal): want a decimal integer`)
+	f(readmeFile+"limits: {max_inflight: \"3\"}\n", `f:11:24: limits.max_inflight: invalid value "3" (text): want a decimal integer`)
+	f(readmeFile+"limits: {max_inflight: 0x10}\n", `f:11:24: limits.max_inflight: invalid value 0x10 (out of range, or not decimal): want a decimal integer`)
+	f(readmeFile+"limits: {max_inflight: 010}\n", `f:11:24: limits.max_inflight: invalid value 010 (out of range, or not decimal): want a decimal integer`)
 	f(with(t, "    nodes:", "    first_node_id: 2147483648\n    nodes:"),
 		`f:6:20: listeners[0].first_node_id: invalid value 2147483648 (out of range, or not decimal): want a decimal integer`)
-	f(issue3+"tiering: {tiered_topics: [7, a b, .., ok]}\n",
+	f(readmeFile+"tiering: {tiered_topics: [7, a b, .., ok]}\n",
 		`f:11:27: tiering.tiered_topics[0]: invalid value 7 (a number): want at most 249 letters, digits, ".", "_" and "-" (quote a number)`,
 		`f:11:30: tiering.tiered_topics[1]: invalid topic name "a b": want at most 249 letters, digits, ".", "_" and "-" (quote a number)`,
 		`f:11:35: tiering.tiered_topics[2]: invalid topic name "..": want at most 249 letters, digits, ".", "_" and "-" (quote a number)`)
-	f(issue3+"tiering: {tiered_topics: [__remote_log_metadata, _orders]}\n",
+	f(readmeFile+"tiering: {tiered_topics: [__remote_log_metadata, _orders]}\n",
 		`f:11:27: tiering.tiered_topics[0]: invalid topic "__remote_log_metadata": Kafka never tiers its internal topics; remove it`)
-	f(issue3+"log: {level: trace, format: logfmt}\n",
+	f(readmeFile+"log: {level: trace, format: logfmt}\n",
 		`f:11:14: log.level: invalid value "trace": want debug, info, warn or error`,
 		`f:11:29: log.format: invalid value "logfmt": want text or json`)
 }
@@ -553,7 +553,7 @@ func TestNumberFaults(t *testing.T) {
 	f := func(key, value, problem string) {
 		t.Helper()
 		section, name, _ := strings.Cut(key, ".")
-		yaml := issue3 + section + ":\n  " + name + ": " + value + "\n"
+		yaml := readmeFile + section + ":\n  " + name + ": " + value + "\n"
 		at := fmt.Sprintf("f:12:%d: %s: ", 5+len(name), key)
 		if section == "upstream" {
 			yaml = with(t, "upstream:\n", "upstream:\n  "+name+": "+value+"\n")
@@ -636,7 +636,7 @@ func TestLoad(t *testing.T) {
 	if _, err := Load(path); err == nil || err.Error() != "cannot read the configuration: open "+path+": no such file or directory" {
 		t.Errorf("no file: got %v", err)
 	}
-	if err := os.WriteFile(path, []byte(issue3), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(readmeFile), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c, err := Load(path)
@@ -676,7 +676,7 @@ func TestValueStrings(t *testing.T) {
 
 // Whatever stands in a file: no panic, and either a Config or faults, never both.
 func FuzzParse(f *testing.F) {
-	f.Add(issue3)
+	f.Add(readmeFile)
 	f.Add("a: &x [1]\nb: *x\n<<: *x\n")
 	f.Add("c: >-\n  x\nd: |\n  y\n? [a]\n: b\n")
 	f.Add("listeners:\n- {name: a, direct: {\"h:1\": \"k:1\", ? : }}\n- !!str 5\n- ~\n")
@@ -695,7 +695,7 @@ func FuzzParse(f *testing.F) {
 // UTF-8 may begin with a byte order mark, and columns are counted without it. Other encodings
 // are named.
 func TestEncodings(t *testing.T) {
-	if _, err := Parse("f", []byte("\xef\xbb\xbf"+issue3)); err != nil {
+	if _, err := Parse("f", []byte("\xef\xbb\xbf"+readmeFile)); err != nil {
 		t.Error(err)
 	}
 	f := func(text, want string) {
@@ -704,7 +704,7 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%q\ngot:  %v\nwant: %s", text, err, want)
 		}
 	}
-	f("\xef\xbb\xbfupstreem: {}\n"+strings.TrimPrefix(issue3, "upstream:\n  bootstrap_servers: [\"127.0.0.1:29092\"]\n"),
+	f("\xef\xbb\xbfupstreem: {}\n"+strings.TrimPrefix(readmeFile, "upstream:\n  bootstrap_servers: [\"127.0.0.1:29092\"]\n"),
 		`f:1:1: upstreem: unknown key: did you mean "upstream"?`)
 	const utf16 = "f: invalid encoding UTF-16 or UTF-32: want UTF-8; save the file in that encoding"
 	f("\xff\xfeu\x00p\x00", utf16)

@@ -221,7 +221,7 @@ func TestClusters(t *testing.T) {
 	if want := []NamedCluster{orders, metering}; !reflect.DeepEqual(got.All(), want) {
 		t.Errorf("got  %+v\nwant %+v", got.All(), want)
 	}
-	one, err := Parse("f", []byte(issue3))
+	one, err := Parse("f", []byte(readmeFile))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ const (
 
 // keepAlive notices a broker that is gone without an error after a minute, and keeps
 // what is between (cloud balancers drop silently after 4 minutes) from forgetting
-// the connection. field reports 15: librdkafka#2845, #3109.
+// the connection. See librdkafka#2845, #3109.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}
 
 // DialBootstrap opens a connection to any of the bootstrap servers. Each call starts
