@@ -6,7 +6,6 @@ package follower
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -50,6 +49,9 @@ type Cost struct {
 	Proxied bool
 	// Rounds are the measurements, in order.
 	Rounds []CostRound
+	// Bytes are the values that were acknowledged, and ProxiedBytes what the leader's tiergate
+	// received. Both include the warm-up.
+	Bytes, ProxiedBytes int64
 }
 
 // CostRound is one measurement of a path.
@@ -58,8 +60,6 @@ type CostRound struct {
 	MiBPerSecond float64
 	// P50 and P99 are the times until the acknowledgement, at 1,000 records a second.
 	P50, P99 time.Duration
-	// Bytes are the values that were acknowledged, and ProxiedBytes what the leader's tiergate received.
-	Bytes, ProxiedBytes int64
 	// ProxyCPU is the processor time of the leader's tiergate while records were sent as fast as possible.
 	ProxyCPU time.Duration
 }
@@ -90,7 +90,8 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 			return nil, err
 		}
 	}
-	costs := []Cost{{Kafka: o.Version}, {Kafka: o.Version, Proxied: true}}
+	bytes := int64(o.Rounds+1) * int64(o.Records+o.PacedRecords) * costValueSize
+	costs := []Cost{{Kafka: o.Version, Bytes: bytes}, {Kafka: o.Version, Proxied: true, Bytes: bytes}}
 	for round := range o.Rounds + 1 {
 		for i, p := range paths {
 			measured, err := p.measure(ctx, o)
@@ -103,7 +104,19 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 			}
 		}
 	}
-	return costs, nil
+	// tiergate updates the metric about once a second.
+	return costs, poll(ctx, "the records in tiergate's metrics", func(ctx context.Context) error {
+		for i, p := range paths {
+			received, err := cluster.Gate(p.replicas[0]).Metric(ctx, "tiergate_received_bytes_total")
+			if err != nil {
+				return err
+			}
+			if costs[i].ProxiedBytes = int64(received); costs[i].Proxied && costs[i].ProxiedBytes < bytes {
+				return fmt.Errorf("it has received %d of %d bytes", costs[i].ProxiedBytes, bytes)
+			}
+		}
+		return nil
+	})
 }
 
 // producer writes to the topic of one path.
@@ -115,27 +128,29 @@ type producer struct {
 }
 
 func (p producer) measure(ctx context.Context, o CostOptions) (CostRound, error) {
-	var errs []error
-	metric := func(name string) float64 {
-		value, err := p.cluster.Gate(p.replicas[0]).Metric(ctx, name)
-		errs = append(errs, err)
-		return value
+	const cpu = "process_cpu_seconds_total"
+	gate := p.cluster.Gate(p.replicas[0])
+	before, err := gate.Metric(ctx, cpu)
+	if err != nil {
+		return CostRound{}, err
 	}
-	const received, cpu = "tiergate_received_bytes_total", "process_cpu_seconds_total"
-	receivedBefore, cpuBefore, began := metric(received), metric(cpu), time.Now()
+	began := time.Now()
 	if _, err := p.send(ctx, o.Records, 0); err != nil {
 		return CostRound{}, err
 	}
 	r := CostRound{MiBPerSecond: float64(o.Records) * costValueSize / (1 << 20) / time.Since(began).Seconds()}
-	r.ProxyCPU = time.Duration((metric(cpu) - cpuBefore) * float64(time.Second))
+	after, err := gate.Metric(ctx, cpu)
+	if err != nil {
+		return CostRound{}, err
+	}
+	r.ProxyCPU = time.Duration((after - before) * float64(time.Second))
 	latencies, err := p.send(ctx, o.PacedRecords, costPace)
 	if err != nil {
 		return CostRound{}, err
 	}
 	slices.Sort(latencies)
 	r.P50, r.P99 = latencies[len(latencies)/2], latencies[len(latencies)*99/100]
-	r.Bytes, r.ProxiedBytes = int64(o.Records+o.PacedRecords)*costValueSize, int64(metric(received)-receivedBefore)
-	return r, errors.Join(errs...)
+	return r, nil
 }
 
 // send produces n records, one at each pace, and returns their latencies. A latency starts when the

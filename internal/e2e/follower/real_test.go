@@ -134,10 +134,10 @@ func TestCostComparesBothPaths(t *testing.T) {
 	if len(costs) != 2 || costs[0].Proxied || !costs[1].Proxied || len(costs[0].Rounds) != 1 || len(costs[1].Rounds) != 1 {
 		t.Fatalf("got %+v, want one round of the direct path and one through tiergate", costs)
 	}
-	if direct := costs[0].Rounds[0]; direct.ProxiedBytes != 0 {
+	if direct := costs[0]; direct.ProxiedBytes != 0 {
 		t.Errorf("tiergate received %d bytes of the direct path, want 0", direct.ProxiedBytes)
 	}
-	if proxied := costs[1].Rounds[0]; proxied.ProxiedBytes < proxied.Bytes {
+	if proxied := costs[1]; proxied.ProxiedBytes < proxied.Bytes {
 		t.Errorf("tiergate received %d bytes, want at least the %d that were acknowledged", proxied.ProxiedBytes, proxied.Bytes)
 	}
 }
