@@ -1,0 +1,65 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"slices"
+	"testing"
+
+	"tiergate/internal/replication"
+	"tiergate/loadtest/kafka"
+)
+
+// A replica that is rebuilt from remote storage has no producer state. If it starts inside a
+// transaction that is aborted later, it does not know where that transaction began.
+func TestAbortedTransaction(t *testing.T) {
+	c := launch(t, replication.Options{
+		Version: kafka.Kafka44, Mode: replication.Off,
+		Properties: map[string]string{replication.LastTieredOffset: "true"},
+	})
+	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *cluster) {
+		p := rebuildAcrossAbort(c, "native")
+		if got := c.segments(2, p)[0]; got != 2803 {
+			c.t.Errorf("the follower's log starts at %d, want 2803", got)
+		}
+		if got := c.decisions(1, p.topic); len(got) != 0 {
+			c.t.Errorf("decisions %v, want none with replica_bootstrap: off", got)
+		}
+		c.elect([]*partition{p}, 2)
+		got, err := c.read(p, readCommitted)
+		c.must(err)
+		if len(got) != 3003 || !slices.Equal(got, p.want(readUncommitted)) {
+			c.t.Errorf("read_committed delivers %d records, want 3003 with the aborted ones: has Kafka fixed this?", len(got))
+		}
+	})
+	c.run("tiergate keeps them hidden", func(c *cluster) {
+		c.must(c.SetMode(c.ctx, replication.Always))
+		p := rebuildAcrossAbort(c, "guarded")
+		c.wantDecision(p, 2, "aborted_transaction", 1200)
+		c.elect([]*partition{p}, 2)
+		c.wantRecords(p)
+	})
+}
+
+// rebuildAcrossAbort writes 3,000 records, and a transaction of 3 that begins in the last uploaded
+// segment and is aborted in the active one. Then it wipes broker 2 and waits until that is in sync.
+func rebuildAcrossAbort(c *cluster, topic string) *partition {
+	const batch, size = 100, 2500 // a segment holds four such batches
+	all := c.createTopic(topic, 1, 1<<20, 1, 2)
+	p := all[0]
+	c.fill(p, 12, batch, size)
+	c.deleteLocally(all, 1, 2)
+	c.fill(p, 16, batch, size)
+	w, err := c.transactionalProducer(p)
+	c.must(err)
+	c.must(w.write(3, 10))
+	c.fill(p, 2, batch, size)
+	c.must(w.abort())
+	if pending, committed := c.awaitUploads(p), len(p.want(readCommitted)); pending != 2803 || committed != 3000 {
+		c.t.Fatalf("uploaded up to %d, with %d committed records: want 2803 and 3000", pending, committed)
+	}
+	c.wantRecords(p)
+	c.rebuild(2, all)
+	return p
+}

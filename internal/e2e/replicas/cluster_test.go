@@ -1,0 +1,210 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"tiergate/internal/replication"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafka.Kafka44})) }
+
+// cluster is the brokers 1 and 2, each behind its tiergate. Methods without an error result fail the test.
+type cluster struct {
+	*replication.Cluster
+	t      *testing.T
+	ctx    context.Context
+	client *kgo.Client
+}
+
+func launch(t *testing.T, o replication.Options) *cluster {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	t.Cleanup(cancel)
+	properties := map[string]string{
+		"remote.log.manager.copier.thread.pool.size": "16", // an upload mostly waits for its metadata
+		"remote.log.reader.threads":                  "4",
+		"replica.fetch.backoff.ms":                   "250",
+		"replica.fetch.wait.max.ms":                  "100",
+	}
+	maps.Copy(properties, o.Properties)
+	o.Binary, o.Properties, o.YAML = stand.Binary(), properties, "log: {format: json}"
+	c := &cluster{t: t, ctx: ctx}
+	var err error
+	c.Cluster, err = replication.Launch(ctx, o)
+	c.must(err)
+	t.Cleanup(c.Close)
+	t.Cleanup(func() {
+		for _, n := range c.Brokers() {
+			if id := n.NodeID(); t.Failed() {
+				t.Logf("--- log of broker %d\n%s\n--- log of its tiergate\n%s", id, n.LogTail(), c.Gate(id).LogTail())
+			}
+		}
+	})
+
+	// With these versions a transaction keeps its producer epoch, at any transaction.version (KIP-890).
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
+	versions.SetMaxKeyVersion(int16(kmsg.EndTxn), 4)
+	c.client, err = c.Client(kgo.MaxVersions(versions))
+	c.must(err)
+	t.Cleanup(c.client.Close)
+	return c
+}
+
+// run runs a subtest on the same brokers.
+func (c *cluster) run(name string, test func(c *cluster)) {
+	c.t.Run(name, func(t *testing.T) {
+		sub := *c
+		sub.t = t
+		test(&sub)
+	})
+}
+
+func (c *cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) poll(what string, condition func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(c.ctx, kafka.WaitTimeout)
+	defer cancel()
+	return kafka.Poll(ctx, what, condition)
+}
+
+func (c *cluster) await(what string, condition func(context.Context) error) {
+	c.t.Helper()
+	c.must(c.poll(what, condition))
+}
+
+// decision is a log line "replica bootstrap".
+type decision struct {
+	Msg       string `json:"msg"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Replica   int32  `json:"replica"`
+	Outcome   string `json:"outcome"`
+	Start     int64  `json:"start"`
+	Skipped   int64  `json:"skipped_records"`
+}
+
+// decisions returns the last decision of a leader's tiergate for each partition of a topic. A
+// follower repeats its request until it has read the metadata of the remote segments.
+func (c *cluster) decisions(leader int32, topic string) map[int32]decision {
+	c.t.Helper()
+	log, err := os.ReadFile(c.Gate(leader).LogPath())
+	c.must(err)
+	last := map[int32]decision{}
+	for line := range bytes.Lines(log) {
+		if !bytes.Contains(line, []byte(`"msg":"replica bootstrap"`)) || !bytes.HasSuffix(line, []byte("\n")) {
+			continue
+		}
+		var d decision
+		c.must(json.Unmarshal(line, &d))
+		if d.Topic == topic {
+			last[d.Partition] = d
+		}
+	}
+	return last
+}
+
+// wantDecision checks the last decision for a partition, and that the follower's log starts there.
+func (c *cluster) wantDecision(p *partition, follower int32, outcome string, start int64) {
+	c.t.Helper()
+	c.await("the decision in tiergate's log", func(context.Context) error {
+		if _, ok := c.decisions(p.leader, p.topic)[p.index]; !ok {
+			return fmt.Errorf("none for %v", p)
+		}
+		return nil
+	})
+	if d := c.decisions(p.leader, p.topic)[p.index]; d.Outcome != outcome || d.Start != start || d.Replica != follower {
+		c.t.Errorf("%v: decision %+v, want %s with start %d for replica %d", p, d, outcome, start, follower)
+	}
+	if got := c.segments(follower, p)[0]; got != start {
+		c.t.Errorf("%v: the follower's log starts at %d, want %d", p, got, start)
+	}
+	counted, err := c.Gate(p.leader).Metric(c.ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
+	if err != nil || counted == 0 {
+		c.t.Errorf("the metric counts %v with the outcome %s (error %v), want at least 1", counted, outcome, err)
+	}
+}
+
+// segments returns the base offsets of a replica's local segments in ascending order.
+func (c *cluster) segments(id int32, p *partition) []int64 {
+	c.t.Helper()
+	files, err := filepath.Glob(filepath.Join(c.Node(id).DataDir(), p.String(), "*.log"))
+	if len(files) == 0 {
+		c.t.Fatalf("broker %d has no segment of %v: %v", id, p, cmp.Or(err, os.ErrNotExist))
+	}
+	bases := make([]int64, len(files))
+	for i, file := range files {
+		_, err := fmt.Sscanf(filepath.Base(file), "%d.log", &bases[i])
+		c.must(err)
+	}
+	return bases
+}
+
+// request sends a request to a broker on a connection of its own. A broker serves one request of a
+// connection at a time, so writes with acks=all on a shared one would wait for each other.
+func (c *cluster) request(ctx context.Context, id int32, req kmsg.Request, version int16) (kmsg.Response, error) {
+	conn, err := kafka.Dial(ctx, c.Node(id).Address(), "test")
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	req.SetVersion(version)
+	return conn.Request(ctx, req)
+}
+
+// rebuild wipes a follower, starts it, and waits until it is in sync.
+func (c *cluster) rebuild(id int32, all []*partition) {
+	c.t.Helper()
+	c.awaitAllInSync()
+	c.must(c.WipeDisk(c.ctx, id, all[0].topic))
+	c.must(c.Node(id).Start(c.ctx))
+	c.awaitAllInSync()
+}
+
+// awaitAllInSync waits until both brokers see every replica in sync, also those of internal topics.
+// Only then can a broker be stopped without a partition going offline.
+func (c *cluster) awaitAllInSync() {
+	c.t.Helper()
+	for _, n := range c.Brokers() {
+		c.await("all replicas to be in sync", func(ctx context.Context) error {
+			resp, err := c.request(ctx, n.NodeID(), kmsg.NewPtrMetadataRequest(), 9)
+			if err != nil {
+				return err
+			}
+			for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
+				for _, p := range topic.Partitions {
+					if len(p.ISR) != len(p.Replicas) {
+						return fmt.Errorf("%s-%d has replicas %v and ISR %v", *topic.Topic, p.Partition, p.Replicas, p.ISR)
+					}
+				}
+			}
+			return nil
+		})
+	}
+}

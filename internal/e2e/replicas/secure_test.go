@@ -1,0 +1,67 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tiergate/internal/replication"
+	"tiergate/internal/testkit/authority"
+	"tiergate/internal/testkit/security"
+	"tiergate/loadtest/kafka"
+)
+
+// Brokers use SASL_SSL with ACLs. tiergate terminates TLS, and its lookups have the rights of the
+// follower's principal.
+func TestSASLOverTLS(t *testing.T) {
+	dir := t.TempDir()
+	ca, keystore, password := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "broker.pem"), filepath.Join(dir, "password")
+	issuer, err := authority.New("brokers")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := issuer.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
+	if err == nil {
+		err = errors.Join(authority.Write(ca, issuer.PEM()), authority.Write(keystore, pair.Keystore()), os.WriteFile(password, []byte("tiergate-secret"), 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	properties := security.AuthorizerProperties()
+	maps.Copy(properties, security.TLSProperties(replication.Listener, keystore, ca, security.ClientCertificatesNone))
+	properties["sasl.mechanism.inter.broker.protocol"] = "PLAIN"
+	properties["listener.name.replication.sasl.enabled.mechanisms"] = "PLAIN"
+	properties["listener.name.replication.plain.sasl.jaas.config"] = `org.apache.kafka.common.security.plain.PlainLoginModule required ` +
+		`username="broker" password="broker-secret" user_broker="broker-secret" user_tiergate="tiergate-secret";`
+	c := launch(t, replication.Options{
+		Version: kafka.Kafka41, Mode: replication.Always, Protocol: "SASL_SSL", Properties: properties,
+		UpstreamYAML: fmt.Sprintf("tls: {ca_file: %q}, sasl: {mechanism: PLAIN, username: tiergate, password_file: %q}", ca, password),
+		ListenerYAML: fmt.Sprintf("tls: {cert_file: %[1]q, key_file: %[1]q}", keystore),
+	})
+	// Kafka itself needs the first two: CLUSTER_ACTION to replicate, and DESCRIBE for ListOffsets.
+	c.must(security.AllowCluster(c.ctx, c.Cluster.Cluster, "broker", kadm.OpClusterAction))
+	c.must(security.Allow(c.ctx, c.Cluster.Cluster, "broker", "*", kadm.OpDescribe))
+	c.must(security.Allow(c.ctx, c.Cluster.Cluster, "broker", "readable", kadm.OpRead))
+
+	readable, unreadable := c.partlyLocal("readable", 1), c.partlyLocal("unreadable", 1)
+	for _, p := range []*partition{readable, unreadable} {
+		c.addFollower(p)
+		c.fill(p, 10, smallBatch, smallRecord)
+		c.awaitUploads(p)
+	}
+	c.rebuild(2, []*partition{readable})
+	c.wantDecision(readable, 2, "skipped", 130)
+	c.wantDecision(unreadable, 2, "denied", 40)
+	for _, p := range []*partition{readable, unreadable} {
+		c.elect([]*partition{p}, 2)
+		c.wantRecords(p)
+	}
+}
