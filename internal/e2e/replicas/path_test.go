@@ -1,0 +1,252 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/codec"
+	"tiergate/internal/replication"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+// TestReplicationPath puts tiergate between the brokers of a running cluster, operates it, and takes
+// it out again.
+func TestReplicationPath(t *testing.T) {
+	c := launch(t, replication.Options{
+		Version: kafka.Kafka41, Mode: replication.Always, Bypassed: []int32{1, 2},
+		Properties: map[string]string{"replica.lag.time.max.ms": "10000"},
+		BeforeLaunch: func(o *kafka.Options) error {
+			// The controller stays up while the brokers restart.
+			o.Nodes[0].Role = kafka.RoleBroker
+			o.Nodes = append(o.Nodes, kafka.NodeOptions{
+				NodeID: 0, Role: kafka.RoleController,
+				Properties: map[string]string{"inter.broker.listener.name": "PLAINTEXT"},
+			})
+			return nil
+		},
+	})
+	all := c.createTopic("traffic", 1, 1<<20, 1, 2)
+	load := c.startTraffic(all[0])
+	roll := func(c *cluster, restart func(context.Context, int32) error) {
+		for _, id := range []int32{2, 1} {
+			c.awaitAllInSync()
+			c.must(restart(c.ctx, id))
+			all[0].leader = other(id)
+			load.awaitProgress(c)
+		}
+		c.awaitAllInSync()
+		c.elect(all, 1)
+	}
+	keepsISR := func(c *cluster, disturb func()) {
+		before := c.shrinks(1, all[0])
+		disturb()
+		load.awaitProgress(c)
+		c.must(c.hasISR(c.ctx, all, 1, 2))
+		if got := c.shrinks(1, all[0]) - before; got != 0 {
+			c.t.Errorf("the ISR shrank %d times, want never", got)
+		}
+	}
+
+	c.run("roll-out", func(c *cluster) {
+		roll(c, c.Attach)
+		load.awaitProgress(c) // that these records pass through tiergate shows when it is down
+	})
+	c.run("tiergate is restarted", func(c *cluster) {
+		keepsISR(c, func() {
+			c.must(c.Gate(1).Stop())
+			c.must(c.Gate(1).Start(c.ctx))
+		})
+	})
+	c.run("tiergate is killed and started", func(c *cluster) {
+		keepsISR(c, func() {
+			c.Gate(1).Kill()
+			c.must(c.Gate(1).Start(c.ctx))
+		})
+	})
+	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *cluster) {
+		before := c.shrinks(1, all[0])
+		c.must(c.Gate(1).Stop())
+		c.awaitISR(all, 1)
+		load.awaitProgress(c) // with min.insync.replicas=1
+		c.must(c.Gate(1).Start(c.ctx))
+		c.awaitAllInSync()
+		if c.shrinks(1, all[0]) == before {
+			c.t.Error("the broker has not logged that the ISR shrank")
+		}
+	})
+	c.run("unclean election", uncleanElection)
+	c.run("tiergate is upgraded", func(c *cluster) {
+		c.awaitAllInSync()
+		keepsISR(c, func() { c.upgrade(1) })
+	})
+	c.run("removal", func(c *cluster) {
+		c.awaitAllInSync()
+		roll(c, c.Bypass)
+		keepsISR(c, func() {
+			c.Gate(1).Kill()
+			c.Gate(2).Kill()
+		})
+	})
+	c.run("no record is lost or repeated", func(c *cluster) {
+		c.must(load.stop())
+		c.t.Logf("%d records", len(all[0].records))
+		c.wantRecords(all...)
+		c.elect(all, 2)
+		c.wantRecords(all...)
+	})
+}
+
+// shrinks returns how often a leader has logged that it shrinks the ISR of a partition. Polling the
+// ISR could miss that.
+func (c *cluster) shrinks(leader int32, p *partition) int {
+	c.t.Helper()
+	log, err := os.ReadFile(c.Node(leader).LogPath())
+	c.must(err)
+	return len(regexp.MustCompile(`Partition `+p.String()+` .*Shrinking ISR`).FindAll(log, -1))
+}
+
+// upgrade runs `tiergate upgrade` and waits until the old process has ended. The new one is no child
+// of the test, and is killed when the subtest ends; the gate then starts a child again.
+func (c *cluster) upgrade(id int32) {
+	c.t.Helper()
+	g := c.Gate(id)
+	config, err := os.ReadFile(g.ConfigPath())
+	c.must(err)
+	admin := regexp.MustCompile(`admin:\s+address: "(.+)"`).FindSubmatch(config)
+	if admin == nil {
+		c.t.Fatalf("no admin address in\n%s", config)
+	}
+	out, err := exec.CommandContext(c.ctx, stand.Binary(), "upgrade", "--admin", string(admin[1])).CombinedOutput()
+	pid := regexp.MustCompile(`Process (\d+) has taken over`).FindSubmatch(out)
+	if err != nil || pid == nil {
+		c.t.Fatalf("tiergate upgrade: %v\n%s", err, out)
+	}
+	number, _ := strconv.Atoi(string(pid[1]))
+	successor, err := os.FindProcess(number)
+	c.must(err)
+	c.t.Cleanup(func() {
+		c.must(successor.Kill())
+		c.await("the port to be free", func(ctx context.Context) error {
+			conn, err := kafka.Dial(ctx, c.GateAddress(id), "test")
+			if err != nil {
+				return nil
+			}
+			conn.Close()
+			return fmt.Errorf("%s accepts connections", c.GateAddress(id))
+		})
+		c.must(g.Start(c.ctx))
+	})
+	select {
+	case <-g.Process().Done():
+		c.must(g.Process().Err())
+	case <-c.ctx.Done():
+		c.t.Fatal("the old process has not ended")
+	}
+}
+
+// traffic is an idempotent producer with acks=all. It owns its partition's records until stop returns.
+type traffic struct {
+	acknowledged atomic.Int64
+	stop         func() error
+}
+
+func (c *cluster) startTraffic(p *partition) *traffic {
+	c.t.Helper()
+	client, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
+	c.must(err)
+	c.t.Cleanup(client.Close)
+	load := new(traffic)
+	stopped, done := make(chan struct{}), make(chan error, 1)
+	go func() {
+		pace := time.NewTicker(10 * time.Millisecond)
+		defer pace.Stop()
+		for {
+			select {
+			case <-stopped:
+				done <- nil
+				return
+			case <-pace.C:
+			}
+			r := &kgo.Record{Topic: p.topic, Partition: p.index, Key: []byte(strconv.Itoa(len(p.records))), Value: make([]byte, smallRecord)}
+			if err := client.ProduceSync(c.ctx, r).FirstErr(); err != nil {
+				done <- err
+				return
+			}
+			p.records = append(p.records, written{record: record{r.Offset, string(r.Key), len(r.Value)}})
+			p.end = r.Offset + 1
+			load.acknowledged.Add(1)
+		}
+	}()
+	load.stop = func() error {
+		close(stopped)
+		return <-done
+	}
+	return load
+}
+
+func (l *traffic) awaitProgress(c *cluster) {
+	c.t.Helper()
+	want := l.acknowledged.Load() + 50
+	c.await("50 more acknowledged records", func(context.Context) error {
+		if got := l.acknowledged.Load(); got < want {
+			return fmt.Errorf("%d of %d", got, want)
+		}
+		return nil
+	})
+}
+
+// uncleanElection has a new leader whose log ends inside a remote segment of the old one. A replica
+// that started after that segment would have records that the partition has lost.
+func uncleanElection(c *cluster) {
+	all := c.createTopic("unclean", 1, smallSegment, 2, 1)
+	p := all[0]
+	c.fill(p, 4, smallBatch, smallRecord)
+	c.deleteLocally(all, 1, 2)
+	c.fill(p, 4, smallBatch, smallRecord)
+	kept := len(p.records) // the remote segment from 70 to 100 will be cut at 80
+
+	c.must(c.Elect(c.ctx, 1, "__remote_log_metadata"))
+	c.must(c.Gate(2).Stop())
+	c.fill(p, 3, smallBatch, smallRecord)
+	c.awaitISR(all, 2)
+	if got := c.awaitUploads(p); got != 100 {
+		c.t.Fatalf("uploaded up to %d, want 100", got)
+	}
+	c.must(c.Node(2).Stop(c.ctx))
+	c.awaitElection(all, 1, kadm.ElectLiveReplica)
+	p.records, p.end = p.records[:kept], int64(kept)
+	c.removeFollower(p)
+	c.must(c.Node(2).Start(c.ctx))
+	c.must(c.Gate(2).Start(c.ctx))
+	c.awaitAllInSync()
+	c.fill(p, 1, 25, 1) // other records at the lost offsets, in the same segment
+	c.must(c.reaches(1, p, codec.LatestTieredTimestamp, 79))
+
+	c.addFollower(p)
+	c.wantDecision(p, 2, "epoch_boundary", 40)
+	c.elect(all, 2)
+	c.wantRecords(p)
+
+	// Once the new epoch is uploaded, a replica skips again.
+	c.removeFollower(p)
+	c.fill(p, 7, smallBatch, smallRecord)
+	pending := c.awaitUploads(p)
+	c.addFollower(p)
+	c.wantDecision(p, 1, "skipped", pending)
+	c.elect(all, 1)
+	c.wantRecords(p)
+}
