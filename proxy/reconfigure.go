@@ -68,6 +68,7 @@ func (b *binding) abandon() {
 	for _, k := range b.opened {
 		_ = k.Close()
 	}
+	retire(b.endpoints)
 }
 
 // bind finds or opens a socket for each endpoint. If one cannot be opened, none is left open.
@@ -84,6 +85,7 @@ func (s *Server) bind(opts *Options) (*binding, error) {
 	next := &binding{}
 	for _, o := range opts.Endpoints {
 		e := s.newEndpoint(o)
+		next.endpoints = append(next.endpoints, e)
 		key := bindKey(o.Address)
 		if e.socket = open[key]; e.socket == nil {
 			ln, err := s.listen(o)
@@ -95,7 +97,6 @@ func (s *Server) bind(opts *Options) (*binding, error) {
 			next.opened = append(next.opened, e.socket)
 		}
 		delete(open, key)
-		next.endpoints = append(next.endpoints, e)
 	}
 	for _, k := range open {
 		next.unused = append(next.unused, k)
@@ -125,6 +126,7 @@ func (s *Server) use(next *binding) {
 			old.tenure.end(last)
 		}
 	}
+	retire(s.endpoints)
 	s.endpoints = next.endpoints
 }
 
@@ -197,8 +199,9 @@ func (s *Server) Listeners() []net.Listener {
 
 // HandOver is Drain for a server whose sockets another process accepts from by now. No client
 // is refused or reset: connections that have just been accepted are served too, and a session
-// ends after a response at the earliest, or idle at ctx's deadline. It returns nil once no session
-// is left, or ctx's error when that ends first. Close must be called afterwards in both cases.
+// ends after a response or a request with acks=0 at the earliest, or idle at ctx's deadline. It
+// returns nil once no session is left, or ctx's error when that ends first. Close must be called
+// afterwards in both cases.
 func (s *Server) HandOver(ctx context.Context) error {
 	s.unbind()
 	s.changing.Lock()
