@@ -50,7 +50,7 @@ real: ## tests against real brokers: needs a JDK 17+, Maven, gcc and Python 3
 	@# All run, also after one that failed: a broken test must not hide the next for a whole run.
 	@# -v: the figures (comparisons, requests on the wire) are part of the result.
 	@status=0; for p in loadtest/kafka/... internal/e2e internal/e2e/wholecluster internal/e2e/oldbrokers \
-	  internal/e2e/follower internal/e2e/load; do \
+	  internal/e2e/follower internal/e2e/replicas internal/e2e/load; do \
 	  echo "$(GO) test ./$$p"; $(GO) test -count 1 -timeout 1h -v ./$$p $(SUMMARY) || status=1; \
 	done; exit $$status
 

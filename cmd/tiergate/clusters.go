@@ -44,7 +44,7 @@ type cluster struct {
 
 // clientSettings are the parts of a configuration that a client is made from.
 type clientSettings struct {
-	cluster                                             config.Cluster // without listeners
+	cluster                                             config.Cluster // without listeners and the mode for replicas
 	dialTimeout, remoteStorageTimeout, handshakeTimeout config.Duration
 }
 
@@ -71,7 +71,7 @@ func (all clusters) next(c *config.Config, around *surroundings, log *slog.Logge
 		one := &cluster{NamedCluster: of, latest: &latest{}, made: clientSettings{
 			of.Cluster, c.Limits.DialTimeout, c.Limits.RemoteStorageTimeout, c.Limits.HandshakeTimeout,
 		}}
-		one.made.cluster.Listeners = nil
+		one.made.cluster.Listeners, one.made.cluster.ReplicaBootstrap = nil, 0
 		before := all.before(of)
 		if before != nil {
 			one.latest = before.latest

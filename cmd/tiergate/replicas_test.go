@@ -5,6 +5,7 @@ package main
 
 import (
 	"errors"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -12,6 +13,26 @@ import (
 	"tiergate/rewrite"
 	"tiergate/upstream"
 )
+
+// A new client would make the reload fail while the bootstrap server is down, as a broker that is rebuilt is.
+func TestModeForReplicasKeepsTheServiceClient(t *testing.T) {
+	var all [2]clusters
+	for i, mode := range []string{"always", "off"} {
+		cfg, err := config.Parse("f", []byte(`{upstream: {bootstrap_servers: ["127.0.0.1:19093"]}, `+
+			`listeners: [{name: r, direct: {"127.0.0.1:9093": "127.0.0.1:19093"}}], replica_bootstrap: `+mode+"}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if all[i], err = all[0].next(cfg, &surroundings{own: newOwn(cfg)}, slog.New(slog.DiscardHandler)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	defer all[0].close()
+	if all[0][0].brokers != all[1][0].brokers {
+		all[1].close()
+		t.Error("the service client was replaced")
+	}
+}
 
 func TestCheckSaysWhetherReplicasPass(t *testing.T) {
 	route := config.Route{Listen: config.HostPort{Host: "10.0.0.1", Port: 9093}, Broker: config.HostPort{Host: "127.0.0.1", Port: 19093}}
