@@ -5,11 +5,13 @@ package replicas
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,7 +64,9 @@ func TestReplicationPath(t *testing.T) {
 	}
 
 	c.run("roll-out", func(c *cluster) {
+		c.wantCheck(1, "replicas pass through: no: node 1 advertises")
 		roll(c, c.Attach)
+		c.wantCheck(1, "replicas pass through: yes: node 1 advertises", "replicas get: all followers skip")
 		load.awaitProgress(c) // that these records pass through tiergate shows when it is down
 	})
 	c.run("tiergate is restarted", func(c *cluster) {
@@ -107,6 +111,20 @@ func TestReplicationPath(t *testing.T) {
 		c.wantRecords(all...)
 		c.elect(all, 2)
 		c.wantRecords(all...)
+	})
+}
+
+// wantCheck waits until `tiergate check` prints these texts for a broker's tiergate.
+func (c *cluster) wantCheck(id int32, texts ...string) {
+	c.t.Helper()
+	c.await("the result of check", func(ctx context.Context) error {
+		out, err := exec.CommandContext(ctx, stand.Binary(), "check", "--config", c.Gate(id).ConfigPath()).CombinedOutput()
+		for _, text := range texts {
+			if !strings.Contains(string(out), text) {
+				err = errors.Join(err, fmt.Errorf("no %q in\n%s", text, out))
+			}
+		}
+		return err
 	})
 }
 
