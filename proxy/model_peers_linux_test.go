@@ -35,11 +35,15 @@ type peer struct {
 	err error
 	// broken: the peer has sent what is no TLS record. notified: it has sent close_notify.
 	broken, notified bool
+	dropped          bool
 }
 
 // send lets up to n bytes of data arrive, as ciphertext under TLS, where a record may be cut
 // anywhere, and returns the rest of data.
 func (x *peer) send(data []byte, n int) []byte {
+	if x.dropped {
+		return nil
+	}
 	if x.conn == nil {
 		n = min(n, len(data))
 		x.arrive(data[:n])
@@ -119,8 +123,10 @@ func (x *peer) corrupt(data []byte) {
 	x.arrive(make([]byte, 40))
 }
 
-// drop forgets what the peer has not sent yet, in the middle of a record it may be.
+// drop forgets what the peer has not sent yet, in the middle of a record it may be. The peer
+// sends nothing after that.
 func (x *peer) drop() {
+	x.dropped = true
 	if x.wire != nil {
 		x.wire.out = nil
 	}

@@ -77,7 +77,7 @@ func javaTraffic(t *testing.T, ctx context.Context, jars kafka.Jars, bootstrap, 
 	if lines := strings.Count(out, "\n"); lines != 5000 {
 		t.Errorf("ConsoleConsumer of Kafka %s printed %d records, not 5000", jars.Version, lines)
 	}
-	out = tool(t, ctx, jars, consumerGroupCommand, "--bootstrap-server", bootstrap, "--describe", "--group", topic+"-group")
+	out = tool(t, ctx, jars, consumerGroupCommand, "--bootstrap-server", bootstrap, "--describe", "--group", topic+"-group", "--timeout", "60000")
 	if !strings.Contains(out, topic+"-group") {
 		t.Errorf("ConsumerGroupCommand of Kafka %s does not show the group:\n%s", jars.Version, out)
 	}
