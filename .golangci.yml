@@ -2,8 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # golangci-lint v2, pinned in the Makefile. Nothing is on by default: every linter here
-# was chosen. imports_test.go says the import rules in full and is run by `make test`;
-# depguard says them again where an editor shows them.
+# was chosen. imports_test.go has the import rules.
 version: "2"
 
 run:
@@ -16,7 +15,6 @@ issues:
 linters:
   default: none
   enable:
-    - depguard    # who may import what
     - errcheck
     - errorlint   # errors.Is and As, and %w
     - exhaustive  # states are switched over whole
@@ -30,80 +28,6 @@ linters:
     - unparam
     - unused
   settings:
-    depguard:
-      rules:
-        reactor:
-          files: ["!**/proxy/reactor/**"]
-          deny:
-            - {pkg: github.com/panjf2000/gnet/v2, desc: gnet is imported by proxy/reactor only}
-        reactor-alone:
-          files: ["!$test", "**/proxy/reactor/**"]
-          deny:
-            - {pkg: tiergate/, desc: the reactor imports nothing of ours}
-        command:
-          files: ["!$test", "**/cmd/tiergate/**"]
-          deny:
-            - {pkg: tiergate/loadtest, desc: 'nothing of the product imports loadtest'}
-            - {pkg: tiergate/internal/testkit, desc: 'for tests and the load test'}
-            - {pkg: github.com/twmb/franz-go/pkg/kfake, desc: 'for tests and the load test'}
-        engine:
-          files: ["**/proxy/reactor/**"]
-          deny:
-            - {pkg: github.com/panjf2000/gnet/v2$, desc: "the engine can not stop reading a connection: use pkg/netpoll"}
-        kgo:
-          files: ["!$test", "!**/upstream/**", "!**/loadtest/**", "!**/internal/**", "!**/cmd/**"]
-          deny:
-            - {pkg: github.com/twmb/franz-go/pkg/kgo, desc: "upstream, loadtest, internal, cmd and tests only"}
-            - {pkg: github.com/twmb/franz-go/pkg/kadm, desc: "upstream, loadtest, internal, cmd and tests only"}
-        config:
-          files: ["!**/cmd/**", "!**/config/**"]
-          deny:
-            - {pkg: tiergate/config, desc: "rooms take their own Options, cmd maps the config to them"}
-        cores:
-          files: ["!$test", "**/codec/**", "**/rewrite/**", "**/cache/tiered/**"]
-          deny:
-            - {pkg: context, desc: "a core has no socket, goroutine or clock"}
-            - {pkg: log, desc: "a core has no socket, goroutine or clock"}
-            - {pkg: net, desc: "a core has no socket, goroutine or clock"}
-            - {pkg: os, desc: "a core has no socket, goroutine or clock"}
-            - {pkg: sync, desc: "a core has no socket, goroutine or clock"}
-            - {pkg: time, desc: "a core has no socket, goroutine or clock"}
-        codec:
-          files: ["!$test", "**/codec/**"]
-          deny:
-            - {pkg: tiergate/, desc: "codec imports nothing of ours"}
-        cache:
-          files: ["!$test", "**/cache/**"]
-          deny:
-            - {pkg: tiergate/upstream, desc: cache imports codec only}
-            - {pkg: tiergate/rewrite, desc: cache imports codec only}
-            - {pkg: tiergate/proxy, desc: cache imports codec only}
-        rewrite:
-          files: ["!$test", "**/rewrite/**"]
-          deny:
-            - {pkg: tiergate/cache, desc: rewrite imports codec only}
-            - {pkg: tiergate/upstream, desc: rewrite imports codec only}
-            - {pkg: tiergate/proxy, desc: rewrite imports codec only}
-            - {pkg: tiergate/loadtest, desc: 'nothing of the product imports loadtest'}
-            - {pkg: tiergate/internal/testkit, desc: 'for tests and the load test'}
-        pendingupload:
-          files: ["!$test", "**/rewrite/pendingupload/**"]
-          deny:
-            - {pkg: tiergate/rewrite$, desc: pendingupload imports codec only}
-        upstream:
-          files: ["!$test", "!**/upstream/monitor/**", "**/upstream/**"]
-          deny:
-            - {pkg: tiergate/rewrite, desc: "upstream imports cache, codec and login only"}
-            - {pkg: tiergate/proxy, desc: "upstream imports cache, codec and login only"}
-            - {pkg: tiergate/loadtest, desc: 'nothing of the product imports loadtest'}
-            - {pkg: tiergate/internal/testkit, desc: 'for tests and the load test'}
-        proxy:
-          files: ["!$test", "**/proxy/**"]
-          deny:
-            - {pkg: tiergate/cache, desc: proxy states the interfaces it needs}
-            - {pkg: tiergate/upstream, desc: proxy states the interfaces it needs}
-            - {pkg: tiergate/loadtest, desc: 'nothing of the product imports loadtest'}
-            - {pkg: tiergate/internal/testkit, desc: 'for tests and the load test'}
     exhaustive:
       default-signifies-exhaustive: false
       ignore-types: ['^github.com/twmb/franz-go', '^reflect\.Kind$'] # other people's lists, of which we treat some

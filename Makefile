@@ -57,7 +57,7 @@ real: ## tests against real brokers: needs a JDK 17+, Maven, gcc and Python 3
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /testkit/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/sim -e /loadtest/fault)
 
 race: SHELL := bash
 race: .SHELLFLAGS := -o pipefail -c

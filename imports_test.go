@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package tiergate_test holds what is true of the module as a whole: which package may
-// import what, and the licence header of every file. ARCHITECTURE.md has the packages;
-// depguard in .golangci.yml says the coarse half of it again, in the editor.
+// import what, and the licence header of every file. ARCHITECTURE.md has the packages.
+// These tests check the repository, not the product: "make lint" runs them.
 package tiergate_test
 
 import (
@@ -24,10 +24,10 @@ import (
 
 const module = "tiergate"
 
-// room is a folder with all folders in it, and what its product code may import: of
+// rule is for a folder with all folders in it, and what its product code may import: of
 // ours, and of others. Every entry stands for a package and those below it. The
 // standard library is free, but for cores.
-type room struct {
+type rule struct {
 	folder string
 	ours   []string
 	others []string
@@ -42,10 +42,10 @@ const (
 	model      = "github.com/prometheus/client_model/go"
 )
 
-// rooms returns the rules. The row with the longest matching folder counts. Default
+// rules returns one row for each folder. The row with the longest matching folder counts. Default
 // answer to a dependency is no: a new one is argued for in ARCHITECTURE.md.
-func rooms() []room {
-	return []room{
+func rules() []rule {
+	return []rule{
 		{folder: "codec", others: []string{franz + "kmsg"}, core: true},
 		{folder: "rewrite/pendingupload", ours: []string{"codec"}, core: true},
 		{folder: "rewrite", ours: []string{"codec", "rewrite/pendingupload"}, core: true},
@@ -70,7 +70,7 @@ func rooms() []room {
 		{
 			folder: "upstream/monitor", ours: []string{"codec", "rewrite", "internal/upload"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", prometheus, "golang.org/x/sync"},
-			tests:  []string{"internal/testkit"},
+			tests:  []string{"internal/sim"},
 		},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/strictyaml", others: []string{"github.com/goccy/go-yaml"}},
@@ -79,27 +79,30 @@ func rooms() []room {
 		{
 			folder: "cmd/tiergate", ours: []string{"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate", "internal/program", "internal/upload"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "github.com/alecthomas/kong", "github.com/KimMachineGun/automemlimit"},
-			tests:  []string{"internal/testkit", "loadtest/kafka"},
+			tests:  []string{"internal/sim", "internal/testkit", "loadtest/kafka"},
 		},
 		{
-			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
+			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
-			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/testkit"}, // the reader beside the broker's memory
+			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/tierlog", "internal/testkit"}, // the reader beside the broker's memory
 			others: []string{franz},
 		},
 		{
 			folder: "cmd/loadtest", ours: []string{"loadtest", "upstream/login", "internal/program"}, // the harness is a client of the product, as users are
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
+		{folder: "internal/authority"},
+		{folder: "internal/tierlog", ours: []string{"codec"}, others: []string{franz}},
+		{folder: "internal/sim", ours: []string{"codec", "internal/tierlog"}, others: []string{franz}},
 		{folder: "internal/replication", ours: []string{"codec", "loadtest/gate", "loadtest/kafka"}, others: []string{franz}},
 		{
-			folder: "internal/testkit", ours: []string{"codec", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
+			folder: "internal/testkit", ours: []string{"codec", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 			others: []string{franz},
 		},
 		{
-			folder: "loadtest", ours: []string{"codec", "upstream/login", "loadtest", "internal/replication", "internal/strictyaml", "internal/testkit"},
+			folder: "loadtest", ours: []string{"codec", "upstream/login", "loadtest", "internal/replication", "internal/strictyaml", "internal/sim", "internal/tierlog", "internal/authority"},
 			others: []string{
 				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", "github.com/goccy/go-yaml",
 				"github.com/prometheus/common", "github.com/HdrHistogram/hdrhistogram-go",
@@ -121,10 +124,10 @@ func below(name string, roots []string) bool {
 	})
 }
 
-// roomOf returns the room of a folder.
-func roomOf(folder string) (room, bool) {
-	var found room
-	for _, r := range rooms() {
+// ruleOf returns the rule of a folder.
+func ruleOf(folder string) (rule, bool) {
+	var found rule
+	for _, r := range rules() {
 		if below(folder, []string{r.folder}) && len(r.folder) > len(found.folder) {
 			found = r
 		}
@@ -134,7 +137,7 @@ func roomOf(folder string) (room, bool) {
 
 // may says whether a file of folder may import name; why not, if not.
 func may(folder, name string, test bool) (why string) {
-	r, ok := roomOf(folder)
+	r, ok := ruleOf(folder)
 	switch own, ours := strings.CutPrefix(name, module+"/"); {
 	case !ok:
 		return "its folder has no rule in imports_test.go"
@@ -143,8 +146,8 @@ func may(folder, name string, test bool) (why string) {
 	case ours && below(own, []string{"config"}) && r.folder != "cmd/tiergate" && r.folder != "config":
 		return "config is imported by cmd/tiergate only: packages take their own Options"
 	case ours && (below(own, r.ours) || below(own, []string{folder})):
-		return "" // also: a test of package x_test imports x, and a room's packages those below them
-	case ours && test && (own == "internal/testkit/tierlog" || own == "internal/testkit/authority" || below(own, r.tests)):
+		return "" // also: a test of package x_test imports x, and packages those below them
+	case ours && test && (own == "internal/tierlog" || own == "internal/authority" || below(own, r.tests)):
 		return ""
 	case ours:
 		return "the package imports of ours " + only(r.ours)
@@ -204,7 +207,7 @@ func TestImports(t *testing.T) {
 				t.Errorf("%s imports %s: %s", at, name, why)
 			}
 		}
-		if r, _ := roomOf(folder); r.core && !test {
+		if r, _ := ruleOf(folder); r.core && !test {
 			files, parsed := parse(t, file)
 			ast.Inspect(parsed, func(n ast.Node) bool {
 				if _, ok := n.(*ast.GoStmt); ok {
@@ -247,11 +250,11 @@ func TestImportRules(t *testing.T) {
 		{"codec", "tiergate/rewrite", false, false},
 		{"codec", "tiergate/rewrite", true, false},
 		{"codec", "tiergate/codec", true, true},
-		{"codec", "tiergate/internal/testkit/tierlog", true, true},
-		{"codec", "tiergate/internal/testkit/tierlog", false, false},
-		{"upstream", "tiergate/internal/testkit/authority", true, true},
-		{"upstream", "tiergate/internal/testkit/authority", false, false},
-		{"codec", "tiergate/internal/testkit/sim", true, false},
+		{"codec", "tiergate/internal/tierlog", true, true},
+		{"codec", "tiergate/internal/tierlog", false, false},
+		{"upstream", "tiergate/internal/authority", true, true},
+		{"upstream", "tiergate/internal/authority", false, false},
+		{"codec", "tiergate/internal/sim", true, false},
 		{"codec", "encoding/binary", false, true},
 		{"codec", "time", false, false},
 		{"codec", "time", true, true},
@@ -287,19 +290,20 @@ func TestImportRules(t *testing.T) {
 		{"config", "tiergate/rewrite", false, true},
 		{"config", "tiergate/proxy", false, false},
 		{"config", "tiergate/internal/strictyaml", false, true},
-		{"config", "tiergate/internal/testkit/sim", false, false},
+		{"config", "tiergate/internal/sim", false, false},
 		{"cmd/tiergate", "tiergate/config", false, true},
-		{"cmd/tiergate", "tiergate/internal/testkit/sim", false, false},
-		{"cmd/tiergate", "tiergate/internal/testkit/sim", true, true},
+		{"cmd/tiergate", "tiergate/internal/sim", false, false},
+		{"cmd/tiergate", "tiergate/internal/sim", true, true},
 		{"cmd/tiergate", "tiergate/loadtest/kafka", false, false},
 		{"cmd/tiergate", "tiergate/loadtest/load", true, false},
 		{"cmd/tiergate", franz + "kfake", false, false},
 		{"cmd/loadtest", "tiergate/proxy", false, false},
 		{"cmd/tiergate", gnet, false, false},
-		{"internal/testkit/sim", "tiergate/internal/testkit/tierlog", false, true},
-		{"internal/testkit/sim", "tiergate/proxy", false, false},
-		{"internal/testkit/sim", "tiergate/loadtest/load", false, false},
-		{"loadtest/load", "tiergate/internal/testkit/sim", false, true},
+		{"internal/sim", "tiergate/internal/tierlog", false, true},
+		{"internal/sim", "tiergate/proxy", false, false},
+		{"internal/sim", "tiergate/loadtest/load", false, false},
+		{"loadtest/load", "tiergate/internal/sim", false, true},
+		{"loadtest/load", "tiergate/internal/testkit/stand", true, false},
 		{"loadtest/load", "tiergate/internal/e2e", true, false},
 		{"loadtest/raw", "tiergate/proxy", false, false},
 		{"loadtest/kafka", "tiergate/config", true, false},

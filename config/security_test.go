@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/internal/testkit/authority"
+	"tiergate/internal/authority"
 )
 
 // files writes files into a new folder and returns it.

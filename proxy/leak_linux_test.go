@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )

@@ -24,7 +24,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // Whichever byte of a request for -6 is changed, its session is served or ends, if the broker

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )

@@ -25,7 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )

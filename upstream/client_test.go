@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // balancer is a bootstrap server that leads to a broker of the test's choice.
@@ -119,10 +119,11 @@ func TestReadingOutlivesAnOutage(t *testing.T) {
 		t.Fatalf("got %q, want 0 9", got)
 	}
 	from.Close()
-	clock.pass(minRefresh)
-	if err := c.BrokerList(testContext(t)); err == nil {
-		t.Fatal("a broker list from a broker that is down")
-	}
+	// Not at once: a list that Start has requested can still be on its way, and is then shared.
+	eventually(t, "no broker list from a broker that is down", func() bool {
+		clock.pass(minRefresh)
+		return c.BrokerList(testContext(t)) != nil
+	})
 	compared := func() { // the third is taken after a comparison that began after the first
 		for range 3 {
 			select {

@@ -22,7 +22,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 const metadataPartitions = 3

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // sources is the number of metadata partitions in these tests.

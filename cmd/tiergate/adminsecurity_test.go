@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/authority"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/authority"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // secureAdmin is a tiergate whose admin server has TLS and a password.

@@ -18,7 +18,7 @@ import (
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/codec"
 	"tiergate/config"
-	"tiergate/internal/testkit/authority"
+	"tiergate/internal/authority"
 	"tiergate/proxy"
 	"tiergate/rewrite"
 	"tiergate/upstream"

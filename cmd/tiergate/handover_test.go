@@ -29,7 +29,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/config"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // replaceable is a process whose last successor ends with the test.

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/testkit/authority"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/authority"
+	"tiergate/internal/sim"
 )
 
 // exchange produces a record into each partition with one client and reads all n records of

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md and deploy/monitoring/metrics.txt")

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // After the first timeout, every scrape has the partitions of the other leaders. For clicks-0, of

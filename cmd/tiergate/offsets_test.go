@@ -17,8 +17,8 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 )
 
 // row returns a line with the offsets in the order of the columns.

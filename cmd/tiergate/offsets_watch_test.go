@@ -12,7 +12,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // tables stops a command when it has printed a word, such as one of a table, that often.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // serving is a process with one listener in front of a simulated broker.

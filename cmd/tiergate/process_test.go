@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/testkit/authority"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/authority"
+	"tiergate/internal/sim"
 )
 
 // process is a tiergate process: the test's binary runs as the command.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // file is the configuration of a process.

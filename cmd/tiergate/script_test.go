@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 	"tiergate/loadtest/kafka"
 )
 

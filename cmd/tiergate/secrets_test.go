@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tiergate/config"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // The passwords of the service client, of a client, and of a client that is refused.

@@ -21,7 +21,7 @@ import (
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 	"tiergate/proxy"
 )
 

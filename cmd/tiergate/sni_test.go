@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // The count of fallbacks stays over a reload, and is removed with its listener.

@@ -21,8 +21,8 @@ import (
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/codec"
 	"tiergate/config"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 	"tiergate/upstream"
 )
 

@@ -28,9 +28,9 @@ import (
 
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/authority"
 	"tiergate/internal/program"
-	"tiergate/internal/testkit/authority"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 )
 
 // secured is a simulated cluster with TLS, and the files of a test.

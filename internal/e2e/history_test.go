@@ -12,7 +12,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/testkit/logstates"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 )
 

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )

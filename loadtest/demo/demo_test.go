@@ -21,15 +21,28 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/stand"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
+	"tiergate/loadtest/gate"
 )
 
 // terminalWidth is what a terminal must have for the demo.
 const terminalWidth = 110
 
-func TestMain(m *testing.M) { os.Exit(stand.Main(m, nil)) }
+// binary is the tiergate that TestMain has built.
+var binary string
+
+func TestMain(m *testing.M) {
+	dir, err := os.MkdirTemp("", "tiergate-test-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(dir)
+	if binary, err = gate.Binary(context.Background(), dir); err != nil {
+		panic(err)
+	}
+	m.Run()
+}
 
 // newDemo is a demo whose two sides are simulated clusters of the given versions: one
 // in the place of the brokers, one in the place of tiergate.
@@ -116,7 +129,7 @@ func startDemo(t *testing.T) (d *demo, out *bytes.Buffer) {
 	t.Cleanup(c.Close)
 	out = new(bytes.Buffer)
 	d = &demo{cluster: c, topics: topics, out: out}
-	stop, err := d.startProxy(t.Context(), stand.Binary(), 0)
+	stop, err := d.startProxy(t.Context(), binary, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +187,7 @@ func keepDemo(t *testing.T, pace time.Duration) (bootstrap string, end func() er
 	ended := make(chan error, 1)
 	go func() {
 		defer w.Close()
-		ended <- Run(ctx, Options{Binary: stand.Binary(), Brokers: 3, Pace: pace, Out: w})
+		ended <- Run(ctx, Options{Binary: binary, Brokers: 3, Pace: pace, Out: w})
 	}()
 	end = func() error {
 		cancel()
@@ -253,7 +266,7 @@ func TestDemoConfigIsRight(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(stand.Binary(), "serve", "--dry-run", "--config", file).CombinedOutput()
+	out, err := exec.Command(binary, "serve", "--dry-run", "--config", file).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "127.0.0.1:9192") {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
 )

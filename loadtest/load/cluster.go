@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"

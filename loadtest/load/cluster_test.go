@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 )

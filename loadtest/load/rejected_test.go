@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 	"tiergate/loadtest/report"
 )
 

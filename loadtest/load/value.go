@@ -87,7 +87,7 @@ type ClusterKind string
 // The kinds of clusters.
 const (
 	ClusterReal     ClusterKind = "real"     // started by the launcher, loadtest/kafka
-	ClusterSim      ClusterKind = "sim"      // in this process, internal/testkit/sim
+	ClusterSim      ClusterKind = "sim"      // in this process, internal/sim
 	ClusterExisting ClusterKind = "existing" // at addresses that the user gives
 	ClusterFrames   ClusterKind = "frames"   // a server for workloads of frames, loadtest/raw
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 func TestStateString(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // move is one thing that happens to a log.

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // watched is a log and every response that a native broker could have given since the

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 // TestVectors composes the response in every log state of the specification.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"tiergate/internal/testkit/authority"
+	"tiergate/internal/authority"
 )
 
 // files writes certificates, secrets and client.properties, and returns their folder.

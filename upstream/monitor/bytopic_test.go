@@ -14,8 +14,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 )
 
 func TestByTopic(t *testing.T) {

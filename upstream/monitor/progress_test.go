@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 	"tiergate/rewrite/pendingupload"
 )
 

@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"tiergate/config"
-	"tiergate/internal/testkit/authority"
+	"tiergate/internal/authority"
 )
 
 // day returns a fixed time for the certificates of a test.

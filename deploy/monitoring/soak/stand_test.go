@@ -28,7 +28,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/authority"
+	"tiergate/internal/authority"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/testkit/logstates"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
+	"tiergate/internal/sim"
 	"tiergate/internal/testkit/stand"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 )
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, nil)) }

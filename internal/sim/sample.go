@@ -4,7 +4,7 @@
 package sim
 
 import (
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/tierlog"
 
 	"tiergate/codec"
 )

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/sim"
-	"tiergate/internal/testkit/tierlog"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
