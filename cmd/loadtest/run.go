@@ -25,7 +25,7 @@ type RunCmd struct {
 	Phase       []string      `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
 	Out         string        `help:"Folder for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
 	Profile     bool          `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
-	Doc         string        `help:"Also write the tables of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+	Doc         string        `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 
 // Help returns the text for --help.

@@ -30,14 +30,14 @@ func Insert(document []byte, scenario, text string) ([]byte, error) {
 	return slices.Concat(head, []byte(begin+"\n"+strings.TrimSpace(text)+"\n"), []byte(end), tail), nil
 }
 
-// InsertInto writes the report into a Markdown file, between the marks of its scenario. Its
-// headings are moved down two levels.
+// InsertInto writes the report's excerpt into a Markdown file, between the marks of its scenario.
+// Its headings are moved down two levels.
 func InsertInto(file string, r *report.Run) error {
 	document, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	lines := strings.Split(report.Text(r), "\n")
+	lines := strings.Split(report.Excerpt(r), "\n")
 	for i, l := range lines {
 		if strings.HasPrefix(l, "#") {
 			lines[i] = "##" + l

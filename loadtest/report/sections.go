@@ -26,15 +26,20 @@ type section struct {
 
 // headline is the text above all sections: one sentence a line, with full stops.
 func (r *Run) headline() []string {
-	began := fmt.Sprintf("%s, %s, with load test %s", r.Started.UTC().Format("2006-01-02 15:04 UTC"), duration(r.Seconds), cmp.Or(r.Tool, "of an unknown version"))
+	lines := []string{r.Started.UTC().Format("2006-01-02 15:04 UTC") + ", " + r.extent() + ".", r.Environment.words() + "."}
 	if len(r.Targets) == 0 {
-		return []string{began + ".", r.Environment.words() + "."}
+		return lines
 	}
-	return []string{
-		fmt.Sprintf("%s: %s of %s.", began, count(r.Rounds, "round"), count(len(r.Targets), "target")),
-		r.Environment.words() + ".",
-		"Figures are medians over rounds; max and peak are the most of all rounds. Ratios are within a round, with the least and the most in brackets.",
+	return append(lines, "Figures are medians over rounds; max and peak are the most of all rounds. Ratios are within a round, with the least and the most in brackets.")
+}
+
+// extent says how long the run took, and how much it measured.
+func (r *Run) extent() string {
+	text := fmt.Sprintf("%s, with load test %s", duration(r.Seconds), cmp.Or(r.Tool, "of an unknown version"))
+	if len(r.Targets) == 0 {
+		return text
 	}
+	return fmt.Sprintf("%s: %s of %s", text, count(r.Rounds, "round"), count(len(r.Targets), "target"))
 }
 
 func count(n int, what string) string {
@@ -81,18 +86,39 @@ func (r *Run) sections() []section {
 		all = append(all, r.phaseSection(names))
 	}
 	all = append(all, section{Title: "CPU and memory", Plots: []string{usagePlots}}, section{Title: "Metrics of the proxies", Plots: []string{metricsPlots}})
-	for _, t := range r.Tables {
-		all = append(all, section{Title: t.Title, Text: t.Text, Items: t.Items, Tables: []Table{t}})
-	}
+	all = append(all, r.tableSections()...)
 	all = append(all,
 		section{Title: "Verification", Tables: []Table{r.verifiedTable()}},
 		section{Title: "Faults", Text: "The page report.html has each of them, with its time since the start of the run.", Tables: []Table{r.markCounts(), r.marksTable()}},
 		section{Title: "Targets", Tables: []Table{r.targetsTable()}},
 	)
+	return withContent(all)
+}
+
+// tableSections returns a section for each of Run.Tables.
+func (r *Run) tableSections() []section {
+	var all []section
+	for _, t := range r.Tables {
+		all = append(all, section{Title: t.Title, Text: t.Text, Items: t.Items, Tables: []Table{t}})
+	}
+	return all
+}
+
+// withContent removes tables without rows, and then the sections that have only a title and a text.
+func withContent(all []section) []section {
 	for i := range all {
 		all[i].Tables = slices.DeleteFunc(all[i].Tables, func(t Table) bool { return len(t.Rows) == 0 })
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return len(s.Tables)+len(s.Plots)+len(s.Items) == 0 })
+}
+
+// printed removes what only the page shows: plots, and tables of details.
+func printed(all []section) []section {
+	for i := range all {
+		all[i].Plots = nil
+		all[i].Tables = slices.DeleteFunc(all[i].Tables, func(t Table) bool { return t.Detail })
+	}
+	return withContent(all)
 }
 
 func upperFirst(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
@@ -135,15 +161,20 @@ func (r *Run) phases() [][]string {
 	return all
 }
 
+// phaseTitle names the phase of these workloads, and its workload if there is only one.
+func (r *Run) phaseTitle(names []string) string {
+	phase := r.any(names[0]).Phase
+	if len(names) > 1 || names[0] == phase {
+		return phase
+	}
+	return strings.TrimPrefix(phase+": "+names[0], ": ")
+}
+
 // phaseSection shows the workloads of a phase.
 func (r *Run) phaseSection(names []string) section {
-	first := r.any(names[0])
-	s := section{Title: first.Phase, Plots: names}
+	s := section{Title: r.phaseTitle(names), Plots: names}
 	if len(names) == 1 {
-		s.Text = r.sentences(first.Name)
-		if first.Name != first.Phase {
-			s.Title = strings.TrimPrefix(first.Phase+": "+first.Name, ": ")
-		}
+		s.Text = r.sentences(names[0])
 		s.Tables = []Table{r.figuresTable(names, figuresOf(ofWork, ofLatency, ofUse)), r.ratiosTable(names), r.callsTable(names)}
 		return s
 	}
@@ -336,6 +367,7 @@ func (r *Run) ratiosTable(names []string) Table {
 	}
 	table, rows := r.rowsOf(names, func(t *Target) bool { return t.Baseline != "" })
 	table.column("beside", rows, func(row row) (string, bool) { return row.target.Baseline, true })
+	labels := len(table.Head)
 	for _, c := range columns {
 		table.column(c.head, rows, func(row row) (string, bool) {
 			work, cost := r.any(row.workload).work()
@@ -346,6 +378,10 @@ func (r *Run) ratiosTable(names []string) Table {
 			return s.text(c.show), s.Known()
 		})
 	}
+	// The baseline need not have every workload.
+	table.Rows = slices.DeleteFunc(table.Rows, func(cells []string) bool {
+		return !slices.ContainsFunc(cells[labels:], func(cell string) bool { return cell != none })
+	})
 	return table
 }
 

@@ -6,7 +6,6 @@ package report
 import (
 	_ "embed"
 	"fmt"
-	"slices"
 	"strings"
 	"text/template"
 	"unicode/utf8"
@@ -33,13 +32,14 @@ func (r *Run) document() document {
 	return document{Title: title, Headline: r.headline(), Result: r.Result, Sections: r.sections()}
 }
 
-// Text is the report for a terminal, as Markdown. It lacks the tables of details.
+// Text is the report as Markdown. It lacks the tables of details.
 func Text(r *Run) string {
 	d := r.document()
-	for i := range d.Sections {
-		s := &d.Sections[i]
-		s.Tables = slices.DeleteFunc(s.Tables, func(t Table) bool { return t.Detail })
-	}
+	d.Sections = printed(d.Sections)
+	return d.markdown()
+}
+
+func (d document) markdown() string {
 	var b strings.Builder
 	if err := template.Must(template.New("report").Parse(markdownText)).Execute(&b, d); err != nil {
 		panic(err) // the template has a field that does not exist

@@ -1,0 +1,86 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// mostRatioTables is how many tables of ratios an excerpt may have. If a run has more, its bounds
+// say which of the ratios matter.
+const mostRatioTables = 2
+
+// Excerpt is the part of the report that belongs in a manual, as Markdown: machine, result, bounds
+// and verification. It has no date.
+func Excerpt(r *Run) string {
+	d := r.document()
+	d.Headline = []string{r.extent() + ".", r.Environment.words() + "."}
+	d.Result.Reasons = r.reasonsBesideBounds()
+	d.Sections = []section{{Title: "Bounds", Tables: []Table{r.boundsTable()}}}
+	if ratios := r.ratioSections(); len(ratios) <= mostRatioTables {
+		d.Sections = append(d.Sections, ratios...)
+	}
+	if len(r.Targets) == 0 { // the tables are all that was measured
+		d.Sections = append(d.Sections, r.tableSections()...)
+	}
+	d.Sections = printed(d.Sections)
+	if verified := r.verified(); verified != "" {
+		d.Sections = append(d.Sections, section{Title: "Verification", Text: verified})
+	}
+	return d.markdown()
+}
+
+// reasonsBesideBounds returns the reasons of the result that the table of bounds does not show.
+func (r *Run) reasonsBesideBounds() []string {
+	return slices.DeleteFunc(slices.Clone(r.Result.Reasons), func(reason string) bool {
+		return slices.ContainsFunc(r.Bounds, func(b Bound) bool { return r.Check(b).String() == reason })
+	})
+}
+
+// ratioSections returns a section for each phase that has ratios.
+func (r *Run) ratioSections() []section {
+	var all []section
+	for _, names := range r.phases() {
+		if t := r.ratiosTable(names); len(t.Rows) > 0 {
+			all = append(all, section{Title: r.phaseTitle(names), Tables: []Table{t}})
+		}
+	}
+	return all
+}
+
+// verified is the verification of all workloads in one sentence, or "" if nothing was verified.
+func (r *Run) verified() string {
+	var c Counts
+	for i := range r.Targets {
+		for j := range r.Targets[i].Workloads {
+			c.Add(r.Targets[i].Workloads[j].Counts())
+		}
+	}
+	var parts []string
+	add := func(format string, counts ...int64) {
+		numbers := make([]any, len(counts))
+		for i, n := range counts {
+			numbers[i] = thousands(n)
+		}
+		parts = append(parts, fmt.Sprintf(format, numbers...))
+	}
+	if c.Sent+c.Received > 0 {
+		add("%s records sent and %s received: %s lost, %s duplicated, %s out of order, %s corrupt", c.Sent, c.Received, c.Lost, c.Duplicated, c.Reordered, c.Corrupt)
+	}
+	if c.DuplicatesAllowed > 0 {
+		add("%s duplicates that the scenario allows", c.DuplicatesAllowed)
+	}
+	if c.Responses > 0 {
+		add("%s offsets compared, %s wrong", c.Responses, c.Wrong)
+	}
+	if c.Errors+c.Retriable > 0 {
+		add("%s operations failed after retries, %s retries", c.Errors, c.Retriable)
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return strings.Join(parts, "; ") + "."
+}
