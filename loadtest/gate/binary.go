@@ -10,33 +10,76 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"tiergate/loadtest/kafka"
 )
 
-// Binary returns the path of tiergate: where the working directory is in its repository
-// it is built into folder, else it is the program beside this one, or the one in PATH.
-// flags are those of go build, such as -race.
+// BinaryEnv names the environment variable with which the Makefile passes one binary to all tests.
+const BinaryEnv = "TIERGATE_TEST_BINARY"
+
+// Binary returns the path of tiergate. It is the first of these: the file that BinaryEnv names, the
+// program beside this one, a build into folder of the repository that the working directory is in,
+// and the program in PATH. With flags of go build, such as -race, the repository comes first.
 func Binary(ctx context.Context, folder string, flags ...string) (string, error) {
-	if root, err := kafka.Repository(); err == nil {
-		path := filepath.Join(folder, "tiergate")
-		cmd := exec.CommandContext(ctx, "go", append(append([]string{"build", "-o", path}, flags...), "./cmd/tiergate")...)
-		cmd.Dir = root
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("go build ./cmd/tiergate: %w\n%s", err, out)
-		}
-		return path, nil
+	path, root := prebuilt(), buildRoot()
+	if root != "" && (path == "" || len(flags) > 0) {
+		return build(ctx, root, folder, flags)
 	}
-	if self, err := os.Executable(); err == nil {
-		beside := filepath.Join(filepath.Dir(self), "tiergate")
-		if info, err := os.Stat(beside); err == nil && info.Mode().IsRegular() {
-			return beside, nil
-		}
+	if path != "" {
+		return filepath.Abs(path)
 	}
 	path, err := exec.LookPath("tiergate")
 	if err != nil {
-		return "", errors.New("tiergate is not beside this program, not in PATH, and this is not its repository: " +
+		return "", errors.New("tiergate is not beside this program, not in PATH, and this is not its repository with Go installed: " +
 			"install it, or name it (--tiergate FILE, or the key binary of a scenario's target)")
+	}
+	return path, nil
+}
+
+// Builds reports whether Binary, without flags, builds tiergate.
+func Builds() bool { return prebuilt() == "" && buildRoot() != "" }
+
+// prebuilt returns the file that BinaryEnv names, or the tiergate beside this program, or "".
+func prebuilt() string {
+	if path := os.Getenv(BinaryEnv); path != "" {
+		return path
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return ""
+	}
+	beside := filepath.Join(filepath.Dir(self), "tiergate")
+	if info, err := os.Stat(beside); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	return beside
+}
+
+// buildRoot returns the repository that the working directory is in, or "" without one or without Go.
+func buildRoot() string {
+	if _, err := exec.LookPath("go"); err != nil {
+		return ""
+	}
+	root, _ := kafka.Repository() // "" outside of it
+	return root
+}
+
+// build builds without cgo, like a release: with cgo, tiergate cannot set the timer slack of its
+// threads and uses more CPU. Only the race detector needs cgo.
+func build(ctx context.Context, root, folder string, flags []string) (string, error) {
+	path, err := filepath.Abs(filepath.Join(folder, "tiergate"))
+	if err != nil {
+		return "", err
+	}
+	cgo := "CGO_ENABLED=0"
+	if slices.Contains(flags, "-race") {
+		cgo = "CGO_ENABLED=1"
+	}
+	cmd := exec.CommandContext(ctx, "go", slices.Concat([]string{"build", "-o", path}, flags, []string{"./cmd/tiergate"})...)
+	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("go build ./cmd/tiergate: %w\n%s", err, out)
 	}
 	return path, nil
 }

@@ -4,11 +4,12 @@
 package load
 
 import (
-	"os/exec"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
@@ -55,20 +56,21 @@ type progress struct{ *testing.T }
 func (p progress) Say(format string, args ...any) { p.Logf(format, args...) }
 func (p progress) Second(load.Second)             {}
 
-// installed returns the targets that this machine has. The peers are no prerequisite, in CI
-// neither: what is tested of them is that the harness can start them.
+// installed returns the targets that this machine has. A missing proxy shows as a skipped
+// subtest, and in CI as a failed one.
 func installed(t *testing.T) []string {
 	targets := []string{"direct", "tiergate", "sidecar"}
 	for _, peer := range []string{"haproxy", "nginx"} {
-		_, err := exec.LookPath(peer)
-		if peer == "nginx" && err != nil { // only root has sbin in the path
-			_, err = exec.LookPath("/usr/sbin/nginx")
-		}
-		if err != nil {
-			t.Logf("%s is not installed, so it takes no part (apt-get install haproxy nginx libnginx-mod-stream)", peer)
-			continue
-		}
-		targets = append(targets, peer)
+		t.Run(peer+" is installed", func(t *testing.T) {
+			switch err := gate.Missing(peer); {
+			case err == nil:
+				targets = append(targets, peer)
+			case os.Getenv("CI") == "true":
+				t.Error(err)
+			default:
+				t.Skip(err)
+			}
+		})
 	}
 	return targets
 }

@@ -16,9 +16,6 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// binaryEnv names for the tests where Build put the binary.
-const binaryEnv = "TIERGATE_TEST_BINARY"
-
 // Main is what TestMain of a package does that starts tiergate: it builds the binary, with flags as in
 // Build, runs the tests and returns the exit code. Where the tests start brokers of some versions,
 // and the machine lacks what these need, it fails with one sentence: such tests are never left out in
@@ -48,18 +45,18 @@ func Main(m *testing.M, versions []string, flags ...string) int {
 	return m.Run()
 }
 
-// Build builds the binary into dir, for the gates of this process; flags are those of go
-// build, such as -race.
+// Build builds the binary into dir, for the gates of this process, unless the Makefile has built
+// it (gate.BinaryEnv). flags are those of go build, such as -race.
 func Build(dir string, flags ...string) error {
 	binary, err := gate.Binary(context.Background(), dir, flags...)
 	if err != nil {
 		return err
 	}
-	return os.Setenv(binaryEnv, binary)
+	return os.Setenv(gate.BinaryEnv, binary)
 }
 
-// Binary is the path of the binary that Build built.
-func Binary() string { return os.Getenv(binaryEnv) }
+// Binary is the path of the binary after Build.
+func Binary() string { return os.Getenv(gate.BinaryEnv) }
 
 // Brokers launches a cluster for a test and closes it when the test ends.
 func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {
