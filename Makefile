@@ -3,7 +3,7 @@
 
 # `make` alone lists what there is.
 
-GO        ?= go
+export GO ?= go
 # Without cgo the binary is static, and builds and tests share what they compile.
 export CGO_ENABLED ?= 0
 VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
@@ -14,55 +14,92 @@ FUZZTIME  ?= 30s
 PROFILE   := cmd/tiergate/default.pgo
 # Tools are pinned here and run through the module proxy; they are not in go.mod.
 GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+# Where `make install` puts the files. DESTDIR is put in front of it.
+PREFIX    ?= /usr/local
 
-.PHONY: help profile build demo test unit real race stress lint vuln cross vet fuzz bench microbench load storm endurance day abuse clients matrix faults dist image-root deploytest manifests alerttest soak check clean
+.PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
+	lint lint-go lint-repository lint-scripts vuln cross fuzz microbench bench load profile storm instances endurance day abuse \
+	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 	@# The profile is tiergate's. With the same one for both, packages are compiled once.
 	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate ./cmd/tiergate
 	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate-loadtest ./cmd/loadtest
 
+INSTALLED := bin/tiergate bin/tiergate-loadtest share/man/man1/tiergate.1 share/bash-completion/completions/tiergate \
+	share/zsh/site-functions/_tiergate share/fish/vendor_completions.d/tiergate.fish
+
+install: build ## both binaries, the manual page and completions into PREFIX (/usr/local)
+	bin/tiergate man >bin/tiergate.1
+	for shell in bash zsh fish; do bin/tiergate completion $$shell >bin/tiergate.$$shell || exit 1; done
+	umask 022 && mkdir -p $(foreach folder,$(sort $(dir $(INSTALLED))),"$(DESTDIR)$(PREFIX)/$(folder)")
+	install -m 755 bin/tiergate bin/tiergate-loadtest "$(DESTDIR)$(PREFIX)/bin"
+	install -m 644 bin/tiergate.1 "$(DESTDIR)$(PREFIX)/share/man/man1"
+	install -m 644 bin/tiergate.bash "$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tiergate"
+	install -m 644 bin/tiergate.zsh "$(DESTDIR)$(PREFIX)/share/zsh/site-functions/_tiergate"
+	install -m 644 bin/tiergate.fish "$(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d"
+
+uninstall: ## removes what install put into PREFIX
+	rm -f $(foreach file,$(INSTALLED),"$(DESTDIR)$(PREFIX)/$(file)")
+
 demo: build ## the main job on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
-test: vet unit real ## all tests, real brokers included; downloads what it needs
+test: ## vet, the Go-only tests, and the main job on real brokers; needs a JDK 17+ and Maven
+	@.ci/steps vet unit real-main
+
+test-all: ## test, and all other tests with real brokers; needs gcc, Python 3, Node.js and Rust too
+	@.ci/steps vet unit real-main real-rest clients
 
 vet:
 	$(GO) vet -pgo=off ./...
 
-# The end-to-end tests start brokers and take all cores: they run by themselves. Tests that build
-# tiergate always run (-count 1): Go's memory of tests that passed does not know what they build.
-BUILDING = /loadtest/abuse$$ -e /loadtest/demo$$ -e /loadtest/load$$ -e /cmd/loadtest$$
-UNIT = $$($(GO) list ./... | grep -v -e /internal/e2e -e /loadtest/kafka -e $(BUILDING))
+# tiergate is built once for all tests that start it. `make test` does without the profile, and the
+# other tests with real brokers get the binary of a release.
+test-tools:
+	@$(GO) build -pgo=off -o bin/test/ ./cmd/tiergate ./internal/testkit/gotest
 
-unit: ## tests that need Go only
-	$(GO) test -pgo=off $(UNIT)
-	$(GO) test -pgo=off -count 1 $$($(GO) list ./... | grep -e $(BUILDING))
+unit race real-main: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
+real-serial real-paired clients: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
 
-# What failed is said again at the end, below the brokers' logs.
-SUMMARY := 2>&1 | awk -f .ci/failures.awk
-real: SHELL := bash
-real: .SHELLFLAGS := -o pipefail -c
-real: ## tests against real brokers: needs a JDK 17+, Maven, gcc and Python 3
-	@# All run, also after one that failed: a broken test must not hide the next for a whole run.
-	@# -v: the figures (comparisons, requests on the wire) are part of the result.
-	@status=0; for p in loadtest/kafka/... internal/e2e internal/e2e/wholecluster internal/e2e/oldbrokers \
-	  internal/e2e/follower internal/e2e/replicas internal/e2e/load; do \
-	  echo "$(GO) test ./$$p"; $(GO) test -count 1 -timeout 1h -v ./$$p $(SUMMARY) || status=1; \
-	done; exit $$status
+# go test with progress and a summary. -count 1: Go's cache of results does not know the binary.
+GOTEST = bin/test/gotest bin/test/$@.log -pgo=off -count 1
+
+# Tests in internal/e2e start real brokers, but for its package releases. Those of the root package
+# check the repository: `make lint` runs them.
+unit: test-tools ## tests that need Go only
+	@$(GOTEST) -timeout 20m $$($(GO) list ./... | awk '/\// && !/\/internal\/e2e/ || /\/e2e\/releases/')
+
+real: ## real-main and real-rest
+	@.ci/steps real-main real-rest
+
+MAIN_JOB := '^TestKafka4[13]$$'
+
+real-main: test-tools ## the main job on an older broker, and compared with a native one
+	@$(GOTEST) -timeout 30m -run $(MAIN_JOB) ./internal/e2e
+
+real-rest: ## the other tests with real brokers but for clients; needs gcc and Python 3 too
+	@.ci/steps real-serial real-paired
+
+# internal/e2e runs two clusters at a time by itself, and its package load needs all cores.
+real-serial: build test-tools
+	@$(GOTEST) -timeout 1h -p 1 -skip $(MAIN_JOB) ./internal/e2e ./internal/e2e/load
+
+# The tests of every other package mostly wait for brokers. In reverse order the longest starts first.
+REAL_JOBS ?= 2
+real-paired: build test-tools
+	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/load|/matrix|/releases)?$$' | sort -r)
 
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
 RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/sim -e /loadtest/fault)
 
-race: SHELL := bash
-race: .SHELLFLAGS := -o pipefail -c
-race: ## the Go-only tests of what has goroutines, under the race detector
-	CGO_ENABLED=1 $(GO) test -race -pgo=off -timeout 20m $(RACE) $(SUMMARY)
+race: test-tools ## the Go-only tests of what has goroutines, under the race detector
+	@CGO_ENABLED=1 $(GOTEST) -race -timeout 20m $(RACE)
 
 # Full size: 4 GB each way past sleeping readers, 5,000 connections cut, 400 that stall; 10,000
 # connections opened during 20 upgrades.
@@ -73,8 +110,22 @@ stress: ## the largest tests at full size, with and without the race detector
 	CGO_ENABLED=1 $(GO) test -race -pgo=off $(STRESS)
 	TIERGATE_HANDOVERS=20 TIERGATE_CONNECTIONS=10000 $(GO) test -count 1 -run UpgradeWithoutOutage ./cmd/tiergate
 
-lint: ## golangci-lint, as pinned above
+lint: ## Go, Python and shell code, and the tests of the repository: imports, docs, licences
+	@.ci/steps lint-go lint-repository lint-scripts
+
+lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run
+
+lint-repository: test-tools
+	@$(GOTEST) .
+
+lint-scripts: .cache/lint/installed
+	@.ci/lint-scripts .cache/lint/bin
+
+.cache/lint/installed: .ci/requirements.txt
+	python3 -m venv .cache/lint
+	.cache/lint/bin/python -m pip install --quiet --requirement $<
+	touch $@
 
 vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its database cannot be reached
 	@.ci/vuln
@@ -100,9 +151,11 @@ bench: build ## beside HAProxy, nginx and io.Copy; writes docs/performance-detai
 load: build ## maximum and half load on a real broker, beside HAProxy and nginx; writes docs/performance-detail.md
 	bin/tiergate-loadtest run maximum-and-half --out bin/load --doc $(DETAIL)
 
+# -trimpath keeps the folders of this machine out of the profile.
+profile: export GOFLAGS += -trimpath
 profile: build ## records anew what the compiler optimises tiergate for, in 3 minutes
 	@# Exit code 2: a bound of the scenario does not hold, which one round does not decide.
-	GOFLAGS="$$GOFLAGS -trimpath" bin/tiergate-loadtest run bench --profile --phase ping-64 --phase list-offsets --phase metadata --phase down-64KiB --phase up-1MiB-16 --phase tls \
+	bin/tiergate-loadtest run bench --profile --phase ping-64 --phase list-offsets --phase metadata --phase down-64KiB --phase up-1MiB-16 --phase tls \
 	  --target tiergate --rounds 1 --duration 6s --out bin/profile || [ $$? = 2 ]
 	@[ $$(ls bin/profile/loadtest-logs/*/*.pprof | wc -l) = 9 ] || { echo 'some profiles are missing: run it again'; exit 1; }
 	@# Dots take the place of this folder's name: what is as long keeps the file valid.
@@ -113,6 +166,9 @@ profile: build ## records anew what the compiler optimises tiergate for, in 3 mi
 storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes docs/performance-detail.md
 	bin/tiergate-loadtest run pending-upload-storm --out bin/storm --doc $(DETAIL)
 
+instances: build ## three tiergates behind HAProxy are killed, added and restarted; 3 minutes
+	bin/tiergate-loadtest run instances --out bin/instances
+
 endurance: build ## half an hour with faults on three brokers; writes docs/performance-detail.md
 	bin/tiergate-loadtest run endurance --out bin/endurance --doc $(DETAIL)
 
@@ -122,10 +178,8 @@ day: build ## the faults of a day in 45 minutes on three brokers; writes docs/pe
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
 	bin/tiergate-loadtest abuse --tiergate bin/tiergate --doc docs/abuse.md
 
-clients: SHELL := bash
-clients: .SHELLFLAGS := -o pipefail -c
-clients: ## every client with one broker version; needs Node.js and Rust besides what real needs
-	$(GO) test -count 1 -timeout 40m -v ./internal/e2e/matrix $(SUMMARY)
+clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
+	@$(GOTEST) -timeout 40m ./internal/e2e/matrix
 
 matrix: ## every client with every broker version and kind of listener; writes docs/clients.md
 	$(GO) test -timeout 3h -v ./internal/e2e/matrix -args -matrix -doc $(CURDIR)/docs/clients.md
@@ -170,6 +224,9 @@ soak: ## 20 minutes with faults on real brokers, and whether operators see each 
 
 manifests: .cache/deploy/installed ## renders deploy/kubernetes from the chart
 	IMAGE_ROOT=$(IMAGE_ROOT) $(DEPLOY_PYTHON) deploy/test/test_deploy.py --write
+
+ci-packages: ## installs the Debian packages that CI needs, as root
+	@.ci/packages
 
 check: ## what a change must pass: the same as CI
 	.ci/run

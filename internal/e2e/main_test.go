@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,13 +35,12 @@ func realBrokers(t *testing.T) context.Context {
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-// report says a figure both in the test's log and to whoever reads the output of a run
-// without -v.
+// report logs a figure. `make test` prints it as progress.
 func report(t *testing.T, format string, args ...any) {
 	t.Helper()
 	line := fmt.Sprintf(format, args...)
 	t.Log(line)
-	fmt.Println(line)
+	t.Attr("result", strings.ReplaceAll(line, "\n", " "))
 }
 
 // must ends the test when there is an error.

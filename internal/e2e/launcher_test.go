@@ -1,40 +1,33 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package kafka
+package e2e
 
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/loadtest/kafka"
 )
 
-// realBrokers skips a test that needs real brokers in a run with -short.
-func realBrokers(t *testing.T) context.Context {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
-	return testContext(t, 20*time.Minute)
-}
-
-func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stderr, nil)) }
+// The tests of this file are about the launcher, package loadtest/kafka. They start no tiergate.
 
 func TestThreeNodesOneKilled(t *testing.T) {
+	t.Parallel()
 	ctx := realBrokers(t)
-	c, err := Launch(ctx, Options{Version: Kafka43, Logger: progress(), Nodes: []NodeOptions{
+	c, err := kafka.Launch(ctx, kafka.Options{Version: kafka.Kafka43, Logger: progress(), Nodes: []kafka.NodeOptions{
 		{NodeID: 0},
-		{NodeID: 1, Listeners: []Listener{{Name: "CLIENTS", Advertised: "kafka.example:9092"}}},
+		{NodeID: 1, Listeners: []kafka.Listener{{Name: "CLIENTS", Advertised: "kafka.example:9092"}}},
 		{NodeID: 2},
 	}})
 	if err != nil {
@@ -44,7 +37,7 @@ func TestThreeNodesOneKilled(t *testing.T) {
 	if err := c.CreateTopic(ctx, "t", 1, 3, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := advertised(t, ctx, c.Node(1).ListenerAddress("CLIENTS")); got != "kafka.example:9092" {
+	if got := advertisedOfNode1(t, ctx, c.Node(1).ListenerAddress("CLIENTS")); got != "kafka.example:9092" {
 		t.Errorf("node 1 advertises %s to CLIENTS, want kafka.example:9092", got)
 	}
 	before, leader, err := c.LeaderEpoch(ctx, "t")
@@ -56,7 +49,7 @@ func TestThreeNodesOneKilled(t *testing.T) {
 	if c.Node(leader).Running() {
 		t.Fatalf("node %d runs on after Kill", leader)
 	}
-	err = Poll(ctx, "another leader", func(ctx context.Context) error {
+	err = kafka.Poll(ctx, "another leader", func(ctx context.Context) error {
 		epoch, now, err := c.LeaderEpoch(ctx, "t")
 		if err == nil && (now == leader || epoch <= before) {
 			err = errors.New("not yet")
@@ -74,18 +67,18 @@ func TestThreeNodesOneKilled(t *testing.T) {
 	}
 	pid := c.Node(0).PID()
 	c.Close()
-	if err := signalGroup(pid, 0); err == nil {
+	if err := syscall.Kill(-pid, 0); err == nil {
 		t.Errorf("process group %d of node 0 lives after Close", pid)
 	}
-	if _, err := os.Stat(c.dir); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Dir(c.RemoteDir())); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("folder of the cluster after Close: %v", err)
 	}
 }
 
-// advertised returns the address of node 1 in the Metadata response of a listener.
-func advertised(t *testing.T, ctx context.Context, addr string) string {
+// advertisedOfNode1 returns the address of node 1 in the Metadata response of a listener.
+func advertisedOfNode1(t *testing.T, ctx context.Context, addr string) string {
 	t.Helper()
-	conn, err := Dial(ctx, addr, "raw")
+	conn, err := kafka.Dial(ctx, addr, "raw")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,6 +99,7 @@ func advertised(t *testing.T, ctx context.Context, addr string) string {
 }
 
 func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
+	t.Parallel()
 	ctx := realBrokers(t)
 	taken, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
@@ -113,7 +107,7 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 	}
 	defer taken.Close()
 	port := taken.Addr().(*net.TCPAddr).Port
-	_, err = Launch(ctx, Options{Version: Kafka43, Nodes: []NodeOptions{{NodeID: 5, Listeners: []Listener{{Name: "CLIENTS", Port: port}}}}})
+	_, err = kafka.Launch(ctx, kafka.Options{Version: kafka.Kafka43, Nodes: []kafka.NodeOptions{{NodeID: 5, Listeners: []kafka.Listener{{Name: "CLIENTS", Port: port}}}}})
 	if err == nil {
 		t.Fatalf("a broker started on port %d, which is taken", port)
 	}
@@ -126,13 +120,13 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 
 func TestFetchOfACachedVersionNeedsNoMaven(t *testing.T) {
 	ctx := realBrokers(t)
-	want, err := Fetch(ctx, Kafka41, progress())
+	want, err := kafka.Fetch(ctx, kafka.Kafka41, progress())
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv(CacheEnv, filepath.Dir(want.Dir))
+	t.Setenv(kafka.CacheEnv, filepath.Dir(want.Dir))
 	t.Setenv("PATH", t.TempDir())
-	if got, err := Fetch(ctx, Kafka41, progress()); err != nil || got != want {
+	if got, err := kafka.Fetch(ctx, kafka.Kafka41, progress()); err != nil || got != want {
 		t.Errorf("got %v, %v; want %v from the cache", got, err, want)
 	}
 }

@@ -1,0 +1,6 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package broken
+
+var _ = missing
