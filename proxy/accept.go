@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"tiergate/proxy/reactor"
 )
 
@@ -65,7 +63,7 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interv
 // TLS handshake where the endpoint has those.
 func (e *endpoint) admit(a *arrival) {
 	if e.ProxyProtocol == ProxyProtocolOff { // else the client is not known yet
-		if err := e.server.admission.hopeless(a.peer); err != nil {
+		if err := e.server.admission.precheck(a.peer); err != nil {
 			resetConn(a.conn)
 			e.refuse(a, err)
 			return
@@ -79,7 +77,7 @@ func (e *endpoint) admit(a *arrival) {
 	if e.TLS == nil && e.ProxyProtocol == ProxyProtocolOff {
 		var err error
 		a.socket, err = reactor.Detach(a.conn, nil)
-		e.hand(a, err)
+		e.assign(a, err)
 		return
 	}
 	ctx, cancel := context.WithCancelCause(e.server.ctx)
@@ -97,7 +95,7 @@ func (e *endpoint) receive(ctx context.Context, a *arrival) {
 	conn := a.conn
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	err := e.server.recovered(func() error { return a.greet(ctx) })
+	err := e.server.recovered(func() error { return a.negotiate(ctx) })
 	e.server.pending.leave(a)
 	if err != nil {
 		if cause := context.Cause(ctx); errors.Is(cause, errManyPending) || errors.Is(cause, errLargePending) {
@@ -108,12 +106,12 @@ func (e *endpoint) receive(ctx context.Context, a *arrival) {
 		}
 		_ = conn.Close()
 	}
-	e.hand(a, err)
+	e.assign(a, err)
 }
 
-// greet reads what comes before Kafka's own bytes. On success the descriptor lives on, and
-// the connection is closed.
-func (a *arrival) greet(ctx context.Context) (err error) {
+// negotiate reads the PROXY protocol header and runs the TLS handshake. On success a.socket has
+// the descriptor, and a.conn is closed.
+func (a *arrival) negotiate(ctx context.Context) (err error) {
 	if a.endpoint.ProxyProtocol != ProxyProtocolOff {
 		if err := a.readHeader(); err != nil {
 			return fmt.Errorf("PROXY protocol: %w", err)
@@ -123,22 +121,22 @@ func (a *arrival) greet(ctx context.Context) (err error) {
 		a.socket, err = reactor.Detach(a.conn, nil)
 		return err
 	}
-	if err := a.hear(); err != nil {
+	if err := a.awaitFirstByte(); err != nil {
 		return err
 	}
-	g := &guest{Conn: a.conn, a: a, ctx: ctx}
-	defer g.giveTurn()
-	if err := g.takeTurn(); err != nil {
+	c := &handshakeConn{Conn: a.conn, a: a, ctx: ctx}
+	defer c.releaseSlot()
+	if err := c.takeSlot(); err != nil {
 		return err
 	}
-	a.socket, err = handshake(ctx, g, a.prefix, PeerClient, a.endpoint.TLS())
+	a.socket, err = handshake(ctx, c, a.prefix, PeerClient, a.endpoint.TLS())
 	a.prefix = nil
 	return err
 }
 
-// hear waits for the client's first byte and keeps it: a client that has said nothing yet
+// awaitFirstByte waits for the client's first byte and keeps it: a client that has sent nothing yet
 // costs no more than a goroutine.
-func (a *arrival) hear() error {
+func (a *arrival) awaitFirstByte() error {
 	if len(a.prefix) > 0 {
 		return nil
 	}
@@ -147,7 +145,7 @@ func (a *arrival) hear() error {
 	case err == nil:
 		a.prefix = first
 		return nil
-	case left(err):
+	case peerClosed(err):
 		return errSilent
 	}
 	return fmt.Errorf("waiting for the client's first bytes: %w", err)
@@ -158,75 +156,75 @@ func (a *arrival) read(b []byte) (int, error) {
 	return a.endpoint.server.pending.awaiting(a, a.conn.Read, b)
 }
 
-// guest is the connection of an arrival during its TLS handshake. It has a turn while the
+// handshakeConn is the connection of an arrival during its TLS handshake. It has a slot while the
 // handshake is worked on, and none while the client's bytes are waited for: otherwise so
 // many clients that stop in the middle would keep everybody out.
-type guest struct {
+type handshakeConn struct {
 	net.Conn
 	a     *arrival
 	ctx   context.Context
-	turns *turns // not nil while it has a turn
+	slots *handshakeSlots // not nil while it has a slot
 	// signed: the client was sent something, so most of the work is done.
 	signed bool
 }
 
 // Write is called by crypto/tls once the certificate's signature is computed.
-func (g *guest) Write(b []byte) (int, error) {
-	g.signed = true
-	return g.Conn.Write(b)
+func (c *handshakeConn) Write(b []byte) (int, error) {
+	c.signed = true
+	return c.Conn.Write(b)
 }
 
 // Close is called by crypto/tls when the time is over or tiergate stops: the client is to try again.
-func (g *guest) Close() error {
-	if g.ctx.Err() != nil {
-		resetOn(g.Conn)
+func (c *handshakeConn) Close() error {
+	if c.ctx.Err() != nil {
+		resetOn(c.Conn)
 	}
-	return g.Conn.Close()
+	return c.Conn.Close()
 }
 
-// Read gives the turn back until bytes are there.
-func (g *guest) Read(b []byte) (int, error) {
-	g.giveTurn()
-	n, err := g.a.read(b)
-	if turnErr := g.takeTurn(); turnErr != nil {
-		return n, turnErr
+// Read gives the slot back until bytes are there.
+func (c *handshakeConn) Read(b []byte) (int, error) {
+	c.releaseSlot()
+	n, err := c.a.read(b)
+	if slotErr := c.takeSlot(); slotErr != nil {
+		return n, slotErr
 	}
 	return n, err
 }
 
 // SyscallConn is for reactor.Detach.
-func (g *guest) SyscallConn() (syscall.RawConn, error) {
-	c, ok := g.Conn.(syscall.Conn)
+func (c *handshakeConn) SyscallConn() (syscall.RawConn, error) {
+	raw, ok := c.Conn.(syscall.Conn)
 	if !ok {
-		return nil, fmt.Errorf("connection of type %T has no descriptor", g.Conn)
+		return nil, fmt.Errorf("connection of type %T has no descriptor", c.Conn)
 	}
-	return c.SyscallConn()
+	return raw.SyscallConn()
 }
 
-func (g *guest) takeTurn() error {
-	turns := &g.a.endpoint.server.pending.turns
-	queue := &turns.beginning
-	if g.signed {
-		queue = &turns.signed
+func (c *handshakeConn) takeSlot() error {
+	slots := &c.a.endpoint.server.pending.slots
+	queue := &slots.beginning
+	if c.signed {
+		queue = &slots.signed
 	}
-	if err := turns.take(g.ctx, queue, shareOf(g.a.peer)); err != nil {
+	if err := slots.take(c.ctx, queue, shareOf(c.a.peer)); err != nil {
 		return err
 	}
-	g.turns = turns
+	c.slots = slots
 	return nil
 }
 
-func (g *guest) giveTurn() {
-	if g.turns != nil {
-		g.turns.give()
-		g.turns = nil
+func (c *handshakeConn) releaseSlot() {
+	if c.slots != nil {
+		c.slots.give()
+		c.slots = nil
 	}
 }
 
-// hand gives a descriptor to the next loop, or says why there is none.
-func (e *endpoint) hand(a *arrival, err error) {
+// assign gives the socket to the next loop, or refuses the client for err.
+func (e *endpoint) assign(a *arrival, err error) {
 	if err == nil {
-		err = e.server.seat(a.peer)
+		err = e.server.admit(a.peer)
 		if err != nil {
 			a.socket.Reset()
 		}
@@ -273,13 +271,13 @@ func (e *endpoint) refuse(a *arrival, err error) {
 		why = refusalShortage
 	}
 	e.server.metrics.refused.WithLabelValues(why).Inc()
-	if n, ok := e.faults.allow(); ok {
+	if n, ok := e.warnings.allow(); ok {
 		e.server.log.Warn("client connection refused", "listener", e.Listener, "client", a.peer.String(), "error", err, "suppressed", n)
 	}
 }
 
-// errSilent is a peer that left before it said anything: a health check, nearly always.
-var errSilent = errors.New("the peer left before it said anything")
+// errSilent is nearly always a health check.
+var errSilent = errors.New("connection closed before sending any data")
 
 // handshake runs a TLS handshake over c, off the loops, and takes the socket out of c, which is
 // closed in any case. prefix was read from c already.
@@ -293,69 +291,4 @@ func handshake(ctx context.Context, c net.Conn, prefix []byte, with Peer, config
 		return reactor.Socket{}, fmt.Errorf("TLS handshake: %w", ExplainTLS(with, err))
 	}
 	return reactor.Detach(c, layer)
-}
-
-// dialBroker opens a broker connection: PROXY protocol header and TLS included. refused is what to
-// call if the broker refuses TLS later; it may be nil.
-func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string) (socket reactor.Socket, refused func(), err error) {
-	dial := e.Dial
-	if e.DialName != nil {
-		dial = func(ctx context.Context) (net.Conn, error) { return e.DialName(ctx, serverName) }
-	}
-	c, err := dial(ctx)
-	if err != nil {
-		return socket, nil, err
-	}
-	if e.SendProxy != SendProxyOff {
-		if err = sendHeader(ctx, c, e.SendProxy, peer, local); err != nil {
-			_ = c.Close()
-			return socket, nil, fmt.Errorf("send PROXY protocol header: %w", err)
-		}
-	}
-	if e.BrokerTLS == nil {
-		socket, err = reactor.Detach(c, nil)
-		return socket, nil, err
-	}
-	if broker, ok := c.(interface{ Refused() func() }); ok {
-		refused = broker.Refused()
-	}
-	name := ""
-	if named, ok := c.(interface{ ServerName() string }); ok {
-		name = named.ServerName()
-	}
-	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
-	defer cancel()
-	at := c.RemoteAddr()
-	if socket, err = handshake(ctx, c, nil, PeerBroker, e.BrokerTLS(name)); err != nil {
-		// A client that has left says nothing about the broker.
-		if refused != nil && !errors.Is(ctx.Err(), context.Canceled) {
-			refused()
-		}
-		return socket, nil, fmt.Errorf("%v: %w", at, err)
-	}
-	return socket, refused, nil
-}
-
-// reasonOfDial says which close reason a failed dial is.
-func reasonOfDial(err error) reason {
-	if localShortage(err) {
-		return reasonShortage
-	}
-	return reasonDial
-}
-
-// localShortage reports whether this machine lacked something for one more connection.
-func localShortage(err error) bool {
-	var says interface{ LocalShortage() bool }
-	if errors.As(err, &says) {
-		return says.LocalShortage()
-	}
-	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.EADDRNOTAVAIL) ||
-		errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM)
-}
-
-// reported reports whether what made a dial fail is in the log already.
-func reported(err error) bool {
-	var says interface{ Reported() bool }
-	return errors.As(err, &says) && says.Reported()
 }

@@ -221,8 +221,8 @@ func TestLocalShortage(t *testing.T) {
 // What cannot be accepted is counted by why.
 func TestAcceptFailures(t *testing.T) {
 	s := newServer(t, refuse, rewrite.Rules{})
-	s.endpoints[0].unaccepted(os.NewSyscallError("accept4", unix.ENFILE))
-	s.endpoints[0].unaccepted(os.NewSyscallError("accept4", unix.EPERM))
+	s.endpoints[0].acceptFailed(os.NewSyscallError("accept4", unix.ENFILE))
+	s.endpoints[0].acceptFailed(os.NewSyscallError("accept4", unix.EPERM))
 	for _, why := range []string{"local_shortage", "other"} {
 		if got := testutil.ToFloat64(s.metrics.unaccepted.WithLabelValues(why)); got != 1 {
 			t.Errorf("%s: %v failures, want 1", why, got)

@@ -65,9 +65,9 @@ func (a *admission) bound(most, mostPerClient int) {
 	a.max, a.maxPerClient = most, mostPerClient
 }
 
-// hopeless returns an error for a connection of a client that would get no session. A TLS
+// precheck returns an error for a connection of a client that would get no session. A TLS
 // handshake is not worth while then.
-func (a *admission) hopeless(peer net.Addr) error {
+func (a *admission) precheck(peer net.Addr) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.full() && !a.claims(shareOf(peer)) {
@@ -159,8 +159,8 @@ func (a *admission) limit() int {
 	return a.max
 }
 
-// seat counts a session in, in the place of another one where that is right.
-func (s *Server) seat(peer net.Addr) error {
+// admit counts a session in. At the limit it may displace sessions of another address.
+func (s *Server) admit(peer net.Addr) error {
 	err := s.admission.enter(peer)
 	if !errors.Is(err, errTooManySessions) {
 		return err
@@ -181,50 +181,23 @@ func (s *Server) seat(peer net.Addr) error {
 // displace ends n sessions of a share: those in which nothing is under way first, and of
 // these the ones in which nothing has happened for longest.
 func (s *Server) displace(share netip.Addr, n int) {
-	all := make([][]seated, len(s.loops))
-	if s.onLoops(s.ctx, func(l *loop) { all[slices.Index(s.loops, l)] = l.seatedOf(share, n) }) != nil {
-		return
-	}
-	closing := map[*loop][]*session{}
-	for _, v := range idlest(slices.Concat(all...), n) {
-		closing[v.session.loop] = append(closing[v.session.loop], v.session)
-	}
-	_ = s.onLoops(s.ctx, func(l *loop) { // the newcomer ends with the server
-		for _, session := range closing[l] {
-			l.guard(session, func() {
-				session.end(reasonDisplaced, fmt.Errorf("%w: the limit is %d (max_sessions, or what ulimit -n allows)", errDisplaced, s.admission.limit()))
-			})
-		}
-	})
+	s.closeSessions(func(se *session) bool { return shareOf(se.peer) == share },
+		func(all []candidate) []candidate { return idlest(all, n) },
+		reasonDisplaced, func(*session) error {
+			return fmt.Errorf("%w: the limit is %d (max_sessions, or what ulimit -n allows)", errDisplaced, s.admission.limit())
+		})
 }
 
-// seated is a session as displace sees it.
-type seated struct {
-	session *session
-	holder
-	busy int
-}
-
-// seatedOf returns the n sessions of a share that go first.
-func (l *loop) seatedOf(share netip.Addr, n int) []seated {
-	var all []seated
-	for s := range l.sessions {
-		if shareOf(s.peer) != share {
-			continue
+// idlest returns the n that are displaced first.
+func idlest(all []candidate, n int) []candidate {
+	slices.SortFunc(all, func(a, b candidate) int {
+		switch {
+		case a.idle == b.idle:
+			return cmp.Or(a.active.Compare(b.active), cmp.Compare(a.event, b.event))
+		case a.idle:
+			return -1
 		}
-		busy := 0
-		if !s.idle() {
-			busy = 1
-		}
-		all = append(all, seated{s, holder{active: s.lastActive, event: s.lastEvent}, busy})
-	}
-	return idlest(all, n)
-}
-
-// idlest returns the n that go first.
-func idlest(all []seated, n int) []seated {
-	slices.SortFunc(all, func(a, b seated) int {
-		return cmp.Or(cmp.Compare(a.busy, b.busy), a.active.Compare(b.active), cmp.Compare(a.event, b.event))
+		return 1
 	})
 	return all[:min(n, len(all))]
 }

@@ -28,7 +28,7 @@ func TestDrainWaitsForTheSendQueue(t *testing.T) {
 		return unix.SetsockoptInt(se.client.State().Descriptor, unix.SOL_SOCKET, unix.SO_SNDBUF, 1<<20) == nil
 	})
 	mustWrite(t, c, request(30, 1, 1))
-	awaitSession(t, s, "the kernel has the response", func(se *session) bool { return se.served && se.idle() })
+	awaitSession(t, s, "the kernel has the response", func(se *session) bool { return se.seen.served && se.idle() })
 	drained := draining(s, context.Background())
 	awaitSession(t, s, "the session is closing", func(se *session) bool { return se.state == stateClosing })
 	tickAfter(t, s, closingTimeout)
@@ -143,7 +143,7 @@ func TestChallengeIsNotMistakenForAResponse(t *testing.T) {
 		challenge := frameOf([]byte(text)...)
 		f.trickle(client, slices.Concat(frameOf([]byte("n,,n=u,r=abc")...), request(1, 11, codec.ResponseCorrelationID(challenge))))
 		f.trickle(broker, challenge)
-		if only(s.loops[0]).authenticated {
+		if only(s.loops[0]).seen.authenticated {
 			t.Errorf("%s: the client counts as authenticated", mechanism)
 		}
 	}
@@ -186,7 +186,7 @@ func TestUrgentDataClosesTheSession(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, silence).dial, rewrite.Rules{}, loggingTo(j))
 	c := connect(t, s)
 	mustWrite(t, c, request(1, 11, 1, make([]byte, 2*spliceMin)...)[:100])
-	awaitSession(t, s, "the frame has begun", func(se *session) bool { return se.requests.left > 0 })
+	awaitSession(t, s, "the frame has begun", func(se *session) bool { return se.requests.frame.left > 0 })
 	onSocket(t, c, func(fd int) error { return unix.Send(fd, []byte("!"), unix.MSG_OOB) })
 	j.awaitLine(t, "reason=malformed", "from the client: TCP urgent data")
 	awaitSessions(t, s, 0)

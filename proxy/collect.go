@@ -22,7 +22,7 @@ const (
 
 // cost is how many bytes of memory a byte of a collected frame takes.
 func (f *flow) cost() int64 {
-	if f == &f.session.requests {
+	if f.sender == PeerClient {
 		return requestCost
 	}
 	return responseCost
@@ -30,12 +30,12 @@ func (f *flow) cost() int64 {
 
 // mayCollect checks n bytes of the present frame against the limits of what is collected of one.
 func (f *flow) mayCollect(n int64) error {
-	s, opts := f.session, f.session.loop.server.opts.Load()
+	s, opts := f.session, f.session.opts()
 	switch limit := int64(opts.MaxUnauthenticatedBytes); {
 	case n > int64(opts.MaxHeldBytes):
 		return fmt.Errorf("%w: %d bytes must be collected to be changed, max_held_bytes is %d", errHeldTooLarge, n, opts.MaxHeldBytes)
-	case f == &s.requests && !s.authenticated && n > limit:
-		return fmt.Errorf("%w: %d bytes before the broker has accepted any request of the client but SASL's; max_unauthenticated_bytes is %d",
+	case f.sender == PeerClient && !s.seen.authenticated && n > limit:
+		return fmt.Errorf("%w: %d bytes from a client that is not authenticated yet; max_unauthenticated_bytes is %d",
 			errHeldTooLarge, n, limit)
 	case n > reactor.ReadSize && n*f.cost() > s.loop.server.account.forFrames():
 		return fmt.Errorf("%w: a frame of %d bytes needs up to %d bytes of memory, and 7/8 of max_buffered_bytes are %d",
@@ -48,15 +48,15 @@ func (f *flow) mayCollect(n int64) error {
 // there is any. Memory follows what has come, never what the size field promises. What fits
 // one read always has room.
 func (f *flow) grow(n int) bool {
-	need := len(f.partial) + n
-	if need <= cap(f.partial) || f.part == partSkim || len(f.partial) == 0 && (int64(n) == f.left || f.part == partFront) {
+	need := len(f.frame.partial) + n
+	if need <= cap(f.frame.partial) || f.frame.part == partSkim || len(f.frame.partial) == 0 && (int64(n) == f.frame.left || f.frame.part == partFront) {
 		return true // a front that is there with the first read is not collected
 	}
-	size := int(min(int64(max(need, 2*cap(f.partial))), int64(len(f.partial))+f.left))
+	size := int(min(int64(max(need, 2*cap(f.frame.partial))), int64(len(f.frame.partial))+f.frame.left))
 	if size > reactor.ReadSize && !f.takeRoom(size) {
 		return false
 	}
-	f.partial = append(make([]byte, 0, size), f.partial...)
+	f.frame.partial = append(make([]byte, 0, size), f.frame.partial...)
 	f.session.account()
 	return true
 }
@@ -68,16 +68,16 @@ func (f *flow) takeRoom(size int) bool {
 	if !f.large() && a.begun.Load() > 0 {
 		return false
 	}
-	n := int64(size-cap(f.partial)) * f.cost()
+	n := int64(size-cap(f.frame.partial)) * f.cost()
 	if !a.take(n) {
 		return false
 	}
-	f.session.buffered += n
+	f.session.memory.buffered += n
 	return true
 }
 
 // large reports whether more than one read of a frame has been collected.
-func (f *flow) large() bool { return cap(f.partial) > reactor.ReadSize }
+func (f *flow) large() bool { return cap(f.frame.partial) > reactor.ReadSize }
 
 // minFront is how far the first look for the front of a response goes.
 const minFront = 512
@@ -86,43 +86,43 @@ const minFront = 512
 // reaches, and deals with it once it is there. It returns how many bytes of the piece it took.
 // What the window has whole is not copied.
 func (f *flow) collect(piece []byte) (int, error) {
-	if f.part == partSkim {
+	if f.frame.part == partSkim {
 		return len(piece), f.skim(piece)
 	}
-	if f.part == partFront && len(f.partial) == 0 {
+	if f.frame.part == partFront && len(f.frame.partial) == 0 {
 		// What follows the front is not to be copied with it.
 		for n := minFront; n < len(piece); n *= 2 {
-			out, err := f.handler.collected(piece[:n], f.left-int64(n))
+			out, err := f.handler.collected(piece[:n], f.frame.left-int64(n))
 			if errors.Is(err, errNeedMore) {
 				continue
 			}
-			f.part = partPass
+			f.frame.part = partPass
 			if err != nil {
 				return 0, err
 			}
-			f.left -= int64(n)
+			f.frame.left -= int64(n)
 			f.join(out)
 			return n, nil
 		}
 	}
-	f.left -= int64(len(piece))
+	f.frame.left -= int64(len(piece))
 	frame := piece
-	if len(f.partial) > 0 {
-		f.partial = append(f.partial, piece...)
-		frame = f.partial
+	if len(f.frame.partial) > 0 {
+		f.frame.partial = append(f.frame.partial, piece...)
+		frame = f.frame.partial
 	}
 	out, err := f.look(frame)
 	if errors.Is(err, errNeedMore) {
-		if len(f.partial) == 0 {
-			f.partial = append(f.partial, piece...)
+		if len(f.frame.partial) == 0 {
+			f.frame.partial = append(f.frame.partial, piece...)
 		}
-		if f.part == partFront {
-			return len(piece), f.mayCollect(int64(len(f.partial)))
+		if f.frame.part == partFront {
+			return len(piece), f.mayCollect(int64(len(f.frame.partial)))
 		}
 		return len(piece), nil
 	}
-	collected := f.partial != nil
-	f.partial, f.part = nil, partPass
+	collected := f.frame.partial != nil
+	f.frame.partial, f.frame.part = nil, partPass
 	if err != nil {
 		return 0, err
 	}
@@ -137,13 +137,13 @@ func (f *flow) collect(piece []byte) (int, error) {
 
 // skim takes the next piece of a frame of which only the first bytes are kept: less than one read.
 func (f *flow) skim(piece []byte) error {
-	f.left -= int64(len(piece))
-	f.partial = append(f.partial, piece[:min(len(piece), pendingupload.GuardFront-len(f.partial))]...)
-	if f.left > 0 {
+	f.frame.left -= int64(len(piece))
+	f.frame.partial = append(f.frame.partial, piece[:min(len(piece), pendingupload.GuardFront-len(f.frame.partial))]...)
+	if f.frame.left > 0 {
 		return nil
 	}
-	front := f.partial
-	f.partial, f.part = nil, partPass
+	front := f.frame.partial
+	f.frame.partial, f.frame.part = nil, partPass
 	out, err := f.handler.collected(front, 0)
 	f.join(out)
 	return err
@@ -152,10 +152,10 @@ func (f *flow) skim(piece []byte) error {
 // look gives the handler what was collected of a frame, or returns errNeedMore.
 func (f *flow) look(frame []byte) ([]byte, error) {
 	// A front that would be too large is looked at once more: it may be there by now.
-	tooSoon := len(frame) < f.lookAt && len(frame) <= f.session.loop.server.opts.Load().MaxHeldBytes
-	if f.left > 0 && (f.part == partHold || tooSoon) {
+	tooSoon := len(frame) < f.frame.lookAt && len(frame) <= f.session.opts().MaxHeldBytes
+	if f.frame.left > 0 && (f.frame.part == partHold || tooSoon) {
 		return nil, errNeedMore
 	}
-	f.lookAt = 2 * len(frame)
-	return f.handler.collected(frame, f.left)
+	f.frame.lookAt = 2 * len(frame)
+	return f.handler.collected(frame, f.frame.left)
 }

@@ -410,7 +410,7 @@ func TestDrainLetsRequestsThatHaveBegunThrough(t *testing.T) {
 			conn := connect(t, s)
 			mustWrite(t, conn, c.frame[:c.first])
 			awaitSession(t, s, "the first part has arrived", func(se *session) bool {
-				return se.state == stateOpen && (se.requests.left == int64(len(c.frame)-c.first) || len(se.requests.carry) == c.first)
+				return se.state == stateOpen && (se.requests.frame.left == int64(len(c.frame)-c.first) || len(se.requests.carry) == c.first)
 			})
 			drained := draining(s, context.Background())
 			awaitOnLoop(t, s, "the loop drains", func(l *loop) bool { return l.draining })
@@ -436,7 +436,7 @@ func TestDrainFinishesWhatIsReadOffTheLoop(t *testing.T) {
 	c := greet(t, s)
 	s.heavy <- struct{}{} // another session's frame is being read
 	mustWrite(t, c, pendingRequest(3, 10_000))
-	awaitSession(t, s, "the request is whole", func(se *session) bool { return se.working > 0 })
+	awaitSession(t, s, "the request is whole", func(se *session) bool { return se.memory.working > 0 })
 	ctx, cancel := context.WithCancel(t.Context())
 	drained := draining(s, ctx)
 	awaitOnLoop(t, s, "the loop drains", func(l *loop) bool { return l.draining })

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -20,11 +21,11 @@ import (
 // endpoint is an Endpoint that the server listens for.
 type endpoint struct {
 	Endpoint
-	server *Server
-	socket *socket
-	tenure *tenure
-	count  *listenerCounts
-	faults quiet
+	server   *Server
+	socket   *socket
+	route    *routeLifetime
+	count    *listenerCounts
+	warnings logLimiter
 	// noLookups: a broker too old for -6 is logged once.
 	noLookups sync.Once
 	unmapped  unmappedNodes
@@ -39,7 +40,7 @@ const (
 
 func (s *Server) newEndpoint(o Endpoint) *endpoint {
 	o.Rules = cmp.Or(o.Rules, &rewrite.Rules{})
-	return &endpoint{Endpoint: o, server: s, tenure: &tenure{}, count: s.metrics.acquire(o.Listener)}
+	return &endpoint{Endpoint: o, server: s, route: &routeLifetime{}, count: s.metrics.acquire(o.Listener)}
 }
 
 // retire is called once for endpoints that get no further connections.
@@ -67,7 +68,7 @@ func (k *socket) accept(s *Server) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		e.unaccepted(err)
+		e.acceptFailed(err)
 		select {
 		case <-time.After(backoff):
 			backoff = min(2*backoff, acceptBackoffMax)
@@ -77,41 +78,41 @@ func (k *socket) accept(s *Server) {
 	}
 }
 
-// unaccepted counts a failed accept and says why, once in a while.
-func (e *endpoint) unaccepted(err error) {
+// acceptFailed counts a failed accept and says why, once in a while.
+func (e *endpoint) acceptFailed(err error) {
 	why, sentence := "other", "cannot accept connections, trying again"
 	if localShortage(err) {
 		why = "local_shortage"
 		sentence = "cannot accept connections, trying again: no file descriptor or memory is left; raise ulimit -n (LimitNOFILE in systemd), or set limits.max_sessions. New clients wait until then"
 	}
 	e.server.metrics.unaccepted.WithLabelValues(why).Inc()
-	if n, ok := e.faults.allow(); ok {
+	if n, ok := e.warnings.allow(); ok {
 		e.server.log.Warn(sentence, "listener", e.Listener, "address", e.Address, "error", err, "suppressed", n)
 	}
 }
 
-// logEnd writes one line for a session that a fault ended and, at level debug, one with the
+// logEnd writes one line for a session that an error ended and, at level debug, one with the
 // totals of each session.
 func (e *endpoint) logEnd(s *session, why reason, err error) {
-	if why.fault() && !reported(err) {
-		if n, ok := e.faults.allow(); ok {
+	if why.isError() && !reported(err) {
+		if n, ok := e.warnings.allow(); ok {
 			e.server.log.Warn("session closed: "+why.sentence(), "listener", e.Listener, "client", s.peer.String(),
-				"broker", s.behind(), "reason", why.String(), "error", err, "suppressed", n)
+				"broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n)
 		}
 	}
 	if e.server.log.Enabled(context.Background(), slog.LevelDebug) {
-		e.server.log.Debug("session ended", "listener", e.Listener, "client", s.peer.String(), "broker", s.behind(), "reason", why.String(),
+		e.server.log.Debug("session ended", "listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(),
 			"client_id", s.names.clientID, "software", s.names.software, "software_version", s.names.version,
-			"age", s.loop.now.Sub(s.opened).Round(time.Second).String(), "requests", s.requests.frames,
-			"request_bytes", s.requests.received, "response_bytes", s.responses.received)
+			"age", s.loop.now.Sub(s.times.opened).Round(time.Second).String(), "requests", s.requests.input.frames,
+			"request_bytes", s.requests.input.bytes, "response_bytes", s.responses.input.bytes)
 	}
 }
 
 // logStall writes one line for a session whose client or broker has read nothing for longStall.
 func (e *endpoint) logStall(s *session, reader Peer) {
-	if n, ok := e.faults.allow(); ok {
+	if n, ok := e.warnings.allow(); ok {
 		e.server.log.Warn("session stalled: the "+reader.String()+" has read nothing for 5 minutes although bytes wait for it", "listener", e.Listener,
-			"client", s.peer.String(), "client_id", s.names.clientID, "broker", s.behind(), "suppressed", n)
+			"client", s.peer.String(), "client_id", s.names.clientID, "broker", s.brokerName(), "suppressed", n)
 	}
 }
 
@@ -161,30 +162,27 @@ func (u *unmappedNodes) take(now time.Time) []int32 {
 		return nil
 	}
 	nodes := u.waiting
-	u.waiting, u.next = nil, now.Add(quietEvery)
+	u.waiting, u.next = nil, now.Add(logWindow)
 	return nodes
 }
 
-// warnUnmapped warns of each node once per endpoint, in one line every quietEvery. Loops
+// warnUnmapped warns of each node once per endpoint, in one line every logWindow. Loops
 // call it when a response has named nodes without an address, and at each tick.
 func (e *endpoint) warnUnmapped(now time.Time) {
 	nodes := e.unmapped.take(now)
 	if len(nodes) == 0 {
 		return
 	}
-	var list strings.Builder
-	for i, id := range nodes {
-		if i == maxListed {
-			fmt.Fprintf(&list, " and %d more", len(nodes)-i)
-			break
-		}
-		if i > 0 {
-			list.WriteByte(',')
-		}
-		fmt.Fprintf(&list, "%d", id)
+	var ids []string
+	for _, id := range nodes[:min(len(nodes), maxListed)] {
+		ids = append(ids, strconv.Itoa(int(id)))
+	}
+	list := strings.Join(ids, ",")
+	if len(nodes) > maxListed {
+		list += fmt.Sprintf(" and %d more", len(nodes)-maxListed)
 	}
 	e.server.log.Warn("brokers have no address on this listener, so clients cannot reach them through tiergate; extend nodes or node_addresses of the listener",
-		"listener", e.Listener, "nodes", list.String(), "unmapped_nodes", e.Rules.Unmapped.String())
+		"listener", e.Listener, "nodes", list, "unmapped_nodes", e.Rules.Unmapped.String())
 }
 
 // warnNoLookups logs once per endpoint that -6 cannot be answered in front of its broker.
@@ -198,9 +196,9 @@ func (e *endpoint) warnNoLookups() {
 	})
 }
 
-// quiet lets a burst of log lines through and then one every so often, so that a
+// logLimiter lets a burst of log lines through and then one every so often, so that a
 // broker that is down, or a scanner, does not fill the log.
-type quiet struct {
+type logLimiter struct {
 	mu         sync.Mutex
 	from       time.Time
 	lines      int
@@ -208,19 +206,19 @@ type quiet struct {
 }
 
 const (
-	quietBurst = 20
-	quietEvery = 10 * time.Second
+	logBurst  = 20
+	logWindow = 10 * time.Second
 )
 
 // allow reports whether a line may be written now, and how many were suppressed since
 // the last one. Safe for any goroutine.
-func (q *quiet) allow() (suppressed int, ok bool) {
+func (q *logLimiter) allow() (suppressed int, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if now := time.Now(); now.Sub(q.from) >= quietEvery {
+	if now := time.Now(); now.Sub(q.from) >= logWindow {
 		q.from, q.lines = now, 0
 	}
-	if q.lines >= quietBurst {
+	if q.lines >= logBurst {
 		q.suppressed++
 		return 0, false
 	}

@@ -16,11 +16,10 @@ import (
 type stall uint8
 
 const (
-	// goes: nothing stalls.
-	goes stall = iota
+	stallNone stall = iota
 	// stallDial: the broker connection is not open yet.
 	stallDial
-	// stallInflight: as many exchanges as allowed are unresponded.
+	// stallInflight: MaxInflight requests have no response.
 	stallInflight
 	// stallLookup: a response is being made from lookups; requests after it wait, as they
 	// would at the broker.
@@ -34,8 +33,8 @@ const (
 	// stallMachine: a -6 lookup is worked on off the loop, and nothing of its session may
 	// change. Responses wait like this too.
 	stallMachine
-	// stallFault: what the client sent cannot be read on. Responses to what came before it are still delivered.
-	stallFault
+	// stallInvalid: the client sent invalid bytes. Responses to its earlier requests are still delivered.
+	stallInvalid
 	// stallClosed: the session only sends what is unsent.
 	stallClosed
 )
@@ -73,61 +72,56 @@ type flow struct {
 	// handler reads heads and changes frames: those of requests or of responses.
 	handler frameHandler
 	limits  codec.Limits
-	stall   stall
-	part    part
-	// scheduled: the flow goes on after the events of this round.
+	// sender is the direction: PeerClient for requests, PeerBroker for responses.
+	sender Peer
+	stall  stall
+	// scheduled: the flow continues after the events of this round.
 	scheduled bool
-	// begun: at least one frame of this direction was seen.
-	begun bool
-	// entered: the present frame is a request that counts in the exchanges since its head came.
-	entered bool
-	// starved: carry cannot go on without more bytes.
-	starved bool
-	// bulk: the present frame, or the one before, is large enough to be spliced. What comes
-	// next may be as large, so only its head is looked at, until it turns out to be small.
+	// begun: a frame was seen. done: the sender's close was seen and passed on.
+	begun, done bool
+	// bulk: the present frame, or the one before, is large enough to be spliced. The next may be
+	// too, so only its head is read at first.
 	bulk bool
-	// spliced: a part of the bytes that stream now went through a pipe.
-	spliced bool
-	// slow: the present frame was incomplete at a tick. Its rest gets no low-water mark, so that no byte
-	// waits for longer, and deadlines here and at the peer see the progress of a slow sender.
-	slow bool
-	// done: the end of this direction was seen and passed on.
-	done bool
-	// left is how many bytes of the present frame have not come yet.
+	// carry are bytes that were read and not scanned: an incomplete head (then starved is set), or
+	// what was read when the flow stalled.
+	starved bool
+	carry   []byte
+
+	frame  frameState
+	input  input
+	output output
+	wait   memoryWait
+}
+
+// frameState is a flow's position in its present frame.
+type frameState struct {
+	// left is how many of its bytes have not come yet.
 	left int64
-	// stream follows the present frame in partWalk; opaque is how many bytes of the frame
-	// pass before it must look again.
+	part part
+	// entered: it is a request that is in the exchanges already.
+	entered bool
+	// spliced: some of the bytes that stream now went through a pipe.
+	spliced bool
+	// slow: it was incomplete at a tick. Its rest gets no low-water mark, so that deadlines here and at
+	// the peer see the progress of a slow sender.
+	slow bool
+	// stream parses it in partWalk; opaque is how many bytes pass before stream must look again.
 	stream *rewrite.Stream
 	opaque int64
-	// partial collects a frame that is wanted whole, or its front. A front is looked at again
-	// when lookAt bytes are there: twice as many as the last time, so that a front that comes
-	// byte by byte costs no more than twice one that comes at once.
+	// partial collects it, or its front. A front is parsed again when lookAt bytes are there: twice
+	// as many as the last time, which keeps the cost linear.
 	partial []byte
 	lookAt  int
-	// came is when bytes were read, or looked at, the last time: see stopwatch.
-	came time.Duration
-	// received counts bytes, frames those that were begun; coming watches that a frame
-	// which is collected goes on to come.
-	received, frames uint64
-	coming           progress
-	// pace sizes the low-water marks.
-	pace pace
-	// going watches that the other side takes what waits for it.
-	going progress
-	// stalled: the other side has taken nothing since the last tick, although bytes wait for
-	// it. waited is one more than what it had taken by then; 0 if nothing waited.
-	stalled bool
-	waited  uint64
-	// stalledAt is when that was noticed; long: it has lasted for longStall.
-	stalledAt time.Time
-	long      bool
-	// waitsSince is when the flow began to wait in stallMemory; waitsBegun: it counts as one
-	// whose frame was begun.
-	waitsSince time.Time
-	waitsBegun bool
-	// carry are bytes that were read and not scanned: the head of a frame that is not
-	// there whole, or what was read when the flow stalled.
-	carry []byte
+}
+
+// input is what a flow has received.
+type input struct {
+	// at is when bytes were last read or peeked: see stopwatch.
+	at            time.Duration
+	bytes, frames uint64
+	// pace sizes the low-water marks; progress watches a frame that is collected.
+	pace     pace
+	progress progress
 }
 
 // frameHandler is what differs between requests and responses.
@@ -150,7 +144,7 @@ type frameHandler interface {
 
 // pump moves bytes until one side would block, the flow stalls, or it has moved limit bytes or more.
 // In the last case the caller must call it again, if the flow is still flowing.
-// An error is a fault of the protocol that must end the session.
+// An error is a protocol error, and must end the session.
 func (f *flow) pump(limit int) (moved int, err error) {
 	for {
 		f.to.Flush()
@@ -168,7 +162,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 			}
 			f.discard()
 			return moved, nil
-		case f.stall != goes, moved >= limit:
+		case f.stall != stallNone, moved >= limit:
 			return moved, nil
 		}
 		if f.splices() {
@@ -196,7 +190,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		if len(window) == 0 {
 			if f.from.CanRead() {
 				// TLS records without data in them.
-				f.goOnLater()
+				f.schedule()
 			}
 			return moved, nil
 		}
@@ -219,7 +213,7 @@ func (f *flow) budget() int {
 
 // opposite returns the session's other flow.
 func (f *flow) opposite() *flow {
-	if f == &f.session.requests {
+	if f.sender == PeerClient {
 		return &f.session.responses
 	}
 	return &f.session.requests
@@ -227,18 +221,18 @@ func (f *flow) opposite() *flow {
 
 // flowing reports whether the flow would move bytes if its sender had any.
 func (f *flow) flowing() bool {
-	return f.session.state != stateEnded && f.stall == goes && !f.done && !f.to.HasUnsent()
+	return f.session.state != stateEnded && f.stall == stallNone && !f.done && !f.to.HasUnsent()
 }
 
-// goOnLater lets the flow go on after the other events of this round.
-func (f *flow) goOnLater() {
+// schedule continues the flow after the other events of this round.
+func (f *flow) schedule() {
 	if !f.scheduled {
 		f.scheduled = true
 		f.session.loop.reactor.Schedule(f)
 	}
 }
 
-// Run is for goOnLater.
+// Run is for schedule.
 func (f *flow) Run() {
 	f.scheduled = false
 	if s := f.session; s.state != stateEnded {
@@ -263,7 +257,7 @@ func (f *flow) watch() error {
 // blocked reports whether the flow would not read now, although there were bytes. One that
 // is scheduled to go on would.
 func (f *flow) blocked() bool {
-	return !f.scheduled && (f.to.HasUnsent() || f.stall != goes && f.stall != stallClosed)
+	return !f.scheduled && (f.to.HasUnsent() || f.stall != stallNone && f.stall != stallClosed)
 }
 
 // fill returns the bytes to scan next: what was carried over, and what one read adds
@@ -292,7 +286,7 @@ func (f *flow) fill() ([]byte, error) {
 	if err != nil || m == 0 {
 		return nil, err
 	}
-	f.session.received(f, m)
+	f.received(m)
 	return buf[:n+m], nil
 }
 
@@ -314,10 +308,10 @@ func (f *flow) finish(err error) {
 	}
 	// The start of a frame that never came whole: the other side is to see what it
 	// would have seen without us, unless the frame was one that we change.
-	if f.left > 0 || f.handler.opaque() {
+	if f.frame.left > 0 || f.handler.opaque() {
 		f.to.Write(f.carry)
 	}
-	f.carry, f.partial, f.done = nil, nil, true
+	f.carry, f.frame.partial, f.done = nil, nil, true
 	f.to.Shutdown()
 }
 
@@ -325,7 +319,7 @@ func (f *flow) finish(err error) {
 // unsent. Closing a socket with unread bytes would reset it, and a reset may overtake
 // the last response.
 func (f *flow) discard() {
-	f.carry, f.partial = nil, nil
+	f.carry, f.frame.partial = nil, nil
 	for budget := f.session.loop.budget; f.from.CanRead() && budget > 0; {
 		n, err := f.from.Read(f.session.loop.buf)
 		if err != nil {
@@ -339,6 +333,14 @@ func (f *flow) discard() {
 	}
 	if f.from.CanRead() {
 		// What is left brings no further edge.
-		f.goOnLater()
+		f.schedule()
 	}
+}
+
+// received counts bytes that came in.
+func (f *flow) received(n int) {
+	l := f.session.loop
+	f.input.at = l.watch.time()
+	f.input.bytes += uint64(n)
+	l.count.bytes[f.sender] += uint64(n)
 }

@@ -15,7 +15,7 @@ import (
 
 // scan reads the frames in window, writes on what passes, and returns how far it got.
 // It stops early at a head that is not whole (starved), and when the flow stalls or
-// the other side takes no more. What is in front of a fault is written on.
+// the other side takes no more. What is in front of invalid bytes is written on.
 func (f *flow) scan(window []byte) (int, error) {
 	// run is the start of the bytes that pass and are not written yet, head that of the
 	// present frame or, when it began earlier, of window. What comes before run is written, or
@@ -23,9 +23,9 @@ func (f *flow) scan(window []byte) (int, error) {
 	run, head, at := 0, 0, 0
 	f.starved = false
 	f.session.loop.joined = f.session.loop.joined[:0] // a panic may have left something
-	for at < len(window) && f.stall == goes && !f.to.HasUnsent() && !f.starved {
+	for at < len(window) && f.stall == stallNone && !f.to.HasUnsent() && !f.starved {
 		rest := window[at:]
-		if f.left == 0 {
+		if f.frame.left == 0 {
 			err := f.begin(rest)
 			if errors.Is(err, errNeedMore) || errors.Is(err, errStalled) {
 				f.starved = errors.Is(err, errNeedMore)
@@ -37,7 +37,7 @@ func (f *flow) scan(window []byte) (int, error) {
 			}
 			head = at
 		}
-		if f.part == partPass || f.part == partWalk {
+		if f.frame.part == partPass || f.frame.part == partWalk {
 			n, err := f.pass(rest)
 			if err != nil {
 				f.emit(window[run:at])
@@ -46,7 +46,7 @@ func (f *flow) scan(window []byte) (int, error) {
 			at += n
 			continue
 		}
-		n := int(min(f.left, int64(len(rest))))
+		n := int(min(f.frame.left, int64(len(rest))))
 		if !f.grow(n) {
 			f.session.loop.wait(f)
 			break
@@ -81,7 +81,7 @@ const maxJoined = 8 << 10
 // request may have lookup requests sent, which must not overtake what is in front of it.
 func (f *flow) join(p []byte) {
 	l := f.session.loop
-	if f != &f.session.responses || len(p) > maxJoined || len(l.joined)+len(p) > bufferSize {
+	if f.sender == PeerClient || len(p) > maxJoined || len(l.joined)+len(p) > bufferSize {
 		f.emit(p)
 		return
 	}
@@ -105,18 +105,18 @@ func (f *flow) emit(p []byte) {
 
 // pass says how many bytes of rest go on as they are, and takes them off the frame.
 func (f *flow) pass(rest []byte) (int, error) {
-	if f.part == partWalk && f.opaque == 0 {
-		n, skip, tail, err := f.stream.Next(rest, f.left)
+	if f.frame.part == partWalk && f.frame.opaque == 0 {
+		n, skip, tail, err := f.frame.stream.Next(rest, f.frame.left)
 		if err != nil {
 			return 0, err
 		}
-		f.opaque = skip
-		f.spliced = false
+		f.frame.opaque = skip
+		f.frame.spliced = false
 		f.bulk = f.bulk && skip == 0 || f.splicable(skip)
-		f.left -= int64(n)
+		f.frame.left -= int64(n)
 		if tail {
-			f.part = partHold
-			return n, f.mayCollect(f.left)
+			f.frame.part = partHold
+			return n, f.mayCollect(f.frame.left)
 		}
 		// A piece of structure is small. One that does not end in a whole buffer is none.
 		f.starved = n == 0 && skip == 0
@@ -126,20 +126,20 @@ func (f *flow) pass(rest []byte) (int, error) {
 		return n, nil
 	}
 	n := min(f.streams(), int64(len(rest)))
-	f.left -= n
-	if f.part == partWalk {
-		f.opaque -= n
+	f.frame.left -= n
+	if f.frame.part == partWalk {
+		f.frame.opaque -= n
 	}
 	return int(n), nil
 }
 
 // streams returns how many bytes of the frame pass next without being looked at.
 func (f *flow) streams() int64 {
-	switch f.part {
+	switch f.frame.part {
 	case partPass:
-		return f.left
+		return f.frame.left
 	case partWalk:
-		return f.opaque
+		return f.frame.opaque
 	case partHold, partFront, partSkim:
 	}
 	return 0
@@ -158,23 +158,23 @@ func (f *flow) begin(rest []byte) error {
 	if err != nil {
 		return err
 	}
-	f.part, f.left, f.begun, f.lookAt = part, codec.SizeLen+int64(codec.Size(rest)), true, 0
-	f.frames++
-	f.entered = f.session.exchanges.len() > before
-	f.spliced, f.slow = false, false
+	f.frame.part, f.frame.left, f.begun, f.frame.lookAt = part, codec.SizeLen+int64(codec.Size(rest)), true, 0
+	f.input.frames++
+	f.frame.entered = f.session.exchanges.len() > before
+	f.frame.spliced, f.frame.slow = false, false
 	switch part {
 	case partHold:
 		f.bulk = false
-		return f.mayCollect(f.left)
+		return f.mayCollect(f.frame.left)
 	case partWalk:
 		// The end will be longer than it comes; see rewrite.Stream.
-		longer := f.left - codec.SizeLen + int64(f.stream.Growth())
+		longer := f.frame.left - codec.SizeLen + int64(f.frame.stream.Growth())
 		if longer > math.MaxInt32 {
-			return fmt.Errorf("%w: %d bytes, and no room to rewrite its addresses", codec.ErrFrameTooLarge, f.left)
+			return fmt.Errorf("%w: %d bytes, and no room to rewrite its addresses", codec.ErrFrameTooLarge, f.frame.left)
 		}
 		binary.BigEndian.PutUint32(rest, uint32(longer))
 	case partPass:
-		f.bulk = f.splicable(f.left)
+		f.bulk = f.splicable(f.frame.left)
 	case partFront, partSkim:
 		f.bulk = false
 	}

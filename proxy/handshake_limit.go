@@ -15,7 +15,7 @@ import (
 
 // Why a connection without a session was closed for others.
 var (
-	errManyPending  = errors.New("max_pending_connections is reached, and of all that wait for their clients this one had waited longest")
+	errManyPending  = errors.New("max_pending_connections is reached, and this was the oldest incomplete handshake of the address with the most")
 	errLargePending = errors.New("incomplete handshakes take too much memory, and this client had sent the most")
 )
 
@@ -38,9 +38,9 @@ const minWait = time.Second
 //     many must open max connections within minWait to displace an honest client.
 //   - when none waits for its client, the newcomer waits in the kernel's queue.
 //   - what their clients have sent is bounded too. Above that, the one of which most came is reset.
-//   - waiting for a client takes no turn (see turns): only work on a handshake does.
+//   - waiting for a client takes no slot (see handshakeSlots): only work on a handshake does.
 type pending struct {
-	turns turns
+	slots handshakeSlots
 	// changed has an element when there may be room for one that found none.
 	changed chan struct{}
 
@@ -74,8 +74,8 @@ func (p *pending) bound(most, handshakes int) {
 	p.mu.Lock()
 	p.max = most
 	p.mu.Unlock()
-	p.signal()
-	p.turns.bound(handshakes)
+	notify(p.changed)
+	p.slots.bound(handshakes)
 }
 
 // enter counts an arrival in, and blocks until there is room. cancel is called when it must
@@ -92,7 +92,7 @@ func (p *pending) enter(ctx context.Context, a *arrival, cancel context.CancelCa
 		}
 	}
 	if waited {
-		p.signal() // there may be room for another endpoint's newcomer too
+		notify(p.changed) // there may be room for another endpoint's newcomer too
 	}
 	return true
 }
@@ -142,7 +142,7 @@ func (p *pending) leave(a *arrival) {
 	p.mu.Lock()
 	p.remove(a)
 	p.mu.Unlock()
-	p.signal()
+	notify(p.changed)
 }
 
 func (p *pending) remove(a *arrival) {
@@ -154,13 +154,6 @@ func (p *pending) remove(a *arrival) {
 	p.bytes -= w.bytes
 	if p.clients[w.client]--; p.clients[w.client] == 0 {
 		delete(p.clients, w.client)
-	}
-}
-
-func (p *pending) signal() {
-	select {
-	case p.changed <- struct{}{}:
-	default:
 	}
 }
 
@@ -182,7 +175,7 @@ func (p *pending) identify(a *arrival) {
 // awaiting runs read, which waits for the client of an arrival.
 func (p *pending) awaiting(a *arrival, read func(b []byte) (int, error), b []byte) (int, error) {
 	p.waits(a, time.Now(), 0)
-	p.signal()
+	notify(p.changed)
 	n, err := read(b)
 	p.waits(a, time.Time{}, n)
 	return n, err
@@ -218,12 +211,12 @@ func (p *pending) count() int {
 	return len(p.all)
 }
 
-// turns bounds the handshakes that are worked on at once, and gives client addresses their
-// turns in rotation: one address with a thousand handshakes delays another by a few.
-type turns struct {
+// handshakeSlots bounds the handshakes that are worked on at once, and gives slots to client
+// addresses in rotation: one address with a thousand handshakes delays another by a few.
+type handshakeSlots struct {
 	mu  sync.Mutex
 	max int
-	// free is below 0 while more turns are taken than there are since the last bound.
+	// free is below 0 while more slots are taken than there are since the last bound.
 	free int
 	// beginning are handshakes that still need a signature. Those that have it go first, since others
 	// that begin meanwhile would use up the time in which these must end.
@@ -231,8 +224,8 @@ type turns struct {
 	given             int
 }
 
-// bound changes the number of turns.
-func (t *turns) bound(most int) {
+// bound changes the number of slots.
+func (t *handshakeSlots) bound(most int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	more := most - t.max
@@ -243,8 +236,8 @@ func (t *turns) bound(most int) {
 	t.free += more
 }
 
-// take waits in one of the queues for a turn of a client address.
-func (t *turns) take(ctx context.Context, in *queue, client netip.Addr) error {
+// take waits in one of the queues for a slot of a client address.
+func (t *handshakeSlots) take(ctx context.Context, in *queue, client netip.Addr) error {
 	mine := t.join(in, client)
 	if mine == nil {
 		return nil
@@ -258,8 +251,8 @@ func (t *turns) take(ctx context.Context, in *queue, client netip.Addr) error {
 	}
 }
 
-// join takes a turn that is free and returns nil, or what is closed when one is given.
-func (t *turns) join(in *queue, client netip.Addr) chan struct{} {
+// join takes a slot that is free and returns nil, or what is closed when one is given.
+func (t *handshakeSlots) join(in *queue, client netip.Addr) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.free > 0 {
@@ -270,7 +263,7 @@ func (t *turns) join(in *queue, client netip.Addr) chan struct{} {
 }
 
 // abandon undoes join.
-func (t *turns) abandon(in *queue, client netip.Addr, mine chan struct{}) {
+func (t *handshakeSlots) abandon(in *queue, client netip.Addr, mine chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !in.leave(client, mine) {
@@ -278,16 +271,16 @@ func (t *turns) abandon(in *queue, client netip.Addr, mine chan struct{}) {
 	}
 }
 
-// give ends a turn.
-func (t *turns) give() {
+// give frees a slot.
+func (t *handshakeSlots) give() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.pass()
 }
 
-// pass hands a turn on. Every fourth goes to a handshake that begins, if there is one. t.mu is
+// pass passes a slot on. Every fourth goes to a handshake that begins, if there is one. t.mu is
 // locked.
-func (t *turns) pass() {
+func (t *handshakeSlots) pass() {
 	if t.free >= 0 {
 		t.given++
 		if t.given%4 == 0 && t.beginning.pass() || t.signed.pass() || t.beginning.pass() {
@@ -297,7 +290,7 @@ func (t *turns) pass() {
 	t.free++
 }
 
-// queue has handshakes that wait for a turn.
+// queue has handshakes that wait for a slot.
 type queue struct {
 	// waiting are those of each address, in their order; next are the addresses.
 	waiting map[netip.Addr][]chan struct{}
@@ -316,7 +309,7 @@ func (q *queue) join(client netip.Addr) chan struct{} {
 	return mine
 }
 
-// leave undoes join, unless the turn was given.
+// leave undoes join, unless the slot was given.
 func (q *queue) leave(client netip.Addr, mine chan struct{}) bool {
 	i := slices.Index(q.waiting[client], mine)
 	if i < 0 {
@@ -330,7 +323,7 @@ func (q *queue) leave(client netip.Addr, mine chan struct{}) bool {
 	return true
 }
 
-// pass gives a turn to the next client address, if one waits.
+// pass gives a slot to the next client address, if one waits.
 func (q *queue) pass() bool {
 	if len(q.next) == 0 {
 		return false
@@ -348,7 +341,7 @@ func (q *queue) pass() bool {
 }
 
 // taken is how many handshakes are worked on.
-func (t *turns) taken() int {
+func (t *handshakeSlots) taken() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.max - t.free

@@ -147,24 +147,24 @@ func TestNewcomerLeavesWithTheServer(t *testing.T) {
 // and one that is given up goes to the next. Three of four go to handshakes that have a signature.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		turns := &pendingOf(1, 1).turns
+		slots := &pendingOf(1, 1).slots
 		client := func(name byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, name}) }
-		if err := turns.take(t.Context(), &turns.beginning, client('a')); err != nil {
+		if err := slots.take(t.Context(), &slots.beginning, client('a')); err != nil {
 			t.Fatal(err)
 		}
 		var order []string
 		given := make(chan string)
 		impatient, leave := context.WithCancel(t.Context())
 		for _, name := range []string{"a1", "a2", "x1", "a3", "b1", "b2", "a signed 1", "a signed 2", "a signed 3", "a signed 4", "b signed"} {
-			ctx, in := t.Context(), &turns.beginning
+			ctx, in := t.Context(), &slots.beginning
 			if name == "x1" {
 				ctx = impatient
 			}
 			if strings.Contains(name, "signed") {
-				in = &turns.signed
+				in = &slots.signed
 			}
 			go func() {
-				if err := turns.take(ctx, in, client(name[0])); err != nil {
+				if err := slots.take(ctx, in, client(name[0])); err != nil {
 					name = err.Error()
 				}
 				given <- name
@@ -176,24 +176,24 @@ func TestTurns(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 		for range 10 {
-			turns.give()
+			slots.give()
 			order = append(order, <-given)
 		}
 		if got, want := strings.Join(order, ", "), "a signed 1, b signed, a1, a signed 2, a signed 3, a signed 4, b1, a2, b2, a3"; got != want {
-			t.Errorf("turns went to %s, want %s", got, want)
+			t.Errorf("slots went to %s, want %s", got, want)
 		}
-		turns.give()
-		if turns.taken() != 0 || len(turns.beginning.waiting)+len(turns.signed.waiting)+len(turns.beginning.next)+len(turns.signed.next) != 0 {
-			t.Errorf("%d turns are taken; want none, and nobody who waits: %+v", turns.taken(), turns)
+		slots.give()
+		if slots.taken() != 0 || len(slots.beginning.waiting)+len(slots.signed.waiting)+len(slots.beginning.next)+len(slots.signed.next) != 0 {
+			t.Errorf("%d slots are taken; want none, and nobody who waits: %+v", slots.taken(), slots)
 		}
 
-		// A turn that was given to one who has just left goes on.
-		_ = turns.take(t.Context(), &turns.beginning, client('a'))
-		mine := turns.join(&turns.beginning, client('b'))
-		turns.give()
-		turns.abandon(&turns.beginning, client('b'), mine)
-		if turns.taken() != 0 {
-			t.Error("a turn was lost")
+		// A slot that was given to one who has just left goes on.
+		_ = slots.take(t.Context(), &slots.beginning, client('a'))
+		mine := slots.join(&slots.beginning, client('b'))
+		slots.give()
+		slots.abandon(&slots.beginning, client('b'), mine)
+		if slots.taken() != 0 {
+			t.Error("a slot was lost")
 		}
 	})
 }

@@ -165,10 +165,10 @@ func (p *pieces) exchange(t *testing.T, s *Server, c *net.TCPConn, req []byte) [
 	mustWrite(t, c, req)
 	awaitSession(t, s, fmt.Sprintf("%d bytes of the response have come", p.cut), func(se *session) bool {
 		came := len(se.responses.carry)
-		if left := int(se.responses.left); left > 0 {
+		if left := int(se.responses.frame.left); left > 0 {
 			came = len(p.resp) - left
 		}
-		return came == p.cut && (se.exchanges.len() == 1 || se.responses.left > 0)
+		return came == p.cut && (se.exchanges.len() == 1 || se.responses.frame.left > 0)
 	})
 	p.second <- struct{}{}
 	return mustRead(t, c)
@@ -270,7 +270,7 @@ func TestApiVersionsErrorPassesUntouched(t *testing.T) {
 				}
 			}
 			onLoop(t, s.loops[0], func() {
-				if got := only(s.loops[0]).talk.Support(); got != rewrite.SupportUnknown {
+				if got := only(s.loops[0]).conversation.Support(); got != rewrite.SupportUnknown {
 					t.Errorf("an error has taught %v", got)
 				}
 			})
@@ -423,7 +423,7 @@ func TestMetadataStreamsBehindItsFront(t *testing.T) {
 		mustWrite(t, c, request(3, 1, 0), request(4711, 0, 1))
 		if cut > 0 {
 			awaitSession(t, s, "the first piece has come", func(se *session) bool {
-				left := int(se.responses.left)
+				left := int(se.responses.frame.left)
 				return len(se.responses.carry) == cut || left > 0 && left == len(front)+size-cut
 			})
 			close(second)
@@ -492,14 +492,14 @@ func TestFrontByteByByteIsLinear(t *testing.T) {
 	se := &session{loop: &loop{server: s}}
 	full := reactor.System{Send: func(int, []byte) (int, error) { return 0, syscall.EAGAIN }}
 	se.client.Open(reactor.NewLoop(nil, &full, 0), reactor.Socket{}, se)
-	f := &flow{session: se, to: &se.client, handler: w, part: partFront, left: size}
+	f := &flow{session: se, to: &se.client, handler: w, frame: frameState{part: partFront, left: size}}
 	for range size {
 		if _, err := f.collect([]byte{0}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if se.client.Unsent() != size || f.partial != nil {
-		t.Fatalf("%d bytes were written on, %d are collected; want all of %d", se.client.Unsent(), len(f.partial), size)
+	if se.client.Unsent() != size || f.frame.partial != nil {
+		t.Fatalf("%d bytes were written on, %d are collected; want all of %d", se.client.Unsent(), len(f.frame.partial), size)
 	}
 	if w.shown >= 3*size {
 		t.Fatalf("%d bytes were looked at for a front of %d", w.shown, size)

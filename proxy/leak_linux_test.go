@@ -293,8 +293,8 @@ func (s *session) String() string {
 	}
 	flow := func(f *flow) string {
 		return fmt.Sprintf("{stall %d part %d scheduled %t starved %t done %t left %d held %d carry %d}",
-			f.stall, f.part, f.scheduled, f.starved, f.done, f.left, len(f.partial), len(f.carry))
+			f.stall, f.frame.part, f.scheduled, f.starved, f.done, f.frame.left, len(f.frame.partial), len(f.carry))
 	}
 	return fmt.Sprintf("state %d, client %s, broker %s, requests %s, responses %s, %d exchanges, lookup %t, fault %v, served %t, buffered %d",
-		s.state, side(&s.client), side(&s.broker), flow(&s.requests), flow(&s.responses), s.exchanges.len(), s.lookup != nil, s.fault, s.served, s.buffered)
+		s.state, side(&s.client), side(&s.broker), flow(&s.requests), flow(&s.responses), s.exchanges.len(), s.lookup != nil, s.ending.protocolErr, s.seen.served, s.memory.buffered)
 }

@@ -50,7 +50,7 @@ func TestAcksZeroOutlastsTheEnd(t *testing.T) {
 		for how, leave := range map[string]func(*fakeSystem, *Server){
 			"drain": func(_ *fakeSystem, s *Server) { s.loops[0].drain() },
 			"handover": func(f *fakeSystem, s *Server) {
-				s.endpoints[0].tenure.end(f.now.Add(time.Minute))
+				s.endpoints[0].route.end(f.now.Add(time.Minute))
 				s.settle()
 			},
 		} {

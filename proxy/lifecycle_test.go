@@ -184,7 +184,7 @@ func TestClientResetsWhileTheBrokerReadsLate(t *testing.T) {
 	sender.Wait()
 	close(read)
 	got, taken := <-received, uint64(0)
-	onLoop(t, s.loops[0], func() { taken = s.loops[0].count.requestBytes })
+	onLoop(t, s.loops[0], func() { taken = s.loops[0].count.bytes[PeerClient] })
 	if got != taken {
 		t.Errorf("the broker got %d bytes of the %d that the proxy has taken", got, taken)
 	}

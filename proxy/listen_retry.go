@@ -66,15 +66,15 @@ func (s *Server) listen(e Endpoint) (net.Listener, error) {
 // Ready returns nil when every endpoint listens, else which does not. It may be called after
 // Start.
 func (s *Server) Ready() error {
-	var faults []error
+	var errs []error
 	s.changing.Lock()
 	defer s.changing.Unlock()
 	for _, e := range s.endpoints {
 		if e.socket.Addr() == nil {
-			faults = append(faults, fmt.Errorf("not listening on %s yet: an outgoing connection holds the port", e.Address))
+			errs = append(errs, fmt.Errorf("not listening on %s yet: an outgoing connection holds the port", e.Address))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // Accept waits for the port first.
@@ -195,7 +195,7 @@ func socketsAt(file string, wanted netip.Addr, port uint64) (connected, listenin
 }
 
 // kernelAddr reads an address as the kernel prints it: words of four bytes, each as a number of this
-// machine. What is none is the unspecified address.
+// machine. Invalid text gives the unspecified address.
 func kernelAddr(text string) netip.Addr {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b)%4 != 0 {

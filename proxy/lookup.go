@@ -34,6 +34,14 @@ type lookup struct {
 	received uint64
 }
 
+// lookupRequests are those of all lookups of a session.
+type lookupRequests struct {
+	// lastID is the correlation id of the last one.
+	lastID int32
+	// abandoned is how many of the next responses nobody waits for any more.
+	abandoned int
+}
+
 // largeFrame is the size from which a ListOffsets frame is worked on off the loop: some
 // thousand partitions, which take some milliseconds. Such a frame was collected, so its
 // bytes are not the loop's.
@@ -72,7 +80,7 @@ type listOffsetsRequest struct {
 // parse decides what becomes of the request. It may run off the loop.
 func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
 	r.version = codec.RequestVersion(frame)
-	if r.step, r.frame, r.machine, err = s.talk.ListOffsets(frame); err != nil {
+	if r.step, r.frame, r.machine, err = s.conversation.ListOffsets(frame); err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
 	return nil
@@ -112,19 +120,16 @@ func (s *session) work(f *flow, size int, do func() error, finish func() ([]byte
 	}
 	s.loop.unwait(&s.responses) // worked has it try again
 	s.requests.stall, s.responses.stall = stallMachine, stallMachine
-	s.working = int64(size) * f.cost()
-	s.loop.server.background(func() {
-		err := s.loop.server.recovered(func() error {
-			select {
-			case s.loop.server.heavy <- struct{}{}:
-				defer func() { <-s.loop.server.heavy }()
-				return do()
-			case <-s.ctx.Done():
-				return s.ctx.Err()
-			}
-		})
-		s.loop.post(func() { s.loop.guard(s, func() { s.worked(f, err, finish) }) })
-	})
+	s.memory.working = int64(size) * f.cost()
+	s.offLoop(0, func(ctx context.Context) error {
+		select {
+		case s.loop.server.heavy <- struct{}{}:
+			defer func() { <-s.loop.server.heavy }()
+			return do()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}, func(err error) { s.worked(f, err, finish) })
 	return nil, nil
 }
 
@@ -137,7 +142,7 @@ func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 		s.end(reasonShutdown, nil)
 		return
 	}
-	s.requests.stall, s.responses.stall, s.working = goes, goes, 0
+	s.requests.stall, s.responses.stall, s.memory.working = stallNone, stallNone, 0
 	if s.lookup != nil {
 		s.requests.stall = stallLookup
 	}
@@ -146,7 +151,7 @@ func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 		out, err = finish()
 	}
 	if err != nil {
-		s.fail(f, reasonOf(err), err)
+		s.fail(f, err)
 		if s.state == stateOpen {
 			s.advance(&s.responses) // those to requests before it are due
 		}
@@ -162,12 +167,12 @@ func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 // sendLookup sends a lookup request. It borrows the client's identity only in its client
 // id; the correlation id is ours.
 func (s *session) sendLookup(a pendingupload.Lookup) {
-	s.lookupID++
-	for s.exchanges.mayBe(s.lookupID) {
-		s.lookupID++
+	s.lookups.lastID++
+	for s.exchanges.mayBe(s.lookups.lastID) {
+		s.lookups.lastID++
 	}
-	codec.PutRequestCorrelationID(a.Frame, s.lookupID)
-	s.exchanges.push(exchange{correlationID: s.lookupID, key: a.Key, version: a.Version, handling: handleLookup, patient: a.Patient})
+	codec.PutRequestCorrelationID(a.Frame, s.lookups.lastID)
+	s.exchanges.push(exchange{correlationID: s.lookups.lastID, key: a.Key, version: a.Version, handling: handleLookup, patient: a.Patient})
 	s.broker.WriteOwned(a.Frame)
 }
 
@@ -187,8 +192,8 @@ func (s *session) requestVersions(frame []byte) error {
 
 // lookupResponse takes the response to a lookup request. What it returns goes to the client.
 func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
-	if s.abandoned > 0 {
-		s.abandoned--
+	if s.lookups.abandoned > 0 {
+		s.lookups.abandoned--
 		return nil, nil
 	}
 	s.lookup.heard = s.loop.now
@@ -200,7 +205,7 @@ func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
 			return nil
 		}, s.proceed)
 	}
-	if err := s.talk.Learn(e.version, frame); err != nil {
+	if err := s.conversation.Learn(e.version, frame); err != nil {
 		return nil, err
 	}
 	waiting := s.lookup.waiting
@@ -267,22 +272,9 @@ func (s *session) cachedStatuses(m *pendingupload.Machine) bool {
 
 // resolveStatuses looks the statuses up off the loop.
 func (s *session) resolveStatuses(topics []string) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.loop.server.opts.Load().RemoteStorageTimeout)
 	topics = slices.Clone(topics)
-	s.loop.server.background(func() {
-		defer cancel()
-		var known map[string]codec.RemoteStorage
-		err := s.loop.server.recovered(func() error {
-			known = s.endpoint.RemoteStorage.ResolveRemoteStorage(ctx, topics)
-			return nil
-		})
-		s.loop.post(func() { s.loop.guard(s, func() { s.resolved(known, err) }) })
-	})
-}
-
-// resolved is the end of resolveStatuses.
-func (s *session) resolved(known map[string]codec.RemoteStorage, err error) {
-	s.resume(err, func() ([]byte, error) {
+	var known map[string]codec.RemoteStorage
+	s.resolve(func(ctx context.Context) { known = s.endpoint.RemoteStorage.ResolveRemoteStorage(ctx, topics) }, func() ([]byte, error) {
 		s.lookup.machine.SetRemoteStorage(func(topic string) codec.RemoteStorage { return known[topic] })
 		return s.proceed()
 	})
@@ -290,28 +282,22 @@ func (s *session) resolved(known map[string]codec.RemoteStorage, err error) {
 
 // resolveUploads finds out off the loop what is uploaded.
 func (s *session) resolveUploads(m *pendingupload.Machine) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.loop.server.opts.Load().RemoteStorageTimeout)
-	s.loop.server.background(func() {
-		defer cancel()
-		var known []pendingupload.Uploaded
-		err := s.loop.server.recovered(func() error {
-			wanted, again := m.Wanted() // nothing changes the machine while it waits for this
-			if again {
-				known = s.endpoint.Uploads.ResolveCurrentUploads(ctx, wanted)
-			} else {
-				known = s.endpoint.Uploads.ResolveUploads(ctx, wanted)
-			}
-			return nil
-		})
-		s.loop.post(func() { s.loop.guard(s, func() { s.uploadsResolved(m, known, err) }) })
+	var known []pendingupload.Uploaded
+	s.resolve(func(ctx context.Context) {
+		wanted, again := m.Wanted() // nothing changes the machine while it waits for this
+		if again {
+			known = s.endpoint.Uploads.ResolveCurrentUploads(ctx, wanted)
+		} else {
+			known = s.endpoint.Uploads.ResolveUploads(ctx, wanted)
+		}
+	}, func() ([]byte, error) {
+		return s.work(&s.responses, len(known)*minRowBytes, func() error { return m.Take(known) }, s.proceed)
 	})
 }
 
-// uploadsResolved is the end of resolveUploads.
-func (s *session) uploadsResolved(m *pendingupload.Machine, known []pendingupload.Uploaded, err error) {
-	s.resume(err, func() ([]byte, error) {
-		return s.work(&s.responses, len(known)*minRowBytes, func() error { return m.Take(known) }, s.proceed)
-	})
+// resolve runs find off the loop, and resumes the lookup with proceed.
+func (s *session) resolve(find func(context.Context), proceed func() ([]byte, error)) {
+	s.offLoop(s.opts().RemoteStorageTimeout, func(ctx context.Context) error { find(ctx); return nil }, func(err error) { s.resume(err, proceed) })
 }
 
 // resume goes on with a lookup after something was found out off the loop. err is that of
@@ -340,7 +326,7 @@ func (s *session) resume(err error, proceed func() ([]byte, error)) {
 // report counts a request whose response is complete, and passes on what it proved.
 func (s *session) report(m *pendingupload.Machine) {
 	s.loop.count.responses[keyPlace(codec.KeyListOffsets)]++
-	if s.traced {
+	if s.names.traced {
 		s.trace(func(line []byte) []byte {
 			return codec.AppendResponseTrace(line, codec.KeyListOffsets, s.lookup.version, m.Response())
 		})
@@ -352,8 +338,8 @@ func (s *session) report(m *pendingupload.Machine) {
 		return
 	}
 	r := m.Report()
-	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.came)
-	s.talk.PendingUploadDone(r)
+	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.input.at)
+	s.conversation.PendingUploadDone(r)
 	s.observeTiered(m)
 }
 

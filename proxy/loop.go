@@ -181,7 +181,7 @@ func (l *loop) guard(s *session, f func()) {
 		l.watch.end()
 	}()
 	f()
-	s.rest()
+	s.afterWork()
 }
 
 // tick runs about once a second: deadlines, and the counters that metrics show.

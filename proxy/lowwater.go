@@ -45,14 +45,14 @@ func (p *pace) observe(now time.Duration, received uint64) {
 // segment, and its size field says how many bytes must follow. The mark is never above that, so
 // the last byte of a frame always wakes the loop.
 func (f *flow) lowWater() int {
-	f.pace.observe(f.came, f.received)
-	streaming := (f.part == partPass || f.part == partWalk) && f.stall == goes && len(f.carry) == 0
+	f.input.pace.observe(f.input.at, f.input.bytes)
+	streaming := (f.frame.part == partPass || f.frame.part == partWalk) && f.stall == stallNone && len(f.carry) == 0
 	// A mark may enlarge the receive buffer, which is not for clients that the broker has not accepted.
-	if !streaming || !f.splicable(f.left) || f.slow || !f.session.authenticated {
+	if !streaming || !f.splicable(f.frame.left) || f.frame.slow || !f.session.seen.authenticated {
 		return 0
 	}
 	if !f.from.CanRead() {
-		f.pace.since, f.pace.received = f.came, f.received
+		f.input.pace.since, f.input.pace.received = f.input.at, f.input.bytes
 	}
-	return int(min(f.left, f.pace.limit()))
+	return int(min(f.frame.left, f.input.pace.limit()))
 }

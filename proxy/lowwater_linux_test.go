@@ -40,7 +40,7 @@ func TestLargeFramesWakeRarely(t *testing.T) {
 		f, s, client, broker := oneSession(t, 4<<20)
 		s.loops[0].watch.clock = func() time.Duration { return 1 } // bytes take no time
 		se := only(s.loops[0])
-		se.requests.pace.bytes, se.responses.pace.bytes = tt.mark, tt.mark
+		se.requests.input.pace.bytes, se.responses.input.pace.bytes = tt.mark, tt.mark
 		pass := func(from, to *fakeSocket, frame []byte, want uint64) {
 			t.Helper()
 			before := s.loops[0].events

@@ -5,8 +5,6 @@ package proxy
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -82,21 +80,16 @@ func (a *account) add(n int64) {
 // collected then, which does not change meanwhile.
 func (a *account) countWaiting(f *flow, n int64) {
 	if n > 0 {
-		f.waitsBegun = f.large()
+		f.wait.begun = f.large()
 	}
 	a.waiting.Add(n)
-	if f.waitsBegun {
+	if f.wait.begun {
 		a.begun.Add(n)
 	}
 }
 
 // look wakes the reclaimer.
-func (a *account) look() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
+func (a *account) look() { notify(a.wake) }
 
 // reclaim lets flows that wait for room go on, and closes sessions where there is none.
 func (s *Server) reclaim() {
@@ -114,87 +107,70 @@ func (s *Server) reclaim() {
 func (s *Server) makeRoom() {
 	demanded := s.account.demanded.Swap(false)
 	if demanded {
-		_ = s.onLoops(s.ctx, (*loop).goOn) // there may be room by now
+		_ = s.onLoops(s.ctx, (*loop).resumeWaiting) // there may be room by now
 	}
 	total := s.account.total.Load()
 	if total > s.account.limit.Load() || demanded && s.account.waiting.Load() > 0 {
 		s.evict(max(total-s.account.forFrames(), s.account.limit.Load()/8))
 	}
-	_ = s.onLoops(s.ctx, (*loop).goOn) // reclaim ends with the server
+	_ = s.onLoops(s.ctx, (*loop).resumeWaiting) // reclaim ends with the server
 }
 
-// onLoops runs f on every loop and waits for all. The error is that of ctx, or says that the
-// server was closed, where either ends first.
-func (s *Server) onLoops(ctx context.Context, f func(*loop)) error {
-	ran := make(chan struct{}, len(s.loops))
-	for _, l := range s.loops {
-		l.post(func() {
-			defer func() { ran <- struct{}{} }()
-			f(l)
-		})
-	}
-	for range s.loops {
-		select {
-		case <-ran:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-s.ctx.Done():
-			return errors.New("the proxy was closed")
-		}
-	}
-	return nil
-}
-
-// holder is a session that keeps memory.
-type holder struct {
+// candidate is a session that may be closed for others.
+type candidate struct {
 	session *session
 	bytes   int64
 	// active and event are when the session had its last event: the tick before it, and its
 	// number on the session's loop.
 	active time.Time
 	event  uint64
+	idle   bool
 }
 
-// magnitude is what counts of a holder's size: a factor of two makes a difference, and what
+// magnitude is what counts of a candidate's size: a factor of two makes a difference, and what
 // two reads bring none.
-func (h holder) magnitude() int { return bits.Len64(uint64(max(h.bytes, 2*bufferSize))) }
+func (h candidate) magnitude() int { return bits.Len64(uint64(max(h.bytes, 2*bufferSize))) }
 
-// evict closes the sessions that keep most until enough bytes are free.
-func (s *Server) evict(enough int64) {
-	all := make([][]holder, len(s.loops))
-	if s.onLoops(s.ctx, func(l *loop) { all[slices.Index(s.loops, l)] = l.holders(enough) }) != nil {
+// closeSessions ends the sessions that pick selects from all for which eligible is true. Each loop
+// picks among its own first.
+func (s *Server) closeSessions(eligible func(*session) bool, pick func([]candidate) []candidate, why reason, explain func(*session) error) {
+	byLoop := make([][]candidate, len(s.loops))
+	if s.onLoops(s.ctx, func(l *loop) {
+		var own []candidate
+		for se := range l.sessions {
+			if eligible(se) {
+				own = append(own, candidate{se, se.memory.buffered, se.times.lastActive, se.times.lastEvent, se.idle()})
+			}
+		}
+		byLoop[slices.Index(s.loops, l)] = pick(own)
+	}) != nil {
 		return
 	}
-	closing := map[*loop][]*session{}
-	for _, h := range largest(slices.Concat(all...), enough) {
-		closing[h.session.loop] = append(closing[h.session.loop], h.session)
-	}
-	_ = s.onLoops(s.ctx, func(l *loop) { // reclaim ends with the server
-		for _, session := range closing[l] {
-			l.guard(session, func() {
-				session.end(reasonBufferFull, fmt.Errorf("%w: the session kept %d of %d bytes (max_buffered_bytes is %d), among the most of all",
-					errBufferFull, session.buffered, s.account.total.Load(), s.account.limit.Load()))
-			})
+	picked := pick(slices.Concat(byLoop...))
+	_ = s.onLoops(s.ctx, func(l *loop) { // an error: the server is closing all of them
+		for _, c := range picked {
+			if c.session.loop == l {
+				l.guard(c.session, func() { c.session.end(why, explain(c.session)) })
+			}
 		}
 	})
 }
 
-// holders returns the loop's sessions that keep most, enough bytes together.
-func (l *loop) holders(enough int64) []holder {
-	var all []holder
-	for s := range l.sessions {
-		if s.buffered >= minEvicted {
-			all = append(all, holder{s, s.buffered, s.lastActive, s.lastEvent})
-		}
-	}
-	return largest(all, enough)
+// evict closes the sessions that keep most until enough bytes are free.
+func (s *Server) evict(enough int64) {
+	s.closeSessions(func(se *session) bool { return se.memory.buffered >= minEvicted },
+		func(all []candidate) []candidate { return largest(all, enough) },
+		reasonBufferFull, func(se *session) error {
+			return fmt.Errorf("%w: the session was one of the largest, with %d of %d bytes (max_buffered_bytes is %d)",
+				errBufferFull, se.memory.buffered, s.account.total.Load(), s.account.limit.Load())
+		})
 }
 
 // largest returns the first of all, in the order in which they are closed, that keep
 // enough bytes together. Sizes count by their magnitude only: of two that keep about as much
 // the one that was active last is spared.
-func largest(all []holder, enough int64) []holder {
-	slices.SortFunc(all, func(a, b holder) int {
+func largest(all []candidate, enough int64) []candidate {
+	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(b.magnitude(), a.magnitude()), a.active.Compare(b.active), cmp.Compare(a.event, b.event))
 	})
 	for i, h := range all {
@@ -205,10 +181,17 @@ func largest(all []holder, enough int64) []holder {
 	return all
 }
 
+// memoryWait describes a flow in stallMemory.
+type memoryWait struct {
+	since time.Time
+	// begun: it counts in account.begun.
+	begun bool
+}
+
 // wait has a flow wait for room.
 func (l *loop) wait(f *flow) {
 	f.stall = stallMemory
-	f.waitsSince = l.server.sys.now()
+	f.wait.since = l.server.sys.now()
 	l.waiting = append(l.waiting, f)
 	l.count.memoryWaits++
 	l.server.account.countWaiting(f, 1)
@@ -222,20 +205,20 @@ func (l *loop) unwait(f *flow) {
 	}
 }
 
-// goOn has flows that wait for room try again.
-func (l *loop) goOn() {
+// resumeWaiting has flows that wait for room try again.
+func (l *loop) resumeWaiting() {
 	waiting := l.waiting
 	l.waiting = nil
 	for _, f := range waiting {
-		s, since, had := f.session, f.waitsSince, cap(f.partial)
+		s, since, had := f.session, f.wait.since, cap(f.frame.partial)
 		l.server.account.countWaiting(f, -1)
 		if s.state == stateEnded || f.stall != stallMemory {
 			continue
 		}
-		f.stall = goes
+		f.stall = stallNone
 		l.guard(s, func() { s.advance(f) })
-		if f.stall == stallMemory && cap(f.partial) == had {
-			f.waitsSince = since // it got nothing
+		if f.stall == stallMemory && cap(f.frame.partial) == had {
+			f.wait.since = since // it got nothing
 		}
 	}
 }
@@ -243,10 +226,32 @@ func (l *loop) goOn() {
 // demand has room made for flows that have waited too long.
 func (l *loop) demand(now time.Time) {
 	for _, f := range l.waiting {
-		if now.Sub(f.waitsSince) >= memoryPatience {
+		if now.Sub(f.wait.since) >= memoryPatience {
 			l.server.account.demanded.Store(true)
 			l.server.account.look()
 			return
 		}
+	}
+}
+
+// usage is a session's part of the account, in bytes.
+type usage struct {
+	// buffered is all of it. working is the part for a frame that is processed off the loop.
+	buffered, working int64
+}
+
+// account keeps the session's part of the account right.
+func (s *session) account() {
+	now := int64(s.client.Memory()+s.broker.Memory()) + s.exchanges.memory() + s.memory.working
+	for _, f := range []*flow{&s.requests, &s.responses} {
+		now += int64(cap(f.carry)) + int64(cap(f.frame.partial))*f.cost()
+	}
+	if s.lookup != nil {
+		now += s.lookup.size
+	}
+	if now != s.memory.buffered {
+		changed := now - s.memory.buffered
+		s.memory.buffered = now
+		s.loop.server.account.add(changed)
 	}
 }

@@ -85,10 +85,10 @@ func TestLargeRequestBeforeAuthentication(t *testing.T) {
 	mustWrite(t, early, big)
 	_ = ending(t, early)
 	oneLine(t, j, "session closed: a frame that must be changed is larger than max_held_bytes",
-		"1001 bytes before the broker has accepted any request of the client but SASL's; max_unauthenticated_bytes is 1000")
+		"1001 bytes from a client that is not authenticated yet; max_unauthenticated_bytes is 1000")
 	late := greet(t, s)
 	mustWrite(t, late, big)
-	awaitSession(t, s, "the frame is being collected", func(se *session) bool { return se.requests.left > 0 && se.requests.part == partHold })
+	awaitSession(t, s, "the frame is being collected", func(se *session) bool { return se.requests.frame.left > 0 && se.requests.frame.part == partHold })
 }
 
 // Clients that announce large frames and stop a few bytes before their end cannot keep
@@ -136,7 +136,7 @@ func TestFrameWaitsForRoom(t *testing.T) {
 		func(o *Options) { o.MaxBufferedBytes = int64(len(frame)) * 4 })
 	first := connect(t, s)
 	mustWrite(t, first, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
-	awaitSession(t, s, "a frame is being collected", func(se *session) bool { return len(se.responses.partial) == p.cut })
+	awaitSession(t, s, "a frame is being collected", func(se *session) bool { return len(se.responses.frame.partial) == p.cut })
 	second := connect(t, s)
 	mustWrite(t, second, request(apiVersionsKey, 3, 1, 0, 1, 1, 0))
 	await(t, "the second waits", func() bool { return s.account.waiting.Load() == 1 })
@@ -160,7 +160,7 @@ func TestSmallFrameNeedsNoRoom(t *testing.T) {
 	defer s.account.total.Add(-others)
 	small := pendingRequest(2, 1)
 	mustWrite(t, c, small[:20])
-	awaitSession(t, s, "half of it has come", func(se *session) bool { return len(se.requests.partial)+len(se.requests.carry) == 20 })
+	awaitSession(t, s, "half of it has come", func(se *session) bool { return len(se.requests.frame.partial)+len(se.requests.carry) == 20 })
 	mustWrite(t, c, small[20:])
 	awaitSession(t, s, "the lookups are under way", func(se *session) bool { return se.lookup != nil && se.exchanges.len() == 4 })
 }
@@ -189,7 +189,7 @@ func TestWaitingIsCountedOnce(t *testing.T) {
 	list := pendingRequest(5, 12_000)
 	mustWrite(t, c, list[:len(list)-1])
 	awaitSession(t, s, "both frames are being collected", func(se *session) bool {
-		return len(se.responses.partial) == 200_000 && len(se.requests.partial) == len(list)-1
+		return len(se.responses.frame.partial) == 200_000 && len(se.requests.frame.partial) == len(list)-1
 	})
 	others := s.account.forFrames() - s.account.total.Load()
 	s.account.total.Add(others)
@@ -322,13 +322,13 @@ func TestManySmallBacklogs(t *testing.T) {
 // longest ago; and no more than needed.
 func TestLargest(t *testing.T) {
 	at := func(minute int) time.Time { return time.Date(2026, 1, 1, 0, minute, 0, 0, time.UTC) }
-	all := []holder{
-		{nil, 5000, at(1), 1},
-		{nil, 70_000, at(9), 9},
-		{nil, 9_000_000, at(9), 9},
-		{nil, 100_000, at(3), 4},
-		{nil, 8_500_000, at(2), 2},
-		{nil, 90_000, at(3), 3},
+	all := []candidate{
+		{bytes: 5000, active: at(1), event: 1},
+		{bytes: 70_000, active: at(9), event: 9},
+		{bytes: 9_000_000, active: at(9), event: 9},
+		{bytes: 100_000, active: at(3), event: 4},
+		{bytes: 8_500_000, active: at(2), event: 2},
+		{bytes: 90_000, active: at(3), event: 3},
 	}
 	for _, c := range []struct {
 		enough int64
@@ -340,7 +340,7 @@ func TestLargest(t *testing.T) {
 		{1 << 40, []int64{8_500_000, 9_000_000, 5000, 90_000, 100_000, 70_000}},
 	} {
 		var got []int64
-		for _, h := range largest(append([]holder(nil), all...), c.enough) {
+		for _, h := range largest(append([]candidate(nil), all...), c.enough) {
 			got = append(got, h.bytes)
 		}
 		if fmt.Sprint(got) != fmt.Sprint(c.want) {
@@ -370,7 +370,7 @@ func progressCases() []progressCase {
 	return []progressCase{
 		{"half of a request that is collected", func(t *testing.T) (*Server, *net.TCPConn, *journal) {
 			s, c, j := half(t, newBroker(t, silence).dial, pendingRequest(1, 1000)[:5000])
-			awaitSession(t, s, "it is being collected", func(se *session) bool { return len(se.requests.partial) == 5000 })
+			awaitSession(t, s, "it is being collected", func(se *session) bool { return len(se.requests.frame.partial) == 5000 })
 			return s, c, j
 		}, "no_progress", "the client sent less than 65536 bytes of an incomplete frame within 30s", "reset"},
 		{"half of a head", func(t *testing.T) (*Server, *net.TCPConn, *journal) {
@@ -384,7 +384,7 @@ func progressCases() []progressCase {
 				_, _ = c.Write(metadataResponse(1, 3, "broker-3.internal", 29092)[:20])
 				silence(c)
 			}).dial, request(3, 1, 1))
-			awaitSession(t, s, "it is being collected", func(se *session) bool { return len(se.responses.partial)+len(se.responses.carry) == 20 })
+			awaitSession(t, s, "it is being collected", func(se *session) bool { return len(se.responses.frame.partial)+len(se.responses.carry) == 20 })
 			return s, c, j
 		}, "no_progress", "the broker sent less than 65536 bytes of an incomplete frame within 30s", "end"},
 		{"a collected response that is not read", func(t *testing.T) (*Server, *net.TCPConn, *journal) {
@@ -446,7 +446,7 @@ func TestProgressIsMade(t *testing.T) {
 	for at, i := 0, 1; at < len(req)-(64<<10); i++ {
 		mustWrite(t, c, req[at:at+64<<10])
 		at += 64 << 10
-		awaitSession(t, s, "it has come", func(se *session) bool { return len(se.requests.partial)+len(se.requests.carry) == at })
+		awaitSession(t, s, "it has come", func(se *session) bool { return len(se.requests.frame.partial)+len(se.requests.carry) == at })
 		tickAfter(t, s, time.Duration(i)*29*time.Second)
 	}
 	awaitSessions(t, s, 1)
@@ -497,7 +497,7 @@ func TestHalfOfAFrameIsIdle(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, silence).dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.IdleTimeout = time.Hour })
 	c := connect(t, s)
 	mustWrite(t, c, produce(3, 1, 0, nil, nil, make([]byte, 10_000))[:5000])
-	awaitSession(t, s, "half of the frame has passed", func(se *session) bool { return se.requests.left > 0 })
+	awaitSession(t, s, "half of the frame has passed", func(se *session) bool { return se.requests.frame.left > 0 })
 	tickAfter(t, s, 59*time.Minute)
 	awaitSessions(t, s, 1)
 	tickAfter(t, s, 2*time.Hour)
@@ -542,7 +542,7 @@ func TestBadFrameAndSilentBroker(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, silence).dial, rewrite.Rules{}, loggingTo(j))
 	c := connect(t, s)
 	mustWrite(t, c, append(request(30, 1, 1), sized(-1)...))
-	awaitSession(t, s, "the bad frame was seen", func(se *session) bool { return se.fault != nil })
+	awaitSession(t, s, "the bad frame was seen", func(se *session) bool { return se.ending.protocolErr != nil })
 	tickAfter(t, s, 29*time.Second)
 	awaitSessions(t, s, 1)
 	tickAfter(t, s, time.Minute)
@@ -558,7 +558,7 @@ func TestBadFrameAndClientThatLeaves(t *testing.T) {
 			s := newServerWithoutTicks(t, newBroker(t, silence).dial, rewrite.Rules{})
 			c := connect(t, s)
 			mustWrite(t, c, append(append(request(30, 1, 1), sized(-1)...), make([]byte, 1000)...))
-			awaitSession(t, s, "the bad frame was seen", func(se *session) bool { return se.fault != nil })
+			awaitSession(t, s, "the bad frame was seen", func(se *session) bool { return se.ending.protocolErr != nil })
 			leave(c)
 			awaitSessions(t, s, 0)
 		})

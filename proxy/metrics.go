@@ -27,8 +27,9 @@ type counts struct {
 	requests, responses [maxKeys + 1]uint64
 	// unknownKeys and unknownVersions are requests that are newer than this release.
 	unknownKeys, unknownVersions uint64
-	requestBytes, responseBytes  uint64
 	memoryWaits                  uint64
+	// bytes are those received, by sender.
+	bytes [peers]uint64
 	// stalls are, by side, sessions that have stalled, stalled those that are stalled now
 	// minus those that were at the last tick.
 	stalls  [peers]uint64
@@ -98,97 +99,76 @@ type metrics struct {
 	listeners map[string]*listenerCounts
 
 	registerer prometheus.Registerer
-	sessions   *prometheus.GaugeVec
-	opened     *prometheus.CounterVec
-	ended      *prometheus.CounterVec
-	frames     *prometheus.CounterVec
-	unknown    *prometheus.CounterVec
-	latencies  *latencies
-	lag        prometheus.Histogram
-	stalls     *prometheus.CounterVec
-	stalled    *prometheus.GaugeVec
-	long       *prometheus.GaugeVec
-	bytes      *prometheus.CounterVec
-	unmapped   *prometheus.CounterVec
-	lookups    lookupMetrics
-	replicas   *replicaDecisions
-	refused    *prometheus.CounterVec
-	delayed    prometheus.Counter
-	buffered   prometheus.GaugeFunc
-	handshakes prometheus.GaugeFunc
-	pending    prometheus.GaugeFunc
-	unaccepted *prometheus.CounterVec
-	pipes      prometheus.Gauge
-	unspliced  prometheus.Counter
-	waits      prometheus.Counter
-	waiting    prometheus.GaugeFunc
-	unbound    prometheus.GaugeFunc
-	limit      prometheus.GaugeFunc
-	events     *prometheus.CounterVec
-	calls      *prometheus.CounterVec
+	all        []prometheus.Collector
+
+	opened, ended, refused, unaccepted   *prometheus.CounterVec
+	frames, bytes, unknown, unmapped     *prometheus.CounterVec
+	stalls, events, calls                *prometheus.CounterVec
+	sessions, stalled, long              *prometheus.GaugeVec
+	delayed, unspliced, waits            prometheus.Counter
+	buffered, handshakes, pending, limit prometheus.GaugeFunc
+	pipes                                prometheus.Gauge
+	lag                                  prometheus.Histogram
+	latencies                            *latencies
+	lookups                              lookupMetrics
+	replicas                             *replicaDecisions
+}
+
+// track adds a metric to those that are registered.
+func track[C prometheus.Collector](m *metrics, c C) C {
+	m.all = append(m.all, c)
+	return c
 }
 
 // newMetrics makes the metrics and registers them where a registerer is given.
 func newMetrics(s *Server) (*metrics, error) {
-	counter := func(name, help string) prometheus.CounterOpts {
-		return prometheus.CounterOpts{Namespace: "tiergate", Name: name, Help: help}
-	}
 	m := &metrics{
-		registerer: s.opts.Load().Registerer,
-		listeners:  map[string]*listenerCounts{},
-		sessions: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "tiergate", Name: "sessions", Help: "Sessions that are open now: a client connection and its broker connection.",
-		}, []string{"listener"}),
-		opened: prometheus.NewCounterVec(counter("sessions_opened_total", "Client connections that were accepted."), []string{"listener"}),
-		ended:  prometheus.NewCounterVec(counter("sessions_ended_total", "Sessions that ended, by reason."), []string{"reason"}),
-		frames: prometheus.NewCounterVec(counter("frames_total",
-			"Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count."), []string{"api", "direction"}),
-		unknown: prometheus.NewCounterVec(counter("unknown_requests_total",
-			"Requests with an API key or version that is newer than this release of tiergate. They pass like all others."), []string{"unknown"}),
-		latencies: newLatencies(),
-		lag: prometheus.NewHistogram(latencyOpts("loop_lag_seconds",
-			"Time that an event loop takes to begin something new, measured once a second for each loop. It grows when the CPU time is not enough.")),
-		stalls: prometheus.NewCounterVec(counter("stalls_total",
-			"Times that a client or broker stopped reading: it read nothing for a second or two although bytes were pending."), []string{"side"}),
-		stalled: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "tiergate", Name: "stalled_sessions", Help: "Sessions whose client or broker has stopped reading for now.",
-		}, []string{"side"}),
-		long: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: "tiergate", Name: "long_stalled_sessions", Help: "Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.",
-		}, []string{"side"}),
-		lookups:  newLookupMetrics(),
-		replicas: newReplicaDecisions(),
-		bytes:    prometheus.NewCounterVec(counter("received_bytes_total", "Bytes received: requests from clients, responses from brokers."), []string{"direction"}),
-		unmapped: prometheus.NewCounterVec(counter("unmapped_nodes_total", "Broker addresses in responses whose node has no address on the listener."), []string{"listener"}),
+		registerer: s.opts.Load().Registerer, listeners: map[string]*listenerCounts{},
+		latencies: newLatencies(), lookups: newLookupMetrics(), replicas: newReplicaDecisions(),
 	}
-	m.refused = prometheus.NewCounterVec(counter("connections_refused_total", "Client connections that got no session: a limit, or a failed handshake."), []string{"reason"})
-	m.buffered = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "buffered_bytes", Help: "Memory that sessions keep, bounded by max_buffered_bytes: incomplete frames, rewritten copies, pending output, lookups.",
-	}, func() float64 { return float64(s.account.total.Load()) })
-	m.waits = prometheus.NewCounter(counter("memory_waits_total", "Times that reading stopped because max_buffered_bytes had no room for the next piece of a frame."))
-	m.waiting = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "memory_waiting", Help: "Connections that are not read now because max_buffered_bytes has no room.",
-	}, func() float64 { return float64(s.account.waiting.Load()) })
-	m.delayed = prometheus.NewCounter(counter("connections_delayed_total", "Client connections that waited because of the accept rate."))
-	m.handshakes = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "handshakes", Help: "TLS handshakes of clients that are being computed; those that wait for their client do not count.",
-	}, func() float64 { return float64(s.pending.turns.taken()) })
-	m.pending = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "pending_connections", Help: "Client connections that have no session yet: their PROXY protocol header or TLS handshake is not complete.",
-	}, func() float64 { return float64(s.pending.count()) })
-	m.unaccepted = prometheus.NewCounterVec(counter("accept_failures_total", "Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile."), []string{"reason"})
-	m.pipes = prometheus.NewGauge(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "pipes", Help: "Kernel pipes that are open now, for large frames to pass without being copied.",
-	})
-	m.unbound = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "unbound_ports", Help: "Configured ports that tiergate does not listen on yet, because an outgoing connection of this machine holds them.",
-	}, func() float64 { return float64(s.unbound.Load()) })
-	m.limit = prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "sessions_limit", Help: "The maximum number of sessions: limits.max_sessions or what ulimit -n allows, whichever is less; 0: no limit.",
-	}, func() float64 { return float64(s.admission.limit()) })
-	m.unspliced = prometheus.NewCounter(counter("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left."))
-	m.events = prometheus.NewCounterVec(counter("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done."), []string{"outcome"})
-	m.calls = prometheus.NewCounterVec(counter("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted."), []string{"call"})
+	m.all = []prometheus.Collector{m.latencies, m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.replicas.partitions}
+	gauge := func(name, help string) prometheus.GaugeOpts {
+		return prometheus.GaugeOpts{Namespace: "tiergate", Name: name, Help: help}
+	}
+	gauges := func(name, help string, labels ...string) *prometheus.GaugeVec {
+		return track(m, prometheus.NewGaugeVec(gauge(name, help), labels))
+	}
+	counters := func(name, help string, labels ...string) *prometheus.CounterVec {
+		return track(m, prometheus.NewCounterVec(prometheus.CounterOpts(gauge(name, help)), labels))
+	}
+	m.lag = track(m, prometheus.NewHistogram(latencyOpts("loop_lag_seconds",
+		"Time that an event loop takes to begin something new, measured once a second for each loop. It grows when the CPU time is not enough.")))
+	m.sessions = gauges("sessions", "Sessions that are open now: a client connection and its broker connection.", "listener")
+	m.opened = counters("sessions_opened_total", "Client connections that were accepted.", "listener")
+	m.ended = counters("sessions_ended_total", "Sessions that ended, by reason.", "reason")
+	m.frames = counters("frames_total", "Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count.", "api", "direction")
+	m.unknown = counters("unknown_requests_total", "Requests with an API key or version that is newer than this release of tiergate. They pass like all others.", "unknown")
+	m.stalls = counters("stalls_total",
+		"Times that a client or broker stopped reading: it read nothing for a second or two although bytes were pending.", "side")
+	m.stalled = gauges("stalled_sessions", "Sessions whose client or broker has stopped reading for now.", "side")
+	m.long = gauges("long_stalled_sessions", "Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.", "side")
+	m.bytes = counters("received_bytes_total", "Bytes received: requests from clients, responses from brokers.", "direction")
+	m.unmapped = counters("unmapped_nodes_total", "Broker addresses in responses whose node has no address on the listener.", "listener")
+	m.refused = counters("connections_refused_total", "Client connections that got no session: a limit, or a failed handshake.", "reason")
+	m.buffered = track(m, prometheus.NewGaugeFunc(gauge("buffered_bytes", "Memory that sessions keep, bounded by max_buffered_bytes: incomplete frames, rewritten copies, pending output, lookups."),
+		func() float64 { return float64(s.account.total.Load()) }))
+	m.waits = counters("memory_waits_total", "Times that reading stopped because max_buffered_bytes had no room for the next piece of a frame.").WithLabelValues()
+	track(m, prometheus.NewGaugeFunc(gauge("memory_waiting", "Connections that are not read now because max_buffered_bytes has no room."),
+		func() float64 { return float64(s.account.waiting.Load()) }))
+	m.delayed = counters("connections_delayed_total", "Client connections that waited because of the accept rate.").WithLabelValues()
+	m.handshakes = track(m, prometheus.NewGaugeFunc(gauge("handshakes", "TLS handshakes of clients that are being computed; those that wait for their client do not count."),
+		func() float64 { return float64(s.pending.slots.taken()) }))
+	m.pending = track(m, prometheus.NewGaugeFunc(gauge("pending_connections", "Client connections that have no session yet: their PROXY protocol header or TLS handshake is not complete."),
+		func() float64 { return float64(s.pending.count()) }))
+	m.unaccepted = counters("accept_failures_total", "Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile.", "reason")
+	m.pipes = gauges("pipes", "Kernel pipes that are open now, for large frames to pass without being copied.").WithLabelValues()
+	track(m, prometheus.NewGaugeFunc(gauge("unbound_ports", "Configured ports that tiergate does not listen on yet, because an outgoing connection of this machine holds them."),
+		func() float64 { return float64(s.unbound.Load()) }))
+	m.limit = track(m, prometheus.NewGaugeFunc(gauge("sessions_limit", "The maximum number of sessions: limits.max_sessions or what ulimit -n allows, whichever is less; 0: no limit."),
+		func() float64 { return float64(s.admission.limit()) }))
+	m.unspliced = counters("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left.").WithLabelValues()
+	m.events = counters("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done.", "outcome")
+	m.calls = counters("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted.", "call")
 	m.touch()
 	return m, m.register()
 }
@@ -200,35 +180,12 @@ func (m *metrics) touch() {
 	}
 	for _, direction := range []string{directionRequests, directionResponses} {
 		m.frames.WithLabelValues(placeName(int(codec.KeyApiVersions)), direction)
-		m.bytes.WithLabelValues(direction)
 	}
-	for _, what := range []string{"api_key", "api_version"} {
-		m.unknown.WithLabelValues(what)
-	}
-	for p := range peers {
-		m.stalls.WithLabelValues(p.String())
-		m.stalled.WithLabelValues(p.String())
-		m.long.WithLabelValues(p.String())
-	}
-	for _, outcome := range []string{"used", "useless"} {
-		m.events.WithLabelValues(outcome)
-	}
-	for _, call := range []string{"control", "read", "write", "splice"} {
-		m.calls.WithLabelValues(call)
-	}
+	m.add(&counts{})
 	m.unaccepted.WithLabelValues("local_shortage")
 	m.unaccepted.WithLabelValues("other")
 	for _, why := range refusals {
 		m.refused.WithLabelValues(why)
-	}
-}
-
-// collectors lists all metrics.
-func (m *metrics) collectors() []prometheus.Collector {
-	return []prometheus.Collector{
-		m.sessions, m.opened, m.ended, m.frames, m.bytes, m.unmapped, m.unknown, m.latencies, m.lag, m.stalls, m.stalled, m.long,
-		m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.replicas.partitions, m.refused, m.delayed, m.buffered,
-		m.handshakes, m.pending, m.unaccepted, m.pipes, m.unspliced, m.waits, m.waiting, m.unbound, m.limit, m.events, m.calls,
 	}
 }
 
@@ -237,7 +194,7 @@ func (m *metrics) register() error {
 		return nil
 	}
 	var errs []error
-	for _, c := range m.collectors() {
+	for _, c := range m.all {
 		errs = append(errs, m.registerer.Register(c))
 	}
 	return errors.Join(errs...)
@@ -247,7 +204,7 @@ func (m *metrics) unregister() {
 	if m.registerer == nil {
 		return
 	}
-	for _, c := range m.collectors() {
+	for _, c := range m.all {
 		m.registerer.Unregister(c)
 	}
 }
@@ -268,8 +225,8 @@ func (m *metrics) add(c *counts) {
 	}
 	m.unknown.WithLabelValues("api_key").Add(float64(c.unknownKeys))
 	m.unknown.WithLabelValues("api_version").Add(float64(c.unknownVersions))
-	m.bytes.WithLabelValues(directionRequests).Add(float64(c.requestBytes))
-	m.bytes.WithLabelValues(directionResponses).Add(float64(c.responseBytes))
+	m.bytes.WithLabelValues(directionRequests).Add(float64(c.bytes[PeerClient]))
+	m.bytes.WithLabelValues(directionResponses).Add(float64(c.bytes[PeerBroker]))
 	for p := range peers {
 		m.stalls.WithLabelValues(p.String()).Add(float64(c.stalls[p]))
 		m.stalled.WithLabelValues(p.String()).Add(float64(c.stalled[p]))

@@ -380,7 +380,7 @@ func (w *world) seat(addr *net.TCPAddr) bool {
 	limit, displaced := w.server.admission.max, 0
 	full := limit > 0 && len(before) == limit
 	var err error
-	w.inline(func() { err = w.server.seat(addr) })
+	w.inline(func() { err = w.server.admit(addr) })
 	for s, wasIdle := range before {
 		if s.state != stateEnded {
 			continue
@@ -919,19 +919,19 @@ func (w *world) check() {
 	}
 	var sum int64
 	for s := range w.loop.sessions {
-		sum += s.buffered
-		kept := int64(len(s.requests.carry) + len(s.responses.carry) + len(s.requests.partial) + len(s.responses.partial) + s.client.Unsent() + s.broker.Unsent())
+		sum += s.memory.buffered
+		kept := int64(len(s.requests.carry) + len(s.responses.carry) + len(s.requests.frame.partial) + len(s.responses.frame.partial) + s.client.Unsent() + s.broker.Unsent())
 		kept += int64(s.client.State().ReadAhead + s.broker.State().ReadAhead)
 		if s.lookup != nil {
 			kept += int64(len(s.lookup.waiting))
-			if m := s.lookup.machine; m != nil && s.working == 0 {
+			if m := s.lookup.machine; m != nil && s.memory.working == 0 {
 				kept += m.Size() / 2
 			}
 		}
 		w.checkMark(&s.requests)
 		w.checkMark(&s.responses)
-		if s.buffered < kept {
-			w.fail("%s keeps %d bytes and accounts for %d", s.peer, kept, s.buffered)
+		if s.memory.buffered < kept {
+			w.fail("%s keeps %d bytes and accounts for %d", s.peer, kept, s.memory.buffered)
 		}
 	}
 	if total := w.server.account.total.Load(); total != sum {
@@ -961,7 +961,7 @@ func (w *world) check() {
 // checkMark checks that a flow waits for no more bytes than its frame still has. Ticks would hide that.
 func (w *world) checkMark(f *flow) {
 	if socket := w.os.socks[f.from.State().Descriptor]; socket != nil && !f.from.CanRead() && !f.from.Ended() {
-		if left := max(0, f.left-int64(len(f.carry))); int64(socket.lowWater) > left {
+		if left := max(0, f.frame.left-int64(len(f.carry))); int64(socket.lowWater) > left {
 			w.fail("%s waits for %d bytes, its frame has %d more", f.session.peer, socket.lowWater, left)
 		}
 	}
@@ -1018,11 +1018,11 @@ func (w *world) silent() {
 	for s := range w.loop.sessions {
 		q, r := &s.requests, &s.responses
 		switch {
-		case s.state != stateOpen, q.done, r.done, s.lookup != nil && !s.client.HasUnsent() && (s.exchanges.len() == 0 || s.exchanges.oldest().handling == handleLookup), s.fault != nil, !q.begun,
-			len(q.partial) > 0 && !q.to.HasUnsent(), len(r.partial) > 0 && !r.to.HasUnsent(), q.stall == stallMemory, r.stall == stallMemory, q.stall == stallMachine,
+		case s.state != stateOpen, q.done, r.done, s.lookup != nil && !s.client.HasUnsent() && (s.exchanges.len() == 0 || s.exchanges.oldest().handling == handleLookup), s.ending.protocolErr != nil, !q.begun,
+			len(q.frame.partial) > 0 && !q.to.HasUnsent(), len(r.frame.partial) > 0 && !r.to.HasUnsent(), q.stall == stallMemory, r.stall == stallMemory, q.stall == stallMachine,
 			s.client.Unsent() > bufferSize, s.broker.Unsent() > bufferSize:
 			w.fail("%s does not end: state %d, stalls %d and %d, held %d and %d, pending %d and %d, lookup %v", s.peer, s.state, q.stall, r.stall,
-				len(q.partial), len(r.partial), s.client.Unsent(), s.broker.Unsent(), s.lookup != nil)
+				len(q.frame.partial), len(r.frame.partial), s.client.Unsent(), s.broker.Unsent(), s.lookup != nil)
 		}
 	}
 }

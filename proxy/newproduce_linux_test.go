@@ -77,7 +77,7 @@ func TestProduceOfANewVersionWithoutResponses(t *testing.T) {
 		broker.read(1 << 20)
 	}
 	se := only(s.loops[0])
-	if se == nil || se.requests.stall != goes || se.exchanges.n > maxSilent || !se.idle() {
+	if se == nil || se.requests.stall != stallNone || se.exchanges.n > maxSilent || !se.idle() {
 		t.Fatalf("the session: %+v", se)
 	}
 	client.arrive(request(30, 1, 8))

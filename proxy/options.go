@@ -9,27 +9,16 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"math"
 	"net"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/codec"
+	"tiergate/internal/limits"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
-
-// Dial opens the broker side of a session. It is called off the loops, may block
-// until ctx ends, and is called concurrently. The connection must be a *net.TCPConn, or
-// embed one: the proxy takes its descriptor over. It may have a method ServerName()
-// string that says which name a TLS certificate is to be verified for, and a method
-// Refused() func(), whose result is called, unless it is nil, if the broker refuses TLS, or is refused.
-// An error may have,
-// in its tree, a method LocalShortage() bool, which reports whether this machine and not
-// the broker is the cause, and a method Reported() bool: then it is in the log already, and
-// sessions that end by it are logged at level debug.
-type Dial func(ctx context.Context) (net.Conn, error)
 
 // RemoteStorage tells whether topics have remote storage on. The proxy needs it only for
 // rule 2 of -6.
@@ -96,7 +85,8 @@ type Endpoint struct {
 	Uploads Uploads
 }
 
-// Options configure a Server. Zero values mean the defaults that New fills in.
+// Options configure a Server. A limit that is zero has the default of docs/configuration.md,
+// unless its comment says otherwise.
 type Options struct {
 	// Endpoints are bound by Start, all or none.
 	Endpoints []Endpoint
@@ -105,86 +95,60 @@ type Options struct {
 	Inherited []net.Listener
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
-	// MaxRequestBytes bounds the size field of a request. Default 256 MiB: above every
-	// sane socket.request.max.bytes (Kafka's default is 100 MiB) and below what TLS or
-	// HTTP bytes read as.
+	// MaxRequestBytes bounds the size field of a request.
 	MaxRequestBytes int32
-	// MaxResponseBytes bounds the size field of a response. Default 2 GiB - 1, the most
-	// that the field can say, since fetch.max.bytes may be as large.
+	// MaxResponseBytes bounds the size field of a response.
 	MaxResponseBytes int32
 	// MaxHeldBytes bounds what is collected of a single frame to be changed.
-	// Default 32 MiB; a Metadata response of 200,000 partitions takes about 10 MiB.
 	MaxHeldBytes int
-	// MaxUnauthenticatedBytes bounds a request that must be in memory whole while the broker
-	// has sent no response to the session but to ApiVersions and SASL's. Default
-	// 4 MiB: -6 of 200,000 partitions.
+	// MaxUnauthenticatedBytes bounds a request that is collected while the broker has responded
+	// only to ApiVersions and SASL.
 	MaxUnauthenticatedBytes int
-	// MaxBufferedBytes bounds what all sessions together keep in memory: see account. At
-	// the limit, frames that must be whole are not read on; where that does not help, the
-	// sessions that keep most are closed. Default 512 MiB.
+	// MaxBufferedBytes bounds what all sessions together keep in memory: see account.
 	MaxBufferedBytes int64
-	// MaxSessions bounds the sessions of all endpoints. For one more, a session of the client
-	// address that has most of them is ended, or the connection is closed at once where it is
-	// of that address: see admission. Default 0: no limit but MaxDescriptors.
+	// MaxSessions bounds the sessions of all endpoints: see admission. 0: only MaxDescriptors does.
 	MaxSessions int
-	// MaxDescriptors is how many descriptors the process may have (RLIMIT_NOFILE). It bounds
-	// sessions, which have two each, pipes and pending connections, so that some are left for
-	// all else. Default 0: not looked at.
+	// MaxDescriptors is the process's RLIMIT_NOFILE. It bounds sessions, which have two descriptors
+	// each, pipes and pending connections, so that some are left for all else. 0: no limit.
 	MaxDescriptors int
-	// MaxSessionsPerClient bounds the sessions of one client address. Default 0: none.
+	// MaxSessionsPerClient bounds the sessions of one client address. 0: no limit.
 	MaxSessionsPerClient int
 	// AcceptRate bounds accepted connections a second over all endpoints; the rest wait in
-	// the kernel's accept queue. Default 0: none.
+	// the kernel's accept queue. 0: no limit.
 	AcceptRate int
-	// IdleTimeout ends a session in which no byte has moved for so long and no response is
-	// outstanding.
-	// Default 0: never; brokers have a limit of their own (connections.max.idle.ms).
+	// IdleTimeout ends a session in which no byte has moved and no response is outstanding. 0: never.
 	IdleTimeout time.Duration
-	// MaxInflight is the number of exchanges of one session after which its client is
-	// not read any more until responses have come. Default 1024.
+	// MaxInflight is the number of exchanges of one session at which its client is not read.
 	MaxInflight int
-	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over
-	// all loops (Linux only). When none is to be had, bytes are copied. Default 128: the
-	// 64 MiB that an unprivileged user may have in pipes. Each loop has one at least. Negative
-	// means none.
+	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over all loops
+	// (Linux only). Without a pipe, bytes are copied. Each loop has one at least. Negative means none.
 	MaxPipes int
-	// DialTimeout bounds opening the broker side, all addresses together. Default 10 s.
+	// DialTimeout bounds opening the broker side, all addresses together.
 	DialTimeout time.Duration
-	// HandshakeTimeout bounds one TLS handshake, on either side; for a client its silence
-	// before, the PROXY protocol header and the wait for other handshakes are in it.
-	// Default 10 s.
+	// HandshakeTimeout bounds one TLS handshake, on either side. For a client it includes the wait
+	// for its first byte, the PROXY protocol header and the wait for other handshakes.
 	HandshakeTimeout time.Duration
-	// MaxHandshakes bounds the TLS handshakes with clients that are worked on at once: they
-	// are what a connection storm costs most. Further ones wait for their turn, client
-	// address by client address; those that wait for their client do not count. Default 256.
+	// MaxHandshakes bounds the TLS handshakes with clients that are computed at once: see handshakeSlots.
 	MaxHandshakes int
 	// MaxPendingConnections bounds the client connections whose PROXY protocol header or TLS
-	// handshake is under way. For one more, one that waits for its client is reset, see
-	// pending. Default 4096: at most about 160 MiB.
+	// handshake is incomplete: see pending.
 	MaxPendingConnections int
-	// RemoteStorageTimeout bounds one lookup of remote.storage.enable; after it the status
-	// is unavailable. Default 5 s.
+	// RemoteStorageTimeout bounds one lookup of remote.storage.enable; after it the status is unavailable.
 	RemoteStorageTimeout time.Duration
 	// FirstRequestTimeout bounds how long a client may take to begin its first request.
-	// Default 1 min.
 	FirstRequestTimeout time.Duration
-	// ProgressTimeout bounds how long a frame that is collected may come, and a response
-	// that was collected may wait for its reader, with less than 64 KiB moved. A response
-	// that streams has no such limit. Default 30 s.
+	// ProgressTimeout bounds how long a frame that is collected may take to arrive, or wait for its
+	// reader, with less than 64 KiB moved. A response that streams has no such limit.
 	ProgressTimeout time.Duration
-	// LookupTimeout bounds the silence of a broker that works on a lookup request. Default
-	// 20 s: below the 30 s that clients have for a request (request.timeout.ms).
+	// LookupTimeout bounds the silence of a broker that works on a lookup request.
 	LookupTimeout time.Duration
-	// LingerTimeout bounds how long a session lives on in which one side has ended its
-	// direction and no byte moves, and how long a closing session waits for a peer that receives none of its
-	// last bytes. Default 30 s.
+	// LingerTimeout bounds how long a half-closed or closing session stays while no byte moves.
 	LingerTimeout time.Duration
-	// DrainTimeout bounds how long sessions live on whose address leads elsewhere after a
-	// Reconfigure. Default 30 s.
+	// DrainTimeout bounds how long sessions stay whose address leads elsewhere after Reconfigure.
 	DrainTimeout time.Duration
 	// Trace writes the frames of one client. Default nil: none.
 	Trace *Trace
-	// Logger gets one line per fault. Default: discard.
+	// Logger gets one line per error. Default: discard.
 	Logger *slog.Logger
 	// Registerer gets the proxy's metrics. Default: none are registered.
 	Registerer prometheus.Registerer
@@ -193,23 +157,23 @@ type Options struct {
 // complete fills in defaults and checks the endpoints. It returns how many sessions there can
 // be; 0: any number.
 func (o *Options) complete() (sessions int, err error) {
-	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, 256<<20)
-	o.MaxResponseBytes = cmp.Or(o.MaxResponseBytes, math.MaxInt32)
-	o.MaxHeldBytes = cmp.Or(o.MaxHeldBytes, 32<<20)
-	o.MaxBufferedBytes = cmp.Or(o.MaxBufferedBytes, 512<<20)
-	o.MaxInflight = cmp.Or(o.MaxInflight, 1024)
-	o.MaxPipes = cmp.Or(o.MaxPipes, 128)
-	o.DialTimeout = cmp.Or(o.DialTimeout, 10*time.Second)
-	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
-	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, 256)
-	o.MaxPendingConnections = cmp.Or(o.MaxPendingConnections, 4096)
-	o.RemoteStorageTimeout = cmp.Or(o.RemoteStorageTimeout, 5*time.Second)
-	o.LingerTimeout = cmp.Or(o.LingerTimeout, 30*time.Second)
-	o.MaxUnauthenticatedBytes = cmp.Or(o.MaxUnauthenticatedBytes, 4<<20)
-	o.FirstRequestTimeout = cmp.Or(o.FirstRequestTimeout, time.Minute)
-	o.ProgressTimeout = cmp.Or(o.ProgressTimeout, 30*time.Second)
-	o.LookupTimeout = cmp.Or(o.LookupTimeout, 20*time.Second)
-	o.DrainTimeout = cmp.Or(o.DrainTimeout, 30*time.Second)
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, limits.MaxRequestBytes)
+	o.MaxResponseBytes = cmp.Or(o.MaxResponseBytes, limits.MaxResponseBytes)
+	o.MaxHeldBytes = cmp.Or(o.MaxHeldBytes, limits.MaxHeldBytes)
+	o.MaxBufferedBytes = cmp.Or(o.MaxBufferedBytes, limits.MaxBufferedBytes)
+	o.MaxInflight = cmp.Or(o.MaxInflight, limits.MaxInflight)
+	o.MaxPipes = cmp.Or(o.MaxPipes, limits.MaxPipes)
+	o.DialTimeout = cmp.Or(o.DialTimeout, limits.DialTimeout)
+	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, limits.HandshakeTimeout)
+	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, limits.MaxHandshakes)
+	o.MaxPendingConnections = cmp.Or(o.MaxPendingConnections, limits.MaxPendingConnections)
+	o.RemoteStorageTimeout = cmp.Or(o.RemoteStorageTimeout, limits.RemoteStorageTimeout)
+	o.LingerTimeout = cmp.Or(o.LingerTimeout, limits.LingerTimeout)
+	o.MaxUnauthenticatedBytes = cmp.Or(o.MaxUnauthenticatedBytes, limits.MaxUnauthenticatedBytes)
+	o.FirstRequestTimeout = cmp.Or(o.FirstRequestTimeout, limits.FirstRequestTimeout)
+	o.ProgressTimeout = cmp.Or(o.ProgressTimeout, limits.ProgressTimeout)
+	o.LookupTimeout = cmp.Or(o.LookupTimeout, limits.LookupTimeout)
+	o.DrainTimeout = cmp.Or(o.DrainTimeout, limits.DrainTimeout)
 	for _, e := range o.Endpoints {
 		switch {
 		case e.Dial == nil && e.DialName == nil:

@@ -121,7 +121,7 @@ func readBody(r io.Reader, n int) error {
 // footprint returns what the only session of a loop holds: the capacity of its slices,
 // and the pipes that it has in use.
 func footprint(se *session) (heap, pipes int) {
-	heap = cap(se.requests.carry) + cap(se.responses.carry) + cap(se.requests.partial) + cap(se.responses.partial)
+	heap = cap(se.requests.carry) + cap(se.responses.carry) + cap(se.requests.frame.partial) + cap(se.responses.frame.partial)
 	for _, c := range []*reactor.Conn{&se.client, &se.broker} {
 		heap += c.Memory()
 		if c.State().Piped {
@@ -454,12 +454,12 @@ func TestBudgetOfAnEndlessFlow(t *testing.T) {
 	l := s.loops[0]
 	source, feeder := socketPair(t)
 	sink, drain := socketPair(t)
-	endless := &session{loop: l, endpoint: s.endpoints[0], peer: s.Addr(0), state: stateOpen, cancel: func() {}, opened: time.Now(), lastActive: time.Now()}
+	endless := &session{loop: l, endpoint: s.endpoints[0], peer: s.Addr(0), state: stateOpen, cancel: func() {}, times: activity{opened: time.Now(), lastActive: time.Now()}}
 	endless.count = s.metrics.acquire("test")
 	endless.client.Open(l.reactor, sink, endless)
 	endless.broker.Open(l.reactor, source, endless)
 	endless.requests = flow{session: endless, from: &endless.client, to: &endless.broker}
-	endless.responses = flow{session: endless, from: &endless.broker, to: &endless.client, part: partPass, left: math.MaxInt64}
+	endless.responses = flow{session: endless, sender: PeerBroker, from: &endless.broker, to: &endless.client, frame: frameState{part: partPass, left: math.MaxInt64}}
 	if err := s.admission.enter(endless.peer); err != nil {
 		t.Fatal(err)
 	}
@@ -484,9 +484,9 @@ func TestBudgetOfAnEndlessFlow(t *testing.T) {
 		if err := errors.Join(endless.client.Start(), endless.broker.Start()); err != nil {
 			t.Error(err)
 		}
-		before := l.count.responseBytes
+		before := l.count.bytes[PeerBroker]
 		events.event(endless.broker.State().Descriptor, reactor.Edges{Readable: true})
-		moved = l.count.responseBytes - before
+		moved = l.count.bytes[PeerBroker] - before
 	})
 	if moved < budget || moved >= budget+reactor.ReadSize {
 		t.Fatalf("one pump has moved %d bytes, the budget is %d", moved, budget)
@@ -500,7 +500,7 @@ func TestBudgetOfAnEndlessFlow(t *testing.T) {
 		}
 	}
 	awaitOnLoop(t, s, "the endless flow goes on", func(*loop) bool {
-		return endless.state == stateOpen && math.MaxInt64-endless.responses.left > 20*budget
+		return endless.state == stateOpen && math.MaxInt64-endless.responses.frame.left > 20*budget
 	})
 	_ = s.Close()
 }

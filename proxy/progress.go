@@ -33,26 +33,32 @@ func (p *progress) stuck(moved, frame uint64, now time.Time, limit time.Duration
 // stop forgets what was watched.
 func (p *progress) stop() { *p = progress{} }
 
+// output is how the reader of a flow takes pending output.
+type output struct {
+	progress progress
+	// mark is one more than the bytes that it had taken at the last tick; 0 if none were pending.
+	mark uint64
+	// stalled: it has taken nothing between two ticks, first seen at since. long: for longStall.
+	since         time.Time
+	stalled, long bool
+}
+
 // deadline says which deadline of an open session has passed, if one has. A stream that
 // waits with no more than one read has none: a consumer may not poll for minutes.
 func (s *session) deadline() (why reason, err error) {
-	now, opts := s.loop.now, s.loop.server.opts.Load()
+	now, opts := s.loop.now, s.opts()
 	switch {
-	case !s.requests.begun && now.Sub(s.opened) >= opts.FirstRequestTimeout:
+	case !s.requests.begun && now.Sub(s.times.opened) >= opts.FirstRequestTimeout:
 		return reasonNoRequest, fmt.Errorf("no request within %v", opts.FirstRequestTimeout)
 	case s.lookupSilent(now):
 		return reasonLookupTimeout, fmt.Errorf("no response to a lookup request within %v", opts.LookupTimeout)
 	}
-	for _, side := range []struct {
-		name string
-		from *flow
-		to   *flow
-	}{{"client", &s.requests, &s.responses}, {"broker", &s.responses, &s.requests}} {
+	for _, f := range []*flow{&s.requests, &s.responses} {
 		switch {
-		case side.from.stuck(now):
-			return reasonNoProgress, fmt.Errorf("the %s sent less than %d bytes of an incomplete frame within %v", side.name, minProgress, opts.ProgressTimeout)
-		case side.to.unread(now):
-			return reasonNoProgress, fmt.Errorf("the %s read less than %d of %d bytes within %v", side.name, minProgress, side.to.to.Unsent(), opts.ProgressTimeout)
+		case f.stuck(now):
+			return reasonNoProgress, fmt.Errorf("the %s sent less than %d bytes of an incomplete frame within %v", f.sender, minProgress, opts.ProgressTimeout)
+		case f.opposite().unread(now):
+			return reasonNoProgress, fmt.Errorf("the %s read less than %d of %d bytes within %v", f.sender, minProgress, f.from.Unsent(), opts.ProgressTimeout)
 		}
 	}
 	return 0, nil
@@ -61,22 +67,22 @@ func (s *session) deadline() (why reason, err error) {
 // stuck reports whether a frame that the proxy keeps until it is complete has stopped to
 // come, although nothing keeps the flow from reading.
 func (f *flow) stuck(now time.Time) bool {
-	incomplete := f.left > 0 && (f.part == partHold || f.part == partFront || f.part == partSkim) || f.starved && len(f.carry) > 0
-	if !incomplete || f.stall != goes || f.to.HasUnsent() || f.from.Ended() {
-		f.coming.stop()
+	incomplete := f.frame.left > 0 && (f.frame.part == partHold || f.frame.part == partFront || f.frame.part == partSkim) || f.starved && len(f.carry) > 0
+	if !incomplete || f.stall != stallNone || f.to.HasUnsent() || f.from.Ended() {
+		f.input.progress.stop()
 		return false
 	}
-	return f.coming.stuck(f.received, f.frames, now, f.session.loop.server.opts.Load().ProgressTimeout)
+	return f.input.progress.stuck(f.input.bytes, f.input.frames, now, f.session.opts().ProgressTimeout)
 }
 
 // unread reports whether the other side has stopped to take what the proxy keeps for it: more
 // than one read brings, so a response that was collected whole.
 func (f *flow) unread(now time.Time) bool {
 	if f.to.Unsent() <= bufferSize {
-		f.going.stop()
+		f.output.progress.stop()
 		return false
 	}
-	return f.going.stuck(f.to.Taken(), 0, now, f.session.loop.server.opts.Load().ProgressTimeout)
+	return f.output.progress.stuck(f.to.Taken(), 0, now, f.session.opts().ProgressTimeout)
 }
 
 // lookupSilent reports whether the broker is silent while it works on a lookup request.
@@ -87,22 +93,17 @@ func (s *session) lookupSilent(now time.Time) bool {
 		return false
 	}
 	// Nor is a broker silent while its bytes come, or while it is not read.
-	came := s.responses.received != s.lookup.received
-	s.lookup.received = s.responses.received
+	came := s.responses.input.bytes != s.lookup.received
+	s.lookup.received = s.responses.input.bytes
 	if e := s.exchanges.due(); came || s.responses.blocked() || e == nil || e.handling != handleLookup || e.patient || s.lookup.heard.IsZero() {
 		s.lookup.heard = now
 		return false
 	}
-	return now.Sub(s.lookup.heard) >= s.loop.server.opts.Load().LookupTimeout
+	return now.Sub(s.lookup.heard) >= s.opts().LookupTimeout
 }
 
 // reader is the side that the flow's bytes are for.
-func (f *flow) reader() Peer {
-	if f == &f.session.requests {
-		return PeerBroker
-	}
-	return PeerClient
-}
+func (f *flow) reader() Peer { return PeerBroker - f.sender }
 
 // noteStall finds out once a tick whether the flow's reader is stalled: bytes have waited for
 // it since the last tick, and it has taken none.
@@ -111,20 +112,20 @@ func (f *flow) noteStall() {
 	if f.to.HasUnsent() {
 		mark = f.to.Taken() + 1
 	}
-	stalled, l := mark != 0 && mark == f.waited, f.session.loop
+	stalled, l := mark != 0 && mark == f.output.mark, f.session.loop
 	switch {
-	case stalled && !f.stalled:
+	case stalled && !f.output.stalled:
 		l.count.stalls[f.reader()]++
 		l.count.stalled[f.reader()]++
-		f.stalled, f.stalledAt = true, l.now
-	case stalled && !f.long && l.now.Sub(f.stalledAt) >= longStall:
-		f.long = true
+		f.output.stalled, f.output.since = true, l.now
+	case stalled && !f.output.long && l.now.Sub(f.output.since) >= longStall:
+		f.output.long = true
 		l.count.long[f.reader()]++
 		f.session.endpoint.logStall(f.session, f.reader())
 	case !stalled:
 		f.noteEnd()
 	}
-	f.waited = mark
+	f.output.mark = mark
 }
 
 // longStall is how long a side may read nothing before that is logged and counted: the time in
@@ -134,11 +135,59 @@ const longStall = 5 * time.Minute
 // noteEnd is called when the flow's reader has read, and at the end of the session.
 func (f *flow) noteEnd() {
 	count := &f.session.loop.count
-	if f.stalled {
+	if f.output.stalled {
 		count.stalled[f.reader()]--
 	}
-	if f.long {
+	if f.output.long {
 		count.long[f.reader()]--
 	}
-	f.stalled, f.long = false, false
+	f.output.stalled, f.output.long = false, false
+}
+
+// tick runs about once a second.
+func (s *session) tick() {
+	s.requests.frame.slow, s.responses.frame.slow = true, true // until their next frames begin
+	s.linger()
+	s.requests.noteStall()
+	s.responses.noteStall()
+	if !s.ending.deadline.IsZero() && !s.loop.now.Before(s.ending.deadline) && !s.delivering() {
+		why := reasonLinger
+		if s.state == stateClosing {
+			why = s.ending.reason
+		}
+		s.end(why, nil)
+		return
+	}
+	s.expireReplica()
+	if s.state != stateOpen {
+		return
+	}
+	if s.endpoint.route.expired(s.loop.now) {
+		s.end(reasonDrained, nil)
+		return
+	}
+	if s.leaving() {
+		s.settle()
+		if s.state != stateOpen {
+			return
+		}
+	}
+	if why, err := s.deadline(); err != nil {
+		s.end(why, err)
+		return
+	}
+	idle := s.opts().IdleTimeout
+	if idle > 0 && !s.awaitsResponse() && s.loop.now.Sub(s.times.lastActive) >= idle {
+		s.close(reasonIdle)
+	}
+}
+
+// awaitsResponse reports whether a complete request has no response yet. The broker may take as
+// long for it as the client likes.
+func (s *session) awaitsResponse() bool {
+	complete := s.exchanges.len()
+	if s.requests.frame.left > 0 && s.requests.frame.entered {
+		complete--
+	}
+	return complete > 0 || s.lookup != nil
 }

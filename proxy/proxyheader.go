@@ -37,7 +37,7 @@ func (a *arrival) readHeader() error {
 		b, err = a.more(b, len(proxyproto.SIGV2))
 	}
 	switch {
-	case err != nil && len(b) == 0 && left(err):
+	case err != nil && len(b) == 0 && peerClosed(err):
 		return errSilent
 	case err != nil:
 	case bytes.HasPrefix(b, proxyproto.SIGV2):
@@ -141,7 +141,7 @@ func sendHeader(ctx context.Context, c net.Conn, version SendProxy, peer, local 
 	return c.SetWriteDeadline(time.Time{})
 }
 
-// left reports whether a read failed because the peer closed or reset the connection.
-func left(err error) bool {
+// peerClosed reports whether a read failed because the peer closed or reset the connection.
+func peerClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET)
 }

@@ -3,6 +3,13 @@
 
 package proxy
 
+import (
+	"errors"
+
+	"tiergate/codec"
+	"tiergate/rewrite"
+)
+
 // reason says why a session ended: the closed set of a metric's label.
 type reason uint8
 
@@ -37,11 +44,11 @@ func (r reason) String() string { return reasonTexts[r].label }
 // sentence says the reason in plain words, for the log.
 func (r reason) sentence() string { return reasonTexts[r].sentence }
 
-// fault reports whether somebody should hear of it.
-func (r reason) fault() bool { return r >= reasonDial }
+// isError reports whether the reason is logged as a warning.
+func (r reason) isError() bool { return r >= reasonDial }
 
-// refusal reports whether the client is to try again, here or elsewhere: tiergate leaves
-// it, through no fault of the client's or of what the broker said.
+// refusal reports whether the client should try again, here or elsewhere: neither its own bytes nor
+// the broker's response caused the end.
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // all others are no refusals
 	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout:
@@ -73,4 +80,26 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonOrder:         {"out_of_order", "the broker responded out of order"},
 	reasonUnrewritable:  {"unrewritable", "the client used an API version that was not advertised; its response would expose broker addresses"},
 	reasonPanic:         {"panic", "a defect of the proxy; please report it"},
+}
+
+// reasonOf returns the close reason for a protocol error.
+func reasonOf(err error) reason {
+	switch {
+	case errors.Is(err, codec.ErrTLSBytes), errors.Is(err, codec.ErrHTTPBytes), errors.Is(err, codec.ErrProxyHeader):
+		return reasonForeign
+	case errors.Is(err, codec.ErrFrameTooLarge):
+		return reasonFrameTooLarge
+	case errors.Is(err, errBufferFull):
+		return reasonBufferFull
+	case errors.Is(err, errHeldTooLarge):
+		return reasonHeldTooLarge
+	case errors.Is(err, rewrite.ErrUnrewritable):
+		return reasonUnrewritable
+	case errors.Is(err, errPanic):
+		return reasonPanic
+	case errors.Is(err, errOrder):
+		return reasonOrder
+	default:
+		return reasonMalformed
+	}
 }

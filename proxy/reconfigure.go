@@ -41,20 +41,20 @@ func bindKey(address string) string {
 	return at.String()
 }
 
-// tenure is the time in which an address leads to one broker. The endpoints of one address
-// share it for as long as that is so, and their sessions find in it when they have to end.
-type tenure struct {
-	// ends is when the last session ends; nil while the tenure lasts. It is a time.Time for its
+// routeLifetime is the time in which an address leads to one broker. The endpoints of the address
+// share it across reloads, and it tells their sessions when to end.
+type routeLifetime struct {
+	// ends is when the last session ends; nil while the route lasts. It is a time.Time for its
 	// monotonic clock reading: the system's clock may be set meanwhile.
 	ends atomic.Pointer[time.Time]
 }
 
-func (t *tenure) end(last time.Time) { t.ends.CompareAndSwap(nil, &last) }
+func (t *routeLifetime) end(last time.Time) { t.ends.CompareAndSwap(nil, &last) }
 
-func (t *tenure) over() bool { return t.ends.Load() != nil }
+func (t *routeLifetime) over() bool { return t.ends.Load() != nil }
 
 // expired reports whether no session may be left.
-func (t *tenure) expired(now time.Time) bool { return t.over() && !now.Before(*t.ends.Load()) }
+func (t *routeLifetime) expired(now time.Time) bool { return t.over() && !now.Before(*t.ends.Load()) }
 
 // binding is a set of endpoints with their sockets, before it is in use.
 type binding struct {
@@ -114,16 +114,16 @@ func (s *Server) use(next *binding) {
 			s.receiving(func() { e.socket.accept(s) })
 			continue
 		case old.leadsTo(e):
-			e.tenure = old.tenure
+			e.route = old.route
 		default:
-			old.tenure.end(last)
+			old.route.end(last)
 		}
 		e.socket.endpoint.Store(e)
 	}
 	for _, k := range next.unused {
 		_ = k.Close()
 		if old := k.endpoint.Load(); old != nil {
-			old.tenure.end(last)
+			old.route.end(last)
 		}
 	}
 	retire(s.endpoints)
@@ -168,7 +168,7 @@ func (s *Server) Reconfigure(opts Options) error {
 	return nil
 }
 
-// settle has sessions end whose tenure is over.
+// settle has sessions end whose route has ended.
 func (s *Server) settle() {
 	for _, l := range s.loops {
 		l.post(func() {
@@ -209,7 +209,7 @@ func (s *Server) HandOver(ctx context.Context) error {
 	// then would hide.
 	last := time.Now().Add(s.opts.Load().DrainTimeout + 2*idleEndTimeout)
 	for _, e := range s.endpoints {
-		e.tenure.end(last)
+		e.route.end(last)
 	}
 	s.changing.Unlock()
 	s.settle()

@@ -171,7 +171,7 @@ func TestReconfigureIsBounded(t *testing.T) {
 	c := connect(t, s)
 	mustWrite(t, c, request(3, 1, 1))
 	awaitSession(t, s, "the request is under way", func(se *session) bool { return se.exchanges.len() == 1 })
-	ended := s.endpoints[0].tenure
+	ended := s.endpoints[0].route
 	if err := s.Reconfigure(Options{DrainTimeout: time.Minute, Endpoints: []Endpoint{endpointAt("127.0.0.1:0", "new", b.dial)}}); err != nil {
 		t.Fatal(err)
 	}

@@ -75,15 +75,15 @@ func (r *replicaDecisions) observe(s *session, replicaID int32, d pendingupload.
 // It is called at each tick.
 func (s *session) expireReplica() {
 	l := s.lookup
-	if l == nil || l.machine == nil || s.working > 0 || s.state != stateOpen {
+	if l == nil || l.machine == nil || s.memory.working > 0 || s.state != stateOpen {
 		return
 	}
 	// Half of LookupTimeout, since that one closes the session.
-	if s.loop.now.Sub(l.began) < min(replicaTimeout, s.loop.server.opts.Load().LookupTimeout/2) {
+	if s.loop.now.Sub(l.began) < min(replicaTimeout, s.opts().LookupTimeout/2) {
 		return
 	}
 	if unanswered, ok := l.machine.Expire(); ok {
-		s.abandoned += unanswered
+		s.lookups.abandoned += unanswered
 		s.resume(nil, s.proceed)
 	}
 }

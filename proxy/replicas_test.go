@@ -154,10 +154,10 @@ func TestGuardKeepsOnlyTheFrontOfItsBatch(t *testing.T) {
 	c := connect(t, s)
 	mustWrite(t, c, l.requestOf(2, 10, -6), request(10_000, 0, 8, 1, 2, 3))
 	awaitSession(t, s, "all but one byte is read", func(se *session) bool {
-		if se.buffered > 64<<10 {
-			t.Errorf("the session keeps %d bytes", se.buffered)
+		if se.memory.buffered > 64<<10 {
+			t.Errorf("the session keeps %d bytes", se.memory.buffered)
 		}
-		return se.responses.part == partSkim && se.responses.left == 1
+		return se.responses.frame.part == partSkim && se.responses.frame.left == 1
 	})
 	close(last)
 	if got := startIn(t, mustRead(t, c)); got != "400" {
@@ -188,7 +188,7 @@ func TestSlowGuardGivesTheBrokersOwnResponse(t *testing.T) {
 		mustWrite(t, c, l.requestOf(2, 10, -6))
 		awaitSession(t, s, "the guard waits", func(se *session) bool {
 			e := se.exchanges.oldest()
-			return e != nil && e.key == codec.KeyFetch && (early < 5000 || se.responses.part == partSkim)
+			return e != nil && e.key == codec.KeyFetch && (early < 5000 || se.responses.frame.part == partSkim)
 		})
 		tickAfter(t, s, replicaTimeout+time.Second)
 		if got := startIn(t, mustRead(t, c)); got != "100" {

@@ -22,10 +22,10 @@ func (s requestHandler) open(head []byte) (part, error) {
 	switch {
 	case s.leaving():
 		return s.openLate(head)
-	case s.exchanges.len() >= s.loop.server.opts.Load().MaxInflight:
+	case s.exchanges.len() >= s.opts().MaxInflight:
 		s.requests.stall = stallInflight
 		return 0, errStalled
-	case s.tokens != tokensNone:
+	case s.sasl.tokens != tokensNone:
 		if taken, err := s.token(head); taken || err != nil {
 			return partPass, err
 		}
@@ -60,7 +60,7 @@ func (s requestHandler) open(head []byte) (part, error) {
 			return 0, err
 		}
 		// What follows the response has other frames than this request: wait for it.
-		s.handshake, s.requests.stall, e.handling = tokensOf(mechanism), stallHandshake, handleHandshake
+		s.sasl.next, s.requests.stall, e.handling = tokensOf(mechanism), stallHandshake, handleHandshake
 	}
 	if e.key == produceKey {
 		responds, err := s.produce(&e, head)
@@ -86,7 +86,7 @@ func exchangeOf(head []byte) exchange {
 // response, so only Produce requests with acks=0 pass. Any other request ends the flow, so
 // that the broker gets the client's requests without a gap.
 func (s requestHandler) openLate(head []byte) (part, error) {
-	if s.tokens != tokensNone {
+	if s.sasl.tokens != tokensNone {
 		s.requests.stall = stallClosed
 		return 0, errStalled
 	}
@@ -109,14 +109,14 @@ func (s requestHandler) openLate(head []byte) (part, error) {
 
 // passOneWay notes a request that is sent to the broker and gets no response.
 func (s requestHandler) passOneWay(e exchange, head []byte) {
-	s.oneWay = true
+	s.seen.oneWay = true
 	s.requested(e, head)
-	s.loop.watch.passes(requestAdded, e.key, s.requests.came)
+	s.loop.watch.passes(requestAdded, e.key, s.requests.input.at)
 }
 
 // treatment says how a request and its response are treated.
 func (s requestHandler) treatment(e exchange, head []byte) (request, response rewrite.Treatment, err error) {
-	request, response, err = s.talk.Request(e.key, e.version)
+	request, response, err = s.conversation.Request(e.key, e.version)
 	if e.key != codec.KeyListOffsets {
 		return request, response, err
 	}
@@ -124,7 +124,7 @@ func (s requestHandler) treatment(e exchange, head []byte) (request, response re
 	if request == rewrite.Hold {
 		return request, response, nil
 	}
-	switch replica, err := s.talk.HoldsForReplica(head); {
+	switch replica, err := s.conversation.HoldsForReplica(head); {
 	case err != nil:
 		return request, response, errNeedMore
 	case replica:
@@ -138,7 +138,7 @@ func (s *session) forward(e exchange) {
 	watch := &s.loop.watch
 	e.sent = uint32(watch.time().Microseconds())
 	s.exchanges.push(e)
-	watch.passes(requestAdded, e.key, s.requests.came)
+	watch.passes(requestAdded, e.key, s.requests.input.at)
 }
 
 // produce reports whether a Produce request is entered in the exchanges: with acks 0 it gets

@@ -12,11 +12,11 @@ import (
 	"tiergate/rewrite"
 )
 
-// Faults of frames that the session's close reason depends on.
+// Protocol errors that the session's close reason depends on.
 var (
 	errOrder        = errors.New("response out of order")
 	errHeldTooLarge = errors.New("frame too large to be collected")
-	errBufferFull   = errors.New("the proxy holds as many bytes as it may")
+	errBufferFull   = errors.New("the buffers of the proxy are full")
 )
 
 // responseHandler reads what the broker sends.
@@ -36,10 +36,10 @@ func (s responseHandler) open(head []byte) (part, error) {
 		s.serve()
 	}
 	if e != nil && e.authenticated() {
-		s.authenticated = true
+		s.seen.authenticated = true
 	}
 	switch {
-	case e == nil && s.tokensOwed:
+	case e == nil && s.sasl.brokerTokens:
 		// A token of the broker: nothing but a size frames it.
 		return partPass, nil
 	case e != nil && e.handling == handleToken:
@@ -68,7 +68,7 @@ func (s responseHandler) open(head []byte) (part, error) {
 	switch {
 	case e.handling == handleWalk && codec.SizeLen+int(codec.Size(head)) > len(head):
 		s.passes(e.key)
-		s.responses.stream = s.talk.Stream(e.key, e.version)
+		s.responses.frame.stream = s.conversation.Stream(e.key, e.version)
 		return partWalk, nil
 	case e.handling == handleFront:
 		return partFront, nil
@@ -81,16 +81,16 @@ func (s responseHandler) open(head []byte) (part, error) {
 // begins counts and traces a response to the client, and counts the time that the broker took.
 func (s responseHandler) begins(e *exchange, head []byte) {
 	s.loop.count.responses[keyPlace(e.key)]++
-	took := uint32(s.responses.came.Microseconds()) - e.sent
+	took := uint32(s.responses.input.at.Microseconds()) - e.sent
 	s.loop.watch.seen.of(brokerTook, keyPlace(e.key)).observe(time.Duration(took)*time.Microsecond, 1)
-	if s.traced {
+	if s.names.traced {
 		s.trace(func(line []byte) []byte { return codec.AppendResponseTrace(line, e.key, e.version, head) })
 	}
 }
 
 // passes notes a response that is written to the client in this piece of work.
 func (s responseHandler) passes(key int16) {
-	s.loop.watch.passes(responseAdded, key, s.responses.came)
+	s.loop.watch.passes(responseAdded, key, s.responses.input.at)
 }
 
 // collected takes a response that is not passed on as it is, or its front.
@@ -112,14 +112,14 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 	var out []byte
 	var unmapped []int32
 	var err error
-	if stream := s.responses.stream; stream != nil {
-		s.responses.stream = nil
+	if stream := s.responses.frame.stream; stream != nil {
+		s.responses.frame.stream = nil
 		out, unmapped, err = stream.Tail(frame)
 	} else {
 		s.passes(e.key)
-		out, unmapped, err = s.talk.Response(e.key, e.version, frame)
+		out, unmapped, err = s.conversation.Response(e.key, e.version, frame)
 	}
-	if e.key == apiVersionsKey && s.talk.Support() == rewrite.SupportNone {
+	if e.key == apiVersionsKey && s.conversation.Support() == rewrite.SupportNone {
 		s.endpoint.warnNoLookups()
 	}
 	s.unmapped(unmapped)
@@ -128,7 +128,7 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 
 // front takes the first bytes of a response whose addresses are rewritten.
 func (s responseHandler) front(e exchange, front []byte, more int64) ([]byte, error) {
-	out, unmapped, err := s.talk.Front(e.key, e.version, front, more)
+	out, unmapped, err := s.conversation.Front(e.key, e.version, front, more)
 	if errors.Is(err, codec.ErrShort) {
 		return nil, errNeedMore
 	}

@@ -35,6 +35,14 @@ const (
 	tokensPaired
 )
 
+// saslState says how the frames around a SaslHandshake of version 0 are read.
+type saslState struct {
+	// tokens is what the client's frames are now, next what they are if the handshake in progress succeeds.
+	tokens, next tokens
+	// brokerTokens: the broker may send tokens that have no exchange.
+	brokerTokens bool
+}
+
 // saslMechanism returns the mechanism of a SaslHandshake request of version 0 or 1.
 func saslMechanism(head []byte) (string, error) {
 	if len(head) < codec.SizeLen+int(codec.Size(head)) && len(head) < codec.MaxRequestHead {
@@ -64,11 +72,11 @@ func tokensOf(mechanism string) tokens {
 // by tokens.
 func (s *session) saslResponded(frame []byte) {
 	if len(frame) < codec.ResponseFixedLen+2 || binary.BigEndian.Uint16(frame[codec.ResponseFixedLen:]) != 0 {
-		s.handshake = tokensNone
+		s.sasl.next = tokensNone
 		return
 	}
-	s.tokens = s.handshake
-	s.handshake = tokensNone
+	s.sasl.tokens = s.sasl.next
+	s.sasl.next = tokensNone
 	// A token may be empty.
 	s.requests.limits.Min, s.responses.limits.Min = 0, 0
 }
@@ -79,7 +87,7 @@ func (s *session) saslResponded(frame []byte) {
 // with 0x60 or 0x05; a PLAIN token does begin with zero, but there is exactly one.
 func (s *session) isToken(head []byte) (bool, error) {
 	switch {
-	case s.tokens == tokensOne || codec.Size(head) == 0:
+	case s.sasl.tokens == tokensOne || codec.Size(head) == 0:
 		return true, nil
 	case len(head) <= codec.SizeLen:
 		return false, errNeedMore
@@ -97,14 +105,14 @@ func (s *session) token(head []byte) (is bool, err error) {
 	}
 	switch {
 	case !is:
-		s.tokens, s.tokensOwed = tokensNone, false
-	case s.tokens == tokensOne:
-		s.tokens = tokensNone
+		s.sasl.tokens, s.sasl.brokerTokens = tokensNone, false
+	case s.sasl.tokens == tokensOne:
+		s.sasl.tokens = tokensNone
 		s.exchanges.push(exchange{handling: handleToken})
-	case s.tokens == tokensPaired:
+	case s.sasl.tokens == tokensPaired:
 		s.exchanges.push(exchange{handling: handleToken})
 	default:
-		s.tokensOwed = true
+		s.sasl.brokerTokens = true
 	}
 	return is, nil
 }

@@ -308,3 +308,28 @@ func (s *Server) pick() *loop {
 	}
 	return s.loops[first]
 }
+
+// onLoops is on for every loop.
+func (s *Server) onLoops(ctx context.Context, f func(*loop)) error { return s.on(ctx, f, s.loops...) }
+
+// on runs f on some loops and waits for all. The error is that of ctx, or says that the
+// server was closed, where either ends first.
+func (s *Server) on(ctx context.Context, f func(*loop), loops ...*loop) error {
+	ran := make(chan struct{}, len(loops))
+	for _, l := range loops {
+		l.post(func() {
+			defer func() { ran <- struct{}{} }()
+			f(l)
+		})
+	}
+	for range loops {
+		select {
+		case <-ran:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.ctx.Done():
+			return errors.New("the proxy was closed")
+		}
+	}
+	return nil
+}

@@ -5,7 +5,6 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -50,13 +49,13 @@ const sessionsAtOnce = 1000
 // says that the server was closed. It may be called by any goroutine after Start.
 func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b SessionState) int) (first []SessionState, total int, err error) {
 	for _, l := range s.loops {
-		all, err := callOn(ctx, l, func() []*session { return slices.Collect(maps.Keys(l.sessions)) })
-		if err != nil {
+		var all []*session
+		if err := s.on(ctx, func(*loop) { all = slices.Collect(maps.Keys(l.sessions)) }, l); err != nil {
 			return nil, 0, err
 		}
 		for some := range slices.Chunk(all, sessionsAtOnce) {
-			states, err := callOn(ctx, l, func() []SessionState { return statesOf(some) })
-			if err != nil {
+			var states []SessionState
+			if err := s.on(ctx, func(*loop) { states = statesOf(some) }, l); err != nil {
 				return nil, 0, err
 			}
 			total += len(states)
@@ -66,20 +65,6 @@ func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b Sess
 		}
 	}
 	return first, total, nil
-}
-
-// callOn runs f on a loop and returns its result. The errors are those of onLoops.
-func callOn[T any](ctx context.Context, l *loop, f func() T) (result T, err error) {
-	results := make(chan T, 1)
-	l.post(func() { results <- f() })
-	select {
-	case result = <-results:
-		return result, nil
-	case <-ctx.Done():
-		return result, ctx.Err()
-	case <-l.server.ctx.Done():
-		return result, errors.New("the proxy was closed")
-	}
 }
 
 // statesOf describes the sessions that have not ended.
@@ -95,14 +80,14 @@ func statesOf(sessions []*session) []SessionState {
 
 func (s *session) snapshot() SessionState {
 	state := SessionState{
-		Listener: s.endpoint.Listener, Broker: s.behind(), Client: s.peer,
+		Listener: s.endpoint.Listener, Broker: s.brokerName(), Client: s.peer,
 		ClientID: s.names.clientID, Software: s.names.software, SoftwareVersion: s.names.version,
-		Age: s.loop.now.Sub(s.opened), Idle: s.loop.now.Sub(s.lastActive),
-		RequestBytes: s.requests.received, ResponseBytes: s.responses.received,
-		Inflight: s.inflight(), PendingUpload: s.endpoint.Rules.Serves(s.talk.Support()),
+		Age: s.loop.now.Sub(s.times.opened), Idle: s.loop.now.Sub(s.times.lastActive),
+		RequestBytes: s.requests.input.bytes, ResponseBytes: s.responses.input.bytes,
+		Inflight: s.inflight(), PendingUpload: s.endpoint.Rules.Serves(s.conversation.Support()),
 	}
 	for _, f := range []*flow{&s.requests, &s.responses} {
-		if f.stalled {
+		if f.output.stalled {
 			state.Stalled = f.reader().String()
 		}
 	}
@@ -125,7 +110,11 @@ func (s *session) inflight() int {
 }
 
 // clientNames are what a client calls itself.
-type clientNames struct{ clientID, software, version string }
+type clientNames struct {
+	clientID, software, version string
+	// traced: Options.Trace names the client.
+	traced bool
+}
 
 // maxName bounds each of them, in bytes: a client may send 32 KiB.
 const maxName = 64
@@ -135,8 +124,7 @@ const maxName = 64
 func (s *session) identify(head []byte) {
 	frame := head[:min(int64(len(head)), codec.SizeLen+int64(codec.Size(head)))]
 	clientID, software, version := codec.ClientNames(frame)
-	s.names = clientNames{shown(clientID), shown(software), shown(version)}
-	s.traced = s.loop.server.opts.Load().Trace.is(s, clientID)
+	s.names = clientNames{shown(clientID), shown(software), shown(version), s.opts().Trace.is(s, clientID)}
 }
 
 func shown(text []byte) string {

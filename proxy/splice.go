@@ -32,7 +32,7 @@ func (f *flow) splicable(n int64) bool { return n >= spliceMin && f.piped() }
 // splices reports whether the next bytes of the flow can go through a pipe.
 func (f *flow) splices() bool {
 	least := int64(spliceMin)
-	if f.spliced {
+	if f.frame.spliced {
 		least = spliceTail
 	}
 	return f.streams() >= least && len(f.carry) == 0 && f.from.CanRead() && !f.to.Shut() && f.piped()
@@ -47,12 +47,12 @@ func (f *flow) splice() (n int, ok bool, err error) {
 		return 0, false, nil
 	}
 	if n > 0 {
-		f.left -= int64(n)
-		if f.part == partWalk {
-			f.opaque -= int64(n)
+		f.frame.left -= int64(n)
+		if f.frame.part == partWalk {
+			f.frame.opaque -= int64(n)
 		}
-		f.spliced = true
-		f.session.received(f, n)
+		f.frame.spliced = true
+		f.received(n)
 	}
 	return n, true, err
 }
@@ -61,7 +61,7 @@ func (f *flow) splice() (n int, ok bool, err error) {
 // spliced with the rest. It reports whether there is something to do for the caller but to
 // read. A frame that will be changed must be read: its size field may change.
 func (f *flow) peek() (bool, error) {
-	if !f.bulk || f.left > 0 || len(f.carry) > 0 || !f.from.CanRead() || !f.piped() || !f.handler.opaque() {
+	if !f.bulk || f.frame.left > 0 || len(f.carry) > 0 || !f.from.CanRead() || !f.piped() || !f.handler.opaque() {
 		return false, nil
 	}
 	n, err := f.from.Peek(f.session.loop.buf[:spliceReadSize])
@@ -72,10 +72,10 @@ func (f *flow) peek() (bool, error) {
 	if n == 0 {
 		return false, nil
 	}
-	if f == &f.session.requests && n >= codec.RequestFixedLen && codec.RequestKey(f.session.loop.buf) == saslHandshakeKey {
+	if f.sender == PeerClient && n >= codec.RequestFixedLen && codec.RequestKey(f.session.loop.buf) == saslHandshakeKey {
 		return false, nil // it may stall the flow, and must be sent before
 	}
-	f.came = f.session.loop.watch.time()
+	f.input.at = f.session.loop.watch.time()
 	err = f.begin(f.session.loop.buf[:n])
 	switch {
 	case errors.Is(err, errNeedMore):

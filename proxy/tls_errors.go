@@ -36,14 +36,14 @@ func (p Peer) String() string {
 	return "client"
 }
 
-// tlsFault is an error of crypto/tls in plain words.
-type tlsFault struct {
+// explainedError is an error of crypto/tls in plain words.
+type explainedError struct {
 	text  string
 	cause error
 }
 
-func (e *tlsFault) Error() string { return e.text }
-func (e *tlsFault) Unwrap() error { return e.cause }
+func (e *explainedError) Error() string { return e.text }
+func (e *explainedError) Unwrap() error { return e.cause }
 
 // ExplainTLS puts an error of crypto/tls, in a handshake or after it, into one plain
 // sentence that names what an operator can look at. The result wraps err.
@@ -54,11 +54,11 @@ func ExplainTLS(with Peer, err error) error {
 	text := strings.TrimPrefix(err.Error(), "tls: ")
 	switch {
 	case errors.As(err, &verify):
-		text = certificateWords(with, verify)
+		text = explainCertificate(with, verify)
 	case errors.As(err, &header):
-		text = foreignWords(with, header.RecordHeader)
+		text = explainNotTLS(with, header.RecordHeader)
 	case errors.As(err, &remote) && remote.Op == "remote error":
-		text = alertWords(with, strings.TrimPrefix(remote.Err.Error(), "tls: "))
+		text = explainAlert(with, strings.TrimPrefix(remote.Err.Error(), "tls: "))
 	case errors.Is(err, context.DeadlineExceeded):
 		text = fmt.Sprintf("the %s did not end the handshake within handshake_timeout", with)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
@@ -73,11 +73,11 @@ func ExplainTLS(with Peer, err error) error {
 		strings.Contains(text, "older than TLS 1.3"):
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
 	}
-	return &tlsFault{text, err}
+	return &explainedError{text, err}
 }
 
-// foreignWords says what a peer that does not speak TLS probably speaks.
-func foreignWords(with Peer, first [5]byte) string {
+// explainNotTLS says what a peer that does not speak TLS probably speaks.
+func explainNotTLS(with Peer, first [5]byte) string {
 	if err := codec.ForeignBytes(first[:]); with == PeerClient && errors.Is(err, codec.ErrProxyHeader) {
 		return err.Error()
 	}
@@ -87,9 +87,9 @@ func foreignWords(with Peer, first [5]byte) string {
 	return fmt.Sprintf("the %s does not use TLS: the first bytes are %x", with, first)
 }
 
-// alertWords says what a peer meant by an alert (RFC 8446, 6.2). JSSE and OpenSSL send
+// explainAlert says what a peer meant by an alert (RFC 8446, 6.2). JSSE and OpenSSL send
 // several of them for the same thing.
-func alertWords(with Peer, alert string) string {
+func explainAlert(with Peer, alert string) string {
 	switch alert {
 	case "handshake failure", "protocol version not supported", "insufficient security level":
 		return fmt.Sprintf("the %s finds no TLS version or cipher that both support (alert: %s)", with, alert)
@@ -103,8 +103,8 @@ func alertWords(with Peer, alert string) string {
 	return fmt.Sprintf("the %s ended TLS with an alert: %s", with, alert)
 }
 
-// certificateWords says what is wrong with a peer's certificate.
-func certificateWords(with Peer, err *tls.CertificateVerificationError) string {
+// explainCertificate says what is wrong with a peer's certificate.
+func explainCertificate(with Peer, err *tls.CertificateVerificationError) string {
 	var invalid x509.CertificateInvalidError
 	var host x509.HostnameError
 	var unknown x509.UnknownAuthorityError

@@ -41,14 +41,14 @@ func (s *session) trace(add func(line []byte) []byte) {
 	server := s.loop.server
 	line := server.sys.now().UTC().AppendFormat(nil, traceTime)
 	line = append(append(line, " client="...), s.peer.String()...)
-	line = append(strconv.AppendQuote(append(line, " broker="...), s.behind()), ' ')
+	line = append(strconv.AppendQuote(append(line, " broker="...), s.brokerName()), ' ')
 	server.opts.Load().Trace.Write(append(add(line), '\n'))
 }
 
 // requested counts and traces a request of the client that is taken up.
 func (s *session) requested(e exchange, head []byte) {
 	s.loop.count.request(e.key, e.version)
-	if s.traced {
+	if s.names.traced {
 		s.trace(func(line []byte) []byte { return codec.AppendRequestTrace(line, head) })
 	}
 }

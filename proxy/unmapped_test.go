@@ -124,7 +124,7 @@ func TestManyUnmappedNodes(t *testing.T) {
 		name(id, id+1)
 	}
 	want("soon after", first)
-	s.warnUnmapped(now.Add(quietEvery))
+	s.warnUnmapped(now.Add(logWindow))
 	want("at the next tick", first, second)
 	now = now.Add(time.Hour)
 	name(5000, 9000)
