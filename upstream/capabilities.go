@@ -52,7 +52,7 @@ func (c Capability) Address() string { return codec.Node{Host: c.Host, Port: c.P
 // order; so there is always at least one row. It blocks until all have responded or
 // their time is up: DialTimeout plus twice RequestTimeout each, 8 at a time, and ctx.
 func (c *Cluster) Capabilities(ctx context.Context) []Capability {
-	_ = c.refresh(ctx) // who can not be reached says so in its own row
+	_ = c.BrokerList(ctx) // who can not be reached says so in its own row
 	nodes := c.nodes.Snapshot()
 	if len(nodes) == 0 {
 		return each(c.opts.BootstrapServers, func(server string) Capability { return c.CapabilityOf(ctx, server) })

@@ -17,7 +17,7 @@ import (
 // bootstrap server again, and a silent one takes DialTimeout. The methods are safe for
 // concurrent use.
 type Client struct {
-	of      *Cluster
+	cluster *Cluster
 	current atomic.Pointer[kgo.Client]
 	fresh   atomic.Bool // the next Metadata request is for the bootstrap servers
 }
@@ -29,7 +29,7 @@ func (c *Cluster) NewClient() (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	client := &Client{of: c}
+	client := &Client{cluster: c}
 	client.current.Store(first)
 	return client, nil
 }
@@ -75,7 +75,7 @@ func (c *Client) send(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 
 // restart sends a request with a new client, which replaces the current one if a broker responds.
 func (c *Client) restart(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	client, err := c.of.newServiceClient(c.of.opts.BootstrapServers...)
+	client, err := c.cluster.newServiceClient(c.cluster.opts.BootstrapServers...)
 	if err != nil {
 		return nil, err
 	}

@@ -37,27 +37,23 @@ type Cluster struct {
 	metrics *metrics
 	warned  warnings
 	client  *Client // the service client; connects when it has a request
-	failed  *failures
+	dialer  *dialer
 	silent  *silence
-	prefer  preference
 	nodes   cache.Nodes
 	missing missingNodes
 	tiered  map[string]struct{} // Options.TieredTopics
 
-	lists     *cache.Loading[struct{}, refreshed]           // the broker list
-	rechecks  *cache.Loading[struct{}, refreshed]           // looking for it because a dial failed
-	statuses  *cache.Loading[string, codec.RemoteStorage]   // by topic, as looked up
-	lastKnown *cache.Loading[string, codec.RemoteStorage]   // by topic, for when lookups fail; only Put and Get
-	system    *cache.Loading[struct{}, codec.RemoteStorage] // remote.log.storage.system.enable
-	wanted    chan struct{}                                 // one element: refresh soon
+	lists     *cache.Loading[listKind, error]
+	statuses  *cache.Loading[string, codec.RemoteStorage] // by topic, as looked up
+	lastKnown *cache.Loading[string, codec.RemoteStorage] // by topic, for when lookups fail; only Put and Get
+	system    *cache.Loading[string, codec.RemoteStorage] // one key: remoteStorageSystemEnable
+	wanted    chan struct{}                               // one element: refresh soon
 
 	tieredReader *tieredReader // nil: Options.TieredOffsets are off
 
-	nextServer atomic.Uint32             // where the next DialBootstrap begins
-	selfDialed noted                     // addresses that Options.Own refused
-	reachedAt  atomic.Pointer[time.Time] // when a broker was last reached
-	refusedBy  atomic.Pointer[refreshed] // the last refresh, if it failed
-	countedAt  time.Time                 // the last list that counts for brokers that are not in it; only loadBrokerList uses it
+	nextServer atomic.Uint32         // where the next DialBootstrap begins
+	refusedBy  atomic.Pointer[error] // the last refresh, if it failed
+	countedAt  time.Time             // the last list that counts for brokers that are not in it; only loadBrokerList uses it
 
 	startOnce sync.Once
 	closeOnce sync.Once
@@ -66,11 +62,8 @@ type Cluster struct {
 	loops     sync.WaitGroup
 }
 
-// refreshed is the outcome of a request for the broker list.
-type refreshed struct{ err error }
-
 // New checks the options and prepares everything. It connects to nothing: a cluster
-// that is down is no fault here. The caller must Close it.
+// that is down is no error here. The caller must Close it.
 func New(opts Options) (*Cluster, error) {
 	return newCluster(opts, time.Now)
 }
@@ -84,23 +77,21 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 		opts:   opts,
 		now:    now,
 		warned: warnings{now: now},
-		failed: newFailures(now),
-		prefer: preference{now: now},
 		tiered: make(map[string]struct{}, len(opts.TieredTopics)),
 		wanted: make(chan struct{}, 1),
 	}
 	for _, topic := range opts.TieredTopics {
 		c.tiered[topic] = struct{}{}
 	}
-	c.silent = &silence{of: c, addresses: map[string]bool{}}
+	c.dialer = &dialer{opts: &c.opts, now: now, failed: newFailures(now), prefer: preference{now: now}}
+	c.silent = &silence{cluster: c, addresses: map[string]bool{}}
 	c.running, c.stop = context.WithCancel(context.Background())
 	if c.client, err = c.NewClient(); err != nil {
 		return nil, fmt.Errorf("upstream: service client: %w", err)
 	}
 	// A request may be tried on a second broker when the first lets it time out.
-	bounds := cache.Options{MaxEntries: 1, LoadTimeout: 2 * opts.RequestTimeout, Now: now}
+	bounds := cache.Options{MaxEntries: 2, LoadTimeout: 2 * opts.RequestTimeout, Now: now}
 	c.lists = cache.NewLoading(c.loadBrokerList, bounds)
-	c.rechecks = cache.NewLoading(c.recheckBrokerList, bounds)
 	c.system = cache.NewLoading(c.loadRemoteStorageSystem, bounds)
 	bounds.MaxEntries = opts.MaxTopics
 	c.statuses = cache.NewLoading(c.loadStatuses, bounds)
@@ -109,6 +100,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 		c.tieredReader = newTieredReader(c)
 	}
 	c.metrics = newMetrics(c)
+	c.dialer.dials = c.metrics.dials
 	if err := c.metrics.register(opts.Registerer); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("upstream: register metrics: %w", err)
@@ -120,19 +112,15 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 // ctx ends or Close. It does not wait for a broker. Only the first call counts.
 func (c *Cluster) Start(ctx context.Context) {
 	c.startOnce.Do(func() {
-		c.loops.Go(func() {
+		run := func(loop func(context.Context)) {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
 			defer context.AfterFunc(c.running, cancel)()
-			c.keepNodes(ctx)
-		})
+			loop(ctx)
+		}
+		c.loops.Go(func() { run(c.keepNodes) })
 		if c.tieredReader != nil {
-			c.loops.Go(func() {
-				ctx, cancel := context.WithCancel(ctx)
-				defer cancel()
-				defer context.AfterFunc(c.running, cancel)()
-				c.tieredReader.run(ctx)
-			})
+			c.loops.Go(func() { run(c.tieredReader.run) })
 		}
 	})
 }
@@ -145,7 +133,6 @@ func (c *Cluster) Close() {
 		c.stop()
 		c.client.Close() // first: it ends the requests that the loads wait for
 		c.lists.Close()
-		c.rechecks.Close()
 		c.statuses.Close()
 		c.system.Close()
 		c.client.Close() // again: lists may have been in progress
@@ -167,7 +154,7 @@ func (c *Cluster) ObserveNodes(named ...codec.Node) { c.nodes.Observe(named...) 
 // intervals: a connection was opened, or one responded to the service client. Else it
 // says since when and why not. It never blocks.
 func (c *Cluster) Ready() error {
-	at := c.reachedAt.Load()
+	at := c.dialer.reachedAt.Load()
 	if at != nil && c.now().Sub(*at) <= c.readyWindow() {
 		return nil
 	}
@@ -176,18 +163,13 @@ func (c *Cluster) Ready() error {
 		since = fmt.Sprintf("no broker was reached for %v", c.now().Sub(*at).Round(time.Second))
 	}
 	if last := c.refusedBy.Load(); last != nil {
-		return fmt.Errorf("%s: %w", since, last.err)
+		return fmt.Errorf("%s: %w", since, *last)
 	}
 	return fmt.Errorf("%s", since)
 }
 
 func (c *Cluster) readyWindow() time.Duration {
 	return readyRefreshes * max(c.opts.MetadataRefresh, minRefresh)
-}
-
-func (c *Cluster) reached() {
-	now := c.now()
-	c.reachedAt.Store(&now)
 }
 
 // wantRefresh makes the loop that Start began request the broker list soon.
@@ -201,23 +183,14 @@ func (c *Cluster) wantRefresh() {
 // BrokerList requests the brokers of the cluster, as the service client, unless that was
 // done within the last second. Its error says why there is no list. It blocks for twice
 // RequestTimeout at the most, and until ctx ends.
-func (c *Cluster) BrokerList(ctx context.Context) error { return c.refresh(ctx) }
-
-// refresh requests the broker list, or shares the response of less than a second ago.
-func (c *Cluster) refresh(ctx context.Context) error {
-	got, err := c.lists.Load(ctx, []struct{}{{}})
-	if err != nil {
-		return fmt.Errorf("requesting the broker list: %w", err)
-	}
-	return got[struct{}{}].err
-}
+func (c *Cluster) BrokerList(ctx context.Context) error { return c.brokerList(ctx, listRegular) }
 
 // keepNodes refreshes until ctx ends. After a failure it tries again after 1 s, then
 // 2 s and so on up to MetadataRefresh, and a minute: alerts count failures.
 func (c *Cluster) keepNodes(ctx context.Context) {
 	retry := minRefresh
 	for {
-		err := c.refresh(ctx)
+		err := c.BrokerList(ctx)
 		wait := c.opts.MetadataRefresh
 		if err != nil {
 			wait = min(retry, wait)

@@ -31,6 +31,81 @@ type ownAddressError struct{}
 
 func (ownAddressError) Error() string { return "tiergate itself listens on this address" }
 
+// DialError is in the tree of the error of a failed dial.
+type DialError interface {
+	error
+	// LocalShortage reports whether this machine lacked a descriptor, a local port or memory.
+	LocalShortage() bool
+	// Reported reports whether the cause was logged already: see Own.
+	Reported() bool
+}
+
+var _, _ DialError = (*dialError)(nil), (*errorList)(nil)
+
+// attempt is one address tried in vain.
+type attempt struct {
+	address string
+	err     error
+}
+
+// dialError says which addresses were tried and why each failed.
+type dialError struct {
+	address string // as configured or advertised by a broker
+	tried   []attempt
+}
+
+func (e *dialError) Error() string {
+	var text strings.Builder
+	text.WriteString(e.address)
+	for i, a := range e.tried {
+		switch {
+		case len(e.tried) == 1 && a.address == e.address:
+			text.WriteString(": ")
+		case i == 0:
+			text.WriteString(": " + a.address + ": ")
+		default:
+			text.WriteString("; " + a.address + ": ")
+		}
+		text.WriteString(reason(a.err))
+	}
+	return text.String()
+}
+
+func (e *dialError) Unwrap() []error {
+	errs := make([]error, len(e.tried))
+	for i, a := range e.tried {
+		errs[i] = a.err
+	}
+	return errs
+}
+
+// reason is the text of err without the operation and addresses that net puts
+// before it.
+func reason(err error) string {
+	var op *net.OpError
+	if errors.As(err, &op) {
+		return op.Err.Error()
+	}
+	return err.Error()
+}
+
+// listed joins errs on one line.
+func listed(errs []error) error {
+	return &errorList{slices.DeleteFunc(errs, func(e error) bool { return e == nil })}
+}
+
+type errorList struct{ errs []error }
+
+func (l *errorList) Error() string {
+	texts := make([]string, len(l.errs))
+	for i, err := range l.errs {
+		texts[i] = err.Error()
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (l *errorList) Unwrap() []error { return l.errs }
+
 // LocalShortage reports whether this machine, and not the broker, is why every attempt
 // failed.
 func (e *dialError) LocalShortage() bool {
@@ -54,12 +129,12 @@ func all(errs []error, is func(error) bool) bool {
 }
 
 func isShortage(err error) bool {
-	var says interface{ LocalShortage() bool }
+	var says DialError
 	return errors.As(err, &says) && says.LocalShortage()
 }
 
 func isReported(err error) bool {
-	var says interface{ Reported() bool }
+	var says DialError
 	return errors.As(err, &says) && says.Reported()
 }
 

@@ -70,25 +70,24 @@ func (m *metrics) nodeFailed(nodeID int32) {
 }
 
 func newMetrics(c *Cluster) *metrics {
-	name := func(n string) prometheus.CounterOpts {
-		return prometheus.CounterOpts{Namespace: "tiergate", Subsystem: "upstream", Name: n}
+	counter := func(name, help string) prometheus.CounterOpts {
+		return prometheus.CounterOpts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help}
 	}
-	with := func(o prometheus.CounterOpts, help string) prometheus.CounterOpts { o.Help = help; return o }
 	m := &metrics{
-		dials: prometheus.NewCounterVec(with(name("dials_total"),
+		dials: prometheus.NewCounterVec(counter("dials_total",
 			"Connection attempts to brokers, by target and result. remembered: not tried, because it failed less than a second ago; own: not tried, because tiergate itself listens there; shortage: this machine had no file descriptor, local port or memory."),
 			[]string{"target", "result"}),
-		refreshes: prometheus.NewCounterVec(with(name("broker_list_requests_total"),
+		refreshes: prometheus.NewCounterVec(counter("broker_list_requests_total",
 			"Requests of the service client for the broker list, by result."), []string{"result"}),
-		requests: prometheus.NewCounter(with(name("remote_storage_requests_total"),
+		requests: prometheus.NewCounter(counter("remote_storage_requests_total",
 			"DescribeConfigs requests for remote.storage.enable, of up to 500 topics each.")),
-		statuses: prometheus.NewCounterVec(with(name("remote_storage_lookups_total"),
+		statuses: prometheus.NewCounterVec(counter("remote_storage_lookups_total",
 			"Topics looked up, by status of their remote storage."), []string{"status"}),
-		unknown: prometheus.NewCounterVec(with(name("remote_storage_failures_total"),
+		unknown: prometheus.NewCounterVec(counter("remote_storage_failures_total",
 			"Topics whose remote storage status could not be read, by reason."), []string{"reason"}),
-		fallbacks: prometheus.NewCounter(with(name("remote_storage_fallbacks_total"),
+		fallbacks: prometheus.NewCounter(counter("remote_storage_fallbacks_total",
 			"Topics for which the last known status was used, at most 3 s old, because the lookup failed or took more than a second.")),
-		failures: prometheus.NewCounterVec(with(name("node_dial_failures_total"),
+		failures: prometheus.NewCounterVec(counter("node_dial_failures_total",
 			"Connections to a broker that could not be opened, by node id; those beyond the first 1,000 nodes that failed count as other."), []string{"node"}),
 		failed: map[int32]struct{}{},
 	}
@@ -134,9 +133,9 @@ func (m *metrics) register(r prometheus.Registerer) error {
 	if r == nil {
 		return nil
 	}
-	var faults []error
+	var errs []error
 	for _, collector := range append([]prometheus.Collector{m.dials, m.refreshes, m.requests, m.statuses, m.unknown, m.fallbacks, m.failures}, m.gauges...) {
-		faults = append(faults, r.Register(collector))
+		errs = append(errs, r.Register(collector))
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }

@@ -17,9 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/codec"
+	"tiergate/internal/limits"
 )
 
-// Options configure a Cluster. Zero values mean the defaults.
+// Options configure a Cluster. A limit that is zero has the default of docs/configuration.md.
 type Options struct {
 	// BootstrapServers are host:port of brokers to begin with; at least one. They are
 	// resolved at every dial, nothing of it is remembered.
@@ -28,22 +29,20 @@ type Options struct {
 	// bounds all attempts together. Default 3 s: what a lost SYN and its first repetition
 	// (1 s) take on a slow path, with some to spare.
 	DialTimeout time.Duration
-	// RequestTimeout bounds the wait for one response to the service client. Default 5 s.
+	// RequestTimeout bounds the wait for one response to the service client.
 	RequestTimeout time.Duration
 	// MetadataRefresh is the time between two requests for the broker list, give or
-	// take a tenth. Default 30 s; less than 1 s is 1 s.
+	// take a tenth. Less than 1 s is 1 s.
 	MetadataRefresh time.Duration
 	// StatusTTL is how long the status of a topic's remote storage, enabled or disabled,
 	// is used after it was requested. It bounds how long -6 is answered from what a topic
 	// was before it was created anew or its remote.storage.enable was changed, whoever did
-	// that. Default 1 s: for topics of which nothing is uploaded, each -6 then costs one
-	// DescribeConfigs of theirs a second at the most.
+	// that.
 	StatusTTL time.Duration
-	// UnknownTTL is how long a topic is not requested again when its status could not be
-	// had. Default 5 s, so that brokers that deny it are not sent a request for every -6.
+	// UnknownTTL is how long a topic is not requested again after a failed lookup.
 	UnknownTTL time.Duration
 	// MaxTopics bounds the statuses in memory: so many as looked up, and as many that are
-	// the last known. Default 20,000, about 12 MB with the longest topic names.
+	// the last known.
 	MaxTopics int
 	// TieredTopics have remote storage on without a lookup: for clusters that deny
 	// DESCRIBE_CONFIGS to the service client. Exact names.
@@ -51,11 +50,10 @@ type Options struct {
 	// TieredOffsets says whether HighestTiered works. Default off.
 	TieredOffsets TieredOffsets
 	// MaxTieredPartitions bounds the partitions of which HighestTiered knows something, those
-	// of deleted topics too. Default 200,000, about 50 MB. Those past it are unknown.
+	// of deleted topics too. Those past it are unknown.
 	MaxTieredPartitions int
 	// MaxInFlightSegments bounds the segments whose upload has begun and not ended, of all
-	// partitions. Default 100,000, about 20 MB. Past it a partition is unknown until its next
-	// upload succeeds.
+	// partitions. Past it a partition is unknown until its next upload succeeds.
 	MaxInFlightSegments int
 	// Security is how brokers are spoken to.
 	Security
@@ -78,17 +76,17 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// withDefaults returns the options complete and checked; all faults at once.
+// withDefaults returns the options complete and checked; all errors at once.
 func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.DialTimeout, 3*time.Second)
-	setDefault(&o.RequestTimeout, 5*time.Second)
-	setDefault(&o.MetadataRefresh, 30*time.Second)
-	setDefault(&o.StatusTTL, time.Second)
-	setDefault(&o.UnknownTTL, 5*time.Second)
-	setDefault(&o.MaxTopics, 20_000)
-	setDefault(&o.MaxTieredPartitions, 200_000)
-	setDefault(&o.MaxInFlightSegments, 100_000)
-	setDefault(&o.HandshakeTimeout, 10*time.Second)
+	setDefault(&o.RequestTimeout, limits.RemoteStorageTimeout)
+	setDefault(&o.MetadataRefresh, limits.MetadataRefresh)
+	setDefault(&o.StatusTTL, limits.StatusTTL)
+	setDefault(&o.UnknownTTL, limits.UnknownTTL)
+	setDefault(&o.MaxTopics, limits.MaxTopics)
+	setDefault(&o.MaxTieredPartitions, limits.MaxTieredPartitions)
+	setDefault(&o.MaxInFlightSegments, limits.MaxInFlightSegments)
+	setDefault(&o.HandshakeTimeout, limits.HandshakeTimeout)
 	if o.Explain == nil {
 		o.Explain = func(err error) error { return err }
 	}
@@ -120,21 +118,21 @@ func setDefault[T int | time.Duration](v *T, value T) {
 }
 
 func (o Options) check() error {
-	var faults []error
+	var errs []error
 	if len(o.BootstrapServers) == 0 {
-		faults = append(faults, errors.New("no bootstrap servers: at least one host:port is needed"))
+		errs = append(errs, errors.New("no bootstrap servers: at least one host:port is needed"))
 	}
 	for _, server := range o.BootstrapServers {
 		if _, _, err := splitAddress(server); err != nil {
-			faults = append(faults, fmt.Errorf("bootstrap server %w", err))
+			errs = append(errs, fmt.Errorf("bootstrap server %w", err))
 		}
 	}
 	for _, topic := range o.TieredTopics {
 		if codec.NeverTiered(topic) {
-			faults = append(faults, fmt.Errorf("tiered topic %q: Kafka never tiers this internal topic", topic))
+			errs = append(errs, fmt.Errorf("tiered topic %q: Kafka never tiers this internal topic", topic))
 		}
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // splitAddress takes host:port apart and checks it.

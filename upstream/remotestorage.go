@@ -311,8 +311,8 @@ func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.Remo
 	}
 	ctx, cancel := context.WithTimeout(ctx, systemPatience)
 	defer cancel()
-	got, _ := c.system.Load(ctx, []struct{}{{}}) // goes on, for the next time, when it is not there yet
-	if got[struct{}{}] != codec.RemoteStorageDisabled {
+	got, _ := c.system.Load(ctx, []string{remoteStorageSystemEnable}) // goes on, for the next time, when it is not there yet
+	if got[remoteStorageSystemEnable] != codec.RemoteStorageDisabled {
 		return
 	}
 	for topic, status := range statuses {
@@ -325,8 +325,8 @@ func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.Remo
 // loadRemoteStorageSystem is the LoadFunc of Cluster.system: it looks at one broker
 // after the other until one has tiered storage on, nearly always the first. It is
 // disabled only when all brokers have said so.
-func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []struct{}) map[struct{}]cache.Loaded[codec.RemoteStorage] {
-	_ = c.refresh(ctx) // without a list there is no broker: unavailable
+func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []string) map[string]cache.Loaded[codec.RemoteStorage] {
+	_ = c.BrokerList(ctx) // without a list there is no broker: unavailable
 	nodes := c.nodes.Snapshot()
 	status, ttl := codec.RemoteStorageUnavailable, c.opts.UnknownTTL
 	said := 0 // nodes that have it off
@@ -348,7 +348,7 @@ func (c *Cluster) loadRemoteStorageSystem(ctx context.Context, keys []struct{}) 
 	if said > 0 && said == len(nodes) {
 		status, ttl = codec.RemoteStorageDisabled, systemTTL
 	}
-	return map[struct{}]cache.Loaded[codec.RemoteStorage]{keys[0]: {Value: status, TTL: ttl}}
+	return map[string]cache.Loaded[codec.RemoteStorage]{keys[0]: {Value: status, TTL: ttl}}
 }
 
 // brokerRemoteStorage requests of a broker its own remote.log.storage.system.enable,

@@ -405,7 +405,7 @@ func TestBrokersWithoutTieredStorage(t *testing.T) {
 				}
 			}
 			c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
-			_, _ = c.system.Load(testContext(t), []struct{}{{}}) // a lookup waits for it for systemPatience only
+			_, _ = c.system.Load(testContext(t), []string{remoteStorageSystemEnable}) // a lookup waits for it for systemPatience only
 			wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a", "b"}), test.want)
 		})
 	}

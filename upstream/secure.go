@@ -21,7 +21,7 @@ type Security struct {
 	TLS func(serverName string) *tls.Config
 	// Explain puts the error of a handshake into plain words. Default: it stays as it is.
 	Explain func(err error) error
-	// HandshakeTimeout bounds one handshake of the service client. Default 10 s.
+	// HandshakeTimeout bounds one handshake of the service client.
 	HandshakeTimeout time.Duration
 	// SASL is how the service client authenticates; nil: not at all.
 	SASL *login.SASL
@@ -30,50 +30,55 @@ type Security struct {
 	Preamble []byte
 }
 
-// brokerConn is a dialed connection that knows which name the broker's certificate must
-// have: proxy does that.
+// Conn is a dialed connection. It embeds a *net.TCPConn with TCP_NODELAY and keepalive on.
+type Conn interface {
+	net.Conn
+	// ServerName is the host that was dialed, as configured or as the broker advertises it.
+	ServerName() string
+	// Refused returns what to call if TLS with the broker fails: it counts the node as one that cannot be
+	// reached. It is nil where no node was dialed.
+	Refused() func()
+}
+
+var _ Conn = (*brokerConn)(nil)
+
 type brokerConn struct {
 	*net.TCPConn
 	serverName string
-	// refused: see Refused.
-	refused func()
+	refused    func()
 }
 
-// ServerName is the host that was dialed, as configured or as the broker advertises it.
 func (c *brokerConn) ServerName() string { return c.serverName }
-
-// Refused returns what to call if TLS with the broker fails: it counts the node as one that cannot be
-// reached. It is nil where no node was dialed.
-func (c *brokerConn) Refused() func() { return c.refused }
+func (c *brokerConn) Refused() func()    { return c.refused }
 
 // secure makes a dialed connection one that the service client can speak Kafka on. It
 // closes conn when it fails.
-func (c *Cluster) secure(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.opts.HandshakeTimeout)
+func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, d.opts.HandshakeTimeout)
 	defer cancel()
-	if err := sendPreamble(ctx, conn, c.opts.Preamble); err != nil {
+	if err := sendPreamble(ctx, conn, d.opts.Preamble); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	if c.opts.TLS == nil {
+	if d.opts.TLS == nil {
 		return conn, nil
 	}
 	name := ""
 	if named, ok := conn.(*brokerConn); ok {
 		name = named.serverName
 	}
-	secured := tls.Client(conn, c.opts.TLS(name))
+	secured := tls.Client(conn, d.opts.TLS(name))
 	// A dial that succeeded has forgotten this address: the note is kept under a name of
 	// its own, and nothing is refused by it.
 	note := address + " TLS"
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		err = fmt.Errorf("%s: TLS handshake: %w", address, c.opts.Explain(err))
-		c.failed.remember(note, err)
+		err = fmt.Errorf("%s: TLS handshake: %w", address, d.opts.Explain(err))
+		d.failed.remember(note, err)
 		return nil, err
 	}
-	c.failed.forget(note)
-	c.reached()
+	d.failed.forget(note)
+	d.reached()
 	return secured, nil
 }
 

@@ -75,7 +75,7 @@ func TestServiceClientWithTLSAndSASL(t *testing.T) {
 					SASL: &login.SASL{Mechanism: mechanism, Username: "tiergate", Password: password("secret")},
 				},
 			}, time.Now)
-			if err := c.refresh(testContext(t)); err != nil {
+			if err := c.BrokerList(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
 			if err := c.Ready(); err != nil {
@@ -115,10 +115,10 @@ func TestDialedConnectionsHaveAName(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if got := conn.(interface{ ServerName() string }).ServerName(); got != want {
+		if got := conn.(Conn).ServerName(); got != want {
 			t.Errorf("server name %q, want %q", got, want)
 		}
-		if refused := conn.(interface{ Refused() func() }).Refused(); refused != nil {
+		if refused := conn.(Conn).Refused(); refused != nil {
 			refused()
 		}
 		_ = conn.(interface{ CloseWrite() error }).CloseWrite()
@@ -165,7 +165,7 @@ func TestPreamble(t *testing.T) {
 		BootstrapServers: []string{ln.Addr().String()},
 		Security:         Security{TLS: (&requested{ca: ca}).config, Preamble: []byte(preamble)},
 	}, time.Now)
-	if err := c.refresh(testContext(t)); err == nil {
+	if err := c.BrokerList(testContext(t)); err == nil {
 		t.Error("a broker list from a listener that closes")
 	}
 	if begin, want := <-got, preamble+"\x16"; begin != want {
@@ -278,7 +278,7 @@ func TestServiceClientRefused(t *testing.T) {
 			cluster := newTestCluster(t, Options{
 				BootstrapServers: []string{c.server}, Security: c.security, Logger: log.logger(), RequestTimeout: 10 * time.Second,
 			}, time.Now)
-			_ = cluster.refresh(testContext(t))
+			_ = cluster.BrokerList(testContext(t))
 			lines := log.lines("no broker list")
 			if len(lines) != 1 || !strings.Contains(lines[0], fmt.Sprintf("error=%q", "no broker list: "+c.want)) {
 				t.Errorf("log:\n%s\nwant one line with\n%s", strings.Join(lines, ""), c.want)

@@ -70,10 +70,10 @@ func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
 // dialService dials for the service client. kgo goes on to the next broker after a
 // net.OpError that has no context error in it (kgo/errors.go, isSkippableBrokerErr),
 // but net's own timeouts are context errors to errors.Is: so only the text is kept.
-func (c *Cluster) dialService(ctx context.Context, _, address string) (net.Conn, error) {
-	conn, err := c.dial(ctx, address, targetService)
+func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := d.dial(ctx, address, targetService)
 	if err == nil {
-		conn, err = c.secure(ctx, conn, address)
+		conn, err = d.secure(ctx, conn, address)
 	}
 	if err != nil && ctx.Err() == nil {
 		return nil, brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: errors.New(err.Error())}}
@@ -101,47 +101,52 @@ func (l serviceLogger) Log(_ kgo.LogLevel, msg string, keyvals ...any) {
 	l.log.Debug("service client: "+msg, keyvals...)
 }
 
-// loadBrokerList is the LoadFunc of Cluster.lists. Success and failure are both
-// shared for minRefresh. Dials may want a list every second. Those that come long before the next
-// regular one do not count, or a broker that is down would be forgotten in no time.
-func (c *Cluster) loadBrokerList(ctx context.Context, keys []struct{}) map[struct{}]cache.Loaded[refreshed] {
-	err := c.takeBrokerList(ctx, func(live []codec.Node) (changed bool) {
-		counts := 0
-		if now := c.now(); now.Sub(c.countedAt) >= c.opts.MetadataRefresh/2 {
-			c.countedAt, counts = now, 1
-		}
-		return c.nodes.Sync(live, counts)
-	})
-	return map[struct{}]cache.Loaded[refreshed]{keys[0]: {Value: refreshed{err}, TTL: minRefresh}}
+// listKind says why the broker list is requested. Each kind shares its own result.
+type listKind string
+
+const (
+	listRegular listKind = "regular"
+	listRecheck listKind = "recheck" // a broker could not be dialed
+)
+
+// brokerList requests the broker list, or shares the outcome of a recent request of the same kind.
+func (c *Cluster) brokerList(ctx context.Context, kind listKind) error {
+	got, err := c.lists.Load(ctx, []listKind{kind})
+	if err != nil {
+		return fmt.Errorf("requesting the broker list: %w", err)
+	}
+	return got[kind]
 }
 
-// recheckBrokerList is the LoadFunc of Cluster.rechecks. Such lists come so often that a
-// broker is not forgotten because some of them do not name it.
-func (c *Cluster) recheckBrokerList(ctx context.Context, keys []struct{}) map[struct{}]cache.Loaded[refreshed] {
-	err := c.takeBrokerList(ctx, func(live []codec.Node) (changed bool) { return c.nodes.Sync(live, 0) })
-	return map[struct{}]cache.Loaded[refreshed]{keys[0]: {Value: refreshed{err}, TTL: recheckEvery}}
-}
-
-// takeBrokerList requests the broker list, gives it to into, and says in log and metrics
-// what came of it.
-func (c *Cluster) takeBrokerList(ctx context.Context, into func(live []codec.Node) (changed bool)) error {
+// loadBrokerList is the LoadFunc of Cluster.lists. Success and failure are both shared.
+func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[listKind]cache.Loaded[error] {
+	kind, ttl := kinds[0], minRefresh
+	if kind == listRecheck {
+		ttl = recheckEvery
+	}
 	live, err := c.requestBrokerList(ctx)
 	switch {
 	case err == nil:
 		c.metrics.refreshes.WithLabelValues("ok").Inc()
-		c.reached()
-		changed := into(live)
+		c.dialer.reached()
+		// Rechecks, and lists that dials want long before the next regular one, do not count against
+		// a broker that they leave out. A broker that is down would be forgotten in no time.
+		counts := 0
+		if now := c.now(); kind == listRegular && now.Sub(c.countedAt) >= c.opts.MetadataRefresh/2 {
+			c.countedAt, counts = now, 1
+		}
+		changed := c.nodes.Sync(live, counts)
 		c.noteMissing(live)
 		if last := c.refusedBy.Swap(nil); last != nil || changed {
 			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
 		}
 	case c.running.Err() == nil:
 		c.metrics.refreshes.WithLabelValues("failed").Inc()
-		if last := c.refusedBy.Swap(&refreshed{err}); last == nil {
+		if last := c.refusedBy.Swap(&err); last == nil {
 			c.opts.Logger.Warn("no broker list from the cluster; trying again until there is one", "error", err)
 		}
 	}
-	return err
+	return map[listKind]cache.Loaded[error]{kind: {Value: err, TTL: ttl}}
 }
 
 func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
@@ -171,7 +176,7 @@ func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 // knows only the one that it tried last, and after a timeout not even that.
 func (c *Cluster) explain(err error) error {
 	dial := errors.As(err, new(brokerDialError))
-	if tried := c.failed.recent(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
+	if tried := c.dialer.failed.recent(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
 		return listed(tried)
 	}
 	return c.plain(err)

@@ -28,7 +28,7 @@ const silentAfter = 2 * time.Second
 // fail at once instead, so kgo continues with the next broker. A probe finds out when it is back.
 // Sessions are not affected.
 type silence struct {
-	of *Cluster
+	cluster *Cluster
 
 	mu sync.Mutex
 	// addresses has the silent ones; true: a probe is in progress.
@@ -38,7 +38,7 @@ type silence struct {
 
 // patience is the wait after which a failure counts as silence.
 func (s *silence) patience() time.Duration {
-	return min(silentAfter, s.of.opts.RequestTimeout) * 9 / 10
+	return min(silentAfter, s.cluster.opts.RequestTimeout) * 9 / 10
 }
 
 // OnBrokerRead implements kgo.HookBrokerRead. A broker may delay the response to a Fetch.
@@ -55,13 +55,13 @@ func (s *silence) failed(address string, waited time.Duration) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, known := s.addresses[address]; known || s.of.running.Err() != nil {
+	if _, known := s.addresses[address]; known || s.cluster.running.Err() != nil {
 		return
 	}
 	if len(s.addresses) >= manyFailures { // brokers of the past
 		clear(s.addresses)
 	}
-	s.of.opts.Logger.Warn("a broker does not respond; tiergate sends its own requests to the others until it does", "address", address)
+	s.cluster.opts.Logger.Warn("a broker does not respond; tiergate sends its own requests to the others until it does", "address", address)
 	s.startProbe(address)
 }
 
@@ -73,17 +73,17 @@ func (s *silence) hasOther(address string) bool {
 		_, silent := s.addresses[other]
 		return other != address && !silent
 	}
-	if nodes := s.of.nodes.Snapshot(); len(nodes) > 0 {
+	if nodes := s.cluster.nodes.Snapshot(); len(nodes) > 0 {
 		return slices.ContainsFunc(nodes, func(n codec.Node) bool { return responds(n.Address()) })
 	}
-	return slices.ContainsFunc(s.of.opts.BootstrapServers, responds)
+	return slices.ContainsFunc(s.cluster.opts.BootstrapServers, responds)
 }
 
 // refusal returns an error if address is silent. It starts a probe unless one is in progress.
 func (s *silence) refusal(address string) error {
 	s.mu.Lock()
 	probing, silent := s.addresses[address]
-	if silent && !probing && s.of.running.Err() == nil {
+	if silent && !probing && s.cluster.running.Err() == nil {
 		s.startProbe(address)
 	}
 	s.mu.Unlock()
@@ -107,22 +107,22 @@ func (s *silence) startProbe(address string) {
 		}
 		delete(s.addresses, address) // a broker that fails at once delays nobody
 		if err == nil {
-			s.of.opts.Logger.Info("the broker responds again", "address", address)
+			s.cluster.opts.Logger.Info("the broker responds again", "address", address)
 		}
 	})
 }
 
 func (s *silence) probe(address string) error {
-	opts, err := s.of.serviceOptions(address)
+	opts, err := s.cluster.serviceOptions(address)
 	if err != nil {
 		return err
 	}
-	client, err := kgo.NewClient(append(opts, kgo.Dialer(s.of.dialService))...)
+	client, err := kgo.NewClient(append(opts, kgo.Dialer(s.cluster.dialer.dialService))...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(s.of.running, s.of.opts.DialTimeout+s.of.opts.RequestTimeout)
+	ctx, cancel := context.WithTimeout(s.cluster.running, s.cluster.opts.DialTimeout+s.cluster.opts.RequestTimeout)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // none; nil requests all
@@ -144,7 +144,7 @@ func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, 
 		return nil, brokerDialError{&net.OpError{Op: "dial", Net: network, Err: err}}
 	}
 	began := time.Now()
-	conn, err := s.of.dialService(ctx, network, address)
+	conn, err := s.cluster.dialer.dialService(ctx, network, address)
 	if err != nil {
 		s.failed(address, time.Since(began))
 		return nil, err

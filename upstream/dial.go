@@ -1,0 +1,153 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"tiergate/codec"
+)
+
+const (
+	// maxStandIns is how many brokers that are no bootstrap servers are dialed in their place.
+	maxStandIns = 3
+	// maxListed node ids stand in an error.
+	maxListed = 20
+)
+
+// DialBootstrap opens a connection to any of the bootstrap servers. Each call starts
+// with the next server of the list, and goes on to the others, then to brokers that the cluster has
+// now, and to every address that their names have, when one fails or takes long. A server that
+// another one had to stand in for is tried last for 30 s. The error names every address tried and
+// why it failed.
+//
+// All Dial methods may be called concurrently, but not on a loop: they block until ctx ends. The
+// connection is a Conn on which nothing was sent, and is the caller's. The error has a DialError
+// in its tree if an address was tried.
+func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
+	servers := c.firstBrokers()
+	conn, winner, errs := race(ctx, len(servers), func(ctx context.Context, i int) (net.Conn, error) {
+		return c.dialer.dial(ctx, servers[i], targetBootstrap)
+	})
+	if conn == nil {
+		return nil, fmt.Errorf("no bootstrap server can be reached: %w", listed(errs))
+	}
+	c.dialer.prefer.reached(servers, winner)
+	return conn, nil
+}
+
+// firstBrokers returns the bootstrap servers, and behind them a few brokers that are in the cluster's
+// list now: over the years all servers of a configuration may be replaced.
+func (c *Cluster) firstBrokers() []string {
+	turn := int(c.nextServer.Add(1) - 1)
+	servers := rotate(c.opts.BootstrapServers, turn)
+	configured := len(servers)
+	known := c.nodes.Snapshot() // of thousands maybe: it is not copied for each client
+	for i := 0; i < len(known) && len(servers) < configured+maxStandIns; i++ {
+		n := known[(turn+i)%len(known)]
+		if c.nodes.Missed(n.NodeID) == 0 && !slices.Contains(servers, n.Address()) {
+			servers = append(servers, n.Address())
+		}
+	}
+	return c.dialer.prefer.order(servers)
+}
+
+// DialNode opens a connection to the broker with the given node id at the address
+// that the node map has now. A node that is not in the map makes it request the
+// broker list first, once for all who wait and at most once a second. So does one that
+// cannot be reached, ten times a second at most, and when it has moved it is dialed
+// where it is now.
+func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
+	node, known := c.nodes.Get(nodeID)
+	if !known {
+		err := c.BrokerList(ctx)
+		if node, known = c.nodes.Get(nodeID); !known {
+			if err != nil && !calledOff(ctx) { // else there is no such broker: a spare port is being checked
+				c.metrics.nodeFailed(nodeID)
+			}
+			return nil, c.unknownNode(nodeID, err)
+		}
+	}
+	conn, err := c.dialer.dial(ctx, node.Address(), targetNode)
+	if err != nil {
+		if now, moved := c.movedTo(ctx, node); moved {
+			conn, err = c.dialer.dial(ctx, now.Address(), targetNode)
+		}
+	}
+	if err != nil && calledOff(ctx) {
+		return nil, fmt.Errorf("node %d: %w", nodeID, err)
+	}
+	if err != nil {
+		c.metrics.nodeFailed(nodeID)
+		c.wantRefresh() // the broker may be about to move: the next dial shall know
+		if n := c.nodes.Missed(nodeID); n > 0 {
+			return nil, fmt.Errorf("node %d: %w; it is down or was removed: the cluster's last %s", nodeID, err, without(n))
+		}
+		return nil, fmt.Errorf("node %d: %w", nodeID, err)
+	}
+	if broker, ok := conn.(*brokerConn); ok {
+		broker.refused = func() { c.metrics.nodeFailed(nodeID) }
+	}
+	return conn, nil
+}
+
+// calledOff reports whether the caller of a dial gave up, as when the client has closed its
+// connection. Such a dial says nothing about the broker; one that took too long does.
+func calledOff(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
+
+// movedTo says where a node that could not be dialed is now, if that is elsewhere. While
+// the cluster gives no list it does not wait for one.
+func (c *Cluster) movedTo(ctx context.Context, was codec.Node) (now codec.Node, moved bool) {
+	now, known := c.nodes.Get(was.NodeID)
+	if known && now.Address() == was.Address() && c.refusedBy.Load() == nil {
+		ctx, cancel := context.WithTimeout(ctx, recheckPatience)
+		defer cancel()
+		_ = c.brokerList(ctx, listRecheck) // what it found is in the map
+		now, known = c.nodes.Get(was.NodeID)
+	}
+	return now, known && now.Address() != was.Address()
+}
+
+// without says that a node is missing from the last n broker lists.
+func without(n int) string {
+	if n == 1 {
+		return "broker list does not name it"
+	}
+	return fmt.Sprintf("%d broker lists do not name it", n)
+}
+
+func (c *Cluster) unknownNode(nodeID int32, refreshed error) error {
+	seen := "no broker was seen yet"
+	if nodes := c.nodes.Snapshot(); len(nodes) > 0 {
+		var ids []string
+		for _, n := range nodes[:min(len(nodes), maxListed)] {
+			ids = append(ids, strconv.Itoa(int(n.NodeID)))
+		}
+		seen = "brokers seen are " + strings.Join(ids, ", ")
+		if more := len(nodes) - maxListed; more > 0 {
+			seen += fmt.Sprintf(" and %d more", more)
+		}
+	}
+	if refreshed != nil {
+		return fmt.Errorf("node %d is not known: %s: %w", nodeID, seen, refreshed)
+	}
+	return fmt.Errorf("node %d is not known: %s", nodeID, seen)
+}
+
+// DialAddress opens a connection to one address, host:port.
+func (c *Cluster) DialAddress(ctx context.Context, address string) (net.Conn, error) {
+	return c.dialer.dial(ctx, address, targetAddress)
+}
+
+// rotate returns a copy of list that starts at its element n modulo its length.
+func rotate(list []string, n int) []string {
+	n %= len(list)
+	return slices.Concat(list[n:], list[:n])
+}
