@@ -182,7 +182,7 @@ func (e *endpoint) warnUnmapped(now time.Time) {
 		list += fmt.Sprintf(" and %d more", len(nodes)-maxListed)
 	}
 	e.server.log.Warn("brokers have no address on this listener, so clients cannot reach them through tiergate; extend nodes or node_addresses of the listener",
-		"listener", e.Listener, "nodes", list, "unmapped_nodes", e.Rules.Unmapped.String())
+		"listener", e.Listener, "nodes", list, "unmapped_nodes", e.Rules.Unmapped.String(), "node", nodes[0])
 }
 
 // warnNoLookups logs once per endpoint that -6 cannot be answered in front of its broker.
