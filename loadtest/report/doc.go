@@ -6,8 +6,9 @@
 //   - Run has all results, with units. WriteJSON and ReadJSON store it. The load test fills it
 //     in, and sets Result with Evaluate at the end. A Run that is being filled belongs to one
 //     goroutine; functions of this package do not change the Run that is passed.
-//   - Text, for a terminal and as Markdown, and HTML, a self-contained page with plots, have
-//     the same content. Their templates are report.md and page.html in the folder page.
+//   - Text, as Markdown, and HTML, a self-contained page with plots, have the same tables. Their
+//     templates are report.md and page.html in the folder page. Summary is the short form for a
+//     terminal, and Excerpt the one for a manual.
 //   - Compare compares two runs and names the figures that became worse.
 //
 // # How to read a report
@@ -15,8 +16,8 @@
 // Machines differ, and one machine differs from minute to minute. So absolute figures of two
 // runs cannot be compared. Compare the ratio to the baseline within a round, in which the
 // targets had their turns right after each other. A report shows the median of these ratios
-// and, in brackets, the least and the most: the spread. A change that is smaller than the
-// spread is not significant. Max and peak are the most of all rounds.
+// and its confidence Interval; below six rounds, the least and the most: the spread. A change
+// that is smaller than either is not significant. Max and peak are the most of all rounds.
 //
 // CPU per GB and CPU per million operations are the CPU time of the target's own processes,
 // without brokers and clients, divided by the work of all workloads that ran at the same time,

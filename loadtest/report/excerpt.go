@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"tiergate/internal/number"
 )
 
 // mostRatioTables is how many tables of ratios an excerpt may have. If a run has more, its bounds
@@ -19,7 +21,7 @@ func Excerpt(r *Run) string {
 	d := r.document()
 	d.Headline = []string{r.extent() + ".", r.Environment.words() + "."}
 	d.Result.Reasons = r.reasonsBesideBounds()
-	d.Sections = []section{{Title: "Bounds", Tables: []Table{r.boundsTable()}}}
+	d.Sections = []section{r.boundsSection()}
 	if ratios := r.ratioSections(); len(ratios) <= mostRatioTables {
 		d.Sections = append(d.Sections, ratios...)
 	}
@@ -63,7 +65,7 @@ func (r *Run) verified() string {
 	add := func(format string, counts ...int64) {
 		numbers := make([]any, len(counts))
 		for i, n := range counts {
-			numbers[i] = thousands(n)
+			numbers[i] = number.Grouped(n)
 		}
 		parts = append(parts, fmt.Sprintf(format, numbers...))
 	}

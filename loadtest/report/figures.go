@@ -39,6 +39,7 @@ func shapes() []shape {
 		{FigureP99, "latency p99", "p99 ms", "ms", 1e3, ofLatency},
 		{FigureP999, "latency p99.9", "p99.9 ms", "ms", 1e3, ofLatency},
 		{FigureMax, "longest latency", "max ms", "ms", 1e3, ofLatency},
+		{FigurePause, "longest pause", "longest pause ms", "ms", 1e3, ofLatency},
 		{FigureCPUPerGB, "CPU per GB", "CPU s/GB", "s", 1, ofUse},
 		{FigureCPUOfAll, "CPU per GB of target, clients and server", "of all three", "s", 1, ofUse},
 		{FigureCPUPerMillion, "CPU per million operations", "CPU s per million %s", "s", 1, ofUse},
@@ -93,6 +94,8 @@ type Spread struct {
 	Median, Min, Max float64
 	// Rounds is how many rounds have the figure.
 	Rounds int
+	// Interval is that of the median; nil if there are too few rounds.
+	Interval *Interval
 }
 
 // Known reports whether any round has the figure.
@@ -105,7 +108,7 @@ func NewSpread(values []float64) Spread {
 	}
 	values = slices.Sorted(slices.Values(values))
 	n := len(values)
-	return Spread{Median: (values[(n-1)/2] + values[n/2]) / 2, Min: values[0], Max: values[n-1], Rounds: n}
+	return Spread{Median: (values[(n-1)/2] + values[n/2]) / 2, Min: values[0], Max: values[n-1], Rounds: n, Interval: medianInterval(values)}
 }
 
 // find returns the first element for which is returns true, or nil.
@@ -247,11 +250,11 @@ func (t *Target) Value(w *Workload, round int, f Figure) float64 {
 }
 
 func (r *Round) latency(f Figure) float64 {
-	if r.Latency == nil || r.Latency.Count() == 0 {
+	q, ok := map[Figure]float64{FigureP50: 0.5, FigureP99: 0.99, FigureP999: 0.999, FigureMax: 1}[f]
+	if !ok || r.Latency == nil || r.Latency.Count() == 0 {
 		return math.NaN()
 	}
-	q := map[Figure]float64{FigureP50: 0.5, FigureP99: 0.99, FigureP999: 0.999, FigureMax: 1}
-	return r.Latency.Quantile(q[f])
+	return r.Latency.Quantile(q)
 }
 
 // used returns a figure of the processes in a turn.
@@ -307,14 +310,17 @@ func (t *Target) Spread(workload string, f Figure) Spread {
 // Ratio returns a figure of a target divided by that of another one in the same round, over the
 // rounds. A round in which the other one has 0 does not count.
 func (r *Run) Ratio(target, against, workload string, f Figure) Spread {
-	return r.pairs(target, workload, against, workload, f, func(a, b float64) float64 { return a / b })
+	return r.pairs(target, workload, against, workload, f, divide)
 }
 
 // Difference returns a figure of a target minus that of another one in the same round, over the
 // rounds.
 func (r *Run) Difference(target, against, workload string, f Figure) Spread {
-	return r.pairs(target, workload, against, workload, f, func(a, b float64) float64 { return a - b })
+	return r.pairs(target, workload, against, workload, f, subtract)
 }
+
+func divide(a, b float64) float64   { return a / b }
+func subtract(a, b float64) float64 { return a - b }
 
 // best returns which of the targets is best in a figure of a workload by its median; "" if none
 // has it.

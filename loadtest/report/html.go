@@ -29,6 +29,7 @@ var (
 // page is the data for page.html.
 type page struct {
 	document
+	Summary  section
 	Plots    plots
 	Scenario string
 	Library  template.JS
@@ -43,7 +44,7 @@ func HTML(w io.Writer, r *Run) error {
 		return fmt.Errorf("write page: %w", err)
 	}
 	p := page{
-		document: r.document(), Plots: r.plots(), Scenario: r.Scenario.Text,
+		document: r.document(), Summary: r.summary(), Plots: r.plots(), Scenario: r.Scenario.Text,
 		// Files of this package, not of a run.
 		Library: template.JS(library), Script: template.JS(script), Style: template.CSS(libraryStyle + style),
 	}
@@ -51,6 +52,7 @@ func HTML(w io.Writer, r *Run) error {
 		s := &p.Sections[i]
 		s.Plots = slices.DeleteFunc(s.Plots, func(name string) bool { return !p.Plots.has(name) })
 	}
+	p.Sections = withContent(p.Sections)
 	if err = t.Execute(w, p); err != nil {
 		return fmt.Errorf("write page: %w", err)
 	}

@@ -65,6 +65,7 @@ func TestPageLoadsNothing(t *testing.T) {
 	if strings.Count(page, banner) != 1 {
 		t.Fatalf("uPlot is not there, or not that of uplot/README.md")
 	}
+	page = strings.ReplaceAll(page, `<a href="#`, "") // links within the page
 	for _, loader := range []string{"://", " src=", " href=", "url(", "@import", "import(", "fetch(", "XMLHttpRequest", "WebSocket", "sendBeacon"} {
 		if at := strings.Index(strings.Replace(page, banner, "", 1), loader); at >= 0 {
 			t.Errorf("the page has %s: %.80q", loader, page[at:])
@@ -105,11 +106,44 @@ func TestPageShowsTheTables(t *testing.T) {
 	}
 	want := []string{
 		"Bounds", "throughput", "produce-1k", "produce-1k", "lookups", "lookups", "CPU and memory", " usage",
-		"Metrics of the proxies", " metrics", "Followers", "Verification", "Faults", "Targets", "Scenario",
+		"Metrics of the proxies", "Plots", " metrics", "Followers", "Verification", "Faults", "Targets", "Scenario", "YAML",
 	}
 	if !slices.Equal(titles, want) {
 		t.Errorf("headings and plots: %q, want %q", titles, want)
 	}
+}
+
+// The contents lead to every section, and only there.
+func TestContents(t *testing.T) {
+	withoutPlots := handmade()
+	withoutPlots.Target("tiergate").Turns = nil
+	for _, r := range []*Run{handmade(), withoutPlots} {
+		page := pageOf(t, r)
+		found := func(pattern string) string {
+			return regexp.MustCompile(`<[^>]*(id="|#)|"|<h2>|\n`).ReplaceAllString(strings.Join(regexp.MustCompile(pattern).FindAllString(page, -1), ", "), "")
+		}
+		links := found(`<a href="#[^<]+`)
+		equal(t, "links", links, found(`<section id=.*\n<h2>[^<]+`))
+		if !strings.HasPrefix(links, "section-0>Bounds, ") || strings.Contains(links, "CPU and memory") == (r == withoutPlots) {
+			t.Errorf("links %s", links)
+		}
+	}
+}
+
+// Rounds of one second have one point each, which is no line.
+func TestNoPlotsOfDots(t *testing.T) {
+	r := handmade()
+	for i := range r.Targets {
+		rounds := r.Targets[i].Workload("lookups").Rounds
+		for j := range rounds {
+			rounds[j].Series, rounds[j].Seconds = rounds[j].Series[:1], 1
+		}
+	}
+	var groups []string
+	for _, g := range plotsOf(t, pageOf(t, r)).Groups {
+		groups = append(groups, g.Name)
+	}
+	equal(t, "groups", strings.Join(groups, ","), "produce-1k, usage, metrics")
 }
 
 // drawn is the data for the script.

@@ -26,7 +26,9 @@ type Run struct {
 	Started time.Time `json:"started"`
 	Seconds float64   `json:"seconds"`
 	// Interrupted: the run was ended early.
-	Interrupted bool        `json:"interrupted,omitempty"`
+	Interrupted bool `json:"interrupted,omitempty"`
+	// Simulated: a cluster was simulated, so the figures mean nothing.
+	Simulated   bool        `json:"simulated,omitempty"`
 	Environment Environment `json:"environment"`
 	Scenario    Scenario    `json:"scenario"`
 	// Rounds is the largest planned number of rounds of a phase.
@@ -275,6 +277,7 @@ const (
 	FigurePeakRSS       Figure = "peak_rss"        // bytes
 
 	// Only in Round.Figures.
+	FigurePause         Figure = "longest_pause"      // microseconds that a client waited for an operation, retries included; only with faults
 	FigureCPUOfAll      Figure = "cpu_of_all_per_gb"  // CPU seconds of target, clients and server per 10^9 bytes
 	FigureRSS           Figure = "rss"                // bytes at the end
 	FigureRSSAtRest     Figure = "rss_at_rest"        // bytes before the first connection
@@ -359,4 +362,16 @@ type Result struct {
 	Outcome Outcome `json:"outcome"`
 	// Reasons are sentences without a full stop, the worst first.
 	Reasons []string `json:"reasons,omitempty"`
+	// Bounds has what was measured for each of Run.Bounds. Outcome depends on the values, not on the verdicts.
+	Bounds []Measured `json:"bounds,omitempty"`
+}
+
+// Measured is the result of a bound.
+type Measured struct {
+	// Text is that of the bound.
+	Text string `json:"text"`
+	// Value is nil if it was not measured.
+	Value    *float64  `json:"value,omitempty"`
+	Interval *Interval `json:"interval,omitempty"`
+	Verdict  Verdict   `json:"verdict"`
 }

@@ -107,16 +107,22 @@ func (p *plots) has(name string) bool {
 	return slices.ContainsFunc(p.Groups, func(g plotGroup) bool { return g.Name == name })
 }
 
-// add adds a group of the plots that are not empty, if there are any.
+// add adds a group of the plots that have a line, if there are any. Single dots say less than the tables.
 func (p *plots) add(name string, all ...plot) {
-	all = slices.DeleteFunc(all, func(one plot) bool {
-		return !slices.ContainsFunc(one.Series, func(s sequence) bool {
-			return slices.ContainsFunc(s.Y, func(v value) bool { return v > 0 || v < 0 })
-		})
-	})
+	all = slices.DeleteFunc(all, func(one plot) bool { return !slices.ContainsFunc(one.Series, sequence.isLine) })
 	if len(all) > 0 {
 		p.Groups = append(p.Groups, plotGroup{name, all})
 	}
+}
+
+// isLine reports whether two known points follow each other, and not both at 0.
+func (s sequence) isLine() bool {
+	for i := 1; i < len(s.Y); i++ {
+		if math.Abs(float64(s.Y[i-1]))+math.Abs(float64(s.Y[i])) > 0 { // false with NaN
+			return true
+		}
+	}
+	return false
 }
 
 // least is the shortest interval in seconds with a point.

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"math"
 	"strings"
+
+	"tiergate/internal/number"
 )
 
 // Checked is a bound with its measured value.
@@ -17,6 +19,10 @@ type Checked struct {
 	Value float64
 	// Held reports whether the value is within the bound; false if it is NaN.
 	Held bool
+	// Interval is that of a ratio or a difference; nil for other bounds, and with too few rounds.
+	Interval *Interval
+	// Verdict takes the noise of the rounds into account, which Held does not.
+	Verdict Verdict
 }
 
 // Check measures a bound.
@@ -24,21 +30,21 @@ func (r *Run) Check(b Bound) Checked {
 	if b.BestOf != nil {
 		b.Against = r.best(b.Workload, b.Figure, b.BestOf)
 	}
-	c := Checked{Bound: b, Value: r.bounded(b)}
-	c.Held = !math.IsNaN(c.Value) &&
-		(b.AtLeast == nil || c.Value >= *b.AtLeast) && (b.AtMost == nil || c.Value <= *b.AtMost)
-	return c
+	other := cmp.Or(b.AgainstWorkload, b.Workload)
+	if b.paired() {
+		compare := divide
+		if b.By == ByDifference {
+			compare = subtract
+		}
+		s := r.pairs(b.Target, b.Workload, b.Against, other, b.Figure, compare)
+		return Checked{Bound: b, Value: s.Median, Held: b.allows(s.Median), Interval: s.Interval, Verdict: b.verdict(s.Interval)}
+	}
+	v := r.unpaired(b, other)
+	return Checked{Bound: b, Value: v, Held: b.allows(v), Verdict: b.verdict(&Interval{Low: v, High: v})}
 }
 
-func (r *Run) bounded(b Bound) float64 {
-	other := cmp.Or(b.AgainstWorkload, b.Workload)
-	switch b.By {
-	case ByRatio:
-		return r.pairs(b.Target, b.Workload, b.Against, other, b.Figure, func(x, y float64) float64 { return x / y }).Median
-	case ByDifference:
-		return r.pairs(b.Target, b.Workload, b.Against, other, b.Figure, func(x, y float64) float64 { return x - y }).Median
-	case ByValue, BySpread:
-	}
+// unpaired returns the value of a bound ByValue or BySpread. other is the workload of b.Against.
+func (r *Run) unpaired(b Bound, other string) float64 {
 	t := r.Target(b.Target)
 	if t == nil {
 		return math.NaN()
@@ -63,7 +69,20 @@ func (c Checked) String() string {
 	if math.IsNaN(c.Value) {
 		return fmt.Sprintf("%s: not measured, want %s", c.Text, c.wanted())
 	}
-	return fmt.Sprintf("%s: %s, want %s", c.Text, c.show(c.Value), c.wanted())
+	text := fmt.Sprintf("%s: %s, want %s", c.Text, c.show(c.Value), c.wanted())
+	if c.Interval != nil {
+		text += fmt.Sprintf(" (%s: the 95 %% interval is %s)", c.Verdict, span(c.Interval.Low, c.Interval.High, c.show))
+	}
+	return text
+}
+
+// measured returns what Result stores of a bound.
+func (c Checked) measured() Measured {
+	m := Measured{Text: c.Text, Interval: c.Interval, Verdict: c.Verdict}
+	if !math.IsNaN(c.Value) {
+		m.Value = &c.Value
+	}
+	return m
 }
 
 func (b Bound) wanted() string {
@@ -96,8 +115,11 @@ func Evaluate(r *Run) Result {
 			open = append(open, holes(t.Name+", "+w.Name, w, r.Rounds)...)
 		}
 	}
+	var bounds []Measured
 	for _, b := range r.Bounds {
-		if c := r.Check(b); !c.Held && math.IsNaN(c.Value) {
+		c := r.Check(b)
+		bounds = append(bounds, c.measured())
+		if !c.Held && math.IsNaN(c.Value) {
 			open = append(open, c.String())
 		} else if !c.Held {
 			wrong = append(wrong, c.String())
@@ -111,7 +133,7 @@ func Evaluate(r *Run) Result {
 		open = append(open, "nothing was measured")
 	}
 	open = append(open, r.Missing...)
-	v := Result{Outcome: Passed, Reasons: append(wrong, open...)}
+	v := Result{Outcome: Passed, Reasons: append(wrong, open...), Bounds: bounds}
 	if len(wrong) > 0 {
 		v.Outcome = Failed
 	} else if len(open) > 0 {
@@ -154,11 +176,11 @@ func faults(where string, w *Workload) []string {
 	var found []string
 	for _, c := range countings() {
 		if n := *c.of(&counts); n > 0 && c.fault != "" {
-			found = append(found, fmt.Sprintf("%s: %s of %s %s", where, thousands(n), thousands(*c.among(&counts)), c.fault))
+			found = append(found, fmt.Sprintf("%s: %s of %s %s", where, number.Grouped(n), number.Grouped(*c.among(&counts)), c.fault))
 		}
 	}
 	if counts.Errors > 0 {
-		found = append(found, fmt.Sprintf("%s: %s of %s operations failed after retries", where, thousands(counts.Errors), thousands(operations(w))))
+		found = append(found, fmt.Sprintf("%s: %s of %s operations failed after retries", where, number.Grouped(counts.Errors), number.Grouped(operations(w))))
 	}
 	return found
 }

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"tiergate/internal/number"
 )
 
 // section is a part of the report, for terminals and browsers.
@@ -22,6 +24,8 @@ type section struct {
 	Tables []Table
 	// Plots are the names of groups of plots.
 	Plots []string
+	// Folded: the page shows the section on a click.
+	Folded bool
 }
 
 // headline is the text above all sections: one sentence a line, with full stops.
@@ -30,7 +34,8 @@ func (r *Run) headline() []string {
 	if len(r.Targets) == 0 {
 		return lines
 	}
-	return append(lines, "Figures are medians over rounds; max and peak are the most of all rounds. Ratios are within a round, with the least and the most in brackets.")
+	return append(lines, "Figures are medians over rounds; max, longest and peak are the most of all rounds. "+
+		"Ratios are within a round, with [the 95 % confidence interval] or, below six rounds, (the least and the most).")
 }
 
 // extent says how long the run took, and how much it measured.
@@ -46,14 +51,14 @@ func count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
-	return thousands(int64(n)) + " " + what + "s"
+	return number.Grouped(n) + " " + what + "s"
 }
 
 // words describes the machine in one line.
 func (e Environment) words() string {
 	parts := []string{cmp.Or(e.CPU, "unknown CPU"), count(e.Cores, "core")}
 	if e.Memory > 0 {
-		parts = append(parts, number(float64(e.Memory)/(1<<30))+" GiB of memory")
+		parts = append(parts, decimal(float64(e.Memory)/(1<<30))+" GiB of memory")
 	}
 	parts = append(parts, strings.TrimSpace(e.System+" "+e.Kernel))
 	if e.Congestion != "" {
@@ -81,11 +86,11 @@ func (o Outcome) Words() string {
 
 // sections returns the report without the headline and the result.
 func (r *Run) sections() []section {
-	all := []section{{Title: "Bounds", Tables: []Table{r.boundsTable()}}}
+	all := []section{r.boundsSection()}
 	for _, names := range r.phases() {
 		all = append(all, r.phaseSection(names))
 	}
-	all = append(all, section{Title: "CPU and memory", Plots: []string{usagePlots}}, section{Title: "Metrics of the proxies", Plots: []string{metricsPlots}})
+	all = append(all, section{Title: "CPU and memory", Plots: []string{usagePlots}}, section{Title: "Metrics of the proxies", Plots: []string{metricsPlots}, Folded: true})
 	all = append(all, r.tableSections()...)
 	all = append(all,
 		section{Title: "Verification", Tables: []Table{r.verifiedTable()}},
@@ -296,7 +301,7 @@ func (r *Run) callsTable(names []string) Table {
 func (t *Target) cell(workload string, f Figure) (string, bool) {
 	s := t.Spread(workload, f)
 	v := s.Median
-	if f == FigureMax || f == FigurePeakRSS {
+	if f == FigureMax || f == FigurePause || f == FigurePeakRSS {
 		v = s.Max
 	}
 	if !s.Known() || v == 0 && (f == FigureThroughput || f == FigureRate) {
@@ -342,9 +347,9 @@ func (r *Run) head(names []string, f Figure) string {
 func (r *Run) ratiosTable(names []string) Table {
 	signed := func(us float64) string {
 		if us >= 0 {
-			return "+" + number(us/1e3)
+			return "+" + decimal(us/1e3)
 		}
-		return number(us / 1e3)
+		return decimal(us / 1e3)
 	}
 	columns := []struct {
 		head   string
@@ -375,7 +380,7 @@ func (r *Run) ratiosTable(names []string) Table {
 				return none, false
 			}
 			s := c.of(row.target.Name, row.target.Baseline, row.workload, c.figure)
-			return s.text(c.show), s.Known()
+			return s.estimate(c.show), s.Known()
 		})
 	}
 	// The baseline need not have every workload.
@@ -399,28 +404,38 @@ func (r *Run) toBest(target, _, workload string, f Figure) Spread {
 	return r.Ratio(target, r.best(workload, f, proxies), workload, f)
 }
 
-func (r *Run) boundsTable() Table {
-	t := Table{Head: []string{"bound", "measured", "limit", ""}}
+// boundsSection has a row for each bound.
+func (r *Run) boundsSection() section {
+	s := section{Title: "Bounds"}
+	t := Table{Head: []string{"bound", "measured", "limit", "verdict"}}
 	against := slices.ContainsFunc(r.Bounds, func(b Bound) bool { return b.BestOf != nil })
 	if against {
 		t.Head = append(t.Head, "against")
 	}
 	for _, b := range r.Bounds {
 		c := r.Check(b)
-		value, word := none, "not held"
-		if !math.IsNaN(c.Value) {
-			value = c.show(c.Value)
-		}
-		if c.Held {
-			word = "held"
-		}
-		row := []string{b.Text, value, b.wanted(), word}
+		row := []string{b.Text, Spread{Median: c.Value, Interval: c.Interval}.estimate(c.show), b.wanted(), c.words()}
 		if against {
 			row = append(row, cmp.Or(c.Against, none))
 		}
 		t.Rows = append(t.Rows, row)
+		if b.paired() {
+			s.Text = "A comparison is held or missed if its whole 95 % confidence interval [in brackets] is; an interval needs six rounds. The result of the run goes by the medians."
+		}
 	}
-	return t
+	s.Tables = []Table{t}
+	return s
+}
+
+// words is the verdict, and what the result of the run makes of one that is open.
+func (c Checked) words() string {
+	switch {
+	case math.IsNaN(c.Value):
+		return "not measured"
+	case c.Verdict == CannotTell && !c.Held:
+		return string(CannotTell) + ", median missed"
+	}
+	return string(c.Verdict)
 }
 
 // verifiedTable has a row for each workload of each target, and a column for each count that is
@@ -449,7 +464,7 @@ func (r *Run) verifiedTable() Table {
 		}
 		table.Head = append(table.Head, c.head)
 		for i := range rows {
-			table.Rows[i] = append(table.Rows[i], thousands(*c.of(&rows[i])))
+			table.Rows[i] = append(table.Rows[i], number.Grouped(*c.of(&rows[i])))
 		}
 	}
 	return table

@@ -18,19 +18,19 @@ var markdownText string
 
 // document is a report as the templates show it, page.html and report.md.
 type document struct {
-	Title    string
+	Title string
+	// Warning says why the figures mean nothing, or is empty.
+	Warning  string
 	Headline []string
 	Result   Result
 	Sections []section
 }
 
 func (r *Run) document() document {
-	title := "Load test"
-	if r.Scenario.Name != "" {
-		title += ": " + r.Scenario.Name
-	}
-	return document{Title: title, Headline: r.headline(), Result: r.Result, Sections: r.sections()}
+	return document{Title: r.title(), Warning: r.warning(), Headline: r.headline(), Result: r.Result, Sections: r.sections()}
 }
+
+func (r *Run) title() string { return strings.TrimSuffix("Load test: "+r.Scenario.Name, ": ") }
 
 // Text is the report as Markdown. It lacks the tables of details.
 func Text(r *Run) string {
@@ -91,7 +91,7 @@ func (t Table) columns() (widths []int, right []bool) {
 func numeric(cell string) bool {
 	digits := false
 	for _, word := range strings.Fields(cell) {
-		switch word = strings.Trim(word, "(+-)×"); word {
+		switch word = strings.Trim(word, "([+-])×"); word {
 		case none, "to", "s", "ms", "MB/s", "MiB":
 			digits = digits || word == none
 		default:

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"tiergate/internal/number"
 )
 
 // none is shown for an unknown figure.
@@ -19,7 +21,7 @@ func (f Figure) Unit() string { return f.shape().unit }
 
 // Number shows a value in Unit, without the unit.
 func (f Figure) Number(v float64) string {
-	return number(v / f.shape().scale)
+	return decimal(v / f.shape().scale)
 }
 
 // Text shows a value with the unit.
@@ -33,13 +35,13 @@ func (f Figure) Text(v float64) string {
 	return strings.TrimSpace(f.Number(v) + " " + f.Unit())
 }
 
-// number shows at least three significant figures, and all digits before the point.
-func number(v float64) string {
+// decimal shows at least three significant figures, and all digits before the point.
+func decimal(v float64) string {
 	switch a := math.Abs(v); {
 	case math.IsNaN(v):
 		return none
 	case a >= 99.95:
-		return thousands(int64(math.Round(v)))
+		return number.Grouped(int64(math.Round(v)))
 	case a >= 9.995:
 		return strconv.FormatFloat(v, 'f', 1, 64)
 	case a >= 0.9995 || a == 0:
@@ -54,7 +56,7 @@ func ratioText(v float64) string {
 		return none
 	}
 	if v >= 99.95 {
-		return number(v) + "×"
+		return decimal(v) + "×"
 	}
 	return strconv.FormatFloat(v, 'f', 2, 64) + "×"
 }
@@ -64,34 +66,30 @@ func (s Spread) text(show func(float64) string) string {
 	if s.Rounds < 2 || !s.Known() {
 		return show(s.Median)
 	}
+	return fmt.Sprintf("%s (%s)", show(s.Median), span(s.Min, s.Max, show))
+}
+
+// estimate shows the median and its interval. If there is no interval, it is text.
+func (s Spread) estimate(show func(float64) string) string {
+	if s.Interval == nil {
+		return s.text(show)
+	}
+	return fmt.Sprintf("%s [%s]", show(s.Median), span(s.Interval.Low, s.Interval.High, show))
+}
+
+// span shows two values without units.
+func span(from, to float64, show func(float64) string) string {
 	bare := func(v float64) string {
 		text, _, _ := strings.Cut(show(v), " ")
 		return strings.TrimRight(text, "×/s")
 	}
-	return fmt.Sprintf("%s (%s to %s)", show(s.Median), bare(s.Min), bare(s.Max))
-}
-
-// thousands groups digits with commas.
-func thousands(n int64) string {
-	digits := strconv.FormatInt(n, 10)
-	sign := ""
-	if n < 0 {
-		sign, digits = "-", digits[1:]
-	}
-	var b strings.Builder
-	for i, d := range digits {
-		if i > 0 && (len(digits)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(d)
-	}
-	return sign + b.String()
+	return bare(from) + " to " + bare(to)
 }
 
 // duration shows seconds as a time.
 func duration(seconds float64) string {
 	if seconds < 60 {
-		return number(seconds) + " s"
+		return decimal(seconds) + " s"
 	}
 	return time.Duration(math.Round(seconds) * float64(time.Second)).String()
 }

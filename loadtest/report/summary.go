@@ -1,0 +1,120 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"tiergate/internal/number"
+)
+
+// Limits of the summary. The report has the rest.
+const (
+	mostReasons     = 8
+	mostSummaryRows = 10
+)
+
+// Summary is the report in a few lines of plain text that fit a terminal of 80 columns.
+func Summary(r *Run) string {
+	var s screen
+	s.paragraph(r.title() + ", " + duration(r.Seconds))
+	s.paragraph(r.warning())
+	s.paragraph(r.Result.Outcome.Words())
+	reasons, more := atMost(r.Result.Reasons, mostReasons, "reasons")
+	s.list(reasons)
+	s.paragraph(more)
+	summary := r.summary()
+	for _, item := range summary.Items {
+		s.paragraph(item)
+	}
+	tables := summary.Tables
+	if len(r.Targets) == 0 { // the tables are all that was measured
+		tables = slices.DeleteFunc(slices.Clone(r.Tables), func(t Table) bool { return t.Detail || len(t.Rows) == 0 })
+	}
+	for _, t := range tables {
+		s.paragraph(t.Title)
+		s.table(t)
+	}
+	return s.String()
+}
+
+// summary is what the terminal and the top of the page show below the result.
+func (r *Run) summary() section {
+	s := section{Items: slices.DeleteFunc([]string{r.verified(), r.verdicts(), r.longestPause()}, func(item string) bool { return item == "" })}
+	if t := r.mainFigures(); len(t.Rows) > 0 && !r.Simulated {
+		s.Tables = []Table{t}
+	}
+	return s
+}
+
+// warning says why the figures must not be quoted, or is empty.
+func (r *Run) warning() string {
+	switch {
+	case r.Simulated:
+		return "The figures mean nothing: the brokers are simulated, in the process of the clients. Only the verification counts."
+	case r.Rounds == 1 && len(r.ratioSections()) > 0:
+		return "The ratios mean nothing: one round cannot tell a difference from noise."
+	}
+	return ""
+}
+
+// atMost returns the first n of a list, and a sentence about the others if there are any.
+func atMost[T any](all []T, n int, what string) (first []T, more string) {
+	if len(all) <= n {
+		return all, ""
+	}
+	return all[:n], fmt.Sprintf("These are the first %d of %s %s.", n, number.Grouped(len(all)), what)
+}
+
+// verdicts counts the bounds by their verdicts, in a sentence; "" if there is no bound.
+func (r *Run) verdicts() string {
+	if len(r.Bounds) == 0 {
+		return ""
+	}
+	n := map[Verdict]int{}
+	for _, b := range r.Bounds {
+		n[r.Check(b).Verdict]++
+	}
+	return fmt.Sprintf("Bounds: %d %s, %d %s, %d %s.", n[Held], Held, n[Missed], Missed, n[CannotTell], CannotTell)
+}
+
+// longestPause names the longest pause of all clients under faults; "" if there was no fault.
+func (r *Run) longestPause() string {
+	text, longest := "", 0.0
+	for i := range r.Targets {
+		t := &r.Targets[i]
+		for _, w := range t.Workloads {
+			if pause := t.Spread(w.Name, FigurePause).Max; pause > longest {
+				text, longest = fmt.Sprintf("The longest pause of a client under faults was %s (%s, %s).", FigurePause.Text(pause), t.Name, w.Name), pause
+			}
+		}
+	}
+	return text
+}
+
+// mainFigures has work and latency of the first workloads on tiergate, or on all targets if the run has no tiergate.
+func (r *Run) mainFigures() Table {
+	wanted := func(t *Target) bool { return t.Kind == TargetTiergate }
+	if find(r.Targets, wanted) == nil {
+		wanted = everyTarget
+	}
+	table, rows := r.rowsOf(r.workloadNames(), wanted)
+	rows, table.Title = atMost(rows, mostSummaryRows, "rows")
+	table.Rows = table.Rows[:len(rows)]
+	table.column("work", rows, func(row row) (string, bool) {
+		work, _ := r.any(row.workload).work()
+		s := row.target.Spread(row.workload, work)
+		return work.Text(s.Median), s.Known()
+	})
+	table.column("ratio to baseline", rows, func(row row) (string, bool) {
+		work, _ := r.any(row.workload).work()
+		s := r.Ratio(row.target.Name, row.target.Baseline, row.workload, work)
+		return s.estimate(ratioText), s.Known()
+	})
+	table.column("p99 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP99) })
+	table.Title = strings.TrimSpace("Medians over rounds. " + table.Title)
+	return table
+}
