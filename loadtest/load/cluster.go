@@ -184,17 +184,24 @@ func simVersions() map[string]sim.Version {
 	}
 }
 
-func (c *cluster) startSim() error {
-	minor := c.spec.Version[:strings.LastIndexByte(c.spec.Version, '.')]
-	v, ok := simVersions()[minor]
+// simVersion returns the simulated version of the cluster's brokers.
+func (c *Cluster) simVersion() (sim.Version, error) {
+	v, ok := simVersions()[c.Version[:strings.LastIndexByte(c.Version, '.')]]
 	if !ok {
-		return fmt.Errorf("invalid version %s of a simulated cluster: want 3.8 to 4.3", c.spec.Version)
+		return v, fmt.Errorf("invalid version %s of a simulated cluster: want 3.8 to 4.3", c.Version)
+	}
+	return v, nil
+}
+
+func (c *cluster) startSim() error {
+	v, err := c.spec.simVersion()
+	if err != nil {
+		return err
 	}
 	o := sim.Options{Version: v, Brokers: c.spec.Brokers}
 	if c.spec.Tiered {
 		o.SystemRemoteStorage = codec.RemoteStorageEnabled
 	}
-	var err error
 	if c.sim, err = sim.New(o); err != nil {
 		return err
 	}
@@ -289,16 +296,19 @@ func (c *cluster) nodes(ctx context.Context) (map[int32]string, error) {
 
 // software describes the cluster for the report.
 func (c *cluster) software() report.Software {
-	s := report.Software{Name: "cluster " + c.spec.Name}
-	switch c.spec.Kind {
+	return report.Software{Name: "cluster " + c.spec.Name, Version: c.spec.words()}
+}
+
+// words describes the cluster in one line.
+func (c *Cluster) words() string {
+	switch c.Kind {
 	case ClusterReal:
-		s.Version = fmt.Sprintf("Apache Kafka %s, %d brokers, heap %s", c.spec.Version, c.spec.Brokers, c.spec.Heap)
+		return fmt.Sprintf("Apache Kafka %s, %d brokers, heap %s", c.Version, c.Brokers, c.Heap)
 	case ClusterSim:
-		s.Version = fmt.Sprintf("simulated (kfake) Kafka %s, %d brokers", c.spec.Version, c.spec.Brokers)
+		return fmt.Sprintf("simulated (kfake) Kafka %s, %d brokers", c.Version, c.Brokers)
 	case ClusterExisting:
-		s.Version = "existing, at " + strings.Join(c.spec.Bootstrap, ", ")
+		return "existing, at " + strings.Join(c.Bootstrap, ", ")
 	case ClusterFrames:
-		s.Version = "one thread that responds with prepared frames"
 	}
-	return s
+	return "one thread that responds with prepared frames"
 }

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/loadtest/gate"
+	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -110,6 +111,7 @@ func Run(ctx context.Context, o Options) (*report.Run, error) {
 	r.report = &report.Run{
 		Format: report.Format, Tool: o.Tool, Started: time.Now(), Environment: machine.Environment(),
 		Scenario: report.Scenario{Name: s.Name, Text: s.Text}, Bounds: s.bounds(), Missing: missing,
+		Simulated: slices.ContainsFunc(s.Clusters, func(c Cluster) bool { return c.Kind == ClusterSim }),
 	}
 	for _, m := range missing {
 		o.Progress.Say("%s", m)
@@ -214,7 +216,9 @@ func (r *runner) prepare(ctx context.Context) error {
 			listeners[spec.Cluster] = append(listeners[spec.Cluster], *t.listener)
 		}
 		if spec.Kind == TargetTiergate && spec.Binary == "" && binary == "" {
-			r.Progress.Say("building tiergate")
+			if _, err := kafka.Repository(); err == nil {
+				r.Progress.Say("building tiergate")
+			}
 			if binary, err = gate.Binary(ctx, filepath.Join(r.folder, "bin")); err != nil {
 				return err
 			}

@@ -198,6 +198,9 @@ func (s *Scenario) servable() error {
 		}
 	}
 	for i, c := range s.Clusters {
+		if _, err := c.simVersion(); err != nil && c.Kind == ClusterSim {
+			return err
+		}
 		if i > 0 && c.Kind == ClusterExisting && len(s.Topics) > 0 && slices.Equal(c.Bootstrap, s.Clusters[0].Bootstrap) {
 			return fmt.Errorf("scenario %s compares clusters %s and %s, which are both %s here: choose targets of one of them with --target",
 				s.Name, s.Clusters[0].Name, c.Name, strings.Join(c.Bootstrap, ","))

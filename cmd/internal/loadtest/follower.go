@@ -1,10 +1,12 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"time"
@@ -17,10 +19,11 @@ import (
 
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
-	Kafka      []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
-	Only       string   `help:"all: everything; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate." enum:"all,table,headline,cost" default:"all"`
-	BinaryFlag `embed:""`
-	Out        string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
+	Kafka            []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
+	Only             string   `help:"all: everything; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate." enum:"all,table,headline,cost" default:"all"`
+	BinaryFlag       `embed:""`
+	Out              string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
+	OldFollowerFlags `embed:""`
 }
 
 // Help returns the text for --help.
@@ -44,7 +47,10 @@ Exit codes:
 }
 
 // Run measures the followers and writes the tables.
-func (c *FollowerCmd) Run(stop program.Stop, streams *Streams) error {
+func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
+	if note := c.note(); note != "" {
+		fmt.Fprintln(env.Err, "note:", note)
+	}
 	if len(c.Kafka) == 0 {
 		c.Kafka = []string{kafka.Kafka41, kafka.Kafka43}
 	}
@@ -60,20 +66,20 @@ func (c *FollowerCmd) Run(stop program.Stop, streams *Streams) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.Out, 0o750); err != nil {
+	if _, err := reportFolder(c.Out, env); err != nil {
 		return err
 	}
 	began := time.Now()
-	results, runErr := c.measure(stop.Soon, binary, slog.New(slog.NewTextHandler(streams.Err, nil)))
+	results, runErr := c.measure(stop.Soon, began, binary, slog.New(slog.NewTextHandler(env.Err, nil)))
 	var faults []string
 	if runErr != nil {
 		faults = []string{runErr.Error()}
 	}
-	return write(tables("follower", began, faults, results), c.Out, "", streams, runErr)
+	return write(tables(env, "follower", began, faults, results), c.Out, "", env, runErr)
 }
 
 // measure returns the tables that --only selects; after an error, those that it has so far.
-func (c *FollowerCmd) measure(ctx context.Context, binary string, log *slog.Logger) ([]report.Table, error) {
+func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary string, log *slog.Logger) ([]report.Table, error) {
 	selected := func(part string) bool { return c.Only == "all" || c.Only == part }
 	options := follower.Options{Versions: c.Kafka, Binary: binary, Logger: log}
 	if selected("headline") {
@@ -85,6 +91,7 @@ func (c *FollowerCmd) measure(ctx context.Context, binary string, log *slog.Logg
 	var results []report.Table
 	if len(options.Cases) > 0 {
 		rows, err := follower.Run(ctx, options)
+		err = errors.Join(err, c.writeJSON(began, rows))
 		if results = follower.Tables(rows); err != nil {
 			return results, err
 		}

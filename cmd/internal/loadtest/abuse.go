@@ -1,11 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
-	"os"
-	"path/filepath"
 	"time"
 
 	"tiergate/internal/program"
@@ -44,11 +42,8 @@ Exit codes:
 }
 
 // Run runs the attacks and writes the table.
-func (c *AbuseCmd) Run(stop program.Stop, streams *Streams) error {
-	if err := os.MkdirAll(c.Out, 0o750); err != nil {
-		return err
-	}
-	folder, err := filepath.Abs(c.Out)
+func (c *AbuseCmd) Run(stop program.Stop, env *Env) error {
+	folder, err := reportFolder(c.Out, env)
 	if err != nil {
 		return err
 	}
@@ -59,10 +54,10 @@ func (c *AbuseCmd) Run(stop program.Stop, streams *Streams) error {
 	began := time.Now()
 	results, faults, err := abuse.Run(stop.Soon, abuse.Options{
 		Binary: binary, Attacks: c.Attack, Targets: c.Target, Duration: c.Duration, Within: c.Within, Clients: c.Clients, Folder: folder,
-		Progress: streams.Err,
+		Progress: env.Err,
 	})
 	if err != nil {
 		return err
 	}
-	return write(tables("abuse", began, faults, results), c.Out, c.Doc, streams, nil)
+	return write(tables(env, "abuse", began, faults, results), c.Out, c.Doc, env, nil)
 }

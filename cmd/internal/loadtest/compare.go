@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"io"
@@ -33,7 +33,7 @@ Exit codes:
 }
 
 // Run prints the comparison.
-func (c *CompareCmd) Run(streams *Streams) error {
+func (c *CompareCmd) Run(env *Env) error {
 	before, err := report.ReadFile(c.Before)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (c *CompareCmd) Run(streams *Streams) error {
 		return err
 	}
 	comparison := report.Compare(before, after)
-	if _, err := io.WriteString(streams.Out, comparison.Text()); err != nil {
+	if _, err := io.WriteString(env.Out, comparison.Text()); err != nil {
 		return err
 	}
 	if comparison.Regressed() {

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"errors"
@@ -60,7 +60,7 @@ func (c *DemoCmd) Validate() error {
 }
 
 // Run ends at the first SIGINT or SIGTERM.
-func (c *DemoCmd) Run(stop program.Stop, streams *Streams) error {
+func (c *DemoCmd) Run(stop program.Stop, env *Env) error {
 	folder, err := os.MkdirTemp("", "tiergate-")
 	if err != nil {
 		return err
@@ -70,13 +70,13 @@ func (c *DemoCmd) Run(stop program.Stop, streams *Streams) error {
 	if err != nil {
 		return err
 	}
-	o := demo.Options{Binary: binary, Brokers: c.Brokers, Port: int(c.Port), Out: streams.Out}
+	o := demo.Options{Binary: binary, Brokers: c.Brokers, Port: int(c.Port), Out: env.Out}
 	if c.Keep {
 		o.Pace = c.Pace
 	}
 	err = demo.Run(stop.Soon, o)
 	if errors.Is(err, demo.ErrDiffers) {
-		fmt.Fprintln(streams.Err, "tiergate-loadtest:", err)
+		fmt.Fprintln(env.Err, "tiergate-loadtest:", err)
 		return &program.Exit{Code: program.ExitIncomplete}
 	}
 	return err

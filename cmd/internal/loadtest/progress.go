@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"fmt"
@@ -65,7 +65,7 @@ func (p *progress) Second(s load.Second) {
 }
 
 // widest is the longest status line: a line that wraps cannot be erased.
-const widest = 100
+const widest = 79
 
 // line formats the status line.
 func line(s load.Second) string {

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"fmt"
@@ -26,20 +26,20 @@ func (c *ScenariosCmd) Help() string {
 }
 
 // Run lists the scenarios, or prints one.
-func (c *ScenariosCmd) Run(streams *Streams) error {
+func (c *ScenariosCmd) Run(env *Env) error {
 	if c.Name != "" {
 		s, err := load.Open(c.Name)
 		if err != nil {
 			return err
 		}
-		_, err = io.WriteString(streams.Out, s.Text)
+		_, err = io.WriteString(env.Out, s.Text)
 		return err
 	}
 	list, err := load.Scenarios()
 	if err != nil {
 		return err
 	}
-	w := tabwriter.NewWriter(streams.Out, 0, 0, 3, ' ', 0)
+	w := tabwriter.NewWriter(env.Out, 0, 0, 3, ' ', 0)
 	for _, s := range list {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Name, s.Time(), s.About)
 	}

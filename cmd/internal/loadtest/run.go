@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"fmt"
@@ -25,13 +25,14 @@ type RunCmd struct {
 	Phase       []string      `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
 	Out         string        `help:"Folder for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
 	Profile     bool          `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
+	DryRun      bool          `help:"Only check the scenario and the flags, and print what a run would do."`
 	Doc         string        `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 
 // Help returns the text for --help.
 func (c *RunCmd) Help() string {
-	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a report. ` +
-		`The same report is in the folder of --out: report.html has plots, report.json is for "compare".
+	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a summary. ` +
+		`The report is in the folder of --out: report.html has plots, report.json is for "compare".
 
 Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
 
@@ -41,6 +42,7 @@ Examples:
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
     tiergate-loadtest run endurance --duration 2m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
+    tiergate-loadtest run mine.yaml --dry-run
     tiergate-loadtest run mine.yaml --cluster kafka-0:9092 --out /tmp/report
     tiergate-loadtest run mine.yaml --cluster kafka-0:9093 --command-config client.properties
 
@@ -64,7 +66,7 @@ func (c *RunCmd) Validate() error {
 }
 
 // Run runs the scenario and writes the reports.
-func (c *RunCmd) Run(stop program.Stop, streams *Streams) error {
+func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	scenario, err := load.Open(c.Scenario)
 	if err != nil {
 		return err
@@ -74,27 +76,26 @@ func (c *RunCmd) Run(stop program.Stop, streams *Streams) error {
 		return err
 	}
 	if note != "" {
-		fmt.Fprintln(streams.Err, "note:", note)
+		fmt.Fprintln(env.Err, "note:", note)
 	}
-	if err := os.MkdirAll(c.Out, 0o750); err != nil {
-		return err
+	o := load.Options{
+		Scenario: scenario, Tool: env.Version, Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
+		Profile: c.Profile, Now: stop.Now,
 	}
-	logs := filepath.Join(c.Out, "loadtest-logs") // replaced, so it has a name that nothing else in the folder has
-	if err := os.RemoveAll(logs); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(logs, 0o750); err != nil {
-		return err
-	}
-	logs, err = filepath.Abs(logs)
+	plan, err := load.Plan(o) // also for a real run: one that is refused must not replace the logs of the last one
 	if err != nil {
 		return err
 	}
-	shown := newProgress(streams.Err)
-	r, runErr := load.Run(stop.Soon, load.Options{
-		Scenario: scenario, Tool: tool(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
-		Folder: logs, Profile: c.Profile, Progress: shown, Now: stop.Now,
-	})
+	if c.DryRun {
+		_, err := fmt.Fprintf(env.Out, "%s\nNothing was started. A run writes to %s.\n", plan, c.Out)
+		return err
+	}
+	if o.Folder, err = logFolder(c.Out, env); err != nil {
+		return err
+	}
+	shown := newProgress(env.Err)
+	o.Progress = shown
+	r, runErr := load.Run(stop.Soon, o)
 	shown.done()
 	if r == nil {
 		return runErr
@@ -102,5 +103,18 @@ func (c *RunCmd) Run(stop program.Stop, streams *Streams) error {
 	if runErr != nil || r.Interrupted {
 		c.Doc = "" // an incomplete run does not replace a complete one
 	}
-	return write(r, c.Out, c.Doc, streams, runErr)
+	return write(r, c.Out, c.Doc, env, runErr)
+}
+
+// logFolder creates the folder of the report, and in it an empty one for configurations and logs.
+func logFolder(out string, env *Env) (string, error) {
+	folder, err := reportFolder(out, env)
+	if err != nil {
+		return "", err
+	}
+	logs := filepath.Join(folder, "loadtest-logs") // replaced, so it has a name that nothing else in the folder has
+	if err := os.RemoveAll(logs); err != nil {
+		return "", err
+	}
+	return logs, os.Mkdir(logs, 0o750)
 }

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package main
+package loadtest
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) {
 	raw.Main()
-	testscript.Main(m, map[string]func(){"tiergate-loadtest": main})
+	testscript.Main(m, map[string]func(){"tiergate-loadtest": func() { Main("v1.2.3") }})
 }
 
 // The scripts of testdata/script. $TIERGATE is the tiergate binary, $P_0 and the next port are
@@ -59,7 +59,7 @@ func TestScripts(t *testing.T) {
 func command(t *testing.T, args ...string) (code int, out, errs string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
-	code = run(args, program.Stop{Soon: t.Context(), Now: context.Background()}, &Streams{Out: &stdout, Err: &stderr})
+	code = run(args, program.Stop{Soon: t.Context(), Now: context.Background()}, &Env{Out: &stdout, Err: &stderr, Version: "v1"})
 	return code, stdout.String(), stderr.String()
 }
 
@@ -76,11 +76,12 @@ func TestCommandLine(t *testing.T) {
 	f("scenarios", 0, "maximum-and-half", "")
 	f("scenarios quick", 0, "name: quick\n", "")
 	f("scenarios nothing", 1, "", `tiergate-loadtest: unknown scenario "nothing"`)
-	f("version", 0, "tiergate-loadtest ", "")
+	f("version", 0, "tiergate-loadtest v1 go", "")
 	f("run", 64, "", "expected \"<scenario>\"")
 	f("run quick --rounds=-1", 64, "", "invalid --rounds=-1: want a number above 0")
 	f("run quick --duration fast", 64, "", "--duration")
 	f("run nothing.yaml", 1, "", "no such file")
+	f("run quick --dry-run --target x", 1, "", `scenario quick has no target "x"`)
 	f("compare a b", 64, "", "a")
 	f("abuse --attack flood --tiergate /bin/true --out "+t.TempDir(), 1, "", `unknown attack "flood": want one of half frames, `)
 }
@@ -120,7 +121,8 @@ phases: [{name: p, duration: 3s, workloads: [{kind: produce, rate: 200, partitio
 		t.Fatal(err)
 	}
 	code, printed, errs := command(t, "run", file, "--out", out, "--doc", doc)
-	if code != program.ExitOK || !strings.Contains(printed, "Load test: small") {
+	if code != program.ExitOK || !strings.HasPrefix(printed, "Load test: small") || !strings.Contains(printed, "The figures mean nothing") ||
+		strings.Contains(printed, "|") || !strings.HasPrefix(errs, "writing to "+out+" ") {
 		t.Fatalf("exit code %d\n%s\n%s", code, printed, errs)
 	}
 	if _, err := os.Stat(mine); err != nil {

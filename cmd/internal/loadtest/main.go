@@ -1,0 +1,50 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package loadtest has the commands of tiergate-loadtest, which two main packages build.
+package loadtest
+
+import (
+	"io"
+	"os"
+
+	"tiergate/internal/program"
+	"tiergate/loadtest/raw"
+)
+
+// Env is what commands get from the process.
+type Env struct {
+	// Out takes results, and Err everything else.
+	Out, Err io.Writer
+	// Version is that of this program.
+	Version string
+}
+
+type cli struct {
+	Demo      DemoCmd      `cmd:"" help:"Show what tiergate does, on a simulated cluster, without Kafka."`
+	Run       RunCmd       `cmd:"" help:"Run a scenario, and report."`
+	Scenarios ScenariosCmd `cmd:"" help:"List the built-in scenarios, or show one."`
+	Compare   CompareCmd   `cmd:"" help:"Compare two reports, and name the figures that became worse."`
+	Follower  FollowerCmd  `cmd:"" help:"Measure what -6 saves replicas that catch up (KIP-1023)."`
+	Abuse     AbuseCmd     `cmd:"" help:"Attack tiergate and HAProxy: memory, CPU, and whether other clients are served."`
+	Version   VersionCmd   `cmd:"" help:"Print the version."`
+}
+
+const description = `Puts load on Kafka through tiergate, through other proxies and directly, verifies every record, and reports what each proxy costs.
+
+Begin with "tiergate-loadtest run quick": it needs only this program and tiergate.`
+
+// Main runs the command line and exits. linked is the version that the linker has set, if any.
+func Main(linked string) {
+	raw.Main()
+	stop, done := program.StopAtSignals()
+	code := run(os.Args[1:], stop, &Env{Out: os.Stdout, Err: os.Stderr, Version: version(linked)})
+	done()
+	os.Exit(code)
+}
+
+// run parses args, runs the command and returns the exit code.
+func run(args []string, stop program.Stop, env *Env) int {
+	p := program.Program{Name: "tiergate-loadtest", Description: description, Commands: &cli{}, Streams: env}
+	return p.Run(args, stop, env.Out, env.Err)
+}

@@ -1,0 +1,34 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Plan describes what Run would do with these options, or returns the error with which Run would
+// refuse them. It starts nothing and connects to nothing.
+func Plan(o Options) (string, error) {
+	s, missing, err := o.Scenario.with(o)
+	if err != nil {
+		return "", err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "Scenario %s is valid.\nIts load takes %s, without start and verification.\n\n", s.Name, s.Time())
+	for _, c := range s.Clusters {
+		fmt.Fprintf(&b, "cluster %s: %s\n", c.Name, c.words())
+	}
+	for _, t := range s.Targets {
+		fmt.Fprintf(&b, "target %s: %s, to cluster %s\n", t.Name, t.Kind, t.Cluster)
+	}
+	for _, p := range s.Phases {
+		fmt.Fprintf(&b, "phase %s: %d × %s", p.Name, p.Rounds+p.Counting, p.Duration)
+		fmt.Fprintf(&b, ", workloads: %d, faults: %d\n", len(p.Workloads), len(p.Faults))
+	}
+	for _, note := range missing {
+		fmt.Fprintf(&b, "note: %s\n", note)
+	}
+	return b.String(), nil
+}
