@@ -24,6 +24,12 @@ const (
 	KindBrokerKill Kind = "broker-kill"
 	// KindProxyRestart: the proxy is stopped and started.
 	KindProxyRestart Kind = "proxy-restart"
+	// KindInstanceKill: one of several instances gets SIGKILL, and is started.
+	KindInstanceKill Kind = "instance-kill"
+	// KindInstanceAdd: one more instance is started.
+	KindInstanceAdd Kind = "instance-add"
+	// KindRollingRestart: the instances are stopped and started, one after the other.
+	KindRollingRestart Kind = "rolling-restart"
 	// KindLeaderMove: partitions get another leader, and the old one at the end.
 	KindLeaderMove Kind = "leader-move"
 	// KindLatency: bytes are delayed.
@@ -42,7 +48,8 @@ const (
 
 // Kinds returns all kinds.
 func Kinds() []Kind {
-	return append([]Kind{KindBrokerRestart, KindBrokerKill, KindProxyRestart, KindLeaderMove}, OfConnections()...)
+	return append([]Kind{KindBrokerRestart, KindBrokerKill, KindProxyRestart, KindInstanceKill, KindInstanceAdd, KindRollingRestart, KindLeaderMove},
+		OfConnections()...)
 }
 
 // OfConnections returns the kinds that need a Relay.

@@ -149,7 +149,7 @@ func TestNextLeader(t *testing.T) {
 
 func TestKindsAreDifferent(t *testing.T) {
 	kinds := Kinds()
-	if slices.Sort(kinds); len(slices.Compact(kinds)) != 10 {
-		t.Errorf("%v, want 10 different ones", kinds)
+	if slices.Sort(kinds); len(slices.Compact(kinds)) != 13 {
+		t.Errorf("%v, want 13 different ones", kinds)
 	}
 }

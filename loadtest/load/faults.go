@@ -155,6 +155,11 @@ func (u *turn) fault(spec *FaultAt) (f fault.Fault, why string) {
 			return fault.Fault{}, "this run did not start the target"
 		}
 		return fault.NewRestart(spec.Kind, u.target.spec.Name, u.target.stop, u.target.start), ""
+	case fault.KindInstanceKill, fault.KindInstanceAdd, fault.KindRollingRestart:
+		if u.target.instances == nil {
+			return fault.Fault{}, "it has no instances"
+		}
+		return u.target.instances.fault(spec.Kind), ""
 	case fault.KindLeaderMove:
 		topic := u.topicOf(spec.Topic)
 		if topic == "" {

@@ -49,8 +49,9 @@ type gauge struct {
 	operations int64
 	errors     int64
 	retriable  int64
-	begun      bool // an operation has ended, also in the warm-up
-	succeeded  bool // and one was not an error
+	longest    time.Duration // see waited
+	begun      bool          // an operation has ended, also in the warm-up
+	succeeded  bool          // and one was not an error
 }
 
 func newMeter(l loop) *meter {
@@ -121,6 +122,16 @@ func (g *gauge) retry() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.retriable++
+}
+
+// waited records how long a client has tried to do an operation, if its latency is only that of the
+// last attempt. The part in the warm-up does not count.
+func (g *gauge) waited(from, to time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.start.IsZero() {
+		g.longest = max(g.longest, min(to.Sub(from), to.Sub(g.start)))
+	}
 }
 
 // begun reports whether an operation has ended, or none can be expected: all records of the source
@@ -242,4 +253,19 @@ func (m *meter) round(number int) report.Round {
 		r.Latency = m.total
 	}
 	return r
+}
+
+// addPause adds the longest pause of a client to a round with latencies.
+func (m *meter) addPause(r *report.Round) {
+	if r.Latency == nil {
+		return
+	}
+	pause := r.Latency.Max()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.each(func(g *gauge) { pause = max(pause, float64(g.longest.Microseconds())) })
+	if r.Figures == nil {
+		r.Figures = make(map[report.Figure]float64)
+	}
+	r.Figures[report.FigurePause] = pause
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tiergate/loadtest/report"
 )
 
 // A target responds at once, except for one stall of a second. Of the 4000 records of four
@@ -138,4 +140,27 @@ func TestPaceOfSeveralClients(t *testing.T) {
 			t.Errorf("operation %d is due after %v, want %v", i, got[i], want)
 		}
 	}
+}
+
+// The longest pause is the longest latency, or the longest wait with retries in the measured time.
+func TestLongestPause(t *testing.T) {
+	start := time.Now()
+	f := func(from, to time.Duration, want float64) {
+		t.Helper()
+		m := newMeter(closedLoop)
+		g := m.gauge()
+		g.waited(start.Add(-time.Hour), start) // the warm-up
+		m.begin(start)
+		g.record(start, start.Add(time.Millisecond), 1)
+		g.waited(start.Add(from), start.Add(to))
+		m.finish(start.Add(time.Minute))
+		r := m.round(1)
+		m.addPause(&r)
+		if got := r.Figures[report.FigurePause]; got != want {
+			t.Errorf("a wait from %v to %v: %v µs, want %v", from, to, got, want)
+		}
+	}
+	f(0, time.Microsecond, 1000)
+	f(time.Second, 4*time.Second, 3e6)
+	f(-time.Second, 2*time.Second, 2e6)
 }

@@ -150,8 +150,9 @@ func (a *offsetClient) run(ctx context.Context, stop <-chan struct{}) error {
 	ctx, cancel := stopContext(ctx, stop)
 	defer cancel()
 	pause(ctx, stop, a.delay)
-	for ctx.Err() == nil {
+	for first := time.Now(); ctx.Err() == nil; {
 		err := a.exchange(ctx)
+		a.gauge.waited(first, time.Now())
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -159,9 +160,11 @@ func (a *offsetClient) run(ctx context.Context, stop <-chan struct{}) error {
 			a.gauge.retry()
 			a.close()
 			pause(ctx, stop, 100*time.Millisecond)
+			continue
 		case a.job.spec.Every > 0:
 			pause(ctx, stop, time.Duration(a.job.spec.Every))
 		}
+		first = time.Now()
 	}
 	return nil
 }

@@ -394,7 +394,7 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 		err = u.verify()
 	}
 	u.reportTurn(meters)
-	return errors.Join(err, t.running())
+	return errors.Join(err, t.endTurn(r.Now))
 }
 
 // play runs the warm-up and the measured time.
@@ -479,6 +479,9 @@ func (u *turn) reportTurn(w *watch) {
 			round.Counts.Add(m.counts)
 			if f, ok := j.(*framesJob); ok {
 				round.Figures = f.figures(w, &round)
+			}
+			if len(u.phase.Faults) > 0 {
+				m.meter.addPause(&round)
 			}
 			if t.Workload(m.workload.Name) == nil {
 				m.workload.Planned = u.phase.Rounds
@@ -589,6 +592,9 @@ func (s *Scenario) impossible(t Target) string {
 		if err := gate.Missing(string(t.Kind)); err != nil {
 			return err.Error()
 		}
+	}
+	if err := gate.Missing(gate.HAProxy); err != nil && t.Instances > 0 {
+		return err.Error()
 	}
 	return ""
 }

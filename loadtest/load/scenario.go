@@ -87,6 +87,8 @@ type Target struct {
 	Mode   Mode   `yaml:"mode" oneof:"rewrite direct" default:"rewrite" for:"tiergate"`
 	// Config has more top-level keys of tiergate's configuration.
 	Config map[string]string `yaml:"config" for:"tiergate"`
+	// Instances is the number of tiergates behind HAProxy; 0: one, without HAProxy.
+	Instances int `yaml:"instances" min:"0" for:"tiergate"`
 	// Threads is how many threads transfer bytes; 0: one per core.
 	Threads int `yaml:"threads" min:"0" for:"tiergate haproxy nginx copy"`
 	// Metrics is the URL of an external target's Prometheus endpoint.
@@ -174,7 +176,7 @@ type RateOf struct {
 // FaultAt is a fault at a time after the start of a turn's measured time.
 type FaultAt struct {
 	At   Duration   `yaml:"at"`
-	Kind fault.Kind `yaml:"kind" oneof:"broker-restart broker-kill proxy-restart leader-move latency bandwidth cut-fin cut-rst half-open blackhole"`
+	Kind fault.Kind `yaml:"kind" oneof:"broker-restart broker-kill proxy-restart instance-kill instance-add rolling-restart leader-move latency bandwidth cut-fin cut-rst half-open blackhole"`
 	// Within delays every start by a random time up to this.
 	Within Duration `yaml:"within"`
 	// For is how long it lasts. Every is the time between two starts; 0: once.

@@ -48,6 +48,9 @@ type target struct {
 	secrets string
 	log     *os.File // outputLog, for processes other than tiergate
 
+	// instances is nil unless the target is several tiergates behind HAProxy.
+	instances *instances
+
 	// launch starts the processes; nil for targets without processes. work is what they are set for.
 	launch func(context.Context) ([]*kafka.Process, error)
 	work   gate.Work
@@ -105,7 +108,7 @@ func (t *target) reserve(n, index int) error {
 			t.listens = append(t.listens, kafka.Loopback(ports[n+i]))
 		}
 		t.listener.advertised, err = t.relay(SideClients, t.listens)
-	default: // tiergateConfig adds the relays in front of it
+	default: // reserveFront adds the relays in front of it
 		t.listener.advertised = upstream
 	}
 	return err
@@ -143,7 +146,7 @@ func (t *Target) relays() bool {
 func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 	t.cluster = c
 	var err error
-	if t.spec.relays() {
+	if t.spec.relays() || t.spec.Instances > 0 {
 		if t.log, err = os.Create(filepath.Join(t.folder, outputLog)); err != nil {
 			return err
 		}
@@ -235,6 +238,28 @@ func (t *target) stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// adopt adds a process that a fault has started.
+func (t *target) adopt(p *kafka.Process) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.up = append(t.up, p)
+}
+
+// release removes a process that a fault is about to end.
+func (t *target) release(p *kafka.Process) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.up = slices.DeleteFunc(t.up, func(other *kafka.Process) bool { return other == p })
+}
+
+// endTurn removes the instance that a turn has added, and checks the other processes.
+func (t *target) endTurn(ctx context.Context) error {
+	if err := t.running(); err != nil || t.instances == nil {
+		return err
+	}
+	return t.instances.removeSpare(ctx)
+}
+
 func (t *target) close() {
 	t.mu.Lock()
 	up := t.up
@@ -323,15 +348,8 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 	if err != nil {
 		return err
 	}
-	config, err := t.tiergateConfig(ctx, as)
-	if err != nil {
-		return err
-	}
-	ports, err := kafka.FreePorts(1)
-	if err != nil {
-		return err
-	}
-	o := gate.Options{Binary: binary, Folder: t.folder, Admin: kafka.Loopback(ports[0]), Control: true, Log: outputLog, Env: env}
+	upstream := fmt.Sprintf("upstream:\n  bootstrap_servers: [%s]\n%slisteners:\n  - name: clients\n", quoted(t.brokers()), as)
+	o := gate.Options{Binary: binary, Folder: t.folder, Control: true, Log: outputLog, Env: env}
 	if t.spec.Threads > 0 {
 		o.Env = append(o.Env, fmt.Sprintf("GOMAXPROCS=%d", t.spec.Threads))
 	}
@@ -340,15 +358,35 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 		version = strings.TrimSpace(string(out))
 	}
 	t.text = fmt.Sprintf("%s, %s addresses", version, map[Mode]string{ModeRewrite: "rewrites", ModeDirect: "does not rewrite"}[t.spec.Mode])
+	if t.spec.Instances == 0 {
+		return t.openSingle(ctx, o, upstream)
+	}
+	t.text += fmt.Sprintf(", %d instances behind HAProxy; CPU and memory are those of all, with HAProxy", t.spec.Instances)
+	t.instances, err = newInstances(ctx, t, o, upstream)
+	if err == nil {
+		t.launch = t.instances.launch
+	}
+	return err
+}
+
+// openSingle sets launch for one tiergate. upstream is its configuration, up to the name of the listener.
+func (t *target) openSingle(ctx context.Context, o gate.Options, upstream string) error {
+	listener, err := t.tiergateListener(ctx)
+	if err != nil {
+		return err
+	}
+	ports, err := kafka.FreePorts(1)
+	if err != nil {
+		return err
+	}
+	o.Admin = kafka.Loopback(ports[0])
 	t.metrics = "http://" + o.Admin + "/metrics"
 	t.launch = func(ctx context.Context) ([]*kafka.Process, error) {
-		o.Config = config
+		o.Config = upstream + listener
 		if file := t.work.Certificate; file != "" { // the listener is the last block
 			o.Config += fmt.Sprintf("    tls: {cert_file: %q, key_file: %q}\n", file, file)
 		}
-		for key, value := range t.spec.Config {
-			o.Config += key + ": " + value + "\n"
-		}
+		o.Config += t.spec.moreConfig()
 		g, err := gate.Start(ctx, o)
 		if err != nil {
 			return nil, err
@@ -358,41 +396,71 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 	return nil
 }
 
-// tiergateConfig returns the YAML configuration, with an address for every broker. as are keys
-// below upstream.
-func (t *target) tiergateConfig(ctx context.Context, as string) (string, error) {
+// moreConfig returns the scenario's keys of tiergate's configuration, as YAML.
+func (t *Target) moreConfig() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "upstream:\n  bootstrap_servers: [%s]\n%slisteners:\n  - name: clients\n", quoted(t.brokers()), as)
-	if t.spec.Mode == ModeDirect {
-		t.bootstrap = t.advertised()
-		b.WriteString("    direct:\n")
-		for i, broker := range t.brokers() {
-			fmt.Fprintf(&b, "      %q: %q\n", t.listens[i], broker)
+	for key, value := range t.Config {
+		fmt.Fprintf(&b, "%s: %s\n", key, value)
+	}
+	return b.String()
+}
+
+// tiergateListener returns the keys of a listener that has an address for every broker.
+func (t *target) tiergateListener(ctx context.Context) (string, error) {
+	if t.spec.Mode != ModeDirect {
+		f, err := t.reserveFront(ctx)
+		if err != nil {
+			return "", err
 		}
-		return b.String(), nil
+		return f.listener(f.ports), nil
 	}
-	nodes, err := t.cluster.nodes(ctx)
-	if err != nil {
-		return "", err
-	}
-	ports, err := kafka.FreePorts(1 + len(nodes))
-	if err != nil {
-		return "", err
-	}
-	var binds []string
-	for _, p := range ports {
-		binds = append(binds, kafka.Loopback(p))
-	}
-	advertised, err := t.relay(SideClients, binds)
-	if err != nil {
-		return "", err
-	}
-	t.bootstrap = advertised[:1]
-	fmt.Fprintf(&b, "    bootstrap: %q\n    node_addresses:\n", binds[0])
-	for i, id := range slices.Sorted(maps.Keys(nodes)) {
-		fmt.Fprintf(&b, "      %d: {bind: %q, advertised: %q}\n", id, binds[1+i], advertised[1+i])
+	t.bootstrap = t.advertised()
+	var b strings.Builder
+	b.WriteString("    direct:\n")
+	for i, broker := range t.brokers() {
+		fmt.Fprintf(&b, "      %q: %q\n", t.listens[i], broker)
 	}
 	return b.String(), nil
+}
+
+// front is where a target that rewrites addresses takes connections.
+type front struct {
+	nodes []int32
+	// ports has the bootstrap port, and then one for each node. advertised has the address of each
+	// for clients, which is a relay's if faults need one.
+	ports      []int
+	advertised []string
+}
+
+// reserveFront reserves the ports for clients, and sets bootstrap.
+func (t *target) reserveFront(ctx context.Context) (front, error) {
+	nodes, err := t.cluster.nodes(ctx)
+	if err != nil {
+		return front{}, err
+	}
+	f := front{nodes: slices.Sorted(maps.Keys(nodes))}
+	if f.ports, err = kafka.FreePorts(1 + len(nodes)); err != nil {
+		return front{}, err
+	}
+	var addresses []string
+	for _, p := range f.ports {
+		addresses = append(addresses, kafka.Loopback(p))
+	}
+	if f.advertised, err = t.relay(SideClients, addresses); err != nil {
+		return front{}, err
+	}
+	t.bootstrap = f.advertised[:1]
+	return f, nil
+}
+
+// listener returns the keys of a listener that advertises the front, and binds to these ports.
+func (f front) listener(ports []int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "    bootstrap: %q\n    node_addresses:\n", kafka.Loopback(ports[0]))
+	for i, id := range f.nodes {
+		fmt.Fprintf(&b, "      %d: {bind: %q, advertised: %q}\n", id, kafka.Loopback(ports[1+i]), f.advertised[1+i])
+	}
+	return b.String()
 }
 
 func quoted(list []string) string {

@@ -109,6 +109,10 @@ func (v *validator) targetFaults(path string, t *Target) {
 	v.named(path+".cluster", t.Cluster, "cluster", v.isCluster)
 	v.named(path+".baseline", t.Baseline, "target", v.isTarget)
 	v.need(rule{path + ".bootstrap", t.Kind != TargetExternal || len(t.Bootstrap) > 0, "addresses of the external target"})
+	v.need(rule{path + ".instances", t.Instances <= 9, "from 0 to 9"})
+	if c := v.scenario.cluster(t.Cluster); c != nil && t.Instances > 0 {
+		v.need(rule{path + ".instances", t.Mode != ModeDirect && c.Kind != ClusterFrames, "0, or mode: rewrite and a cluster of brokers"})
+	}
 	if c := v.scenario.cluster(t.Cluster); c != nil && c.Kind != ClusterReal && c.Kind != ClusterFrames && t.atBrokersAddress() {
 		v.Fault(path, "rewrites no addresses, so brokers must advertise its port: want a cluster of kind: real")
 	}
@@ -126,7 +130,12 @@ func (v *validator) phaseFaults(path string, p *Phase) {
 		v.workloadFaults(fmt.Sprintf("%s.workloads[%d]", path, i), p, &p.Workloads[i])
 	}
 	for i := range p.Faults {
-		v.faultFaults(fmt.Sprintf("%s.faults[%d]", path, i), p, &p.Faults[i])
+		f, at := &p.Faults[i], fmt.Sprintf("%s.faults[%d]", path, i)
+		v.faultFaults(at, p, f)
+		if f.Kind == fault.KindInstanceAdd {
+			first := !slices.ContainsFunc(p.Faults[:i], func(earlier FaultAt) bool { return earlier.Kind == f.Kind })
+			v.need(rule{at + ".kind", first && f.Every == 0 && f.For == 0, "one instance-add in a phase, without every and for: the instance stays until the turn ends"})
+		}
 	}
 }
 
