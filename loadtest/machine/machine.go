@@ -7,11 +7,9 @@ package machine
 
 import (
 	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
-	"strconv"
 	"strings"
 	"time"
 
@@ -30,11 +28,8 @@ type Usage struct {
 // Environment describes this machine; what is unknown stays empty.
 func Environment() report.Environment {
 	e := report.Environment{
-		CPU: field("/proc/cpuinfo", "model name"), Cores: runtime.NumCPU(), System: runtime.GOOS + "/" + runtime.GOARCH,
+		CPU: field("/proc/cpuinfo", "model name"), Cores: runtime.NumCPU(), Memory: memory(), System: runtime.GOOS + "/" + runtime.GOARCH,
 		Kernel: firstLine("/proc/sys/kernel/osrelease"), Congestion: firstLine("/proc/sys/net/ipv4/tcp_congestion_control"), Go: runtime.Version(),
-	}
-	if total, err := kilobytes([]byte("MemTotal: "+field("/proc/meminfo", "MemTotal")), "MemTotal:"); err == nil {
-		e.Memory = total
 	}
 	if out, err := exec.Command("haproxy", "-v").Output(); err == nil {
 		first, _, _ := strings.Cut(string(out), "\n")
@@ -65,16 +60,4 @@ func field(file, name string) string {
 func firstLine(file string) string {
 	text, _ := os.ReadFile(file)
 	return strings.TrimSpace(string(text))
-}
-
-// kilobytes finds a line like "VmRSS:	  1234 kB" in a file of /proc.
-func kilobytes(status []byte, name string) (int64, error) {
-	for line := range bytes.Lines(status) {
-		fields := strings.Fields(string(line))
-		if len(fields) == 3 && fields[0] == name && fields[2] == "kB" {
-			n, err := strconv.ParseInt(fields[1], 10, 64)
-			return n << 10, err
-		}
-	}
-	return 0, fmt.Errorf("no line %s", name)
 }

@@ -7,24 +7,9 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	"tiergate/loadtest/report"
 )
-
-func TestProcText(t *testing.T) {
-	got, err := busyOfStat([]byte("cpu  100 1 20 5000 7 3 4 2 50 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n"))
-	if err != nil || got != 1300*time.Millisecond {
-		t.Errorf("CPU of the machine: %v, %v, want 1.3s", got, err)
-	}
-	n, err := kilobytes([]byte("Name:\tx\nVmHWM:\t   12 kB\nVmRSS:\t    7 kB\n"), "VmRSS:")
-	if err != nil || n != 7<<10 {
-		t.Errorf("VmRSS: %d, %v, want 7168", n, err)
-	}
-	if _, err = kilobytes([]byte("Name:\tx\n"), "VmRSS:"); err == nil {
-		t.Error("a status without VmRSS is no error")
-	}
-}
 
 func TestPerfText(t *testing.T) {
 	const text = "Events disabled\n7;;raw_syscalls:sys_enter;1;100.00;;\n1;;syscalls:sys_enter_epoll_wait;1;100.00;;\n2;;syscalls:sys_enter_epoll_wait;1;100.00;;\n" +

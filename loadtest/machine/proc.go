@@ -4,7 +4,6 @@
 package machine
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -13,12 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
-
-// clockTick is the unit of CPU times in /proc: USER_HZ, which is 100 on every Linux that
-// Go runs on (proc(5)).
-const clockTick = 10 * time.Millisecond
 
 // Of returns the usage of processes and their children. A process that has ended is an error.
 func Of(pids ...int) (Usage, error) {
@@ -38,17 +34,22 @@ func Of(pids ...int) (Usage, error) {
 }
 
 func (u *Usage) add(pid int) error {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return err
 	}
-	cpu, cpuErr := cpuOf(pid)
-	now, nowErr := kilobytes(status, "VmRSS:")
-	peak, peakErr := kilobytes(status, "VmHWM:")
+	status, err := p.NewStatus()
+	if err != nil {
+		return err
+	}
+	if status.VmRSS == 0 { // a zombie has a status without memory
+		return os.ErrProcessDone
+	}
+	cpu, err := cpuOf(pid)
 	u.CPU += cpu
-	u.RSS += now
-	u.Peak += peak
-	return errors.Join(cpuErr, nowErr, peakErr)
+	u.RSS += int64(status.VmRSS)
+	u.Peak += int64(status.VmHWM)
+	return err
 }
 
 // Own returns the CPU time of this process, without its children.
@@ -64,30 +65,28 @@ func cpuOf(pid int) (time.Duration, error) {
 
 // Busy returns the CPU time that all processes of the machine have used.
 func Busy() (time.Duration, error) {
-	stat, err := os.ReadFile("/proc/stat")
+	return busyOf(procfs.DefaultMountPoint)
+}
+
+// busyOf leaves out idle and iowait, and the guest times, which are part of user and nice.
+func busyOf(mountPoint string) (time.Duration, error) {
+	fs, err := procfs.NewFS(mountPoint)
 	if err != nil {
 		return 0, err
 	}
-	return busyOfStat(stat)
+	stat, err := fs.Stat()
+	c := stat.CPUTotal
+	return time.Duration((c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal) * float64(time.Second)).Round(time.Millisecond), err
 }
 
-// busyOfStat adds up the first line of /proc/stat without idle and iowait, and without
-// guest times, which are part of user and nice.
-func busyOfStat(stat []byte) (time.Duration, error) {
-	line, _, _ := bytes.Cut(stat, []byte("\n"))
-	fields := strings.Fields(string(line))
-	if len(fields) < 9 || fields[0] != "cpu" {
-		return 0, fmt.Errorf("unexpected /proc/stat %q", line)
-	}
-	ticks := int64(0)
-	for _, i := range []int{1, 2, 3, 6, 7, 8} {
-		n, err := strconv.ParseInt(fields[i], 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("unexpected /proc/stat %q", line)
+// memory returns the bytes of memory that the machine has, or 0 if that is unknown.
+func memory() int64 {
+	if fs, err := procfs.NewDefaultFS(); err == nil {
+		if info, err := fs.Meminfo(); err == nil && info.MemTotalBytes != nil {
+			return int64(*info.MemTotalBytes)
 		}
-		ticks += n
 	}
-	return time.Duration(ticks) * clockTick, nil
+	return 0
 }
 
 // ResetPeak sets the peak memory of processes and their children to what they have now (proc(5),
