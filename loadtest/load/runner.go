@@ -22,7 +22,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/loadtest/gate"
-	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -216,7 +215,7 @@ func (r *runner) prepare(ctx context.Context) error {
 			listeners[spec.Cluster] = append(listeners[spec.Cluster], *t.listener)
 		}
 		if spec.Kind == TargetTiergate && spec.Binary == "" && binary == "" {
-			if _, err := kafka.Repository(); err == nil {
+			if gate.Builds() {
 				r.Progress.Say("building tiergate")
 			}
 			if binary, err = gate.Binary(ctx, filepath.Join(r.folder, "bin")); err != nil {
