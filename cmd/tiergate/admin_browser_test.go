@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"tiergate/internal/testkit/fixture"
 )
 
 // Headers of requests. Browsers send Sec-Fetch-Site only with HTTPS and to loopback addresses by their usual names.
@@ -47,6 +49,7 @@ func (p *process) wantStatus(t *testing.T, status int, host, path, headers strin
 
 // A web page reads nothing by DNS rebinding and starts no profile. Programs may use any name.
 func TestAdminRefusesWebPages(t *testing.T) {
+	t.Parallel()
 	s := newServing(t)
 	s.edit(t, "admin: {", "admin: {control: true, ")
 	s.edit(t, "advertised_host: 127.0.0.1", "advertised_host: Gate.example")
@@ -85,6 +88,7 @@ func TestAdminRefusesWebPages(t *testing.T) {
 
 // With a password, a browser may use any name for the pages that need it.
 func TestAdminPasswordAllowsAnyName(t *testing.T) {
+	t.Parallel()
 	s := newServing(t)
 	if err := os.WriteFile(filepath.Join(filepath.Dir(s.file()), "password"), []byte("opensesame"), 0o600); err != nil {
 		t.Fatal(err)
@@ -101,10 +105,11 @@ func TestAdminPasswordAllowsAnyName(t *testing.T) {
 
 // The reason of /readyz may name brokers, so a web page gets only the status.
 func TestReadinessHasNoReasonForWebPages(t *testing.T) {
+	t.Parallel()
 	s := newServing(t)
 	s.edit(t, "upstream: {", "upstream: {bootstrap_servers: [\"127.0.0.1:1\"]}\n#")
 	s.launch(t)
-	await(t, "the admin port", func() bool { return s.get(t, "/healthz") == "200 ok\n" })
+	fixture.Await(t, "the admin port", func() bool { return s.get(t, "/healthz") == "200 ok\n" })
 	if got := s.wantStatus(t, http.StatusServiceUnavailable, "other.example", "/readyz", asBrowser); got != "not ready\n" {
 		t.Errorf("a page gets %q", got)
 	}

@@ -14,9 +14,11 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/cmd/tiergate/internal/admin"
 	"tiergate/internal/authority"
 	"tiergate/internal/program"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // secureAdmin is a tiergate whose admin server has TLS and a password.
@@ -54,7 +56,7 @@ listeners: [{name: clients, bootstrap: "127.0.0.1:%d", nodes: "127.0.0.1:%d-%d",
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait(); p.check(t) })
-	await(t, "readiness", func() bool { return s.status(t, "/readyz", "") == http.StatusOK })
+	fixture.Await(t, "readiness", func() bool { return s.status(t, "/readyz", "") == http.StatusOK })
 	return s
 }
 
@@ -77,6 +79,7 @@ func (s *secureAdmin) status(t *testing.T, page, authorization string) int {
 }
 
 func TestAdminTLSAndPassword(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := startSecureAdmin(t, dir)
 	f := func(page, authorization string, want int) {
@@ -129,9 +132,10 @@ func TestAdminTLSAndPassword(t *testing.T) {
 
 // More connections than the limit, over TLS, do not block later ones.
 func TestAdminConnectionLimitWithTLS(t *testing.T) {
+	t.Parallel()
 	s := startSecureAdmin(t, t.TempDir())
 	config := s.client.Transport.(*http.Transport).TLSClientConfig
-	for i := range maxAdminConnections + 10 {
+	for i := range admin.MaxConnections + 10 {
 		c, err := tls.Dial("tcp", s.admin, config)
 		if err != nil {
 			t.Fatalf("connection %d: %v", i, err)

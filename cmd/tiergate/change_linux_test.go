@@ -17,27 +17,10 @@ import (
 	"syscall"
 	"testing"
 	"time"
-)
 
-// Only a process of this machine and container is signalled, never a group of processes.
-func TestProcessHere(t *testing.T) {
-	self := os.Getpid()
-	for _, c := range []struct {
-		status processStatus
-		want   bool
-	}{
-		{processStatus{}, false},
-		{processStatus{PID: -1}, false},
-		{processStatus{PID: -self, Start: processStart(self)}, false},
-		{processStatus{PID: self}, false},
-		{processStatus{PID: self, Start: "1"}, false},
-		{processStatus{PID: self, Start: processStart(self)}, true},
-	} {
-		if got := c.status.here(); got != c.want {
-			t.Errorf("%+v: %v, want %v", c.status, got, c.want)
-		}
-	}
-}
+	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/internal/testkit/fixture"
+)
 
 // The port of another program may respond with any JSON. The command runs in a group of its own,
 // which is what a signal to process 0 would reach.
@@ -70,13 +53,13 @@ func TestReloadDuringUpgrade(t *testing.T) {
 	const soon = "upstream: {"
 	late := fmt.Sprintf("upstream: {bootstrap_servers: [%q]} # {", behindDelay(t, broker, time.Second))
 	s.edit(t, soon, late)
-	if err := syscall.Kill(s.cmd.Process.Pid, signalUpgrade); err != nil {
+	if err := syscall.Kill(s.cmd.Process.Pid, gateway.SignalUpgrade); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "new process", func() bool { return len(s.lines("tiergate is starting")) == 2 })
+	fixture.Await(t, "new process", func() bool { return len(s.lines("tiergate is starting")) == 2 })
 	s.edit(t, late, soon)
 	out, code := s.command(t, "reload")
-	await(t, "end of the upgrade", func() bool { return len(s.lines("a new process has taken over")) == 1 })
+	fixture.Await(t, "end of the upgrade", func() bool { return len(s.lines("a new process has taken over")) == 1 })
 	_, pid, _ := strings.Cut(s.lines("a new process has taken over")[0], "pid=")
 	if s.last, err = strconv.Atoi(strings.TrimSpace(pid)); err != nil {
 		t.Fatal(err)

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/internal/testkit/fixture"
 )
 
 // A SIGHUP during the start causes a reload afterwards: the file may have changed since it was read.
@@ -26,16 +29,16 @@ func TestReloadSignalDuringTheStart(t *testing.T) {
 	must(syscall.Mkfifo(s.file(), 0o600))
 	s.launch(t)
 	var fifo *os.File
-	await(t, "a reader of the configuration", func() bool {
+	fixture.Await(t, "a reader of the configuration", func() bool {
 		fifo, err = os.OpenFile(s.file(), os.O_WRONLY|syscall.O_NONBLOCK, 0)
 		return err == nil
 	})
 	must(os.Rename(s.file()+".next", s.file()))
-	must(s.cmd.Process.Signal(signalReload))
+	must(s.cmd.Process.Signal(gateway.SignalReload))
 	_, err = fifo.Write(text)
 	must(err)
 	must(fifo.Close())
-	await(t, "a reload", func() bool {
+	fixture.Await(t, "a reload", func() bool {
 		select {
 		case <-s.exited:
 			t.Fatalf("the process has ended: %v", s.cmd.ProcessState)

@@ -4,15 +4,11 @@
 package main
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strconv"
 	"strings"
@@ -22,14 +18,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/codec"
-	"tiergate/config"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // replaceable is a process whose last successor ends with the test.
@@ -65,7 +60,7 @@ func (r *replaceable) upgrade(t *testing.T) int {
 // awaitEnd waits for the end of the first process, which may accept connections until then.
 func (r *replaceable) awaitEnd(t *testing.T) {
 	t.Helper()
-	await(t, "the end of the first process", func() bool { return processStart(r.cmd.Process.Pid) == "" })
+	fixture.Await(t, "the end of the first process", func() bool { return host.ProcessStart(r.cmd.Process.Pid) == "" })
 }
 
 // Connections are opened all the time while one process after another takes over. None is
@@ -96,7 +91,7 @@ func TestUpgradeWithoutOutage(t *testing.T) {
 		})
 	}
 	for i := range handovers {
-		await(t, "connections between two handovers", func() bool { return opened.Load() >= int64(connections*i/handovers) || t.Failed() })
+		fixture.Await(t, "connections between two handovers", func() bool { return opened.Load() >= int64(connections*i/handovers) || t.Failed() })
 		s.upgrade(t)
 	}
 	close(upgraded)
@@ -128,86 +123,9 @@ func once(address string) error {
 	return exchange(c)
 }
 
-// A new process that would end with the old one takes nothing over.
-func TestSuccessorWouldEnd(t *testing.T) {
-	for this, want := range map[launch]bool{
-		{1, 0, false, "", "", ""}:              true,  // a container's first process
-		{7, 1, false, "", "", ""}:              true,  // behind an init process of a container
-		{7, 0, false, "", "", ""}:              true,  // of a pod whose containers share their processes
-		{7, 1, true, "7", "a", ""}:             true,  // a plain unit
-		{7, 1, true, "", "a", ""}:              true,  // the same before systemd 248
-		{7, 900, true, "7", "a", ""}:           true,  // a user's one
-		{7, 1, true, "7", "a", "/run/notify"}:  false, // our unit
-		{7, 1, true, "", "a", "/run/notify"}:   false, // the same before systemd 248
-		{7, 1, false, "7", "a", "/run/notify"}: false, // one with a root directory of its own
-		{8, 7, true, "7", "a", "/run/notify"}:  false, // after an upgrade
-		{7, 1, true, "", "", ""}:               false, // in the background, its shell has ended
-		{7, 512, false, "", "", ""}:            false, // of a shell
-	} {
-		if err := this.ends(); (err != nil) != want {
-			t.Errorf("%+v: %v", this, err)
-		}
-	}
-}
-
-// blocked is a client that takes no byte of a response.
-type blocked struct {
-	http.ResponseWriter
-	began, end chan struct{}
-}
-
-func (b blocked) Write([]byte) (int, error) {
-	close(b.began)
-	<-b.end
-	return 0, io.ErrClosedPipe
-}
-
-// A client that does not read GET /process holds up no reload.
-func TestProcessIsNotRead(t *testing.T) {
-	c := &control{status: processStatus{Error: "why"}}
-	w := blocked{httptest.NewRecorder(), make(chan struct{}), make(chan struct{})}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		c.process(w, nil)
-	}()
-	<-w.began
-	if !c.mu.TryLock() {
-		t.Error("the state is locked")
-	} else {
-		c.mu.Unlock()
-	}
-	close(w.end)
-	<-ended
-}
-
-// Clients that leave before the end of /metrics write no log line; other faults do.
-func TestClientFaultsAreNotLogged(t *testing.T) {
-	var log bytes.Buffer
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "some"}))
-	to := withoutClientFaults{slog.NewTextHandler(&log, nil)}
-	gone := blocked{httptest.NewRecorder(), make(chan struct{}), make(chan struct{})}
-	close(gone.end)
-	promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(to, slog.LevelWarn)}).ServeHTTP(gone, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
-	select {
-	case <-gone.began:
-	default:
-		t.Fatal("nothing was written")
-	}
-	slog.New(to).Warn("http: TLS handshake error from 10.0.0.1:5: EOF")
-	if log.Len() > 0 {
-		t.Errorf("got %s", log.String())
-	}
-	slog.New(to).Warn("error gathering metrics: why")
-	if !strings.Contains(log.String(), "why") {
-		t.Error("another fault is not logged")
-	}
-}
-
 // If the new process cannot start, the old one goes on, and says why.
 func TestFailedUpgrade(t *testing.T) {
-	path, states := listenNotify(t)
+	path, states := fixture.ListenNotify(t)
 	prepared := newServing(t)
 	prepared.cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+path)
 	s := startReplaceable(t, prepared)
@@ -230,10 +148,10 @@ func TestFailedUpgrade(t *testing.T) {
 	// Then one succeeds, and the service manager learns its process id from the old process.
 	s.edit(t, "listener:", "listeners:")
 	successor := s.upgrade(t)
-	if got := next(t, states); got != notifyReady {
-		t.Errorf("first came %q, want %q", got, notifyReady)
+	if got := fixture.NextState(t, states); got != host.Ready {
+		t.Errorf("first came %q, want %q", got, host.Ready)
 	}
-	if got, want := next(t, states), fmt.Sprintf("MAINPID=%d\n%s", successor, notifyWatchdog); got != want {
+	if got, want := fixture.NextState(t, states), fmt.Sprintf("MAINPID=%d\n%s", successor, host.Watchdog); got != want {
 		t.Errorf("then came %q, want %q", got, want)
 	}
 	if _, err := kept.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
@@ -244,6 +162,7 @@ func TestFailedUpgrade(t *testing.T) {
 // An upgrade is refused where a reload would be: a new process that reaches no broker takes nothing
 // over.
 func TestUpgradeWithoutBrokers(t *testing.T) {
+	t.Parallel()
 	s := startReplaceable(t, newServing(t))
 	s.edit(t, "upstream: {", "upstream: {tls: {insecure_skip_verify: true}, ")
 	out, code := s.command(t, "upgrade")
@@ -257,6 +176,7 @@ func TestUpgradeWithoutBrokers(t *testing.T) {
 // An upgrade succeeds where the running process cannot read the broker list either, as without
 // upstream.sasl at brokers that require it.
 func TestUpgradeWithoutBrokerList(t *testing.T) {
+	t.Parallel()
 	broker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -284,23 +204,10 @@ func TestUpgradeWithoutBrokerList(t *testing.T) {
 	startReplaceable(t, prepared).upgrade(t)
 }
 
-// Older versions say in one word whether the process can read all broker lists, or do not say it.
-func TestOlderPredecessors(t *testing.T) {
-	a, unnamed := &cluster{NamedCluster: config.NamedCluster{Name: "a"}}, &cluster{}
-	for fields, want := range map[string][2]bool{
-		"": {false, false}, "true": {true, true}, "false": {false, false},
-		"list/a false": {true, false}, "list/ true": {false, true}, "list/true true": {false, false},
-	} {
-		from := predecessor{clusters: strings.Fields(fields)}
-		if got := [2]bool{from.lists(a), from.lists(unnamed)}; got != want {
-			t.Errorf("%q: %v, want %v", fields, got, want)
-		}
-	}
-}
-
 // A cluster that is down does not change what an upgrade checks of the others. One that the running
 // process does not have may be down.
 func TestUpgradeWithAClusterDown(t *testing.T) {
+	t.Parallel()
 	one, two := startSim(t, sim.Options{Brokers: 1}), startSim(t, sim.Options{Brokers: 1})
 	first, err := freePorts(9)
 	if err != nil {
@@ -362,11 +269,12 @@ func offeredListOffsets(t *testing.T, address string) int16 {
 // Connections that are opened while a new client has yet to read __remote_log_metadata are offered -6
 // after a reload and after an upgrade: without it they would never have it.
 func TestUploadsStayKnown(t *testing.T) {
+	t.Parallel()
 	cluster := startSim(t, sim.Options{Brokers: 1, Version: sim.Kafka38, Kfake: []kfake.Opt{kfake.SeedTopics(1, codec.RemoteLogMetadata)}})
 	s := startReplaceable(t, newServing(t))
 	s.edit(t, "upstream: {", fmt.Sprintf("earliest_pending_upload: metadata_topic\nupstream: {bootstrap_servers: [%q]}\n#", cluster.Addresses()[0]))
 	s.wantReload(t, "The configuration was reloaded.\n", 0)
-	await(t, "-6", func() bool { return offeredListOffsets(t, s.bootstrap) == codec.ListOffsetsPendingUpload })
+	fixture.Await(t, "-6", func() bool { return offeredListOffsets(t, s.bootstrap) == codec.ListOffsetsPendingUpload })
 	cluster.Kfake().ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.Kfake().KeepControl()
 		return nil, errors.New("the topic cannot be read"), true

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/testkit/fixture"
 )
 
 // nextPort returns the address with the next port.
@@ -56,7 +58,7 @@ func TestPortHeldByConnection(t *testing.T) {
 	}
 	defer other.Close()
 	s.launch(t)
-	await(t, "/readyz to name the port", func() bool {
+	fixture.Await(t, "/readyz to name the port", func() bool {
 		return s.get(t, "/readyz") == "503 not ready: not listening on "+node+" yet: an outgoing connection holds the port\n"
 	})
 	if got := s.metric(t, "tiergate_unbound_ports"); got != "1" {
@@ -74,7 +76,7 @@ func TestPortHeldByConnection(t *testing.T) {
 		t.Errorf("warnings: %q", got)
 	}
 	_ = outgoing.Close()
-	await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
+	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
 	if got := s.metric(t, "tiergate_unbound_ports"); got != "0" {
 		t.Errorf("tiergate_unbound_ports is %q, want 0", got)
 	}
@@ -95,7 +97,7 @@ func TestPortHeldUntilTheEnd(t *testing.T) {
 	s := newServing(t)
 	holdPort(t, s.bootstrap)
 	s.launch(t)
-	await(t, "/readyz to name the port", func() bool {
+	fixture.Await(t, "/readyz to name the port", func() bool {
 		return strings.HasPrefix(s.get(t, "/readyz"), "503 not ready: not listening on "+s.bootstrap)
 	})
 	s.wantEnd(t)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/config"
+	"tiergate/internal/testkit/fixture"
 )
 
 // serve and check warn if clients get the rights of tiergate's certificate, unless the file allows it.
@@ -35,7 +35,7 @@ func TestSharedIdentity(t *testing.T) {
 		{certificate + ", share_identity: true}\n", "", ""},
 	} {
 		g := cluster.serve(t, c.upstream, c.listener)
-		await(t, "the log", func() bool { return strings.Contains(g.log.String(), "tiergate is starting") })
+		fixture.Await(t, "the log", func() bool { return strings.Contains(g.log.String(), "tiergate is starting") })
 		if log := g.log.String(); strings.Contains(log, "INSECURE") != (c.want != "") || !strings.Contains(log, c.want) {
 			t.Errorf("%s%sserve logs\n%swant %q", c.upstream, c.listener, log, c.want)
 		}
@@ -49,14 +49,5 @@ func TestSharedIdentity(t *testing.T) {
 		if err != nil || c.want != "" && !warned || c.want == "" && strings.Contains(got, "INSECURE") {
 			t.Errorf("%s%scheck: %v\n%swant %q", c.upstream, c.listener, err, got, c.want)
 		}
-	}
-}
-
-// With SASL at the brokers' port, each client has its own user.
-func TestCertificateBesideSASL(t *testing.T) {
-	sasl := config.NamedCluster{}
-	sasl.Upstream.TLS, sasl.Upstream.SASL = &config.UpstreamTLS{CertFile: "tls.crt"}, &config.SASL{Mechanism: config.SASLPlain}
-	if got := insecure(sasl); got != nil {
-		t.Errorf("got %q, want no warning", got)
 	}
 }

@@ -64,6 +64,7 @@ func consume(ctx context.Context, t *testing.T, cl *kgo.Client, n int) []string 
 // Clients that produce, consume, use a group and transactions while leaders move see only the
 // proxy's addresses, and connect to no other.
 func TestNoAddressLeaks(t *testing.T) {
+	t.Parallel()
 	const partitions, rounds = 6, 5
 	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: []sim.Topic{ledger(partitions)}})
 	first, err := freePorts(5)
@@ -158,6 +159,7 @@ func requestEveryVersion(ctx context.Context, t *testing.T, r *recorder, seed st
 
 // The recorder finds leaks: here a client connects to the brokers themselves.
 func TestRecorderSeesLeaks(t *testing.T) {
+	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: []sim.Topic{ledger(1)}})
 	brokers := cluster.Addresses()
 	r := &recorder{proxys: func(hostport string) bool { return hostport == brokers[0] }}

@@ -21,6 +21,7 @@ import (
 
 	"tiergate/internal/authority"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // exchange produces a record into each partition with one client and reads all n records of
@@ -55,6 +56,7 @@ func anywhere(string) bool { return true }
 
 // A cluster with three listeners: clients see only the addresses of their listener.
 func TestInsideAndOutside(t *testing.T) {
+	t.Parallel()
 	const partitions = 6
 	var mu sync.Mutex
 	nodes := map[string]int32{} // by client id
@@ -75,7 +77,7 @@ func TestInsideAndOutside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := certificateFolder(t, leaf)
+	dir := fixture.CertificateFolder(t, leaf)
 	first, err := freePorts(10)
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +139,7 @@ listeners:
 			t.Errorf("%q: no response", name)
 		}
 	}
-	await(t, "three fallbacks", func() bool { return p.metric(t, `tiergate_sni_fallbacks_total{listener="names"}`) == "3" })
+	fixture.Await(t, "three fallbacks", func() bool { return p.metric(t, `tiergate_sni_fallbacks_total{listener="names"}`) == "3" })
 	if got := p.awaitLines(t, 1, "the server name (SNI) in a client's TLS handshake is missing or unknown"); len(got) != 1 || !strings.Contains(got[0], `listener=names server_name=""`) {
 		t.Errorf("warnings %q, want one about no name", got)
 	}
@@ -145,7 +147,7 @@ listeners:
 	if got := metadataBy(t, at(8), &tls.Config{InsecureSkipVerify: true, ServerName: "b77.names.test"}, "lost"); got >= 0 {
 		t.Error("a response from node 77")
 	}
-	await(t, "a line about node 77", func() bool { return len(p.lines("node 77 is not known: brokers seen are 0, 1, 2")) == 1 })
+	fixture.Await(t, "a line about node 77", func() bool { return len(p.lines("node 77 is not known: brokers seen are 0, 1, 2")) == 1 })
 	if got := p.lines("node 77 is not known")[0]; !strings.Contains(got, `broker="by SNI: b77.names.test"`) {
 		t.Errorf("got %s", got)
 	}
@@ -176,6 +178,7 @@ func metadataBy(t *testing.T, address string, config *tls.Config, clientID strin
 // Two clusters in one process have separate clients and metrics. The process is ready only
 // while brokers of both can be reached.
 func TestSeveralClusters(t *testing.T) {
+	t.Parallel()
 	const partitions = 3
 	one := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})
 	two := startSim(t, sim.Options{Brokers: 2, Version: sim.Kafka43, Topics: []sim.Topic{ledger(partitions)}})
@@ -213,7 +216,7 @@ clusters:
 		t.Errorf("lines about the brokers of two: %q, want one", got)
 	}
 	two.Close()
-	await(t, "the status page to say that two is down", func() bool {
+	fixture.Await(t, "the status page to say that two is down", func() bool {
 		return strings.Contains(p.get(t, "/status"), "cluster &#34;two&#34;: no broker was reached for ")
 	})
 	if got := p.get(t, "/readyz"); got != "200 ready\n" {
@@ -221,7 +224,7 @@ clusters:
 	}
 	ofOne.exchange(t, at(0), partitions, 2*partitions)
 	one.Close()
-	await(t, "that it is not ready", func() bool {
+	fixture.Await(t, "that it is not ready", func() bool {
 		return strings.HasPrefix(p.get(t, "/readyz"), `503 not ready: cluster "one": no broker was reached for `)
 	})
 }
@@ -229,6 +232,7 @@ clusters:
 // Brokers move to another port, and are added and removed, while clients are served without a
 // restart.
 func TestBrokersComeAndGo(t *testing.T) {
+	t.Parallel()
 	const partitions = 6
 	cluster := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})
 	first, err := freePorts(6)
@@ -303,7 +307,7 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_
 	lead(0, 1, 3)
 	cluster.CloseConnections()
 	step("removed")
-	await(t, "a line about node 2", func() bool {
+	fixture.Await(t, "a line about node 2", func() bool {
 		if conn, err := net.Dial("tcp", at(3)); err == nil { // otherwise it was reset at once
 			_ = conn.SetDeadline(time.Now().Add(time.Minute))
 			if n, err := conn.Read(make([]byte, 1)); err == nil {
@@ -318,6 +322,7 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_
 
 // A node outside the range, with each value of unmapped_nodes: the other nodes are served.
 func TestUnmappedNodesAreServed(t *testing.T) {
+	t.Parallel()
 	const partitions = 3 // partition N is led by node N
 	cluster := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})
 	for i := range int32(partitions) {
@@ -355,7 +360,7 @@ func TestUnmappedNodesAreServed(t *testing.T) {
 		if got := p.metric(t, fmt.Sprintf(`tiergate_unmapped_nodes_total{listener=%q}`, mode)); got == "" {
 			t.Errorf("%s: no count", mode)
 		}
-		await(t, "a count of "+mode, func() bool {
+		fixture.Await(t, "a count of "+mode, func() bool {
 			n, _ := strconv.Atoi(p.metric(t, fmt.Sprintf(`tiergate_unmapped_nodes_total{listener=%q}`, mode)))
 			return n > 0
 		})

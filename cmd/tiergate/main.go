@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Command tiergate is a Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffsets
-// timestamp -6, KIP-1023) for brokers that do not support it. This package is the only one
-// that imports all the others: it turns the configuration into their options.
+// timestamp -6, KIP-1023) for brokers that do not support it. This package is the command
+// line; the packages below internal do the work.
 package main
 
 import (
@@ -11,11 +11,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"time"
 
+	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/internal/program"
-	"tiergate/proxy"
 )
 
 // Streams are where commands write: results to Out, everything else to Err. Writing to Err
@@ -23,10 +23,6 @@ import (
 type Streams struct {
 	Out io.Writer
 	Err *output.Queue
-	// Trace is the client whose requests and responses serve prints to Out, or nil.
-	Trace *proxy.Trace
-	// Changes has the signals for a reload or an upgrade; nil: serve gets none.
-	Changes <-chan os.Signal
 }
 
 type cli struct {
@@ -47,27 +43,19 @@ Begin with "tiergate-loadtest demo". Then write a configuration, try it with "ti
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
-		signal.Ignore(signalReload) // until serve handles it, which is before it reads the file
-		slowSysmon()                // before signals are handled, which takes threads
+		signal.Ignore(gateway.SignalReload) // until serve handles it, which is before it reads the file
+		host.SlowSysmon()                   // before signals are handled, which takes threads
 	}
 	stop, done := program.StopAtSignals()
-	code := run(os.Args[1:], stop, os.Stdout, splitStderr())
+	code := run(os.Args[1:], stop, os.Stdout, host.SplitStderr())
 	done()
 	os.Exit(code)
 }
 
-// flushTime is how long the exit waits for a stalled reader of standard error, or a stalled
-// disk.
-const flushTime = time.Second
-
 // run parses args, runs the command and returns the exit code.
 func run(args []string, stop program.Stop, stdout, stderr io.Writer) int {
 	streams := &Streams{Out: stdout, Err: output.NewQueue(stderr)}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.Background(), flushTime)
-		defer cancel()
-		_ = streams.Err.Close(ctx) // there is no other place to report it
-	}()
+	defer func() { _ = streams.Err.CloseInTime(context.Background()) }() // there is no other place to report it
 	p := program.Program{Name: "tiergate", Description: description, Commands: &cli{}, Streams: streams}
 	return p.Run(args, stop, streams.Out, streams.Err)
 }

@@ -15,6 +15,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md and deploy/monitoring/metrics.txt")
@@ -33,7 +34,7 @@ func scrapeAll(t *testing.T) string {
 	p, _ := startTwoListeners(t, cluster, "names.test", `earliest_pending_upload: metadata_topic
 monitor: {interval: 1s}`)
 	page := ""
-	await(t, "offsets of the monitor", func() bool {
+	fixture.Await(t, "offsets of the monitor", func() bool {
 		page = strings.TrimPrefix(p.get(t, "/metrics"), "200 ")
 		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{")
 	})

@@ -11,6 +11,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // After the first timeout, every scrape has the partitions of the other leaders. For clicks-0, of
@@ -42,9 +43,9 @@ limits: {remote_storage_timeout: 2s}`)
 		return true
 	}
 	const healthy = `records_pending{partition="0",topic="clicks"} 400`
-	await(t, "a round", func() bool { return has(healthy, "partitions_without_offsets 0") })
+	fixture.Await(t, "a round", func() bool { return has(healthy, "partitions_without_offsets 0") })
 	silent.Store(true)
-	await(t, "a round without the silent leader", func() bool { return has(healthy, "partitions_without_offsets 1") })
+	fixture.Await(t, "a round without the silent leader", func() bool { return has(healthy, "partitions_without_offsets 1") })
 	rounds := func() int {
 		n, err := strconv.Atoi(p.metric(t, `tiergate_monitor_rounds_total{result="failed"}`))
 		if err != nil {
@@ -53,7 +54,7 @@ limits: {remote_storage_timeout: 2s}`)
 		return n
 	}
 	last := rounds() + 6
-	await(t, "six more rounds", func() bool {
+	fixture.Await(t, "six more rounds", func() bool {
 		if !has(healthy, "partitions_without_offsets 1") {
 			t.Fatal("a scrape without the partition of a healthy leader")
 		}

@@ -4,347 +4,44 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
-
-	"tiergate/codec"
-	"tiergate/internal/upload"
+	"tiergate/cmd/tiergate/internal/offsets"
 )
 
-// column is an offset of the table.
-type column struct {
-	name, json string
-	timestamp  int64
-	// since is the first version of ListOffsets with the timestamp.
-	since int16
+// OffsetsCmd is `tiergate offsets`.
+type OffsetsCmd struct{ offsets.Options }
+
+// Help returns the text for --help.
+func (c *OffsetsCmd) Help() string {
+	return `Requests the tiered storage offsets from the leader of each partition and prints one line per partition: ` +
+		`the log start (-2), the local log start (-4), the latest offset in remote storage (-5), the earliest offset that is not uploaded yet (-6), ` +
+		`the end (-1), and the number of records that are not uploaded yet. "-" means none: the leader returned no offset. ` +
+		`"unknown" means that the offsets do not show how many records are pending, as after a restart of the leader; a note has the reason. ` +
+		`If the broker returns an error, its name is printed instead of the offset. "unsupported" means that the broker is too old. ` +
+		`Internal topics are listed only if they are named.
+
+With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
+		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
+		`The key errors has the errors, by the key of the offset. If the pending records are unknown, records_pending is null, and errors has the reason.
+
+Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address for these.
+
+Examples:
+
+    tiergate offsets --bootstrap-servers 127.0.0.1:9192
+    tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
+    tiergate offsets --bootstrap-servers kafka.example.com:9093 --command-config client.properties --watch
+
+Exit codes:
+
+    0   every offset was returned
+    1   no broker can be reached, or a topic does not exist
+    2   some offsets are missing because of errors, or because a broker is too old
+    64  invalid command line`
 }
 
-// Columns of the table, from left to right. They are requested in this order: offsets only
-// grow, and each is at most the next one, so the number of pending records is not negative.
-const (
-	columnLogStart = iota
-	columnLocalLogStart
-	columnLatestTiered
-	columnPendingUpload
-	columnEnd
-	columnCount
-)
-
-// columns describes them. The timestamps are those of ListOffsetsRequest.java.
-func columns() [columnCount]column {
-	return [columnCount]column{
-		columnLogStart:      {"LOG START", "log_start", codec.EarliestTimestamp, 1},
-		columnLocalLogStart: {"LOCAL START", "local_log_start", codec.EarliestLocalTimestamp, codec.ListOffsetsLocal},
-		columnLatestTiered:  {"LATEST TIERED", "latest_tiered", codec.LatestTieredTimestamp, codec.ListOffsetsTiered},
-		columnPendingUpload: {"PENDING UPLOAD", "earliest_pending_upload", codec.EarliestPendingUploadTimestamp, codec.ListOffsetsPendingUpload},
-		columnEnd:           {"END", "end", codec.LatestTimestamp, 1},
-	}
-}
-
-// cell is one offset of one partition. The zero cell is in no response.
-type cell struct {
-	offset int64 // in cellReturned; -1: there is none
-	state  cellState
-	err    error // in cellFailed
-}
-
-type cellState uint8
-
-const (
-	// cellMissing: no response has the partition.
-	cellMissing cellState = iota
-	// cellReturned: the broker returned offset.
-	cellReturned
-	// cellUnsupported: the leader's ListOffsets does not support the timestamp.
-	cellUnsupported
-	// cellFailed: err is why there is no offset.
-	cellFailed
-)
-
-type partitionID struct {
-	topic     string
-	partition int32
-}
-
-// partitionRow is a line of the table.
-type partitionRow struct {
-	partitionID
-	leader  int32 // -1: none
-	cells   [columnCount]cell
-	topicID [16]byte
-	// config is read only if the offsets do not show how far the partition is uploaded.
-	config upload.Topic
-	// oldest is the timestamp of the first record that is not uploaded yet, with --watch.
-	oldest time.Time
-}
-
-// leaderVersions is what one broker supports.
-type leaderVersions struct {
-	address     string
-	listOffsets int16
-	release     string
-	err         error
-}
-
-// offsetTable has partitions sorted by topic and number, and what their leaders support.
-type offsetTable struct {
-	rows    []*partitionRow
-	leaders map[int32]*leaderVersions
-	// watched: the table has the column for oldest.
-	watched bool
-}
-
-func requestOffsets(ctx context.Context, client *kgo.Client, topics []string) (*offsetTable, error) {
-	t := &offsetTable{leaders: map[int32]*leaderVersions{}}
-	if err := t.requestPartitions(ctx, client, topics); err != nil {
-		return nil, err
-	}
-	byLeader := map[int32][]*partitionRow{}
-	for _, r := range t.rows {
-		if t.leaders[r.leader] != nil { // otherwise requestPartitions has set an error
-			byLeader[r.leader] = append(byLeader[r.leader], r)
-		}
-	}
-	// Each leader has the whole time, so one that does not respond costs only its own partitions.
-	var leaders sync.WaitGroup
-	for id, rows := range byLeader {
-		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, client.Broker(int(id)), rows) })
-	}
-	leaders.Wait()
-	return t, nil
-}
-
-// requestPartitions fills in the rows, without offsets.
-func (t *offsetTable) requestPartitions(ctx context.Context, client *kgo.Client, topics []string) error {
-	req := kmsg.NewPtrMetadataRequest()
-	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		rt := kmsg.NewMetadataRequestTopic()
-		rt.Topic = kmsg.StringPtr(topic)
-		req.Topics = append(req.Topics, rt)
-	}
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return fmt.Errorf("no broker can be reached: %w", err)
-	}
-	for _, b := range resp.Brokers {
-		t.leaders[b.NodeID] = &leaderVersions{address: fmt.Sprintf("%s:%d", b.Host, b.Port), listOffsets: -1}
-	}
-	var faults []error
-	for _, topic := range resp.Topics {
-		name := ""
-		if topic.Topic != nil {
-			name = *topic.Topic
-		}
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			faults = append(faults, fmt.Errorf("topic %q: %w", name, err))
-			continue
-		}
-		if len(topics) == 0 && (topic.IsInternal || codec.NeverTiered(name)) {
-			continue
-		}
-		for _, p := range topic.Partitions {
-			r := &partitionRow{partitionID: partitionID{name, p.Partition}, leader: p.Leader, topicID: topic.TopicID}
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil && p.Leader < 0 {
-				r.fail(err)
-			}
-			t.rows = append(t.rows, r)
-		}
-	}
-	slices.SortFunc(t.rows, func(a, b *partitionRow) int {
-		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
-	})
-	return errors.Join(faults...)
-}
-
-// fail sets err in every cell that has no response.
-func (r *partitionRow) fail(err error) {
-	for i := range r.cells {
-		if r.cells[i].state == cellMissing {
-			r.cells[i] = cell{state: cellFailed, err: err}
-		}
-	}
-}
-
-// requestRows fills in the partitions of one leader. Only timestamps that it supports are requested.
-func (l *leaderVersions) requestRows(ctx context.Context, client *kgo.Client, broker *kgo.Broker, rows []*partitionRow) {
-	l.request(ctx, broker)
-	byID := make(map[partitionID]*partitionRow, len(rows))
-	for _, r := range rows {
-		byID[r.partitionID] = r
-		if l.err != nil {
-			r.fail(l.err)
-		}
-	}
-	for i := range columnCount {
-		req := l.columnRequest(i, rows)
-		if len(req.Topics) == 0 {
-			continue
-		}
-		resp, err := req.RequestWith(ctx, broker)
-		shards := []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
-		if ctx.Err() == nil && (err != nil || mayHaveMoved(resp)) {
-			// The client finds the current leaders and retries. That involves other brokers.
-			shards = client.RequestSharded(ctx, req)
-		}
-		for _, shard := range shards {
-			takeShard(shard, i, byID)
-		}
-	}
-	requestConfigs(ctx, broker, rows)
-}
-
-func mayHaveMoved(resp *kmsg.ListOffsetsResponse) bool {
-	return slices.ContainsFunc(resp.Topics, func(t kmsg.ListOffsetsResponseTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsResponseTopicPartition) bool {
-			return kerr.IsRetriable(kerr.ErrorForCode(p.ErrorCode))
-		})
-	})
-}
-
-func (l *leaderVersions) request(ctx context.Context, broker *kgo.Broker) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "tiergate", readBuild().software()
-	resp, err := req.RequestWith(ctx, broker)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		l.err = fmt.Errorf("%s: %w", l.address, err)
-		return
-	}
-	versions := kversion.FromApiVersionsResponse(resp)
-	l.release = versions.VersionGuess()
-	if v, ok := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); ok {
-		l.listOffsets = v
-	}
-}
-
-// columnRequest returns the request for one offset of rows, or marks it as unsupported.
-func (l *leaderVersions) columnRequest(i int, rows []*partitionRow) *kmsg.ListOffsetsRequest {
-	col := columns()[i]
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	for _, r := range rows {
-		switch {
-		case r.cells[i].state != cellMissing:
-			continue
-		case l.listOffsets < col.since:
-			r.cells[i] = cell{state: cellUnsupported}
-			continue
-		}
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != r.topic {
-			rt := kmsg.NewListOffsetsRequestTopic()
-			rt.Topic = r.topic
-			req.Topics = append(req.Topics, rt)
-		}
-		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp, rp.CurrentLeaderEpoch = r.partition, col.timestamp, -1
-		rt := &req.Topics[len(req.Topics)-1]
-		rt.Partitions = append(rt.Partitions, rp)
-	}
-	return req
-}
-
-func takeShard(shard kgo.ResponseShard, i int, byID map[partitionID]*partitionRow) {
-	if shard.Err != nil {
-		for _, topic := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
-			for _, p := range topic.Partitions {
-				byID[partitionID{topic.Topic, p.Partition}].cells[i] = cell{state: cellFailed, err: shard.Err}
-			}
-		}
-		return
-	}
-	for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range topic.Partitions {
-			r := byID[partitionID{topic.Topic, p.Partition}]
-			switch err := kerr.ErrorForCode(p.ErrorCode); {
-			case r == nil: // not requested
-			case err != nil:
-				r.cells[i] = cell{state: cellFailed, err: err}
-			default:
-				r.cells[i] = cell{offset: p.Offset, state: cellReturned}
-			}
-		}
-	}
-}
-
-// incomplete reports whether an offset is missing.
-func (t *offsetTable) incomplete() bool {
-	return slices.ContainsFunc(t.rows, func(r *partitionRow) bool {
-		return slices.ContainsFunc(r.cells[:], func(c cell) bool { return c.state != cellReturned })
-	})
-}
-
-// reasons are why offsets are missing.
-func (t *offsetTable) reasons() error {
-	var reasons []error
-	for _, text := range append(t.unreachable(), t.olderBrokers()) {
-		if text != "" {
-			reasons = append(reasons, errors.New(text))
-		}
-	}
-	return errors.Join(reasons...)
-}
-
-// unreachable returns the errors of the cells with "unreachable", without duplicates.
-func (t *offsetTable) unreachable() []string {
-	reasons := map[string]bool{}
-	var code *kerr.Error
-	for _, r := range t.rows {
-		for _, c := range r.cells {
-			if c.state == cellFailed && !errors.As(c.err, &code) {
-				reasons[c.err.Error()] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(reasons))
-}
-
-// olderBrokers names the leaders that do not support -6, and the remedy. It is empty if all
-// leaders support -6.
-func (t *offsetTable) olderBrokers() string {
-	old := map[int32]bool{}
-	for _, r := range t.rows {
-		if r.cells[columnPendingUpload].state == cellUnsupported {
-			old[r.leader] = true
-		}
-	}
-	if len(old) == 0 {
-		return ""
-	}
-	var names, hopeless []string
-	for _, id := range slices.Sorted(maps.Keys(old)) {
-		l := t.leaders[id]
-		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)", id, l.address, release(l.release, l.listOffsets), l.listOffsets)
-		if l.listOffsets < codec.ListOffsetsLocal {
-			hopeless = append(hopeless, name)
-		} else {
-			names = append(names, name)
-		}
-	}
-	var texts []string
-	if len(names) > 0 {
-		texts = append(texts, fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-			"Run tiergate in front of them, and use its bootstrap address: tiergate check --config FILE, then tiergate serve --config FILE. "+
-			"For Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
-			codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
-	}
-	if len(hopeless) > 0 {
-		texts = append(texts, fmt.Sprintf("brokers without ListOffsets version %d have no offsets of Kafka's tiered storage, and tiergate cannot add them: %s.\n"+
-			"Upgrade Apache Kafka to 3.6 or later. For another Kafka-compatible server, use its own tools",
-			codec.ListOffsetsLocal, strings.Join(hopeless, "; ")))
-	}
-	return strings.Join(texts, "\n")
+// Run requests the offsets and prints them.
+func (c *OffsetsCmd) Run(ctx context.Context, streams *Streams) error {
+	return c.List(ctx, build().Software(), streams.Out, streams.Err)
 }

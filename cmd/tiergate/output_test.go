@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // serving is a process with one listener in front of a simulated broker.
@@ -68,7 +69,7 @@ func (s *serving) launch(t *testing.T) {
 func (s *serving) start(t *testing.T) {
 	t.Helper()
 	s.launch(t)
-	await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
+	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
 }
 
 // wantServed causes faults that are logged, and checks that another client is served
@@ -184,7 +185,7 @@ func TestLogReaderEnds(t *testing.T) {
 	s.start(t)
 	_, _ = r.Close(), w.Close()
 	s.wantServed(t)
-	await(t, "the count of dropped lines", func() bool {
+	fixture.Await(t, "the count of dropped lines", func() bool {
 		n, err := strconv.Atoi(s.metric(t, "tiergate_log_lines_dropped_total"))
 		return err == nil && n > 0
 	})
@@ -213,7 +214,7 @@ func TestMapCannotBeWritten(t *testing.T) {
 			s := newServing(t)
 			s.cmd.Stdout = stdout
 			s.start(t)
-			await(t, "the warning", func() bool {
+			fixture.Await(t, "the warning", func() bool {
 				return len(s.lines(`level=WARN msg="the map of addresses cannot be written to standard output`)) == 1
 			})
 			s.wantServed(t)
@@ -254,7 +255,7 @@ func TestCertificateBecomesFIFO(t *testing.T) {
 	if err := s.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the warning", func() bool {
+	fixture.Await(t, "the warning", func() bool {
 		return len(s.lines(`a.pem\" cannot be read: is a pipe, a socket or a device; want a regular file`)) == 1
 	})
 	s.wantServed(t)

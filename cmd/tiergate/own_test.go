@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,61 +15,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/testkit/fixture"
 )
-
-// Every listen address of a configuration is its own, by every address that reaches it.
-func TestOwn(t *testing.T) {
-	c := parsed(t, `
-clusters:
-  - name: a
-    upstream: {bootstrap_servers: ["kafka-0:9092"]}
-    listeners:
-      - {name: everywhere, bootstrap: "0.0.0.0:9192", nodes: "[::]:9200-9202", advertised_host: a.test}
-      - {name: sidecar, direct: {"10.0.0.1:9092": "kafka-0:19092"}}
-  - name: b
-    upstream: {bootstrap_servers: ["kafka-1:9092"]}
-    listeners:
-      - name: one
-        bootstrap: "localhost:9300"
-        node_addresses: {7: {bind: "127.0.0.2:9301", advertised: "b.test:9092"}}
-admin: {address: "127.0.0.1:9400"}
-`)
-	o := newOwn(c)
-	o.locals.list = func() ([]net.Addr, error) {
-		return []net.Addr{
-			&net.IPNet{IP: net.IPv4(192, 0, 2, 5), Mask: net.CIDRMask(24, 32)}, &net.IPNet{IP: net.ParseIP("fe80::5"), Mask: net.CIDRMask(64, 128)},
-		}, nil
-	}
-	f := func(at, want string) {
-		t.Helper()
-		route, own := o.of("a")(netip.MustParseAddrPort(at))
-		if got := fmt.Sprint(own, " ", route); got != want {
-			t.Errorf("%s: %s, want %s", at, got, want)
-		}
-	}
-
-	for _, port := range []string{"9192", "9200", "9202"} {
-		for _, local := range []string{"127.0.0.1", "127.9.9.9", "[::1]", "[::ffff:127.0.0.1]", "192.0.2.5", "[::ffff:192.0.2.5]", "[fe80::5%eth0]", "0.0.0.0", "[::]"} {
-			f(local+":"+port, "true ")
-		}
-		f("192.0.2.6:"+port, "false ") // another machine
-		f("[fe80::6]:"+port, "false ")
-	}
-	f("127.0.0.1:9203", "false ")
-	f("127.0.0.1:9300", "true ") // localhost, another cluster
-	f("0.0.0.0:9300", "true ")
-	f("127.0.0.2:9300", "false ")
-	f("192.0.2.5:9300", "false ")
-	f("127.0.0.2:9301", "true ")
-	f("127.0.0.1:9301", "false ")
-	f("127.0.0.1:9400", "true ")
-	f("10.0.0.1:9092", "true kafka-0:19092")
-	f("[::ffff:10.0.0.1]:9092", "true kafka-0:19092")
-	f("10.0.0.2:9092", "false ")
-	if route, own := o.of("b")(netip.MustParseAddrPort("10.0.0.1:9092")); route != "" || !own {
-		t.Errorf("a direct listener of another cluster: %q, %v, want no route, and own", route, own)
-	}
-}
 
 // startAdvertising starts a broker that advertises nodes at these addresses.
 func startAdvertising(t *testing.T, nodes ...string) string {
@@ -96,6 +43,7 @@ func startAdvertising(t *testing.T, nodes ...string) string {
 // If a broker advertises an address of tiergate, of any cluster, clients of that node are
 // reset, and tiergate does not connect to itself.
 func TestServeDoesNotDialItself(t *testing.T) {
+	t.Parallel()
 	first, err := freePorts(7)
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +74,7 @@ clusters:
 			}
 		}
 	}
-	await(t, "the end of all sessions", func() bool {
+	fixture.Await(t, "the end of all sessions", func() bool {
 		return p.metric(t, `tiergate_sessions_ended_total{reason="dial_failed"}`) == strconv.Itoa(2*clients)
 	})
 	for listener, want := range map[string]string{"a": strconv.Itoa(2 * clients), "b": "0"} {
@@ -135,7 +83,7 @@ clusters:
 		}
 	}
 	for _, node := range []int{1, 4} {
-		await(t, "a line about "+at(node), func() bool {
+		fixture.Await(t, "a line about "+at(node), func() bool {
 			return strings.Contains(strings.Join(p.lines("is one that tiergate itself listens on: it is not dialed"), ""), "address="+at(node))
 		})
 	}

@@ -20,14 +20,15 @@ import (
 
 	"tiergate/internal/authority"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // process is a tiergate process: the test's binary runs as the command.
 type process struct {
 	cmd   *exec.Cmd
 	admin string
-	log   lockedBuffer
-	out   lockedBuffer
+	log   fixture.LockedBuffer
+	out   fixture.LockedBuffer
 }
 
 // newProcess writes a configuration and prepares the command that serves it. Its output goes
@@ -54,7 +55,7 @@ func (p *process) start(t *testing.T) {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "readiness", func() bool { return p.get(t, "/readyz") == "200 ready\n" })
+	fixture.Await(t, "readiness", func() bool { return p.get(t, "/readyz") == "200 ready\n" })
 }
 
 // startProcess serves a configuration. It is stopped at the end of the test, and its log
@@ -137,7 +138,7 @@ func (p *process) lines(text string) []string {
 // does not wait for the log.
 func (p *process) awaitLines(t *testing.T, n int, text string) []string {
 	t.Helper()
-	await(t, fmt.Sprintf("%d lines with %q", n, text), func() bool { return len(p.lines(text)) >= n })
+	fixture.Await(t, fmt.Sprintf("%d lines with %q", n, text), func() bool { return len(p.lines(text)) >= n })
 	return p.lines(text)
 }
 
@@ -150,18 +151,6 @@ func startSim(t *testing.T, opts sim.Options) *sim.Cluster {
 	}
 	t.Cleanup(c.Close)
 	return c
-}
-
-// certificateFolder returns a new folder with cert.pem and key.pem.
-func certificateFolder(t *testing.T, pair authority.Pair) string {
-	t.Helper()
-	dir := t.TempDir()
-	for name, text := range map[string][]byte{"cert.pem": pair.CertPEM, "key.pem": pair.KeyPEM} {
-		if err := authority.Write(filepath.Join(dir, name), text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
 }
 
 // startTwoListeners starts a process in front of a cluster. Its listener clients has the bootstrap
@@ -179,7 +168,7 @@ func startTwoListeners(t *testing.T, cluster *sim.Cluster, host, settings string
 		t.Fatal(err)
 	}
 	at = func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
-	return startProcess(t, certificateFolder(t, leaf), at(5), fmt.Sprintf(`
+	return startProcess(t, fixture.CertificateFolder(t, leaf), at(5), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 %s
 listeners:

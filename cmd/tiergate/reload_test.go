@@ -17,7 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/admin"
+	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // file is the configuration of a process.
@@ -93,6 +96,7 @@ func exchange(c net.Conn) error {
 // A reload adds and removes listeners, extends a node range and changes the log level. An
 // unchanged listener keeps its sessions. A fault of any kind changes nothing.
 func TestReloadCommand(t *testing.T) {
+	t.Parallel()
 	s := newServing(t)
 	more, err := freePorts(3)
 	if err != nil {
@@ -137,7 +141,7 @@ func TestReloadCommand(t *testing.T) {
 	s.wantReload(t, "The configuration was reloaded.\n", 0)
 	session(t, second)
 	gone.Close()
-	await(t, "a line at level debug", func() bool { return len(s.lines("level=DEBUG")) > 0 })
+	fixture.Await(t, "a line at level debug", func() bool { return len(s.lines("level=DEBUG")) > 0 })
 	if err := exchange(kept); err != nil {
 		t.Errorf("a session of the listener that never changed: %v", err)
 	}
@@ -146,16 +150,17 @@ func TestReloadCommand(t *testing.T) {
 // A broker that is down stays missing, and connections to it stay failures, when a reload replaces the
 // client: otherwise both of its alerts would end.
 func TestReloadKeepsMissingBrokers(t *testing.T) {
+	t.Parallel()
 	cluster := startSim(t, sim.Options{Brokers: 2})
 	p, at := startTwoListeners(t, cluster, "names.test", "")
 	p.edit(t, "upstream: {", "upstream: {metadata_refresh: 1s, ")
 	p.wantReload(t, "The configuration was reloaded.\n", 0)
-	await(t, "both brokers", func() bool { return p.metric(t, "tiergate_upstream_nodes") == "2" })
+	fixture.Await(t, "both brokers", func() bool { return p.metric(t, "tiergate_upstream_nodes") == "2" })
 	if err := cluster.Kfake().RemoveNode(1); err != nil {
 		t.Fatal(err)
 	}
 	const missing = "tiergate_upstream_missing_nodes"
-	await(t, "the missing broker", func() bool { return p.metric(t, missing) == "1" })
+	fixture.Await(t, "the missing broker", func() bool { return p.metric(t, missing) == "1" })
 	p.edit(t, "listeners:", "tiering: {status_ttl: 2s}\nlisteners:")
 	p.wantReload(t, "The configuration was reloaded.\n", 0)
 	if got := p.metric(t, missing); got != "1" {
@@ -164,11 +169,12 @@ func TestReloadKeepsMissingBrokers(t *testing.T) {
 	if err := once(at(2)); err == nil {
 		t.Error("a broker that is down has responded")
 	}
-	await(t, "the failed connection", func() bool { return p.metric(t, `tiergate_upstream_node_dial_failures_total{node="1"}`) != "" })
+	fixture.Await(t, "the failed connection", func() bool { return p.metric(t, `tiergate_upstream_node_dial_failures_total{node="1"}`) != "" })
 }
 
 // With admin.control, the admin port reloads, profiles and drains, but not for a web page.
 func TestAdminControl(t *testing.T) {
+	t.Parallel()
 	do := func(p *process, method, path string, header ...string) int {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+p.admin+path, nil)
@@ -215,8 +221,8 @@ func TestAdminControl(t *testing.T) {
 	want(http.StatusInternalServerError, "POST", "/reload")
 	want(http.StatusOK, "GET", "/debug/pprof/goroutine")
 	began := time.Now()
-	want(http.StatusOK, "GET", fmt.Sprintf("/debug/pprof/profile?seconds=%d", int(adminReadTimeout.Seconds())+1))
-	if took := time.Since(began); took <= adminReadTimeout {
+	want(http.StatusOK, "GET", fmt.Sprintf("/debug/pprof/profile?seconds=%d", int(admin.ReadTimeout.Seconds())+1))
+	if took := time.Since(began); took <= admin.ReadTimeout {
 		t.Errorf("the profile ended after %v, at the limit for reading a request", took)
 	}
 
@@ -233,6 +239,7 @@ func TestAdminControl(t *testing.T) {
 
 // A reload that takes longer than receiving a request may take has its result all the same.
 func TestSlowReloadHasAResult(t *testing.T) {
+	t.Parallel()
 	port, err := freePorts(1)
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +273,7 @@ func TestSlowReloadHasAResult(t *testing.T) {
 // pid is the process that serves.
 func (p *process) pid(t *testing.T) int {
 	t.Helper()
-	var status processStatus
+	var status gateway.Process
 	_, text, _ := strings.Cut(p.get(t, "/process"), " ")
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		t.Fatalf("%v: %q", err, text)

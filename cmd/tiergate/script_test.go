@@ -27,7 +27,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	uploadsTime = time.Second // of the commands too
 	testscript.Main(m, map[string]func(){"tiergate": main})
 }
 

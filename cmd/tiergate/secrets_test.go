@@ -24,6 +24,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // The passwords of the service client, of a client, and of a client that is refused.
@@ -98,7 +99,7 @@ log: {level: debug}
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait(); p.check(t) })
-			await(t, "the map of addresses", func() bool { return p.out.String() != "" })
+			fixture.Await(t, "the map of addresses", func() bool { return p.out.String() != "" })
 
 			if err := authenticate(t, bootstrap, clientPassword); err != nil {
 				t.Errorf("a client with its password: %v", err)
@@ -109,9 +110,9 @@ log: {level: debug}
 			sendRaw(t, bootstrap, clientPassword) // a client that does not speak Kafka
 			sendRaw(t, bootstrap, "\x00\x00\x00\x40\x00\x24\x00\x7f\x00\x00\x00\x01\xff\xff"+clientPassword+strings.Repeat(" ", 37))
 			if user.password == wrongPassword {
-				await(t, "the refusal in the log", func() bool { return len(p.lines("no broker list from the cluster")) > 0 })
+				fixture.Await(t, "the refusal in the log", func() bool { return len(p.lines("no broker list from the cluster")) > 0 })
 			} else {
-				await(t, "the service client in the log", func() bool { return len(p.lines("service client: ")) > 0 && len(p.lines("session")) > 0 })
+				fixture.Await(t, "the service client in the log", func() bool { return len(p.lines("service client: ")) > 0 && len(p.lines("session")) > 0 })
 			}
 			wantNoSecrets(t, "the log", p.log.String())
 			wantNoSecrets(t, "standard output", p.out.String())

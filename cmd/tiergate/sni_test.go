@@ -14,6 +14,7 @@ import (
 
 // The count of fallbacks stays over a reload, and is removed with its listener.
 func TestFallbacksOfARemovedListener(t *testing.T) {
+	t.Parallel()
 	p, at := startTwoListeners(t, startSim(t, sim.Options{Brokers: 1}), "gate.test", "")
 	c, err := tls.Dial("tcp", at(4), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {

@@ -4,26 +4,18 @@
 package main
 
 import (
-	"context"
-	"log/slog"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/certs"
 	"tiergate/codec"
-	"tiergate/config"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 	"tiergate/internal/tierlog"
-	"tiergate/upstream"
 )
 
 // tagged are the tags of a page, and tables its rows: the texts of their cells, separated by |.
@@ -72,6 +64,7 @@ func connected(t *testing.T, address string, opts ...kgo.Opt) {
 }
 
 func TestStatusPage(t *testing.T) {
+	t.Parallel()
 	cluster := startSim(t, sim.Options{
 		Version: sim.Kafka41, NodeVersions: map[int32]sim.Version{1: sim.Kafka43, 2: sim.Kafka38}, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,
 	})
@@ -88,7 +81,7 @@ func TestStatusPage(t *testing.T) {
 	sendRaw(t, at(0), "GET / HTTP/1.1\r\n\r\n")
 
 	page := ""
-	await(t, "a trend of the upload monitor, and the outcome of the -6 request", func() bool {
+	fixture.Await(t, "a trend of the upload monitor, and the outcome of the -6 request", func() bool {
 		page = p.get(t, "/") // leads to /status
 		return strings.Contains(page, "<polyline") && slices.Contains(tableRows(page, "pending-upload"), "offset|1|")
 	})
@@ -134,103 +127,15 @@ func TestStatusPage(t *testing.T) {
 	}
 }
 
-// A second request waits for the first one, for a limited time.
-func TestOneStatusPageAtATime(t *testing.T) {
-	s := newStatusPage(nil, nil)
-	s.turn <- struct{}{}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/status", nil))
-	if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
-		t.Errorf("status %d %v, want 503 and Retry-After", w.Code, w.Header())
-	}
-}
-
-// Until the first broker has responded, the page has the addresses of the broker list.
-func TestBrokersBeforeTheirResponse(t *testing.T) {
-	c, _ := listener(t, `{name: a, bootstrap: "127.0.0.1:1", nodes: "127.0.0.1:2-3", advertised_host: gate}`)
-	found := brokers{cfg: c, NamedCluster: config.NamedCluster{Cluster: c.Cluster}, nodes: []upstream.Capability{
-		{NodeID: 1, Host: "kafka-1", Port: 9092, Rack: "r1", Versions: codec.NoVersions(), Err: errNoResponseYet},
-	}}
-	row := brokerTable([]brokers{found}, time.Time{}).Rows[0]
-	var texts []string
-	for _, cell := range row {
-		texts = append(texts, cell.Text)
-	}
-	if got, want := strings.Join(texts, "|"), "1|kafka-1:9092|r1||gate:3|-|-|-|unknown|"+errNoResponseYet.Error(); got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-// A page that has no current response of the brokers reports no problem with them, whatever an old one
-// said.
-func TestStatusOfSilentBrokers(t *testing.T) {
-	c, _ := listener(t, `{name: a, bootstrap: "127.0.0.1:1", nodes: "127.0.0.1:2-3", advertised_host: gate}
-  - {name: b, direct: {"127.0.0.1:4": "kafka-1:9092"}}`)
-	tls, err := certs.New(c, slog.New(slog.DiscardHandler), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	to, err := newClusters(c, tls, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer to.close()
-	of := &setup{cfg: c, to: to}
-	s := newStatusPage(nil, nil)
-	s.last = &probe{of: of, began: time.Now().Add(-24 * time.Hour), found: []brokers{{}}}
-	s.next = &probe{of: of, ended: make(chan struct{})}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	found, at := s.brokers(ctx, of)
-	rows := brokerTable(found, at).Rows
-	if len(rows) != 1 || rows[0][1].Text != "kafka-1:9092" || rows[0][8].Text != "unknown" || rows[0][5].Text != "-" || !at.IsZero() {
-		t.Errorf("rows %+v as of %v", rows, at)
-	}
-	if got := (findings{clusters: found}).problems(); len(got) != 0 {
-		t.Errorf("problems %q", got)
-	}
-}
-
-func TestAddressOf(t *testing.T) {
-	if got := addressOf(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5}).Port(); got != 5 {
-		t.Errorf("port %d, want 5", got)
-	}
-	if addressOf(&net.UnixAddr{}).IsValid() {
-		t.Error("an address that is not of TCP is valid")
-	}
-}
-
-func TestFigures(t *testing.T) {
-	f := func(got, want string) {
-		t.Helper()
-		if got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-	f(grouped(0), "0")
-	f(grouped(999), "999")
-	f(grouped(-1000), "-1,000")
-	f(grouped(-100), "-100")
-	f(grouped(1234567), "1,234,567")
-	f(sizeOf(uint64(1023)), "1023 B")
-	f(sizeOf(1536.0), "1.5 KiB")
-	f(sizeOf(512.0*1024*1024), "512 MiB")
-	f(span(-time.Second), "0s")
-	f(span(59*time.Second), "59s")
-	f(span(61*time.Minute), "1h 1m")
-	f(span(76*time.Hour), "3d 4h")
-}
-
 func TestStatusOfALeaderThatHasRestarted(t *testing.T) {
+	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
 	if err := cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }); err != nil {
 		t.Fatal(err)
 	}
 	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [orders], interval: 100ms}`)
 	var rows []string
-	await(t, "a round of the upload monitor", func() bool {
+	fixture.Await(t, "a round of the upload monitor", func() bool {
 		rows = tableRows(p.get(t, "/status"), "uploads")
 		return len(rows) == 3
 	})

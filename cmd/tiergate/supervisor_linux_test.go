@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"tiergate/internal/testkit/fixture"
 )
 
 func TestNoUpgradeUnderSupervisord(t *testing.T) {
@@ -33,7 +35,7 @@ func TestNoUpgradeUnderRunit(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Kill(-parent.Process.Pid, syscall.SIGKILL); _ = parent.Wait() })
-	await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
+	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
 	out, code := s.command(t, "upgrade")
 	if want := "tiergate runs under runsv, which"; code != 1 || !strings.Contains(out, want) {
 		t.Errorf("exit code %d, %s\nwant 1 and %q", code, out, want)

@@ -26,11 +26,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/authority"
 	"tiergate/internal/program"
 	"tiergate/internal/sim"
+	"tiergate/internal/testkit/fixture"
 )
 
 // secured is a simulated cluster with TLS, and the files of a test.
@@ -77,7 +79,7 @@ func (s *secured) write(t *testing.T, files map[string][]byte) {
 type served struct {
 	bootstrap, admin string
 	node             string
-	log              lockedBuffer
+	log              fixture.LockedBuffer
 	hide             *strings.Replacer
 }
 
@@ -114,14 +116,14 @@ upstream:
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	var out lockedBuffer
+	var out fixture.LockedBuffer
 	ended := make(chan error, 1)
 	stderr := queued(t, &g.log)
 	changes := make(chan os.Signal, 1)
-	signal.Notify(changes, signalReload)
+	signal.Notify(changes, gateway.SignalReload)
 	t.Cleanup(func() { signal.Stop(changes) })
 	go func() {
-		ended <- serve(cfg, load, &predecessor{}, program.Stop{Soon: ctx, Now: ctx}, &Streams{Out: &out, Err: stderr, Changes: changes})
+		ended <- serve(cfg, program.Stop{Soon: ctx, Now: ctx}, gateway.Options{Load: load, Out: &out, Err: stderr, Signals: changes})
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -133,7 +135,7 @@ upstream:
 			t.Logf("log of tiergate:\n%s", g.log.String())
 		}
 	})
-	await(t, "the map of addresses", func() bool { return out.String() != "" })
+	fixture.Await(t, "the map of addresses", func() bool { return out.String() != "" })
 	return g
 }
 
@@ -155,7 +157,7 @@ func (g *served) warnings() []string {
 // wantWarnings waits for as many warnings as want has, and compares them.
 func (g *served) wantWarnings(t *testing.T, want ...string) {
 	t.Helper()
-	await(t, "as many warnings", func() bool { return len(g.warnings()) >= len(want) })
+	fixture.Await(t, "as many warnings", func() bool { return len(g.warnings()) >= len(want) })
 	if got := strings.Join(g.warnings(), "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("warnings:\n%s\nwant:\n%s", got, strings.Join(want, "\n"))
 	}
@@ -325,7 +327,7 @@ func TestHealthChecksAreNoFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = conn.Close()
-		await(t, "the line about it", func() bool {
+		fixture.Await(t, "the line about it", func() bool {
 			return strings.Contains(g.log.String(), `level=DEBUG msg="connection closed before sending any data"`)
 		})
 		g.wantWarnings(t)
@@ -388,7 +390,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 				g.wantWarnings(t)
 				return
 			}
-			await(t, "the warning of the service client", func() bool { return len(g.warnings()) == 1 })
+			fixture.Await(t, "the warning of the service client", func() bool { return len(g.warnings()) == 1 })
 			wantRefused(t, g.bootstrap, nil)
 			if c.want == plainFirst { // the simulated broker closes without an error; a session closes as usual
 				g.wantWarnings(t, service+c.want+`"`)
@@ -426,7 +428,7 @@ func TestTLSOnBothSidesAndRotation(t *testing.T) {
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the new certificate", func() bool { return g.shows(t, client) == "second" })
+	fixture.Await(t, "the new certificate", func() bool { return g.shows(t, client) == "second" })
 
 	// The authority of the brokers, by the change of its file.
 	nextCA := newAuthority(t, "next brokers")
@@ -434,7 +436,7 @@ func TestTLSOnBothSidesAndRotation(t *testing.T) {
 	cluster.CloseConnections()
 	wantRefused(t, g.bootstrap, client)
 	cluster.write(t, map[string][]byte{"brokers.pem": nextCA.PEM()})
-	await(t, "a session with the new authority", func() bool {
+	fixture.Await(t, "a session with the new authority", func() bool {
 		_, err := request(t, g.bootstrap, client)
 		return err == nil
 	})

@@ -117,6 +117,16 @@ func (q *Queue) Close(ctx context.Context) error {
 	return q.failed
 }
 
+// FlushTime is how long tiergate waits for a stalled reader of its output, or a stalled disk.
+const FlushTime = time.Second
+
+// CloseInTime is Close, which gives up after FlushTime.
+func (q *Queue) CloseInTime(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, FlushTime)
+	defer cancel()
+	return q.Close(ctx)
+}
+
 // run writes lines until Close, and then the remaining ones.
 func (q *Queue) run() {
 	defer close(q.ended)

@@ -1,0 +1,73 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/alecthomas/kong"
+
+	"tiergate/cmd/tiergate/internal/host"
+	"tiergate/cmd/tiergate/manual"
+)
+
+// version is set by -ldflags "-X main.version=..." and never changed.
+var version string
+
+func build() host.Build { return host.ReadBuild(version) }
+
+// VersionCmd is `tiergate version`.
+type VersionCmd struct{}
+
+// Help returns the text for --help.
+func (c *VersionCmd) Help() string {
+	return `Prints one line: the version, the commit it was built from, the Go release and the platform.
+
+Example:
+
+    $ tiergate version
+    tiergate v0.1.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.26.0 linux/amd64`
+}
+
+// Run prints the version.
+func (c *VersionCmd) Run(streams *Streams) error {
+	_, err := fmt.Fprintln(streams.Out, "tiergate", build())
+	return err
+}
+
+// CompletionCmd is `tiergate completion`.
+type CompletionCmd struct {
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
+}
+
+// Help returns the text for --help.
+func (c *CompletionCmd) Help() string {
+	return `Prints the script that completes commands and flags of tiergate in a shell. The packages for Debian and Red Hat install it.
+
+Examples:
+
+    source <(tiergate completion bash)                                      # in ~/.bashrc
+    source <(tiergate completion zsh)                                       # in ~/.zshrc
+    tiergate completion fish > ~/.config/fish/completions/tiergate.fish     # once`
+}
+
+// Run prints the script.
+func (c *CompletionCmd) Run(ctx *kong.Context, streams *Streams) error {
+	script, err := manual.Completion(ctx.Model, c.Shell)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(streams.Out, script)
+	return err
+}
+
+// ManCmd is `tiergate man`, for packages. It is not in the help.
+type ManCmd struct{}
+
+// Run prints the manual page.
+func (c *ManCmd) Run(ctx *kong.Context, streams *Streams) error {
+	_, err := io.WriteString(streams.Out, manual.Page(ctx.Model, build().Version))
+	return err
+}

@@ -1,0 +1,122 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/config"
+)
+
+// guard lets requests through that have the password of admin.password_file: in basic
+// authentication, with any user name, or as a bearer token.
+func guard(cfg *config.Admin, to http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		want, err := cfg.Password()
+		if err != nil {
+			http.Error(w, "admin.password_file cannot be read", http.StatusServiceUnavailable)
+			return
+		}
+		_, got, ok := r.BasicAuth()
+		if !ok {
+			got, ok = strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		}
+		// Of digests, the comparison takes the same time for every length.
+		a, b := sha256.Sum256([]byte(got)), sha256.Sum256([]byte(want))
+		if !ok || subtle.ConstantTimeCompare(a[:], b[:]) != 1 {
+			w.Header().Set("WWW-Authenticate", `Basic realm="tiergate", charset="UTF-8"`)
+			http.Error(w, "want the password of admin.password_file", http.StatusUnauthorized)
+			return
+		}
+		to.ServeHTTP(w, r)
+	})
+}
+
+// A web page can reach the admin port through the browser of its visitor. It can send requests to any
+// address. It can also read the responses, if it makes its own name resolve to that address (DNS
+// rebinding); the Host header then has the page's name. Prometheus and probes use all kinds of names,
+// so only the names that browsers use are checked.
+
+// fromBrowser reports whether a request has headers of a browser. A page can change the values of
+// User-Agent and Accept-Language, but cannot remove the headers. Sec-Fetch-Site is not enough: browsers do not
+// send it to other names over HTTP.
+func fromBrowser(r *http.Request) bool {
+	has := func(name string) bool { return len(r.Header.Values(name)) > 0 }
+	if has("Origin") || has("Sec-Fetch-Site") {
+		return true
+	}
+	if has("Sec-Fetch-Mode") {
+		return false // fetch of Node.js: a browser sends both Sec- headers or none, and a page can set neither
+	}
+	return has("Accept-Language") || strings.HasPrefix(r.UserAgent(), "Mozilla/")
+}
+
+// rebound reports whether a request may come from a web page by DNS rebinding. With HTTPS it cannot,
+// here or at a reverse proxy: the certificate is not valid for the page's name.
+func (s *server) rebound(r *http.Request) bool {
+	https := r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" && r.Header.Get("Sec-Fetch-Site") != ""
+	return !https && fromBrowser(r) && !ownHost(s.gateway.Current().Config, (&url.URL{Host: r.Host}).Hostname())
+}
+
+// ownHost reports whether a host is an IP address, or a name that the operator controls.
+func ownHost(cfg *config.Config, host string) bool {
+	if _, err := netip.ParseAddr(host); err == nil {
+		return true
+	}
+	machine, _ := os.Hostname()
+	names := []string{"localhost", machine, cfg.Admin.Address.Host}
+	for _, l := range listeners.All(cfg) {
+		for _, h := range listeners.Hosts(l) {
+			names = append(names, h.Name)
+		}
+	}
+	plain := func(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+	host = plain(host)
+	return strings.HasSuffix(host, ".localhost") || slices.ContainsFunc(names, func(name string) bool { return plain(name) == host })
+}
+
+// notRebound refuses requests that may come by DNS rebinding.
+func (s *server) notRebound(to http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.rebound(r) {
+			http.Error(w, "a browser cannot use this host name, because any web page could (DNS rebinding): "+
+				"use the IP address or localhost, or set admin.password_file or admin.tls", http.StatusForbidden)
+			return
+		}
+		to.ServeHTTP(w, r)
+	})
+}
+
+// notFromOtherSites refuses a GET that another site makes a browser send, since a profile costs CPU time even if
+// nobody reads it. If the browser does not say who caused the request, only the password allows it.
+func notFromOtherSites(cfg *config.Admin, to http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		site := r.Header.Get("Sec-Fetch-Site")
+		if fromBrowser(r) && site != "none" && site != "same-origin" && (site != "" || cfg.PasswordFile == "") {
+			http.Error(w, "a web page cannot do this; use a program such as go tool pprof or curl", http.StatusForbidden)
+			return
+		}
+		to(w, r)
+	}
+}
+
+// notFromPages refuses requests of web pages. Browsers send Origin with every POST. It is not
+// compared with Host: an attacker's name may lead to this address (DNS rebinding).
+func notFromPages(to http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
+			http.Error(w, "a web page cannot do this; use a program such as curl", http.StatusForbidden)
+			return
+		}
+		to(w, r)
+	}
+}

@@ -1,0 +1,106 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+)
+
+// Limits of the admin server. Health checks need no password, and the server shares the
+// process's descriptors with Kafka clients.
+const (
+	// MaxConnections leaves room for several Prometheus servers, health checks and people.
+	MaxConnections = 64
+	// maxHeader bounds the headers of a request, in bytes.
+	maxHeader = 16 << 10
+	// ReadTimeout bounds receiving a request: it has no body.
+	ReadTimeout = 5 * time.Second
+	// writeTimeout bounds a response. /metrics of many listeners has some MB.
+	writeTimeout = time.Minute
+	// idleTimeout is above the usual scrape intervals, so that a connection is used again.
+	idleTimeout = 2 * time.Minute
+)
+
+// limitedListener keeps at most MaxConnections open. At the limit, a new connection
+// replaces the one that is idle for the longest, or, if all have a request, the one whose request
+// began first. So neither idle connections nor requests that do not end block health checks.
+type limitedListener struct {
+	net.Listener
+	closed prometheus.Counter
+
+	mu sync.Mutex
+	// idle are the connections without a request, and active the others; the oldest first.
+	idle, active []net.Conn
+}
+
+func newLimitedListener(l net.Listener, metrics prometheus.Registerer) *limitedListener {
+	return &limitedListener{Listener: l, closed: promauto.With(metrics).NewCounter(prometheus.CounterOpts{
+		Namespace: "tiergate", Name: "admin_connections_closed_total",
+		Help: "Connections to the admin port that were closed because too many were open.",
+	})}
+}
+
+// Accept returns the next connection, and closes another one if there are too many.
+func (l *limitedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	if surplus := l.admit(c); surplus != nil {
+		l.closed.Inc()
+		_ = surplus.Close()
+	}
+	return c, nil
+}
+
+// admit adds c and returns the connection to close for it, or nil below the limit.
+func (l *limitedListener) admit(c net.Conn) (surplus net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.idle)+len(l.active) >= MaxConnections {
+		from := &l.idle
+		if len(l.idle) == 0 {
+			from = &l.active
+		}
+		surplus, *from = (*from)[0], (*from)[1:]
+	}
+	l.idle = append(l.idle, c)
+	return surplus
+}
+
+// changed is http.Server's ConnState.
+func (l *limitedListener) changed(c net.Conn, state http.ConnState) {
+	if secured, ok := c.(*tls.Conn); ok {
+		c = secured.NetConn()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !remove(&l.idle, c) && !remove(&l.active, c) {
+		return // it was closed for another one
+	}
+	switch state {
+	case http.StateNew, http.StateIdle:
+		l.idle = append(l.idle, c)
+	case http.StateActive:
+		l.active = append(l.active, c)
+	case http.StateClosed, http.StateHijacked:
+	}
+}
+
+// remove removes c from a list, and reports whether it was there.
+func remove(from *[]net.Conn, c net.Conn) bool {
+	i := slices.Index(*from, c)
+	if i >= 0 {
+		*from = slices.Delete(*from, i, i+1)
+	}
+	return i >= 0
+}

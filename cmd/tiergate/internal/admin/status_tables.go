@@ -1,0 +1,318 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"tiergate/cmd/tiergate/certs"
+	"tiergate/cmd/tiergate/internal/check"
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/cmd/tiergate/status"
+	"tiergate/config"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+	"tiergate/internal/upload"
+	"tiergate/proxy"
+	"tiergate/upstream/monitor"
+)
+
+// maxWorst is the number of partitions of the upload monitor that the page shows.
+const maxWorst = 20
+
+// collect returns the page. sort is the column that sessions are sorted by.
+func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, error) {
+	sessions, total, err := sessionTable(ctx, s.gateway, sort)
+	if err != nil {
+		return status.Page{}, err
+	}
+	now, of := time.Now(), s.gateway.Snapshot()
+	found, at := s.brokers(ctx, of.Set)
+	p := status.Page{
+		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,
+		Problems: check.Report{Clusters: found, Certificates: of.TLS.Lives()}.Problems(),
+		Facts: []status.Fact{
+			{Name: "Sessions", Value: number.Grouped(total)},
+			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
+			{Name: "Memory of sessions", Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
+			{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
+			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
+		},
+		Tables: []status.Table{brokerTable(found, at), pendingUploadTable(of.Totals)},
+	}
+	for _, one := range of.Clusters {
+		for _, m := range one.Brokers.Missing() {
+			p.Problems = append(p.Problems, fmt.Sprintf("node %d (%s) is missing from the broker list since %s: it is down or was removed",
+				m.NodeID, m.Address(), m.Since.UTC().Format(time.DateTime)))
+		}
+	}
+	if gap := of.LogGap; gap.Lines > 0 {
+		p.Problems = append(p.Problems, fmt.Sprintf("the log lacks %s since %s: %s",
+			program.Count(int(gap.Lines), "line"), gap.Since.UTC().Format(time.DateTime), cmp.Or(errorText(of.LogErr), "its reader is too slow"))) //nolint:gosec // a count
+	}
+	if fault := s.gateway.Process().Error; fault != "" {
+		p.Problems = append(p.Problems, "the last reload or upgrade failed, and the previous state stays in use: "+fault)
+	}
+	if uploads, on := uploadTable(of.Clusters, now); on {
+		p.Tables = append(p.Tables, uploads)
+	}
+	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
+	p.Tables = append(p.Tables, sessions, warningTable(of.Warnings), addressTable(of.Map()), certificateTable(of.TLS.Lives(), now))
+	p.Tables = append(p.Tables, settingTables(of.Config.Settings())...)
+	for i := range p.Tables {
+		dropEmpty(&p.Tables[i])
+	}
+	return p, nil
+}
+
+// dropEmpty removes columns without any text, such as the cluster if there is only one.
+func dropEmpty(t *status.Table) {
+	for i := len(t.Columns) - 1; i > 0; i-- {
+		if t.Columns[i].Sort != "" || slices.ContainsFunc(t.Rows, func(row []status.Cell) bool { return row[i].Text != "" }) {
+			continue
+		}
+		t.Columns = slices.Delete(t.Columns, i, i+1)
+		for r := range t.Rows {
+			t.Rows[r] = slices.Delete(t.Rows[r], i, i+1)
+		}
+	}
+}
+
+func brokerTable(found []check.Cluster, at time.Time) status.Table {
+	t := status.Table{
+		ID: "brokers", Title: "Brokers", Caption: "Brokers, and how ListOffsets with -6 is served on connections to them.", Empty: "No broker is known yet.",
+		Columns: []status.Column{
+			{Title: "Node", Kind: status.Number},
+			{Title: "Address"},
+			{Title: "Rack"},
+			{Title: "Cluster"},
+			{Title: "Advertised as"},
+			{Title: "Kafka"},
+			{Title: "ListOffsets"},
+			{Title: "Tiered storage"},
+			{Title: "-6"},
+			{Title: "Why", Kind: status.Long},
+		},
+	}
+	if !at.IsZero() {
+		t.Caption += " As of " + at.UTC().Format(time.TimeOnly) + "."
+	}
+	for _, b := range found {
+		for _, r := range b.Brokers() {
+			mark := map[check.Support]status.Mark{check.Native: status.Good, check.Synthesised: status.Good, check.Unsupported: status.Bad, check.Unreachable: status.Bad}[r.Support]
+			row := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage, string(r.Support), r.Why)
+			row[8].Mark = mark
+			t.Rows = append(t.Rows, row)
+		}
+	}
+	return t
+}
+
+func addressTable(rows []listeners.Row) status.Table {
+	t := status.Table{
+		ID: "listeners", Title: "Listeners", Caption: "Addresses that tiergate listens on, and the broker behind each.", Empty: "There is no listener.",
+		Columns: []status.Column{{Title: "Listener"}, {Title: "Cluster"}, {Title: "Serves"}, {Title: "Advertised as"}, {Title: "Listens on"}, {Title: "Broker", Kind: status.Long}},
+	}
+	for _, r := range rows {
+		t.Rows = append(t.Rows, status.Texts(r.Listener, r.Cluster, r.Serves, r.Advertised, r.Listens, r.Broker))
+	}
+	return t
+}
+
+// uploadTable shows the partitions whose uploads are the furthest behind. on is false without an
+// upload monitor.
+func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
+	t = status.Table{
+		ID: "uploads", Title: "Uploads", Caption: "Partitions with the oldest records that are not in remote storage yet.",
+		Empty: "The upload monitor has no partitions yet.",
+		Columns: []status.Column{
+			{Title: "Partition"},
+			{Title: "Cluster"},
+			{Title: "Leader", Kind: status.Number},
+			{Title: "Pending records", Kind: status.Number},
+			{Title: "Trend"},
+			{Title: "Oldest", Kind: status.Number},
+			{Title: "Latest tiered", Kind: status.Number},
+			{Title: "Earliest pending", Kind: status.Number},
+			{Title: "End", Kind: status.Number},
+			{Title: "Fault", Kind: status.Long},
+		},
+	}
+	type partition struct {
+		*monitor.Partition
+		cluster string
+	}
+	var all []partition
+	for _, one := range to {
+		on = on || one.Monitor != nil
+		for _, p := range one.Monitor.Partitions() {
+			all = append(all, partition{p, string(one.Name)})
+		}
+	}
+	age := func(p partition) time.Duration {
+		age, _ := p.Age(now)
+		return age
+	}
+	// Faults come first. Partitions with disabled copying come last: they would hide those that are behind.
+	rank := func(p partition) int {
+		switch {
+		case p.Err == nil:
+			return 1
+		case errors.Is(p.Err, upload.CopyDisabled):
+			return 2
+		}
+		return 0
+	}
+	slices.SortStableFunc(all, func(a, b partition) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(age(b), age(a)), cmp.Compare(b.Pending(), a.Pending()))
+	})
+	t.Total = len(all)
+	for _, p := range all[:min(len(all), maxWorst)] {
+		leader := "-"
+		if p.Leader >= 0 {
+			leader = strconv.Itoa(int(p.Leader))
+		}
+		row := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader, number.Grouped(p.Pending()), "", "-",
+			offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End), errorText(p.Err))
+		if len(p.Trend) > 1 {
+			row[4] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Pending records in the last %d rounds: from %s to %s, at most %s",
+				len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
+		}
+		if age(p) > 0 {
+			row[5].Text = number.Duration(age(p))
+		}
+		switch p.Progress().Unknown() {
+		case upload.NoOffsets:
+			row[3].Text, row[6].Text, row[7].Text, row[8].Text, row[9].Mark = "-", "-", "-", "-", status.Bad
+		case upload.NoConfig, upload.LeaderUnaware:
+			row[3].Text, row[9].Mark = "unknown", status.Bad
+		case upload.CopyDisabled:
+			row[3].Text = "unknown"
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t, on
+}
+
+// offsetText returns an offset; -1 is none.
+func offsetText(offset int64) string {
+	if offset < 0 {
+		return "-"
+	}
+	return number.Grouped(offset)
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+func certificateTable(lives []certs.Life, now time.Time) status.Table {
+	t := status.Table{
+		ID: "certificates", Title: "Certificates", Caption: "Of each file, the certificate that expires first; among authorities the last.", Empty: "No TLS is configured.",
+		Columns: []status.Column{{Title: "For"}, {Title: "File"}, {Title: "Subject", Kind: status.Long}, {Title: "Expires"}, {Title: "State"}},
+	}
+	for _, l := range lives {
+		row := status.Texts(l.For, l.Key, l.Subject, l.NotAfter.UTC().Format(time.DateTime), "valid for "+number.Duration(l.NotAfter.Sub(now)))
+		switch {
+		case now.After(l.NotAfter):
+			row[4] = status.Cell{Text: "expired", Mark: status.Bad}
+		case now.Before(l.NotBefore):
+			row[4] = status.Cell{Text: "not valid yet", Mark: status.Bad}
+		case l.NotAfter.Sub(now) < check.ExpiresSoon:
+			row[4].Mark = status.Warn
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// settingTables shows the configuration: what it sets, and the defaults besides.
+func settingTables(all []config.Setting) []status.Table {
+	columns := func() []status.Column { return []status.Column{{Title: "Key"}, {Title: "Value", Kind: status.Long}} }
+	set := status.Table{ID: "configuration", Title: "Configuration", Caption: "The configuration in use, without defaults.", Columns: columns()}
+	defaults := status.Table{ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.", Columns: columns(), Folded: true}
+	for _, s := range all {
+		t := &set
+		if s.Default {
+			t = &defaults
+		}
+		t.Rows = append(t.Rows, status.Texts(s.Key, s.Value))
+	}
+	return []status.Table{set, defaults}
+}
+
+// pendingUploadTable shows the outcomes of -6 requests.
+func pendingUploadTable(totals proxy.Totals) status.Table {
+	t := status.Table{
+		ID: "pending-upload", Title: "-6 requests", Caption: "Partitions that were requested with -6 and served by lookups, by outcome.",
+		Columns: []status.Column{{Title: "Outcome"}, {Title: "Partitions", Kind: status.Number}},
+	}
+	for _, o := range totals.PendingUpload {
+		t.Rows = append(t.Rows, status.Texts(strings.TrimSpace(o.Name+" "+o.Error), number.Grouped(int64(o.Count)))) //nolint:gosec // a count
+	}
+	if n := totals.PendingUploadRequests; n > 0 {
+		mean := totals.PendingUploadTime / time.Duration(n) //nolint:gosec // a count
+		t.Caption += fmt.Sprintf(" Requests: %d. Mean response time: %v.", n, mean.Round(10*time.Microsecond))
+	}
+	return t
+}
+
+func warningTable(lines []gateway.Warning) status.Table {
+	t := status.Table{
+		ID: "log", Title: "Warnings", Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings), Empty: "None since the start.",
+		Columns: []status.Column{{Title: "Time"}, {Title: "Level"}, {Title: "Message", Kind: status.Long}, {Title: "Attributes", Kind: status.Long}},
+	}
+	for _, l := range lines {
+		row := status.Texts(l.Time.UTC().Format(time.DateTime), strings.ToLower(l.Level.String()), l.Message, l.Attributes)
+		row[1].Mark = status.Warn
+		if l.Level >= slog.LevelError {
+			row[1].Mark = status.Bad
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
+var replicaMeanings = map[string]string{
+	"skipped":             "The replica copies only what is not uploaded yet.",
+	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
+	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
+	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
+	"segment_overlap":     "A new leader's next upload may overlap the last one, so the replica copies all local records.",
+	"denied":              "The brokers' principal needs READ on the topic.",
+	"failed":              "A lookup failed, so the replica copies all local records.",
+	"timeout":             "The leader was too slow, so the replica copies all local records.",
+	"broker_error":        "The leader refused the request itself; the replica repeats it.",
+}
+
+// replicaTables returns the table of the decisions for replicas, once there is one.
+func replicaTables(all []proxy.Outcome) []status.Table {
+	t := status.Table{
+		ID: "replicas", Title: "Replicas", Caption: "Decisions on where a rebuilt replica starts, by outcome. The log has each of them.",
+		Columns: []status.Column{{Title: "Outcome"}, {Title: "Decisions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
+	}
+	for _, o := range all {
+		if o.Count > 0 {
+			t.Rows = append(t.Rows, status.Texts(o.Name, number.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
+		}
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	return []status.Table{t}
+}

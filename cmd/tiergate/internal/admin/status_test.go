@@ -1,0 +1,96 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/check"
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/codec"
+	"tiergate/internal/testkit/fixture"
+	"tiergate/proxy"
+	"tiergate/rewrite/pendingupload"
+)
+
+// A second request waits for the first one, for a limited time.
+func TestOneStatusPageAtATime(t *testing.T) {
+	s := newStatusPage(nil)
+	s.turn <- struct{}{}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, "/status", nil))
+	if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+		t.Errorf("status %d %v, want 503 and Retry-After", w.Code, w.Header())
+	}
+}
+
+// Until the first broker has responded, the page has the addresses of the broker list.
+func TestBrokersBeforeTheirResponse(t *testing.T) {
+	c, _ := fixture.Listener(t, `{name: a, bootstrap: "127.0.0.1:1", nodes: "127.0.0.1:2-3", advertised_host: gate}`)
+	found := check.Unprobed(c, c.All()[0], []codec.Node{{NodeID: 1, Host: "kafka-1", Port: 9092, Rack: "r1"}})
+	row := brokerTable([]check.Cluster{found}, time.Time{}).Rows[0]
+	var texts []string
+	for _, cell := range row {
+		texts = append(texts, cell.Text)
+	}
+	if got, want := strings.Join(texts, "|"), "1|kafka-1:9092|r1||gate:3|-|-|-|unknown|no response yet: load the page again"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// A page that has no current response of the brokers reports no problem with them, whatever an old one
+// said.
+func TestStatusOfSilentBrokers(t *testing.T) {
+	c, _ := fixture.Listener(t, `{name: a, bootstrap: "127.0.0.1:1", nodes: "127.0.0.1:2-3", advertised_host: gate}
+  - {name: b, direct: {"127.0.0.1:4": "kafka-1:9092"}}`)
+	current, err := clusters.Open(c, clusters.Options{Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer current.Close()
+	of := current.Load()
+	s := newStatusPage(nil)
+	s.last = &probe{of: of, began: time.Now().Add(-24 * time.Hour), found: []check.Cluster{{}}}
+	s.next = &probe{of: of, ended: make(chan struct{})}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	found, at := s.brokers(ctx, of)
+	rows := brokerTable(found, at).Rows
+	if len(rows) != 1 || rows[0][1].Text != "kafka-1:9092" || rows[0][8].Text != "unknown" || rows[0][5].Text != "-" || !at.IsZero() {
+		t.Errorf("rows %+v as of %v", rows, at)
+	}
+	if got := (check.Report{Clusters: found}).Problems(); len(got) != 0 {
+		t.Errorf("problems %q", got)
+	}
+}
+
+func TestAddressOf(t *testing.T) {
+	if got := addressOf(&net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 5}).Port(); got != 5 {
+		t.Errorf("port %d, want 5", got)
+	}
+	if addressOf(&net.UnixAddr{}).IsValid() {
+		t.Error("an address that is not of TCP is valid")
+	}
+}
+
+func TestStatusExplainsEveryDecisionForReplicas(t *testing.T) {
+	if tables := replicaTables([]proxy.Outcome{{Name: "skipped"}}); tables != nil {
+		t.Errorf("a table without a decision: %v", tables)
+	}
+	for outcome := range pendingupload.Bootstraps {
+		row := replicaTables([]proxy.Outcome{{Name: outcome.String(), Count: 1200}})[0].Rows[0]
+		if row[0].Text != outcome.String() || row[1].Text != "1,200" || row[2].Text == "" {
+			t.Errorf("%v: row %v", outcome, row)
+		}
+	}
+}

@@ -1,0 +1,137 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package check finds out what clients would get with a configuration: it probes the brokers, and
+// says what is wrong and what to do about it.
+package check
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"tiergate/cmd/tiergate/certs"
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/codec"
+	"tiergate/config"
+	"tiergate/upstream"
+)
+
+// Report has the results of check.
+type Report struct {
+	// Clusters are in the order of the configuration.
+	Clusters     []Cluster
+	Certificates []certs.Life
+	// own are notes on the configuration itself.
+	own []string
+}
+
+// Cluster has the results of check for one cluster.
+type Cluster struct {
+	cfg *config.Config
+	config.NamedCluster
+	// nodes are the brokers of the cluster's own list, or the bootstrap servers if the list
+	// could not be requested.
+	nodes []upstream.Capability
+	// direct are the brokers of direct listeners, by address.
+	direct map[string]upstream.Capability
+	// listErr is why the broker list could not be requested.
+	listErr error
+	// servers are the bootstrap servers, if there are several.
+	servers []upstream.BootstrapServer
+	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
+	tiered []error
+	// denied: the service client may not read the configs of all topics.
+	denied bool
+	// replicas are the addresses of direct listeners.
+	replicas []replicaRoute
+}
+
+// Probe checks a configuration and the brokers of its clusters. software is the version that they are told.
+func Probe(ctx context.Context, cfg *config.Config, software string) (Report, error) {
+	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software})
+	if err != nil {
+		return Report{}, err
+	}
+	defer current.Close()
+	set := current.Load()
+	found := Report{Certificates: set.TLS.Lives(), own: slices.Concat(misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))}
+	for _, one := range set.Clusters {
+		found.Clusters = append(found.Clusters, probeBrokers(ctx, cfg, one))
+	}
+	return found, nil
+}
+
+func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
+	found := Capabilities(ctx, cfg, of)
+	found.replicas = probeReplicas(ctx, of, found.direct)
+	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
+		found.servers = of.Brokers.BootstrapServers(ctx)
+	}
+	if found.readsMetadataTopic() {
+		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
+	}
+	if found.listErr == nil && len(of.Tiering.TieredTopics) == 0 {
+		const topic = "tiergate-check" // there is none: brokers check the right first
+		found.denied = of.Brokers.ResolveRemoteStorage(ctx, []string{topic})[topic] == codec.RemoteStorageUnknown
+	}
+	return found
+}
+
+// Capabilities connects to every broker of a cluster once.
+func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
+	found := Cluster{
+		cfg: cfg, NamedCluster: of.NamedCluster,
+		listErr: of.Brokers.WithMechanisms(ctx, of.Brokers.BrokerList(ctx)), nodes: of.Brokers.Capabilities(ctx), direct: map[string]upstream.Capability{},
+	}
+	for _, l := range of.Listeners {
+		for _, r := range l.Direct {
+			address := r.Broker.String()
+			if _, ok := found.direct[address]; !ok {
+				found.direct[address] = of.Brokers.CapabilityOf(ctx, address)
+			}
+		}
+	}
+	return found
+}
+
+var errNoResponseYet = errors.New("no response yet: load the page again")
+
+// Unprobed returns what is known without a connection: the addresses of the brokers.
+func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cluster {
+	found := Cluster{cfg: cfg, NamedCluster: of, direct: map[string]upstream.Capability{}}
+	silent := func(n codec.Node) upstream.Capability {
+		return upstream.Capability{NodeID: n.NodeID, Host: n.Host, Port: n.Port, Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet}
+	}
+	for _, n := range nodes {
+		found.nodes = append(found.nodes, silent(n))
+	}
+	for _, l := range of.Listeners {
+		for _, r := range l.Direct {
+			found.direct[r.Broker.String()] = silent(codec.Node{NodeID: -1, Host: r.Broker.Host, Port: int32(r.Broker.Port)})
+		}
+	}
+	return found
+}
+
+// readsMetadataTopic reports whether -5 and -6 of a broker are computed from the topic
+// __remote_log_metadata.
+func (b Cluster) readsMetadataTopic() bool {
+	return slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
+		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
+		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal
+	})
+}
+
+// known returns the nodes of the cluster's list in the form of the node map.
+func (b Cluster) known() []codec.Node {
+	var nodes []codec.Node
+	for _, c := range b.nodes {
+		if c.NodeID >= 0 {
+			nodes = append(nodes, codec.Node{NodeID: c.NodeID, Host: c.Host, Port: c.Port, Rack: c.Rack})
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,116 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package clusters keeps the configuration in force together with what is made from it: the
+// certificates, and for each cluster the client that reaches its brokers.
+package clusters
+
+import (
+	"context"
+	"log/slog"
+	"reflect"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"tiergate/cmd/tiergate/certs"
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/config"
+)
+
+// Options are what all configurations of a process share.
+type Options struct {
+	Log *slog.Logger
+	// Software is the version that brokers are told.
+	Software string
+	// UploadsKnown reports whether a process before this one has read a cluster's __remote_log_metadata. Nil: none has.
+	UploadsKnown func(config.Name) bool
+}
+
+// Current is the configuration in force: the one value that a reload replaces. Sessions and clients
+// live longer than a configuration, so they look here for what they need.
+type Current struct {
+	opts Options
+	set  atomic.Pointer[Set]
+}
+
+// Open puts the first configuration in force. Its clients do not connect before Set.Start. The caller closes it.
+func Open(cfg *config.Config, opts Options) (*Current, error) {
+	c := &Current{opts: opts}
+	first, err := c.prepare(cfg, &Set{})
+	if err != nil {
+		return nil, err
+	}
+	for _, one := range first.Clusters {
+		one.uploadsKnown = opts.UploadsKnown != nil && opts.UploadsKnown(one.Name)
+	}
+	first.watchTLS()
+	c.set.Store(first)
+	return c, nil
+}
+
+// Load returns the configuration in force.
+func (c *Current) Load() *Set { return c.set.Load() }
+
+// Replace puts another configuration in force, or returns an error and changes nothing. apply is the
+// last step that can fail. Calls must not overlap.
+func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*Set) error) error {
+	old := c.Load()
+	next, err := c.prepare(cfg, old)
+	if err != nil {
+		return err
+	}
+	next.Start(context.WithoutCancel(ctx)) // until they are closed
+	if err = next.reachable(ctx, old); err == nil {
+		next.AwaitUploads(ctx)
+		err = apply(next)
+	}
+	if err != nil {
+		next.closeExcept(old)
+		return err
+	}
+	for _, one := range next.Clusters {
+		if before := old.before(one.NamedCluster); before != nil {
+			one.uploadsKnown = before.UploadsKnown()
+		}
+	}
+	next.watchTLS()
+	c.set.Store(next)
+	old.closeExcept(next)
+	old.endWatch()
+	return nil
+}
+
+// Close closes the clients, and ends the comparison of TLS files.
+func (c *Current) Close() {
+	s := c.Load()
+	s.endWatch()
+	s.closeExcept(&Set{})
+}
+
+// prepare returns the set of a configuration. A client of old whose settings are the same is kept,
+// with all that it knows.
+func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
+	next := &Set{Config: cfg, self: listeners.NewSelf(cfg), metrics: prometheus.NewRegistry()}
+	if next.TLS, err = certs.New(cfg, c.opts.Log, next.metrics); err != nil {
+		return nil, err
+	}
+	for _, of := range cfg.All() {
+		one, before := &Cluster{NamedCluster: of}, old.before(of)
+		if before != nil && reflect.DeepEqual(before.settings, settingsOf(cfg, of)) {
+			one.Client = before.Client
+		} else if one.Client, err = c.newClient(next, of); err != nil {
+			next.closeExcept(old)
+			return nil, err
+		}
+		one.dialer = &dialer{current: c, first: one}
+		if before != nil {
+			one.dialer = before.dialer
+			if one.Client != before.Client {
+				one.Brokers.Inherit(before.Brokers)
+			}
+		}
+		next.Clusters = append(next.Clusters, one)
+	}
+	return next, nil
+}

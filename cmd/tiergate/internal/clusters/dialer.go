@@ -1,0 +1,68 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clusters
+
+import (
+	"cmp"
+	"context"
+	"net"
+
+	"tiergate/cache/tiered"
+	"tiergate/codec"
+	"tiergate/proxy"
+	"tiergate/rewrite"
+	"tiergate/upstream"
+)
+
+// dialer passes the calls of sessions to the client that their cluster has now: they live longer
+// than the one that was there at their start.
+type dialer struct {
+	current *Current
+	// first serves until the cluster is in force, and, closed, after a reload has removed it.
+	first *Cluster
+}
+
+func (d *dialer) cluster() *Cluster {
+	return cmp.Or(d.current.Load().find(func(c *Cluster) bool { return c.dialer == d }), d.first)
+}
+
+func (d *dialer) brokers() *upstream.Cluster { return d.cluster().Brokers }
+
+func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return UploadsOf(mode, d) }
+
+func (d *dialer) TieredOffsetsKnown() bool { return d.cluster().UploadsKnown() }
+
+func (d *dialer) DialBootstrap(ctx context.Context) (net.Conn, error) {
+	return d.brokers().DialBootstrap(ctx)
+}
+
+func (d *dialer) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
+	return d.brokers().DialNode(ctx, nodeID)
+}
+
+func (d *dialer) DialAddress(ctx context.Context, address string) (net.Conn, error) {
+	return d.brokers().DialAddress(ctx, address)
+}
+
+func (d *dialer) ObserveNodes(named ...codec.Node) { d.brokers().ObserveNodes(named...) }
+
+func (d *dialer) CachedRemoteStorage(topic string) codec.RemoteStorage {
+	return d.brokers().CachedRemoteStorage(topic)
+}
+
+func (d *dialer) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
+	return d.brokers().ResolveRemoteStorage(ctx, topics)
+}
+
+func (d *dialer) ObserveRemoteStorage(topics []string) { d.brokers().ObserveRemoteStorage(topics) }
+
+func (d *dialer) HighestTiered(p upstream.TopicPartition) (tiered.Highest, bool) {
+	return d.brokers().HighestTiered(p)
+}
+
+func (d *dialer) AwaitTiered(ctx context.Context, partitions []upstream.TopicPartition) error {
+	return d.brokers().AwaitTiered(ctx, partitions)
+}
+
+func (d *dialer) TieredOffsetsReady() error { return d.brokers().TieredOffsetsReady() }

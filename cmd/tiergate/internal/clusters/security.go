@@ -1,0 +1,99 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clusters
+
+import (
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/pires/go-proxyproto"
+
+	"tiergate/config"
+	"tiergate/proxy"
+	"tiergate/upstream"
+	"tiergate/upstream/login"
+)
+
+// security returns how the service client connects to brokers.
+func security(c *config.Config, of config.NamedCluster) upstream.Security {
+	s := upstream.Security{
+		Explain:          ExplainTLS,
+		HandshakeTimeout: time.Duration(c.Limits.HandshakeTimeout),
+		Preamble:         localHeader(of.Upstream.SendProxyProtocol),
+	}
+	if sasl := of.Upstream.SASL; sasl != nil {
+		s.SASL = authentication(sasl)
+	}
+	return s
+}
+
+// ExplainTLS adds the remedy to an error of a TLS handshake with a broker.
+func ExplainTLS(err error) error { return proxy.ExplainTLS(proxy.PeerBroker, err) }
+
+// authentication returns how the service client authenticates.
+func authentication(of *config.SASL) *login.SASL {
+	s := &login.SASL{
+		Mechanism: login.Mechanism(of.Mechanism), Username: string(of.Username), Password: of.Password,
+		TokenFile: string(of.TokenFile), TokenEndpoint: string(of.TokenEndpoint), Scopes: texts(of.Scopes), Extensions: map[string]string{},
+	}
+	for _, e := range of.Extensions {
+		name, value := e.Split()
+		s.Extensions[name] = value
+	}
+	return s
+}
+
+// localHeader is the PROXY protocol header of tiergate's own connections, which belong to no client; nil if none is sent.
+func localHeader(send config.SendProxyProtocol) []byte {
+	version := map[config.SendProxyProtocol]byte{config.SendProxyProtocolV1: 1, config.SendProxyProtocolV2: 2}[send]
+	header, _ := (&proxyproto.Header{Version: version, Command: proxyproto.LOCAL}).Format() // fails without a version
+	return header
+}
+
+// WarnInsecure logs the insecure settings of a configuration.
+func WarnInsecure(log *slog.Logger, cfg *config.Config) {
+	for _, of := range cfg.All() {
+		for _, text := range Insecure(of) {
+			logOf(log, of).Warn("INSECURE: " + text)
+		}
+	}
+}
+
+// Insecure describes the insecure settings of a cluster, for the log and for check.
+func Insecure(of config.NamedCluster) []string {
+	var list []string
+	tls, sasl := of.Upstream.TLS, of.Upstream.SASL
+	if tls != nil && tls.InsecureSkipVerify {
+		list = append(list, "upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network "+
+			"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
+	}
+	// On a port with SASL the user is that of SASL, and the service client needs it too.
+	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && len(of.Listeners) > 0 {
+		list = append(list, sharedIdentity(of.Listeners))
+	}
+	if tls == nil && sasl != nil && sasl.Mechanism == config.SASLPlain {
+		list = append(list, "upstream.sasl uses PLAIN without upstream.tls, so the password is sent unencrypted; "+
+			"configure upstream.tls, or use a SCRAM mechanism")
+	}
+	if tls == nil && sasl != nil && sasl.Mechanism == config.SASLOAuthBearer {
+		list = append(list, "upstream.sasl uses OAUTHBEARER without upstream.tls, so the token is sent unencrypted; configure upstream.tls")
+	}
+	return list
+}
+
+// sharedIdentity says who gets the rights of tiergate's client certificate.
+func sharedIdentity(listeners []config.Listener) string {
+	var open []string
+	for _, l := range listeners {
+		if l.TLS == nil || l.TLS.ClientAuth != config.ClientAuthRequire {
+			open = append(open, "listener "+string(l.Name))
+		}
+	}
+	text := "upstream.tls.cert_file is set without upstream.sasl, so brokers that identify users by certificate give every client the rights of tiergate"
+	if len(open) > 0 {
+		text += ", even a client without any credential (" + strings.Join(open, ", ") + ")"
+	}
+	return text + "; use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
+}

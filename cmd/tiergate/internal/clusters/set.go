@@ -1,0 +1,213 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clusters
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"tiergate/cmd/tiergate/certs"
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/cmd/tiergate/output"
+	"tiergate/config"
+	"tiergate/proxy"
+	"tiergate/rewrite"
+)
+
+// reachableTime bounds how long a reload or an upgrade waits for a broker list, and for __remote_log_metadata.
+const reachableTime = 15 * time.Second
+
+// Set is a configuration and what is made from it. It does not change once it is in force.
+type Set struct {
+	Config *config.Config
+	TLS    *certs.Store
+	// Clusters are in the order of the configuration.
+	Clusters []*Cluster
+
+	self     *listeners.Self
+	metrics  *prometheus.Registry // of the certificates
+	endWatch func()
+}
+
+// Cluster is a cluster of the configuration, and how its brokers are reached.
+type Cluster struct {
+	config.NamedCluster
+	*Client
+	// dialer is for sessions. The clusters that follow one another have the same.
+	dialer *dialer
+	// uploadsKnown: a client before this one, of this process or of its predecessor, has read the
+	// whole of __remote_log_metadata.
+	uploadsKnown bool
+}
+
+// UploadsKnown stays true when a new client has to read __remote_log_metadata again. Connections that are
+// opened meanwhile would otherwise never get -6; so they get OFFSET_NOT_AVAILABLE, which is retried.
+func (c *Cluster) UploadsKnown() bool { return c.uploadsKnown || c.Brokers.TieredOffsetsKnown() }
+
+// named adds the name of the cluster to an error, if there are several clusters.
+func (c *Cluster) named(err error) error {
+	if err == nil || c.Name == "" {
+		return err
+	}
+	return fmt.Errorf("cluster %q: %w", c.Name, err)
+}
+
+// find returns the first cluster that matches, or nil.
+func (s *Set) find(matches func(*Cluster) bool) *Cluster {
+	if i := slices.IndexFunc(s.Clusters, matches); i >= 0 {
+		return s.Clusters[i]
+	}
+	return nil
+}
+
+// before returns the cluster that one of a new configuration follows, or nil. Two lists of
+// bootstrap servers without a common one are those of two clusters.
+func (s *Set) before(of config.NamedCluster) *Cluster {
+	common := func(a config.HostPort) bool { return slices.Contains(of.Upstream.BootstrapServers, a) }
+	return s.find(func(c *Cluster) bool {
+		return c.Name == of.Name && slices.ContainsFunc(c.Upstream.BootstrapServers, common)
+	})
+}
+
+func (s *Set) has(client *Client) bool {
+	return s.find(func(c *Cluster) bool { return c.Client == client }) != nil
+}
+
+// Start lets the clients connect, until ctx ends. Those that have started continue.
+func (s *Set) Start(ctx context.Context) {
+	for _, c := range s.Clusters {
+		c.Brokers.Start(ctx)
+		c.Monitor.Start()
+	}
+}
+
+// closeExcept closes the clients that other does not have.
+func (s *Set) closeExcept(other *Set) {
+	for _, c := range s.Clusters {
+		if !other.has(c.Client) {
+			c.Monitor.Close()
+			c.Brokers.Close()
+		}
+	}
+}
+
+// watchTLS reloads TLS files when they change, until endWatch is called.
+func (s *Set) watchTLS() {
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		s.TLS.Watch(ctx)
+	}()
+	s.endWatch = func() {
+		cancel()
+		select {
+		case <-ended:
+		case <-time.After(output.FlushTime): // a stalled disk or file server must not delay the exit
+		}
+	}
+}
+
+// Ready returns an error that names the clusters without a reachable broker, or nil.
+func (s *Set) Ready() error {
+	var errs []error
+	for _, c := range s.Clusters {
+		errs = append(errs, c.named(c.Brokers.Ready()))
+	}
+	return errors.Join(errs...)
+}
+
+// Serving returns nil if a broker of any cluster can be reached. A load balancer must not take the
+// clients of all clusters away because one is down.
+func (s *Set) Serving() error {
+	if s.find(func(c *Cluster) bool { return c.Brokers.Ready() == nil }) != nil {
+		return nil
+	}
+	return s.Ready()
+}
+
+// Metrics returns those of the certificates and the clients.
+func (s *Set) Metrics() prometheus.Gatherers {
+	all := prometheus.Gatherers{s.metrics}
+	for _, c := range s.Clusters {
+		all = append(all, c.metrics)
+	}
+	return all
+}
+
+// Endpoints returns every listen address.
+func (s *Set) Endpoints(fallbacks *listeners.Fallbacks) []proxy.Endpoint {
+	var all []proxy.Endpoint
+	for _, c := range s.Clusters {
+		all = append(all, listeners.Endpoints(s.Config, c.NamedCluster, c.dialer, s.TLS, fallbacks)...)
+	}
+	return all
+}
+
+// Map is the map of addresses of all clusters.
+func (s *Set) Map() []listeners.Row {
+	var rows []listeners.Row
+	for _, c := range s.Clusters {
+		rows = append(rows, listeners.Map(c.NamedCluster, c.Brokers.Nodes())...)
+	}
+	return rows
+}
+
+// reachable returns an error if a new client cannot read the broker list while the previous one of the
+// cluster with this name can reach a broker: then a new setting is wrong, such as a password or a port.
+func (s *Set) reachable(ctx context.Context, old *Set) error {
+	err := cmp.Or(s.List(ctx, func(c *Cluster) bool {
+		before := old.find(func(o *Cluster) bool { return o.Name == c.Name })
+		return before != nil && before.Client != c.Client && before.Brokers.Ready() == nil
+	})...)
+	if err != nil {
+		return fmt.Errorf("the new settings of upstream do not work, and the previous ones do: %w", err)
+	}
+	return nil
+}
+
+// List requests the broker lists of the clusters that are wanted, all at once: one that is down must
+// not take the time of the others. It returns an error for each cluster, nil if there is none.
+func (s *Set) List(ctx context.Context, wanted func(*Cluster) bool) []error {
+	ctx, cancel := context.WithTimeout(ctx, reachableTime)
+	defer cancel()
+	errs := make([]error, len(s.Clusters))
+	var requests sync.WaitGroup
+	for i, c := range s.Clusters {
+		if wanted(c) {
+			requests.Go(func() { errs[i] = c.named(c.Brokers.BrokerList(ctx)) })
+		}
+	}
+	requests.Wait()
+	return errs
+}
+
+// AwaitBrokers waits a second at most for the broker lists, so that the map can show them.
+func (s *Set) AwaitBrokers(ctx context.Context) {
+	s.awaitNone(ctx, time.Second, func(c *Cluster) bool { return len(c.Brokers.Nodes()) == 0 })
+}
+
+// AwaitUploads waits, for reachableTime at most, until __remote_log_metadata is read where -6 is
+// made from it: connections that are opened before it was read once never get -6.
+func (s *Set) AwaitUploads(ctx context.Context) {
+	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
+		return c.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic && !c.Brokers.TieredOffsetsKnown()
+	})
+}
+
+// awaitNone waits until no cluster is behind, for limit at most.
+func (s *Set) awaitNone(ctx context.Context, limit time.Duration, behind func(*Cluster) bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for ctx.Err() == nil && s.find(behind) != nil {
+		<-time.After(20 * time.Millisecond)
+	}
+}

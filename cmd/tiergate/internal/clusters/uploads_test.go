@@ -1,0 +1,115 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clusters
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"tiergate/cache/tiered"
+	"tiergate/codec"
+	"tiergate/config"
+	"tiergate/rewrite"
+	"tiergate/rewrite/pendingupload"
+	"tiergate/upstream"
+)
+
+// reader is a cluster whose metadata topic is read, or cannot be read.
+type reader struct {
+	storage map[string]codec.RemoteStorage
+	highest map[upstream.TopicPartition]tiered.Highest
+	err     error
+	awaited []upstream.TopicPartition
+	topics  []string
+}
+
+func (r *reader) ResolveRemoteStorage(_ context.Context, topics []string) map[string]codec.RemoteStorage {
+	r.topics = topics
+	return r.storage
+}
+
+func (r *reader) HighestTiered(p upstream.TopicPartition) (tiered.Highest, bool) {
+	h, ok := r.highest[p]
+	return h, ok
+}
+
+func (r *reader) AwaitTiered(_ context.Context, partitions []upstream.TopicPartition) error {
+	r.awaited = partitions
+	return r.err
+}
+
+func (r *reader) TieredOffsetsReady() error { return r.err }
+
+func (r *reader) TieredOffsetsKnown() bool { return r.err == nil }
+
+func TestUploads(t *testing.T) {
+	id := [16]byte{7}
+	part := func(topic string, partition int32) pendingupload.Partition {
+		return pendingupload.Partition{Topic: topic, TopicID: id, Partition: partition}
+	}
+	of := &reader{
+		storage: map[string]codec.RemoteStorage{
+			"tiered": codec.RemoteStorageEnabled, "local": codec.RemoteStorageDisabled, "unknown": codec.RemoteStorageUnknown,
+		},
+		highest: map[upstream.TopicPartition]tiered.Highest{
+			{TopicID: id, Partition: 0}: {Epochs: []tiered.EpochOffset{{Epoch: 3, Offset: 30}, {Epoch: 1, Offset: 10}}, Cut: true},
+			{TopicID: id, Partition: 1}: {},
+		},
+	}
+	u := uploads{of}
+	all := []pendingupload.Partition{part("tiered", 0), part("tiered", 1), part("tiered", 2), part("local", 0), part("unknown", 0), part("unavailable", 0)}
+	const want = "[{true false [{3 30} {1 10}] true} {true false [] false} {false false [] false} {true false [] false} {false false [] false} {false true [] false}]"
+	if got := fmt.Sprint(u.ResolveUploads(t.Context(), all)); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+	if topics := []string{"tiered", "local", "unknown", "unavailable"}; !slices.Equal(of.topics, topics) || of.awaited != nil || !u.UploadsReady() {
+		t.Errorf("requested %q, awaited %v, ready %t", of.topics, of.awaited, u.UploadsReady())
+	}
+	if got := fmt.Sprint(u.ResolveCurrentUploads(t.Context(), all)); got != want || len(of.awaited) != len(all) || of.awaited[2].Partition != 2 {
+		t.Errorf("got  %s\nwant %s; awaited %v", got, want, of.awaited)
+	}
+	of.err = errors.New("not read")
+	if got := u.ResolveUploads(t.Context(), all[1:3]); fmt.Sprint(got) != "[{true false [] false} {false true [] false}]" {
+		t.Errorf("while the topic is not read: %v", got)
+	}
+	if got := u.ResolveCurrentUploads(t.Context(), all[:2]); u.UploadsReady() || fmt.Sprint(got) != "[{false true [] false} {false true [] false}]" {
+		t.Errorf("without a reader: %v", got)
+	}
+}
+
+// The reader may come to the end of the topic while a request is processed.
+func TestUploadsThatBecomeReadyMeanwhileAreUnavailable(t *testing.T) {
+	of := &becomesReady{reader{storage: map[string]codec.RemoteStorage{"t": codec.RemoteStorageEnabled}, err: errors.New("not read")}}
+	got := uploads{of}.ResolveUploads(t.Context(), []pendingupload.Partition{{Topic: "t"}})
+	if fmt.Sprint(got) != "[{false true [] false}]" {
+		t.Errorf("got %v, want unavailable", got)
+	}
+}
+
+// becomesReady has read the topic right after the first call of HighestTiered.
+type becomesReady struct{ reader }
+
+func (r *becomesReady) HighestTiered(upstream.TopicPartition) (tiered.Highest, bool) {
+	r.err = nil
+	return tiered.Highest{}, false
+}
+
+func TestUploadsAreOffUnlessConfigured(t *testing.T) {
+	for mode, want := range map[rewrite.PendingUpload]bool{
+		rewrite.PendingUploadAuto: false, rewrite.PendingUploadAlways: false, rewrite.PendingUploadOff: false, rewrite.PendingUploadMetadataTopic: true,
+	} {
+		of := config.NamedCluster{}
+		of.EarliestPendingUpload = mode
+		if got := UploadsOf(of.EarliestPendingUpload, &reader{}); (got != nil) != want {
+			t.Errorf("%s: %v", mode, got)
+		}
+		opts := upstreamOptions(&config.Config{}, of, "", nil, nil)
+		if got := opts.TieredOffsets == upstream.TieredOffsetsFromMetadataTopic; got != want {
+			t.Errorf("%s: the topic is read: %t", mode, got)
+		}
+	}
+}

@@ -1,0 +1,224 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/internal/handover"
+	"tiergate/cmd/tiergate/internal/host"
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/cmd/tiergate/output"
+	"tiergate/config"
+)
+
+// Signals of a serving process, besides those of Stop.
+const (
+	SignalReload  = syscall.SIGHUP
+	SignalUpgrade = syscall.SIGUSR2
+)
+
+// Process is what GET /process returns, in JSON.
+type Process struct {
+	PID int `json:"pid"`
+	// Start tells this process from others with its id: see host.ProcessStart.
+	Start string `json:"start"`
+	// Begun and Ended count the reloads and upgrades since the start. A successful upgrade does
+	// not end here: it must not be mistaken for the result of a reload.
+	Begun int `json:"begun"`
+	Ended int `json:"ended"`
+	// Error is why the last one failed; empty if it succeeded.
+	Error string `json:"error,omitempty"`
+}
+
+// Here reports whether the process runs on this machine and in this container, so that it can be
+// signalled. Any program may have sent the status: kill(2) takes an id below 1 for a group, or for
+// all processes. Id 1 is usual in a container.
+func (s Process) Here() bool {
+	return s.PID > 0 && s.Start != "" && s.Start == host.ProcessStart(s.PID)
+}
+
+// ErrStopping is why a gateway that drains is not ready, and makes no reload.
+var ErrStopping = errors.New("tiergate is stopping")
+
+// changes are the reloads and upgrades, which are made one after the other.
+type changes struct {
+	// requested are the calls of Reload. Each gets one result.
+	requested chan chan error
+	// successor gets the id of the process that has taken over.
+	successor chan int
+	// ended is closed when no more are made.
+	ended chan struct{}
+
+	succeeded, succeededAt prometheus.Gauge
+
+	mu      sync.Mutex
+	process Process
+}
+
+func newChanges(metrics prometheus.Registerer) *changes {
+	gauge := func(name, help string) prometheus.Gauge {
+		return promauto.With(metrics).NewGauge(prometheus.GaugeOpts{Namespace: "tiergate", Name: name, Help: help})
+	}
+	c := &changes{
+		requested: make(chan chan error), successor: make(chan int, 1), ended: make(chan struct{}),
+		succeeded:   gauge("config_last_reload_successful", "Whether the last reload or upgrade succeeded: 1 or 0. After a failed one the previous configuration stays in use."),
+		succeededAt: gauge("config_last_reload_success_timestamp_seconds", "When the configuration in use was loaded, in Unix time."),
+		process:     Process{PID: os.Getpid(), Start: host.ProcessStart(os.Getpid())},
+	}
+	c.succeeded.Set(1)
+	c.succeededAt.SetToCurrentTime()
+	return c
+}
+
+// stop waits until the change in progress has been given up, for output.FlushTime at most. A process
+// that has taken over at this moment is stopped too: the signal was meant for it.
+func (c *changes) stop() {
+	select {
+	case <-c.ended:
+	case <-time.After(output.FlushTime):
+	}
+	select {
+	case pid := <-c.successor:
+		_ = syscall.Kill(pid, syscall.SIGTERM)
+	default:
+	}
+}
+
+func (c *changes) begin() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.process.Begun++
+}
+
+// end records the result of a change, after its metrics and its log line: somebody may wait for it.
+func (c *changes) end(failure string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.process.Ended++
+	c.process.Error = failure
+}
+
+// Process returns the id of the process and the count of its changes.
+func (g *Gateway) Process() Process {
+	g.changes.mu.Lock()
+	defer g.changes.mu.Unlock()
+	return g.changes.process
+}
+
+// Reload lets Run read the configuration again, and waits for the result. After an error the previous
+// one stays in use. If ctx ends first, a reload that has begun goes on.
+func (g *Gateway) Reload(ctx context.Context) error {
+	result := make(chan error, 1)
+	select {
+	case g.changes.requested <- result:
+	case <-g.changes.ended:
+		return ErrStopping
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// makeChanges makes changes until ctx ends or another process has taken over.
+func (g *Gateway) makeChanges(ctx context.Context, admin net.Listener) {
+	defer close(g.changes.ended)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case result := <-g.changes.requested:
+			result <- g.reload(ctx)
+		case s := <-g.opts.Signals:
+			if s == SignalReload {
+				_ = g.reload(ctx) // logged
+			} else if g.upgrade(ctx, admin) == nil {
+				return
+			}
+		}
+	}
+}
+
+func (g *Gateway) reload(ctx context.Context) error {
+	g.changes.begin()
+	if err := g.replace(ctx); err != nil {
+		return g.failed("the configuration was not reloaded; the previous one stays in use", err)
+	}
+	g.changes.succeeded.Set(1)
+	g.changes.succeededAt.SetToCurrentTime()
+	g.log.Info("the configuration was reloaded")
+	g.changes.end("")
+	return nil
+}
+
+func (g *Gateway) failed(message string, err error) error {
+	g.changes.succeeded.Set(0)
+	g.log.Error(message, "error", err)
+	g.changes.end(err.Error())
+	return err
+}
+
+// replace replaces the configuration, or returns an error and changes nothing.
+func (g *Gateway) replace(ctx context.Context) error {
+	cfg, err := g.opts.Load()
+	if err != nil {
+		return err
+	}
+	old := g.Current().Config
+	if keys := fixedKeys(old, cfg); len(keys) > 0 {
+		return fmt.Errorf("a running process cannot change %s: run \"tiergate upgrade\", which starts a new process without an outage", strings.Join(keys, ", "))
+	}
+	err = g.current.Replace(ctx, cfg, func(next *clusters.Set) error { return listeners.ExplainListen(g.server.Reconfigure(g.options(next))) })
+	if err != nil {
+		return err
+	}
+	g.level.Set(logLevels[cfg.Log.Level])
+	g.fallbacks.Keep(cfg)
+	clusters.WarnInsecure(g.log, cfg)
+	listeners.LogChanges(g.log, listeners.All(cfg), listeners.All(old))
+	return nil
+}
+
+// fixedKeys returns the keys that differ although a running process cannot change them.
+func fixedKeys(old, next *config.Config) []string {
+	changed := map[string]bool{
+		"admin": !reflect.DeepEqual(old.Admin, next.Admin), "log.format": old.Log.Format != next.Log.Format, "limits.max_pipes": old.Limits.MaxPipes != next.Limits.MaxPipes,
+	}
+	return slices.DeleteFunc([]string{"admin", "log.format", "limits.max_pipes"}, func(key string) bool { return !changed[key] })
+}
+
+func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
+	g.changes.begin()
+	g.log.Info("starting a new process, which takes over the listening sockets")
+	s := g.Current()
+	var known []handover.Cluster
+	for i, err := range s.List(ctx, func(*clusters.Cluster) bool { return true }) {
+		known = append(known, handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].UploadsKnown()})
+	}
+	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known, append([]net.Listener{admin}, g.server.Listeners()...))
+	if err != nil {
+		return g.failed("the upgrade failed: no new process has taken over; this one continues to serve clients", err)
+	}
+	g.changes.successor <- pid
+	return nil
+}

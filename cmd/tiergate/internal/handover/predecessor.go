@@ -1,0 +1,130 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package handover passes the listening sockets to a new process, the successor. The old process starts
+// it with its own command line. The successor inherits these descriptors:
+//
+//	3        a pipe: the successor writes Ready, or why it cannot serve
+//	4        the socket of the admin port
+//	5, 6, …  the sockets of the listeners
+//
+// Both processes accept from the same queues, until the old one closes its descriptors. So no
+// connection is refused, and none is lost in a queue.
+package handover
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// env has fields: the number of sockets, admin port included; admin.address;
+	// listPrefix and its name for each cluster whose broker list the old process can read;
+	// uploadsPrefix and its name for each one whose __remote_log_metadata it has read; and true if
+	// it can read the broker lists of all its clusters, else false. Older versions know no names.
+	env           = "TIERGATE_HANDOVER"
+	listPrefix    = "list/"
+	uploadsPrefix = "uploads/"
+	pipeFD        = 3
+	Ready         = "ready"
+	// Timeout is how long a successor may take until it serves.
+	Timeout = time.Minute
+)
+
+// Cluster is what a process knows of a cluster.
+type Cluster struct {
+	Name string
+	// Listed: it can read the broker list. UploadsKnown: it has read __remote_log_metadata.
+	Listed, UploadsKnown bool
+}
+
+// encode returns the fields of env about clusters.
+func encode(clusters []Cluster) string {
+	fields, all := "", true
+	for _, c := range clusters {
+		all = all && c.Listed
+		if c.Listed {
+			fields += listPrefix + c.Name + " "
+		}
+		if c.UploadsKnown {
+			fields += uploadsPrefix + c.Name + " "
+		}
+	}
+	return fields + strconv.FormatBool(all)
+}
+
+// Predecessor is the process that this one takes over from. The zero value is none.
+type Predecessor struct {
+	pipe         *os.File
+	admin        net.Listener
+	adminAddress string
+	// Listeners are the inherited sockets, without that of the admin port.
+	Listeners []net.Listener
+	// clusters are the fields of env about clusters.
+	clusters []string
+}
+
+// Inherit returns the process that hands its sockets over to this one, if there is one.
+func Inherit() (p Predecessor, err error) {
+	text := os.Getenv(env)
+	if text == "" {
+		return p, nil
+	}
+	if err = os.Unsetenv(env); err != nil {
+		return p, err
+	}
+	var count int
+	if _, err = fmt.Sscan(text, &count, &p.adminAddress); err != nil || count < 1 {
+		return p, fmt.Errorf("invalid %s %q: want the number of inherited sockets and the admin address", env, text)
+	}
+	p.clusters = strings.Fields(text)[2:]
+	p.pipe = os.NewFile(pipeFD, "handover")
+	for fd := range count {
+		file := os.NewFile(uintptr(pipeFD+1+fd), "socket")
+		ln, err := net.FileListener(file) // a duplicate, closed on exec
+		_ = file.Close()
+		if err != nil {
+			p.Reply(err.Error())
+			return p, fmt.Errorf("inherited socket %d: %w", fd, err)
+		}
+		p.Listeners = append(p.Listeners, ln)
+	}
+	p.admin, p.Listeners = p.Listeners[0], p.Listeners[1:]
+	return p, nil
+}
+
+// There reports whether there is a predecessor.
+func (p *Predecessor) There() bool { return p.admin != nil }
+
+// Cluster returns what the predecessor knows of a cluster. One of an older version says in one word
+// whether it can read all broker lists, or says nothing.
+func (p *Predecessor) Cluster(name string) Cluster {
+	listed := slices.Contains(p.clusters, listPrefix+name) || slices.Equal(p.clusters, []string{"true"})
+	return Cluster{Name: name, Listed: listed, UploadsKnown: slices.Contains(p.clusters, uploadsPrefix+name)}
+}
+
+// ListenAdmin returns the socket of the admin port: that of the predecessor, if the address is
+// the same.
+func (p *Predecessor) ListenAdmin(address string) (net.Listener, error) {
+	if p.There() && address == p.adminAddress {
+		return p.admin, nil
+	}
+	if p.There() {
+		_ = p.admin.Close()
+	}
+	return net.Listen("tcp", address)
+}
+
+// Reply sends the result of this process: Ready, or why it cannot serve. Only the first call counts.
+func (p *Predecessor) Reply(text string) {
+	if p.pipe != nil {
+		_, _ = p.pipe.WriteString(text) // a predecessor that has ended needs no reply
+		_ = p.pipe.Close()
+		p.pipe = nil
+	}
+}

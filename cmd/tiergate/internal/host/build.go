@@ -1,0 +1,73 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package host is the process and what it runs in: the binary, the Go runtime, the limits of the
+// machine, and the service manager. It knows nothing of Kafka or the configuration.
+package host
+
+import (
+	"cmp"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+)
+
+// Build describes the binary.
+type Build struct {
+	Version  string // or "unknown"
+	Revision string // the commit, 12 digits; empty if unknown
+	Time     string // of the commit, RFC 3339; empty if unknown
+	Modified string // "modified" if the work tree had changes, otherwise empty
+	Go       string
+	Platform string
+}
+
+// ReadBuild reads what the Go tool recorded in the binary. linked is the version that the linker has set, or "".
+func ReadBuild(linked string) Build {
+	info, _ := debug.ReadBuildInfo()
+	return buildOf(linked, info)
+}
+
+func buildOf(linked string, info *debug.BuildInfo) Build {
+	b := Build{Version: linked, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	if info != nil {
+		b.Version = cmp.Or(b.Version, info.Main.Version)
+		for _, s := range info.Settings {
+			switch {
+			case s.Key == "vcs.revision":
+				b.Revision = s.Value[:min(12, len(s.Value))]
+			case s.Key == "vcs.time":
+				b.Time = s.Value
+			case s.Key == "vcs.modified" && s.Value == "true":
+				b.Modified = "modified"
+			}
+		}
+	}
+	b.Version = cmp.Or(b.Version, "unknown")
+	return b
+}
+
+// String returns "v0.1.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.26.0 linux/amd64".
+func (b Build) String() string {
+	text := b.Version
+	if b.Revision != "" {
+		known := slices.DeleteFunc([]string{b.Revision, b.Time, b.Modified}, func(s string) bool { return s == "" })
+		text += " (commit " + strings.Join(known, ", ") + ")"
+	}
+	return text + " " + b.Go + " " + b.Platform
+}
+
+// Software is the version in the form that brokers accept from a client (KIP-511): letters,
+// digits, "-" and "."; the first and the last are a letter or digit. Brokers respond with
+// INVALID_REQUEST to others, such as "(devel)" or "v0.1.0+dirty".
+// Source: ApiVersionsRequest.SOFTWARE_NAME_VERSION_PATTERN.
+func (b Build) Software() string {
+	plain := strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' {
+			return r
+		}
+		return '-'
+	}, b.Version)
+	return cmp.Or(strings.Trim(plain, "-."), "unknown")
+}
