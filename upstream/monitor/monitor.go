@@ -33,6 +33,8 @@ const (
 	fetchesPerRound = 100
 	// minRoundTime is what a round may take however short the interval is.
 	minRoundTime = 5 * time.Second
+	// uploadsEvery is how often a monitor checks whether __remote_log_metadata has been read.
+	uploadsEvery = 100 * time.Millisecond
 	// readDeniedFor is the pause after a denied Fetch of a topic: less than the default interval.
 	readDeniedFor = 25 * time.Second
 	// sizesDeniedFor is the pause after a denied DescribeLogDirs. Brokers log each denial.
@@ -162,6 +164,8 @@ type Monitor struct {
 	partitions []*Partition           // of the last round; not changed afterwards
 	cutTopic   string                 // the first topic with a partition over the limit
 	configs    map[string]topicConfig // replaced, never changed
+	// ended: there was a round. withoutUploads: the last one began before __remote_log_metadata was read.
+	ended, withoutUploads bool
 
 	start   sync.Once
 	stop    context.CancelFunc
@@ -225,6 +229,7 @@ func (m *Monitor) run() {
 	ticker := time.NewTicker(m.opts.Interval)
 	defer ticker.Stop()
 	for {
+		withoutUploads := m.awaitsUploads()
 		ctx, cancel := context.WithTimeout(m.running, max(m.opts.Interval, minRoundTime))
 		err := m.round(ctx)
 		cancel()
@@ -232,10 +237,32 @@ func (m *Monitor) run() {
 			return
 		}
 		m.note(err)
+		m.mu.Lock()
+		m.ended, m.withoutUploads = true, withoutUploads
+		m.mu.Unlock()
+		if !m.awaitRound(ticker.C) {
+			return
+		}
+	}
+}
+
+// awaitRound waits until the next round is due, and returns false after Close. A round that had to do
+// without __remote_log_metadata is repeated as soon as that is read.
+func (m *Monitor) awaitRound(due <-chan time.Time) bool {
+	var check <-chan time.Time
+	if m.withoutUploads { // only this goroutine writes it
+		check = time.Tick(uploadsEvery)
+	}
+	for {
 		select {
 		case <-m.running.Done():
-			return
-		case <-ticker.C:
+			return false
+		case <-due:
+			return true
+		case <-check:
+			if !m.awaitsUploads() {
+				return true
+			}
 		}
 	}
 }
@@ -247,7 +274,7 @@ func (m *Monitor) note(err error) {
 	} else {
 		m.metrics.rounds.WithLabelValues("ok").Inc()
 	}
-	if m.opts.Uploads != nil && !m.opts.Uploads.UploadsReady() && errors.Is(err, kerr.OffsetNotAvailable) {
+	if m.awaitsUploads() && errors.Is(err, kerr.OffsetNotAvailable) {
 		return // __remote_log_metadata is still being read; if that fails, its reader logs it
 	}
 	switch {

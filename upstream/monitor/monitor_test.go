@@ -504,13 +504,13 @@ func testNotDescribed(t *testing.T, end *kerr.Error, after time.Duration) {
 // reading are the uploads while __remote_log_metadata is read for the first time.
 type reading struct {
 	*bed
-	done bool
+	done atomic.Bool
 }
 
-func (r *reading) UploadsReady() bool { return r.done }
+func (r *reading) UploadsReady() bool { return r.done.Load() }
 
 func (r *reading) ResolveUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded {
-	if r.done {
+	if r.done.Load() {
 		return r.bed.ResolveUploads(ctx, of)
 	}
 	return slices.Repeat([]pendingupload.Uploaded{{Unavailable: true}}, len(of))
@@ -530,7 +530,7 @@ func TestNoWarningWhileUploadsAreRead(t *testing.T) {
 	} else {
 		b.note(err)
 	}
-	uploads.done = true
+	uploads.done.Store(true)
 	b.note(b.round(t.Context()))
 	if b.log.Len() > 0 {
 		t.Errorf("log:\n%s", b.log.String())
