@@ -1,0 +1,106 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package textfile reads the files that users name, as their editors save them: with or without
+// a byte order mark, in UTF-8, UTF-16 or UTF-32, with any line ends. Every read has a size limit.
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+)
+
+// MiB is a limit of size.
+type MiB int64
+
+// TooLargeError says that a file is above its limit.
+type TooLargeError struct{ Limit MiB }
+
+func (e *TooLargeError) Error() string { return fmt.Sprintf("is larger than %d MiB", e.Limit) }
+
+// Check returns a *TooLargeError if a size in bytes is above the limit.
+func (m MiB) Check(size int64) error {
+	if size > int64(m)<<20 {
+		return &TooLargeError{m}
+	}
+	return nil
+}
+
+// Read returns the content of a file or a pipe, as Decode does. Its error is an *fs.PathError.
+func Read(name string, limit MiB) ([]byte, error) {
+	content, _, err := ReadUnicode(name, limit)
+	return content, err
+}
+
+// ReadUnicode is Read for formats whose own encoding is another. isUnicode says that the file is
+// marked as Unicode, so that content is UTF-8.
+func ReadUnicode(name string, limit MiB) (content []byte, isUnicode bool, err error) {
+	f, err := os.Open(Resolve("", name))
+	if err != nil {
+		return nil, false, err
+	}
+	defer func() { _ = f.Close() }()
+	return readAll(f, limit)
+}
+
+// ReadRegular is Read for a file that is read again while tiergate runs. It refuses a pipe, which
+// has its content only once, and makes the reader wait for its writer.
+func ReadRegular(name string, limit MiB) ([]byte, error) {
+	f, err := os.OpenFile(Resolve("", name), os.O_RDONLY|syscall.O_NONBLOCK, 0) // does not wait for the writer of a FIFO
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	switch stat, err := f.Stat(); {
+	case err != nil:
+		return nil, err
+	case !stat.IsDir() && !stat.Mode().IsRegular():
+		return nil, &fs.PathError{Op: "read", Path: f.Name(), Err: errors.New("is a pipe, a socket or a device; want a regular file")}
+	}
+	content, _, err := readAll(f, limit)
+	return content, err
+}
+
+func readAll(f *os.File, limit MiB) (content []byte, decoded bool, err error) {
+	raw, err := io.ReadAll(io.LimitReader(f, int64(limit)<<20+1))
+	if err != nil {
+		return nil, false, err
+	}
+	if err = limit.Check(int64(len(raw))); err == nil {
+		content, err = Decode(raw)
+	}
+	if err != nil {
+		return nil, false, &fs.PathError{Op: "read", Path: f.Name(), Err: err}
+	}
+	return content, !bytes.Equal(content, raw), nil
+}
+
+// Resolve returns the path of a file: a relative name starts in folder, and ~/ in the home
+// folder, unless there is such a file in a folder called ~.
+func Resolve(folder, name string) string {
+	path := name
+	if folder != "" && name != "" && !filepath.IsAbs(name) {
+		path = filepath.Join(folder, name)
+	}
+	rest, inHome := strings.CutPrefix(name, "~/")
+	if !inHome {
+		return path
+	}
+	home, homeErr := os.UserHomeDir()
+	if _, err := os.Lstat(path); err == nil || homeErr != nil {
+		return path
+	}
+	return filepath.Join(home, rest)
+}
+
+// Lines returns text with LF for every CRLF and CR.
+func Lines(text []byte) []byte {
+	return bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+}
