@@ -104,6 +104,7 @@ func (p Program) Run(args []string, stop Stop, out, stderr io.Writer) int {
 		kong.ConfigureHelp(kong.HelpOptions{WrapUpperBound: 100, NoExpandSubcommands: true}),
 		kong.BindTo(stop.Soon, (*context.Context)(nil)),
 		kong.Bind(stop, p.Streams),
+		flagTypes(),
 	)
 	if err != nil {
 		fmt.Fprintf(stderr, "%s: %v\n", p.Name, err)
