@@ -1,0 +1,127 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package tlsfile
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"tiergate/internal/textfile"
+)
+
+var (
+	beginLine = regexp.MustCompile(`(?m)^[ \t]*(-----BEGIN [A-Z0-9 ]+-----)\s*`)
+	endLine   = regexp.MustCompile(`\s*(-----END [A-Z0-9 ]+-----)`)
+)
+
+// blocks returns the PEM blocks of a text, and how many begin in it. As Kafka does, it accepts blocks
+// that are indented or lack their line ends.
+func blocks(text []byte) (list []*pem.Block, begun int) {
+	text = endLine.ReplaceAll(textfile.Lines(text), []byte("\n$1\n"))
+	text = beginLine.ReplaceAll(text, []byte("$1\n"))
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		list = append(list, block)
+	}
+	return list, bytes.Count(append([]byte("\n"), text...), []byte("\n-----BEGIN "))
+}
+
+// kinds names the types of blocks.
+func kinds(list []*pem.Block) string {
+	types := make([]string, len(list))
+	for i, block := range list {
+		types[i] = block.Type
+	}
+	return strings.Join(slices.Compact(types), ", ")
+}
+
+// certificates returns those of a PEM or DER file, at least one.
+func certificates(f File) ([]*x509.Certificate, error) {
+	if list, err := x509.ParseCertificates(f.Content); err == nil && len(list) > 0 {
+		return list, nil
+	}
+	var list []*x509.Certificate
+	all, begun := blocks(f.Content)
+	for _, block := range all {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("contains an invalid certificate, number %d: %s", len(list)+1, strings.TrimPrefix(err.Error(), "x509: "))
+		}
+		list = append(list, c)
+	}
+	switch {
+	case len(all) < begun && (!f.SkipDamaged || len(list) == 0): // pem.Decode skips what it cannot read
+		return nil, fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", len(all), begun)
+	case len(list) > 0:
+		return list, nil
+	case len(all) > 0:
+		return nil, fmt.Errorf("contains only %s; want a CERTIFICATE block", kinds(all))
+	case bytes.IndexByte(f.Content, 0) >= 0:
+		return nil, errors.New("is a damaged or unknown binary file; want certificates as PEM, DER, PKCS #12 or JKS")
+	}
+	return nil, errors.New("is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----")
+}
+
+// privateKey returns the first key of a PEM file, or that of a DER file.
+func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
+	if key, err := parseKey(content); err == nil {
+		return key, nil
+	}
+	all, begun := blocks(content)
+	for _, block := range all {
+		switch {
+		case block.Type == "ENCRYPTED PRIVATE KEY":
+			return decryptPKCS8(block.Bytes, password)
+		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
+		case strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED"):
+			der, _ := x509.DecryptPEMBlock(block, []byte(password.Text)) //nolint:staticcheck // SA1019: it is weak, and what OpenSSL 1 writes
+			return parseDecrypted(der, password)
+		default:
+			return parseKey(block.Bytes)
+		}
+	}
+	switch _, notDER := x509.ParseCertificate(content); {
+	case isJKS(content) || isPKCS12(content):
+		return nil, errors.New("is a key store; want it as the file of the certificate, and no other file")
+	case len(all) < begun:
+		return nil, fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", len(all), begun)
+	case len(all) > 0:
+		return nil, fmt.Errorf("%w, only %s; want a PRIVATE KEY block", ErrNoKey, kinds(all))
+	case notDER == nil:
+		return nil, ErrNoKey
+	}
+	return nil, errors.New("is not a PEM file; want one that begins with -----BEGIN PRIVATE KEY-----")
+}
+
+// parseKey accepts PKCS #8, PKCS #1 and SEC 1, whatever the type of the block says.
+func parseKey(der []byte) (crypto.PrivateKey, error) {
+	if key, err := x509.ParsePKCS8PrivateKey(der); err == nil {
+		return key, nil
+	}
+	if key, err := x509.ParsePKCS1PrivateKey(der); err == nil {
+		return key, nil
+	}
+	if key, err := x509.ParseECPrivateKey(der); err == nil {
+		return key, nil
+	}
+	return nil, errors.New("contains an invalid key: failed to parse private key")
+}
+
+// parseDecrypted is parseKey for a key that was encrypted. Only this tells that a password is wrong.
+func parseDecrypted(der []byte, password Password) (crypto.PrivateKey, error) {
+	key, err := parseKey(der)
+	if err != nil {
+		return nil, password.refused()
+	}
+	return key, nil
+}
