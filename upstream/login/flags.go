@@ -4,27 +4,39 @@
 package login
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
+
+	"tiergate/internal/tlsfile"
 )
 
 // Flags are the command line of a Login, for kong.
 type Flags struct {
-	CommandConfig    string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. Instead of the flags below."`
-	TLS              bool      `name:"tls" help:"Connect with TLS. Implied by the other --tls flags."`
-	TLSCA            string    `name:"tls-ca" placeholder:"FILE" help:"Authorities of the brokers' certificates: PEM, PKCS #12 or JKS without a password. Default: the system's."`
-	TLSCert          string    `name:"tls-cert" placeholder:"FILE" help:"Client certificate with its chain, PEM."`
-	TLSKey           string    `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert, PEM."`
-	SASLMechanism    Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM."`
-	SASLUsername     string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM."`
-	SASLPasswordFile string    `name:"sasl-password-file" placeholder:"FILE" help:"Contains the password for PLAIN and SCRAM."`
-	SASLTokenFile    string    `name:"sasl-token-file" placeholder:"FILE" help:"Contains the token for OAUTHBEARER."`
+	CommandConfig     string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. Instead of the flags below."`
+	TLS               bool      `name:"tls" help:"Connect with TLS. Implied by the other --tls flags."`
+	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"Authorities of the brokers' certificates: PEM, PKCS #12 or JKS. Default: the system's."`
+	TLSCert           string    `name:"tls-cert" placeholder:"FILE" help:"Client certificate with its chain: PEM, PKCS #12 or JKS."`
+	TLSKey            string    `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert, PEM. Default: the key in that file."`
+	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"Contains the password of --tls-cert or --tls-key."`
+	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"Contains the password of --tls-ca."`
+	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM."`
+	SASLUsername      string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM."`
+	SASLPasswordFile  string    `name:"sasl-password-file" placeholder:"FILE" help:"Contains the password for PLAIN and SCRAM."`
+	SASLTokenFile     string    `name:"sasl-token-file" placeholder:"FILE" help:"Contains the token for OAUTHBEARER."`
 }
 
 // FlagNames are the settings of Flags, for Explainer.
 func FlagNames() Names { return Names{TLS: "--tls", SASL: "--sasl-mechanism"} }
+
+// Names are FlagNames, or the keys of the properties file if there is one.
+func (f Flags) Names() Names {
+	if f.CommandConfig == "" {
+		return FlagNames()
+	}
+	return Names{TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig}
+}
 
 // Login returns the login that the flags describe. note says what was ignored, or is empty.
 func (f Flags) Login() (l Login, note string, err error) {
@@ -48,36 +60,54 @@ func (f Flags) Login() (l Login, note string, err error) {
 }
 
 func (f Flags) tls() (*TLS, error) {
-	if !f.TLS && f.TLSCA == "" && f.TLSCert == "" && f.TLSKey == "" {
+	switch {
+	case f.TLSCert == "" && cmp.Or(f.TLSKey, f.TLSPasswordFile) != "":
+		return nil, errors.New("--tls-cert is missing")
+	case f.TLSCA == "" && f.TLSCAPasswordFile != "":
+		return nil, errors.New("--tls-ca is missing")
+	case !f.TLS && f.TLSCA == "" && f.TLSCert == "":
 		return nil, nil // plaintext
 	}
+	ofCAs, caErr := passwordOf("--tls-ca-password-file", f.TLSCAPasswordFile)
+	ofKey, keyErr := passwordOf("--tls-password-file", f.TLSPasswordFile)
+	err := cmp.Or(caErr, keyErr)
+	if err != nil {
+		return nil, err
+	}
 	var t TLS
-	var err error
 	if f.TLSCA != "" {
-		if t.CAs, err = readCAs(f.TLSCA, ""); err != nil {
+		if t.CAs, err = readCAs(f.TLSCA, ofCAs); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 	}
-	if f.TLSCert == "" && f.TLSKey == "" {
+	if f.TLSCert != "" {
+		t.Certificate, err = readKeyPair(f.TLSCert, f.TLSKey, ofKey, ofKey)
+	}
+	switch {
+	case err == nil:
 		return &t, nil
-	}
-	chain, err := os.ReadFile(f.TLSCert)
-	if err != nil {
-		return nil, fmt.Errorf("--tls-cert: %w", err)
-	}
-	key, err := os.ReadFile(f.TLSKey)
-	if err != nil {
-		return nil, fmt.Errorf("--tls-key: %w", err)
-	}
-	if t.Certificate, err = pairInPEM(chain, key); err != nil {
+	case f.TLSKey != "":
 		return nil, fmt.Errorf("--tls-cert and --tls-key: %w", err)
+	case errors.Is(err, tlsfile.ErrNoKey):
+		return nil, fmt.Errorf("--tls-key is missing, and --tls-cert %q %w", f.TLSCert, tlsfile.ErrNoKey)
 	}
-	return &t, nil
+	return nil, fmt.Errorf("--tls-cert: %w", err)
+}
+
+// passwordOf reads the password in the file of a flag, if that is given.
+func passwordOf(flag, file string) (p tlsfile.Password, err error) {
+	if p.Setting = flag; file == "" {
+		return p, nil
+	}
+	if p.Text, err = SecretFile(file)(); err != nil {
+		return p, fmt.Errorf("%s: %w", flag, err)
+	}
+	return p, nil
 }
 
 func (f Flags) sasl() (*SASL, error) {
-	s := &SASL{Mechanism: f.SASLMechanism, Username: f.SASLUsername}
-	switch f.SASLMechanism {
+	s := &SASL{Mechanism: mechanismOf(string(f.SASLMechanism)), Username: f.SASLUsername}
+	switch s.Mechanism {
 	case "":
 		if f.SASLUsername != "" || f.SASLPasswordFile != "" || f.SASLTokenFile != "" {
 			return nil, errors.New("--sasl-mechanism is missing")
@@ -85,7 +115,7 @@ func (f Flags) sasl() (*SASL, error) {
 		return nil, nil // no authentication
 	case Plain, ScramSHA256, ScramSHA512:
 		if f.SASLUsername == "" || f.SASLPasswordFile == "" {
-			return nil, fmt.Errorf("--sasl-mechanism %s needs --sasl-username and --sasl-password-file", f.SASLMechanism)
+			return nil, fmt.Errorf("--sasl-mechanism %s needs --sasl-username and --sasl-password-file", s.Mechanism)
 		}
 		s.Password = SecretFile(f.SASLPasswordFile)
 	case OAuthBearer:

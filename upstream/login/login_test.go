@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/internal/authority"
+	"tiergate/internal/tlsfile"
 )
 
 // files writes certificates, secrets and client.properties, and returns their folder.
@@ -170,7 +171,7 @@ func TestPropertiesFaults(t *testing.T) {
 			"sasl.login.callback.handler.class=com.example.Login is not supported: tiergate cannot run Java classes\n" +
 				"sasl.oauthbearer.token.endpoint.url is missing or invalid: want the URL of a token endpoint, or file:///path of a token",
 		},
-		{"security.protocol=SSL\nssl.truststore.certificates=garbage", "ssl.truststore.certificates: there is no certificate in it"},
+		{"security.protocol=SSL\nssl.truststore.certificates=garbage", `"ssl.truststore.certificates" is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----`},
 		{"security.protocol=SSL\nssl.truststore.location=/none.jks", "ssl.truststore.location: open /none.jks: no such file or directory"},
 		{"config.providers=file", "config.providers is not supported: write the values into the file"},
 	} {
@@ -327,7 +328,7 @@ func TestAnyHost(t *testing.T) {
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair.TLS()}}
 	server.StartTLS()
 	defer server.Close()
-	cas, err := authoritiesInPEM(ca.PEM())
+	cas, err := tlsfile.Authorities(tlsfile.File{Content: ca.PEM()}, tlsfile.Password{})
 	if err != nil {
 		t.Fatal(err)
 	}

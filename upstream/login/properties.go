@@ -4,17 +4,24 @@
 package login
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/magiconair/properties"
+
+	"tiergate/internal/parse"
+	"tiergate/internal/textfile"
+	"tiergate/internal/tlsfile"
 )
+
+// maxFileSize bounds a properties file, a password and a token.
+const maxFileSize textfile.MiB = 4
 
 // kerberos is Kafka's default mechanism (SaslConfigs.DEFAULT_SASL_MECHANISM).
 const kerberos = "GSSAPI"
@@ -32,14 +39,19 @@ func unsupported() map[string]string {
 }
 
 // callbackHandlers are classes whose work is done here. Source: the packages
-// org.apache.kafka.common.security.oauthbearer, in Kafka 3 with "secured", and aws-msk-iam-auth.
+// org.apache.kafka.common.security.oauthbearer, in Kafka 3 with "secured", aws-msk-iam-auth, and
+// strimzi-kafka-oauth.
 func callbackHandlers() []string {
 	return []string{
 		"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
 		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
 		"software.amazon.msk.auth.iam.IAMClientCallbackHandler",
+		"io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler",
 	}
 }
+
+// mskOAuthHandler signs IAM requests as tokens for OAUTHBEARER.
+const mskOAuthHandler = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler"
 
 // javaProperties are the properties of a file. Those that were read are removed.
 type javaProperties map[string]string
@@ -50,20 +62,38 @@ func (p javaProperties) take(key string) string {
 	return strings.TrimSpace(value)
 }
 
-// FromProperties reads a properties file for Kafka's Java clients. ignored are the keys in it
+// takeAny returns the first value of keys that mean the same.
+func (p javaProperties) takeAny(keys ...string) string {
+	value := ""
+	for _, key := range keys {
+		value = cmp.Or(value, p.take(key))
+	}
+	return value
+}
+
+// password takes the password of a file.
+func (p javaProperties) password(key string) tlsfile.Password {
+	return tlsfile.Password{Text: p.take(key), Setting: key}
+}
+
+// FromProperties reads a properties file for Kafka's Java clients, or for librdkafka. ignored are the keys in it
 // that have no effect here, sorted. Keys that have one but are not supported are an error.
 // Lines that do not look like a client's property may be secrets, so the last element only counts them.
 func FromProperties(file string) (l Login, ignored []string, err error) {
-	content, err := os.ReadFile(file)
+	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
 	if err != nil {
 		return Login{}, nil, err
 	}
 	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true} // as java.util.Properties
-	parsed, err := loader.LoadBytes(content)
+	if isUnicode || librdkafkaLogin.Match(content) {
+		loader.Encoding = properties.UTF8
+	}
+	parsed, err := loader.LoadBytes(textfile.Lines(content))
 	if err != nil { // which may quote the file
 		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
 	}
 	p := javaProperties(parsed.Map())
+	withoutProtocol := p.needProtocol()
 	if l, err = p.login(); err != nil {
 		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -79,8 +109,21 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	default:
 		ignored = append(ignored, fmt.Sprintf("%d more (not shown)", others))
 	}
+	if withoutProtocol {
+		ignored = slices.Insert(ignored, 0, "ssl.* and sasl.* (security.protocol is missing, so the connection is PLAINTEXT)")
+	}
 	return l, ignored, nil
 }
+
+// needProtocol reports whether there are keys of TLS or SASL, and no security.protocol that turns them on.
+func (p javaProperties) needProtocol() bool {
+	return strings.TrimSpace(p["security.protocol"]) == "" && slices.ContainsFunc(slices.Collect(maps.Keys(p)), func(key string) bool {
+		return strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.")
+	})
+}
+
+// librdkafkaLogin is a key that only librdkafka has. That sends the bytes of the file unchanged.
+var librdkafkaLogin = regexp.MustCompile(`(?m)^sasl\.username\b`)
 
 var errNotProperties = errors.New("not a properties file of a Kafka client: want lines such as security.protocol=SSL")
 
@@ -97,14 +140,21 @@ func (p javaProperties) login() (l Login, err error) {
 		}
 	}
 	for _, key := range []string{"sasl.login.callback.handler.class", "sasl.client.callback.handler.class"} {
-		if class := p.take(key); class != "" && !slices.Contains(callbackHandlers(), class) {
+		switch class := p.take(key); {
+		case class == mskOAuthHandler:
+			return l, fmt.Errorf("%s is MSK's IAM by way of OAUTHBEARER, which is not supported: set sasl.mechanism=AWS_MSK_IAM, which "+
+				"uses the same port and credentials, and remove the callback handlers", key)
+		case class != "" && !slices.Contains(callbackHandlers(), class):
 			faults = append(faults, fmt.Errorf("%s=%s is not supported: tiergate cannot run Java classes", key, class))
 		}
 	}
 	// Both are read in any case, so that keys without effect under this protocol are not reported.
 	secured, err := p.tls()
 	authentication, saslErr := p.sasl()
-	protocol := strings.ToUpper(p.take("security.protocol"))
+	protocol := p.take("security.protocol")
+	if name, ok := parse.Option(protocol, "PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT"); ok {
+		protocol = name
+	}
 	switch protocol {
 	case "", "PLAINTEXT":
 	case "SSL", "SASL_SSL", "SASL_PLAINTEXT":
@@ -120,12 +170,8 @@ func (p javaProperties) login() (l Login, err error) {
 	return l, errors.Join(faults...)
 }
 
-// pemMarker is the first or the last line of a PEM block.
-var pemMarker = regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`)
-
-// pemLines returns PEM with line ends, which Kafka does not require: a value of a properties file is
-// often one line.
-func pemLines(text string) []byte { return pemMarker.ReplaceAll([]byte(text), []byte("\n$1\n")) }
+// pemBegin needs a line of its own, and a value of a properties file is often one line.
+var pemBegin = regexp.MustCompile(`-----BEGIN `)
 
 func (p javaProperties) tls() (*TLS, error) {
 	var t TLS
@@ -139,78 +185,109 @@ func (p javaProperties) tls() (*TLS, error) {
 		p.take(key) // the content of the file tells
 	}
 	var err error
-	file, password := p.take("ssl.truststore.location"), p.take("ssl.truststore.password")
-	if file != "" {
-		t.CAs, err = readCAs(file, password)
+	inline := func(key string) tlsfile.File {
+		return tlsfile.File{Name: key, Content: pemBegin.ReplaceAll([]byte(p.take(key)), []byte("\n$0")), SkipDamaged: true}
+	}
+	ofCAs, ofStore, ofKey := p.password("ssl.truststore.password"), p.password("ssl.keystore.password"), p.password("ssl.key.password")
+	if file := p.take("ssl.truststore.location"); file != "" {
+		t.CAs, err = readCAs(file, ofCAs)
 		note("ssl.truststore.location", err)
 	}
-	if text := p.take("ssl.truststore.certificates"); text != "" {
-		t.CAs, err = authoritiesInPEM(pemLines(text))
-		note("ssl.truststore.certificates", err)
+	if text := inline("ssl.truststore.certificates"); len(text.Content) > 0 {
+		t.CAs, err = tlsfile.Authorities(text, ofCAs)
+		faults = append(faults, err)
 	}
-	file, password = p.take("ssl.keystore.location"), p.take("ssl.keystore.password")
-	keyPassword := p.take("ssl.key.password")
-	if keyPassword == "" {
-		keyPassword = password
-	}
-	if file != "" {
-		t.Certificate, err = readKeyPair(file, password, keyPassword)
+	if file := p.take("ssl.keystore.location"); file != "" {
+		t.Certificate, err = readKeyPair(file, "", ofStore, ofKey)
 		note("ssl.keystore.location", err)
 	}
-	chain, key := p.take("ssl.keystore.certificate.chain"), p.take("ssl.keystore.key")
-	if chain != "" || key != "" {
-		t.Certificate, err = pairInPEM(pemLines(chain), pemLines(key))
-		note("ssl.keystore.certificate.chain and ssl.keystore.key", err)
+	if chain, key := inline("ssl.keystore.certificate.chain"), inline("ssl.keystore.key"); len(chain.Content)+len(key.Content) > 0 {
+		pair, err := tlsfile.KeyPair(chain, key, ofStore, ofKey)
+		t.Certificate, faults = &pair, append(faults, err)
 	}
-	algorithm, given := p["ssl.endpoint.identification.algorithm"]
-	delete(p, "ssl.endpoint.identification.algorithm")
-	t.AnyHost = given && strings.TrimSpace(algorithm) == ""
+	// The keys of librdkafka. For it, probe is the system's authorities.
+	if t.CAs == nil && p["ssl.ca.location"] != "" && p["ssl.ca.location"] != "probe" {
+		t.CAs, err = readCAs(p.take("ssl.ca.location"), ofCAs)
+		note("ssl.ca.location", err)
+	}
+	if t.Certificate == nil && p["ssl.certificate.location"] != "" {
+		t.Certificate, err = readKeyPair(p.take("ssl.certificate.location"), p.take("ssl.key.location"), ofStore, ofKey)
+		note("ssl.certificate.location", err)
+	}
+	const identification = "ssl.endpoint.identification.algorithm"
+	_, given := p[identification]
+	t.AnyHost = p.take(identification) == "" && given
 	return &t, errors.Join(faults...)
 }
 
+// sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.
 func (p javaProperties) sasl() (*SASL, error) {
-	mechanism, jaas := p.take("sasl.mechanism"), p.take("sasl.jaas.config")
-	endpoint, scope := p.take("sasl.oauthbearer.token.endpoint.url"), p.take("sasl.oauthbearer.scope")
-	id, secret := p.take("sasl.oauthbearer.client.credentials.client.id"), p.take("sasl.oauthbearer.client.credentials.client.secret")
-	if mechanism == "" {
-		mechanism = kerberos
-	}
-	if mechanism == kerberos {
+	s := &SASL{Mechanism: mechanismOf(cmp.Or(p.takeAny("sasl.mechanism", "sasl.mechanisms"), kerberos))}
+	jaas, username, password := p.take("sasl.jaas.config"), p.take("sasl.username"), p.take("sasl.password")
+	options, err := parseJAAS(jaas)
+	oauthErr := p.oauth(s, options) // with any mechanism, so that these keys are not reported
+	switch {
+	case s.Mechanism == kerberos:
 		return nil, errors.New("sasl.mechanism is GSSAPI (Kerberos), which is also Kafka's default: it is not supported; " +
 			"want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM")
-	}
-	s := &SASL{Mechanism: Mechanism(mechanism)}
-	options, err := parseJAAS(jaas)
-	if s.Mechanism == AWSMSKIAM {
+	case s.Mechanism == AWSMSKIAM:
 		for _, key := range []string{"awsProfileName", "awsRoleArn"} {
 			if options[key] != "" {
 				return nil, fmt.Errorf("sasl.jaas.config: %s is not supported: set the environment variable AWS_PROFILE to a profile with these credentials or this role", key)
 			}
 		}
-		return s, nil
-	}
-	if err != nil && (jaas != "" || s.Mechanism != OAuthBearer) {
+		return &SASL{Mechanism: AWSMSKIAM}, nil
+	case err != nil && (jaas != "" || s.Mechanism != OAuthBearer && username == ""):
 		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
+	case s.Mechanism == OAuthBearer:
+		return s, oauthErr
 	}
-	if s.Mechanism != OAuthBearer {
-		s.Username, s.Password = options["username"], fixed(options["password"])
-		if s.Username == "" || options["password"] == "" {
-			return nil, fmt.Errorf("sasl.jaas.config has no username or no password, which %s needs", mechanism)
-		}
-		_, err = s.Authenticator()
-		return s, err
+	username, password = cmp.Or(options["username"], username), cmp.Or(options["password"], password)
+	if jaas == "" && password == "" {
+		return nil, fmt.Errorf("sasl.password is missing, which %s needs", s.Mechanism)
+	}
+	if username == "" || password == "" {
+		return nil, fmt.Errorf("sasl.jaas.config has no username or no password, which %s needs", s.Mechanism)
+	}
+	s = &SASL{Mechanism: s.Mechanism, Username: username, Password: fixed(password)}
+	s.DelegationToken = s.Mechanism != Plain && strings.EqualFold(options["tokenauth"], "true")
+	_, err = s.Authenticator()
+	return s, err
+}
+
+// oauth takes the keys of OAUTHBEARER. options are those of the login module.
+func (p javaProperties) oauth(s *SASL, options map[string]string) error {
+	const prefix = "sasl.oauthbearer."
+	extensions := map[string]string{}
+	for _, pair := range parse.List(p.take(prefix + "extensions")) {
+		name, value, _ := strings.Cut(pair, "=")
+		extensions[name] = value
 	}
 	for key, value := range options {
-		if name, ok := strings.CutPrefix(key, "extension_"); ok {
-			if s.Extensions == nil {
-				s.Extensions = map[string]string{}
+		for _, begin := range []string{"extension_", "oauth.sasl.extension."} {
+			if name, ok := strings.CutPrefix(key, begin); ok {
+				extensions[name] = value
 			}
-			s.Extensions[name] = value
 		}
 	}
-	s.Username, s.Password = first(id, options["clientId"]), fixed(first(secret, options["clientSecret"]))
-	s.Scopes = strings.Fields(first(scope, options["scope"]))
-	return s, s.setEndpoint(endpoint)
+	if len(extensions) > 0 {
+		s.Extensions = extensions
+	}
+	s.Username = cmp.Or(p.take(prefix+"client.credentials.client.id"), options["clientId"], p.take(prefix+"client.id"), options["oauth.client.id"])
+	s.Password = fixed(cmp.Or(p.take(prefix+"client.credentials.client.secret"), options["clientSecret"], p.take(prefix+"client.secret"), options["oauth.client.secret"]))
+	s.Scopes = strings.Fields(cmp.Or(p.take(prefix+"scope"), options["scope"], options["oauth.scope"]))
+	endpoint := cmp.Or(p.take(prefix+"token.endpoint.url"), options["oauth.token.endpoint.uri"])
+	p.take(prefix + "method") // librdkafka's switch for a token endpoint
+	for _, key := range []string{"oauth.refresh.token", "oauth.access.token", "oauth.password.grant.username", "oauth.client.assertion", "oauth.audience"} {
+		if options[key] != "" {
+			return fmt.Errorf("sasl.jaas.config: %s is not supported: use client credentials, or a token file", key)
+		}
+	}
+	if options["oauth.ssl.truststore.location"] != "" {
+		return errors.New("sasl.jaas.config: oauth.ssl.truststore.location is not supported: remove it, and name a PEM file " +
+			"with the authorities of the token endpoint in the environment variable SSL_CERT_FILE")
+	}
+	return s.setEndpoint(endpoint)
 }
 
 // setEndpoint sets where tokens come from: for Kafka, the URL of a file is a token file.
@@ -229,15 +306,6 @@ func (s *SASL) setEndpoint(endpoint string) error {
 	return nil
 }
 
-func first(texts ...string) string {
-	for _, t := range texts {
-		if t != "" {
-			return t
-		}
-	}
-	return ""
-}
-
 func fixed(secret string) func() (string, error) {
 	return func() (string, error) { return secret, nil }
 }
@@ -246,7 +314,7 @@ func fixed(secret string) func() (string, error) {
 // space at both ends is removed.
 func SecretFile(file string) func() (string, error) {
 	return func() (string, error) {
-		content, err := os.ReadFile(file)
+		content, err := textfile.Read(file, maxFileSize)
 		if err != nil {
 			return "", err
 		}

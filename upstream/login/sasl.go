@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
+
+	"tiergate/internal/parse"
 )
 
 // Mechanism is a SASL mechanism, by the name that brokers have for it.
@@ -33,6 +35,14 @@ const (
 	OAuthBearer Mechanism = "OAUTHBEARER"
 	AWSMSKIAM   Mechanism = "AWS_MSK_IAM"
 )
+
+// mechanismOf returns the mechanism that a name stands for, or else that name.
+func mechanismOf(name string) Mechanism {
+	if m, ok := parse.Option(name, Plain, ScramSHA256, ScramSHA512, OAuthBearer, AWSMSKIAM, kerberos); ok {
+		return m
+	}
+	return Mechanism(name)
+}
 
 const (
 	// tokenTimeout bounds one request for a token or for credentials.
@@ -59,6 +69,9 @@ type SASL struct {
 	Scopes        []string
 	// Extensions are sent next to the token (KIP-342).
 	Extensions map[string]string
+	// DelegationToken says that Username and Password are the id and the HMAC of a delegation token
+	// (KIP-48), for SCRAM.
+	DelegationToken bool
 }
 
 // String names who authenticates, for messages: `user "alice" (PLAIN)`.
@@ -66,6 +79,8 @@ func (s *SASL) String() string {
 	switch {
 	case s.Username == "":
 		return string(s.Mechanism)
+	case s.DelegationToken:
+		return fmt.Sprintf("delegation token %q (%s)", s.Username, s.Mechanism)
 	case s.Mechanism == OAuthBearer:
 		return fmt.Sprintf("client id %q (%s)", s.Username, s.Mechanism)
 	}
@@ -83,7 +98,7 @@ func (s *SASL) Authenticator() (sasl.Mechanism, error) {
 	case ScramSHA256, ScramSHA512:
 		auth := func(context.Context) (scram.Auth, error) {
 			password, err := s.password()
-			return scram.Auth{User: s.Username, Pass: password}, err
+			return scram.Auth{User: s.Username, Pass: password, IsToken: s.DelegationToken}, err
 		}
 		if s.Mechanism == ScramSHA256 {
 			return scram.Sha256(auth), nil

@@ -4,6 +4,7 @@
 package login
 
 import (
+	"cmp"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -48,7 +49,7 @@ func TestTokenEndpointErrors(t *testing.T) {
 	} {
 		idp := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_ = r.ParseForm()
-			basic = first(r.Header.Get("Authorization"), basic)
+			basic = cmp.Or(r.Header.Get("Authorization"), basic)
 			w.Header().Set("Content-Type", c.kind)
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body(r))
