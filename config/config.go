@@ -31,6 +31,10 @@ type Config struct {
 	Limits   Limits         `yaml:"limits"`
 	Log      Log            `yaml:"log"`
 	Admin    Admin          `yaml:"admin"`
+
+	notes []string
+	// spellings are the values with variables as the file has them, by path.
+	spellings map[string]string
 }
 
 // All returns every cluster, in the order of the file. A file with one cluster at the top
@@ -279,6 +283,11 @@ func (d Duration) String() string { return time.Duration(d).String() }
 
 // Size is a number of bytes, written plain or with KiB, MiB or GiB.
 type Size int64
+
+var sizeUnits = [...]struct {
+	suffix string
+	bytes  Size
+}{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
 // String returns the size with the largest unit that divides it.
 func (s Size) String() string {

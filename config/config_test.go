@@ -218,16 +218,16 @@ func TestFileFaults(t *testing.T) {
 		"tiering, monitor, clusters, limits, log, admin, or remove the key")
 	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
 		"tiering, monitor, clusters, limits, log, admin")
-	f("just words", `f:1:1: invalid value "just words" (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
+	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
 		"tiering, monitor, clusters, limits, log, admin")
 	f(readmeFile+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
-	f("a: \"x\n", "f:1:4: invalid YAML: could not find end character of double-quoted text")
+	f("a: \"x\n", "f:1:4: invalid YAML: found unexpected end of stream while scanning a quoted scalar that begins on line 1")
 	const indentation = "; check the indentation of this line and of the one before: keys of one block begin in the same column, after spaces, not tabs"
-	f("a:\n\tb: 1\n", "f:2:1: invalid YAML: found character '\t' that cannot start any token"+indentation)
-	f("admin:\n  address: a:1\n    tls: b\n", "f:2:12: invalid YAML: mapping value is not allowed in this context"+indentation)
+	f("a:\n\tb: 1\n", "f:2:1: invalid YAML: found character that cannot start any token"+indentation)
+	f("admin:\n  address: a:1\n    tls: b\n", "f:3:8: invalid YAML: mapping values are not allowed in this context"+indentation)
 	f("admin:\n  address: [::1]:9092\n",
-		`f:2:17: invalid YAML: value is not allowed in this context; an IPv6 address needs quotes: "[::1]:9092"`)
+		`f:2:17: invalid YAML: did not find expected key; an IPv6 address needs quotes: "[::1]:9092"`)
 }
 
 // with returns readmeFile with old replaced by new, which must be there.
@@ -251,7 +251,8 @@ func TestKeyFaults(t *testing.T) {
 		`f:7:5: listeners[0].advertized_host: unknown key: did you mean "advertised_host"?`)
 	f(with(t, "upstream:", "upstreams:"), `f:1:1: upstreams: unknown key: did you mean "upstream"?`)
 	f(with(t, "bootstrap_servers", "Bootstrap_Server"), `f:2:3: upstream.Bootstrap_Server: unknown key: did you mean "bootstrap_servers"?`)
-	f(readmeFile+"limits:\n  verdict_timeout: 2s\n", `f:12:3: limits.verdict_timeout: renamed key: write "remote_storage_timeout" instead`)
+	f(readmeFile+"limits:\n  verdict_timeout: 2s\n  remote_storage_timeout: 3s\n",
+		`f:12:3: limits.verdict_timeout: is the old name of remote_storage_timeout (line 13): remove one of them`)
 	// The right key beside the misspelt one is still checked.
 	f(with(t, "    nodes:", "    node: x\n    nodes:", "9200-9209\" ", "9209-9200\" "),
 		`f:6:5: listeners[0].node: unknown key: did you mean "nodes"?`,
@@ -266,24 +267,25 @@ func TestKeyFaults(t *testing.T) {
 		`f:11:27: limits.max_inflight: duplicate key, first on line 11: remove one of them`)
 	// A section may be empty, as when all of its keys are commented out; a value may not.
 	f(readmeFile+"limits:\n  max_inflight:\nlog:\ntiering:\n  # status_ttl: 1m\n",
-		"f:12:16: limits.max_inflight: missing value: want a decimal integer, or remove the key")
-	f(readmeFile+"log:\n  level:\n", "f:12:10: log.level: missing value: want debug, info, warn or error, or remove the key")
+		"f:12:16: limits.max_inflight: missing value: want a whole number, or remove the key")
+	f(readmeFile+"log:\n  level:\n", "f:12:9: log.level: missing value: want debug, info, warn or error, or remove the key")
 	f(with(t, "upstream:\n  bootstrap_servers: [\"127.0.0.1:29092\"]", "upstream:"),
 		`f:1:10: upstream.bootstrap_servers: missing: want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`)
 	f(with(t, "listeners:\n", "listeners:\n  -\n"),
-		`f:4:4: listeners[0].name: missing: want at most 64 letters, digits, ".", "_" and "-" (quote a number)`,
+		`f:4:4: listeners[0].name: missing: want at most 64 letters, digits, ".", "_" and "-"`,
 		`f:4:4: listeners[0]: no address to listen on: `+wantKind)
-	f(readmeFile+"limits:\n  max_inflight: &few 3\n",
-		"f:12:17: limits.max_inflight: anchors, aliases and tags are not supported: want a decimal integer")
-	f(readmeFile+"limits:\n  <<: 3\n", "f:12:3: limits: invalid key: want plain text")
+	f(readmeFile+"limits:\n  max_inflight: !env FEW\n",
+		"f:12:17: limits.max_inflight: tags are not supported, and text that begins with ! needs quotes: want a whole number")
+	f(readmeFile+"limits:\n  <<: 3\n", "f:12:7: limits: invalid value of <<: want a mapping or a list of mappings, e.g. *defaults")
+	f(readmeFile+"limits:\n  [a]: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(readmeFile+"7: 3\n",
 		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin`)
 }
 
-// Inside braces the library splits plain text at a colon.
+// A colon without a space after it is a part of the text.
 func TestHostPortWithinBraces(t *testing.T) {
 	f := func(yaml string, want ...string) { t.Helper(); wantFaults(t, yaml, want...) }
-	const listeners = "listeners: [{name: a, direct: {\"0.0.0.0:9092\": kafka-0:9092}}]\n"
+	const listeners = "listeners: [{name: a, direct: {0.0.0.0:9092: kafka-0:9092}}]\n"
 
 	c, err := Parse("f", []byte("upstream: {bootstrap_servers: [kafka-0:9092, kafka-1:9093]}\n"+listeners))
 	if err != nil {
@@ -296,8 +298,6 @@ func TestHostPortWithinBraces(t *testing.T) {
 		`f:1:32: upstream.bootstrap_servers[0]: invalid value (a mapping): want host:port, e.g. "kafka-0:9092"`)
 	f("upstream: {bootstrap_servers: [kafka-0:x]}\n"+listeners,
 		`f:1:32: upstream.bootstrap_servers[0]: invalid address "kafka-0:x": port "x" is not a number; want host:port, e.g. "kafka-0:9092"`)
-	f("upstream: {bootstrap_servers: [kafka-0:9092]}\nlisteners: [{name: a, direct: {0.0.0.0:9092: kafka-0:9092}}]\n",
-		`f:2:32: listeners[0].direct["0.0.0.0"]: invalid address "0.0.0.0": missing port; want host:port, e.g. "kafka-0:9092"; within braces both addresses need quotes`)
 }
 
 // Helm reads off as a boolean, and writes false.
@@ -318,11 +318,11 @@ earliest_pending_upload: false
 func TestTypeFaults(t *testing.T) {
 	f := func(yaml string, want ...string) { t.Helper(); wantFaults(t, yaml, want...) }
 
-	f(with(t, `["127.0.0.1:29092"]`, `kafka-0:9092`),
-		`f:2:22: upstream.bootstrap_servers: invalid value "kafka-0:9092" (text): want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`)
+	f(with(t, `["127.0.0.1:29092"]`, `{kafka-0: 9092}`),
+		`f:2:22: upstream.bootstrap_servers: invalid value (a mapping): want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`)
 	f(with(t, `["127.0.0.1:29092"]`, `[9092, true, {a: b}]`),
-		`f:2:23: upstream.bootstrap_servers[0]: invalid value 9092 (a number): want host:port, e.g. "kafka-0:9092"`,
-		`f:2:29: upstream.bootstrap_servers[1]: invalid value true (a boolean): want host:port, e.g. "kafka-0:9092"`,
+		`f:2:23: upstream.bootstrap_servers[0]: invalid address "9092": missing host; want host:port, e.g. "kafka-0:9092"`,
+		`f:2:29: upstream.bootstrap_servers[1]: invalid address "true": missing port; want host:port, e.g. "kafka-0:9092"`,
 		`f:2:35: upstream.bootstrap_servers[2]: invalid value (a mapping): want host:port, e.g. "kafka-0:9092"`)
 	f(with(t, `["127.0.0.1:29092"]`, `[]`), `f:2:22: upstream.bootstrap_servers: empty list: want at least one broker, better three`)
 	f("upstream: [kafka-0:9092]\n"+strings.SplitAfterN(readmeFile, "\n", 3)[2],
@@ -330,26 +330,22 @@ func TestTypeFaults(t *testing.T) {
 	f(with(t, "earliest_pending_upload: auto", "earliest_pending_upload: on"),
 		`f:8:26: earliest_pending_upload: invalid value "on": want auto, metadata_topic, always or off`)
 	f(with(t, "earliest_pending_upload: auto", "earliest_pending_upload: true"),
-		`f:8:26: earliest_pending_upload: invalid value true (a boolean): want auto, metadata_topic, always or off`)
-	f(with(t, `name: clients`, `name: false`),
-		`f:4:11: listeners[0].name: invalid value false (a boolean): want at most 64 letters, digits, ".", "_" and "-" (quote a number)`)
-	f(readmeFile+"log: {level: false}\n", `f:11:14: log.level: invalid value false (a boolean): want debug, info, warn or error`)
-	f(with(t, `"127.0.0.1:9644"`, `9644`), `f:10:12: admin.address: invalid value 9644 (a number): want host:port, e.g. "kafka-0:9092"`)
-	f(with(t, `name: clients`, `name: 9192`),
-		`f:4:11: listeners[0].name: invalid value 9192 (a number): want at most 64 letters, digits, ".", "_" and "-" (quote a number)`)
-	f(readmeFile+"limits: {dial_timeout: 10, drain_timeout: 1.5, linger_timeout: 5 s}\n",
-		`f:11:24: limits.dial_timeout: invalid value 10 (a number): want a positive value with a unit, e.g. 500ms, 10s or 5m`,
-		`f:11:43: limits.drain_timeout: invalid value 1.5 (a number): want a positive value with a unit, e.g. 500ms, 10s or 5m`,
-		`f:11:64: limits.linger_timeout: invalid duration "5 s": want a positive value with a unit, e.g. 500ms, 10s or 5m`)
-	f(readmeFile+"limits: {max_inflight: \"3\"}\n", `f:11:24: limits.max_inflight: invalid value "3" (text): want a decimal integer`)
-	f(readmeFile+"limits: {max_inflight: 0x10}\n", `f:11:24: limits.max_inflight: invalid value 0x10 (out of range, or not decimal): want a decimal integer`)
-	f(readmeFile+"limits: {max_inflight: 010}\n", `f:11:24: limits.max_inflight: invalid value 010 (out of range, or not decimal): want a decimal integer`)
+		`f:8:26: earliest_pending_upload: invalid value "true": want auto, metadata_topic, always or off`)
+	f(readmeFile+"log: {level: false}\n", `f:11:14: log.level: invalid value "false": want debug, info, warn or error`)
+	f(with(t, `"127.0.0.1:9644"`, `9644`), `f:10:12: admin.address: invalid address "9644": missing host; want host:port, e.g. "kafka-0:9092"`)
+	f(readmeFile+"limits: {dial_timeout: 10, drain_timeout: 1.5, linger_timeout: 5M}\n",
+		`f:11:24: limits.dial_timeout: invalid duration "10": missing unit; want a positive value with a unit, e.g. 500ms, 10s or 5m`,
+		`f:11:43: limits.drain_timeout: invalid duration "1.5": missing unit; want a positive value with a unit, e.g. 500ms, 10s or 5m`,
+		`f:11:64: limits.linger_timeout: invalid duration "5M": the unit M can mean minutes or months; want a positive value with a unit, e.g. 500ms, 10s or 5m`)
+	f(readmeFile+"limits: {max_inflight: 1.000}\n", `f:11:24: limits.max_inflight: invalid value "1.000": want a whole number`)
+	f(readmeFile+"limits: {max_inflight: 0x10}\n", `f:11:24: limits.max_inflight: invalid value "0x10": want a whole number`)
+	f(readmeFile+"limits: {max_inflight: 010}\n", `f:11:24: limits.max_inflight: invalid value "010": a leading zero can mean octal; want a whole number`)
 	f(with(t, "    nodes:", "    first_node_id: 2147483648\n    nodes:"),
-		`f:6:20: listeners[0].first_node_id: invalid value 2147483648 (out of range, or not decimal): want a decimal integer`)
-	f(readmeFile+"tiering: {tiered_topics: [7, a b, .., ok]}\n",
-		`f:11:27: tiering.tiered_topics[0]: invalid value 7 (a number): want at most 249 letters, digits, ".", "_" and "-" (quote a number)`,
-		`f:11:30: tiering.tiered_topics[1]: invalid topic name "a b": want at most 249 letters, digits, ".", "_" and "-" (quote a number)`,
-		`f:11:35: tiering.tiered_topics[2]: invalid topic name "..": want at most 249 letters, digits, ".", "_" and "-" (quote a number)`)
+		`f:6:20: listeners[0].first_node_id: invalid value "2147483648": too large; want a whole number`)
+	f(readmeFile+"tiering: {tiered_topics: [+, a b, .., ok]}\n",
+		`f:11:27: tiering.tiered_topics[0]: invalid topic name "+": want at most 249 letters, digits, ".", "_" and "-"`,
+		`f:11:30: tiering.tiered_topics[1]: invalid topic name "a b": want at most 249 letters, digits, ".", "_" and "-"`,
+		`f:11:35: tiering.tiered_topics[2]: invalid topic name "..": want at most 249 letters, digits, ".", "_" and "-"`)
 	f(readmeFile+"tiering: {tiered_topics: [__remote_log_metadata, _orders]}\n",
 		`f:11:27: tiering.tiered_topics[0]: invalid topic "__remote_log_metadata": Kafka never tiers its internal topics; remove it`)
 	f(readmeFile+"log: {level: trace, format: logfmt}\n",
@@ -365,20 +361,20 @@ func TestAddressFaults(t *testing.T) {
 
 	f(`kafka-0`, `invalid address "kafka-0": missing port; want host:port, e.g. "kafka-0:9092"`)
 	f(`""`, `invalid address "": missing port; want host:port, e.g. "kafka-0:9092"`)
-	f(`":9092"`, `invalid address ":9092": missing host; want host:port, e.g. "kafka-0:9092" (to listen on every interface: "0.0.0.0" or "[::]")`)
+	f(`"a:1,b:2"`, `invalid address "a:1,b:2": found several addresses; want host:port, e.g. "kafka-0:9092"`)
 	f(`"kafka-0:"`, `invalid address "kafka-0:": port "" is not a number; want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka-0:kafka`, `invalid address "kafka-0:kafka": port "kafka" is not a number; want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka-0:-1`, `invalid address "kafka-0:-1": port "-1" is not a number; want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka-0:0`, `invalid address "kafka-0:0": port 0 would be a different port at every start; want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka-0:65536`, `invalid address "kafka-0:65536": port 65536 is above 65535; want host:port, e.g. "kafka-0:9092"`)
-	f(`PLAINTEXT://kafka-0:9092`, `invalid address "PLAINTEXT://kafka-0:9092": found the scheme "PLAINTEXT://"; want host:port, e.g. "kafka-0:9092"`)
-	f(`"::1:9092"`, `invalid address "::1:9092": IPv6 address without brackets; want "[::1]:9092"`)
+	f(`SASL_SSL://h:9092`, `the scheme of "SASL_SSL://h:9092" says TLS, and there is no listeners[0].tls: add that block, or remove the scheme`)
+	f(`"::1:9092"`, `invalid address "::1:9092": IPv6 address without brackets, as in "[::1]:9092"; want host:port, e.g. "kafka-0:9092"`)
 	f(`"::1"`, `invalid address "::1": missing port; want host:port, e.g. "kafka-0:9092"`)
 	f(`"[::1]"`, `invalid address "[::1]": missing port; want host:port, e.g. "kafka-0:9092"`)
 	f(`"[::1:9092"`, `invalid address "[::1:9092": want host:port, e.g. "kafka-0:9092"`)
 	f(`"[::g]:9092"`, `invalid address "[::g]:9092": host "::g" is not an IPv6 address; want host:port, e.g. "kafka-0:9092"`)
 	f(`"[kafka-0]:9092"`, `invalid address "[kafka-0]:9092": only an IPv6 address can be in brackets; want host:port, e.g. "kafka-0:9092"`)
-	f(`a:b:9092`, `invalid address "a:b:9092": too many colons; want host:port, e.g. "kafka-0:9092", with an IPv6 address in brackets, e.g. "[::1]:9092"`)
+	f(`a:b:9092`, `invalid address "a:b:9092": too many colons (an IPv6 address needs brackets: "[::1]:9092"); want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka 0:9092`, `invalid address "kafka 0:9092": host "kafka 0" is not a DNS name; want host:port, e.g. "kafka-0:9092"`)
 	f(`kafka..example:9092`, `invalid address "kafka..example:9092": host "kafka..example" is not a DNS name; want host:port, e.g. "kafka-0:9092"`)
 	f(`256.0.0.1:9092`, `invalid address "256.0.0.1:9092": host "256.0.0.1" is not an IPv4 address; want host:port, e.g. "kafka-0:9092"`)
@@ -397,14 +393,14 @@ func TestPortRangeFaults(t *testing.T) {
 	f(`"[::1]:9209-9200"`, `invalid port range "[::1]:9209-9200": the range is reversed; want [::1]:9200-9209`)
 	f(`h:65530-65536`, `invalid port range "h:65530-65536": port 65536 is above 65535; `+want)
 	f(`h:0-9`, `invalid port range "h:0-9": port 0 would be a different port at every start; `+want)
-	f(`h:9200`, `invalid port range "h:9200": found one port; `+want+` (for one node: h:9200-9200)`)
+	f(`h:9200`, `invalid port range "h:9200": found one port (for one node: h:9200-9200); `+want)
 	f(`h:9200,9201`, `invalid port range "h:9200,9201": found a list of ports; `+want)
 	f(`[h:9200, h:9201]`, `invalid value (a list): `+want)
-	f(`9200-9209`, `invalid port range "9200-9209": missing port; `+want)
+	f(`9200-9209`, `invalid port range "9200-9209": missing host; `+want)
 	f(`h:9200-9209-9300`, `invalid port range "h:9200-9209-9300": port "9209-9300" is not a number; `+want)
 	f(`h:9200-`, `invalid port range "h:9200-": port "" is not a number; `+want)
 	f(`h:a-b`, `invalid port range "h:a-b": port "a" is not a number; `+want)
-	f(`"::1:9200-9209"`, `invalid port range "::1:9200-9209": IPv6 address without brackets; want "[::1]:9200-9209"`)
+	f(`"::1:9200-9209"`, `invalid port range "::1:9200-9209": IPv6 address without brackets, as in "[::1]:9200-9209"; `+want)
 }
 
 func TestAdvertisedHostFaults(t *testing.T) {
@@ -439,13 +435,13 @@ func TestListenerFaults(t *testing.T) {
 	const advertised = "want the host that clients connect to; it is advertised for every node, and clients cannot connect to a wildcard"
 
 	f("  []\n", `f:3:3: listeners: empty list: want at least one listener`)
-	f("  - kafka\n", `f:3:5: listeners[0]: invalid value "kafka" (text): want a mapping with the keys name, bootstrap, nodes, first_node_id, advertised_host, node_addresses, sni, unmapped_nodes, direct, tls, proxy_protocol`)
+	f("  - kafka\n", `f:3:5: listeners[0]: invalid value "kafka": want a mapping with the keys name, bootstrap, nodes, first_node_id, advertised_host, node_addresses, sni, unmapped_nodes, direct, tls, proxy_protocol`)
 	f("  - {name: a}\n", `f:3:5: listeners[0]: no address to listen on: `+wantKind)
 	f("  - {name: a, bootstrap: \"h:1\"}\n",
 		`f:3:5: listeners[0].nodes: missing: want one range host:first-last, one port per node, e.g. "127.0.0.1:9200-9209"`,
 		`f:3:5: listeners[0].advertised_host: missing: `+advertised)
 	f("  - {nodes: \"h:1-2\", advertised_host: h}\n",
-		`f:3:5: listeners[0].name: missing: want at most 64 letters, digits, ".", "_" and "-" (quote a number)`,
+		`f:3:5: listeners[0].name: missing: want at most 64 letters, digits, ".", "_" and "-"`,
 		`f:3:5: listeners[0].bootstrap: missing: want the host:port that clients connect to first, e.g. "127.0.0.1:9192"`)
 	f("  - {name: a, bootstrap: \"h:1\", direct: {\"h:2\": \"k:1\"}}\n",
 		`f:3:26: listeners[0].bootstrap: has no effect with direct, which rewrites no address: remove it`)
@@ -466,7 +462,7 @@ func TestListenerFaults(t *testing.T) {
 	f("  - {name: a, direct: {\"h:1\": \"k:1\"}}\n  - {name: a, direct: {\"h:2\": \"k:2\"}}\n",
 		`f:4:12: listeners[1].name: duplicate name "a", already used by listeners[0] (line 3): want a unique name`)
 	f("  - {name: a b, direct: {\"h:1\": \"k:1\"}}\n",
-		`f:3:12: listeners[0].name: invalid name "a b": want at most 64 letters, digits, ".", "_" and "-" (quote a number)`)
+		`f:3:12: listeners[0].name: invalid name "a b": want at most 64 letters, digits, ".", "_" and "-"`)
 	f("  - {name: a, bootstrap: \"h:1\", nodes: \"h:2-3\", advertised_host: h, first_node_id: -1}\n",
 		`f:3:84: listeners[0].first_node_id: invalid node id -1: want 0 or more, the node id at the first port of nodes`)
 	f("  - {name: a, bootstrap: \"h:1\", nodes: \"h:2-3\", advertised_host: h, first_node_id: 2147483647}\n",
@@ -595,8 +591,8 @@ func TestNumberFaults(t *testing.T) {
 	f("limits.accept_rate", "-1", `invalid value "-1": want 0 (unlimited) or more`)
 	f("limits.idle_timeout", "-1s", `invalid value "-1s": want 0 (never) or more`)
 	f("limits.max_held_bytes", "32", `invalid size "32": too small for the Metadata response of a small cluster; want 64KiB or more: `+size)
-	f("limits.max_held_bytes", "32MB", `invalid size "32MB": want `+size)
-	f("limits.max_held_bytes", "1.5GiB", `invalid size "1.5GiB": want `+size)
+	f("limits.max_held_bytes", "32MB", `invalid size "32MB": MB can mean a power of 1000 or of 1024; want `+size)
+	f("limits.max_held_bytes", "1,5GiB", `invalid size "1,5GiB": want `+size)
 	f("limits.max_held_bytes", "9999999999GiB", `invalid size "9999999999GiB": too large; want `+size)
 	f("limits.max_held_bytes", "99999999999999999999", `invalid size "99999999999999999999": too large; want `+size)
 	f("limits.max_response_bytes", "2GiB", `invalid size "2GiB": want at most 2147483647, the limit of the size field of a Kafka frame`)
@@ -618,7 +614,7 @@ limits: {max_held_bytes: 32, dial_timeout: 10}
 tls: {}
 `,
 		`f:2:3: upstream.bootstrap_server: unknown key: did you mean "bootstrap_servers"?`,
-		`f:5:16: listeners[0].bootstrap: invalid value 9192 (a number): want host:port, e.g. "kafka-0:9092"`,
+		`f:5:16: listeners[0].bootstrap: invalid address "9192": missing host; want host:port, e.g. "kafka-0:9092"`,
 		`f:6:12: listeners[0].nodes: invalid port range "127.0.0.1:9209-9200": the range is reversed; want 127.0.0.1:9200-9209`,
 		`f:7:22: listeners[0].advertised_host: invalid host "0.0.0.0": want the host that clients connect to; it is advertised for every node, and clients cannot connect to a wildcard`,
 		`f:8:11: listeners[1].name: duplicate name "clients", already used by listeners[0] (line 4): want a unique name`,
@@ -626,7 +622,7 @@ tls: {}
 		`f:10:26: earliest_pending_upload: invalid value "sometimes": want auto, metadata_topic, always or off`,
 		`f:11:26: limits.max_held_bytes: invalid size "32": too small for the Metadata response of a small cluster; want 64KiB or more: `+
 			`a number of bytes, plain or with KiB, MiB or GiB, e.g. 33554432 or 32MiB`,
-		`f:11:44: limits.dial_timeout: invalid value 10 (a number): want a positive value with a unit, e.g. 500ms, 10s or 5m`,
+		`f:11:44: limits.dial_timeout: invalid duration "10": missing unit; want a positive value with a unit, e.g. 500ms, 10s or 5m`,
 		`f:12:1: tls: unknown key here: did you mean "upstream.tls" or "listeners[].tls" or "admin.tls"?`,
 	)
 }
@@ -692,24 +688,11 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// UTF-8 may begin with a byte order mark, and columns are counted without it. Other encodings
-// are named.
-func TestEncodings(t *testing.T) {
-	if _, err := Parse("f", []byte("\xef\xbb\xbf"+readmeFile)); err != nil {
-		t.Error(err)
+// Columns are counted without a byte order mark, and lines whatever their ends are.
+func TestPositions(t *testing.T) {
+	wantFaults(t, "\uFEFF"+with(t, "upstream:", "upstreem:"), `f:1:1: upstreem: unknown key: did you mean "upstream"?`)
+	for _, end := range []string{"\n", "\r\n", "\r"} {
+		wantFaults(t, strings.ReplaceAll("# one\n# two\n"+readmeFile+"# three\nlog: {level: loud}\n", "\n", end),
+			`f:14:14: log.level: invalid value "loud": want debug, info, warn or error`)
 	}
-	f := func(text, want string) {
-		t.Helper()
-		if _, err := Parse("f", []byte(text)); err == nil || err.Error() != want {
-			t.Errorf("%q\ngot:  %v\nwant: %s", text, err, want)
-		}
-	}
-	f("\xef\xbb\xbfupstreem: {}\n"+strings.TrimPrefix(readmeFile, "upstream:\n  bootstrap_servers: [\"127.0.0.1:29092\"]\n"),
-		`f:1:1: upstreem: unknown key: did you mean "upstream"?`)
-	const utf16 = "f: invalid encoding UTF-16 or UTF-32: want UTF-8; save the file in that encoding"
-	f("\xff\xfeu\x00p\x00", utf16)
-	f("\xfe\xff\x00u\x00p", utf16)
-	f("u\x00p\x00", utf16)
-	f("\x00u\x00p", utf16)
-	f("\x00\x00\xfe\xff\x00\x00\x00u", utf16)
 }

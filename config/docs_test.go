@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,6 +53,15 @@ func defaultOf(t *testing.T, key string) string {
 	return "`" + fmt.Sprint(v.Interface()) + "`"
 }
 
+// keysWithRows returns all keys, but the passwords only of the first tls block: the others have the same.
+func keysWithRows() []string {
+	passwords := strictyaml.Names(strictyaml.FieldsOf(reflect.TypeFor[TLSPasswords]()))
+	return slices.DeleteFunc(Keys(), func(key string) bool {
+		block, name, _ := strings.Cut(key, ".tls.")
+		return block != "upstream" && slices.Contains(passwords, name)
+	})
+}
+
 // Every key has one row in docs/configuration.md, with its default and a reason, and no
 // row is of a key that is no more.
 func TestDocumentationHasEveryKey(t *testing.T) {
@@ -73,10 +83,11 @@ func TestDocumentationHasEveryKey(t *testing.T) {
 		rows[key] = cells
 		order = append(order, key)
 	}
-	if got, want := strings.Join(order, "\n"), strings.Join(Keys(), "\n"); got != want {
+	keys := keysWithRows()
+	if got, want := strings.Join(order, "\n"), strings.Join(keys, "\n"); got != want {
 		t.Errorf("rows:\n%s\nwant those of the types:\n%s", got, want)
 	}
-	for _, key := range Keys() {
+	for _, key := range keys {
 		cells := rows[key]
 		if len(cells) != 4 {
 			t.Errorf("%s: row %q has %d cells, want key, form, default, reason", key, cells, len(cells))

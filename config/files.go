@@ -5,16 +5,17 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"strings"
-	"syscall"
+	"slices"
+
+	"tiergate/internal/textfile"
+	"tiergate/internal/tlsfile"
 )
 
 // FileFault is an error in a file that the configuration names.
@@ -27,100 +28,130 @@ type FileFault struct {
 // Error is the name and the problem.
 func (e *FileFault) Error() string { return fmt.Sprintf("%q %s", e.File, e.Problem) }
 
-// maxFileBytes bounds a file of certificates: the system's own bundles have 250 KB.
-const maxFileBytes = 16 << 20
-
 // ReadFile reads a file that the configuration names. It removes a byte order mark. The error
 // is a *FileFault. Anything but a regular file is rejected: opening or reading a FIFO would
 // wait for its writer. Safe for any goroutine.
 func ReadFile(name File) ([]byte, error) {
-	text, err := readRegular(string(name))
-	if err != nil {
-		var path *fs.PathError
-		if errors.As(err, &path) {
-			err = path.Err // the name is there already
-		}
-		return nil, &FileFault{name, "cannot be read: " + err.Error()}
+	content, err := textfile.ReadRegular(string(name), tlsfile.MaxSize)
+	if large, ok := errors.AsType[*textfile.TooLargeError](err); ok {
+		return nil, &FileFault{name, large.Error()}
 	}
-	if len(text) > maxFileBytes {
-		return nil, &FileFault{name, "is larger than 16 MiB"}
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, &FileFault{name, "cannot be read: " + path.Err.Error()}
 	}
-	return bytes.TrimPrefix(text, utf8BOM), nil
+	return content, err
 }
 
-func readRegular(name string) ([]byte, error) {
-	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // does not wait for the writer of a FIFO
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	switch stat, err := f.Stat(); {
-	case err != nil:
-		return nil, err
-	case stat.IsDir():
-		return nil, errors.New("is a directory")
-	case !stat.Mode().IsRegular():
-		return nil, errors.New("is a pipe, a socket or a device; want a regular file")
-	}
-	return io.ReadAll(io.LimitReader(f, maxFileBytes+1))
-}
-
-// ReadKeyPair reads a certificate, with its intermediates, and its key. The errors are
-// *FileFault. Safe for any goroutine.
-func ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
-	certs, err := ReadFile(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	if _, err := certificates(certFile, certs); err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := ReadFile(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	if problem := keyProblem(key); problem != "" {
-		return tls.Certificate{}, &FileFault{keyFile, problem}
-	}
-	pair, err := tls.X509KeyPair(certs, key)
-	switch {
-	case err == nil:
-		return pair, nil
-	case strings.Contains(err.Error(), "does not match"):
-		return tls.Certificate{}, &FileFault{keyFile, fmt.Sprintf("is not the key of the certificate in %q; want the matching key", certFile)}
-	default:
-		return tls.Certificate{}, &FileFault{keyFile, "contains an invalid key: " + strings.TrimPrefix(err.Error(), "tls: ")}
-	}
-}
-
-// keyProblem returns why a file cannot be a key, or "".
-func keyProblem(text []byte) string {
-	var kinds []string
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return "contains a key with a passphrase; want one without (openssl pkey -in OLD -out NEW)"
-		}
-		if strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			return ""
-		}
-		kinds = append(kinds, block.Type)
-	}
-	if len(kinds) == 0 {
-		return "is not a PEM file; want one that begins with -----BEGIN PRIVATE KEY-----"
-	}
-	return fmt.Sprintf("contains only %s; want a PRIVATE KEY block", strings.Join(kinds, ", "))
-}
-
-// ReadCAs reads the certificates of authorities. The errors are *FileFault. Safe for any
-// goroutine.
-func ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
+// readSecret returns the content of a file without one line end at its end.
+func readSecret(file File) (string, error) {
 	text, err := ReadFile(file)
 	if err != nil {
+		return "", err
+	}
+	text = bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
+	if len(text) == 0 {
+		return "", &FileFault{file, "is empty"}
+	}
+	return string(text), nil
+}
+
+// password is the two keys that can give a password: NAME_file and NAME_env.
+type password struct {
+	name string
+	file *File
+	env  EnvName
+}
+
+// read returns "" if neither key is set. Its errors do not quote env, which can be the password
+// itself by mistake.
+func (p password) read() (string, error) {
+	if p.env == "" && *p.file == "" {
+		return "", nil
+	}
+	if p.env == "" {
+		return readSecret(*p.file)
+	}
+	text, ok := os.LookupEnv(string(p.env))
+	switch {
+	case !ok:
+		return "", fmt.Errorf("the environment variable that %s_env names is not set", p.name)
+	case text == "":
+		return "", fmt.Errorf("the environment variable that %s_env names is empty", p.name)
+	}
+	return text, nil
+}
+
+// forTLS returns the password for a file of a tls block.
+func (p password) forTLS() (tlsfile.Password, error) {
+	text, err := p.read()
+	if fault, ok := errors.AsType[*FileFault](err); ok {
+		err = fmt.Errorf("the file that %s_file names %s", p.name, fault.Problem)
+	}
+	return tlsfile.Password{Text: text, Setting: fmt.Sprintf("%[1]s_file or %[1]s_env", p.name)}, err
+}
+
+// TLSPasswords open the files of a tls block. Each is in a file or in an environment variable. The
+// methods read them at each call, and are safe for any goroutine.
+type TLSPasswords struct {
+	// The password of the key store in cert_file. It is also the default of the key's password.
+	KeystorePasswordFile File    `yaml:"keystore_password_file"`
+	KeystorePasswordEnv  EnvName `yaml:"keystore_password_env"`
+	// The password of an encrypted key. It is also the default of the key store's password.
+	KeyPasswordFile File    `yaml:"key_password_file"`
+	KeyPasswordEnv  EnvName `yaml:"key_password_env"`
+	// The password of the trust store in ca_file or client_ca_file.
+	TruststorePasswordFile File    `yaml:"truststore_password_file"`
+	TruststorePasswordEnv  EnvName `yaml:"truststore_password_env"`
+}
+
+func (p *TLSPasswords) keystore() password {
+	return password{"keystore_password", &p.KeystorePasswordFile, p.KeystorePasswordEnv}
+}
+
+func (p *TLSPasswords) key() password {
+	return password{"key_password", &p.KeyPasswordFile, p.KeyPasswordEnv}
+}
+
+func (p *TLSPasswords) truststore() password {
+	return password{"truststore_password", &p.TruststorePasswordFile, p.TruststorePasswordEnv}
+}
+
+// PasswordFiles returns the files of passwords that are set.
+func (p *TLSPasswords) PasswordFiles() []File {
+	return slices.DeleteFunc([]File{p.KeystorePasswordFile, p.KeyPasswordFile, p.TruststorePasswordFile}, func(f File) bool { return f == "" })
+}
+
+// ReadKeyPair reads a certificate, with its intermediates, and its key. Without keyFile, the key is in
+// certFile. An error in one of the two is a *FileFault.
+func (p *TLSPasswords) ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
+	pair, err := p.keyPair(certFile, keyFile)
+	return pair, asFileFault(err)
+}
+
+func (p *TLSPasswords) keyPair(certFile, keyFile File) (tls.Certificate, error) {
+	cert, certErr := readTLSFile(certFile)
+	key, keyErr := cert, error(nil)
+	if keyFile != "" && keyFile != certFile {
+		key, keyErr = readTLSFile(keyFile)
+	}
+	ofStore, storeErr := p.keystore().forTLS()
+	ofKey, passwordErr := p.key().forTLS()
+	if err := cmp.Or(certErr, keyErr, storeErr, passwordErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tlsfile.KeyPair(cert, key, ofStore, ofKey)
+}
+
+// ReadCAs reads the certificates of authorities. An error in the file is a *FileFault.
+func (p *TLSPasswords) ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
+	f, fileErr := readTLSFile(file)
+	ofStore, passwordErr := p.truststore().forTLS()
+	if err := cmp.Or(fileErr, passwordErr); err != nil {
 		return nil, nil, err
 	}
-	list, err := certificates(file, text)
+	list, err := tlsfile.Authorities(f, ofStore)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, asFileFault(err)
 	}
 	pool := x509.NewCertPool()
 	for _, c := range list {
@@ -129,34 +160,24 @@ func ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
 	return pool, list, nil
 }
 
-// certificates returns the certificates of a PEM file, at least one.
-func certificates(file File, text []byte) ([]*x509.Certificate, error) {
-	var list []*x509.Certificate
-	var kinds []string
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			kinds = append(kinds, block.Type)
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, &FileFault{file, fmt.Sprintf("contains an invalid certificate, number %d: %s",
-				len(list)+1, strings.TrimPrefix(err.Error(), "x509: "))}
-		}
-		list = append(list, c)
+// ReadKeyPair is TLSPasswords.ReadKeyPair for files without passwords.
+func ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
+	return new(TLSPasswords).ReadKeyPair(certFile, keyFile)
+}
+
+// ReadCAs is TLSPasswords.ReadCAs for a file without a password.
+func ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
+	return new(TLSPasswords).ReadCAs(file)
+}
+
+func readTLSFile(name File) (tlsfile.File, error) {
+	content, err := ReadFile(name)
+	return tlsfile.File{Name: string(name), Content: content}, err
+}
+
+func asFileFault(err error) error {
+	if of, ok := errors.AsType[*tlsfile.Error](err); ok {
+		return &FileFault{File(of.File), of.Problem.Error()}
 	}
-	// pem.Decode skips blocks that it cannot read, such as one that follows another without a line end.
-	blocks := bytes.Count(append([]byte("\n"), text...), []byte("\n-----BEGIN ")) + bytes.Count(text, []byte("----------BEGIN "))
-	switch {
-	case len(list)+len(kinds) < blocks:
-		return nil, &FileFault{file, fmt.Sprintf("is damaged or incomplete: only %d of its %d PEM blocks can be read", len(list)+len(kinds), blocks)}
-	case len(list) > 0:
-		return list, nil
-	case len(kinds) > 0:
-		return nil, &FileFault{file, fmt.Sprintf("contains only %s; want a CERTIFICATE block", strings.Join(kinds, ", "))}
-	case bytes.HasPrefix(text, []byte{0x30}):
-		return nil, &FileFault{file, "is a binary file (DER or PKCS #12); want PEM, which begins with -----BEGIN CERTIFICATE-----"}
-	default:
-		return nil, &FileFault{file, "is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----"}
-	}
+	return err
 }

@@ -6,10 +6,11 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"reflect"
 	"slices"
+	"strings"
 
-	"github.com/goccy/go-yaml/ast"
+	"tiergate/internal/parse"
+	"tiergate/internal/strictyaml"
 )
 
 // HostEntry gives one host name its addresses.
@@ -26,7 +27,8 @@ type Hosts []HostEntry
 // Lookup returns the addresses of a host name, in any case and with or without the dot
 // of the DNS root; nil when it is not among hosts. The caller must not change them.
 func (hosts Hosts) Lookup(name string) []netip.Addr {
-	i := slices.IndexFunc(hosts, func(h HostEntry) bool { return hostKey(h.Name) == hostKey(name) })
+	name = strings.TrimSuffix(name, ".")
+	i := slices.IndexFunc(hosts, func(h HostEntry) bool { return strings.EqualFold(strings.TrimSuffix(h.Name, "."), name) })
 	if i < 0 {
 		return nil
 	}
@@ -50,6 +52,7 @@ func (*IPAddress) wanted() string { return wantIPAddress }
 func (a IPAddress) String() string { return netip.Addr(a).String() }
 
 func (a *IPAddress) parse(text string) error {
+	text = strings.TrimSpace(text)
 	addr, err := netip.ParseAddr(text)
 	switch {
 	case err != nil:
@@ -62,43 +65,34 @@ func (a *IPAddress) parse(text string) error {
 }
 
 // hosts reads a mapping of host name to IP address, or to a list of them.
-func (d *decoder) hosts(path string, n ast.Node, into *Hosts) {
-	m, ok := n.(*ast.MappingNode)
-	if !ok || len(m.Values) == 0 {
-		d.Fault(path, "%s: want %s", describe(path, n), wantedOf(reflect.ValueOf(into).Elem()))
-		return
-	}
-	for _, e := range d.Entries(path, m, hostPath) {
+func (d *decoder) hosts(path string, entries []strictyaml.Entry) Hosts {
+	var hosts Hosts
+	names := map[string]string{}
+	for _, e := range entries {
 		key := hostPath(path, e.Key)
 		d.Places[key] = e.At
-		d.hostName(path, e.Key, *into)
+		d.hostName(key, e.Key, names)
 		h := HostEntry{Name: e.Key}
-		if list, isList := e.Value.(*ast.SequenceNode); isList && len(list.Values) > 0 {
-			d.value(key, e.Value, reflect.ValueOf(&h.Addresses).Elem())
-		} else {
-			h.Addresses = make([]IPAddress, 1)
-			d.value(key, e.Value, reflect.ValueOf(&h.Addresses[0]).Elem())
+		if d.Value(key, e.Value, &h.Addresses); len(h.Addresses) == 0 && !d.Faulty[key] {
+			d.Fault(key, "empty list: want %s", wantIPAddress)
 		}
-		*into = append(*into, h)
+		hosts = append(hosts, h)
 	}
+	return hosts
 }
 
-// hostName rejects an invalid host name, and a duplicate.
-func (d *decoder) hostName(path, name string, earlier Hosts) {
-	key := hostPath(path, name)
-	if _, err := netip.ParseAddr(name); err == nil {
-		d.Fault(key, "invalid host name %q: found an IP address, which needs no entry; want a host name, e.g. kafka-0.internal", name)
-		return
-	}
-	if err := checkHost(name); err != nil {
-		d.Fault(key, "invalid host name %q: %v; want a host name without a port, e.g. kafka-0.internal", name, err)
-		return
-	}
-	for _, h := range earlier {
-		if hostKey(h.Name) == hostKey(name) {
-			d.Fault(key, "duplicate host name %q, already given as %q: want one entry with a list of addresses", name, h.Name)
-			return
-		}
+// hostName rejects an invalid host name, and a duplicate. earlier has the names so far, by hostKey.
+func (d *decoder) hostName(path, name string, earlier map[string]string) {
+	_, notIP := netip.ParseAddr(name)
+	switch first, duplicate := earlier[hostKey(name)]; {
+	case notIP == nil:
+		d.Fault(path, "invalid host name %q: found an IP address, which needs no entry; want a host name, e.g. kafka-0.internal", name)
+	case parse.Host(name) != nil:
+		d.Fault(path, "invalid host name %q: %v; want a host name without a port, e.g. kafka-0.internal", name, parse.Host(name))
+	case duplicate:
+		d.Fault(path, "duplicate host name %q, already given as %q: want one entry with a list of addresses", name, first)
+	default:
+		earlier[hostKey(name)] = name
 	}
 }
 

@@ -46,9 +46,9 @@ func TestHostsFaults(t *testing.T) {
 		}
 	}
 	f(`{}`, `f:2:10: upstream.hosts: invalid value (an empty mapping): want a mapping of host name to IP address, e.g. {kafka-0.internal: "10.0.0.10"}, or to a list of them`)
-	f(`{kafka-0: kafka-1}`, `f:2:20: upstream.hosts["kafka-0"]: invalid IP address "kafka-1": want an IP address, e.g. "10.0.0.10" or "2001:db8::10", without a port`)
-	f(`{kafka-0: "0.0.0.0"}`, `f:2:20: upstream.hosts["kafka-0"]: invalid IP address "0.0.0.0": nobody can connect to a wildcard; want an IP address, e.g. "10.0.0.10" or "2001:db8::10"`)
-	f(`{kafka-0: []}`, `f:2:20: upstream.hosts["kafka-0"]: invalid value (a list): want an IP address, e.g. "10.0.0.10" or "2001:db8::10"`)
+	f(`{kafka-0: kafka-1}`, `f:2:20: upstream.hosts["kafka-0"][0]: invalid IP address "kafka-1": want an IP address, e.g. "10.0.0.10" or "2001:db8::10", without a port`)
+	f(`{kafka-0: "0.0.0.0"}`, `f:2:20: upstream.hosts["kafka-0"][0]: invalid IP address "0.0.0.0": nobody can connect to a wildcard; want an IP address, e.g. "10.0.0.10" or "2001:db8::10"`)
+	f(`{kafka-0: []}`, `f:2:20: upstream.hosts["kafka-0"]: empty list: want an IP address, e.g. "10.0.0.10" or "2001:db8::10"`)
 	f(`{kafka-0: [10.0.0.1, x]}`, `f:2:31: upstream.hosts["kafka-0"][1]: invalid IP address "x": want an IP address, e.g. "10.0.0.10" or "2001:db8::10", without a port`)
 	f(`{"10.0.0.1": 10.0.0.2}`, `f:2:11: upstream.hosts["10.0.0.1"]: invalid host name "10.0.0.1": found an IP address, which needs no entry; want a host name, e.g. kafka-0.internal`)
 	f(`{"kafka-0:9092": 10.0.0.2}`, `f:2:11: upstream.hosts["kafka-0:9092"]: invalid host name "kafka-0:9092": host "kafka-0:9092" is not an IPv6 address; want a host name without a port, e.g. kafka-0.internal`)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"tiergate/internal/parse"
 	"tiergate/rewrite"
 )
 
@@ -133,7 +134,7 @@ func (p *NodePattern) parse(text string) error {
 		return fmt.Errorf("found a port; want %s (the port is advertised_port, or that of bind)", wantNodePattern)
 	}
 	parsed := NodePattern{strings.ToLower(before), strings.ToLower(strings.TrimSuffix(after, "."))}
-	if err := checkHost(parsed.Host(1 << 30)); err != nil { // ten digits, as many as a node id may have
+	if err := parse.Host(parsed.Host(1 << 30)); err != nil { // ten digits, as many as a node id may have
 		return fmt.Errorf("not a host name for node %d: %w; want %s", 1<<30, err, wantNodePattern)
 	}
 	*p = parsed

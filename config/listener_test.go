@@ -103,7 +103,7 @@ func TestNodeAddressFaults(t *testing.T) {
 
 	f("    {}\n", `f:6:5: listeners[0].node_addresses: invalid value (an empty mapping): want `+wanted)
 	f("    - h:2\n", `f:6:5: listeners[0].node_addresses: invalid value (a list): want `+wanted)
-	f("    h:2\n", `f:6:5: listeners[0].node_addresses: invalid value "h:2" (text): want `+wanted)
+	f("    h:2\n", `f:6:5: listeners[0].node_addresses: invalid value "h:2": want `+wanted)
 	f("    -1: h:2\n    01: h:3\n    b: h:4\n    2147483648: h:5\n",
 		`f:6:5: listeners[0].node_addresses[-1]: invalid node id "-1": want an integer from 0 to 2147483647`,
 		`f:7:5: listeners[0].node_addresses[01]: invalid node id "01": want an integer from 0 to 2147483647`,
@@ -111,13 +111,13 @@ func TestNodeAddressFaults(t *testing.T) {
 		`f:9:5: listeners[0].node_addresses[2147483648]: invalid node id "2147483648": want an integer from 0 to 2147483647`)
 	f("    3: h\n    4: 9200\n    5:\n    6: {}\n    7: {advertised: h:7}\n    8: {bind: h:8, port: 3}\n    9: {bind: h, advertised: 5}\n",
 		`f:6:8: listeners[0].node_addresses[3]: invalid address "h": missing port; want host:port, e.g. "kafka-0:9092"`,
-		`f:7:8: listeners[0].node_addresses[4]: invalid value 9200 (a number): want host:port, e.g. "kafka-0:9092"`,
+		`f:7:8: listeners[0].node_addresses[4]: invalid address "9200": missing host; want host:port, e.g. "kafka-0:9092"`,
 		`f:8:7: listeners[0].node_addresses[5]: missing value: want host:port, e.g. "kafka-0:9092", or remove the key`,
 		`f:9:5: listeners[0].node_addresses[6].bind: missing: want the host:port to listen on for this node, e.g. "0.0.0.0:9200"`,
 		`f:10:5: listeners[0].node_addresses[7].bind: missing: want the host:port to listen on for this node, e.g. "0.0.0.0:9200"`,
 		`f:11:20: listeners[0].node_addresses[8].port: unknown key: want one of bind, advertised`,
 		`f:12:15: listeners[0].node_addresses[9].bind: invalid address "h": missing port; want host:port, e.g. "kafka-0:9092"`,
-		`f:12:30: listeners[0].node_addresses[9].advertised: invalid value 5 (a number): want host:port, e.g. "kafka-0:9092"`)
+		`f:12:30: listeners[0].node_addresses[9].advertised: invalid address "5": missing host; want host:port, e.g. "kafka-0:9092"`)
 	f("    3: h:2\n    3: h:3\n", `f:7:5: listeners[0].node_addresses[3]: duplicate key, first on line 6: remove one of them`)
 	f("    3: 0.0.0.0:2\n    4: {bind: h:3, advertised: '[::]:3'}\n",
 		`f:6:8: listeners[0].node_addresses[3].bind: invalid address "0.0.0.0:2": clients cannot connect to a wildcard; `+
@@ -160,7 +160,7 @@ func TestSNIFaults(t *testing.T) {
 		`f:5:8: listeners[0].sni.bind: missing: want the host:port to listen on, e.g. "0.0.0.0:9093"`,
 		"f:5:8: listeners[0].sni.bootstrap_host: missing: want the name that clients connect to first, e.g. kafka.example.com",
 		"f:5:8: listeners[0].sni.node_host: missing: want a host name with $(node_id) in it once, e.g. b$(node_id).kafka.example.com")
-	f(tls+"  sni:\n", "f:5:8: listeners[0].sni: missing keys: want a mapping with the keys bind, bootstrap_host, node_host, advertised_port, "+
+	f(tls+"  sni:\n", "f:5:7: listeners[0].sni: missing keys: want a mapping with the keys bind, bootstrap_host, node_host, advertised_port, "+
 		"{} for all defaults, or remove the key")
 	f(tls+"  bootstrap: h:2\n  unmapped_nodes: hide\n"+block("k.example.com", "b$(node_id).example.com", ""),
 		"f:5:14: listeners[0].bootstrap: has no effect with sni, which has one address for all nodes, and a name for each: remove it",
@@ -250,10 +250,10 @@ func TestClusterFaults(t *testing.T) {
 	f("clusters: []\n", "f:1:11: clusters: empty list: want at least one cluster, or the keys of one cluster at the top level")
 	f("clusters: {}\n", "f:1:11: clusters: invalid value (an empty mapping): want a list of mappings")
 	f("clusters: [{}, 3]\n",
-		`f:1:12: clusters[0].name: missing: want at most 64 letters, digits, ".", "_" and "-" (quote a number)`,
+		`f:1:12: clusters[0].name: missing: want at most 64 letters, digits, ".", "_" and "-"`,
 		`f:1:12: clusters[0].upstream.bootstrap_servers: missing: want a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`,
 		`f:1:12: clusters[0].listeners: missing: want at least one listener, with name, bootstrap, nodes and advertised_host, or with name and direct`,
-		`f:1:16: clusters[1]: invalid value 3 (a number): want a mapping with the keys name, upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor`)
+		`f:1:16: clusters[1]: invalid value "3": want a mapping with the keys name, upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor`)
 	f(change("name: metering", "name: orders", "name: outside", "name: inside"),
 		`f:6:11: clusters[1].name: duplicate name "orders", already used by clusters[0] (line 3): want a unique name`,
 		`f:8:24: clusters[1].listeners[0].name: duplicate name "inside", already used by clusters[0].listeners[0] (line 5): want a unique name`)

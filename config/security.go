@@ -4,40 +4,40 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"regexp"
 	"strings"
 
 	"tiergate/codec"
+	"tiergate/internal/strictyaml"
 )
 
 // ListenerTLS is the TLS configuration for the clients of a listener.
 type ListenerTLS struct {
-	// CertFile contains the certificate, followed by its intermediates, and KeyFile its
-	// private key; both PEM.
+	// CertFile contains the certificate, followed by its intermediates, or is a key store.
+	// KeyFile contains the private key; empty: CertFile does.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
-	// ClientCAFile contains the authorities of client certificates, PEM.
+	// ClientCAFile contains the authorities of client certificates.
 	ClientCAFile File `yaml:"client_ca_file"`
 	// ClientAuth says whether clients need a certificate. Parse fills in the default, which
 	// depends on ClientCAFile.
 	ClientAuth ClientAuth `yaml:"client_auth"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
+	TLSPasswords
 }
 
 func (t *ListenerTLS) setDefaults() { t.MinVersion = TLSVersion12 }
 
 // UpstreamTLS is the TLS configuration for connections to brokers.
 type UpstreamTLS struct {
-	// CAFile contains the authorities of broker certificates, PEM; empty: the system's.
+	// CAFile contains the authorities of broker certificates; empty: the system's.
 	CAFile File `yaml:"ca_file"`
-	// CertFile and KeyFile are the client certificate and its key; empty: none.
+	// CertFile and KeyFile are the client certificate and its key, as in ListenerTLS; empty: none.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
 	// ShareIdentity says that clients are meant to get the rights of the client certificate.
@@ -49,6 +49,7 @@ type UpstreamTLS struct {
 	InsecureSkipVerify bool `yaml:"insecure_skip_verify"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
+	TLSPasswords
 }
 
 func (t *UpstreamTLS) setDefaults() { t.MinVersion = TLSVersion12 }
@@ -76,31 +77,13 @@ type SASL struct {
 // authentication on. It removes one line end at the end. Its errors do not quote
 // PasswordEnv, which can be the password itself by mistake. Safe for any goroutine.
 func (s *SASL) Password() (string, error) {
-	if s.PasswordEnv != "" {
-		password, ok := os.LookupEnv(string(s.PasswordEnv))
-		switch {
-		case !ok:
-			return "", errors.New("the environment variable that password_env names is not set")
-		case password == "":
-			return "", errors.New("the environment variable that password_env names is empty")
-		}
-		return password, nil
+	if s.PasswordEnv == "" {
+		return readSecret(s.PasswordFile)
 	}
-	return readSecret(s.PasswordFile)
+	return s.password().read()
 }
 
-// readSecret returns the content of a file without one line end at its end.
-func readSecret(file File) (string, error) {
-	text, err := ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	text = bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r"))
-	if len(text) == 0 {
-		return "", &FileFault{file, "is empty"}
-	}
-	return string(text), nil
-}
+func (s *SASL) password() password { return password{"password", &s.PasswordFile, s.PasswordEnv} }
 
 // TokenEndpoint is the URL of an OAuth 2 token endpoint.
 type TokenEndpoint string
@@ -114,10 +97,10 @@ func (*TokenEndpoint) wanted() string {
 func (e *TokenEndpoint) parse(text string) error {
 	at, err := url.Parse(text)
 	if err != nil || at.Host == "" || at.User != nil || at.Scheme != "https" && at.Scheme != "http" {
-		return unquotable("want " + e.wanted())
+		return strictyaml.UnquotableError("want " + e.wanted())
 	}
 	if ip := net.ParseIP(at.Hostname()); at.Scheme == "http" && at.Hostname() != "localhost" && !ip.IsLoopback() {
-		return unquotable("the client secret would be sent unencrypted: want https, or http to a loopback address")
+		return strictyaml.UnquotableError("the client secret would be sent unencrypted: want https, or http to a loopback address")
 	}
 	*e = TokenEndpoint(text)
 	return nil
@@ -160,7 +143,7 @@ func (*File) wanted() string { return wantFile }
 
 func (f *File) parse(text string) error {
 	if strings.ContainsAny(text, "\n\r") || strings.Contains(text, "-----BEGIN") {
-		return unquotable("found the content of a file; want " + wantFile)
+		return strictyaml.UnquotableError("found the content of a file; want " + wantFile)
 	}
 	if text == "" || strings.ContainsRune(text, 0) {
 		return fmt.Errorf("want %s", wantFile)
@@ -214,8 +197,11 @@ const (
 	ClientAuthRequire ClientAuth = "require"
 )
 
-// UnmarshalText accepts the constants.
+// UnmarshalText accepts the constants, and the values of Kafka's ssl.client.auth.
 func (a *ClientAuth) UnmarshalText(text []byte) error {
+	if ours, ok := map[string]ClientAuth{"requested": ClientAuthRequest, "required": ClientAuthRequire}[string(text)]; ok {
+		text = []byte(ours)
+	}
 	return codec.ParseName(a, text, ClientAuthNone, ClientAuthRequest, ClientAuthRequire)
 }
 
@@ -233,7 +219,8 @@ func (*TLSVersion) kind() string { return "value" }
 func (*TLSVersion) wanted() string { return `"1.2" or "1.3"` }
 
 func (v *TLSVersion) parse(text string) error {
-	if version := TLSVersion(text); version == TLSVersion12 || version == TLSVersion13 {
+	number := strings.TrimLeft(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), "tls"), " v") // Java has TLSv1.3
+	if version := TLSVersion(number); version == TLSVersion12 || version == TLSVersion13 {
 		*v = version
 		return nil
 	}

@@ -49,7 +49,7 @@ func certificateFiles(t *testing.T) string {
 	}
 	return files(t, map[string][]byte{
 		"ca.pem": ca.PEM(), "a.pem": a.CertPEM, "a.key": a.KeyPEM, "b.key": b.KeyPEM, "both.pem": a.Keystore(),
-		"der": a.Certificate.Raw, "text": []byte("hello\n"), "empty": nil, "password": []byte("secret\r\n"), "newline": []byte("\n"),
+		"binary": {0x30, 0x82, 0, 0}, "text": []byte("hello\n"), "empty": nil, "password": []byte("secret\r\n"), "newline": []byte("\n"),
 		"locked.key": []byte("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"),
 		"torn.pem":   []byte("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
 		"odd.key":    []byte("-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"),
@@ -136,15 +136,17 @@ func TestSecurityFaults(t *testing.T) {
 			t.Errorf("%s\ngot:\n%s\nwant:\n%s", yaml, got, strings.Join(want, "\n"))
 		}
 	}
-	const certWanted = "want a PEM file with the certificate, followed by its intermediates"
-	const keyWanted = "want a PEM file with the private key of the certificate, without a passphrase"
+	const certWanted = "want a PEM file with the certificate, followed by its intermediates, or a key store (PKCS #12, JKS)"
+	const keyWanted = "want a PEM file with the private key of the certificate"
+	const noKey = "missing, and cert_file contains no private key: "
+	const passwords = "keystore_password_file, keystore_password_env, key_password_file, key_password_env, truststore_password_file, truststore_password_env"
 
 	listener := func(block string, want ...string) { t.Helper(); check(secured("", "    tls: "+block+"\n"), want...) }
-	keys := "a mapping with the keys cert_file, key_file, client_ca_file, client_auth, min_version"
-	listener("", "f:6:10: listeners[0].tls: missing keys: want "+keys+", {} for all defaults, or remove the key")
-	listener("true", "f:6:10: listeners[0].tls: invalid value true (a boolean): want "+keys)
-	listener("{}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted, "f:6:10: listeners[0].tls.key_file: missing: "+keyWanted)
-	listener("{cert_file: a.pem}", "f:6:10: listeners[0].tls.key_file: missing: "+keyWanted)
+	keys := "a mapping with the keys cert_file, key_file, client_ca_file, client_auth, min_version, " + passwords
+	listener("", "f:6:9: listeners[0].tls: missing keys: want "+keys+", {} for all defaults, or remove the key")
+	listener("true", `f:6:10: listeners[0].tls: invalid value "true": want `+keys)
+	listener("{}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted)
+	listener("{cert_file: a.pem}", "f:6:10: listeners[0].tls.key_file: "+noKey+keyWanted)
 	listener("{cert_file: a.pem, key_file: none.key}", `f:6:39: listeners[0].tls.key_file: "none.key" cannot be read: no such file or directory`)
 	listener("{cert_file: none.pem, key_file: a.key}", `f:6:22: listeners[0].tls.cert_file: "none.pem" cannot be read: no such file or directory`)
 	listener("{cert_file: ., key_file: a.key}", `f:6:22: listeners[0].tls.cert_file: "`+dir+`" cannot be read: is a directory`)
@@ -153,15 +155,14 @@ func TestSecurityFaults(t *testing.T) {
 	listener("{cert_file: a.key, key_file: a.pem}",
 		`f:6:22: listeners[0].tls.cert_file: "a.key" contains only PRIVATE KEY; want a CERTIFICATE block`)
 	listener("{cert_file: a.pem, key_file: a.pem}",
-		`f:6:22: listeners[0].tls.cert_file: "a.pem" contains only CERTIFICATE; want a PRIVATE KEY block`)
-	listener("{cert_file: a.pem, key_file: locked.key}", `f:6:39: listeners[0].tls.key_file: "locked.key" contains a key with a passphrase; `+
-		`want one without (openssl pkey -in OLD -out NEW)`)
+		`f:6:22: listeners[0].tls.cert_file: "a.pem" contains no private key, only CERTIFICATE; want a PRIVATE KEY block`)
+	listener("{cert_file: a.pem, key_file: locked.key}", `f:6:39: listeners[0].tls.key_file: "locked.key" needs a password; want it in key_password_file or key_password_env`)
 	listener("{cert_file: a.pem, key_file: odd.key}",
 		`f:6:39: listeners[0].tls.key_file: "odd.key" contains an invalid key: failed to parse private key`)
 	listener("{cert_file: a.pem, key_file: text}",
 		`f:6:39: listeners[0].tls.key_file: "text" is not a PEM file; want one that begins with -----BEGIN PRIVATE KEY-----`)
-	listener("{cert_file: der, key_file: a.key}", `f:6:22: listeners[0].tls.cert_file: "der" is a binary file (DER or PKCS #12); `+
-		`want PEM, which begins with -----BEGIN CERTIFICATE-----`)
+	listener("{cert_file: binary, key_file: a.key}", `f:6:22: listeners[0].tls.cert_file: "binary" is a damaged or unknown binary file; `+
+		`want certificates as PEM, DER, PKCS #12 or JKS`)
 	listener("{cert_file: torn.pem, key_file: a.key}",
 		`f:6:22: listeners[0].tls.cert_file: "torn.pem" contains an invalid certificate, number 1: malformed certificate`)
 	listener("{cert_file: a.pem, key_file: a.key, client_ca_file: empty}",
@@ -170,35 +171,40 @@ func TestSecurityFaults(t *testing.T) {
 		`f:6:59: listeners[0].tls.client_auth: missing client_ca_file: "require" needs the authorities that issue client certificates`)
 	listener("{cert_file: a.pem, key_file: a.key, client_ca_file: ca.pem, client_auth: none}",
 		`f:6:62: listeners[0].tls.client_ca_file: has no effect with client_auth none: remove one of them`)
-	listener("{cert_file: a.pem, key_file: a.key, client_auth: required, min_version: 1.1}",
-		`f:6:59: listeners[0].tls.client_auth: invalid value "required": want none, request or require`,
+	listener("{cert_file: a.pem, key_file: a.key, client_auth: optional, min_version: 1.1}",
+		`f:6:59: listeners[0].tls.client_auth: invalid value "optional": want none, request or require`,
 		`f:6:82: listeners[0].tls.min_version: invalid value "1.1": want "1.2" or "1.3"`)
+	listener("{cert_file: both.pem, key_password_file: password, key_password_env: HOME, truststore_password_file: password}",
+		"f:6:79: listeners[0].tls.key_password_env: conflicts with key_password_file: remove one of them",
+		"f:6:111: listeners[0].tls.truststore_password_file: has no effect without client_ca_file: remove it")
+	listener("{cert_file: both.pem, keystore_password_file: hunter2}",
+		"f:6:56: listeners[0].tls.keystore_password_file: the file cannot be read: no such file or directory: want "+wantSecret)
 	listener("{cert: a.pem, key_file: a.key}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted,
-		`f:6:11: listeners[0].tls.cert: unknown key: want one of cert_file, key_file, client_ca_file, client_auth, min_version`)
-	check(secured("", "    proxy_protocol: true\n"), `f:6:21: listeners[0].proxy_protocol: invalid value true (a boolean): want off, optional or required`)
+		`f:6:11: listeners[0].tls.cert: unknown key: want one of cert_file, key_file, client_ca_file, client_auth, min_version, `+passwords)
+	check(secured("", "    proxy_protocol: true\n"), `f:6:21: listeners[0].proxy_protocol: invalid value "true": want off, optional or required`)
 
 	const envWanted = "want the name of an environment variable, e.g. KAFKA_PASSWORD, not the password itself"
 	const fileWanted = "want the name of a file that contains the password, not the password itself"
 	upstream := func(block string, want ...string) { t.Helper(); check(secured("  "+block+"\n", ""), want...) }
 	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, share_identity, server_name, "+
-		"insecure_skip_verify, min_version, {} for all defaults, or remove the key")
+		"insecure_skip_verify, min_version, "+passwords+", {} for all defaults, or remove the key")
 	upstream("tls: {ca_file: none.pem}", `f:3:18: upstream.tls.ca_file: "none.pem" cannot be read: no such file or directory`)
 	upstream("tls: {share_identity: true}", "f:3:25: upstream.tls.share_identity: has no effect without cert_file: remove it")
-	upstream("tls: {cert_file: a.pem}", "f:3:8: upstream.tls.key_file: missing, but cert_file is set: "+keyWanted)
+	upstream("tls: {cert_file: a.pem}", "f:3:8: upstream.tls.key_file: "+noKey+keyWanted)
 	upstream("tls: {key_file: a.key}", "f:3:8: upstream.tls.cert_file: missing, but key_file is set: "+certWanted)
 	upstream("tls: {cert_file: a.pem, key_file: b.key}", `f:3:37: upstream.tls.key_file: "b.key" is not the key of the certificate in "a.pem"; want the matching key`)
-	upstream("tls: {insecure_skip_verify: yes}", `f:3:31: upstream.tls.insecure_skip_verify: invalid value "yes" (text): want true or false`)
+	upstream("tls: {insecure_skip_verify: maybe}", `f:3:31: upstream.tls.insecure_skip_verify: invalid value "maybe": want true or false`)
 	upstream("tls: {insecure_skip_verify: true, ca_file: ca.pem, server_name: \"*\"}",
 		`f:3:46: upstream.tls.ca_file: has no effect with insecure_skip_verify, which accepts every certificate: remove one of them`,
 		`f:3:67: upstream.tls.server_name: invalid host "*": want the name in the certificates of the brokers`)
 	upstream("send_proxy_protocol: v3", `f:3:24: upstream.send_proxy_protocol: invalid value "v3": want off, v1 or v2`)
 	upstream("sasl: {}", "f:3:9: upstream.sasl.mechanism: missing: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM",
-		"f:3:9: upstream.sasl.username: missing: want text that is not empty (quote a number)",
+		"f:3:9: upstream.sasl.username: missing: want text that is not empty",
 		"f:3:9: upstream.sasl: missing password: want password_file, or password_env with the name of an environment variable")
-	upstream("sasl: {mechanism: GSSAPI, username: 7, password_file: newline}",
+	upstream("sasl: {mechanism: GSSAPI, username: \"\", password_file: newline}",
 		`f:3:21: upstream.sasl.mechanism: invalid value "GSSAPI": want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM`,
-		"f:3:39: upstream.sasl.username: invalid value 7 (a number): want text that is not empty (quote a number)",
-		"f:3:57: upstream.sasl.password_file: the file is empty: "+fileWanted)
+		`f:3:39: upstream.sasl.username: invalid text "": want text that is not empty`,
+		"f:3:58: upstream.sasl.password_file: the file is empty: "+fileWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_env: TIERGATE_TEST_NONE}",
 		"f:3:55: upstream.sasl.password_env: the environment variable that password_env names is not set: "+envWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_env: TIERGATE_TEST_PASSWORD}",
@@ -316,5 +322,5 @@ func TestAdminSecurityFaults(t *testing.T) {
 	}
 	f("{password_file: password, tls: {cert_file: a.pem, key_file: a.key}}", "<nil>")
 	f("{password_file: empty}", ":6:24: admin.password_file: the file is empty: want "+wantSecret)
-	f("{tls: {cert_file: a.pem}}", ":6:14: admin.tls.key_file: missing: want "+wantKeyFile)
+	f("{tls: {cert_file: a.pem}}", ":6:14: admin.tls.key_file: missing, and cert_file contains no private key: want "+wantKeyFile)
 }

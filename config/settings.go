@@ -26,21 +26,25 @@ type Setting struct {
 // Hidden is the value of a Setting that is a secret, or may be one by mistake.
 const Hidden = "(hidden)"
 
-// Settings returns every key that has a value, in the order of the types. It shows no secret.
+// Settings returns every key that has a value, in the order of the types. It shows no secret,
+// and variables instead of their values.
 func (c *Config) Settings() []Setting {
 	defaults := Defaults()
-	var all settings
-	all.mapping("", reflect.ValueOf(c).Elem(), reflect.ValueOf(&defaults).Elem())
+	s := settings{spellings: c.spellings}
+	s.mapping("", reflect.ValueOf(c).Elem(), reflect.ValueOf(&defaults).Elem())
 	if c.Clusters == nil {
-		return all
+		return s.all
 	}
 	unused := strictyaml.Names(strictyaml.FieldsOf(reflect.TypeFor[Cluster]()))
-	return slices.DeleteFunc(all, func(s Setting) bool {
+	return slices.DeleteFunc(s.all, func(s Setting) bool {
 		return slices.Contains(unused, s.Key[:strings.IndexAny(s.Key+".", ".[")])
 	})
 }
 
-type settings []Setting
+type settings struct {
+	all       []Setting
+	spellings map[string]string
+}
 
 // mapping adds the keys of a block. defaults is a block in which only the defaults are set.
 func (s *settings) mapping(path string, v, defaults reflect.Value) {
@@ -53,18 +57,25 @@ func (s *settings) value(path string, v, defaults reflect.Value) {
 	switch list := v.Interface().(type) {
 	case Routes:
 		for _, r := range list {
-			s.add(routePath(path, r.Listen.String()), r.Broker)
+			key := routePath(path, r.key)
+			s.add(routePath(path, s.text(key, r.Listen)), s.text(key+".broker", r.Broker))
 		}
 		return
 	case NodeAddresses:
 		for _, a := range list {
-			s.add(nodePath(path, fmt.Sprint(a.NodeID))+".bind", a.Bind)
-			s.add(nodePath(path, fmt.Sprint(a.NodeID))+".advertised", a.Advertised)
+			key := nodePath(path, fmt.Sprint(a.NodeID))
+			bind := s.text(key+".bind", a.Bind)
+			advertised := bind
+			if a.Advertised != a.Bind {
+				advertised = s.text(key+".advertised", a.Advertised)
+			}
+			s.add(key+".bind", bind)
+			s.add(key+".advertised", advertised)
 		}
 		return
 	case Hosts:
 		for _, h := range list {
-			s.add(strictyaml.Join(path, h.Name), joined(reflect.ValueOf(h.Addresses)))
+			s.add(strictyaml.Join(path, h.Name), s.joined(hostPath(path, h.Name), reflect.ValueOf(h.Addresses)))
 		}
 		return
 	}
@@ -73,8 +84,8 @@ func (s *settings) value(path string, v, defaults reflect.Value) {
 		if v.IsZero() && (v.Kind() == reflect.String || v.Kind() == reflect.Struct) {
 			return // the file does not have the key, and there is no default
 		}
-		s.add(path, v.Interface())
-		(*s)[len(*s)-1].Default = reflect.DeepEqual(v.Interface(), defaults.Interface())
+		s.add(path, s.text(path, v.Interface()))
+		s.all[len(s.all)-1].Default = reflect.DeepEqual(v.Interface(), defaults.Interface())
 	case v.Kind() == reflect.Pointer:
 		if !v.IsNil() {
 			s.mapping(path, v.Elem(), defaultsOf(v.Type().Elem()))
@@ -83,7 +94,7 @@ func (s *settings) value(path string, v, defaults reflect.Value) {
 		s.mapping(path, v, defaults)
 	case v.Len() == 0:
 	case isScalar(v.Type().Elem()):
-		s.add(path, joined(v))
+		s.add(path, s.joined(path, v))
 	default:
 		for i := range v.Len() {
 			s.mapping(fmt.Sprintf("%s[%d]", path, i), v.Index(i), defaultsOf(v.Type().Elem()))
@@ -91,12 +102,23 @@ func (s *settings) value(path string, v, defaults reflect.Value) {
 	}
 }
 
-func (s *settings) add(path string, value any) {
-	text := fmt.Sprint(value)
+// text is a value as it is shown.
+func (s *settings) text(path string, value any) string {
+	spelling, expanded := s.spellings[path]
+	if !expanded {
+		return fmt.Sprint(value)
+	}
+	if _, isURL := value.(TokenEndpoint); isURL {
+		spelling, _, _ = strings.Cut(spelling, "?")
+	}
+	return spelling
+}
+
+func (s *settings) add(path, text string) {
 	if mayHaveSecret(path) {
 		text = Hidden
 	}
-	*s = append(*s, Setting{Key: path, Value: text})
+	s.all = append(s.all, Setting{Key: path, Value: text})
 }
 
 // defaultsOf returns a block in which only the defaults are set.
@@ -107,18 +129,18 @@ func defaultsOf(t reflect.Type) reflect.Value {
 }
 
 // joined is a list of values as one text.
-func joined(list reflect.Value) string {
+func (s *settings) joined(path string, list reflect.Value) string {
 	texts := make([]string, list.Len())
 	for i := range texts {
-		texts[i] = fmt.Sprint(list.Index(i).Interface())
+		texts[i] = s.text(fmt.Sprintf("%s[%d]", path, i), list.Index(i).Interface())
 	}
-	return strings.Join(texts, ", ")
+	return strings.Join(slices.Compact(texts), ", ") // one variable can give several items
 }
 
 // mayHaveSecret reports whether somebody may have pasted a password into a key.
 func mayHaveSecret(path string) bool {
 	key := path[strings.LastIndexByte(path, '.')+1:]
-	return slices.Contains([]string{"sasl", "password_env", "password_file", "token_file"}, key)
+	return key == "sasl" || key == "token_file" || strings.HasSuffix(key, "password_env") || strings.HasSuffix(key, "password_file")
 }
 
 // String returns the URL without its query, which may have a key.

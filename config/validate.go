@@ -18,9 +18,10 @@ import (
 // already.
 func (d *decoder) validate(c *Config) {
 	d.alternative(c)
-	for i := range c.Clusters {
-		if d.Given(fmt.Sprintf("clusters[%d]", i)) {
-			d.clusterName(c, i)
+	clusterNames := map[Name]string{}
+	for i, one := range c.Clusters {
+		if path := fmt.Sprintf("clusters[%d]", i); d.Given(path) {
+			d.uniqueName(path+".name", one.Name, clusterNames)
 		}
 	}
 	names := map[Name]string{}
@@ -31,8 +32,7 @@ func (d *decoder) validate(c *Config) {
 	d.advertisedTwice(c)
 	d.namedTwice(c)
 	binds := d.binds(c)
-	d.overlaps(binds)
-	d.loops(c, binds)
+	d.loops(c, binds, d.overlaps(binds))
 	d.limits(c.Limits)
 }
 
@@ -68,23 +68,6 @@ func (d *decoder) alternative(c *Config) {
 	}
 	if d.Given("clusters") && len(c.Clusters) == 0 {
 		d.Fault("clusters", "empty list: want at least one cluster, or the keys of one cluster at the top level")
-	}
-}
-
-func (d *decoder) clusterName(c *Config, i int) {
-	path := fmt.Sprintf("clusters[%d].name", i)
-	if d.Missing(path) {
-		d.Fault(path, "missing: want %s", wantName)
-	}
-	if !d.Given(path) {
-		return
-	}
-	for j, other := range c.Clusters[:i] {
-		if other.Name == c.Clusters[i].Name {
-			first := fmt.Sprintf("clusters[%d]", j)
-			d.Fault(path, "duplicate name %q, already used by %s (line %d): want a unique name", other.Name, first, d.Places[first+".name"].Line)
-			return
-		}
 	}
 }
 
@@ -143,6 +126,7 @@ func (d *decoder) bootstrapServers(cluster string, servers []HostPort) {
 			continue
 		}
 		d.brokerAddress(item, a)
+		d.scheme(item, upstream+".tls")
 		if first, ok := seen[addressKey(a)]; ok {
 			d.Fault(item, "duplicate address %q, already given as %s: remove one of them", a, first)
 			continue
@@ -165,79 +149,74 @@ func (d *decoder) present(path string) bool { return !d.Missing(path) }
 type bind struct {
 	path  string
 	ports PortRange
-	text  string
+	text  fmt.Stringer
 }
 
 func (d *decoder) binds(c *Config) []bind {
 	var all []bind
-	one := func(path string, a HostPort) {
-		if d.Given(path) {
-			all = append(all, bind{path, PortRange{Host: a.Host, First: a.Port, Last: a.Port}, a.String()})
-		}
-	}
 	for _, at := range d.clusters(c) {
 		for i, l := range at.Listeners {
 			item := fmt.Sprintf("%s[%d]", strictyaml.Join(at.path, "listeners"), i)
-			one(item+".bootstrap", l.Bootstrap)
-			if d.Given(item + ".nodes") {
-				all = append(all, bind{item + ".nodes", l.Nodes, l.Nodes.String()})
+			add := func(path string, ports PortRange, text fmt.Stringer) {
+				if d.scheme(path, item+".tls"); d.Given(path) {
+					all = append(all, bind{path, ports, text})
+				}
 			}
+			add(item+".bootstrap", l.Bootstrap.ports(), l.Bootstrap)
+			add(item+".nodes", l.Nodes, l.Nodes)
 			for _, a := range l.NodeAddresses {
-				one(nodePath(item+".node_addresses", a.key)+".bind", a.Bind)
+				add(nodePath(item+".node_addresses", a.key)+".bind", a.Bind.ports(), a.Bind)
 			}
 			if l.SNI != nil {
-				one(item+".sni.bind", l.SNI.Bind)
+				add(item+".sni.bind", l.SNI.Bind.ports(), l.SNI.Bind)
 			}
 			for _, r := range l.Direct {
-				one(routePath(item+".direct", r.key), r.Listen)
+				path := routePath(item+".direct", r.key)
+				d.scheme(path+".broker", strictyaml.Join(at.path, "upstream.tls"))
+				add(path, r.Listen.ports(), r.Listen)
 			}
 		}
 	}
-	if !d.Faulty["admin"] && !d.Faulty["admin.address"] {
-		a := c.Admin.Address
-		all = append(all, bind{"admin.address", PortRange{Host: a.Host, First: a.Port, Last: a.Port}, a.String()})
+	if d.scheme("admin.address", "admin.tls"); !d.Faulty["admin"] && !d.Faulty["admin.address"] {
+		all = append(all, bind{"admin.address", c.Admin.Address.ports(), c.Admin.Address})
 	}
 	return all
 }
 
-func (d *decoder) overlaps(binds []bind) {
+// overlaps rejects ports that are listened on twice, and returns all, with binds as their owners.
+func (d *decoder) overlaps(binds []bind) boundPorts {
+	bound := boundPorts{}
 	for i, b := range binds {
-		for _, a := range binds[:i] {
-			port := max(a.ports.First, b.ports.First)
-			if port > min(a.ports.Last, b.ports.Last) || !hostsOverlap(a.ports.Host, b.ports.Host) {
-				continue
+		if first, ok := bound.overlapping(b.ports); ok {
+			a := binds[first]
+			if port := max(a.ports.First, b.ports.First); d.Given(b.path) {
+				d.Fault(b.path, "conflict: %q overlaps %s, %q (line %d), at port %d; want other ports", b.text, a.path, a.text, d.Places[a.path].Line, port)
+			} else { // only admin.address has a default
+				d.Fault(a.path, "conflict: %q overlaps the default of %s, %q, at port %d; want other ports", a.text, b.path, b.text, port)
 			}
-			if !d.Given(b.path) { // only admin.address has a default
-				d.Fault(a.path, "conflict: %q overlaps the default of %s, %q, at port %d; want other ports",
-					a.text, b.path, b.text, port)
-				continue
-			}
-			d.Fault(b.path, "conflict: %q overlaps %s, %q (line %d), at port %d; want other ports",
-				b.text, a.path, a.text, d.Places[a.path].Line, port)
-			break
 		}
+		bound.add(b.ports, i)
 	}
+	return bound
 }
 
 // loops rejects broker addresses that tiergate listens on: it would connect to itself.
-func (d *decoder) loops(c *Config, binds []bind) {
+func (d *decoder) loops(c *Config, binds []bind, bound boundPorts) {
 	check := func(path string, broker HostPort) {
-		if !d.Given(path) {
-			return
-		}
-		for _, b := range binds {
-			if broker.Port >= b.ports.First && broker.Port <= b.ports.Last && serves(b.ports.Host, broker.Host) {
-				d.Fault(path, "invalid broker address %q: tiergate itself listens there (%s, line %d); want the address of a broker",
-					broker, b.path, d.Places[b.path].Line)
-				return
-			}
+		if i, ok := bound.serving(broker); ok && d.Given(path) {
+			d.Fault(path, "invalid broker address %q: tiergate itself listens there (%s, line %d); want the address of a broker",
+				broker, binds[i].path, d.Places[binds[i].path].Line)
 		}
 	}
 	for _, at := range d.clusters(c) {
+		hosts := map[string][]IPAddress{}
+		for _, h := range at.Upstream.Hosts {
+			hosts[hostKey(h.Name)] = h.Addresses
+		}
 		for i, a := range at.Upstream.BootstrapServers {
 			path := fmt.Sprintf("%s[%d]", strictyaml.Join(at.path, "upstream.bootstrap_servers"), i)
 			check(path, a)
-			for _, addr := range at.Upstream.Hosts.Lookup(a.Host) {
+			for _, addr := range hosts[hostKey(a.Host)] {
 				check(path, HostPort{Host: addr.String(), Port: a.Port})
 			}
 		}
@@ -266,22 +245,6 @@ func isLoopback(host string) bool {
 	return hostKey(host) == "localhost" || err == nil && addr.Unmap().IsLoopback()
 }
 
-// hostsOverlap reports whether listening on the same port of both hosts fails. Names other
-// than localhost are not resolved: they overlap only if they are equal. 0.0.0.0 and [::] both
-// include IPv4 and IPv6, as package net listens.
-func hostsOverlap(a, b string) bool {
-	return isWildcard(a) || isWildcard(b) || hostKey(a) == hostKey(b) ||
-		(hostKey(a) == "localhost" || hostKey(b) == "localhost") && isLoopback(a) && isLoopback(b)
-}
-
-// serves reports whether a connection to the host dialled reaches a listener on bound.
-func serves(bound, dialled string) bool {
-	if isWildcard(bound) {
-		return isLoopback(dialled)
-	}
-	return hostsOverlap(bound, dialled)
-}
-
 // minFrameLimit detects a limit without its unit (32 for 32MiB). The ApiVersions and Metadata
 // responses of a small cluster are smaller.
 const minFrameLimit = 64 << 10
@@ -297,7 +260,7 @@ type positive struct {
 func (d *decoder) positive(numbers []positive) {
 	for _, n := range numbers {
 		if d.Given(n.path) && n.value <= 0 {
-			d.Fault(n.path, "invalid value %q: want %s; otherwise %s", d.texts[n.path], n.wanted, n.otherwise)
+			d.Fault(n.path, "invalid value %q: want %s; otherwise %s", d.Texts[n.path], n.wanted, n.otherwise)
 		}
 	}
 }
@@ -333,7 +296,7 @@ func (d *decoder) limits(l Limits) {
 		{"limits.idle_timeout", int64(l.IdleTimeout), "never"},
 	} {
 		if d.Given(n.path) && n.value < 0 {
-			d.Fault(n.path, "invalid value %q: want 0 (%s) or more", d.texts[n.path], n.means)
+			d.Fault(n.path, "invalid value %q: want 0 (%s) or more", d.Texts[n.path], n.means)
 		}
 	}
 	d.bufferLimit(l)
@@ -352,16 +315,16 @@ func (d *decoder) bufferLimit(l Limits) {
 		path = "limits.max_held_bytes"
 	}
 	d.Fault(path, "invalid value %q: max_buffered_bytes (%v) is less than max_held_bytes (%v), which bounds a single frame; "+
-		"want several times max_held_bytes", d.texts[path], l.MaxBufferedBytes, l.MaxHeldBytes)
+		"want several times max_held_bytes", d.Texts[path], l.MaxBufferedBytes, l.MaxHeldBytes)
 }
 
 func (d *decoder) frameLimit(path string, size Size) {
 	switch {
 	case !d.Given(path):
 	case size < minFrameLimit:
-		d.Fault(path, "invalid size %q: too small for the Metadata response of a small cluster; want 64KiB or more: %s", d.texts[path], wantSize)
+		d.Fault(path, "invalid size %q: too small for the Metadata response of a small cluster; want 64KiB or more: %s", d.Texts[path], wantSize)
 	case size > maxFrameSize:
 		d.Fault(path, "invalid size %q: want at most %d, the limit of the size field of a Kafka frame",
-			d.texts[path], maxFrameSize)
+			d.Texts[path], maxFrameSize)
 	}
 }

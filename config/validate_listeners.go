@@ -26,12 +26,13 @@ func (d *decoder) listeners(path string, listeners []Listener, names map[Name]st
 		if !d.Given(item) {
 			continue
 		}
-		d.listenerName(item+".name", listeners[i].Name, names)
+		d.uniqueName(item+".name", listeners[i].Name, names)
 		d.listener(item, &listeners[i])
 	}
 }
 
-func (d *decoder) listenerName(path string, name Name, names map[Name]string) {
+// uniqueName checks the name of a cluster or a listener; names are the paths of the earlier ones.
+func (d *decoder) uniqueName(path string, name Name, names map[Name]string) {
 	if d.Missing(path) {
 		d.Fault(path, "missing: want %s", wantName)
 	}
@@ -228,8 +229,7 @@ func (d *decoder) advertisements(c *Config) []advertisement {
 			for _, a := range l.NodeAddresses {
 				key := nodePath(item+".node_addresses", a.key)
 				if d.Given(key) && !d.Faulty[key+".bind"] && !d.Faulty[key+".advertised"] && a.Advertised.Port > 0 {
-					one := func(p HostPort) PortRange { return PortRange{Host: p.Host, First: p.Port, Last: p.Port} }
-					all = append(all, advertisement{at.path, key, a.Bind.String(), one(a.Bind), one(a.Advertised), a.NodeID})
+					all = append(all, advertisement{at.path, key, a.Bind.String(), a.Bind.ports(), a.Advertised.ports(), a.NodeID})
 				}
 			}
 		}
@@ -242,11 +242,14 @@ func (d *decoder) advertisements(c *Config) []advertisement {
 // advertise one node at the same host:port: one can listen on IPv4, the other on IPv6.
 func (d *decoder) advertisedTwice(c *Config) {
 	all := d.advertisements(c)
+	advertised := map[string]portSet{}
 	for i, b := range all {
-		for _, a := range all[:i] {
+		host := hostKey(b.ports.Host)
+		earlier, _ := advertised[host].within(b.ports)
+		for _, s := range earlier {
+			a := all[s.owner]
 			port := max(a.ports.First, b.ports.First)
-			if port > min(a.ports.Last, b.ports.Last) || hostKey(a.ports.Host) != hostKey(b.ports.Host) ||
-				a.cluster == b.cluster && a.node(port) == b.node(port) {
+			if a.cluster == b.cluster && a.node(port) == b.node(port) {
 				continue
 			}
 			if hostsOverlap(a.bind.Host, b.bind.Host) && max(a.bind.First, b.bind.First) <= min(a.bind.Last, b.bind.Last) {
@@ -257,6 +260,7 @@ func (d *decoder) advertisedTwice(c *Config) {
 				b.node(port), in(b.cluster), a.path, d.Places[a.path].Line, a.node(port), in(a.cluster))
 			break
 		}
+		advertised[host] = advertised[host].with(b.ports, i)
 	}
 }
 

@@ -6,9 +6,12 @@ package config
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
+	"strings"
 
+	"tiergate/internal/parse"
 	"tiergate/internal/strictyaml"
+	"tiergate/internal/textfile"
+	"tiergate/internal/tlsfile"
 )
 
 // security checks the blocks tls and sasl, and the files that they name, so that an error is
@@ -42,9 +45,7 @@ func (d *decoder) admin(a *Admin) {
 // resolve makes a relative file name relative to the folder of the configuration instead of
 // the working directory.
 func (d *decoder) resolve(f *File) {
-	if *f != "" && !filepath.IsAbs(string(*f)) {
-		*f = File(filepath.Join(d.folder, string(*f)))
-	}
+	*f = File(textfile.Resolve(d.folder, string(*f)))
 }
 
 func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
@@ -54,11 +55,8 @@ func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
 	if d.Missing(path + ".cert_file") {
 		d.Fault(path+".cert_file", "missing: want %s", wantCertFile)
 	}
-	if d.Missing(path + ".key_file") {
-		d.Fault(path+".key_file", "missing: want %s", wantKeyFile)
-	}
-	d.keyPair(path, t.CertFile, t.KeyFile)
-	d.authorities(path+".client_ca_file", t.ClientCAFile)
+	d.keyPair(path, &t.TLSPasswords, t.CertFile, t.KeyFile)
+	d.authorities(path, "client_ca_file", &t.TLSPasswords, t.ClientCAFile)
 	if d.Faulty[path+".client_auth"] || d.Faulty[path+".client_ca_file"] {
 		return
 	}
@@ -78,14 +76,11 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	d.resolve(&t.CAFile)
 	d.resolve(&t.CertFile)
 	d.resolve(&t.KeyFile)
-	d.authorities(path+".ca_file", t.CAFile)
-	switch {
-	case d.present(path+".cert_file") && d.Missing(path+".key_file"):
-		d.Fault(path+".key_file", "missing, but cert_file is set: want %s", wantKeyFile)
-	case d.present(path+".key_file") && d.Missing(path+".cert_file"):
+	d.authorities(path, "ca_file", &t.TLSPasswords, t.CAFile)
+	if d.present(path+".key_file") && d.Missing(path+".cert_file") {
 		d.Fault(path+".cert_file", "missing, but key_file is set: want %s", wantCertFile)
 	}
-	d.keyPair(path, t.CertFile, t.KeyFile)
+	d.keyPair(path, &t.TLSPasswords, t.CertFile, t.KeyFile)
 	if t.ShareIdentity && d.Missing(path+".cert_file") {
 		d.Fault(path+".share_identity", "has no effect without cert_file: remove it")
 	}
@@ -102,33 +97,71 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 }
 
 // keyPair reports an invalid certificate or key at the path that names the file.
-func (d *decoder) keyPair(path string, cert, key File) {
-	if !d.Given(path+".cert_file") || !d.Given(path+".key_file") {
+func (d *decoder) keyPair(path string, p *TLSPasswords, cert, key File) {
+	ofStore, ofKey := d.tlsPassword(path, p.keystore(), "cert_file"), d.tlsPassword(path, p.key(), "cert_file")
+	if !ofStore || !ofKey || !d.Given(path+".cert_file") || d.Faulty[path+".key_file"] {
 		return
 	}
-	_, err := ReadKeyPair(cert, key)
-	var fault *FileFault
-	if !errors.As(err, &fault) {
-		return
+	_, err := p.keyPair(cert, key)
+	switch fault, _ := errors.AsType[*FileFault](asFileFault(err)); {
+	case err == nil:
+	case key == "" && errors.Is(err, tlsfile.ErrNoKey):
+		d.Fault(path+".key_file", "missing, and cert_file contains no private key: want %s", wantKeyFile)
+	case fault != nil && fault.File == key && cert != key:
+		d.Fault(path+".key_file", "%v", err)
+	default:
+		d.Fault(path+".cert_file", "%v", err)
 	}
-	at := path + ".cert_file"
-	if fault.File == key && cert != key {
-		at = path + ".key_file"
-	}
-	d.Fault(at, "%v", fault)
 }
 
-func (d *decoder) authorities(path string, file File) {
-	if !d.Given(path) {
+func (d *decoder) authorities(path, key string, p *TLSPasswords, file File) {
+	if !d.tlsPassword(path, p.truststore(), key) || !d.Given(path+"."+key) {
 		return
 	}
-	if _, _, err := ReadCAs(file); err != nil {
-		d.Fault(path, "%v", err)
+	if _, _, err := p.ReadCAs(file); err != nil {
+		d.Fault(path+"."+key, "%v", err)
+	}
+}
+
+// tlsPassword checks the optional password for the file of a key. It returns false after a fault.
+func (d *decoder) tlsPassword(path string, p password, key string) bool {
+	at := d.password(path, p)
+	if at != "" && d.Given(at) && d.Missing(path+"."+key) {
+		d.Fault(at, "has no effect without %s: remove it", key)
+	}
+	return !d.Faulty[path+"."+p.name+"_file"] && !d.Faulty[path+"."+p.name+"_env"]
+}
+
+// password checks a password, and returns the path of the key that gives it; "" if none does.
+func (d *decoder) password(path string, p password) string {
+	d.resolve(p.file)
+	file, env := path+"."+p.name+"_file", path+"."+p.name+"_env"
+	at := env
+	switch {
+	case d.present(file) && d.present(env):
+		d.Fault(env, "conflicts with %s_file: remove one of them", p.name)
+	case d.present(file):
+		at = file
+	case !d.present(env):
+		return ""
+	}
+	if d.Given(at) {
+		_, err := p.read()
+		d.secret(at, err)
+	}
+	return at
+}
+
+// scheme rejects an address such as SSL://host:port that would be plaintext. Its scheme has no
+// effect, as in Kafka's clients, but says what the user expects.
+func (d *decoder) scheme(path, block string) {
+	scheme, _ := parse.Scheme(d.Texts[path])
+	if name := strings.ToUpper(scheme); d.Given(path) && d.Missing(block) && (strings.HasSuffix(name, "SSL") || name == "HTTPS") {
+		d.Fault(path, "the scheme of %q says TLS, and there is no %s: add that block, or remove the scheme", d.Texts[path], block)
 	}
 }
 
 func (d *decoder) sasl(path string, s *SASL) {
-	d.resolve(&s.PasswordFile)
 	d.resolve(&s.TokenFile)
 	if d.Missing(path + ".mechanism") {
 		d.Fault(path+".mechanism", "missing: want %s", option{&s.Mechanism}.wanted())
@@ -172,19 +205,8 @@ func (d *decoder) credentials(path string, s *SASL, name, secret string) {
 	if d.Missing(path + ".username") {
 		d.Fault(path+".username", "missing: want %s", name)
 	}
-	file, env := path+".password_file", path+".password_env"
-	at := env
-	if d.Given(file) {
-		at = file
-	}
-	switch {
-	case d.present(file) && d.present(env):
-		d.Fault(env, "conflicts with password_file: remove one of them")
-	case !d.present(file) && !d.present(env):
+	if d.password(path, s.password()) == "" {
 		d.Fault(path, "missing %s: want password_file, or password_env with the name of an environment variable", secret)
-	case d.Given(at):
-		_, err := s.Password()
-		d.secret(at, err)
 	}
 }
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # All keys of tiergate. Those that are commented out have their default values.
-# docs/configuration.md describes each key. To check a file:
+# Values can have ${VARIABLES}. docs/configuration.md describes each key. To check a file:
 #
 #     tiergate serve --config FILE --dry-run     # the file alone
 #     tiergate check --config FILE               # and connections to the brokers
@@ -21,11 +21,18 @@ upstream:
   # tls:
   #   ca_file: tls/kafka-ca.pem         # default: the system's authorities
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
-  #   key_file: tls/tiergate.key
+  #   key_file: tls/tiergate.key        # default: the key in cert_file
   #   share_identity: false             # true: clients are meant to have the rights of cert_file
   #   server_name: kafka.internal       # default: the host that is dialed
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
+  # In every tls block, the files can be PKCS #12 or JKS, and keys can be encrypted. Of each pair, use one.
+  #   keystore_password_file: secrets/keystore
+  #   keystore_password_env: KEYSTORE_PASSWORD
+  #   key_password_file: secrets/key
+  #   key_password_env: KEY_PASSWORD
+  #   truststore_password_file: secrets/truststore
+  #   truststore_password_env: TRUSTSTORE_PASSWORD
   # Credentials of tiergate's own client. SASL of other clients passes through unchanged.
   # sasl:
   #   mechanism: SCRAM-SHA-512          # or PLAIN, SCRAM-SHA-256, OAUTHBEARER, AWS_MSK_IAM

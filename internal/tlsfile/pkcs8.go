@@ -8,9 +8,9 @@ import (
 	"crypto"
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/des" //nolint:gosec // G502: only to decrypt the keys that users have
+	"crypto/des"
 	"crypto/pbkdf2"
-	"crypto/sha1" //nolint:gosec // G505: likewise
+	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/x509/pkix"
@@ -30,6 +30,7 @@ var errEncryption = errors.New("contains a key with a damaged or unsupported enc
 
 // decryptPKCS8 decrypts an EncryptedPrivateKeyInfo (RFC 5958), which the standard library does not.
 // It has two schemes: PBES2, the default of OpenSSL, and the one that older Java versions need.
+// SHA-1 and 3DES are weak, and only decrypt the keys that users have.
 func decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
 	if password.Text == "" {
 		return nil, password.refused()
@@ -113,7 +114,7 @@ func pbeSHA1TripleDES(parameters []byte, password string) (block cipher.Block, i
 		secret = binary.BigEndian.AppendUint16(secret, unit)
 	}
 	const forKey, forIV = 1, 2
-	block, _ = des.NewTripleDESCipher(pkcs12Key(forKey, p.Salt, secret, p.Iterations, 24)) //nolint:gosec // G405: see the import
+	block, _ = des.NewTripleDESCipher(pkcs12Key(forKey, p.Salt, secret, p.Iterations, 24))
 	return block, pkcs12Key(forIV, p.Salt, secret, p.Iterations, des.BlockSize)
 }
 
@@ -126,7 +127,7 @@ func pkcs12Key(purpose byte, salt, password []byte, iterations, length int) []by
 	for len(key) < length {
 		sum := slices.Concat(fill([]byte{purpose}), input)
 		for range max(iterations, 1) {
-			next := sha1.Sum(sum) //nolint:gosec // G401: see the import
+			next := sha1.Sum(sum)
 			sum = next[:]
 		}
 		key = append(key, sum...)

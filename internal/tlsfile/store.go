@@ -6,7 +6,7 @@ package tlsfile
 import (
 	"bytes"
 	"crypto"
-	"crypto/sha1" //nolint:gosec // G505: the format of JKS files
+	"crypto/sha1"
 	"crypto/x509"
 	"encoding/asn1"
 	"errors"
@@ -67,7 +67,7 @@ func jksAuthorities(content []byte, password Password) ([]*x509.Certificate, err
 	if password.Text == "" && len(content) > sha1.Size {
 		// Java then does not verify the digest at the end. The library always does.
 		body := content[:len(content)-sha1.Size]
-		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...)) //nolint:gosec // G401: the format has no other
+		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...))
 		content = append(slices.Clone(body), digest[:]...)
 	}
 	store, err := openJKS(content, password)

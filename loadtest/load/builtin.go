@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
-	"os"
 	"path"
 	"strings"
+
+	"tiergate/internal/parse"
+	"tiergate/internal/strictyaml"
+	"tiergate/internal/textfile"
 )
 
 //go:embed scenarios/*.yaml
@@ -40,7 +42,7 @@ func Scenarios() ([]*Scenario, error) {
 
 // Open returns the scenario of a file or, if there is no such file, the built-in one.
 func Open(name string) (*Scenario, error) {
-	text, err := os.ReadFile(name)
+	text, err := textfile.Read(name, strictyaml.MaxSize)
 	if err == nil {
 		return Parse(name, text)
 	}
@@ -56,11 +58,10 @@ func Open(name string) (*Scenario, error) {
 
 // splitAddresses parses host:port,host:port.
 func splitAddresses(s string) ([]string, error) {
-	list := strings.Split(s, ",")
-	for _, a := range list {
-		if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
+	for _, a := range parse.List(s) {
+		if _, _, err := parse.Address(a); err != nil { // the port is required, or a misspelt "sim" would be a host
 			return nil, fmt.Errorf(`invalid cluster %q: want "real", "sim", or addresses host:port,host:port`, a)
 		}
 	}
-	return list, nil
+	return parse.Brokers(s)
 }

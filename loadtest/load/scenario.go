@@ -5,14 +5,8 @@ package load
 
 import (
 	"cmp"
-	"errors"
-	"reflect"
 	"slices"
 
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/parser"
-
-	"tiergate/internal/strictyaml"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -23,7 +17,7 @@ import (
 // for (the kinds that have the key; see groups).
 type Scenario struct {
 	Name     string    `yaml:"name"`
-	About    string    `yaml:"about"`
+	About    string    `yaml:"about" expand:"no"`
 	Clusters []Cluster `yaml:"clusters"`
 	Topics   []Topic   `yaml:"topics"`
 	Targets  []Target  `yaml:"targets"`
@@ -118,8 +112,9 @@ type Workload struct {
 	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin requests pending-upload tiering-changes frames frames-idle frames-stalled"`
 	// Targets that it runs on; empty: those of the phase.
 	Targets []string `yaml:"targets"`
-	// Topic is one of Scenario.Topics; empty: a new one for each turn.
-	Topic string `yaml:"topic" for:"consume catch-up requests pending-upload"`
+	// Topic is one of Scenario.Topics; empty: a new one for each turn. It has no effect with
+	// connections and admin, where earlier releases accepted it.
+	Topic string `yaml:"topic" for:"consume catch-up requests pending-upload connections admin"`
 	// Clients is the number of producers, consumers, members or connections.
 	Clients int `yaml:"clients" min:"1" default:"1"`
 
@@ -197,7 +192,7 @@ type FaultAt struct {
 
 // Bound is a bound on a figure of the report; see report.Bound.
 type Bound struct {
-	Text     string `yaml:"text"`
+	Text     string `yaml:"text" expand:"no"`
 	Target   string `yaml:"target"`
 	Workload string `yaml:"workload"`
 	// Workloads is a bound for each of several workloads.
@@ -210,33 +205,6 @@ type Bound struct {
 	AgainstWorkload string   `yaml:"against_workload"`
 	AtLeast         *float64 `yaml:"at_least"`
 	AtMost          *float64 `yaml:"at_most"`
-}
-
-// Parse parses a scenario. An *Error has all its faults; file is its name in them.
-func Parse(file string, source []byte) (*Scenario, error) {
-	tree, err := parser.ParseBytes(source, 0, parser.AllowDuplicateMapKey())
-	if err != nil {
-		fault := strictyaml.Fault{Problem: err.Error()}
-		var located yaml.Error
-		if errors.As(err, &located) {
-			at := strictyaml.TokenPlace(located.GetToken())
-			fault = strictyaml.Fault{Line: at.Line, Column: at.Column, Problem: located.GetMessage()}
-		}
-		return nil, &Error{File: file, Faults: []strictyaml.Fault{fault}}
-	}
-	if len(tree.Docs) != 1 || tree.Docs[0].Body == nil {
-		return nil, &Error{File: file, Faults: []strictyaml.Fault{{Problem: "want one YAML document with the keys name, targets and phases"}}}
-	}
-	s := &Scenario{Text: string(source)}
-	d := &decoder{strictyaml.NewFindings()}
-	d.value("", tree.Docs[0].Body, reflect.ValueOf(s).Elem())
-	delete(d.Places, "") // a missing top-level key has no place
-	s.fill()
-	(&validator{decoder: d, scenario: s}).scenarioFaults()
-	if err := d.Err(file); err != nil {
-		return nil, err
-	}
-	return s, nil
 }
 
 // fill sets defaults that depend on other keys.

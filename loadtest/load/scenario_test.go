@@ -36,8 +36,8 @@ phases:
 	if _, err := Parse("s.yaml", []byte(ok)); err != nil {
 		t.Fatalf("the least that works: %v", err)
 	}
-	f("empty", "", "s.yaml: want one YAML document with the keys name, targets and phases")
-	f("broken", "name: [", `s.yaml:1:7: sequence end token ']' not found`)
+	f("empty", "", "s.yaml: empty file: want the keys name, targets and phases")
+	f("broken", "name: [", `s.yaml:2:1: invalid YAML: a value is missing, or a bracket above is not closed`)
 	f("nothing in it", "about: x\n",
 		`s.yaml: name: want letters, digits, ".", "_" and "-", from 1 to 60`,
 		"s.yaml: targets: want at least one target",
@@ -55,7 +55,7 @@ phases:
 `,
 		`s.yaml:2:10: targets: invalid value "direct": want a list`,
 		`s.yaml:5:13: phases[0].rounds: invalid value "many": want a whole number`,
-		`s.yaml:6:15: phases[0].duration: invalid duration "10": want a value with a unit, e.g. 500ms, 10s or 2h`,
+		`s.yaml:6:15: phases[0].duration: invalid duration "10": missing unit; want a value with a unit, e.g. 500ms, 10s or 2h`,
 		`s.yaml:7:46: phases[0].workloads[0].record_size: invalid size "big": want a number of bytes, or a number with KiB, MiB or GiB`,
 		`s.yaml:7:63: phases[0].workloads[0].idempotent: invalid value "7": want true or false`)
 	f("kinds", `name: a
@@ -73,8 +73,8 @@ phases:
 		`s.yaml:6:38: phases[0].workloads[0].record_size: not allowed with kind: consume`,
 		`s.yaml:7:36: phases[0].workloads[1].timestamp: not allowed with kind: produce`,
 		`s.yaml:8:52: phases[0].workloads[2].transaction: want 0, or acks: all and idempotent: true`)
-	f("topic without effect", strings.Replace(ok, "produce", "admin, topic: t", 1)+"topics: [{name: t}]\n",
-		`s.yaml:5:38: phases[0].workloads[0].topic: not allowed with kind: admin`)
+	f("topic without effect", strings.Replace(ok, "produce", "produce, topic: t", 1)+"topics: [{name: t}]\n",
+		`s.yaml:5:40: phases[0].workloads[0].topic: not allowed with kind: produce`)
 	f("requests that change", strings.Replace(ok, "produce", "requests, topic: t", 1)+"topics: [{name: t, tiered: true, records: 1}]\n",
 		`s.yaml:5:41: phases[0].workloads[0].topic: want a topic with records that is not tiered, so that responses stay the same`)
 	f("names", `name: a

@@ -4,12 +4,15 @@
 package load
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"tiergate/internal/parse"
 	"tiergate/internal/strictyaml"
 )
 
@@ -18,16 +21,33 @@ const (
 	wantSize     = "a number of bytes, or a number with KiB, MiB or GiB"
 )
 
-// Duration is a time in Go's syntax.
+var errNegative = errors.New("found a negative value")
+
+// scalarOf returns how a target is read from text; nil if its kind says so.
+func scalarOf(target any) *strictyaml.Scalar {
+	switch target := target.(type) {
+	case *Duration:
+		return &strictyaml.Scalar{Kind: "duration", Want: wantDuration, Parse: target.parse}
+	case *Size:
+		return &strictyaml.Scalar{Kind: "size", Want: wantSize, Parse: target.parse}
+	case *Acks:
+		return &strictyaml.Scalar{Kind: "value", Want: "all, leader or none", Parse: target.parse}
+	}
+	return nil
+}
+
+// Duration is a time with its unit.
 type Duration time.Duration
 
 func (d *Duration) parse(s string) error {
-	v, err := time.ParseDuration(s)
-	if err != nil || v < 0 {
-		return fmt.Errorf("invalid duration %q: want %s", s, wantDuration)
+	v, err := parse.Duration(s)
+	if v < 0 {
+		err = errNegative
 	}
-	*d = Duration(v)
-	return nil
+	if err == nil {
+		*d = Duration(v)
+	}
+	return parse.Explain(err, wantDuration)
 }
 
 func (d Duration) String() string { return time.Duration(d).String() }
@@ -36,21 +56,16 @@ func (d Duration) String() string { return time.Duration(d).String() }
 type Size int64
 
 func (b *Size) parse(s string) error {
-	digits, unit := s, int64(1)
-	for _, u := range []struct {
-		suffix string
-		bytes  int64
-	}{{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}} {
-		if cut, ok := strings.CutSuffix(s, u.suffix); ok {
-			digits, unit = strings.TrimSuffix(cut, " "), u.bytes
-		}
+	v, err := parse.Size(s)
+	switch {
+	case v < 0:
+		err = errNegative
+	case v > 1<<50:
+		err = errors.New("too large")
+	case err == nil:
+		*b = Size(v)
 	}
-	v, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || v < 0 || v > 1<<50/unit {
-		return fmt.Errorf("invalid size %q: want %s", s, wantSize)
-	}
-	*b = Size(v * unit)
-	return nil
+	return parse.Explain(err, wantSize)
 }
 
 // String writes the size with the largest unit that divides it.
@@ -64,6 +79,14 @@ func (b Size) String() string {
 		}
 	}
 	return strconv.FormatInt(int64(b), 10) + " B"
+}
+
+// spelled returns the known word that s stands for, or else s.
+func spelled[T ~string](s string, known ...T) string {
+	if word, ok := parse.Option(s, known...); ok {
+		return string(word)
+	}
+	return s
 }
 
 // oneOf returns an error if s is none of the known words.
@@ -148,6 +171,12 @@ const (
 	AcksLeader Acks = "leader"
 	AcksNone   Acks = "none"
 )
+
+// parse also takes the numbers of a producer's acks.
+func (a *Acks) parse(s string) error {
+	*a = cmp.Or(map[string]Acks{"-1": AcksAll, "1": AcksLeader, "0": AcksNone}[s], Acks(s))
+	return nil
+}
 
 // Side is the connections of a target that a fault affects.
 type Side string

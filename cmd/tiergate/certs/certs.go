@@ -118,7 +118,7 @@ func (s *Store) addCluster(of config.NamedCluster) {
 		if of.Name != "" {
 			name = fmt.Sprintf("upstream of cluster %q", of.Name)
 		}
-		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)}, []config.File{t.CAFile, t.CertFile, t.KeyFile},
+		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)}, append(t.PasswordFiles(), t.CAFile, t.CertFile, t.KeyFile),
 			func() (*material, error) { return loadUpstream(name, t) })
 	}
 	for _, l := range of.Listeners {
@@ -130,7 +130,7 @@ func (s *Store) addCluster(of config.NamedCluster) {
 
 // addServer adds the tls block of a server.
 func (s *Store) addServer(name string, labels []string, t *config.ListenerTLS) *source {
-	return s.add(name, labels, []config.File{t.CertFile, t.KeyFile, t.ClientCAFile}, func() (*material, error) { return loadListener(name, t) })
+	return s.add(name, labels, append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile), func() (*material, error) { return loadListener(name, t) })
 }
 
 func (s *Store) add(name string, labels []string, files []config.File, load func() (*material, error)) *source {
@@ -278,7 +278,7 @@ func (s *Store) warnExpired() {
 			}
 			if key := l.Key + l.Subject + is + at.String(); !src.expired[key] {
 				src.expired[key] = true
-				s.log.Warn("a certificate "+is+": "+instead, "for", src.name, "setting", l.Key, "certificate", l.Subject, "at", at.Format(time.RFC3339))
+				s.log.Warn("a certificate "+is+": "+instead, "for", src.name, "setting", l.Key, "file", l.Key, "certificate", l.Subject, "at", at.Format(time.RFC3339))
 			}
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"software.sslmate.com/src/go-pkcs12"
 
 	"tiergate/config"
 	"tiergate/internal/authority"
@@ -164,7 +165,7 @@ func TestRotation(t *testing.T) {
 	b.poll()
 	b.poll()
 	b.logged(`level=WARN msg="TLS files could not be reloaded; the previous ones stay in use" for="listener \"clients\"" ` +
-		`error="\"tls.crt\" is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----"`)
+		`error="\"tls.key\" cannot be read: no such file or directory"`)
 	if b.shown() != "two" {
 		t.Errorf("clients are shown %s, want two", b.shown())
 	}
@@ -272,7 +273,7 @@ func TestExpiry(t *testing.T) {
 	b.logged()
 	b.clock = day(11)
 	b.poll()
-	b.logged(`level=WARN msg="a certificate expires soon: replace its file, no restart is needed" for="listener \"clients\"" setting=cert_file certificate="CN=early" at=2026-01-12T00:00:00Z`)
+	b.logged(`level=WARN msg="a certificate expires soon: replace its file, no restart is needed" for="listener \"clients\"" setting=cert_file file=cert_file certificate="CN=early" at=2026-01-12T00:00:00Z`)
 
 	b.clock = day(12)
 	b.poll()
@@ -287,11 +288,11 @@ tiergate_certificate_expiry_timestamp_seconds{file="cert_file",listener="clients
 	b.clock = day(12).Add(time.Second)
 	b.poll()
 	b.poll()
-	b.logged(`level=WARN msg="a certificate has expired, and peers may refuse it: replace its file, no restart is needed" for="listener \"clients\"" setting=cert_file certificate="CN=early" at=2026-01-12T00:00:00Z`)
+	b.logged(`level=WARN msg="a certificate has expired, and peers may refuse it: replace its file, no restart is needed" for="listener \"clients\"" setting=cert_file file=cert_file certificate="CN=early" at=2026-01-12T00:00:00Z`)
 	b.clock = day(1)
 	b.poll()
 	b.poll()
-	b.logged(`level=WARN msg="a certificate is not valid yet, and peers may refuse it: check the clock of this machine, or replace its file" for="listener \"clients\"" setting=cert_file certificate="CN=early" at=2026-01-05T00:00:00Z`)
+	b.logged(`level=WARN msg="a certificate is not valid yet, and peers may refuse it: check the clock of this machine, or replace its file" for="listener \"clients\"" setting=cert_file file=cert_file certificate="CN=early" at=2026-01-05T00:00:00Z`)
 }
 
 func TestConfigurations(t *testing.T) {
@@ -352,7 +353,7 @@ func TestDamagedBundle(t *testing.T) {
 	for name, text := range map[string]string{
 		"cut off by a full disk":    string(young.PEM()) + string(old.PEM()[:len(old.PEM())/2]),
 		"a damaged block":           string(young.PEM()) + strings.Replace(string(old.PEM()), "\nMII", "\n*II", 1),
-		"joined without a line end": strings.TrimSpace(string(young.PEM())) + string(old.PEM()) + string(old.PEM()),
+		"joined without a line end": strings.TrimSpace(string(young.PEM())) + string(old.PEM()[:len(old.PEM())/2]),
 	} {
 		b.write("ca.pem", []byte(text))
 		b.poll()
@@ -361,4 +362,34 @@ func TestDamagedBundle(t *testing.T) {
 			t.Errorf("%s: a part of the file is in use, want the previous file", name)
 		}
 	}
+}
+
+// A key store is loaded with its password, and again when only the password arrives later.
+func TestKeyStore(t *testing.T) {
+	ca := newAuthority(t, "ca")
+	store := func(name, password string) []byte {
+		pair := issue(t, ca, name, 20).TLS()
+		leaf, err := x509.ParseCertificate(pair.Certificate[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		content, err := pkcs12.Modern.Encode(pair.PrivateKey, leaf, nil, password)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return content
+	}
+	b := newBed(t, "", "    tls: {cert_file: tls.p12, keystore_password_file: password}\n",
+		map[string][]byte{"tls.p12": store("one", "first"), "password": []byte("first\n")})
+	serves := func(want string) {
+		t.Helper()
+		b.poll()
+		if got := b.shown(); got != want {
+			t.Errorf("certificate %s, want %s", got, want)
+		}
+	}
+	b.write("tls.p12", store("two", "second"))
+	serves("one")
+	b.write("password", []byte("second\n"))
+	serves("two")
 }

@@ -25,7 +25,7 @@ func base(oldest config.TLSVersion) *tls.Config {
 // loadListener returns the configuration of a listener. Each one has new session ticket keys,
 // so no older session is resumed after a change of authorities.
 func loadListener(name string, t *config.ListenerTLS) (*material, error) {
-	pair, err := config.ReadKeyPair(t.CertFile, t.KeyFile)
+	pair, err := t.ReadKeyPair(t.CertFile, t.KeyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +33,7 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 	c.Certificates = []tls.Certificate{pair}
 	m := &material{config: c, leaf: pair.Leaf, lives: []Life{chainLife(name, pair)}}
 	if t.ClientCAFile != "" {
-		pool, list, err := config.ReadCAs(t.ClientCAFile)
+		pool, list, err := t.ReadCAs(t.ClientCAFile)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +58,7 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
 	m := &material{config: c}
 	if t.CAFile != "" {
-		pool, list, err := config.ReadCAs(t.CAFile)
+		pool, list, err := t.ReadCAs(t.CAFile)
 		if err != nil {
 			return nil, err
 		}
@@ -66,7 +66,7 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		m.lives = append(m.lives, authoritiesLife(name, "ca_file", list))
 	}
 	if t.CertFile != "" {
-		pair, err := config.ReadKeyPair(t.CertFile, t.KeyFile)
+		pair, err := t.ReadKeyPair(t.CertFile, t.KeyFile)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,141 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package strictyaml
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v4/plugin/loaderlimits"
+
+	"tiergate/internal/textfile"
+)
+
+var errTooDeep = fmt.Errorf("nested more than %d levels deep", maxDepth)
+
+// document returns the content of the file's only document; nil after a fault.
+func (d *Decoder) document(content []byte) *Node {
+	err := MaxSize.Check(int64(len(content)))
+	if err == nil {
+		content, err = textfile.Decode(content)
+	}
+	if err != nil {
+		d.Fault("", "the file %v", err)
+		return nil
+	}
+	if d.source = string(textfile.Lines(content)); strings.ContainsRune(d.source, 0) {
+		d.Fault("", "the file is not text: want YAML")
+		return nil
+	}
+	if strings.Count(d.source, "\n")+strings.Count(d.source, ",") > maxValues { // the library would take seconds to count them
+		d.Fault("", "the file has more than %d lines and commas", maxValues)
+		return nil
+	}
+	text, documents, err := loadMended(maskVariables(strings.Map(printable, d.source)))
+	switch {
+	case err != nil:
+		d.syntax(text, err)
+		return nil
+	case len(documents) == 0:
+		d.Fault("", "empty file: want %s", d.schema.Empty)
+		return nil
+	case len(documents) > 1:
+		d.FaultAt(PlaceOf(documents[1]), "", "a second YAML document begins here: want one document")
+	}
+	if _, at, err := (extents{}).measure(documents[0]); err != nil {
+		d.FaultAt(at, "", "%v", err)
+		return nil
+	}
+	return documents[0]
+}
+
+// printable replaces what the library would refuse, or mistake for a line end, even in a comment.
+// strings.Map does the same for bytes that are not UTF-8.
+func printable(r rune) rune {
+	if r != '\n' && r != '\t' && unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == 0xFFFE || r == 0xFFFF {
+		return utf8.RuneError
+	}
+	return r
+}
+
+// load returns the first two documents that are not empty.
+func load(text string) ([]*Node, error) {
+	depth := loaderlimits.DepthFunc(func(depth int, _ *yaml.DepthContext) error {
+		if depth > maxDepth {
+			return errTooDeep
+		}
+		return nil
+	})
+	loader, err := yaml.NewLoader(strings.NewReader(text), yaml.WithPlugin(loaderlimits.New(depth)))
+	var documents []*Node
+	for err == nil && len(documents) < 2 {
+		var document Node
+		if err = loader.Load(&document); err == nil && len(document.Content) > 0 {
+			if root := document.Content[0]; !isNull(root) || root.Value != "" {
+				documents = append(documents, root)
+			}
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return documents, err
+}
+
+// extent is how large a node is, with its aliases replaced.
+type extent struct {
+	values, depth int
+	bytes         int64
+}
+
+// extents has those of the anchors, so that each is measured once. An anchor is missing while it
+// is measured.
+type extents map[*Node]extent
+
+// measure returns the extent of a node, or where it exceeds a limit.
+func (known extents) measure(n *Node) (extent, Place, error) {
+	if n.Kind == yaml.AliasNode {
+		e, ok := known[n.Alias]
+		if !ok {
+			return e, PlaceOf(n), errors.New("the alias is inside of its own anchor, or that is in another document")
+		}
+		return e, Place{}, nil
+	}
+	e := extent{values: 1, bytes: int64(len(n.Value))}
+	for _, child := range n.Content {
+		of, at, err := known.measure(child)
+		if err != nil {
+			return e, at, err
+		}
+		e = extent{e.values + of.values, max(e.depth, of.depth+1), e.bytes + of.bytes}
+		switch {
+		case e.depth > maxDepth:
+			return e, PlaceOf(child), errTooDeep
+		case e.values > maxValues || MaxSize.Check(e.bytes) != nil:
+			return e, PlaceOf(child), fmt.Errorf("more than %d values or %d MiB, counting what aliases stand for", maxValues, MaxSize)
+		}
+	}
+	if n.Anchor != "" {
+		known[n] = e
+	}
+	return e, Place{}, nil
+}
+
+// resolve returns what an alias stands for, or the node itself.
+func resolve(n *Node) *Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+func isNull(n *Node) bool { return n.Kind == yaml.ScalarNode && n.Tag == "!!null" }
+
+// IsMapping reports whether a node is a mapping.
+func IsMapping(n *Node) bool { return resolve(n).Kind == yaml.MappingNode }
