@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"tiergate/internal/identity"
 	"tiergate/proxy/reactor"
 )
 
@@ -53,6 +54,9 @@ type arrival struct {
 	prefix []byte
 	// socket is what the session gets.
 	socket reactor.Socket
+	// subject is the client's, and certificate what the broker gets, where the endpoint has Identities.
+	subject     identity.Subject
+	certificate *tls.Certificate
 }
 
 // keepAlive finds peers that are gone without sending any data, and keeps address translation
@@ -129,8 +133,19 @@ func (a *arrival) negotiate(ctx context.Context) (err error) {
 	if err := c.takeSlot(); err != nil {
 		return err
 	}
-	a.socket, err = handshake(ctx, c, a.prefix, PeerClient, a.endpoint.TLS())
+	config, identities := a.endpoint.TLS(), a.endpoint.Identities
+	if identities != nil {
+		config = identities.Guard(config, &a.subject)
+	}
+	a.socket, err = handshake(ctx, c, a.prefix, PeerClient, config)
 	a.prefix = nil
+	if err != nil || identities == nil {
+		return err
+	}
+	// The slot is still taken, so MaxHandshakes bounds the issuing too.
+	if a.certificate, err = identities.Certificate(a.subject); err != nil {
+		a.socket.Reset()
+	}
 	return err
 }
 
@@ -269,6 +284,10 @@ func (e *endpoint) refuse(a *arrival, err error) {
 		why = refusalPending
 	case localShortage(err):
 		why = refusalShortage
+	case errors.Is(err, identity.ErrDenied):
+		why = refusalIdentityDenied
+	case errors.Is(err, identity.ErrUnavailable):
+		why = refusalIdentityUnavailable
 	}
 	e.server.metrics.refused.WithLabelValues(why).Inc()
 	if n, ok := e.warnings.allow(); ok {

@@ -22,6 +22,9 @@ const (
 	refusalHandshake = "handshake"
 	refusalPending   = "pending_connections"
 	refusalShortage  = "local_shortage"
+
+	refusalIdentityDenied      = "identity_denied"
+	refusalIdentityUnavailable = "identity_unavailable"
 )
 
 var (
@@ -31,7 +34,7 @@ var (
 )
 
 // refusals are all of them.
-var refusals = []string{refusalSessions, refusalClient, refusalHandshake, refusalPending, refusalShortage}
+var refusals = []string{refusalSessions, refusalClient, refusalHandshake, refusalPending, refusalShortage, refusalIdentityDenied, refusalIdentityUnavailable}
 
 // admission counts sessions against their limits. Its methods are safe for concurrent
 // use: accept goroutines and loops call them.

@@ -5,12 +5,14 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 
 	"golang.org/x/sys/unix"
 
+	"tiergate/internal/identity"
 	"tiergate/proxy/reactor"
 )
 
@@ -33,13 +35,13 @@ type ShortageError interface{ LocalShortage() bool }
 // ReportedError is an error of Dial that reports whether it was logged already.
 type ReportedError interface{ Reported() bool }
 
-// dial opens the broker connection off the loop.
-func (s *session) dial() {
+// dial opens the broker connection off the loop. certificate is for Endpoint.Identities.
+func (s *session) dial(certificate *tls.Certificate) {
 	name := s.serverName()
 	var socket reactor.Socket
 	var refused func()
 	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
-		socket, refused, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name)
+		socket, refused, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate)
 		return err
 	}, func(err error) {
 		s.brokerRefused = refused
@@ -109,7 +111,9 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 
 // dialBroker opens a broker connection: PROXY protocol header and TLS included. refused is what to
 // call if the broker refuses TLS later; it may be nil.
-func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string) (socket reactor.Socket, refused func(), err error) {
+func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate) (
+	socket reactor.Socket, refused func(), err error,
+) {
 	dial := e.Dial
 	if e.DialName != nil {
 		dial = func(ctx context.Context) (net.Conn, error) { return e.DialName(ctx, serverName) }
@@ -138,7 +142,7 @@ func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverN
 	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
 	defer cancel()
 	at := c.RemoteAddr()
-	if socket, err = handshake(ctx, c, nil, PeerBroker, e.BrokerTLS(name)); err != nil {
+	if socket, err = e.brokerHandshake(ctx, c, name, certificate); err != nil {
 		// A client that has left says nothing about the broker.
 		if refused != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			refused()
@@ -146,6 +150,22 @@ func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverN
 		return socket, nil, fmt.Errorf("%v: %w", at, err)
 	}
 	return socket, refused, nil
+}
+
+// brokerHandshake runs the TLS handshake with a broker, as the client where identities are passed on.
+func (e *endpoint) brokerHandshake(ctx context.Context, c net.Conn, name string, certificate *tls.Certificate) (reactor.Socket, error) {
+	if e.Identities == nil {
+		return handshake(ctx, c, nil, PeerBroker, e.BrokerTLS(name))
+	}
+	config, presented := identity.Present(e.BrokerTLS(name), certificate)
+	socket, err := handshake(ctx, c, nil, PeerBroker, config)
+	if err != nil {
+		return socket, err
+	}
+	if err = presented(); err != nil {
+		socket.Reset()
+	}
+	return socket, err
 }
 
 // localShortage reports whether this machine lacked something for one more connection.

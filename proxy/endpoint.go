@@ -96,8 +96,11 @@ func (e *endpoint) acceptFailed(err error) {
 func (e *endpoint) logEnd(s *session, why reason, err error) {
 	if why.isError() && !reported(err) {
 		if n, ok := e.warnings.allow(); ok {
-			e.server.log.Warn("session closed: "+why.sentence(), "listener", e.Listener, "client", s.peer.String(),
-				"broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n)
+			fields := []any{"listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n}
+			if subject := s.subject.String(); subject != "" {
+				fields = append(fields, "subject", subject)
+			}
+			e.server.log.Warn("session closed: "+why.sentence(), fields...)
 		}
 	}
 	if e.server.log.Enabled(context.Background(), slog.LevelDebug) {

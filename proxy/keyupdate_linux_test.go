@@ -164,7 +164,7 @@ func floodedServer(t *testing.T, change ...func(*Options)) (*Server, *net.TCPCon
 func fakeFlood(t *testing.T, change ...func(*Options)) (*fakeSystem, *session, *peer) {
 	t.Helper()
 	var client *peer
-	a := newIdentity(t)
+	a := newModelTLS(t)
 	for seed := range uint64(100) { // the client's TLS version is drawn
 		f, s, _, _ := oneSession(t, 1<<20, change...)
 		s.loops[0].guard(only(s.loops[0]), func() { only(s.loops[0]).end(reasonClientClosed, nil) })

@@ -51,7 +51,7 @@ type world struct {
 	cached        bool
 	// advertised are the addresses that responses get, or nil: they keep their own.
 	advertised rewrite.Addresses
-	tls        identity
+	tls        modelTLS
 	pairs      []*pair
 	reasons    map[string]string
 	// refuse: dials fail.
@@ -260,7 +260,7 @@ func tieredLog(uploaded, deleted int64) *tierlog.Log {
 var largeLog = slices.Repeat([]*tierlog.Log{tieredLog(50, 0)}, largePartitions)
 
 // newWorld makes a server with one loop that nobody runs.
-func newWorld(t *rapid.T, null *os.File, a identity) *world {
+func newWorld(t *rapid.T, null *os.File, a modelTLS) *world {
 	w := &world{T: t, os: newFakeSystem(rapid.Uint64().Draw(t, "seed"), null), reasons: map[string]string{}, tls: a}
 	highest := []int16{8, 10}[w.number(2, "ListOffsets")]
 	w.broker = &oldBroker{max: highest, logs: map[string][]*tierlog.Log{"u": {tieredLog(100, 0)}, "v": {tieredWithoutUploads()}, "w": {tieredLog(200, 150)}}}
@@ -1169,7 +1169,7 @@ func TestAccountBehindABadResponse(t *testing.T) {
 // where nothing was disturbed; a session to which nothing comes has a deadline; and no
 // session, descriptor, pipe, waiting flow or byte is left.
 func TestSessionModel(t *testing.T) {
-	null, a := nullFile(t), newIdentity(t)
+	null, a := nullFile(t), newModelTLS(t)
 	if f := flag.Lookup("rapid.checks"); f.Value.String() == f.DefValue {
 		if err := flag.Set("rapid.checks", fmt.Sprint(modelChecks/shrink)); err != nil {
 			t.Fatal(err)

@@ -198,19 +198,19 @@ func (m *memory) Write(p []byte) (int, error) {
 // SetWriteDeadline is called in front of close_notify.
 func (*memory) SetWriteDeadline(time.Time) error { return nil }
 
-// identity has the certificate of both sides of TLS in the model.
-type identity struct {
+// modelTLS has the certificate of both sides of TLS in the model.
+type modelTLS struct {
 	cert tls.Certificate
 	pool *x509.CertPool
 }
 
-func newIdentity(t *testing.T) identity {
+func newModelTLS(t *testing.T) modelTLS {
 	cert, pool := testCert(t)
-	return identity{cert, pool}
+	return modelTLS{cert, pool}
 }
 
 // config is for a server or a client. X25519 alone is cheap.
-func (a identity) config() *tls.Config {
+func (a modelTLS) config() *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{a.cert}, RootCAs: a.pool, ServerName: "broker.test",
 		CurvePreferences: []tls.CurveID{tls.X25519}, DynamicRecordSizingDisabled: true,
@@ -273,7 +273,7 @@ func (g *greeting) Close() error {
 
 // greet begins the peer's side of a TLS handshake over c; early data comes with the last of
 // it. The result is the connection for the proxy's side.
-func (x *peer) greet(c *fakeDialed, with Peer, a identity, early []byte) net.Conn {
+func (x *peer) greet(c *fakeDialed, with Peer, a modelTLS, early []byte) net.Conn {
 	const flights = 8 // more than a handshake has
 	there, back := make(chan []byte, flights), make(chan []byte, flights)
 	mine, proxys := &greeting{from: there, to: back}, &greeting{fakeDialed: c, from: back, to: there}
@@ -315,7 +315,7 @@ func (x *peer) greet(c *fakeDialed, with Peer, a identity, early []byte) net.Con
 }
 
 // greeted does the handshake of a client, and returns what its session gets.
-func (x *peer) greeted(f *fakeSystem, a identity, early []byte) reactor.Socket {
+func (x *peer) greeted(f *fakeSystem, a modelTLS, early []byte) reactor.Socket {
 	socket, err := handshake(context.Background(), x.greet(f.connection(), PeerClient, a, early), nil, PeerClient, a.config())
 	if err != nil {
 		panic(err)

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/codec"
+	"tiergate/internal/identity"
 	"tiergate/internal/limits"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
@@ -75,6 +76,9 @@ type Endpoint struct {
 	// plaintext. serverName is what the dialed connection's ServerName method says, or
 	// empty when it has none.
 	BrokerTLS func(serverName string) *tls.Config
+	// Identities, unless nil, has each session connect to its broker with a certificate of its
+	// client's subject. Other clients are refused. It needs TLS and BrokerTLS.
+	Identities *identity.Forwarder
 	// Rules say how the endpoint's sessions treat requests and responses; nil: the zero value. They
 	// must not change. Endpoints of one listener share them: then its broker list is read once for all
 	// (rewrite.Scratch).
@@ -180,6 +184,8 @@ func (o *Options) complete() (sessions int, err error) {
 			return 0, fmt.Errorf("endpoint %s: Dial is missing", e.Address)
 		case e.DialName != nil && e.TLS == nil:
 			return 0, fmt.Errorf("endpoint %s: DialName needs TLS, which tells the name", e.Address)
+		case e.Identities != nil && (e.TLS == nil || e.BrokerTLS == nil):
+			return 0, fmt.Errorf("endpoint %s: Identities needs TLS and BrokerTLS", e.Address)
 		}
 		if e.RemoteStorage == nil && (e.Rules == nil || e.Rules.PendingUpload != rewrite.PendingUploadOff) {
 			return 0, fmt.Errorf("endpoint %s answers -6 and needs RemoteStorage", e.Address)

@@ -34,6 +34,7 @@ const (
 	reasonMalformed
 	reasonOrder
 	reasonUnrewritable
+	reasonRevoked
 	reasonPanic
 	reasonCount
 )
@@ -51,7 +52,8 @@ func (r reason) isError() bool { return r >= reasonDial }
 // the broker's response caused the end.
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // all others are no refusals
-	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout:
+	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout,
+		reasonRevoked:
 		return true
 	default:
 		return false
@@ -79,6 +81,7 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonMalformed:     {"malformed", "a frame cannot be understood"},
 	reasonOrder:         {"out_of_order", "the broker responded out of order"},
 	reasonUnrewritable:  {"unrewritable", "the client used an API version that was not advertised; its response would expose broker addresses"},
+	reasonRevoked:       {"identity_revoked", "after a reload, the client's identity may not pass"},
 	reasonPanic:         {"panic", "a defect of the proxy; please report it"},
 }
 

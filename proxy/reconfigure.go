@@ -144,7 +144,8 @@ func (e *endpoint) leadsTo(next *endpoint) bool {
 // responses carry the new Addresses from now on, and replicas get the new mode; the rest of their
 // Rules stays. Only sessions whose address is gone, or leads to another Broker or to a cluster with
 // another RemoteStorage, or that need Uploads which are gone, end: each after a response, when it
-// has no open exchange, and all within DrainTimeout.
+// has no open exchange, and all within DrainTimeout. Sessions that the new Identities do not allow
+// end at once.
 func (s *Server) Reconfigure(opts Options) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -168,12 +169,16 @@ func (s *Server) Reconfigure(opts Options) error {
 	return nil
 }
 
-// settle has sessions end whose route has ended.
+// settle has sessions end whose route has ended, or whose identity is revoked.
 func (s *Server) settle() {
 	for _, l := range s.loops {
 		l.post(func() {
 			for session := range l.sessions {
-				l.guard(session, session.settle)
+				l.guard(session, func() {
+					if !session.endIfRevoked() {
+						session.settle()
+					}
+				})
 			}
 		})
 	}

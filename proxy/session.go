@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/identity"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
@@ -39,6 +40,8 @@ type session struct {
 	count                *listenerCounts
 	// peer is the client; local is the address that it connected to.
 	peer, local net.Addr
+	// subject is the identity that the broker has got; zero without Endpoint.Identities.
+	subject identity.Subject
 	// ctx ends work off the loop, such as dialing.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -89,7 +92,10 @@ func (s *session) opts() *Options { return s.loop.server.opts.Load() }
 // descriptor.
 func newSession(l *loop, a *arrival) {
 	e := a.endpoint
-	s := &session{loop: l, endpoint: e, advertised: e, peer: a.peer, local: a.local, times: activity{opened: l.now, lastActive: l.now}, conversation: rewrite.NewConversation(e.Rules)}
+	s := &session{
+		loop: l, endpoint: e, advertised: e, peer: a.peer, local: a.local, subject: a.subject,
+		times: activity{opened: l.now, lastActive: l.now}, conversation: rewrite.NewConversation(e.Rules),
+	}
 	s.conversation.Use(&l.scratch)
 	s.client.Open(l.reactor, a.socket, s)
 	s.requests = flow{
@@ -118,7 +124,9 @@ func newSession(l *loop, a *arrival) {
 	s.count.opened.Inc()
 	s.count.sessions.Inc()
 	s.account()
-	s.dial()
+	if !s.endIfRevoked() { // by a reload during its handshake
+		s.dial(a.certificate)
+	}
 }
 
 // Event is called by the reactor when something has changed on one of the connections.

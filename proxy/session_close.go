@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"tiergate/internal/identity"
 	"tiergate/proxy/reactor"
 )
 
@@ -71,6 +72,17 @@ func (s *session) settle() {
 	case s.state == stateOpen && gone(&s.client):
 		s.close(reasonClientClosed)
 	}
+}
+
+// endIfRevoked ends the session if a reload has removed its subject, or has turned Identities on: then
+// its broker connection has tiergate's own certificate.
+func (s *session) endIfRevoked() bool {
+	now := s.endpoint.socket.endpoint.Load()
+	if now == s.endpoint || now.Identities == nil || now.Identities.Allows(s.subject) {
+		return false
+	}
+	s.end(reasonRevoked, identity.ErrDenied)
+	return true
 }
 
 // gone reports whether neither direction of a connection is left, as after a reset.

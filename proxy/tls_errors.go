@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/identity"
 )
 
 // Peer is whom TLS is spoken with.
@@ -53,6 +54,7 @@ func ExplainTLS(with Peer, err error) error {
 	var verify *tls.CertificateVerificationError
 	text := strings.TrimPrefix(err.Error(), "tls: ")
 	switch {
+	case errors.Is(err, identity.ErrDenied): // it quotes the client's subject, which the cases below must not search
 	case errors.As(err, &verify):
 		text = explainCertificate(with, verify)
 	case errors.As(err, &header):

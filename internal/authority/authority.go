@@ -35,6 +35,12 @@ type Leaf struct {
 	Hosts []string
 	// NotBefore and NotAfter bound its life. Default: from an hour ago, for a day.
 	NotBefore, NotAfter time.Time
+	// RawSubject, unless nil, is the DER of the whole subject. It replaces Name.
+	RawSubject []byte
+	// CA makes it an intermediate authority.
+	CA bool
+	// Extensions are added, such as name constraints.
+	Extensions []pkix.Extension
 }
 
 // Pair is a certificate and its key.
@@ -47,10 +53,7 @@ type Pair struct {
 
 // New makes an authority with a certificate of its own.
 func New(name string) (*Authority, error) {
-	template := template(Leaf{Name: name})
-	template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
-	template.ExtKeyUsage = nil
-	pair, err := issue(template, nil)
+	pair, err := issue(template(Leaf{Name: name, CA: true}), nil)
 	return &Authority{pair}, err
 }
 
@@ -78,6 +81,11 @@ func template(leaf Leaf) *x509.Certificate {
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		BasicConstraintsValid: true,
+		RawSubject:            leaf.RawSubject,
+		ExtraExtensions:       leaf.Extensions,
+	}
+	if leaf.CA {
+		t.IsCA, t.KeyUsage, t.ExtKeyUsage = true, x509.KeyUsageCertSign, nil
 	}
 	if t.NotBefore.IsZero() {
 		t.NotBefore = time.Now().Add(-time.Hour)
