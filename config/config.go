@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/limits"
 	"tiergate/rewrite"
 )
 
@@ -58,8 +59,11 @@ type Cluster struct {
 }
 
 func (c *Cluster) setDefaults() {
-	c.Upstream = Upstream{MetadataRefresh: Duration(30 * time.Second), SendProxyProtocol: SendProxyProtocolOff}
-	c.Tiering = Tiering{StatusTTL: Duration(time.Second), UnknownTTL: Duration(5 * time.Second), MaxTopics: 20_000, MaxTieredPartitions: 200_000, MaxInFlightSegments: 100_000}
+	c.Upstream = Upstream{MetadataRefresh: Duration(limits.MetadataRefresh), SendProxyProtocol: SendProxyProtocolOff}
+	c.Tiering = Tiering{
+		StatusTTL: Duration(limits.StatusTTL), UnknownTTL: Duration(limits.UnknownTTL),
+		MaxTopics: limits.MaxTopics, MaxTieredPartitions: limits.MaxTieredPartitions, MaxInFlightSegments: limits.MaxInFlightSegments,
+	}
 }
 
 // NamedCluster is one of several clusters.
@@ -210,24 +214,24 @@ func (a *Admin) Password() (string, error) { return readSecret(a.PasswordFile) }
 func Defaults() Config {
 	c := Config{
 		Limits: Limits{
-			MaxRequestBytes:         256 << 20,
-			MaxResponseBytes:        maxFrameSize,
-			MaxHeldBytes:            32 << 20,
-			MaxUnauthenticatedBytes: 4 << 20,
-			MaxBufferedBytes:        512 << 20,
-			MaxInflight:             1024,
-			MaxPipes:                128,
-			MaxHandshakes:           256,
-			MaxPendingConnections:   4096,
-			HandshakeTimeout:        Duration(10 * time.Second),
+			MaxRequestBytes:         limits.MaxRequestBytes,
+			MaxResponseBytes:        limits.MaxResponseBytes,
+			MaxHeldBytes:            limits.MaxHeldBytes,
+			MaxUnauthenticatedBytes: limits.MaxUnauthenticatedBytes,
+			MaxBufferedBytes:        limits.MaxBufferedBytes,
+			MaxInflight:             limits.MaxInflight,
+			MaxPipes:                limits.MaxPipes,
+			MaxHandshakes:           limits.MaxHandshakes,
+			MaxPendingConnections:   limits.MaxPendingConnections,
+			HandshakeTimeout:        Duration(limits.HandshakeTimeout),
 			IdleTimeout:             Duration(15 * time.Minute),
-			DialTimeout:             Duration(10 * time.Second),
-			RemoteStorageTimeout:    Duration(5 * time.Second),
-			FirstRequestTimeout:     Duration(time.Minute),
-			ProgressTimeout:         Duration(30 * time.Second),
-			LookupTimeout:           Duration(20 * time.Second),
-			LingerTimeout:           Duration(30 * time.Second),
-			DrainTimeout:            Duration(30 * time.Second),
+			DialTimeout:             Duration(limits.DialTimeout),
+			RemoteStorageTimeout:    Duration(limits.RemoteStorageTimeout),
+			FirstRequestTimeout:     Duration(limits.FirstRequestTimeout),
+			ProgressTimeout:         Duration(limits.ProgressTimeout),
+			LookupTimeout:           Duration(limits.LookupTimeout),
+			LingerTimeout:           Duration(limits.LingerTimeout),
+			DrainTimeout:            Duration(limits.DrainTimeout),
 		},
 		Log:   Log{Level: LogLevelInfo, Format: LogFormatText},
 		Admin: Admin{Address: HostPort{Host: "127.0.0.1", Port: 9644}},
