@@ -66,3 +66,11 @@ func (d *dialer) AwaitTiered(ctx context.Context, partitions []upstream.TopicPar
 }
 
 func (d *dialer) TieredOffsetsReady() error { return d.brokers().TieredOffsetsReady() }
+
+// Package proxy finds these methods at run time, so the compiler checks them here.
+var (
+	_ proxy.NamedConn     = upstream.Conn(nil)
+	_ proxy.NodeConn      = upstream.Conn(nil)
+	_ proxy.ShortageError = upstream.DialError(nil)
+	_ proxy.ReportedError = upstream.DialError(nil)
+)
