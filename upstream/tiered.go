@@ -128,6 +128,7 @@ func newTieredReader(c *Cluster) *tieredReader {
 // run reads until ctx ends. What makes a reading end makes it begin again from the start
 // of the topic, after 1 s, then 2 s and so on up to 30 s.
 func (r *tieredReader) run(ctx context.Context) {
+	defer r.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
 	retry := minRefresh
 	for ctx.Err() == nil {
 		began := r.cluster.now()
@@ -149,12 +150,20 @@ func (r *tieredReader) run(ctx context.Context) {
 	}
 }
 
-// ended forgets everything, and reports whether the reading had come to the end of the topic.
-func (r *tieredReader) ended(err error) (complete bool) {
+// forget drops the index, and reports whether the reading had come to the end of the topic.
+func (r *tieredReader) forget(why error) (complete bool) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.metrics.keep(r.index)
 	complete, r.complete = r.complete, false
-	r.index, r.sources, r.failed = nil, nil, err
+	r.index, r.sources, r.failed = nil, nil, why
+	return complete
+}
+
+// ended is forget for a reading that has failed.
+func (r *tieredReader) ended(err error) (complete bool) {
+	complete = r.forget(err)
+	r.mu.Lock()
 	repeated := r.logged == err.Error()
 	r.logged = err.Error()
 	r.mu.Unlock()
