@@ -159,6 +159,10 @@ func wanted(target any) string {
 		return `a list of topic names or patterns, e.g. [orders, "payments-*"]`
 	case *[]TopicName:
 		return "a list of topic names, e.g. [orders, payments]"
+	case *[]SubjectPattern:
+		return wantSubjects
+	case *[]KeyPair:
+		return "a list of mappings, e.g. [{cert_file: alice.pem, key_file: alice.key}]"
 	case *[]Listener, *[]NamedCluster:
 		return "a list of mappings"
 	}

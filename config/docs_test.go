@@ -194,7 +194,7 @@ func TestExampleFileShowsDefaults(t *testing.T) {
 	for line := range strings.Lines(string(text)) {
 		bare := strings.TrimLeft(line, "- ")
 		if inBlock, ok := strings.CutPrefix(bare, "#   "); ok {
-			key, _, _ := strings.Cut(inBlock, ":")
+			key, _, _ := strings.Cut(strings.TrimSpace(inBlock), ":")
 			seen[key] = seen[key] || keys[key]
 		}
 		key, _, _ := strings.Cut(strings.TrimPrefix(bare, "# "), ":")

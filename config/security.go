@@ -45,11 +45,15 @@ type UpstreamTLS struct {
 	// ServerName is the name that every broker's certificate must have; empty: the host
 	// that was dialed.
 	ServerName Host `yaml:"server_name"`
+	// SkipHostnameVerification accepts every certificate of the authorities, whatever host it is for.
+	SkipHostnameVerification bool `yaml:"skip_hostname_verification"`
 	// InsecureSkipVerify accepts every certificate.
 	InsecureSkipVerify bool `yaml:"insecure_skip_verify"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
 	TLSPasswords
+	// ClientIdentity has sessions connect with the subject of their client; nil: with CertFile.
+	ClientIdentity *ClientIdentity `yaml:"client_identity"`
 }
 
 func (t *UpstreamTLS) setDefaults() { t.MinVersion = TLSVersion12 }

@@ -4,6 +4,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -27,6 +28,9 @@ func (d *decoder) security(c located) {
 		if t := c.Listeners[i].TLS; t != nil {
 			d.listenerTLS(fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i), t)
 		}
+	}
+	if t := c.Upstream.TLS; t != nil && t.ClientIdentity != nil {
+		d.clientIdentity(c)
 	}
 }
 
@@ -87,9 +91,12 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	if d.Given(path+".server_name") && isWildcard(string(t.ServerName)) {
 		d.Fault(path+".server_name", "invalid host %q: want the name in the certificates of the brokers", t.ServerName)
 	}
+	if t.SkipHostnameVerification && !t.InsecureSkipVerify && d.Missing(path+".ca_file") {
+		d.Fault(path+".skip_hostname_verification", "missing ca_file: anybody can get a certificate of the system's authorities; want those of the brokers")
+	}
 	if t.InsecureSkipVerify {
-		for _, key := range []string{".ca_file", ".server_name"} {
-			if d.Given(path + key) {
+		for _, key := range []string{".ca_file", ".server_name", ".skip_hostname_verification"} {
+			if d.Given(path+key) && (key != ".skip_hostname_verification" || t.SkipHostnameVerification) {
 				d.Fault(path+key, "has no effect with insecure_skip_verify, which accepts every certificate: remove one of them")
 			}
 		}
@@ -99,12 +106,20 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 // keyPair reports an invalid certificate or key at the path that names the file.
 func (d *decoder) keyPair(path string, p *TLSPasswords, cert, key File) {
 	ofStore, ofKey := d.tlsPassword(path, p.keystore(), "cert_file"), d.tlsPassword(path, p.key(), "cert_file")
-	if !ofStore || !ofKey || !d.Given(path+".cert_file") || d.Faulty[path+".key_file"] {
-		return
+	if ofStore && ofKey {
+		d.readKeyPair(path, p, cert, key)
 	}
-	_, err := p.keyPair(cert, key)
+}
+
+// readKeyPair is keyPair with valid passwords. It returns nil after a fault.
+func (d *decoder) readKeyPair(path string, p *TLSPasswords, cert, key File) *tls.Certificate {
+	if !d.Given(path+".cert_file") || d.Faulty[path+".key_file"] {
+		return nil
+	}
+	pair, err := p.keyPair(cert, key)
 	switch fault, _ := errors.AsType[*FileFault](asFileFault(err)); {
 	case err == nil:
+		return &pair
 	case key == "" && errors.Is(err, tlsfile.ErrNoKey):
 		d.Fault(path+".key_file", "missing, and cert_file contains no private key: want %s", wantKeyFile)
 	case fault != nil && fault.File == key && cert != key:
@@ -112,6 +127,7 @@ func (d *decoder) keyPair(path string, p *TLSPasswords, cert, key File) {
 	default:
 		d.Fault(path+".cert_file", "%v", err)
 	}
+	return nil
 }
 
 func (d *decoder) authorities(path, key string, p *TLSPasswords, file File) {
@@ -126,9 +142,14 @@ func (d *decoder) authorities(path, key string, p *TLSPasswords, file File) {
 // tlsPassword checks the optional password for the file of a key. It returns false after a fault.
 func (d *decoder) tlsPassword(path string, p password, key string) bool {
 	at := d.password(path, p)
-	if at != "" && d.Given(at) && d.Missing(path+"."+key) {
+	if at != "" && d.Given(at) && d.Missing(path+"."+key) && (key != "cert_file" || d.Missing(path+".client_identity")) {
 		d.Fault(at, "has no effect without %s: remove it", key)
 	}
+	return d.validPassword(path, p)
+}
+
+// validPassword reports whether no fault was found in a password of a block.
+func (d *decoder) validPassword(path string, p password) bool {
 	return !d.Faulty[path+"."+p.name+"_file"] && !d.Faulty[path+"."+p.name+"_env"]
 }
 

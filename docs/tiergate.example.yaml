@@ -24,8 +24,17 @@ upstream:
   #   key_file: tls/tiergate.key        # default: the key in cert_file
   #   share_identity: false             # true: clients are meant to have the rights of cert_file
   #   server_name: kafka.internal       # default: the host that is dialed
+  #   skip_hostname_verification: false # true: verifies the authority only
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
+  #   client_identity:                  # brokers see the subject of each client's certificate
+  #     allowed_subjects: ["CN=billing,O=example", "CN=*,OU=apps,O=example"]
+  #     certificates: [{cert_file: tls/billing.pem, key_file: tls/billing.key}]
+  #     issuer:                         # for the other subjects; see security.md
+  #       cert_file: tls/issuer.pem
+  #       key_file: tls/issuer.key
+  #       lifetime: 1h
+  #       max_cached: 10000
   # In every tls block, the files can be PKCS #12 or JKS, and keys can be encrypted. Of each pair, use one.
   #   keystore_password_file: secrets/keystore
   #   keystore_password_env: KEYSTORE_PASSWORD

@@ -121,6 +121,8 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 			return fmt.Sprintf("%s is not valid before %s", whose, invalid.Cert.NotBefore.Format(time.RFC3339))
 		}
 		return fmt.Sprintf("%s has expired: it was valid until %s", whose, invalid.Cert.NotAfter.Format(time.RFC3339))
+	case errors.As(err, &host) && with == PeerBroker && len(leaf.DNSNames)+len(leaf.IPAddresses) == 0:
+		return fmt.Sprintf("%s is for %s and not for %s; replace it, or set upstream.tls.skip_hostname_verification", whose, certificateNames(leaf), host.Host)
 	case errors.As(err, &host):
 		return fmt.Sprintf("%s is for %s and not for %s", whose, certificateNames(leaf), host.Host)
 	case errors.As(err, &unknown) && string(leaf.RawSubject) == string(leaf.RawIssuer):

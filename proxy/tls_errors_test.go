@@ -126,7 +126,8 @@ func TestTLSWords(t *testing.T) {
 		},
 		{
 			"no names", client, server(issued(t, ca, authority.Leaf{Name: "kafka.example.com"})),
-			"the broker's certificate (CN=kafka.example.com) is for no host at all (it has no subject alternative names) and not for kafka.example.com",
+			"the broker's certificate (CN=kafka.example.com) is for no host at all (it has no subject alternative names) and not for kafka.example.com; " +
+				"replace it, or set upstream.tls.skip_hostname_verification",
 			refused("bad certificate"),
 		},
 		{

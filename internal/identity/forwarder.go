@@ -172,8 +172,8 @@ func (f *Forwarder) Examples() []Subject {
 	return slices.Compact(all)
 }
 
-// Covers reports whether some subject of a pattern can get a certificate.
-func (f *Forwarder) Covers(p Pattern) bool {
+// Supplies reports whether a supplied certificate matches a pattern.
+func (f *Forwarder) Supplies(p Pattern) bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	for _, s := range f.supplied {
@@ -181,7 +181,7 @@ func (f *Forwarder) Covers(p Pattern) bool {
 			return true
 		}
 	}
-	return f.issuer != nil
+	return false
 }
 
 // Present returns the configuration for one handshake with a broker. It has no certificate but

@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/config"
+	"tiergate/internal/identity"
 )
 
 // pollEvery is the time between two reads of the files, which have a few KB.
@@ -30,14 +31,15 @@ const pollEvery = 5 * time.Second
 
 // Store has the TLS configurations of a process. Its methods are safe for concurrent use.
 type Store struct {
-	log       *slog.Logger
-	now       func() time.Time
-	listeners map[config.Name]*source
-	upstream  map[config.Name]*source // by cluster
-	admin     *source                 // nil: HTTP
-	several   bool                    // clusters have names
-	all       []*source               // in the order of the configuration
-	metrics   *metrics
+	log        *slog.Logger
+	now        func() time.Time
+	listeners  map[config.Name]*source
+	upstream   map[config.Name]*source             // by cluster
+	identities map[config.Name]*identity.Forwarder // by cluster
+	admin      *source                             // nil: HTTP
+	several    bool                                // clusters have names
+	all        []*source                           // in the order of the configuration
+	metrics    *metrics
 	// mu is locked during a reload.
 	mu sync.Mutex
 }
@@ -90,7 +92,10 @@ func New(c *config.Config, log *slog.Logger, registerer prometheus.Registerer) (
 }
 
 func newStore(c *config.Config, log *slog.Logger, registerer prometheus.Registerer, now func() time.Time) (*Store, error) {
-	s := &Store{log: log, now: now, listeners: map[config.Name]*source{}, upstream: map[config.Name]*source{}, several: len(c.Clusters) > 0}
+	s := &Store{
+		log: log, now: now, listeners: map[config.Name]*source{}, upstream: map[config.Name]*source{},
+		identities: map[config.Name]*identity.Forwarder{}, several: len(c.Clusters) > 0,
+	}
 	for _, of := range c.All() {
 		s.addCluster(of)
 	}
@@ -120,6 +125,7 @@ func (s *Store) addCluster(of config.NamedCluster) {
 		}
 		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)}, append(t.PasswordFiles(), t.CAFile, t.CertFile, t.KeyFile),
 			func() (*material, error) { return loadUpstream(name, t) })
+		s.addIdentities(name, of.Name, t)
 	}
 	for _, l := range of.Listeners {
 		if t := l.TLS; t != nil {

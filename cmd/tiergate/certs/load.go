@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 
 	"tiergate/config"
+	"tiergate/upstream/login"
 )
 
 // base is the configuration that both sides share. Kafka does not use ALPN, so there are no
@@ -63,6 +64,10 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 			return nil, err
 		}
 		c.RootCAs = pool
+		if t.SkipHostnameVerification {
+			anyHost := (&login.TLS{CAs: list, AnyHost: true}).Config()
+			c.InsecureSkipVerify, c.VerifyConnection = anyHost.InsecureSkipVerify, anyHost.VerifyConnection
+		}
 		m.lives = append(m.lives, authoritiesLife(name, "ca_file", list))
 	}
 	if t.CertFile != "" {

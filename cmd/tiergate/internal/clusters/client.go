@@ -37,6 +37,10 @@ type settings struct {
 
 func settingsOf(c *config.Config, of config.NamedCluster) settings {
 	of.Listeners, of.ReplicaBootstrap = nil, 0
+	if t := of.Upstream.TLS; t != nil {
+		of.Upstream.TLS = new(*t)
+		of.Upstream.TLS.ClientIdentity = nil // it is for sessions only
+	}
 	return settings{of.Cluster, c.Limits.DialTimeout, c.Limits.RemoteStorageTimeout, c.Limits.HandshakeTimeout}
 }
 

@@ -70,7 +70,7 @@ func Insecure(of config.NamedCluster) []string {
 			"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
 	}
 	// On a port with SASL the user is that of SASL, and the service client needs it too.
-	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && len(of.Listeners) > 0 {
+	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && tls.ClientIdentity == nil && len(of.Listeners) > 0 {
 		list = append(list, sharedIdentity(of.Listeners))
 	}
 	if tls == nil && sasl != nil && sasl.Mechanism == config.SASLPlain {

@@ -44,7 +44,7 @@ func Endpoints(c *config.Config, of config.NamedCluster, to Dialer, tls *certs.S
 		}
 		for _, s := range sockets(l) {
 			e := proxy.Endpoint{
-				Listener: string(l.Name), Address: s.bind.String(), TLS: tls.Listener(l.Name), BrokerTLS: tls.Broker(of.Name),
+				Listener: string(l.Name), Address: s.bind.String(), TLS: tls.Listener(l.Name), BrokerTLS: tls.Broker(of.Name), Identities: tls.Identities(of.Name),
 				ProxyProtocol: acceptProxy[l.ProxyProtocol], SendProxy: sendProxy[of.Upstream.SendProxyProtocol],
 				Rules: rules, RemoteStorage: to, Uploads: uploads,
 			}

@@ -1,0 +1,93 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clusters
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"tiergate/internal/identity"
+	"tiergate/upstream"
+)
+
+// identitiesAtOnce bounds the concurrent connections of CheckIdentities.
+const identitiesAtOnce = 8
+
+// IdentityCheck is whether a broker accepts the certificate that sessions of a subject get.
+type IdentityCheck struct {
+	Subject string
+	Broker  upstream.Capability
+	Err     error
+}
+
+// CheckIdentities connects to brokers as sessions do: with each supplied certificate, and with an
+// issued one for each pattern. The first certificate of each authority goes to all brokers, the others
+// to the first broker. It sends ApiVersions only. The result is empty without client_identity.
+func (s *Set) CheckIdentities(ctx context.Context, c *Cluster, brokers []upstream.Capability) []IdentityCheck {
+	forwarder := s.TLS.Identities(c.Name)
+	if forwarder == nil || len(brokers) == 0 {
+		return nil
+	}
+	var checks []IdentityCheck
+	var pairs []*tls.Certificate
+	var authorities []string
+	for _, subject := range forwarder.Examples() {
+		pair, err := forwarder.Certificate(subject)
+		at := brokers[:1]
+		if err == nil && !slices.Contains(authorities, string(pair.Leaf.RawIssuer)) {
+			authorities, at = append(authorities, string(pair.Leaf.RawIssuer)), brokers
+		}
+		for _, broker := range at {
+			checks, pairs = append(checks, IdentityCheck{subject.String(), broker, err}), append(pairs, pair)
+		}
+	}
+	var connections errgroup.Group
+	connections.SetLimit(identitiesAtOnce)
+	for i := range checks {
+		if checks[i].Err == nil {
+			connections.Go(func() error {
+				checks[i].Err = s.connectAs(ctx, c, checks[i].Broker.Address(), pairs[i])
+				return nil
+			})
+		}
+	}
+	_ = connections.Wait() // no member returns an error
+	return checks
+}
+
+// connectAs returns nil if a broker responds on a connection with this certificate.
+func (s *Set) connectAs(ctx context.Context, c *Cluster, address string, pair *tls.Certificate) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(s.Config.Limits.DialTimeout+s.Config.Limits.HandshakeTimeout))
+	defer cancel()
+	conn, err := c.Brokers.DialAddress(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	if _, err := conn.Write(localHeader(c.Upstream.SendProxyProtocol)); err != nil {
+		return err
+	}
+	config, presented := identity.Present(s.TLS.Broker(c.Name)(conn.(upstream.Conn).ServerName()), pair)
+	secured := tls.Client(conn, config)
+	if err = secured.HandshakeContext(ctx); err == nil {
+		// In TLS 1.3 only a read shows that the broker refuses the certificate. A failed write would hide its alert.
+		_, _ = secured.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tiergate")).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
+		_, err = io.ReadFull(secured, make([]byte, 1))
+	}
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("no response: %w", ctx.Err())
+	}
+	if err != nil {
+		return fmt.Errorf("the broker refuses the certificate from '%s' (%w); check its ssl.truststore, and the constraints of that authority", pair.Leaf.Issuer, err)
+	}
+	return presented()
+}

@@ -1,0 +1,162 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package config
+
+import (
+	"crypto/tls"
+	"fmt"
+	"time"
+
+	"tiergate/internal/identity"
+	"tiergate/internal/strictyaml"
+)
+
+// ClientIdentity says which subjects of client certificates reach the brokers, and with which
+// certificates. The passwords of its tls block open its files too.
+type ClientIdentity struct {
+	// AllowedSubjects may pass; all other clients are refused.
+	AllowedSubjects []SubjectPattern `yaml:"allowed_subjects"`
+	// Certificates are supplied by the operator, one for each subject.
+	Certificates []KeyPair `yaml:"certificates"`
+	// Issuer signs certificates for the other allowed subjects; nil: they are refused.
+	Issuer *Issuer `yaml:"issuer"`
+}
+
+// KeyPair is a certificate and its key, as in ListenerTLS.
+type KeyPair struct {
+	CertFile File `yaml:"cert_file"`
+	KeyFile  File `yaml:"key_file"`
+}
+
+// Issuer is an authority that the brokers trust.
+type Issuer struct {
+	KeyPair
+	// Lifetime is how long an issued certificate is valid.
+	Lifetime Duration `yaml:"lifetime"`
+	// MaxCached bounds the issued certificates in memory.
+	MaxCached int `yaml:"max_cached"`
+}
+
+func (i *Issuer) setDefaults() { i.Lifetime, i.MaxCached = Duration(time.Hour), 10_000 }
+
+// SubjectPattern is a subject as Kafka's principals have it, in which * stands for any text within one value.
+type SubjectPattern string
+
+const wantSubjects = `a list of subjects in quotes, e.g. ["CN=alice,O=example", "CN=*,OU=apps,O=example"]`
+
+func (*SubjectPattern) kind() string { return "subject" }
+
+func (*SubjectPattern) wanted() string { return `a subject, e.g. "CN=alice,O=example"` }
+
+func (p *SubjectPattern) parse(text string) error {
+	_, err := identity.ParsePattern(text)
+	if err == nil {
+		*p = SubjectPattern(text)
+	}
+	return err
+}
+
+// NewForwarder returns a forwarder that has no certificates yet.
+func (c *ClientIdentity) NewForwarder() *identity.Forwarder {
+	var opts identity.Options
+	for _, text := range c.AllowedSubjects {
+		if pattern, err := identity.ParsePattern(string(text)); err == nil { // Parse has reported the others
+			opts.Allowed = append(opts.Allowed, pattern)
+		}
+	}
+	if c.Issuer != nil {
+		opts.Lifetime, opts.MaxCached = time.Duration(c.Issuer.Lifetime), c.Issuer.MaxCached
+	}
+	return identity.New(opts)
+}
+
+// clientIdentity checks the block of a cluster, and that no client can bypass it.
+func (d *decoder) clientIdentity(c located) {
+	t, block := c.Upstream.TLS, strictyaml.Join(c.path, "upstream.tls")
+	path := block + ".client_identity"
+	if t.ShareIdentity && d.Given(block+".share_identity") {
+		d.Fault(block+".share_identity", "conflicts with client_identity, which gives each client its own identity: remove one of them")
+	}
+	for i, l := range c.Listeners {
+		at := fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i)
+		const why = "client_identity needs a verified certificate of every client"
+		switch {
+		case !d.Given(at[:len(at)-len(".tls")]):
+		case d.Missing(at):
+			d.Fault(at, "missing: %s; want a tls block with client_ca_file", why)
+		case l.TLS == nil || d.Faulty[at+".client_auth"] || d.Faulty[at+".client_ca_file"]:
+		case d.Missing(at + ".client_ca_file"):
+			d.Fault(at+".client_ca_file", "missing: %s; want the authorities that issue them", why)
+		case l.TLS.ClientAuth != ClientAuthRequire:
+			d.Fault(at+".client_auth", "invalid value %q: %s; want require", l.TLS.ClientAuth, why)
+		}
+	}
+	if d.Missing(path+".allowed_subjects") || d.Given(path+".allowed_subjects") && len(t.ClientIdentity.AllowedSubjects) == 0 {
+		d.Fault(path+".allowed_subjects", "missing: want %s", wantSubjects)
+	}
+	d.identityCertificates(block, t)
+}
+
+// identityCertificates checks that each allowed subject has a certificate, and each certificate a use.
+func (d *decoder) identityCertificates(block string, t *UpstreamTLS) {
+	path, id := block+".client_identity", t.ClientIdentity
+	if d.Missing(path+".issuer") && !d.Faulty[path+".certificates"] && len(id.Certificates) == 0 {
+		d.Fault(path, "missing certificates for the brokers: want issuer, certificates, or both")
+		return
+	}
+	if id.Issuer != nil {
+		d.issuer(path+".issuer", id.Issuer, d.identityPair(block, path+".issuer", t, &id.Issuer.KeyPair))
+	}
+	subject := func(i int) string { return fmt.Sprintf("%s.allowed_subjects[%d]", path, i) }
+	listed := d.Given(path + ".allowed_subjects")
+	for i := range id.AllowedSubjects {
+		listed = listed && d.Given(subject(i))
+	}
+	forwarder, supplied := id.NewForwarder(), d.Given(path+".certificates")
+	for i := range id.Certificates {
+		at := fmt.Sprintf("%s.certificates[%d]", path, i)
+		if pair := d.identityPair(block, at, t, &id.Certificates[i]); pair != nil && listed {
+			if err := forwarder.Supply(i, *pair); err != nil {
+				d.Fault(at+".cert_file", "%q %v", id.Certificates[i].CertFile, err)
+			}
+		}
+		supplied = supplied && d.Given(at+".cert_file") && !d.Faulty[at+".key_file"]
+	}
+	if !listed || !supplied || d.present(path+".issuer") {
+		return
+	}
+	for i, text := range id.AllowedSubjects {
+		if pattern, _ := identity.ParsePattern(string(text)); !forwarder.Supplies(pattern) {
+			d.Fault(subject(i), "no certificate has the subject '%s': add one to certificates, or set issuer", text)
+		}
+	}
+}
+
+// identityPair reads a certificate and its key with the passwords of the tls block. It returns nil after a fault.
+func (d *decoder) identityPair(block, path string, t *UpstreamTLS, files *KeyPair) *tls.Certificate {
+	d.resolve(&files.CertFile)
+	d.resolve(&files.KeyFile)
+	if d.Given(path) && d.Missing(path+".cert_file") {
+		d.Fault(path+".cert_file", "missing: want %s", wantCertFile)
+	}
+	if !d.validPassword(block, t.keystore()) || !d.validPassword(block, t.key()) {
+		return nil
+	}
+	return d.readKeyPair(path, &t.TLSPasswords, files.CertFile, files.KeyFile)
+}
+
+// The bounds of issuer.lifetime. Half of the shortest is left for the dial; a day limits the use of a stolen certificate.
+const shortestLifetime, longestLifetime = time.Minute, 24 * time.Hour
+
+func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {
+	if pair != nil {
+		if err := identity.CheckIssuer(pair.Leaf); err != nil {
+			d.Fault(path+".cert_file", "%q %v", i.CertFile, err)
+		}
+	}
+	if life := time.Duration(i.Lifetime); d.Given(path+".lifetime") && (life < shortestLifetime || life > longestLifetime) {
+		d.Fault(path+".lifetime", "invalid value %q: want from 1m to 24h", d.Texts[path+".lifetime"])
+	}
+	d.positive([]positive{{path + ".max_cached", int64(i.MaxCached), "a positive number of certificates", "every connection costs a signature"}})
+}
