@@ -7,6 +7,7 @@ package clusters
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"reflect"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/config"
+	"tiergate/upstream/login"
 )
 
 // Options are what all configurations of a process share.
@@ -25,6 +27,20 @@ type Options struct {
 	Software string
 	// UploadsKnown reports whether a process before this one has read a cluster's __remote_log_metadata. Nil: none has.
 	UploadsKnown func(config.Name) bool
+	// Login is from the command line, for a configuration without upstream.tls and upstream.sasl. Zero: none.
+	Login login.Login
+}
+
+// brokerTLS returns the configurations of Login for handshakes with brokers, or nil if it has no TLS.
+func (o Options) brokerTLS() func(serverName string) *tls.Config {
+	if o.Login.TLS == nil {
+		return nil
+	}
+	return func(serverName string) *tls.Config {
+		c := o.Login.TLS.Config()
+		c.ServerName = serverName
+		return c
+	}
 }
 
 // Current is the configuration in force: the one value that a reload replaces. Sessions and clients
@@ -91,7 +107,7 @@ func (c *Current) Close() {
 // prepare returns the set of a configuration. A client of old whose settings are the same is kept,
 // with all that it knows.
 func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
-	next := &Set{Config: cfg, self: listeners.NewSelf(cfg), metrics: prometheus.NewRegistry()}
+	next := &Set{Config: cfg, self: listeners.NewSelf(cfg), metrics: prometheus.NewRegistry(), loginTLS: c.opts.brokerTLS()}
 	if next.TLS, err = certs.New(cfg, c.opts.Log, next.metrics); err != nil {
 		return nil, err
 	}

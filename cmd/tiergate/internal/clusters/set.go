@@ -6,6 +6,7 @@ package clusters
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,6 +36,8 @@ type Set struct {
 	self     *listeners.Self
 	metrics  *prometheus.Registry // of the certificates
 	endWatch func()
+	// loginTLS is that of Options.Login, for clusters without upstream.tls.
+	loginTLS func(serverName string) *tls.Config
 }
 
 // Cluster is a cluster of the configuration, and how its brokers are reached.
@@ -148,6 +151,11 @@ func (s *Set) Endpoints(fallbacks *listeners.Fallbacks) []proxy.Endpoint {
 	var all []proxy.Endpoint
 	for _, c := range s.Clusters {
 		all = append(all, listeners.Endpoints(s.Config, c.NamedCluster, c.dialer, s.TLS, fallbacks)...)
+	}
+	for i := range all {
+		if all[i].BrokerTLS == nil {
+			all[i].BrokerTLS = s.loginTLS
+		}
 	}
 	return all
 }
