@@ -105,7 +105,7 @@ func TestPageShowsTheTables(t *testing.T) {
 		titles = append(titles, match[1])
 	}
 	want := []string{
-		"Bounds", "throughput", "produce-1k", "produce-1k", "lookups", "lookups", "CPU and memory", " usage",
+		"Bounds", "throughput", "Plots of produce-1k", "produce-1k", "Plots of lookups", "lookups", "CPU and memory", " usage",
 		"Metrics of the proxies", "Plots", " metrics", "Followers", "Verification", "Faults", "Targets", "Scenario", "YAML",
 	}
 	if !slices.Equal(titles, want) {

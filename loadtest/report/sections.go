@@ -35,7 +35,7 @@ func (r *Run) headline() []string {
 		return lines
 	}
 	return append(lines, "Figures are medians over rounds; max, longest and peak are the most of all rounds. "+
-		"Ratios are within a round, with [the 95 % confidence interval] or, below six rounds, (the least and the most).")
+		"Ratios are within a round. Square brackets have the 95 % confidence interval, which needs six rounds; parentheses have the least and the most.")
 }
 
 // extent says how long the run took, and how much it measured.

@@ -43,10 +43,14 @@ func Summary(r *Run) string {
 
 // summary is what the terminal and the top of the page show below the result.
 func (r *Run) summary() section {
-	s := section{Items: slices.DeleteFunc([]string{r.verified(), r.verdicts(), r.longestPause()}, func(item string) bool { return item == "" })}
-	if t := r.mainFigures(); len(t.Rows) > 0 && !r.Simulated {
-		s.Tables = []Table{t}
+	s := section{Items: []string{r.verified(), r.verdicts()}}
+	if !r.Simulated {
+		s.Items = append(s.Items, r.longestPause())
+		if t := r.mainFigures(); len(t.Rows) > 0 {
+			s.Tables = []Table{t}
+		}
 	}
+	s.Items = slices.DeleteFunc(s.Items, func(item string) bool { return item == "" })
 	return s
 }
 
