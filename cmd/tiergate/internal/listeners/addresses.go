@@ -27,7 +27,7 @@ func sockets(l config.Listener) []socket {
 	switch l.Kind() {
 	case config.KindRange:
 		for i := range l.Nodes.Count() {
-			all = append(all, socket{config.HostPort{Host: l.Nodes.Host, Port: l.Nodes.First + uint16(i)}, l.FirstNodeID + i, ""}) //nolint:gosec // between two ports
+			all = append(all, socket{config.HostPort{Host: l.Nodes.Host, Port: l.Nodes.First + uint16(i)}, l.FirstNodeID + i, ""})
 		}
 	case config.KindAddresses:
 		for _, a := range l.NodeAddresses {
