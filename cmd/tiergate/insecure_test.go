@@ -25,7 +25,7 @@ func TestSharedIdentity(t *testing.T) {
 		mutual      = "    tls: {cert_file: tls.crt, key_file: tls.key, client_ca_file: ca.pem"
 		shared      = "INSECURE: upstream.tls.cert_file is set without upstream.sasl, so brokers that identify users by certificate give every client the rights of tiergate"
 		open        = ", even a client without any credential (listener clients)"
-		remedy      = "; use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
+		remedy      = "; set upstream.tls.client_identity, use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
 	)
 	for _, c := range []struct{ upstream, listener, want string }{
 		{certificate + "}\n", "", shared + open + remedy},

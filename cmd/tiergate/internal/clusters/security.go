@@ -95,5 +95,5 @@ func sharedIdentity(listeners []config.Listener) string {
 	if len(open) > 0 {
 		text += ", even a client without any credential (" + strings.Join(open, ", ") + ")"
 	}
-	return text + "; use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
+	return text + "; set upstream.tls.client_identity, use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
 }
