@@ -88,7 +88,7 @@ func fasterAlerts(t *testing.T) []*rules.AlertingRule {
 	}
 	var all []*rules.AlertingRule
 	for _, r := range groups.Groups[0].Rules {
-		expr, err := promQL.ParseExpr(r.Expr)
+		expr, err := promQL.ParseExpr(strings.ReplaceAll(r.Expr, " * 60", fmt.Sprint(" * 60 / ", pace))) // minutes in a threshold
 		must(t, err)
 		parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
 			if matrix, ok := n.(*parser.MatrixSelector); ok {

@@ -1,0 +1,153 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build soak
+
+package soak
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/gate"
+	"tiergate/loadtest/kafka"
+)
+
+const (
+	stuck, unknown, overLimit = "TiergateUploadsStuck", "TiergateUploadsUnknown", "TiergateUploadsOverLimit"
+	// silent is longer than any of the three needs to fire: 17 minutes for the rules.
+	silent = 2 * time.Minute
+)
+
+// Each alert of the monitor fires for its fault on a real broker, and ends with it. None fires for
+// a quiet partition, disabled copying, a backfill or a restart: the server reports such a surprise.
+func TestUploadAlerts(t *testing.T) {
+	ctx := t.Context()
+	cluster := stand.Brokers(t, kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn})
+	node := cluster.Node(1)
+	tiered := map[string]string{"remote.storage.enable": "true", "segment.ms": "3000", "local.retention.ms": "1000", "retention.ms": "-1"}
+	must(t, cluster.CreateTopics(ctx, []string{"backfill", "disabled", "moving", "quiet"}, 1, 1, tiered))
+	defer flow(t, cluster, map[string]time.Duration{"backfill": 30 * 24 * time.Hour, "disabled": 0, "moving": 0})()
+	endQuiet := flow(t, cluster, map[string]time.Duration{"quiet": 0})
+	s := startServer(t, startMonitor(t, node))
+	until(t, "uploads of all topics", func() bool { return s.value(ctx, "count(tiergate_monitor_local_log_start_offset > 0)") == "4" })
+	longLocal := map[string]string{"local.retention.ms": "-2"} // or the broker closes the active segment
+	must(t, cluster.AlterTopicConfigs(ctx, "quiet", longLocal))
+	longLocal["remote.log.copy.disable"] = "true"
+	must(t, cluster.AlterTopicConfigs(ctx, "disabled", longLocal))
+	pause(ctx, 2*time.Second)
+	endQuiet()
+
+	step(t, "no fault for %v", silent)
+	pause(ctx, silent)
+	if age := s.value(ctx, `count(tiergate_monitor_oldest_pending_age_seconds{topic!="moving"} > 90)`); age != "3" {
+		t.Errorf("%s of the three harmless topics have old pending records", age)
+	}
+	step(t, "a restart, and no fault for %v", silent)
+	must(t, cluster.Restart(ctx))
+	pause(ctx, silent)
+
+	step(t, "the remote storage refuses one topic, and a topic is over the limit")
+	over := s.expect(stuck, overLimit)
+	folders, err := filepath.Glob(filepath.Join(cluster.RemoteDir(), "*", "moving-*"))
+	if len(folders) != 1 {
+		t.Fatalf("remote folders of the topic: %q (%v)", folders, err)
+	}
+	aside := filepath.Join(cluster.RemoteDir(), "aside")
+	must(t, os.Rename(folders[0], aside))
+	must(t, os.WriteFile(folders[0], nil, 0o600))
+	must(t, cluster.CreateTopic(ctx, "wide", 10, 1, maps.Clone(tiered)))
+	s.until(true, stuck, overLimit)
+	must(t, os.Remove(folders[0]))
+	must(t, os.Rename(aside, folders[0]))
+	_, err = cluster.Admin().DeleteTopic(ctx, "wide")
+	must(t, err)
+	s.until(false, stuck, overLimit)
+	over()
+
+	step(t, "the metadata manager cannot start")
+	defer s.expect(unknown, stuck, "TiergateUploadsUnread")()
+	nobody, err := kafka.FreePorts(1)
+	must(t, err)
+	restartWith := func(metadataAt string) {
+		must(t, node.Stop(ctx))
+		must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.bootstrap.servers", metadataAt))
+		must(t, node.SetProperty("rlmm.config.remote.log.metadata.initialization.retry.max.timeout.ms", "3600000"))
+		must(t, node.Start(ctx))
+	}
+	restartWith(kafka.Loopback(nobody[0]))
+	s.until(true, unknown)
+	restartWith(node.Address())
+	until(t, "known uploads", func() bool { return s.value(ctx, `count(tiergate_monitor_records_pending{topic="moving"})`) == "1" })
+	s.until(false, unknown)
+}
+
+// startMonitor starts tiergate as an exporter only, and returns its admin address.
+func startMonitor(t *testing.T, node *kafka.Node) string {
+	t.Helper()
+	dir := t.TempDir()
+	binary, err := gate.Binary(t.Context(), dir)
+	must(t, err)
+	ports, err := kafka.FreePorts(1)
+	must(t, err)
+	g, err := gate.Start(t.Context(), gate.Options{Binary: binary, Folder: dir, Admin: kafka.Loopback(ports[0]), Config: fmt.Sprintf(`
+upstream: {bootstrap_servers: [%q], metadata_refresh: %v}
+monitor: {interval: %[2]v, max_partitions: 8}
+`, node.Address(), 30*time.Second/pace)})
+	must(t, err)
+	t.Cleanup(func() {
+		if err := g.Stop(); err != nil || t.Failed() {
+			t.Errorf("tiergate (%v):\n%s", err, g.LogTail())
+		}
+	})
+	return kafka.Loopback(ports[0])
+}
+
+// flow produces two records a second to each topic, with timestamps of that age, until end is called.
+func flow(t *testing.T, cluster *kafka.Cluster, ages map[string]time.Duration) (end func()) {
+	t.Helper()
+	client, err := cluster.Client()
+	must(t, err)
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer client.Close()
+		for ; ctx.Err() == nil; pause(ctx, time.Second/2) {
+			for topic, age := range ages {
+				client.Produce(ctx, &kgo.Record{Topic: topic, Timestamp: time.Now().Add(-age)}, nil)
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// until waits until the alerts fire, or have ended.
+func (s *server) until(want bool, alerts ...string) {
+	s.t.Helper()
+	for _, alert := range alerts {
+		until(s.t, fmt.Sprintf("%s firing=%v", alert, want), func() bool {
+			_, firing := s.firing(alert)
+			return firing == want
+		})
+	}
+}
+
+func until(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	if await(t.Context(), holds); !holds() {
+		t.Fatalf("not after %v: %s", patience, what)
+	}
+	step(t, "seen: %s", what)
+}

@@ -1,0 +1,6 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package uploads holds tests only: what tiergate shows of uploads while a real broker is silent,
+// or does not know what is uploaded.
+package uploads
