@@ -39,6 +39,8 @@ const (
 	franz      = "github.com/twmb/franz-go/pkg/"
 	gnet       = "github.com/panjf2000/gnet/v2"
 	prometheus = "github.com/prometheus/client_golang/prometheus"
+	procfs     = "github.com/prometheus/procfs"
+	inner      = "cmd/tiergate/internal/"
 	model      = "github.com/prometheus/client_model/go"
 )
 
@@ -52,18 +54,18 @@ func rules() []rule {
 		{folder: "cache", ours: []string{"codec"}, others: []string{"github.com/hashicorp/golang-lru/v2"}},
 		{folder: "cache/tiered", ours: []string{"codec"}, core: true},
 		{
-			folder: "upstream/login",
+			folder: "upstream/login", ours: []string{"internal/parse", "internal/textfile", "internal/tlsfile"},
 			others: []string{
 				franz + "kgo", franz + "kmsg", franz + "kerr", franz + "sasl", "golang.org/x/oauth2", "github.com/aws/aws-sdk-go-v2/config",
-				"github.com/magiconair/properties", "github.com/pavlo-v-chernykh/keystore-go", "software.sslmate.com/src/go-pkcs12",
+				"github.com/magiconair/properties",
 			},
 		},
 		{
-			folder: "upstream", ours: []string{"cache", "codec", "upstream/login"},
+			folder: "upstream", ours: []string{"cache", "codec", "upstream/login", "internal/limits"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "golang.org/x/sync"},
 		},
 		{
-			folder: "proxy", ours: []string{"codec", "rewrite"},
+			folder: "proxy", ours: []string{"codec", "rewrite", "internal/identity", "internal/limits"},
 			others: []string{prometheus, model, franz + "kerr", "github.com/pires/go-proxyproto", "golang.org/x/sys", "golang.org/x/time"},
 		},
 		{folder: "proxy/reactor", others: []string{gnet + "/pkg", "golang.org/x/sys"}},
@@ -73,14 +75,31 @@ func rules() []rule {
 			tests:  []string{"internal/sim"},
 		},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
-		{folder: "internal/strictyaml", others: []string{"github.com/goccy/go-yaml"}},
-		{folder: "internal/program", ours: []string{"internal/strictyaml"}, others: []string{"github.com/alecthomas/kong"}},
-		{folder: "config", ours: []string{"codec", "rewrite", "internal/strictyaml"}, others: []string{"github.com/goccy/go-yaml"}},
+		{folder: "internal/identity"},
+		{folder: "internal/limits"},
+		{folder: "internal/number"},
+		{folder: "internal/parse"},
+		{folder: "internal/textfile"},
 		{
-			folder: "cmd/tiergate", ours: []string{"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate", "internal/program", "internal/upload"},
-			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "github.com/alecthomas/kong", "github.com/KimMachineGun/automemlimit"},
-			tests:  []string{"internal/sim", "internal/testkit", "loadtest/kafka"},
+			folder: "internal/tlsfile", ours: []string{"internal/textfile"},
+			others: []string{"github.com/pavlo-v-chernykh/keystore-go", "software.sslmate.com/src/go-pkcs12"},
 		},
+		{folder: "internal/strictyaml", ours: []string{"internal/parse", "internal/textfile"}, others: []string{"go.yaml.in/yaml/v4"}},
+		{folder: "internal/program", ours: []string{"internal/parse", "internal/strictyaml"}, others: []string{"github.com/alecthomas/kong"}},
+		{folder: "config", ours: append([]string{"codec", "rewrite", "internal/identity", "internal/limits"}, input()...)},
+		command("", "cmd/tiergate"),
+		command("certs"),
+		command("manual"),
+		command("output"),
+		command("status"),
+		command("internal/handover"),
+		command("internal/host"),
+		command("internal/listeners"),
+		command("internal/clusters", inner+"listeners"),
+		command("internal/gateway", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
+		command("internal/check", inner+"clusters", inner+"listeners"),
+		command("internal/offsets", inner+"check", inner+"clusters"),
+		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
@@ -89,9 +108,11 @@ func rules() []rule {
 			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/tierlog", "internal/testkit"}, // the reader beside the broker's memory
 			others: []string{franz},
 		},
+		{folder: "cmd/loadtest", ours: []string{"cmd/internal/loadtest"}},
+		{folder: "cmd/tiergate-loadtest", ours: []string{"cmd/internal/loadtest"}},
 		{
-			folder: "cmd/loadtest", ours: []string{"loadtest", "upstream/login", "internal/program"}, // the harness is a client of the product, as users are
-			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
+			// The harness is a client of the product, as users are.
+			folder: "cmd/internal/loadtest", ours: append([]string{"loadtest", "upstream/login", "internal/program"}, input()...),
 		},
 		{folder: "internal/authority"},
 		{folder: "internal/tierlog", ours: []string{"codec"}, others: []string{franz}},
@@ -101,13 +122,37 @@ func rules() []rule {
 			folder: "internal/testkit", ours: []string{"codec", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 			others: []string{franz},
 		},
+		{folder: "internal/testkit/fixture", ours: []string{"config", "internal/authority"}},
 		{
-			folder: "loadtest", ours: []string{"codec", "upstream/login", "loadtest", "internal/replication", "internal/strictyaml", "internal/sim", "internal/tierlog", "internal/authority"},
+			folder: "loadtest", ours: append([]string{
+				"codec", "upstream/login", "loadtest", "internal/replication", "internal/number", "internal/sim", "internal/tierlog", "internal/authority",
+			}, input()...),
 			others: []string{
-				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", "github.com/goccy/go-yaml",
+				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", procfs,
 				"github.com/prometheus/common", "github.com/HdrHistogram/hdrhistogram-go",
 			},
 		},
+	}
+}
+
+// input is what reads files and flags.
+func input() []string {
+	return []string{"internal/parse", "internal/strictyaml", "internal/textfile", "internal/tlsfile"}
+}
+
+// command is the rule of a folder in cmd/tiergate. Of the application's packages it may import those named.
+func command(folder string, application ...string) rule {
+	return rule{
+		folder: path.Join("cmd/tiergate", folder),
+		ours: slices.Concat(application, input(), []string{
+			"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate/certs", "cmd/tiergate/output", "cmd/tiergate/status",
+			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload",
+		}),
+		others: []string{
+			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",
+			"github.com/KimMachineGun/automemlimit", "github.com/pires/go-proxyproto", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/term",
+		},
+		tests: []string{"cmd/tiergate", "internal/sim", "internal/testkit", "loadtest/kafka"},
 	}
 }
 
@@ -143,8 +188,6 @@ func may(folder, name string, test bool) (why string) {
 		return "its folder has no rule in imports_test.go"
 	case below(name, []string{gnet}) && r.folder != "proxy/reactor":
 		return "gnet is imported by proxy/reactor only"
-	case ours && below(own, []string{"config"}) && r.folder != "cmd/tiergate" && r.folder != "config":
-		return "config is imported by cmd/tiergate only: packages take their own Options"
 	case ours && (below(own, r.ours) || below(own, []string{folder})):
 		return "" // also: a test of package x_test imports x, and packages those below them
 	case ours && test && (own == "internal/tierlog" || own == "internal/authority" || below(own, r.tests)):
@@ -297,6 +340,7 @@ func TestImportRules(t *testing.T) {
 		{"cmd/tiergate", "tiergate/loadtest/kafka", false, false},
 		{"cmd/tiergate", "tiergate/loadtest/load", true, false},
 		{"cmd/tiergate", franz + "kfake", false, false},
+		{"cmd/tiergate/internal/gateway", "tiergate/cmd/tiergate/internal/admin", false, false},
 		{"cmd/loadtest", "tiergate/proxy", false, false},
 		{"cmd/tiergate", gnet, false, false},
 		{"internal/sim", "tiergate/internal/tierlog", false, true},
