@@ -40,11 +40,8 @@ func commands(page string) []string {
 // flags. What the commands do, testdata/script of cmd/tiergate and the tests of each show.
 func TestCommandsOfPages(t *testing.T) {
 	bin := t.TempDir()
-	if text, err := exec.Command("go", "build", "-o", bin, "./cmd/tiergate", "./cmd/loadtest").CombinedOutput(); err != nil {
+	if text, err := exec.Command("go", "build", "-pgo=off", "-o", bin, "./cmd/tiergate", "./cmd/tiergate-loadtest").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, text)
-	}
-	if err := os.Rename(filepath.Join(bin, "loadtest"), filepath.Join(bin, "tiergate-loadtest")); err != nil {
-		t.Fatal(err)
 	}
 	tried := make(map[string]bool)
 	for _, page := range pages(t) {

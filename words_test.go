@@ -30,7 +30,6 @@ func habits() []habit {
 		return habit{regexp.MustCompile(`(?i)\b(` + pattern + `)\b`), better}
 	}
 	return []habit{
-		of(`verdicts?`, "remote storage status, or result"),
 		of(`owes|owed|owing`, "pending, or unsent"),
 		of(`without a word`, "without sending any data, or without an error"),
 		of(`complained of|complains of`, "logged, or reported"),
@@ -119,16 +118,16 @@ func TestWordsOfComments(t *testing.T) {
 
 // The search itself, so that one that finds nothing is noticed.
 func TestWordsAreFound(t *testing.T) {
-	page := "The verdict is\nlogged. `verdict` and\n```\nowes\n```\nclients are told a port, not foretold\nlimits.verdict_timeout\n"
+	page := "The look-up is\nlogged. `look-up` and\n```\nowes\n```\nclients are told a port, not foretold\nlimits.owes_timeout\n"
 	want := []string{
-		`x.md:1: "verdict": write remote storage status, or result`,
+		`x.md:1: "look-up": write lookup`,
 		`x.md:6: "are told": write advertised, or given`,
 	}
 	if got := findings("x.md", 1, withoutCode(page)); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	for _, phrase := range []string{
-		"verdicts", "a side that owes", "waits without a word", "is complained of", "is spoken of", "Clients are told", "taken for",
+		"a side that owes", "waits without a word", "is complained of", "is spoken of", "Clients are told", "taken for",
 		"take them for", "a look-up", "an ask", "it asks for", "the answer", "answers to", "it stands before", "before native brokers",
 	} {
 		if got := findings("x.md", 1, phrase); len(got) != 1 {
