@@ -83,7 +83,7 @@ func TestStatusPage(t *testing.T) {
 	page := ""
 	fixture.Await(t, "a trend of the upload monitor, and the outcome of the -6 request", func() bool {
 		page = p.get(t, "/") // leads to /status
-		return strings.Contains(page, "<polyline") && slices.Contains(tableRows(page, "pending-upload"), "offset|1|")
+		return strings.Contains(page, "<polyline") && len(tableRows(page, "pending-upload")) > 0 && strings.Contains(page, " Requests: ")
 	})
 	for _, never := range []string{"<script", "\u202e", "\x01", "PRIVATE KEY"} {
 		if strings.Contains(page, never) {
@@ -98,8 +98,12 @@ func TestStatusPage(t *testing.T) {
 	if !strings.Contains(page, "<li>-6 is unsupported at node 2") {
 		t.Errorf("no problem with node 2 in\n%s", page)
 	}
-	if !strings.Contains(page, " Requests: 1. Mean response time: ") || !slices.Contains(tableRows(page, "pending-upload"), "error OFFSET_NOT_AVAILABLE|0|") {
-		t.Errorf("not all figures of -6 requests: %q", tableRows(page, "pending-upload"))
+	if !strings.Contains(page, " Requests: 1. Mean response time: ") {
+		t.Errorf("no figures of -6 requests in\n%s", page)
+	}
+	wantRows(t, page, "pending-upload", `offset\|1\|The client got the first offset .*`)
+	if _, first, _ := strings.Cut(page, `<nav aria-label="Sections"><ul><li>`); !strings.HasPrefix(first, `<a href="#uploads">`) {
+		t.Errorf("the uploads are not the first section of\n%s", page)
 	}
 	wantRows(t, page, "uploads", `clicks-0\|0\|400\|\|\d+s\|-\|0\|400`)
 	wantRows(t, page, "certificates", `listener &#34;names&#34;\|cert_file\|CN=gate\|.*\|valid for \d+h \d+m`)

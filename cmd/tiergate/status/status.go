@@ -134,7 +134,12 @@ type tableView struct {
 	Table
 	// Omitted says how many rows are not there; empty: none.
 	Omitted string
+	// Stacked: the columns do not fit a narrow screen. There each row is a block of titles and values.
+	Stacked bool
 }
+
+// narrowColumns is how many columns fit the screen of a phone.
+const narrowColumns = 2
 
 // Write responds with the page.
 func Write(w http.ResponseWriter, p Page) error {
@@ -182,7 +187,7 @@ func (t Table) within(left *int) tableView {
 		rows = append(rows, row)
 	}
 	t.Rows = rows
-	v := tableView{Table: t}
+	v := tableView{Table: t, Stacked: len(t.Columns) > narrowColumns}
 	if len(rows) < total {
 		v.Omitted = fmt.Sprintf("The first %d of %d are shown.", len(rows), total)
 	}

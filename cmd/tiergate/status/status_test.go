@@ -187,7 +187,8 @@ func TestPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"<title>Ready: tiergate on gate-1</title>", "2026-01-02 03:04:05 UTC", `<caption>Client connections.</caption>`,
-		`<th scope="col" class="number" aria-sort="descending"><a href="?sort=age#sessions">Age</a></th>`, `<td class="number"><span class="warn">5s</span></td>`,
+		`<th scope="col" class="number" aria-sort="descending"><a href="?sort=age#sessions">Age</a></th>`,
+		`<table class="stacked">`, `<td class="number" data-title="Age"><span class="warn">5s</span></td>`,
 		`<polyline points="1.0,20.0 60.0,11.0 119.0,2.0"/>`, "Nothing is there.",
 	} {
 		if !strings.Contains(html, want) {

@@ -24,7 +24,6 @@ import (
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/internal/upload"
-	"tiergate/proxy"
 	"tiergate/upstream/monitor"
 )
 
@@ -49,7 +48,6 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 			{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
 			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
 		},
-		Tables: []status.Table{brokerTable(found, at), pendingUploadTable(of.Totals)},
 	}
 	for _, one := range of.Clusters {
 		for _, m := range one.Brokers.Missing() {
@@ -67,6 +65,7 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 	if uploads, on := uploadTable(of.Clusters, now); on {
 		p.Tables = append(p.Tables, uploads)
 	}
+	p.Tables = append(p.Tables, brokerTable(found, at), pendingUploadTable(of.Totals))
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
 	p.Tables = append(p.Tables, sessions, warningTable(of.Warnings), addressTable(of.Map()), certificateTable(of.TLS.Lives(), now))
 	p.Tables = append(p.Tables, settingTables(of.Config.Settings())...)
@@ -134,17 +133,18 @@ func addressTable(rows []listeners.Row) status.Table {
 // upload monitor.
 func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
 	t = status.Table{
-		ID: "uploads", Title: "Uploads", Caption: "Partitions with the oldest records that are not in remote storage yet.",
-		Empty: "The upload monitor has no partitions yet.",
+		ID: "uploads", Title: "Uploads",
+		Caption: "Partitions with the oldest records that are not in remote storage yet. Pending upload is the offset of the first of them (-6), and Oldest its age.",
+		Empty:   "The upload monitor has no partitions yet.",
 		Columns: []status.Column{
 			{Title: "Partition"},
 			{Title: "Cluster"},
 			{Title: "Leader", Kind: status.Number},
-			{Title: "Pending records", Kind: status.Number},
+			{Title: "Records pending", Kind: status.Number},
 			{Title: "Trend"},
 			{Title: "Oldest", Kind: status.Number},
 			{Title: "Latest tiered", Kind: status.Number},
-			{Title: "Earliest pending", Kind: status.Number},
+			{Title: "Pending upload", Kind: status.Number},
 			{Title: "End", Kind: status.Number},
 			{Title: "Fault", Kind: status.Long},
 		},
@@ -186,7 +186,7 @@ func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool
 		row := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader, number.Grouped(p.Pending()), "", "-",
 			offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End), errorText(p.Err))
 		if len(p.Trend) > 1 {
-			row[4] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Pending records in the last %d rounds: from %s to %s, at most %s",
+			row[4] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
 				len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
 		}
 		if age(p) > 0 {
@@ -255,22 +255,6 @@ func settingTables(all []config.Setting) []status.Table {
 	return []status.Table{set, defaults}
 }
 
-// pendingUploadTable shows the outcomes of -6 requests.
-func pendingUploadTable(totals proxy.Totals) status.Table {
-	t := status.Table{
-		ID: "pending-upload", Title: "-6 requests", Caption: "Partitions that were requested with -6 and served by lookups, by outcome.",
-		Columns: []status.Column{{Title: "Outcome"}, {Title: "Partitions", Kind: status.Number}},
-	}
-	for _, o := range totals.PendingUpload {
-		t.Rows = append(t.Rows, status.Texts(strings.TrimSpace(o.Name+" "+o.Error), number.Grouped(int64(o.Count)))) //nolint:gosec // a count
-	}
-	if n := totals.PendingUploadRequests; n > 0 {
-		mean := totals.PendingUploadTime / time.Duration(n) //nolint:gosec // a count
-		t.Caption += fmt.Sprintf(" Requests: %d. Mean response time: %v.", n, mean.Round(10*time.Microsecond))
-	}
-	return t
-}
-
 func warningTable(lines []gateway.Warning) status.Table {
 	t := status.Table{
 		ID: "log", Title: "Warnings", Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings), Empty: "None since the start.",
@@ -285,34 +269,4 @@ func warningTable(lines []gateway.Warning) status.Table {
 		t.Rows = append(t.Rows, row)
 	}
 	return t
-}
-
-// replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
-var replicaMeanings = map[string]string{
-	"skipped":             "The replica copies only what is not uploaded yet.",
-	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
-	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
-	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
-	"segment_overlap":     "A new leader's next upload may overlap the last one, so the replica copies all local records.",
-	"denied":              "The brokers' principal needs READ on the topic.",
-	"failed":              "A lookup failed, so the replica copies all local records.",
-	"timeout":             "The leader was too slow, so the replica copies all local records.",
-	"broker_error":        "The leader refused the request itself; the replica repeats it.",
-}
-
-// replicaTables returns the table of the decisions for replicas, once there is one.
-func replicaTables(all []proxy.Outcome) []status.Table {
-	t := status.Table{
-		ID: "replicas", Title: "Replicas", Caption: "Decisions on where a rebuilt replica starts, by outcome. The log has each of them.",
-		Columns: []status.Column{{Title: "Outcome"}, {Title: "Decisions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
-	}
-	for _, o := range all {
-		if o.Count > 0 {
-			t.Rows = append(t.Rows, status.Texts(o.Name, number.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
-		}
-	}
-	if len(t.Rows) == 0 {
-		return nil
-	}
-	return []status.Table{t}
 }

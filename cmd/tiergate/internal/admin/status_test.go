@@ -5,6 +5,7 @@ package admin
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -15,6 +16,8 @@ import (
 
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/internal/gateway"
+	"tiergate/cmd/tiergate/output"
 	"tiergate/codec"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/proxy"
@@ -92,5 +95,34 @@ func TestStatusExplainsEveryDecisionForReplicas(t *testing.T) {
 		if row[0].Text != outcome.String() || row[1].Text != "1,200" || row[2].Text == "" {
 			t.Errorf("%v: row %v", outcome, row)
 		}
+	}
+}
+
+// A gateway has every outcome from the start.
+func TestStatusExplainsEveryOutcome(t *testing.T) {
+	cfg, _ := fixture.Listener(t, `{name: a, direct: {"127.0.0.1:4": "127.0.0.1:1"}}`)
+	log := output.NewQueue(io.Discard)
+	defer log.Close(t.Context())
+	g, err := gateway.New(cfg, gateway.Options{Err: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	totals := g.Snapshot().Totals
+	if rows := pendingUploadTable(totals).Rows; rows != nil {
+		t.Errorf("rows without a request: %v", rows)
+	}
+	for i := range totals.PendingUpload {
+		totals.PendingUpload[i].Count = uint64(1 + i)
+	}
+	var got []string
+	for _, row := range pendingUploadTable(totals).Rows {
+		if got = append(got, row[0].Text+"="+row[1].Text); row[2].Text == "" {
+			t.Errorf("%s is not explained", row[0].Text)
+		}
+	}
+	const want = "error OFFSET_NOT_AVAILABLE=7 offset=6 none_unknown_uploads=5 none_unknown_remote_storage=4 none_not_tiered=3 none_no_records=2 none_all_uploaded=1"
+	if strings.Join(got, " ") != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

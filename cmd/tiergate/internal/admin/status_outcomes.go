@@ -1,0 +1,78 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"tiergate/cmd/tiergate/status"
+	"tiergate/internal/number"
+	"tiergate/proxy"
+)
+
+// pendingUploadMeanings explain the outcomes of tiergate_pending_upload_partitions_total.
+var pendingUploadMeanings = map[string]status.Cell{
+	"offset":                      {Text: "The client got the first offset that is not in remote storage yet."},
+	"none_all_uploaded":           {Text: "No offset (-1): all records are uploaded or deleted."},
+	"none_not_tiered":             {Text: "No offset (-1): remote storage is off for the topic."},
+	"none_no_records":             {Text: "No offset (-1): the partition is empty, or its leader knows of no upload although local records were deleted."},
+	"none_unknown_remote_storage": {Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.", Mark: status.Warn},
+	"none_unknown_uploads":        {Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.", Mark: status.Warn},
+	"error":                       {Text: "The client got this error instead of an offset."},
+}
+
+// pendingUploadTable shows the outcomes that -6 requests have had, the most frequent first.
+func pendingUploadTable(totals proxy.Totals) status.Table {
+	t := status.Table{
+		ID: "pending-upload", Title: "-6 requests", Caption: "What clients got for the pending upload offset (-6) where tiergate serves it.",
+		Empty:   "tiergate has served none since the start.",
+		Columns: []status.Column{{Title: "Outcome"}, {Title: "Partitions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
+	}
+	frequent := func(a, b proxy.Outcome) int { return cmp.Compare(b.Count, a.Count) }
+	for _, o := range slices.SortedStableFunc(slices.Values(totals.PendingUpload), frequent) {
+		if o.Count > 0 {
+			row := status.Texts(strings.TrimSpace(o.Name+" "+o.Error), number.Grouped(int64(o.Count))) //nolint:gosec // a count
+			t.Rows = append(t.Rows, append(row, pendingUploadMeanings[o.Name]))
+		}
+	}
+	if n := totals.PendingUploadRequests; n > 0 {
+		mean := totals.PendingUploadTime / time.Duration(n) //nolint:gosec // a count
+		t.Caption += fmt.Sprintf(" Requests: %d. Mean response time: %v.", n, mean.Round(10*time.Microsecond))
+	}
+	return t
+}
+
+// replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
+var replicaMeanings = map[string]string{
+	"skipped":             "The replica copies only what is not uploaded yet.",
+	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
+	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
+	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
+	"segment_overlap":     "A new leader's next upload may overlap the last one, so the replica copies all local records.",
+	"denied":              "The brokers' principal needs READ on the topic.",
+	"failed":              "A lookup failed, so the replica copies all local records.",
+	"timeout":             "The leader was too slow, so the replica copies all local records.",
+	"broker_error":        "The leader refused the request itself; the replica repeats it.",
+}
+
+// replicaTables returns the table of the decisions for replicas, once there is one.
+func replicaTables(all []proxy.Outcome) []status.Table {
+	t := status.Table{
+		ID: "replicas", Title: "Replicas", Caption: "Decisions on where a rebuilt replica starts, by outcome. The log has each of them.",
+		Columns: []status.Column{{Title: "Outcome"}, {Title: "Decisions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
+	}
+	for _, o := range all {
+		if o.Count > 0 {
+			t.Rows = append(t.Rows, status.Texts(o.Name, number.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
+		}
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	return []status.Table{t}
+}
