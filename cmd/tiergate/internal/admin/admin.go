@@ -48,6 +48,9 @@ type server struct {
 	gateway Gateway
 	log     *slog.Logger
 	status  *statusPage
+	socket  *limitedListener
+	// closed is closed when no more connections are accepted.
+	closed chan struct{}
 }
 
 // loopTimeout is how long /healthz waits for an event loop, which nothing occupies for more than some
@@ -58,7 +61,7 @@ const loopTimeout = 4 * time.Second
 func Serve(g Gateway) gateway.ServeAdmin {
 	return func(socket net.Listener, log *slog.Logger, metrics prometheus.Registerer) gateway.Admin {
 		limited := newLimitedListener(socket, metrics)
-		s := &server{gateway: g, log: log, status: newStatusPage(g), Server: http.Server{
+		s := &server{gateway: g, log: log, status: newStatusPage(g), socket: limited, closed: make(chan struct{}), Server: http.Server{
 			ReadTimeout: ReadTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 			ConnState: limited.changed, ErrorLog: slog.NewLogLogger(withoutClientFaults{log.Handler()}, slog.LevelWarn),
 		}}
@@ -70,12 +73,25 @@ func Serve(g Gateway) gateway.ServeAdmin {
 			}})
 		}
 		go func() {
-			if err := s.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
+			defer close(s.closed)
+			if err := s.Serve(socket); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 				log.Error("the admin port is closed: metrics and health checks fail until tiergate is restarted", "error", err)
 			}
 		}()
 		return s
 	}
+}
+
+// Shutdown is gateway.Admin's. That of http.Server drops a connection that was accepted but whose
+// request is not read yet, and Prometheus does not repeat a scrape.
+func (s *server) Shutdown(ctx context.Context) error {
+	s.SetKeepAlivesEnabled(false)
+	_ = s.socket.Close()
+	<-s.closed
+	for s.socket.open() > 0 && ctx.Err() == nil {
+		<-time.After(10 * time.Millisecond)
+	}
+	return ctx.Err()
 }
 
 // Close closes the server and its connections at once.

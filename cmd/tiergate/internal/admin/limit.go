@@ -77,6 +77,13 @@ func (l *limitedListener) admit(c net.Conn) (surplus net.Conn) {
 	return surplus
 }
 
+// open returns the number of connections.
+func (l *limitedListener) open() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.idle) + len(l.active)
+}
+
 // changed is http.Server's ConnState.
 func (l *limitedListener) changed(c net.Conn, state http.ConnState) {
 	if secured, ok := c.(*tls.Conn); ok {

@@ -124,6 +124,7 @@ func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
 			one.dialer = before.dialer
 			if one.Client != before.Client {
 				one.Brokers.Inherit(before.Brokers)
+				one.Monitor.Inherit(before.Monitor)
 			}
 		}
 		next.Clusters = append(next.Clusters, one)

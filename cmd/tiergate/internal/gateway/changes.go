@@ -188,7 +188,10 @@ func (g *Gateway) replace(ctx context.Context) error {
 	if keys := fixedKeys(old, cfg); len(keys) > 0 {
 		return fmt.Errorf("a running process cannot change %s: run \"tiergate upgrade\", which starts a new process without an outage", strings.Join(keys, ", "))
 	}
-	err = g.current.Replace(ctx, cfg, func(next *clusters.Set) error { return listeners.ExplainListen(g.server.Reconfigure(g.options(next))) })
+	err = g.current.Replace(ctx, cfg, func(next *clusters.Set) error {
+		awaitMonitors(ctx, next)
+		return listeners.ExplainListen(g.server.Reconfigure(g.options(next)))
+	})
 	if err != nil {
 		return err
 	}

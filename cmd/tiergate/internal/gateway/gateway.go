@@ -109,9 +109,6 @@ func (g *Gateway) readiness(ofClusters error) error {
 	return errors.Join(g.server.Ready(), ofClusters)
 }
 
-// Metrics returns all metrics.
-func (g *Gateway) Metrics() prometheus.Gatherer { return append(g.Current().Metrics(), g.metrics) }
-
 // Sessions is that of proxy.Server.
 func (g *Gateway) Sessions(ctx context.Context, limit int, compare func(a, b proxy.SessionState) int) ([]proxy.SessionState, int, error) {
 	return g.server.Sessions(ctx, limit, compare)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,8 +24,13 @@ import (
 	"tiergate/internal/program"
 )
 
+// scrapeTime is how long requests to the admin port may take after a handover: Prometheus's default
+// scrape_timeout.
+const scrapeTime = 10 * time.Second
+
 // Admin is the server of the admin port.
 type Admin interface {
+	// Shutdown accepts no more connections, and waits until the others are served or ctx ends.
 	Shutdown(ctx context.Context) error
 	Close() error
 }
@@ -65,19 +71,25 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 	case pid := <-g.changes.successor:
 		notify.Send(fmt.Sprintf("MAINPID=%d\n%s", pid, host.Watchdog))
 		g.log.Info("a new process has taken over; requests in progress may finish here", "pid", pid)
-		go func() { _ = admin.Shutdown(background) }() // lets scrapes finish
+		scrapes, cancel := context.WithTimeout(stop.Now, scrapeTime)
+		defer cancel()
+		var ended sync.WaitGroup
+		defer ended.Wait()
+		ended.Go(func() { _ = admin.Shutdown(scrapes) })
 		// It drains already: the first signal changes nothing.
 		return g.finish(stop.Now, g.server.HandOver)
 	case <-stop.Soon.Done():
 		g.changes.stop()
 		g.stopping.Store(true)
 		notify.Send(host.Stopping)
-		g.log.Info("stopping: no further client is accepted; requests in progress may finish")
+		g.log.Info("stopping: no further client is accepted; requests in progress may finish",
+			"drain_timeout", time.Duration(g.Current().Config.Limits.DrainTimeout).String())
 		return g.finish(stop.Now, g.server.Drain)
 	}
 }
 
-// listen begins to accept clients. A predecessor serves them until this process knows the brokers.
+// listen begins to accept clients. A predecessor serves them until this process knows the brokers,
+// and has the series of its monitors.
 func (g *Gateway) listen(stop program.Stop) error {
 	g.log.Info("tiergate is starting", "version", g.opts.Build.String())
 	if first, from := g.Current(), g.opts.From; from.There() {
@@ -88,6 +100,7 @@ func (g *Gateway) listen(stop program.Stop) error {
 		}
 		first.AwaitBrokers(stop.Soon)
 		first.AwaitUploads(stop.Soon)
+		awaitMonitors(stop.Soon, first)
 	}
 	return listeners.ExplainListen(g.server.Start())
 }
