@@ -97,6 +97,11 @@ func newMetrics(c *Cluster) *metrics {
 		m.gauges = append(m.gauges, c.tieredReader.metrics)
 	}
 	// So that a rate can be taken from the first one on.
+	for _, target := range []dialTarget{targetBootstrap, targetNode, targetAddress, targetService} {
+		for _, result := range []dialResult{dialConnected, dialFailed, dialRemembered, dialGaveUp, dialOwn, dialShortage} {
+			m.dials.WithLabelValues(string(target), string(result))
+		}
+	}
 	for _, result := range []string{"ok", "failed"} {
 		m.refreshes.WithLabelValues(result)
 	}

@@ -41,14 +41,33 @@ monitor: {interval: 1s}`)
 	return page
 }
 
-var labelName = regexp.MustCompile(`([a-z_]+)="`)
+var labelPair = regexp.MustCompile(`([a-z_]+)="([^"]*)"`)
+
+// openLabels have values that depend on the configuration, the traffic or the build. The series
+// of all other labels exist from the start, so a page has all their values.
+var openLabels = []string{"api", "error", "file", "goversion", "listener", "node", "revision", "use", "version"}
+
+// labelsCell lists labels, with the values of those that are not open.
+func labelsCell(labels map[string]map[string]bool) string {
+	var cell []string
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		switch {
+		case name == "le":
+		case slices.Contains(openLabels, name):
+			cell = append(cell, "`"+name+"`")
+		default:
+			cell = append(cell, "`"+name+"`: "+strings.Join(slices.Sorted(maps.Keys(labels[name])), ", "))
+		}
+	}
+	return strings.Join(cell, "; ")
+}
 
 // metricsTable is the table of all metrics of tiergate's own on a page. Those of the upload
 // monitor are in docs/monitor.md.
 func metricsTable(page string) string {
 	type metric struct {
 		kind, help string
-		labels     map[string]bool
+		labels     map[string]map[string]bool // values by name
 	}
 	all := map[string]*metric{}
 	family := ""
@@ -56,12 +75,15 @@ func metricsTable(page string) string {
 		line = strings.TrimSpace(line)
 		if help, ok := strings.CutPrefix(line, "# HELP "); ok {
 			name, text, _ := strings.Cut(help, " ")
-			family, all[name] = name, &metric{help: text, labels: map[string]bool{}}
+			family, all[name] = name, &metric{help: text, labels: map[string]map[string]bool{}}
 		} else if kind, ok := strings.CutPrefix(line, "# TYPE "+family+" "); ok {
 			all[family].kind = kind
-		} else if all[family] != nil {
-			for _, label := range labelName.FindAllStringSubmatch(line, -1) {
-				all[family].labels[label[1]] = label[1] != "le"
+		} else if m := all[family]; m != nil {
+			for _, label := range labelPair.FindAllStringSubmatch(line, -1) {
+				if m.labels[label[1]] == nil {
+					m.labels[label[1]] = map[string]bool{}
+				}
+				m.labels[label[1]][label[2]] = true
 			}
 		}
 	}
@@ -72,8 +94,7 @@ func metricsTable(page string) string {
 			continue
 		}
 		m := all[name]
-		maps.DeleteFunc(m.labels, func(_ string, shown bool) bool { return !shown })
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", name, m.kind, strings.Join(slices.Sorted(maps.Keys(m.labels)), ", "), m.help)
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", name, m.kind, labelsCell(m.labels), m.help)
 	}
 	return table.String()
 }
