@@ -198,6 +198,7 @@ func (g *Gateway) replace(ctx context.Context) error {
 	g.level.Set(logLevels[cfg.Log.Level])
 	g.fallbacks.Keep(cfg)
 	clusters.WarnInsecure(g.log, cfg)
+	g.logNotes(cfg.Notes(), old.Notes())
 	listeners.LogChanges(g.log, listeners.All(cfg), listeners.All(old))
 	return nil
 }

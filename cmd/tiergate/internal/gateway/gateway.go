@@ -12,6 +12,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -81,7 +82,17 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 		return nil, err
 	}
 	clusters.WarnInsecure(g.log, cfg)
+	g.logNotes(cfg.Notes(), nil)
 	return g, nil
+}
+
+// logNotes logs the remarks on a configuration, such as old spellings, that the previous one did not have.
+func (g *Gateway) logNotes(notes, previous []string) {
+	for _, note := range notes {
+		if !slices.Contains(previous, note) {
+			g.log.Warn("the configuration should be changed", "note", note)
+		}
+	}
 }
 
 // Close ends everything.
