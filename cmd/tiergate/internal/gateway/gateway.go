@@ -26,6 +26,7 @@ import (
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
 	"tiergate/proxy"
+	"tiergate/upstream/login"
 )
 
 // Options are what a gateway needs besides its first configuration.
@@ -42,6 +43,8 @@ type Options struct {
 	Signals <-chan os.Signal
 	// From is the process that this one takes over from.
 	From *handover.Predecessor
+	// Login is that of clusters.Options.
+	Login login.Login
 }
 
 // Gateway is a tiergate that serves. All of it stays when the configuration is replaced.
@@ -69,7 +72,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)
 	g.metrics.MustRegister(g.fallbacks.Count)
 	g.current, err = clusters.Open(cfg, clusters.Options{
-		Log: g.log, Software: opts.Build.Software(),
+		Log: g.log, Software: opts.Build.Software(), Login: opts.Login,
 		UploadsKnown: func(name config.Name) bool { return opts.From.Cluster(string(name)).UploadsKnown },
 	})
 	if err != nil {
