@@ -15,6 +15,7 @@ description: |
   for them. All other traffic passes through.
 contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
+  - {src: "dist/tiergate-loadtest-linux-${GOARCH}", dst: /usr/bin/tiergate-loadtest, expand: true, file_info: {mode: 0755}}
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
   - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
