@@ -5,6 +5,7 @@
 
 # Required: the image that was built from deploy/Containerfile, where the cluster can pull it.
 image: ""
+imagePullPolicy: ""
 
 # Required: tiergate.yaml, with the keys of docs/configuration.md. The chart reads from it the
 # ports of the Service and of the probes, and the time that a pod has to stop.
@@ -15,9 +16,23 @@ config:
 # Names of Secrets. Their files are mounted at /secrets/NAME/, where config can refer to them.
 secrets: []
 
+# As in a container and a pod. For a sidecar, the names of volumes start with "tiergate-".
+env: [] # for password_env, SSL_CERT_FILE, AWS_REGION ...
+envFrom: []
+volumes: []
+volumeMounts: []
+
+# For all objects of the release. A gateway's pods get the labels too.
+commonLabels: {}
+commonAnnotations: {}
+
 # The name of the StatefulSet whose brokers get tiergate as a sidecar. Empty: a gateway, which is
 # a Deployment of its own.
 sidecarOf: ""
+# patch: the release has patches for `kubectl patch`, as in docs/deployment.md.
+# apply: `helm template` prints a part of the StatefulSet, for `kubectl apply --server-side`. That
+# fails for a StatefulSet that plain `kubectl apply` has written.
+sidecarMethod: apply
 
 # 1 CPU carries about 1 GB/s of traffic without TLS. Memory: limits.max_buffered_bytes (512 MiB)
 # and 128 MiB, 10 KiB for each connection, up to 100 KiB with TLS, and the kernel's buffers. See
@@ -26,7 +41,20 @@ resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 1Gi}
 
-# autoscaling, service and pod are for a gateway only.
+# Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  # More keys of the endpoint. With admin.tls and admin.password_file, Prometheus needs scheme,
+  # tlsConfig and authorization.
+  endpoint: {}
+
+# All values below are for a gateway only.
+
+# The pod that runs config.monitor, if maxReplicas is above 1 or config has no listeners.
+monitorResources:
+  requests: {cpu: 100m, memory: 1Gi}
+  limits: {memory: 1Gi}
 
 # The number of pods follows their CPU time, as a share of the request above. Between 1 and 10
 # pods, set minReplicas and maxReplicas to the same number for a fixed one.
@@ -35,18 +63,34 @@ autoscaling:
   maxReplicas: 10
   cpuUtilization: 60
 
-# Annotations of the Service; all other keys are those of its spec.
+# All keys but the first three are those of the Service's spec.
 service:
   annotations: {}
+  labels: {}
+  # Port of the Service: its node port, e.g. {9092: 30092}. With the type NodePort, a port that is
+  # advertised as 30000 to 32767 gets that node port by default.
+  nodePorts: {}
   type: ClusterIP
 
-# More keys of the pod's spec: nodeSelector, tolerations, imagePullSecrets, priorityClassName ...
+serviceAccount:
+  create: false
+  name: "" # with create, the default is the name of the release
+  annotations: {} # e.g. eks.amazonaws.com/role-arn
+
+podLabels: {}
+podAnnotations: {}
+imagePullSecrets: []
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+# More keys of the pod's spec. They replace the chart's, but containers and volumes are added.
 pod: {}
 
-# Prometheus Operator.
-serviceMonitor:
+networkPolicy:
   enabled: false
-  labels: {}
-  # More keys of the endpoint. With admin.tls and admin.password_file, Prometheus needs scheme,
-  # tlsConfig and authorization.
-  endpoint: {}
+  # Who may connect, as in `from` of a NetworkPolicy.
+  clients: [] # to the listeners; empty: everyone
+  admin: [] # to the admin port; empty: only the pod's node, for the probes
+  # Rules as in `egress`; empty: no limit. Allow the brokers, DNS, and what upstream.sasl gets tokens from.
+  egress: []

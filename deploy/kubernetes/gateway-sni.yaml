@@ -4,8 +4,8 @@ kind: ConfigMap
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 data:
   tiergate.yaml: |
     admin:
@@ -30,8 +30,8 @@ kind: Deployment
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   selector:
     matchLabels:
@@ -47,25 +47,24 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # limits.drain_timeout, the sleep of preStop, and 10 seconds to end.
       terminationGracePeriodSeconds: 70
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          # The pods that an update replaces do not count.
-          matchLabelKeys: [pod-template-hash]
-          labelSelector:
-            matchLabels:
-              tiergate: "tiergate"
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          # The pods that an update replaces do not count.
-          matchLabelKeys: [pod-template-hash]
-          labelSelector:
-            matchLabels:
-              tiergate: "tiergate"
+      - labelSelector:
+          matchLabels:
+            tiergate: tiergate
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            tiergate: tiergate
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: tiergate
           image: registry.example.com/tiergate:0.1.0
@@ -105,30 +104,30 @@ spec:
         - name: tiergate
           configMap: {name: "tiergate"}
         - name: tiergate-secret-0
-          secret: {secretName: kafka-tls}
+          secret: {secretName: "kafka-tls"}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   externalTrafficPolicy: Local
   type: LoadBalancer
   selector:
     tiergate: "tiergate"
   ports:
-    - {name: tcp-9093, port: 9093, targetPort: 9093}
+    - {name: tcp-9093, port: 9093}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   maxUnavailable: 1
   # While all brokers are down no pod is ready, and nodes can be drained all the same.
@@ -142,8 +141,8 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: "tiergate"}
   minReplicas: 2
@@ -164,9 +163,11 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: tiergate-admin
+  name: "tiergate-admin"
   labels:
-    tiergate-admin: "tiergate"
+    app.kubernetes.io/instance: tiergate
+    app.kubernetes.io/name: tiergate
+    tiergate-admin: tiergate
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -179,6 +180,9 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: "tiergate"
+  labels:
+    app.kubernetes.io/instance: tiergate
+    app.kubernetes.io/name: tiergate
 spec:
   selector:
     matchLabels:

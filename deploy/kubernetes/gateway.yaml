@@ -4,8 +4,8 @@ kind: ConfigMap
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 data:
   tiergate.yaml: |
     admin:
@@ -26,8 +26,8 @@ kind: Deployment
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   selector:
     matchLabels:
@@ -43,25 +43,24 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # limits.drain_timeout, the sleep of preStop, and 10 seconds to end.
       terminationGracePeriodSeconds: 45
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          # The pods that an update replaces do not count.
-          matchLabelKeys: [pod-template-hash]
-          labelSelector:
-            matchLabels:
-              tiergate: "tiergate"
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          # The pods that an update replaces do not count.
-          matchLabelKeys: [pod-template-hash]
-          labelSelector:
-            matchLabels:
-              tiergate: "tiergate"
+      - labelSelector:
+          matchLabels:
+            tiergate: tiergate
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            tiergate: tiergate
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: tiergate
           image: registry.example.com/tiergate:0.1.0
@@ -105,8 +104,8 @@ kind: Service
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   type: ClusterIP
   selector:
@@ -129,8 +128,8 @@ kind: PodDisruptionBudget
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   maxUnavailable: 1
   # While all brokers are down no pod is ready, and nodes can be drained all the same.
@@ -144,8 +143,8 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: "tiergate"
   labels:
+    app.kubernetes.io/instance: tiergate
     app.kubernetes.io/name: tiergate
-    app.kubernetes.io/instance: "tiergate"
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: "tiergate"}
   minReplicas: 2

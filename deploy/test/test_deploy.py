@@ -3,8 +3,8 @@
 
 """Checks the chart, the manifests that are rendered from it, the image and the unit.
 
-`make deploytest` runs it, and `make manifests` writes deploy/kubernetes. IMAGE_ROOT is the root
-file system of the image, which `make image-root` builds.
+`make deploytest` runs it with the other tests of its folder, and `make manifests` writes deploy/kubernetes.
+IMAGE_ROOT is the root file system of the image, which `make image-root` builds.
 """
 
 import json
@@ -27,6 +27,7 @@ IMAGE_ROOT = Path(os.environ["IMAGE_ROOT"]).resolve()
 # Each example, and the name of its release in docs/deployment.md.
 EXAMPLES = {"gateway": "tiergate", "gateway-sni": "tiergate", "sidecar": "tiergate-sidecar"}
 KUBERNETES = "1.37"
+LISTENERS = "listeners: [{bootstrap: '0.0.0.0:9092'}]"  # the least that the chart accepts
 
 
 def render(values, release="tiergate"):
@@ -34,7 +35,7 @@ def render(values, release="tiergate"):
     chart, values = Chart.load(str(DEPLOY / "chart")), yaml.safe_load(values)
     chart.validate_schema(values)
     files = chart.render(values, name=release, namespace="kafka")
-    texts = [files[f"tiergate/templates/{name}.yaml"].strip() for name in ("configmap", "gateway", "sidecar", "monitoring")]
+    texts = [text.strip().removeprefix("---\n") for name, text in sorted(files.items()) if name.endswith(".yaml")]
     return "---\n".join(text + "\n" for text in texts if text)
 
 
@@ -45,6 +46,11 @@ def objects(values, release="tiergate"):
 
 def example(name):
     return (DEPLOY / "chart/examples" / f"{name}.yaml").read_text()
+
+
+def by_apply(values):
+    """The values with which a sidecar is rendered as a StatefulSet, not as a patch."""
+    return values.replace("sidecarMethod: patch", "sidecarMethod: apply")
 
 
 def manifest(name):
@@ -61,7 +67,7 @@ class ChartTest(unittest.TestCase):
 
     def test_objects_are_valid(self):
         for name in EXAMPLES:
-            for (kind, _), found in objects(example(name)).items():
+            for (kind, _), found in objects(by_apply(example(name))).items():
                 if kind == "ServiceMonitor":
                     continue  # of the Prometheus Operator, whose schema is not among them
                 if kind == "StatefulSet":  # only what is merged into that of the brokers
@@ -88,7 +94,7 @@ class ChartTest(unittest.TestCase):
 
     def test_secrets_of_any_name_are_mounted(self):
         """A Secret's name may have dots; that of a volume may not, and is there once."""
-        pod = objects("{image: a, config: {}, secrets: [kafka.example.com-tls, tiergate]}")["Deployment", "tiergate"]["spec"]["template"]["spec"]
+        pod = objects(example("gateway") + "secrets: [kafka.example.com-tls, tiergate]")["Deployment", "tiergate"]["spec"]["template"]["spec"]
         names = [volume["name"] for volume in pod["volumes"]]
         self.assertEqual(names, ["tiergate", "tiergate-secret-0", "tiergate-secret-1"])
         mounts = {mount["name"]: mount["mountPath"] for mount in pod["containers"][0]["volumeMounts"]}
@@ -97,14 +103,14 @@ class ChartTest(unittest.TestCase):
 
     def test_pods_have_the_time_to_drain(self):
         for limits, seconds in {"{}": 45, "{drain_timeout: 1m30s}": 105, "{drain_timeout: 500ms}": 15}.items():
-            deployment = objects(f"{{image: tiergate, config: {{limits: {limits}}}}}")["Deployment", "tiergate"]
+            deployment = objects(f"{{image: tiergate, config: {{{LISTENERS}, limits: {limits}}}}}")["Deployment", "tiergate"]
             self.assertEqual(deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"], seconds, limits)
 
     def test_admin_port_with_tls(self):
         for tls, scheme in {"": None, "tls: {cert_file: a, key_file: b}": "HTTPS"}.items():
             found = objects(f"""
                 image: tiergate
-                config: {{admin: {{address: "0.0.0.0:9644", {tls}}}}}
+                config: {{{LISTENERS}, admin: {{address: "0.0.0.0:9644", {tls}}}}}
                 serviceMonitor: {{enabled: true, endpoint: {{scheme: https}}}}
                 """)
             [tiergate] = found["Deployment", "tiergate"]["spec"]["template"]["spec"]["containers"]
@@ -114,7 +120,7 @@ class ChartTest(unittest.TestCase):
 
     def test_client_certificates_of_the_admin_port_are_optional(self):
         """Probes have none."""
-        values = "{image: a, config: {admin: {tls: {cert_file: a, key_file: b, client_ca_file: c%s}}}}"
+        values = "{image: a, config: {" + LISTENERS + ", admin: {tls: {cert_file: a, key_file: b, client_ca_file: c%s}}}}"
         for required in ("", ", client_auth: require"):
             with self.assertRaisesRegex(HelmError, "add client_auth: request"):
                 render(values % required)
@@ -122,16 +128,17 @@ class ChartTest(unittest.TestCase):
 
     def test_a_sidecar_does_not_delay_the_pod(self):
         """Brokers that wait for each other need all pods, and the pods' addresses."""
-        [tiergate] = objects(example("sidecar"))["StatefulSet", "kafka"]["spec"]["template"]["spec"]["initContainers"]
+        [tiergate] = objects(by_apply(example("sidecar")))["StatefulSet", "kafka"]["spec"]["template"]["spec"]["initContainers"]
         self.assertNotIn("readinessProbe", tiergate)
 
     def test_text_that_looks_like_another_type_is_quoted(self):
-        for (kind, _), found in objects("{image: a, config: {}, serviceMonitor: {enabled: true}}", release="on").items():
+        for (kind, _), found in objects(example("gateway") + "serviceMonitor: {enabled: true}", release="on").items():
             if kind != "ServiceMonitor":
                 kubernetes_validate.validate(found, KUBERNETES, strict=True)
         # The first 16 digits of this configuration's hash are decimal.
-        template = objects("{image: a, config: {n: 5631}}")["Deployment", "tiergate"]["spec"]["template"]
+        template = objects(f"{{image: a, config: {{{LISTENERS}, x: 4327}}}}")["Deployment", "tiergate"]["spec"]["template"]
         self.assertIsInstance(template["metadata"]["annotations"]["tiergate/config"], str)
+        self.assertRegex(template["metadata"]["annotations"]["tiergate/config"], r"^[0-9]{16}$")
 
     def test_unknown_values_are_refused(self):
         for values, fault in {
@@ -180,7 +187,7 @@ class ImageTest(unittest.TestCase):
         (secret / "tls.key").chmod(0o644)
         off = example("gateway").replace("config:\n", "config:\n  earliest_pending_upload: off\n")  # which Helm reads as a boolean
         for values in [*map(example, EXAMPLES), off]:
-            found = objects(values)
+            found = objects(by_apply(values))
             pods = (found.get(("Deployment", "tiergate")) or found["StatefulSet", "kafka"])["spec"]["template"]["spec"]
             [tiergate] = pods.get("initContainers") or pods["containers"]
             self.dry_run(found["ConfigMap", "tiergate"]["data"]["tiergate.yaml"], tiergate["args"])
@@ -233,4 +240,5 @@ if __name__ == "__main__":
             rendered, path = manifest(example_name)
             path.write_text(rendered)
     else:
-        unittest.main()
+        sys.dont_write_bytecode = True
+        unittest.main(module=None, argv=[sys.argv[0], "discover", "--start-directory", str(DEPLOY / "test"), *sys.argv[1:]])

@@ -1,87 +1,72 @@
 {{- /* SPDX-FileCopyrightText: the tiergate authors */ -}}
 {{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
 
+{{- /*
+Parts of objects. Where a template needs more than the values, its argument is a map with root (the
+chart's context), and name and config of one of "tiergate.workloads".
+
+A value may be absent although values.yaml has it: `helm upgrade --reuse-values` does not read that file.
+*/ -}}
+
+{{- /* The argument has root and name, and may have labels and annotations. */ -}}
 {{- define "tiergate.metadata" -}}
-name: {{ .Release.Name | quote }}
-labels:
-  app.kubernetes.io/name: tiergate
-  app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- $own := dict "app.kubernetes.io/name" "tiergate" "app.kubernetes.io/instance" .root.Release.Name -}}
+name: {{ .name | quote }}
+labels: {{- merge (dict) (.labels | default dict) $own (.root.Values.commonLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
-{{- /* The label by which Services, budgets and the Deployment find the pods of both shapes. */ -}}
+{{- /* The label by which Services, budgets and Deployments find their pods. */ -}}
 {{- define "tiergate.podLabel" -}}
-tiergate: {{ .Release.Name | quote }}
+tiergate: {{ .name | quote }}
 {{- end }}
 
-{{- define "tiergate.port" -}}
-{{ regexFind "[0-9]+$" . }}
-{{- end }}
-
-{{- define "tiergate.adminPort" -}}
-{{ include "tiergate.port" (dig "admin" "address" "0.0.0.0:9644" .Values.config) }}
+{{- /* A changed configuration starts new pods, one at a time. */ -}}
+{{- define "tiergate.podMetadata" -}}
+{{- $values := .root.Values -}}
+labels:
+  {{ include "tiergate.podLabel" . }}
+  {{- if not $values.sidecarOf }}
+  {{- with merge (dict) ($values.podLabels | default dict) ($values.commonLabels | default dict) }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+  {{- end }}
+annotations:
+  tiergate/config: {{ toYaml .config | sha256sum | trunc 16 | quote }}
+  {{- with $values.podAnnotations }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end }}
 
 {{- /* What probes request. They need no password, and do not check a certificate. */ -}}
 {{- define "tiergate.adminGet" -}}
-port: admin
-{{- with dig "admin" "tls" "" .Values.config }}, scheme: HTTPS
-{{- if and .client_ca_file (ne (.client_auth | default "") "request") }}
-{{- fail "config.admin.tls.client_ca_file: Kubernetes' probes have no client certificate, so pods would be killed: add client_auth: request" }}
-{{- end }}
-{{- end }}
+port: admin{{ if dig "admin" "tls" "" .config }}, scheme: HTTPS{{ end }}
 {{- end }}
 
-{{- /* The ports of all listeners of the configuration, as ports of a Service. */ -}}
-{{- define "tiergate.servicePorts" -}}
-{{- $listeners := .Values.config.listeners | default list }}
-{{- range .Values.config.clusters }}
-{{- $listeners = concat $listeners .listeners }}
-{{- end }}
-{{- range $listeners }}
-{{- $ports := list }}
-{{- with .bootstrap }}{{ $ports = append $ports (include "tiergate.port" .) }}{{ end }}
-{{- with .nodes }}
-{{- $ends := splitList "-" (regexFind "[0-9]+-[0-9]+$" .) }}
-{{- range untilStep (first $ends | int) (last $ends | int | add1 | int) 1 }}{{ $ports = append $ports . }}{{ end }}
-{{- end }}
-{{- range .node_addresses }}
-{{- $bind := . }}{{ if kindIs "map" . }}{{ $bind = .bind }}{{ end }}
-{{- $ports = append $ports (include "tiergate.port" $bind) }}
-{{- end }}
-{{- range $listen, $broker := .direct }}{{ $ports = append $ports (include "tiergate.port" $listen) }}{{ end }}
-{{- range $ports }}
-- {name: tcp-{{ . }}, port: {{ . }}}
-{{- end }}
-{{- with .sni }}
-{{- $bind := include "tiergate.port" .bind }}
-- {name: tcp-{{ $bind }}, port: {{ .advertised_port | default $bind }}, targetPort: {{ $bind }}}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- /* limits.drain_timeout in seconds. */ -}}
-{{- define "tiergate.drainSeconds" -}}
-{{- $from := toDate "2006" "2000" }}
-{{- $to := mustDateModify (dig "limits" "drain_timeout" "30s" .Values.config) $from }}
-{{- sub (unixEpoch $to) (unixEpoch $from) }}
-{{- end }}
-
-{{- /* Until all nodes know that the pod stops. With Local, load balancers must find out by health checks. */ -}}
-{{- define "tiergate.stopDelay" -}}
-{{ if eq (.Values.service.externalTrafficPolicy | default "") "Local" }}30{{ else }}5{{ end }}
-{{- end }}
-
+{{- /* The argument may have resources, instead of those of the values. */ -}}
 {{- define "tiergate.container" -}}
+{{- $values := .root.Values -}}
 name: tiergate
-image: {{ .Values.image }}
+image: {{ $values.image }}
+{{- with $values.imagePullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
 args: [serve, --config, /etc/tiergate/tiergate.yaml]
+{{- with $values.env }}
+env: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $values.envFrom }}
+envFrom: {{- toYaml . | nindent 2 }}
+{{- end }}
 ports:
-  - {name: admin, containerPort: {{ include "tiergate.adminPort" . }}}
+  - {name: admin, containerPort: {{ include "tiergate.adminPort" .root }}}
 livenessProbe:
   httpGet: {path: /healthz, {{ include "tiergate.adminGet" . }}}
   periodSeconds: 10
   timeoutSeconds: 5
-{{- if .Values.sidecarOf }}
+{{- if $values.sidecarOf }}
 # No readinessProbe: tiergate is ready when its broker is. After an outage of all brokers, those of a
 # KRaft cluster wait for each other. Kubernetes may start the next pod, or publish the address of this
 # one, only when this one is ready.
@@ -91,7 +76,7 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 5
 {{- end }}
-resources: {{- toYaml .Values.resources | nindent 2 }}
+resources: {{- .resources | default $values.resources | toYaml | nindent 2 }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -102,25 +87,101 @@ securityContext:
   seccompProfile: {type: RuntimeDefault}
 volumeMounts:
   - {name: tiergate, mountPath: /etc/tiergate, readOnly: true}
-  {{- range $i, $secret := .Values.secrets }}
+  {{- range $i, $secret := $values.secrets }}
   - {name: tiergate-secret-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
+  {{- end }}
+  {{- with $values.volumeMounts }}
+  {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}
 
 {{- define "tiergate.volumes" -}}
+{{- $values := .root.Values -}}
 - name: tiergate
-  configMap: {name: {{ .Release.Name | quote }}}
+  configMap: {name: {{ .name | quote }}}
 {{- /* A Secret may have a name that no volume can have, such as one with dots. */ -}}
-{{- range $i, $secret := .Values.secrets }}
+{{- range $i, $secret := $values.secrets }}
 - name: tiergate-secret-{{ $i }}
-  secret: {secretName: {{ $secret }}}
+  secret: {secretName: {{ quote $secret }}}
+{{- end }}
+{{- with $values.volumes }}
+{{ toYaml . }}
+{{- end }}
+{{- if not $values.sidecarOf }}
+{{- with ($values.pod).volumes }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 {{- end }}
 
-{{- /* A changed configuration starts new pods, one at a time. */ -}}
-{{- define "tiergate.podMetadata" -}}
-labels:
-  {{ include "tiergate.podLabel" . }}
-annotations:
-  tiergate/config: {{ toYaml .Values.config | sha256sum | trunc 16 | quote }}
+{{- /* The keys of a pod's spec that have values of their own, as a map. */ -}}
+{{- define "tiergate.podValues" -}}
+{{- $spec := dict }}
+{{- range $key := list "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+  {{- with get $.Values $key }}{{ $_ := set $spec $key . }}{{ end }}
+{{- end }}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- if or $account.create $account.name }}
+  {{- $_ := set $spec "serviceAccountName" ($account.name | default .Release.Name) }}
+{{- end }}
+{{- toJson $spec }}
+{{- end }}
+
+{{- /* The argument also has stopDelay: the seconds for which a pod that stops still accepts connections. */ -}}
+{{- define "tiergate.deployment" -}}
+{{- $spread := list }}
+{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+  {{- /* With matchLabelKeys, the pods that an update replaces do not count. */}}
+  {{- $spread = append $spread (dict "topologyKey" . "maxSkew" 1 "whenUnsatisfiable" "ScheduleAnyway"
+    "matchLabelKeys" (list "pod-template-hash") "labelSelector" (dict "matchLabels" (dict "tiergate" $.name))) }}
+{{- end }}
+{{- /* limits.drain_timeout, the sleep of preStop, and 10 seconds to end. */}}
+{{- $grace := add (include "tiergate.drainSeconds" .root) .stopDelay 10 }}
+{{- $spec := dict "automountServiceAccountToken" false "enableServiceLinks" false "terminationGracePeriodSeconds" $grace }}
+{{- if not .replicas }}{{ $_ := set $spec "topologySpreadConstraints" $spread }}{{ end }}
+{{- range $more := list (include "tiergate.podValues" .root | fromJson) .root.Values.pod }}
+  {{- range $key, $value := $more }}{{ $_ := set $spec $key $value }}{{ end }}
+{{- end -}}
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "tiergate.metadata" . | nindent 2 }}
+spec:
+  {{- with .replicas }}
+  replicas: {{ . }}
+  {{- end }}
+  selector:
+    matchLabels:
+      {{ include "tiergate.podLabel" . }}
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  template:
+    metadata: {{- include "tiergate.podMetadata" . | nindent 6 }}
+    spec:
+      {{- omit $spec "containers" "volumes" | toYaml | nindent 6 }}
+      containers:
+        - {{ include "tiergate.container" . | indent 10 | trim }}
+          {{- with .stopDelay }}
+          # New connections still arrive until all nodes know that the pod stops.
+          lifecycle:
+            preStop:
+              sleep: {seconds: {{ . }}}
+          {{- end }}
+        {{- with $spec.containers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      volumes: {{- include "tiergate.volumes" . | nindent 8 }}
+{{- end }}
+
+{{- /*
+The node port for an element of "tiergate.ports", or nothing if Kubernetes chooses it. The argument
+is the element, with root. Clients connect to the advertised port, so it is the default.
+*/ -}}
+{{- define "tiergate.nodePort" -}}
+{{- $service := .root.Values.service }}
+{{- $wanted := .advertised | default .port | atoi }}
+{{- if hasKey ($service.nodePorts | default dict) .port }}
+  {{- get $service.nodePorts .port }}
+{{- else if and (eq (toString $service.type) "NodePort") (ge $wanted 30000) (le $wanted 32767) }}
+  {{- $wanted }}
+{{- end }}
 {{- end }}

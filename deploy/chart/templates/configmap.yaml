@@ -1,6 +1,9 @@
+{{- range include "tiergate.workloads" . | fromJson }}
+---
 apiVersion: v1
 kind: ConfigMap
-metadata: {{- include "tiergate.metadata" . | nindent 2 }}
+metadata: {{- include "tiergate.metadata" (set . "root" $) | nindent 2 }}
 data:
   tiergate.yaml: |
-    {{- toYaml .Values.config | nindent 4 }}
+    {{- toYaml .config | nindent 4 }}
+{{- end }}

@@ -1,26 +1,22 @@
 {{- if .Values.serviceMonitor.enabled }}
+{{- range $role, $pods := include "tiergate.workloads" . | fromJson }}
+{{- $name := eq $role "proxy" | ternary (printf "%s-admin" .name) .name }}
 # The admin port has a Service of its own, so that clients do not reach it.
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ .Release.Name }}-admin
-  labels:
-    tiergate-admin: {{ .Release.Name | quote }}
+metadata: {{- include "tiergate.metadata" (dict "root" $ "name" $name "labels" (dict "tiergate-admin" $.Release.Name)) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    {{ include "tiergate.podLabel" . }}
+    {{ include "tiergate.podLabel" $pods }}
   ports:
-    - {name: admin, port: {{ include "tiergate.adminPort" . }}}
+    - {name: admin, port: {{ include "tiergate.adminPort" $ }}}
 ---
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  name: {{ .Release.Name | quote }}
-  {{- with .Values.serviceMonitor.labels }}
-  labels: {{- toYaml . | nindent 4 }}
-  {{- end }}
+metadata: {{- include "tiergate.metadata" (dict "root" . "name" .Release.Name "labels" .Values.serviceMonitor.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels:

@@ -1,17 +1,62 @@
-{{- with .Values.sidecarOf }}
+{{- if .Values.sidecarOf }}
+{{- $proxy := set (include "tiergate.workloads" . | fromJson).proxy "root" . }}
+{{- if eq (toString .Values.sidecarMethod) "patch" }}
+{{- /* The volumes of tiergate: those of these values, and those that earlier patches have added. */}}
+{{- $volumes := list }}
+{{- $brokers := lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.sidecarOf }}
+{{- range concat (include "tiergate.volumes" $proxy | fromYamlArray) (dig "spec" "template" "spec" "volumes" list $brokers) }}
+  {{- if regexMatch "^tiergate(-|$)" .name }}{{ $volumes = append $volumes .name | uniq }}{{ end }}
+{{- end }}
+# Strategic merge patches for the brokers' StatefulSet, for `kubectl patch`.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "tiergate.metadata" (dict "root" . "name" (printf "%s-patch" .Release.Name)) | nindent 2 }}
+data:
+  # It first deletes what it adds, so that nothing stays of earlier values.
+  add: |
+    spec:
+      template:
+        metadata: {{- include "tiergate.podMetadata" $proxy | nindent 10 }}
+        spec:
+          initContainers:
+            - {name: tiergate, $patch: delete}
+            - {{ include "tiergate.container" $proxy | indent 14 | trim }}
+              # A sidecar of Kubernetes: it starts before the broker and stops after it.
+              restartPolicy: Always
+          volumes:
+            {{- range $volumes }}
+            - {name: {{ . }}, $patch: delete}
+            {{- end }}
+            {{- include "tiergate.volumes" $proxy | nindent 12 }}
+  remove: |
+    spec:
+      template:
+        metadata:
+          labels: {tiergate: null}
+          annotations: {tiergate/config: null}
+        spec:
+          initContainers:
+            - {name: tiergate, $patch: delete}
+          volumes:
+            {{- range $volumes }}
+            - {name: {{ . }}, $patch: delete}
+            {{- end }}
+{{- else }}
 # Only what tiergate adds to the brokers' StatefulSet. It is merged by
 #   kubectl apply --server-side --field-manager tiergate
+# Not for a StatefulSet that plain `kubectl apply` has written: use sidecarMethod: patch.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ . }}
+  name: {{ .Values.sidecarOf }}
 spec:
   template:
-    metadata: {{- include "tiergate.podMetadata" $ | nindent 6 }}
+    metadata: {{- include "tiergate.podMetadata" $proxy | nindent 6 }}
     spec:
       # A sidecar of Kubernetes: it starts before the broker and stops after it.
       initContainers:
-        - {{ include "tiergate.container" $ | indent 10 | trim }}
+        - {{ include "tiergate.container" $proxy | indent 10 | trim }}
           restartPolicy: Always
-      volumes: {{- include "tiergate.volumes" $ | nindent 8 }}
+      volumes: {{- include "tiergate.volumes" $proxy | nindent 8 }}
+{{- end }}
 {{- end }}

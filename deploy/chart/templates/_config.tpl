@@ -1,0 +1,87 @@
+{{- /* SPDX-FileCopyrightText: the tiergate authors */ -}}
+{{- /* SPDX-License-Identifier: Apache-2.0 */ -}}
+
+{{- /* What the chart reads from the value config. */ -}}
+
+{{- define "tiergate.port" -}}
+{{- $port := regexFind ":[0-9]+$" (toString .) | trimPrefix ":" }}
+{{- required (printf "config: invalid address %q: want HOST:PORT; the chart reads the port, so it cannot be a variable" (toString .)) $port }}
+{{- end }}
+
+{{- define "tiergate.adminAddress" -}}
+{{ dig "admin" "address" "127.0.0.1:9644" .Values.config }}
+{{- end }}
+
+{{- define "tiergate.adminPort" -}}
+{{ include "tiergate.port" (include "tiergate.adminAddress" .) }}
+{{- end }}
+
+{{- /*
+The ports of all listeners, as a list. bind is tiergate's address, target its port, and port that
+of the Service. advertised is the port in responses to clients, if any.
+*/ -}}
+{{- define "tiergate.ports" -}}
+{{- $all := list }}
+{{- range $cluster := .Values.config.clusters | default (list .Values.config) }}
+{{- range $cluster.listeners }}
+  {{- with .bootstrap }}{{ $all = append $all (dict "bind" .) }}{{ end }}
+  {{- with .nodes }}
+    {{- $range := regexFind ":[0-9]+(-[0-9]+)?$" (toString .) | required (printf "config: invalid port range %q: want HOST:FIRST-LAST; the chart reads the ports, so they cannot be variables" (toString .)) }}
+    {{- $host := trimSuffix $range . }}
+    {{- $ends := trimPrefix ":" $range | splitList "-" }}
+    {{- range untilStep (first $ends | atoi) (last $ends | atoi | min 65535 | add1 | int) 1 }}
+      {{- $all = append $all (dict "bind" (printf "%s:%d" $host .) "advertised" (toString .)) }}
+    {{- end }}
+  {{- end }}
+  {{- range .node_addresses }}
+    {{- $node := kindIs "map" . | ternary . (dict "bind" .) }}
+    {{- $advertised := $node.advertised | default $node.bind | toString | regexFind "[0-9]+$" }}
+    {{- $all = append $all (dict "bind" $node.bind "advertised" $advertised) }}
+  {{- end }}
+  {{- range $bind, $broker := .direct }}{{ $all = append $all (dict "bind" $bind) }}{{ end }}
+  {{- with .sni }}
+    {{- $port := .advertised_port | default (include "tiergate.port" .bind) | toString }}
+    {{- $all = append $all (dict "bind" .bind "port" $port "advertised" $port) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- range $all }}
+  {{- $_ := set . "target" (include "tiergate.port" .bind) }}
+  {{- $_ := set . "port" (.port | default .target) }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{- /*
+The sets of pods, as a map with the keys proxy and monitor; one of them may be absent. Each has a
+name and a config. Where several pods of a gateway would run the monitor, it gets one of its own.
+*/ -}}
+{{- define "tiergate.workloads" -}}
+{{- $config := .Values.config }}
+{{- $served := list }}
+{{- $monitored := list }}
+{{- range $config.clusters | default (list $config) }}
+  {{- if .listeners }}{{ $served = append $served (omit . "monitor") }}{{ end }}
+  {{- if hasKey . "monitor" }}{{ $monitored = append $monitored (omit . "listeners" "replica_bootstrap") }}{{ end }}
+{{- end }}
+{{- $proxy := dict "name" .Release.Name "config" $config }}
+{{- $workloads := dict "proxy" $proxy }}
+{{- if and $monitored (not .Values.sidecarOf) (or (not $served) (gt (int .Values.autoscaling.maxReplicas) 1)) }}
+  {{- $monitor := dict "name" (printf "%s-monitor" .Release.Name) }}
+  {{- $_ := set $monitor "config" (empty $config.clusters | ternary (first $monitored) (set (deepCopy $config) "clusters" $monitored)) }}
+  {{- $_ := set $proxy "config" (empty $config.clusters | ternary (first $served) (set (deepCopy $config) "clusters" $served)) }}
+  {{- $_ := set $workloads "monitor" $monitor }}
+  {{- if not $served }}{{ $_ := unset $workloads "proxy" }}{{ end }}
+{{- end }}
+{{- toJson $workloads }}
+{{- end }}
+
+{{- /* limits.drain_timeout in seconds. */ -}}
+{{- define "tiergate.drainSeconds" -}}
+{{- $timeout := dig "limits" "drain_timeout" "30s" .Values.config | toString }}
+{{- if not (regexMatch "^([0-9.]+(ns|us|µs|ms|s|m|h))+$" $timeout) }}
+{{- fail (printf "config.limits.drain_timeout: invalid duration %q: the chart reads it, and wants a form such as 45s or 1m30s" $timeout) }}
+{{- end }}
+{{- $from := toDate "2006" "2000" }}
+{{- sub (unixEpoch (mustDateModify $timeout $from)) (unixEpoch $from) }}
+{{- end }}
