@@ -1,0 +1,176 @@
+# SPDX-FileCopyrightText: the tiergate authors
+# SPDX-License-Identifier: Apache-2.0
+
+"""Checks what the chart makes of its values, and that tiergate accepts the configurations of the chart and the recipes."""
+
+import os
+import re
+import shlex
+import tempfile
+import unittest
+from pathlib import Path
+
+import yaml
+from tools import CHART, ROOT, CommandError, Object, Shell, blocks, example, examples
+
+GATEWAY, SIDECAR = example("gateway"), example("sidecar")
+USUAL = (Path(__file__).parent / "testdata/usual-values.yaml").read_text()
+CLUSTERS = """
+    image: a
+    config:
+      limits: {max_buffered_bytes: 33554432000}
+      clusters:
+        - {name: both, upstream: {bootstrap_servers: ["a:1"]}, monitor: {}, listeners: [{name: a, direct: {"[::]:9001": "a:1"}}]}
+        - {name: served, upstream: {bootstrap_servers: ["b:1"]}, listeners: [{name: b, direct: {"[::]:9002": "b:1"}}]}
+        - {name: monitored, upstream: {bootstrap_servers: ["c:1"]}, monitor: {series: topic}}
+    """
+
+
+def configs(objects: dict[tuple[str, str], Object]) -> dict[str, str]:
+    """tiergate.yaml of each ConfigMap that has one."""
+    return {name: o["data"]["tiergate.yaml"] for (_, name), o in objects.items() if "tiergate.yaml" in o.get("data", {})}
+
+
+class ShellTest(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.shell = Shell(Path(folder.name))
+
+
+class ValuesTest(ShellTest):
+    def test_usual_values_reach_the_pods(self) -> None:
+        objects, values = self.shell.render(GATEWAY, USUAL), yaml.safe_load(USUAL)
+        for name in ("tiergate", "tiergate-monitor"):
+            template = objects["Deployment", name]["spec"]["template"]
+            pod = template["spec"]
+            [tiergate] = pod["containers"]
+            for key in ("env", "envFrom", "imagePullPolicy"):
+                self.assertEqual(tiergate[key], values[key])
+            for key in ("imagePullSecrets", "nodeSelector", "tolerations", "affinity", "priorityClassName"):
+                self.assertEqual(pod[key], values[key])
+            self.assertEqual([m["name"] for m in tiergate["volumeMounts"]], ["tiergate", "authorities"])
+            self.assertEqual([v["name"] for v in pod["volumes"]], ["tiergate", "authorities", "scratch"])
+            self.assertEqual(pod["volumes"][0]["configMap"], {"name": name})
+            self.assertEqual((pod["serviceAccountName"], pod["terminationGracePeriodSeconds"]), ("tiergate", 99))
+            self.assertEqual(template["metadata"]["labels"], {"tiergate": name, "team": "streams", "tier": "edge"})
+            self.assertEqual(template["metadata"]["annotations"]["prometheus.io/scrape"], "true")
+        for which, found in objects.items():
+            self.assertEqual((found["metadata"]["labels"]["team"], found["metadata"]["annotations"]["owner"]), ("streams", "streams"), which)
+        self.assertEqual(objects["ServiceAccount", "tiergate"]["metadata"]["annotations"]["eks.amazonaws.com/role-arn"], "role")
+        service = objects["Service", "tiergate"]["metadata"]
+        self.assertEqual((service["labels"]["exposed"], service["annotations"]["note"]), ("yes", "outside"))
+
+    def test_node_ports_are_the_advertised_ones(self) -> None:
+        listeners = """config: {listeners: [
+            {bootstrap: "0.0.0.0:9092", nodes: "0.0.0.0:30200-30201"},
+            {bootstrap: "0.0.0.0:9093", node_addresses: {0: {bind: "0.0.0.0:9300", advertised: "a:30300"}}},
+            {sni: {bind: "0.0.0.0:9400", advertised_port: 30400}}]}"""
+        ports = self.shell.render(GATEWAY, USUAL, listeners)["Service", "tiergate"]["spec"]["ports"]
+        self.assertEqual(
+            {port["port"]: port.get("nodePort") for port in ports},
+            {9092: 30092, 30200: 30200, 30201: 30201, 9093: None, 9300: 30300, 30400: 30400},
+        )
+
+    def test_network_policy(self) -> None:
+        policy = yaml.safe_load(USUAL)["networkPolicy"]
+        spec = self.shell.render(GATEWAY, USUAL)["NetworkPolicy", "tiergate"]["spec"]
+        self.assertCountEqual(spec["podSelector"]["matchExpressions"][0]["values"], ["tiergate", "tiergate-monitor"])
+        clients = {"ports": [{"port": 9092}, {"port": 30200}, {"port": 30201}], "from": policy["clients"]}
+        self.assertEqual(spec["ingress"], [clients, {"ports": [{"port": 9644}], "from": policy["admin"]}])
+        self.assertEqual((spec["policyTypes"], spec["egress"]), (["Ingress", "Egress"], policy["egress"]))
+
+        # By default everyone reaches the listeners, at the pod's port, and nobody the admin port.
+        sni = "{networkPolicy: {enabled: true}, config: {listeners: [{sni: {bind: '[::]:9093', advertised_port: 443}}]}}"
+        spec = self.shell.render(GATEWAY, sni)["NetworkPolicy", "tiergate"]["spec"]
+        self.assertEqual((spec["policyTypes"], spec["ingress"]), (["Ingress"], [{"ports": [{"port": 9093}]}]))
+
+    def test_the_monitor_runs_once(self) -> None:
+        def jobs(*values: str) -> dict[str, list[str]]:
+            found = configs(self.shell.render(*values))
+            return {name: [key for key in ("listeners", "monitor") if key in yaml.safe_load(text)] for name, text in found.items()}
+
+        monitor = "config: {monitor: {}}"
+        self.assertEqual(jobs(GATEWAY), {"tiergate": ["listeners"]})
+        self.assertEqual(jobs(GATEWAY, monitor), {"tiergate": ["listeners"], "tiergate-monitor": ["monitor"]})
+        self.assertEqual(jobs(GATEWAY, monitor, "autoscaling: {minReplicas: 1, maxReplicas: 1}"), {"tiergate": ["listeners", "monitor"]})
+        self.assertEqual(jobs("image: a", monitor), {"tiergate-monitor": ["monitor"]})
+
+        objects = self.shell.render(CLUSTERS, "serviceMonitor: {enabled: true}")
+        clusters = {
+            name: [(c["name"], "listeners" in c, "monitor" in c) for c in yaml.safe_load(text)["clusters"]]
+            for name, text in configs(objects).items()
+        }
+        self.assertEqual(clusters["tiergate"], [("both", True, False), ("served", True, False)])
+        self.assertEqual(clusters["tiergate-monitor"], [("both", False, True), ("monitored", False, True)])
+        self.assertEqual(objects["Deployment", "tiergate-monitor"]["spec"]["replicas"], 1)
+        scraped = objects["ServiceMonitor", "tiergate"]["spec"]["selector"]["matchLabels"].items()
+        pods = [o["spec"]["selector"]["tiergate"] for o in objects.values() if scraped <= o["metadata"]["labels"].items()]
+        self.assertCountEqual(pods, ["tiergate", "tiergate-monitor"])
+
+    def test_values_of_the_first_chart_are_enough(self) -> None:
+        """`helm upgrade --reuse-values` has no defaults for later ones."""
+        first = {"image", "config", "secrets", "sidecarOf", "resources", "autoscaling", "service", "pod", "serviceMonitor"}
+        absent: Object = dict.fromkeys(yaml.safe_load((CHART / "values.yaml").read_text()).keys() - first)
+        absent["service"] = {"labels": None, "nodePorts": None}
+        for values in (GATEWAY, example("gateway-sni"), SIDECAR.replace("sidecarMethod: patch\n", "")):
+            self.assertEqual(self.shell.render(values, yaml.safe_dump(absent)), self.shell.render(values))
+
+    def test_what_cannot_work_is_refused(self) -> None:
+        for base, values, fault in (
+            ("image: a", "{}", "no listeners"),
+            ("image: a", "{sidecarOf: kafka, config: {monitor: {}}}", "no listeners"),
+            (GATEWAY, "config: {admin: {address: '127.0.0.1:9644'}}", "probes cannot reach 127.0.0.1:9644.*want 0.0.0.0:9644"),
+            (SIDECAR, "config: {admin: {address: '[::1]:9000'}}", "probes cannot reach.*want 0.0.0.0:9000"),
+            (GATEWAY, "config: {admin: {address: '0.0.0.0:${PORT}'}}", "cannot be a variable"),
+            (GATEWAY, "config: {listeners: [{bootstrap: 'localhost:9192'}]}", "cannot reach a listener at localhost:9192"),
+            (GATEWAY, "config: {listeners: [{nodes: '0.0.0.0:${PORTS}'}]}", "invalid port range"),
+            (GATEWAY, "config: {listeners: [{bootstrap: '0.0.0.0:9201', nodes: '0.0.0.0:9200-9209'}]}", "duplicate port 9201"),
+            (GATEWAY, "config: {limits: {drain_timeout: 30}}", 'drain_timeout: invalid duration "30"'),
+            (example("gateway-sni"), "secrets: [kafka]", "add kafka-tls to secrets"),
+            (GATEWAY, "env: [{name: A, value: 1}]", "/env/0/value"),
+            (GATEWAY, "volumes: [{name: tiergate}]", 'duplicate name "tiergate"'),
+            (GATEWAY, "volumeMounts: [{name: a, mountPath: /a}]", 'no volume "a"'),
+            (GATEWAY, "autoscaling: {minReplicas: 11}", "minReplicas is above"),
+            (GATEWAY, "{nodeSelector: {a: b}, pod: {nodeSelector: {c: d}}}", "pod.nodeSelector: duplicate"),
+            (GATEWAY, "podLabels: {tiergate: a}", "selects its pods"),
+            (GATEWAY, "serviceAccount: {annotations: {a: b}}", "without serviceAccount.create"),
+            (GATEWAY, "{networkPolicy: {enabled: true}, serviceMonitor: {enabled: true}}", "Prometheus cannot reach"),
+            (GATEWAY, "service: {ports: [{port: 1}]}", "the chart sets them"),
+            (GATEWAY, "service: {nodePorts: {9092: 30092}}", "want service.type NodePort"),
+            (GATEWAY, "service: {type: NodePort, nodePorts: {1: 30001}}", "no port 1"),
+            (SIDECAR, "{tolerations: [{key: a}], networkPolicy: {enabled: true}}", "networkPolicy, tolerations: not with sidecarOf"),
+            (SIDECAR, "volumes: [{name: data}]", "want tiergate-data"),
+        ):
+            with self.subTest(values), self.assertRaisesRegex(CommandError, fault):
+                self.shell.render(base, values)
+
+    def test_images_have_the_version_of_the_chart(self) -> None:
+        version = yaml.safe_load((CHART / "Chart.yaml").read_text())["version"]
+        self.assertEqual({yaml.safe_load(example(name))["image"].split(":")[1] for name in examples()}, {version})
+
+
+class ConfigurationsTest(ShellTest):
+    def dry_run(self, config: str) -> None:
+        """Runs tiergate on a configuration, with stand-ins for the files in /secrets."""
+        self.shell.run("""echo secret >password
+            openssl req -x509 -nodes -subj /CN=a -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout tls.key -out tls.crt 2>&1
+            cp tls.crt ca.crt
+            cp tls.crt ca.pem""")
+        (self.shell.folder / "tiergate.yaml").write_text(re.sub(r"/secrets/[^/]+/", "", config))
+        tiergate = ROOT / os.environ["IMAGE_ROOT"] / "usr/bin/tiergate"
+        self.shell.run(f"{shlex.quote(str(tiergate))} serve --config tiergate.yaml --dry-run")
+
+    def test_configurations_of_the_chart(self) -> None:
+        for values in ([example("strimzi")], [GATEWAY, USUAL], [CLUSTERS]):
+            found = configs(self.shell.render(*values))
+            self.assertEqual(found.keys(), {"tiergate", "tiergate-monitor"})
+            for config in found.values():
+                with self.subTest(config):
+                    self.dry_run(config)
+
+    def test_recipes(self) -> None:
+        listener, msk, aiven, confluent = blocks("recipes.md", "Managed services", "yaml")
+        for upstream in (msk, aiven, confluent):
+            with self.subTest(upstream):
+                self.dry_run(upstream + listener)
