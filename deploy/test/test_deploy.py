@@ -102,7 +102,7 @@ class ChartTest(unittest.TestCase):
         self.assertEqual(mounts, dict(zip(names, paths)))
 
     def test_pods_have_the_time_to_drain(self):
-        for limits, seconds in {"{}": 45, "{drain_timeout: 1m30s}": 105, "{drain_timeout: 500ms}": 15}.items():
+        for limits, seconds in {"{}": 45, "{drain_timeout: 1m30s}": 105, "{drain_timeout: 500ms}": 15, "{drain_timeout: 20 s}": 35}.items():
             deployment = objects(f"{{image: tiergate, config: {{{LISTENERS}, limits: {limits}}}}}")["Deployment", "tiergate"]
             self.assertEqual(deployment["spec"]["template"]["spec"]["terminationGracePeriodSeconds"], seconds, limits)
 

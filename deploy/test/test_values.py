@@ -124,6 +124,7 @@ class ValuesTest(ShellTest):
             (SIDECAR, "config: {admin: {address: '[::1]:9000'}}", "probes cannot reach.*want 0.0.0.0:9000"),
             (GATEWAY, "config: {admin: {address: '0.0.0.0:${PORT}'}}", "cannot be a variable"),
             (GATEWAY, "config: {listeners: [{bootstrap: 'localhost:9192'}]}", "cannot reach a listener at localhost:9192"),
+            (GATEWAY, "config: {listeners: [{bootstrap: 'PLAINTEXT://127.0.0.1:9192'}]}", "cannot reach a listener"),
             (GATEWAY, "config: {listeners: [{nodes: '0.0.0.0:${PORTS}'}]}", "invalid port range"),
             (GATEWAY, "config: {listeners: [{bootstrap: '0.0.0.0:9201', nodes: '0.0.0.0:9200-9209'}]}", "duplicate port 9201"),
             (GATEWAY, "config: {limits: {drain_timeout: 30}}", 'drain_timeout: invalid duration "30"'),

@@ -78,7 +78,7 @@ name and a config. Where several pods of a gateway would run the monitor, it get
 
 {{- /* limits.drain_timeout in seconds. */ -}}
 {{- define "tiergate.drainSeconds" -}}
-{{- $timeout := dig "limits" "drain_timeout" "30s" .Values.config | toString }}
+{{- $timeout := dig "limits" "drain_timeout" "30s" .Values.config | toString | nospace }}
 {{- if not (regexMatch "^([0-9.]+(ns|us|µs|ms|s|m|h))+$" $timeout) }}
 {{- fail (printf "config.limits.drain_timeout: invalid duration %q: the chart reads it, and wants a form such as 45s or 1m30s" $timeout) }}
 {{- end }}

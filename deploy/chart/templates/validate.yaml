@@ -2,7 +2,7 @@
 {{- $values := .Values }}
 {{- $ports := include "tiergate.ports" . | fromJsonArray }}
 {{- $workloads := include "tiergate.workloads" . | fromJson }}
-{{- $loopback := "^(127\\.[0-9.]+|localhost|\\[::1\\]):" }}
+{{- $loopback := "(^|//)(127\\.[0-9.]+|localhost|\\[::1\\]):" }}
 
 {{- if not (or $ports $workloads.monitor) }}
   {{- fail "config: no listeners: want at least one, or without sidecarOf a monitor; see the chart's examples" }}
@@ -13,7 +13,7 @@
   {{- fail (printf "config.admin.address: Kubernetes' probes cannot reach %s, so pods would be killed: want 0.0.0.0:%s" (include "tiergate.adminAddress" .) (include "tiergate.adminPort" .)) }}
 {{- end }}
 {{- with dig "admin" "tls" "" $values.config }}
-  {{- if and .client_ca_file (ne (.client_auth | default "") "request") }}
+  {{- if and .client_ca_file (ne (toString .client_auth | lower) "request") }}
     {{- fail "config.admin.tls.client_ca_file: Kubernetes' probes have no client certificate, so pods would be killed: add client_auth: request" }}
   {{- end }}
 {{- end }}
