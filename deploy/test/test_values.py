@@ -163,7 +163,18 @@ class ConfigurationsTest(ShellTest):
         self.shell.run(f"{shlex.quote(str(tiergate))} serve --config tiergate.yaml --dry-run")
 
     def test_configurations_of_the_chart(self) -> None:
-        for values in ([example("strimzi")], [GATEWAY, USUAL], [CLUSTERS]):
+        # The monitor's pod gets client_identity too, but no listener.
+        identity = """
+            config:
+              upstream:
+                tls:
+                  cert_file: tls.crt
+                  key_file: tls.key
+                  client_identity: {allowed_subjects: ["CN=*,O=apps"], issuer: {cert_file: ca.crt, key_file: tls.key}}
+              listeners: [{name: a, direct: {"[::]:9093": "a:1"}, tls: {cert_file: tls.crt, key_file: tls.key, client_ca_file: ca.crt}}]
+              monitor: {}
+            """
+        for values in ([example("strimzi")], [GATEWAY, USUAL], [GATEWAY, identity], [CLUSTERS]):
             found = configs(self.shell.render(*values))
             self.assertEqual(found.keys(), {"tiergate", "tiergate-monitor"})
             for config in found.values():
