@@ -118,7 +118,8 @@ class KubernetesTest(unittest.TestCase):
         second = add_sidecar({"image": "tiergate:new"})
         pod = second["spec"]["template"]["spec"]
         [tiergate] = pod["initContainers"]
-        self.assertEqual((tiergate["image"], tiergate["restartPolicy"], tiergate.get("env")), ("tiergate:new", "Always", None))
+        self.assertEqual((tiergate["image"], tiergate["restartPolicy"]), ("tiergate:new", "Always"))
+        self.assertEqual([variable["name"] for variable in tiergate["env"]], ["GOMAXPROCS"])
         self.assertCountEqual([v["name"] for v in pod["volumes"]], ["data", "tiergate"])
         self.assertEqual(pod["containers"], broker)
 

@@ -15,6 +15,7 @@ from tools import CHART, ROOT, CommandError, Object, Shell, blocks, example, exa
 
 GATEWAY, SIDECAR = example("gateway"), example("sidecar")
 USUAL = (Path(__file__).parent / "testdata/usual-values.yaml").read_text()
+GOMAXPROCS = {"name": "GOMAXPROCS", "valueFrom": {"resourceFieldRef": {"resource": "requests.cpu", "divisor": "1"}}}
 CLUSTERS = """
     image: a
     config:
@@ -45,7 +46,8 @@ class ValuesTest(ShellTest):
             template = objects["Deployment", name]["spec"]["template"]
             pod = template["spec"]
             [tiergate] = pod["containers"]
-            for key in ("env", "envFrom", "imagePullPolicy"):
+            self.assertEqual(tiergate["env"], [*values["env"], GOMAXPROCS])
+            for key in ("envFrom", "imagePullPolicy"):
                 self.assertEqual(tiergate[key], values[key])
             for key in ("imagePullSecrets", "nodeSelector", "tolerations", "affinity", "priorityClassName"):
                 self.assertEqual(pod[key], values[key])
@@ -60,6 +62,17 @@ class ValuesTest(ShellTest):
         self.assertEqual(objects["ServiceAccount", "tiergate"]["metadata"]["annotations"]["eks.amazonaws.com/role-arn"], "role")
         service = objects["Service", "tiergate"]["metadata"]
         self.assertEqual((service["labels"]["exposed"], service["annotations"]["note"]), ("yes", "outside"))
+
+    def test_cpus_follow_the_request_unless_they_are_chosen(self) -> None:
+        for values, env in (
+            ("{}", [GOMAXPROCS]),
+            ("env: [{name: GOMAXPROCS, value: '4'}]", [{"name": "GOMAXPROCS", "value": "4"}]),
+            ("config: {runtime: {event_loops: 4}}", None),
+            ("resources: {limits: {cpu: 4}}", None),
+            ("resources: {requests: {cpu: null}}", None),
+        ):
+            [tiergate] = self.shell.render(GATEWAY, values)["Deployment", "tiergate"]["spec"]["template"]["spec"]["containers"]
+            self.assertEqual(tiergate.get("env"), env, values)
 
     def test_node_ports_are_the_advertised_ones(self) -> None:
         listeners = """config: {listeners: [

@@ -54,7 +54,15 @@ image: {{ $values.image }}
 imagePullPolicy: {{ . }}
 {{- end }}
 args: [serve, --config, /etc/tiergate/tiergate.yaml]
-{{- with $values.env }}
+{{- $resources := .resources | default $values.resources | default dict }}
+{{- $env := $values.env | default list }}
+{{- /* Without a CPU limit, Go would use all cores of the node. Kubernetes rounds the request up. */}}
+{{- $chosen := or ($resources.limits).cpu (.config.runtime).event_loops }}
+{{- range $env }}{{ $chosen = or $chosen (eq .name "GOMAXPROCS") }}{{ end }}
+{{- if and ($resources.requests).cpu (not $chosen) }}
+{{- $env = append $env (fromYaml "{name: GOMAXPROCS, valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: '1'}}}") }}
+{{- end }}
+{{- with $env }}
 env: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with $values.envFrom }}
@@ -76,7 +84,7 @@ readinessProbe:
   periodSeconds: 5
   timeoutSeconds: 5
 {{- end }}
-resources: {{- .resources | default $values.resources | toYaml | nindent 2 }}
+resources: {{- toYaml $resources | nindent 2 }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532
