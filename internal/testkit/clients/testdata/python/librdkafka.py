@@ -4,7 +4,9 @@
 """librdkafka: librdkafka.py MODE BOOTSTRAP TOPIC. See doc.go of the package."""
 
 import collections
+import contextlib
 import logging
+import re
 import select
 import sys
 import threading
@@ -129,40 +131,58 @@ def produce_and_consume(bootstrap, topic):
     c.close()
 
 
-class BadMemberID(logging.Handler):
-    """Notes that this share consumer will get nothing, ever, from any broker.
+class MemberID(logging.Handler):
+    """Takes the member id of a share consumer from its debug log, the only place that shows it."""
+
+    id = None
+
+    def emit(self, record):
+        if found := re.search(r'updating member id .* -> "(.+)"', record.getMessage()):
+            self.id = found[1]
+        elif record.levelno > logging.DEBUG:
+            print(record.getMessage(), file=sys.stderr)
+
+
+def share_consumer(bootstrap, group, deadline):
+    """A share consumer with a member id that brokers accept.
 
     librdkafka 2.16 writes its random member ids in base64 with "+" and "/", of which half
     have one; brokers read them with "-" and "_" (Uuid.fromString in
-    KafkaApis.handleShareFetchRequest) and answer UNKNOWN_SERVER_ERROR.
+    KafkaApis.handleShareFetchRequest) and answer UNKNOWN_SERVER_ERROR. Such a consumer gets
+    nothing and reports no error, so it is replaced before it joins the group.
     """
-
-    seen = False
-
-    def emit(self, record):
-        print(record.getMessage(), file=sys.stderr)
-        self.seen = self.seen or "ShareFetch reply error" in record.getMessage()
+    while time.monotonic() < deadline:
+        member, logger = MemberID(), logging.Logger("librdkafka", logging.DEBUG)
+        logger.addHandler(member)
+        c = ck.ShareConsumer({**SECURITY, "bootstrap.servers": bootstrap, "group.id": group, "share.acknowledgement.mode": "explicit",
+                              "logger": logger, "debug": "cgrp"})
+        while member.id is None and time.monotonic() < deadline:
+            with contextlib.suppress(ck.IllegalStateException):  # "not subscribed"; the log is delivered all the same
+                c.poll(0.05)
+        if member.id and not re.search("[+/]", member.id):
+            return c
+        c.close()
+    raise AssertionError("no share consumer logged a valid member id")
 
 
 def consume_shared(bootstrap, topic, group, count, deadline):
-    """One share consumer; returns what it got when it has count records, a bad member id, or nothing more for 10 s;
+    """One share consumer; returns what it got when it has count records, or nothing more for 10 s;
     the first records may take 30 s.
 
-    The last is for share consumers being a preview in librdkafka 2.16: in a cluster in the middle of an upgrade
+    That is for share consumers being a preview in librdkafka 2.16: in a cluster in the middle of an upgrade
     one now and then gets the records of some partitions only, with and without tiergate. Another one gets the others.
     """
-    bad, logger, values = BadMemberID(), logging.getLogger(str(time.monotonic())), []
-    logger.addHandler(bad)
-    with ck.ShareConsumer({**SECURITY, "bootstrap.servers": bootstrap, "group.id": group, "share.acknowledgement.mode": "explicit", "logger": logger}) as c:
+    values = []
+    with share_consumer(bootstrap, group, deadline) as c:
         c.subscribe([topic])
         patience = time.monotonic() + 30
-        while len(values) < count and not bad.seen and time.monotonic() < min(deadline, patience):
+        while len(values) < count and time.monotonic() < min(deadline, patience):
             for message in c.poll(0.2):
                 values.append(value(message))
                 c.acknowledge(message)
                 patience = time.monotonic() + 10
             check("acknowledgements that failed", [e for e in c.commit_sync(30.0).values() if e], [])
-    print(f"a share consumer got {len(values)} of {count} records, bad member id: {bad.seen}", file=sys.stderr)
+    print(f"a share consumer got {len(values)} of {count} records", file=sys.stderr)
     return values
 
 
