@@ -8,5 +8,6 @@
 //
 // Each test of a version, such as TestKafka43, starts one broker, brings its logs into
 // every state of docs/earliest-pending-upload.md, and shares both among its
-// subtests. TestSeveralBrokers has a cluster of its own.
+// subtests. TestSeveralBrokers has a cluster of its own. `make test` runs TestKafka41 and
+// TestKafka43, and `make test-all` everything.
 package e2e

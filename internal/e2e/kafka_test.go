@@ -11,15 +11,12 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/testkit/logstates"
-	gates "tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
-// TestLatestTieredOffsetOfAnUploadedTopic checks what all others rely on, without tiergate: the
+// testLatestTieredOffsetOfAnUploadedTopic checks what all others rely on, without tiergate: the
 // launcher, a log state over a restart, and the Java tools.
-func TestLatestTieredOffsetOfAnUploadedTopic(t *testing.T) {
-	ctx := realBrokers(t)
-	c := gates.Brokers(t, kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Logger: progress()})
+func testLatestTieredOffsetOfAnUploadedTopic(t *testing.T, ctx context.Context, c *kafka.Cluster) {
 	logs, err := logstates.Build(ctx, c, "uploaded", logstates.Named("uploaded, all still local"))
 	must(t, err)
 	l := logs[0]
@@ -78,6 +75,7 @@ func TestKafka41(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newStand(t, kafka.Kafka41)
+	t.Run("latest tiered offset", func(t *testing.T) { testLatestTieredOffsetOfAnUploadedTopic(t, ctx, s.cluster) })
 	prepareManyTiered(t, ctx, s)
 	s.buildLogs(t, ctx)
 	s.runOpen(t, ctx, []standTest{
