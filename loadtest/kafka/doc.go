@@ -6,8 +6,9 @@
 //
 // What it offers, from the bottom up:
 //
-//   - Fetch fills <repository>/.cache/kafka/<version> (CacheEnv names another folder). Check
-//     returns an error that names what the machine lacks for that.
+//   - Fetch fills <repository>/.cache/kafka/<version>, and outside the repository tiergate/kafka in
+//     the user's cache (CacheEnv names another folder). Check returns an error that names what the
+//     machine lacks for that.
 //   - Launch runs one broker or several (combined KRaft roles), with tiered
 //     storage in a local folder or without. A broker keeps its ports and its logs over
 //     Stop, Kill and Start, so that restarts add leader epochs.

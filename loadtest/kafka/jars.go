@@ -159,17 +159,20 @@ func cached(name string, pom []byte) (string, error) {
 	return dir, err
 }
 
-// cacheDir returns the folder of all versions: CacheEnv, or .cache/kafka of the
-// repository that the working directory is in (go test runs in the package's folder).
+// cacheDir returns the folder of all versions: CacheEnv; or .cache/kafka of the repository that the
+// working directory is in (go test runs in the package's folder); or tiergate/kafka in the user's cache.
 func cacheDir() (string, error) {
 	if dir := os.Getenv(CacheEnv); dir != "" {
 		return filepath.Abs(dir)
 	}
-	root, err := Repository()
+	if root, err := Repository(); err == nil {
+		return filepath.Join(root, ".cache", "kafka"), nil
+	}
+	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("%w: set %s to a folder for the jars of Kafka", err, CacheEnv)
 	}
-	return filepath.Join(root, ".cache", "kafka"), nil
+	return filepath.Join(cache, "tiergate", "kafka"), nil
 }
 
 // Repository returns the root of tiergate's repository that the working directory is in.
