@@ -27,7 +27,7 @@ help: ## list the targets
 build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 	@# The profile is tiergate's. With the same one for both, packages are compiled once.
 	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate ./cmd/tiergate
-	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate-loadtest ./cmd/loadtest
+	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate-loadtest ./cmd/tiergate-loadtest
 
 INSTALLED := bin/tiergate bin/tiergate-loadtest share/man/man1/tiergate.1 share/bash-completion/completions/tiergate \
 	share/zsh/site-functions/_tiergate share/fish/vendor_completions.d/tiergate.fish
@@ -55,7 +55,7 @@ test-all: ## test, and all other tests with real brokers; needs gcc, Python 3, N
 	@.ci/steps vet unit real-main real-rest clients
 
 vet:
-	$(GO) vet -pgo=off ./...
+	$(GO) vet -pgo=off -tags previous ./...
 
 # tiergate is built once for all tests that start it. `make test` does without the profile, and the
 # other tests with real brokers get the binary of a release.
@@ -114,7 +114,7 @@ lint: ## Go, Python and shell code, and the tests of the repository: imports, do
 	@.ci/steps lint-go lint-repository lint-scripts
 
 lint-go:
-	nice -n 10 $(GO) run $(GOLANGCI) run
+	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
 
 lint-repository: test-tools
 	@$(GOTEST) .
@@ -194,7 +194,7 @@ dist: ## a release in dist/: binaries, .deb, .rpm, SBOMs, checksums
 	rm -rf dist
 	for t in linux/amd64 linux/arm64 darwin/arm64; do \
 	  GOOS=$${t%/*} GOARCH=$${t#*/} $(RELEASE) -o dist/tiergate-$${t%/*}-$${t#*/} ./cmd/tiergate || exit 1; \
-	  GOOS=$${t%/*} GOARCH=$${t#*/} $(RELEASE) -o dist/tiergate-loadtest-$${t%/*}-$${t#*/} ./cmd/loadtest || exit 1; \
+	  GOOS=$${t%/*} GOARCH=$${t#*/} $(RELEASE) -o dist/tiergate-loadtest-$${t%/*}-$${t#*/} ./cmd/tiergate-loadtest || exit 1; \
 	done
 	VERSION='$(VERSION)' deploy/package/dist
 
