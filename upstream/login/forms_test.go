@@ -78,6 +78,23 @@ func TestFormsOfProperties(t *testing.T) {
 	}
 }
 
+// A login says which files and passwords it is from, so that a configuration can name the same.
+func TestSourcesOfTLS(t *testing.T) {
+	for properties, want := range map[string]string{
+		"ssl.truststore.location=STORES/trust.jks\nssl.keystore.location=STORES/openssl.p12\nssl.keystore.password=changeit": "trust.jks|openssl.p12||[ssl.keystore.password]",
+		"ssl.ca.location=STORES/ca.pem\nssl.certificate.location=STORES/client.pem\nssl.key.location=STORES/plain.key":       "ca.pem|client.pem|plain.key|[]",
+		"ssl.truststore.certificates=" + oneLine(t, "ca.pem"):                                                                "|||[]",
+	} {
+		l, _, err := FromProperties(filepath.Join(files(t, "security.protocol=SSL\n"+strings.ReplaceAll(properties, "STORES/", stores)), "client.properties"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.ReplaceAll(fmt.Sprintf("%s|%s|%s|%v", l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile, l.TLS.Passwords), stores, ""); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func oneLine(t *testing.T, name string) string {
 	t.Helper()
 	content, err := os.ReadFile(stores + name)

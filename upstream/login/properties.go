@@ -189,29 +189,36 @@ func (p javaProperties) tls() (*TLS, error) {
 		return tlsfile.File{Name: key, Content: pemBegin.ReplaceAll([]byte(p.take(key)), []byte("\n$0")), SkipDamaged: true}
 	}
 	ofCAs, ofStore, ofKey := p.password("ssl.truststore.password"), p.password("ssl.keystore.password"), p.password("ssl.key.password")
-	if file := p.take("ssl.truststore.location"); file != "" {
-		t.CAs, err = readCAs(file, ofCAs)
+	for _, password := range []tlsfile.Password{ofCAs, ofStore, ofKey} {
+		if password.Text != "" {
+			t.Passwords = append(t.Passwords, password.Setting)
+		}
+	}
+	if t.CAFile = p.take("ssl.truststore.location"); t.CAFile != "" {
+		t.CAs, err = readCAs(t.CAFile, ofCAs)
 		note("ssl.truststore.location", err)
 	}
 	if text := inline("ssl.truststore.certificates"); len(text.Content) > 0 {
 		t.CAs, err = tlsfile.Authorities(text, ofCAs)
-		faults = append(faults, err)
+		t.CAFile, faults = "", append(faults, err)
 	}
-	if file := p.take("ssl.keystore.location"); file != "" {
-		t.Certificate, err = readKeyPair(file, "", ofStore, ofKey)
+	if t.CertFile = p.take("ssl.keystore.location"); t.CertFile != "" {
+		t.Certificate, err = readKeyPair(t.CertFile, "", ofStore, ofKey)
 		note("ssl.keystore.location", err)
 	}
 	if chain, key := inline("ssl.keystore.certificate.chain"), inline("ssl.keystore.key"); len(chain.Content)+len(key.Content) > 0 {
 		pair, err := tlsfile.KeyPair(chain, key, ofStore, ofKey)
-		t.Certificate, faults = &pair, append(faults, err)
+		t.Certificate, t.CertFile, faults = &pair, "", append(faults, err)
 	}
 	// The keys of librdkafka. For it, probe is the system's authorities.
 	if t.CAs == nil && p["ssl.ca.location"] != "" && p["ssl.ca.location"] != "probe" {
-		t.CAs, err = readCAs(p.take("ssl.ca.location"), ofCAs)
+		t.CAFile = p.take("ssl.ca.location")
+		t.CAs, err = readCAs(t.CAFile, ofCAs)
 		note("ssl.ca.location", err)
 	}
 	if t.Certificate == nil && p["ssl.certificate.location"] != "" {
-		t.Certificate, err = readKeyPair(p.take("ssl.certificate.location"), p.take("ssl.key.location"), ofStore, ofKey)
+		t.CertFile, t.KeyFile = p.take("ssl.certificate.location"), p.take("ssl.key.location")
+		t.Certificate, err = readKeyPair(t.CertFile, t.KeyFile, ofStore, ofKey)
 		note("ssl.certificate.location", err)
 	}
 	const identification = "ssl.endpoint.identification.algorithm"

@@ -19,6 +19,11 @@ type TLS struct {
 	Certificate *tls.Certificate
 	// AnyHost accepts a valid certificate of any host.
 	AnyHost bool
+	// CAFile, CertFile and KeyFile are where FromProperties has read them; empty: none, or inline.
+	// KeyFile is also empty if the key is in CertFile.
+	CAFile, CertFile, KeyFile string
+	// Passwords are the keys of the passwords that were given, such as ssl.keystore.password.
+	Passwords []string
 }
 
 // Config returns a new configuration for handshakes with brokers. The dialer sets ServerName.
