@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -11,6 +12,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/cmd/tiergate/manual"
+	"tiergate/internal/program"
 )
 
 // version is set by -ldflags "-X main.version=..." and never changed.
@@ -33,8 +35,25 @@ Example:
 
 // Run prints the version.
 func (c *VersionCmd) Run(streams *Streams) error {
+	if build().Cgo {
+		fmt.Fprintln(streams.Err, "note: this binary was built with cgo, so it needs up to a fifth more CPU time: build it with CGO_ENABLED=0")
+	}
 	_, err := fmt.Fprintln(streams.Out, "tiergate", build())
 	return err
+}
+
+// HelpCmd is `tiergate help`.
+type HelpCmd struct {
+	Command []string `arg:"" optional:"" help:"Default: the list of commands."`
+}
+
+// Run prints what --help does.
+func (c *HelpCmd) Run(ctx *kong.Context) error {
+	of, err := kong.Trace(ctx.Kong, c.Command)
+	if err = cmp.Or(err, of.Error); err != nil {
+		return &program.Exit{Code: program.ExitUsage, Err: err}
+	}
+	return of.PrintUsage(false)
 }
 
 // CompletionCmd is `tiergate completion`.

@@ -6,14 +6,27 @@ package main
 import (
 	"context"
 
+	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/check"
-	"tiergate/config"
 	"tiergate/internal/program"
 )
 
 // CheckCmd is `tiergate check`.
 type CheckCmd struct {
-	Config string `required:"" placeholder:"FILE" help:"YAML configuration: docs/configuration.md."`
+	File            string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
+	Config          string `short:"c" placeholder:"FILE" help:"The configuration, in place of the argument."`
+	JSON            bool   `name:"json" help:"Print one JSON object."`
+	bootstrap.Flags `embed:""`
+}
+
+// Validate is called by kong.
+func (c *CheckCmd) Validate() error {
+	_, err := c.source()
+	return err
+}
+
+func (c *CheckCmd) source() (bootstrap.Source, error) {
+	return bootstrap.NewSource(c.Config, c.File, c.Flags, bootstrap.Ports{})
 }
 
 // Help returns the text for --help.
@@ -22,10 +35,15 @@ func (c *CheckCmd) Help() string {
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
 		`It says whether replicas pass through tiergate, and what they get. ` +
 		`It opens no port, so it can run beside a serving tiergate. Problems, insecure settings and notes are printed below the tables, one per line. ` +
-		`Only a line with "PROBLEM" changes the exit code.
+		`Only a line with "PROBLEM" changes the exit code. In a terminal that is too small it prints less; a pipe gets everything.
 
-Example:
+With --bootstrap-server it checks only the brokers.
 
+With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure and notes.
+
+Examples:
+
+    tiergate check --bootstrap-server kafka:9092
     tiergate check --config tiergate.yaml && tiergate serve --config tiergate.yaml
 
 Exit codes:
@@ -33,21 +51,23 @@ Exit codes:
     0   no problem
     1   the configuration is invalid
     2   a broker cannot be reached, has no port, shares its address with another one, or -6 is unsupported there;
-        or bootstrap servers belong to several clusters; or a certificate has expired
+        or bootstrap servers belong to several clusters; or a certificate has expired;
+        or a broker refuses a certificate of client_identity
     64  invalid command line`
 }
 
 // Run checks the file and the brokers.
 func (c *CheckCmd) Run(ctx context.Context, streams *Streams) error {
-	cfg, err := config.Load(c.Config)
+	source, _ := c.source()
+	report, err := check.Run(ctx, source, build().Software(), streams.Err)
 	if err != nil {
 		return err
 	}
-	report, err := check.Probe(ctx, cfg, build().Software())
-	if err != nil {
-		return err
+	write := report.Print
+	if c.JSON {
+		write = report.PrintJSON
 	}
-	if err := report.Print(streams.Out); err != nil || len(report.Problems()) == 0 {
+	if err := write(streams.Out); err != nil || len(report.Problems()) == 0 {
 		return err
 	}
 	return &program.Exit{Code: program.ExitIncomplete}

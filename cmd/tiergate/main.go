@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/internal/host"
@@ -27,19 +28,26 @@ type Streams struct {
 
 type cli struct {
 	Serve      ServeCmd      `cmd:"" help:"Run the proxy."`
-	Check      CheckCmd      `cmd:"" help:"Check a configuration, and every broker of its cluster."`
+	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
+	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
 	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`
 	Reload     ReloadCmd     `cmd:"" help:"Let a running tiergate read its configuration again."`
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running tiergate by a new process, without an outage."`
+	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster: runs \"tiergate-loadtest demo\"."`
 	Version    VersionCmd    `cmd:"" help:"Print the version."`
 	Completion CompletionCmd `cmd:"" help:"Print the completion script of a shell."`
+	Help       HelpCmd       `cmd:"" help:"Print the help of a command."`
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
 const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of ` +
 	`Kafka 3.9 to 4.1, which do not support it. Everything else passes through.
 
-Begin with "tiergate-loadtest demo". Then write a configuration, try it with "tiergate check" and run it with "tiergate serve".`
+Begin with "tiergate-loadtest demo", or with a cluster of yours:
+
+    tiergate check -b kafka:9092                   # what do its brokers support?
+    tiergate serve -b kafka:9092                   # clients connect to 127.0.0.1:9192
+    tiergate init -b kafka:9092 > tiergate.yaml    # a file for more than that`
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
@@ -56,6 +64,9 @@ func main() {
 func run(args []string, stop program.Stop, stdout, stderr io.Writer) int {
 	streams := &Streams{Out: stdout, Err: output.NewQueue(stderr)}
 	defer func() { _ = streams.Err.CloseInTime(context.Background()) }() // there is no other place to report it
+	if slices.Equal(args, []string{"-v"}) {
+		args = []string{"version"}
+	}
 	p := program.Program{Name: "tiergate", Description: description, Commands: &cli{}, Streams: streams}
 	return p.Run(args, stop, streams.Out, streams.Err)
 }

@@ -21,6 +21,8 @@ func (c *OffsetsCmd) Help() string {
 		`If the broker returns an error, its name is printed instead of the offset. "unsupported" means that the broker is too old. ` +
 		`Internal topics are listed only if they are named.
 
+A narrow terminal gets fewer columns. --watch shows the largest backlog first, and as many partitions as fit. A pipe gets everything.
+
 With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
 		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
 		`The key errors has the errors, by the key of the offset. If the pending records are unknown, records_pending is null, and errors has the reason.
@@ -29,7 +31,7 @@ Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address
 
 Examples:
 
-    tiergate offsets --bootstrap-servers 127.0.0.1:9192
+    tiergate offsets -b 127.0.0.1:9192 --topic 'orders-*'
     tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
     tiergate offsets --bootstrap-servers kafka.example.com:9093 --command-config client.properties --watch
 

@@ -6,11 +6,13 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -48,6 +50,8 @@ func TestMain(m *testing.M) {
 //	    connection stays open until the script ends.
 //	term
 //	    sends SIGTERM to the background command that was started last.
+//	status CODE COMMAND [ARGS...]
+//	    is exec, which must end with this exit code.
 //	expand FILE
 //	    replaces $VAR and ${VAR} in a file.
 func TestScripts(t *testing.T) {
@@ -61,6 +65,7 @@ func TestScripts(t *testing.T) {
 			"blackhole": scriptBlackhole,
 			"request":   scriptRequest,
 			"term":      scriptTerm,
+			"status":    scriptStatus,
 			"expand":    scriptExpand,
 		},
 		Setup: func(env *testscript.Env) error {
@@ -209,6 +214,16 @@ func scriptRequest(ts *testscript.TestScript, _ bool, args []string) {
 func scriptTerm(ts *testscript.TestScript, _ bool, _ []string) {
 	running := ts.BackgroundCmds()
 	ts.Check(running[len(running)-1].Process.Signal(syscall.SIGTERM))
+}
+
+func scriptStatus(ts *testscript.TestScript, _ bool, args []string) {
+	err, code := ts.Exec(args[1], args[2:]...), 0
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err, code = nil, exit.ExitCode()
+	}
+	if err != nil || strconv.Itoa(code) != args[0] {
+		ts.Fatalf("exit code %d (%v), want %s", code, err, args[0])
+	}
 }
 
 func scriptExpand(ts *testscript.TestScript, _ bool, args []string) {

@@ -5,15 +5,15 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"tiergate/cmd/tiergate/internal/admin"
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/internal/handover"
-	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
 	"tiergate/internal/program"
@@ -22,9 +22,22 @@ import (
 
 // ServeCmd is `tiergate serve`.
 type ServeCmd struct {
-	Config string `required:"" placeholder:"FILE" help:"YAML configuration: docs/configuration.md."`
-	DryRun bool   `help:"Check the file and print the map of addresses; open no port and no connection."`
-	Trace  string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
+	File            string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
+	Config          string `short:"c" placeholder:"FILE" help:"The configuration, in place of the argument."`
+	DryRun          bool   `help:"Check the file and print the map of addresses; open no port and no connection."`
+	Trace           string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
+	bootstrap.Ports `embed:"" group:"Listening, with --bootstrap-servers"`
+	bootstrap.Flags `embed:""`
+}
+
+// Validate is called by kong.
+func (c *ServeCmd) Validate() error {
+	_, err := c.source()
+	return err
+}
+
+func (c *ServeCmd) source() (bootstrap.Source, error) {
+	return bootstrap.NewSource(c.Config, c.File, c.Flags, c.Ports)
 }
 
 // Help returns the text for --help.
@@ -33,11 +46,14 @@ func (c *ServeCmd) Help() string {
 		`If one address cannot be bound, the command fails. The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
+With --bootstrap-server it serves what "tiergate init" prints: on 127.0.0.1, with a port for each broker that it finds at the start.
+
 At the first signal /readyz returns 503, no further client is accepted, and requests in progress have limits.drain_timeout to finish. ` +
 		`A second signal closes all connections at once. SIGHUP reloads the configuration and the files of all tls blocks: see "tiergate reload". SIGUSR2 starts a new process that takes over: see "tiergate upgrade".
 
 Examples:
 
+    tiergate serve --bootstrap-server kafka:9092
     tiergate serve --config tiergate.yaml
     tiergate serve --config tiergate.yaml --dry-run
     tiergate serve --config tiergate.yaml --trace 10.0.0.7
@@ -45,7 +61,7 @@ Examples:
 Exit codes:
 
     0   stopped by a signal after all requests finished; or the dry run found no fault
-    1   the configuration is invalid, or an address cannot be bound
+    1   the configuration is invalid, an address cannot be bound, or --bootstrap-server cannot be reached
     3   stopped before all requests finished: drain_timeout expired, or a second signal arrived
     64  invalid command line`
 }
@@ -66,22 +82,18 @@ func (c *ServeCmd) Run(stop program.Stop, streams *Streams) error {
 }
 
 func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
-	opts.Load = func() (*config.Config, error) { return config.Load(c.Config) }
-	cfg, err := opts.Load()
+	source, _ := c.source()
+	if source.File == "-" && opts.From.There() {
+		return bootstrap.ErrStdin
+	}
+	loaded, err := source.Load(stop.Soon, opts.Build.Software(), opts.Err)
 	if err != nil {
 		return err
 	}
 	if c.DryRun {
-		var rows []listeners.Row
-		for _, of := range cfg.All() {
-			rows = append(rows, listeners.Map(of, nil)...)
-		}
-		if err := listeners.PrintMap(opts.Out, rows); err != nil {
-			return err
-		}
-		_, err := fmt.Fprintf(opts.Out, "\n%s is valid; no port was opened. Next: tiergate check --config %s\n", c.Config, c.Config)
-		return err
+		return check.DryRun(opts.Out, loaded.Config, source.File)
 	}
+	opts.Load, opts.Login = loaded.Again, loaded.Login
 	// Go kills a process that writes to standard output or standard error after the reader
 	// has closed the pipe, unless this signal is ignored. Then the write fails with EPIPE.
 	signal.Ignore(syscall.SIGPIPE)
@@ -90,7 +102,10 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 		defer func() { _ = lines.CloseInTime(context.Background()) }()
 		opts.Trace = &proxy.Trace{Client: c.Trace, Write: func(line []byte) { _, _ = lines.Write(line) }}
 	}
-	return serve(cfg, stop, opts)
+	if source.File == "" {
+		opts.Out = loaded.Announce(opts.Out, opts.Err)
+	}
+	return serve(loaded.Config, stop, opts)
 }
 
 // serve runs a gateway with its admin port.

@@ -77,7 +77,7 @@ func (b Cluster) rows() []brokerRow {
 	for _, c := range b.nodes {
 		advertised := b.advertisedAs(c.NodeID)
 		switch {
-		case len(advertised) > 0:
+		case len(advertised) > 0, b.bare:
 			add(c, advertised)
 		case c.Err != nil && c.NodeID < 0:
 			add(c, nil)

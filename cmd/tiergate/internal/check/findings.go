@@ -25,12 +25,12 @@ import (
 
 // Problems are faults that clients notice.
 func (f Report) Problems() []string {
-	return append(f.each(Cluster.problems), expired(f.Certificates, time.Now())...)
+	return slices.Concat(f.failed, f.each(Cluster.problems), expired(f.Certificates, time.Now()))
 }
 
 // warnings are the insecure settings.
 func (f Report) warnings() []string {
-	return f.each(func(b Cluster) []string { return clusters.Insecure(b.NamedCluster) })
+	return append(f.each(func(b Cluster) []string { return clusters.Insecure(b.NamedCluster) }), f.insecure...)
 }
 
 // notes are what an operator should know but may intend.
@@ -76,6 +76,7 @@ func (b Cluster) problems() []string {
 		}
 		named[r.Address()] = name
 	}
+	list = append(list, b.identityProblems()...)
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {
@@ -200,7 +201,7 @@ func (b Cluster) notes() []string {
 		list = append(list, "the service client may not read the configs of all topics, so -6 is -1 for partitions of such topics without an upload: "+
 			"grant it DESCRIBE_CONFIGS on the topics for which clients request -6, or list the tiered ones under tiering.tiered_topics")
 	}
-	list = append(list, b.bypasses()...)
+	list = slices.Concat(list, b.monitor, b.bypasses(), b.identityNotes())
 	if kinds[Native] && kinds[Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")
 	}

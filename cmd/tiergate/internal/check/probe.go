@@ -8,10 +8,13 @@ package check
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"tiergate/cmd/tiergate/certs"
+	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/codec"
@@ -26,6 +29,9 @@ type Report struct {
 	Certificates []certs.Life
 	// own are notes on the configuration itself.
 	own []string
+	// bare: there is no configuration, only brokers. insecure is that of their login, and failed why none can be reached.
+	bare             bool
+	insecure, failed []string
 }
 
 // Cluster has the results of check for one cluster.
@@ -47,28 +53,54 @@ type Cluster struct {
 	denied bool
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
+	// monitor are the notes on the upload monitor.
+	monitor []string
+	// bare: all brokers count, though there is no listener.
+	bare bool
+	// identities are the tests of upstream.tls.client_identity.
+	identities []clusters.IdentityCheck
 }
 
-// Probe checks a configuration and the brokers of its clusters. software is the version that they are told.
-func Probe(ctx context.Context, cfg *config.Config, software string) (Report, error) {
-	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software})
+// Run checks a configuration and the brokers of its clusters. software is the version that they are
+// told. Notes on the flags are written to notes.
+func Run(ctx context.Context, source bootstrap.Source, software string, notes io.Writer) (Report, error) {
+	found := Report{bare: source.File == ""}
+	loaded, err := source.Load(ctx, software, notes)
+	if _, ok := errors.AsType[bootstrap.UnreachableError](err); ok {
+		found.failed = strings.Split(err.Error(), "\n")
+		return found, nil
+	} else if err != nil {
+		return found, err
+	}
+	cfg := loaded.Config
+	if found.bare { // the brokers may be on these ports: another tiergate, for one
+		cfg.Listeners, cfg.Admin.Address.Port = nil, 0
+	}
+	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login})
 	if err != nil {
-		return Report{}, err
+		return found, err
 	}
 	defer current.Close()
 	set := current.Load()
-	found := Report{Certificates: set.TLS.Lives(), own: slices.Concat(misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))}
+	found.Certificates, found.insecure = set.TLS.Lives(), loaded.Insecure()
+	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	for _, one := range set.Clusters {
-		found.Clusters = append(found.Clusters, probeBrokers(ctx, cfg, one))
+		probed := found.probeBrokers(ctx, cfg, one)
+		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
+		found.Clusters = append(found.Clusters, probed)
 	}
 	return found, nil
 }
 
-func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
+func (f Report) probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
 	found := Capabilities(ctx, cfg, of)
+	found.bare = f.bare
 	found.replicas = probeReplicas(ctx, of, found.direct)
 	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
 		found.servers = of.Brokers.BootstrapServers(ctx)
+	}
+	if found.listErr == nil && of.Cluster.Monitor != nil {
+		found.monitor = probeMonitor(ctx, of)
 	}
 	if found.readsMetadataTopic() {
 		found.tiered = of.Brokers.CheckTieredOffsets(ctx)

@@ -7,6 +7,7 @@ package host
 
 import (
 	"cmp"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -21,6 +22,8 @@ type Build struct {
 	Modified string // "modified" if the work tree had changes, otherwise empty
 	Go       string
 	Platform string
+	// Cgo: it was built for Linux with cgo, which rules out SlowSysmon.
+	Cgo bool
 }
 
 // ReadBuild reads what the Go tool recorded in the binary. linked is the version that the linker has set, or "".
@@ -28,6 +31,9 @@ func ReadBuild(linked string) Build {
 	info, _ := debug.ReadBuildInfo()
 	return buildOf(linked, info)
 }
+
+// untagged is the version that the Go tool gives a commit after no tag. It is shown as `git describe` does, and so as after `make build`.
+var untagged = regexp.MustCompile(`^v0\.0\.0-[0-9]{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
 
 func buildOf(linked string, info *debug.BuildInfo) Build {
 	b := Build{Version: linked, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
@@ -41,8 +47,13 @@ func buildOf(linked string, info *debug.BuildInfo) Build {
 				b.Time = s.Value
 			case s.Key == "vcs.modified" && s.Value == "true":
 				b.Modified = "modified"
+			case s.Key == "CGO_ENABLED":
+				b.Cgo = s.Value == "1" && runtime.GOOS == "linux"
 			}
 		}
+	}
+	if m := untagged.FindStringSubmatch(b.Version); m != nil {
+		b.Version = m[1] + strings.Replace(m[2], "+", "-", 1)
 	}
 	b.Version = cmp.Or(b.Version, "unknown")
 	return b

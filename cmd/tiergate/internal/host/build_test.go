@@ -35,4 +35,11 @@ func TestBuild(t *testing.T) {
 	f("v1.2.3", of("(devel)", revision, at, clean), "v1.2.3 (commit 0123456789ab, 2026-01-02T03:04:05Z)", "v1.2.3")
 	f("v1.2.3-4-gabc", of("v9", revision), "v1.2.3-4-gabc (commit 0123456789ab)", "v1.2.3-4-gabc")
 	f("...", nil, "...", "unknown")
+	f("", of("v0.0.0-20260102030405-0123456789ab", revision), "0123456 (commit 0123456789ab)", "0123456")
+	f("", of("v0.0.0-20260102030405-0123456789ab+dirty"), "0123456-dirty", "0123456-dirty")
+	for value, want := range map[string]bool{"0": false, "1": runtime.GOOS == "linux"} {
+		if got := buildOf("", of("", debug.BuildSetting{Key: "CGO_ENABLED", Value: value})).Cgo; got != want {
+			t.Errorf("CGO_ENABLED=%s: got %t", value, got)
+		}
+	}
 }

@@ -5,24 +5,20 @@
 package offsets
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
 
 // Options are the flags of `tiergate offsets`.
 type Options struct {
-	BootstrapServers []string      `required:"" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
-	Topic            []string      `placeholder:"TOPIC" help:"Topics to list; may be repeated. Default: all except internal topics."`
+	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
+	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table."`
 	Watch            bool          `help:"Print the offsets again and again, with the age of the first record that is not uploaded yet, until Ctrl-C."`
@@ -32,26 +28,26 @@ type Options struct {
 
 // List requests the offsets and prints them. software is the version that brokers are told.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
-	as, note, err := c.Login()
+	client, err := bootstrap.NewClient(c.BootstrapServers, c.Flags, bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout})
 	if err != nil {
 		return err
 	}
-	if note != "" {
-		fmt.Fprintln(stderr, "note:", note)
-	}
-	client, err := c.client(as, software)
-	if err != nil {
-		return err
+	if client.Note != "" {
+		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
 	}
 	defer client.Close()
 	if c.Watch {
-		return c.watch(ctx, client, as, out, stderr)
+		return c.watch(ctx, client, out, stderr)
 	}
-	table, err := c.request(ctx, client, as)
+	table, err := c.request(ctx, client)
 	if err != nil {
 		return err
 	}
-	if err := c.show(table, out); err != nil {
+	write := table.print
+	if c.JSON {
+		write = table.printJSON
+	}
+	if err := write(out); err != nil {
 		return err
 	}
 	fmt.Fprint(stderr, table.notes())
@@ -62,36 +58,12 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 }
 
 // request returns the table, within Timeout.
-func (c *Options) request(ctx context.Context, client *kgo.Client, as login.Login) (*offsetTable, error) {
+func (c *Options) request(ctx context.Context, client *bootstrap.Client) (*offsetTable, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	table, err := requestOffsets(ctx, client, c.Topic)
 	if err != nil {
-		refused := login.Explainer{Names: login.FlagNames(), Plaintext: as.TLS == nil, SASL: as.SASL, TLS: clusters.ExplainTLS}
-		return nil, fmt.Errorf("%s: %w", strings.Join(c.BootstrapServers, ","), cmp.Or(refused.Explain(err), err))
+		return nil, client.Explain(err)
 	}
 	return table, nil
-}
-
-func (c *Options) show(table *offsetTable, w io.Writer) error {
-	if c.JSON {
-		return table.printJSON(w)
-	}
-	return table.print(w)
-}
-
-func (c *Options) client(as login.Login, software string) (*kgo.Client, error) {
-	opts, err := as.Options()
-	if err != nil {
-		return nil, err
-	}
-	return kgo.NewClient(append(opts,
-		kgo.SeedBrokers(c.BootstrapServers...),
-		kgo.ClientID("tiergate-offsets"),
-		kgo.SoftwareNameAndVersion("tiergate", software),
-		kgo.DisableClientMetrics(),
-		kgo.RetryTimeout(c.Timeout/2),
-		// A bootstrap server that does not respond must leave time for the next one.
-		kgo.RequestTimeoutOverhead(min(max(c.Timeout/4, time.Second), 10*time.Second)),
-	)...)
 }

@@ -11,8 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/upstream/login"
 )
 
 // row returns a line with the offsets in the order of the columns.
@@ -83,8 +85,8 @@ z               0       1           unreachable           unreachable           
 		t.Errorf("unreachable: got %q", got)
 	}
 	wantOld := "older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version 11: node 0 at kafka-0:9092 (Kafka 3.8, ListOffsets up to 8).\n" +
-		"Run tiergate in front of them, and use its bootstrap address: tiergate check --config FILE, then tiergate serve --config FILE. " +
-		"For Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic"
+		"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. " +
+		"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic"
 	if got := table.olderBrokers(); got != wantOld {
 		t.Errorf("got\n%s\nwant\n%s", got, wantOld)
 	}
@@ -123,7 +125,7 @@ func TestRequestOffsets(t *testing.T) {
 		})
 	}
 	refuse(-1, 11)
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	client, err := bootstrap.NewClient(cluster.ListenAddrs(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,17 +6,25 @@ package offsets
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/cmd/tiergate/internal/terminal"
 )
 
-// print writes the table.
+// print writes the table, without the columns that are too much for a terminal.
 func (t *offsetTable) print(w io.Writer) error {
+	_, err := io.WriteString(w, t.text(t.rows, terminal.SizeOf(w)))
+	return err
+}
+
+// text returns the table of some rows. A narrow terminal gets headings of two lines, and then fewer columns.
+func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	header := []string{"TOPIC", "PARTITION", "LEADER"}
 	for _, c := range columns() {
 		header = append(header, c.name)
@@ -25,15 +33,31 @@ func (t *offsetTable) print(w io.Writer) error {
 	if t.watched {
 		header = append(header, "OLDEST PENDING")
 	}
-	lines := [][]string{header}
-	for _, r := range t.rows {
-		line := r.line()
-		if t.watched {
-			line = append(line, r.age())
-		}
-		lines = append(lines, line)
+	table := terminal.Table{Lines: [][]string{header}, Numbers: 1}
+	for _, r := range rows {
+		table.Lines = append(table.Lines, append(r.line(), r.age())[:len(header)])
 	}
-	return printNumbers(w, lines)
+	if text, _ := (terminal.Size{}).Fit(table); size.Fits(text) {
+		return text
+	}
+	upper, lower := make([]string, len(header)), slices.Clone(header)
+	for i, name := range header {
+		if first, second, two := strings.Cut(name, " "); two {
+			upper[i], lower[i] = first, second
+		}
+	}
+	const leader, offsets = 2, 3 // the places of the columns
+	table.Lines = append([][]string{upper, lower}, table.Lines[1:]...)
+	table.Spare = []int{offsets + columnLogStart, offsets + columnLocalLogStart, leader, offsets + columnLatestTiered, offsets + columnEnd}
+	text, omitted := size.Fit(table)
+	var names []string
+	for _, i := range omitted {
+		names = append(names, header[i])
+	}
+	if len(names) > 0 {
+		text += size.Wrap("Too narrow for " + strings.Join(names, ", ") + ".")
+	}
+	return text
 }
 
 func (r *partitionRow) line() []string {
@@ -86,27 +110,6 @@ func (c cell) problem() string {
 		return c.err.Error()
 	}
 	return c.String()
-}
-
-// printNumbers aligns a table: the first column to the left, numbers to the right.
-func printNumbers(w io.Writer, lines [][]string) error {
-	widths := make([]int, len(lines[0]))
-	for _, line := range lines {
-		for i, text := range line {
-			widths[i] = max(widths[i], len(text))
-		}
-	}
-	for _, line := range lines {
-		var b strings.Builder
-		fmt.Fprintf(&b, "%-*s", widths[0], line[0])
-		for i, text := range line[1:] {
-			fmt.Fprintf(&b, "  %*s", widths[i+1], text)
-		}
-		if _, err := fmt.Fprintln(w, b.String()); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // partitionJSON is one line of --json. Its keys are documented in Help.

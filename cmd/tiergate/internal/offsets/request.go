@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
+	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/codec"
 	"tiergate/internal/upload"
@@ -107,7 +107,11 @@ type offsetTable struct {
 	watched bool
 }
 
-func requestOffsets(ctx context.Context, client *kgo.Client, topics []string) (*offsetTable, error) {
+func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []string) (*offsetTable, error) {
+	topics, err := expand(ctx, client, topics)
+	if err != nil {
+		return nil, err
+	}
 	t := &offsetTable{leaders: map[int32]*leaderVersions{}}
 	if err := t.requestPartitions(ctx, client, topics); err != nil {
 		return nil, err
@@ -121,14 +125,14 @@ func requestOffsets(ctx context.Context, client *kgo.Client, topics []string) (*
 	// Each leader has the whole time, so one that does not respond costs only its own partitions.
 	var leaders sync.WaitGroup
 	for id, rows := range byLeader {
-		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, client.Broker(int(id)), rows) })
+		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, id, rows) })
 	}
 	leaders.Wait()
 	return t, nil
 }
 
 // requestPartitions fills in the rows, without offsets.
-func (t *offsetTable) requestPartitions(ctx context.Context, client *kgo.Client, topics []string) error {
+func (t *offsetTable) requestPartitions(ctx context.Context, client *bootstrap.Client, topics []string) error {
 	req := kmsg.NewPtrMetadataRequest()
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
@@ -174,8 +178,9 @@ func (r *partitionRow) fail(err error) {
 }
 
 // requestRows fills in the partitions of one leader. Only timestamps that it supports are requested.
-func (l *leaderVersions) requestRows(ctx context.Context, client *kgo.Client, broker *kgo.Broker, rows []*partitionRow) {
-	l.request(ctx, client, broker)
+func (l *leaderVersions) requestRows(ctx context.Context, client *bootstrap.Client, nodeID int32, rows []*partitionRow) {
+	l.request(ctx, client, nodeID)
+	broker := client.Broker(int(nodeID))
 	byID := make(map[partitionID]*partitionRow, len(rows))
 	for _, r := range rows {
 		byID[r.partitionID] = r
@@ -209,19 +214,12 @@ func mayHaveMoved(resp *kmsg.ListOffsetsResponse) bool {
 	})
 }
 
-func (l *leaderVersions) request(ctx context.Context, client *kgo.Client, broker *kgo.Broker) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	software := client.OptValues(kgo.SoftwareNameAndVersion)
-	req.ClientSoftwareName, req.ClientSoftwareVersion = fmt.Sprint(software[0]), fmt.Sprint(software[1])
-	resp, err := req.RequestWith(ctx, broker)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+func (l *leaderVersions) request(ctx context.Context, client *bootstrap.Client, nodeID int32) {
+	versions, err := client.Versions(ctx, nodeID)
 	if err != nil {
 		l.err = fmt.Errorf("%s: %w", l.address, err)
 		return
 	}
-	versions := kversion.FromApiVersionsResponse(resp)
 	l.release = versions.VersionGuess()
 	if v, ok := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); ok {
 		l.listOffsets = v
@@ -326,8 +324,8 @@ func (t *offsetTable) olderBrokers() string {
 	var texts []string
 	if len(names) > 0 {
 		texts = append(texts, fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-			"Run tiergate in front of them, and use its bootstrap address: tiergate check --config FILE, then tiergate serve --config FILE. "+
-			"For Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
+			"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. "+
+			"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
 			codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
 	}
 	if len(hopeless) > 0 {

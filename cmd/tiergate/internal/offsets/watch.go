@@ -4,15 +4,18 @@
 package offsets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"os"
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"tiergate/upstream/login"
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
 	"tiergate/upstream/monitor"
 )
 
@@ -27,36 +30,33 @@ type pendingRecord struct {
 }
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
-func (c *Options) watch(ctx context.Context, client *kgo.Client, as login.Login, w, stderr io.Writer) error {
+func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	ticker := time.NewTicker(max(c.Every, 100*time.Millisecond))
 	defer ticker.Stop()
 	known := map[pendingRecord]time.Time{}
 	for {
-		table, err := c.request(ctx, client, as)
+		table, err := c.request(ctx, client)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err == nil {
 			known = c.findOldest(ctx, client, table, known)
 		}
-		switch {
-		case isTerminal(w):
-			fmt.Fprint(w, clearScreen)
-		case !c.JSON:
-			fmt.Fprintln(w)
+		size, start := terminal.SizeOf(w), "\n"
+		if size != (terminal.Size{}) {
+			start = clearScreen
 		}
-		if !c.JSON {
-			fmt.Fprintf(w, "%s, every %v, until Ctrl-C\n\n", time.Now().Format(time.DateTime), c.Every)
-		}
+		head := fmt.Sprintf("%s, every %v, until Ctrl-C\n\n", time.Now().Format(time.DateTime), c.Every)
 		switch {
-		case err == nil:
-			if err = c.show(table, w); err == nil && !c.JSON {
-				_, err = io.WriteString(w, table.notes())
-			}
-		case c.JSON:
+		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)
+		case c.JSON:
+			fmt.Fprint(w, strings.TrimSuffix(start, "\n"))
+			err = table.printJSON(w)
+		case err != nil:
+			_, err = fmt.Fprint(w, start+size.Wrap(head+err.Error()))
 		default:
-			_, err = fmt.Fprintln(w, err)
+			_, err = fmt.Fprint(w, start+table.screen(size.Wrap(head), size))
 		}
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (c *Options) watch(ctx context.Context, client *kgo.Client, as login.Login,
 }
 
 // findOldest fills in oldest. It returns the timestamps that are still of use.
-func (c *Options) findOldest(ctx context.Context, client *kgo.Client, t *offsetTable, known map[pendingRecord]time.Time) map[pendingRecord]time.Time {
+func (c *Options) findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, known map[pendingRecord]time.Time) map[pendingRecord]time.Time {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	t.watched = true
@@ -102,11 +102,45 @@ func (r *partitionRow) age() string {
 	return age.Round(time.Second).String()
 }
 
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
+// screen returns a heading, the table with the largest backlog first, and the notes: as many
+// partitions as fit, and the sum of the others.
+func (t *offsetTable) screen(head string, size terminal.Size) string {
+	backlog := func(r *partitionRow) float64 {
+		if n, known := r.progress().Pending(); known {
+			return float64(n)
+		}
+		return 0.5 // before those that have none
 	}
-	stat, err := f.Stat()
-	return err == nil && stat.Mode()&os.ModeCharDevice != 0
+	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int { return cmp.Compare(backlog(b), backlog(a)) })
+	notes := size.Wrap(t.notes())
+	for shown := min(len(rows), max(size.Room(head), 1)); ; shown-- {
+		text := head + t.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + notes
+		if shown <= 1 || size.Room(text) >= 0 {
+			return text
+		}
+	}
+}
+
+// rest sums up the partitions that are not shown.
+func rest(rows []*partitionRow) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	var records int64
+	unknown := 0
+	for _, r := range rows {
+		n, known := r.progress().Pending()
+		records += n
+		if !known {
+			unknown++
+		}
+	}
+	text := "and " + program.Count(len(rows), "more partition")
+	if unknown < len(rows) {
+		text += ", with " + number.Grouped(records) + " records pending"
+	}
+	if unknown > 0 {
+		text += fmt.Sprintf("; unknown for %d", unknown)
+	}
+	return text
 }

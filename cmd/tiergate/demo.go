@@ -1,0 +1,34 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+)
+
+// DemoCmd is `tiergate demo`, which the first release had built in.
+type DemoCmd struct {
+	Flags []string `arg:"" optional:"" help:"Those of \"tiergate-loadtest demo\"."`
+}
+
+// Run replaces the process by the load test: the one beside this program, or else that of PATH.
+func (c *DemoCmd) Run() error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	path, err := exec.LookPath(filepath.Join(filepath.Dir(self), "tiergate-loadtest"))
+	if err != nil {
+		path, err = exec.LookPath("tiergate-loadtest")
+	}
+	if err != nil {
+		return fmt.Errorf("the demo is a part of tiergate-loadtest, which is neither beside %s nor in PATH: install it", self)
+	}
+	err = syscall.Exec(path, append([]string{path, "demo", "--tiergate", self}, c.Flags...), os.Environ()) //nolint:gosec // the user's own command line
+	return fmt.Errorf("%s: %w", path, err)
+}

@@ -1,0 +1,56 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+)
+
+// InitCmd is `tiergate init`.
+type InitCmd struct {
+	bootstrap.Ports `embed:""`
+	bootstrap.Flags `embed:""`
+}
+
+// Help returns the text for --help.
+func (c *InitCmd) Help() string {
+	return `Reads the broker list, and prints a configuration with a port of 127.0.0.1 for each broker. ` +
+		`It names the files and variables that have secrets, and never a secret itself.
+
+Example:
+
+    tiergate init --bootstrap-server kafka:9092 > tiergate.yaml
+
+Exit codes:
+
+    0   it was printed
+    1   no broker can be reached
+    64  invalid command line`
+}
+
+// Validate is called by kong.
+func (c *InitCmd) Validate() error {
+	if len(c.BootstrapServers) == 0 {
+		return errors.New("want the brokers (--bootstrap-server HOST:PORT)")
+	}
+	return nil
+}
+
+// Run prints the configuration.
+func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
+	cluster, err := c.Discover(ctx, build().Software(), streams.Err)
+	if err != nil {
+		return err
+	}
+	text, err := cluster.Init(c.Ports)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(streams.Out, text)
+	return err
+}

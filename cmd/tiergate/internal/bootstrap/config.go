@@ -1,0 +1,135 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/config"
+	"tiergate/internal/parse"
+	"tiergate/internal/program"
+	"tiergate/upstream/login"
+)
+
+// Ports say where a configuration listens, for kong. All are on loopback.
+type Ports struct {
+	Port  uint16 `placeholder:"PORT" help:"Port of 127.0.0.1 for clients; those for the nodes follow it. Default: 9192."`
+	Admin string `placeholder:"HOST:PORT" help:"The admin.address. Default: 127.0.0.1:9644."`
+}
+
+const (
+	defaultPort = 9192
+	// spareNodes is for how many later brokers a range has ports.
+	spareNodes = 5
+)
+
+// Init returns the text of a configuration file. It names files and variables, never a secret.
+func (c *Cluster) Init(at Ports) (string, error) {
+	if c.login.SASL != nil && c.login.SASL.DelegationToken {
+		return "", errors.New("a configuration cannot have a delegation token, which expires: use the credentials of a user")
+	}
+	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
+		return "", err
+	}
+	return c.text(at, c.tls()+c.sasl())
+}
+
+// Config returns the configuration of Init. The login of a properties file may have what a
+// configuration cannot say, so it is returned beside it.
+func (c *Cluster) Config(at Ports) (*config.Config, login.Login, error) {
+	if c.flags.CommandConfig != "" {
+		cfg, err := c.parse(at, "")
+		return cfg, c.login, err
+	}
+	cfg, err := c.parse(at, c.tls()+c.sasl())
+	return cfg, login.Login{}, err
+}
+
+// Insecure describes the insecure settings of Login, which the configuration does not show.
+func (l Loaded) Insecure() []string {
+	of, as := l.All()[0], l.Login
+	if as == (login.Login{}) {
+		return nil
+	}
+	if as.TLS != nil {
+		of.Upstream.TLS = &config.UpstreamTLS{}
+		if as.TLS.Certificate != nil {
+			of.Upstream.TLS.CertFile = "--command-config"
+		}
+	}
+	if as.SASL != nil {
+		of.Upstream.SASL = &config.SASL{Mechanism: config.SASLMechanism(as.SASL.Mechanism)}
+	}
+	return clusters.Insecure(of)
+}
+
+func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
+	text, err := c.text(at, login)
+	if err != nil {
+		return nil, err
+	}
+	return config.Parse("the configuration of the flags", []byte(text))
+}
+
+func (c *Cluster) text(at Ports, login string) (string, error) {
+	admin := cmp.Or(at.Admin, config.Defaults().Admin.Address.String())
+	_, adminPort, err := parse.Address(admin)
+	if err != nil {
+		return "", &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--admin: %w", err)}
+	}
+	port := int(cmp.Or(at.Port, defaultPort))
+	nodes, last := c.nodePorts(port+1, int(adminPort))
+	if last > math.MaxUint16 {
+		return "", fmt.Errorf("the ports for %s would end above 65535: use a lower --port", program.Count(len(c.nodes), "broker"))
+	}
+	text := fmt.Sprintf(`# For a cluster of %s. Next: tiergate check FILE, then tiergate serve FILE.
+upstream:
+  bootstrap_servers: %s
+%slisteners:
+  # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
+  - name: clients
+    bootstrap: "127.0.0.1:%d"
+%s`, program.Count(len(c.nodes), "broker"), list(c.servers), login, port, nodes)
+	if c.metadataTopic {
+		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
+	}
+	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n", quote(admin)), nil
+}
+
+// nodePorts returns the keys that give each node a port from first on, and the last port: a range with
+// room for more nodes, or, if their ids are far apart, a port for each.
+func (c *Cluster) nodePorts(first, admin int) (keys string, last int) {
+	least, most := int(c.nodes[0]), min(int(c.nodes[len(c.nodes)-1])+spareNodes, math.MaxInt32)
+	if least < spareNodes {
+		least = 0 // a first broker may be down
+	}
+	if last = first + most - least; most-least < 2*len(c.nodes)+2*spareNodes && (admin < first || admin > last) {
+		return fmt.Sprintf("    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n", first, last, least, most), last
+	}
+	keys, last = "    node_addresses:\n", first-1
+	for _, id := range c.nodes {
+		if last++; last == admin {
+			last++
+		}
+		keys += fmt.Sprintf("      %d: \"127.0.0.1:%d\"\n", id, last)
+	}
+	return keys, last
+}
+
+// quote returns a YAML string in which no variable is expanded.
+func quote(text string) string { return strconv.Quote(strings.ReplaceAll(text, "${", "$${")) }
+
+func list(texts []string) string {
+	quoted := make([]string, len(texts))
+	for i, text := range texts {
+		quoted[i] = quote(text)
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}

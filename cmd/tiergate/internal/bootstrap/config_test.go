@@ -1,0 +1,84 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/upstream/login"
+)
+
+// Every node gets a port, whatever the ids are.
+func TestPortsForNodes(t *testing.T) {
+	f := func(port uint16, nodes []int32, want string) {
+		t.Helper()
+		cfg, _, err := (&Cluster{servers: []string{"kafka:9092"}, nodes: nodes}).Config(Ports{Port: port})
+		if err != nil {
+			t.Fatalf("%v: %v", nodes, err)
+		}
+		var got []string
+		for _, id := range nodes {
+			host, port, _ := listeners.Addresses(cfg, cfg.Listeners[0]).Advertised(id)
+			got = append(got, fmt.Sprintf("%s:%d", strings.TrimPrefix(host, "127.0.0.1"), port))
+		}
+		if got := fmt.Sprint(got, len(listeners.Ports(cfg))-2); got != want {
+			t.Errorf("%v: ports and their number %s, want %s", nodes, got, want)
+		}
+	}
+	f(0, []int32{1, 2, 3}, "[:9194 :9195 :9196] 9")
+	f(0, []int32{1001, 1003}, "[:9193 :9195] 8")
+	f(0, []int32{1, 101, 201}, "[:9193 :9194 :9195] 3")
+	f(0, []int32{math.MaxInt32}, "[:9193] 1")
+	f(9642, []int32{0, 1}, "[:9643 :9645] 2") // around the admin port
+}
+
+// The secrets of a properties file become variables, and what a configuration cannot say is said.
+func TestLoginOfProperties(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(file, []byte("\ufeffssl.keystore.location=/k.p12 \r\nssl.keystore.password=u:secret\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := &Cluster{servers: []string{"kafka:9092"}, nodes: []int32{0}, flags: login.Flags{CommandConfig: file}, login: login.Login{
+		TLS: &login.TLS{
+			CAs: []*x509.Certificate{{}}, Certificate: &tls.Certificate{}, AnyHost: true,
+		},
+		SASL: &login.SASL{Mechanism: login.OAuthBearer, Username: "id", TokenEndpoint: "https://u:secret@idp/token", Scopes: []string{"a"}, Extensions: map[string]string{"c": "d"}},
+	}}
+	text, err := c.Init(Ports{})
+	for _, want := range []string{
+		"set server_name", "ca_file: ca.pem # write the authorities", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
+		" password_env: TIERGATE_PASSWORD #", `idp/token"`, `scopes: ["a"]`, `extensions: ["c=d"]`,
+	} {
+		if err != nil || !strings.Contains(text, want) || strings.Contains(text, "u:secret") {
+			t.Errorf("%v\n%swant %s, and no secret", err, text, want)
+		}
+	}
+	c.login.SASL = nil
+	cfg, as, err := c.Config(Ports{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := (Loaded{Config: cfg, Login: as}).Insecure(); len(got) != 1 || !strings.Contains(got[0], "give every client the rights of tiergate") {
+		t.Errorf("warnings %q, want that of a shared certificate", got)
+	}
+}
+
+type endless struct{}
+
+func (endless) Read(p []byte) (int, error) { return len(p), nil }
+
+func TestEndlessStandardInput(t *testing.T) {
+	if _, err := (Source{File: "-", Stdin: endless{}}).Load(t.Context(), "", io.Discard); err == nil || !strings.Contains(err.Error(), "is larger than") {
+		t.Errorf("got %v, want the limit", err)
+	}
+}

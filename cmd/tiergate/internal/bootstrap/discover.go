@@ -1,0 +1,102 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/upstream/login"
+)
+
+const (
+	// listTime bounds the request for the broker list, and versionsTime those for the brokers' versions.
+	listTime, versionsTime = 20 * time.Second, 10 * time.Second
+	// maxProbes bounds the brokers that are asked at once.
+	maxProbes = 32
+)
+
+// Flags name a cluster, for kong.
+type Flags struct {
+	BootstrapServers []string `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers of the cluster; then no file is needed."`
+	login.Flags      `embed:"" group:"Connecting with TLS and SASL, with --bootstrap-servers"`
+}
+
+// UnreachableError is why the broker list cannot be read.
+type UnreachableError struct{ error }
+
+// Cluster is what a configuration must fit.
+type Cluster struct {
+	servers []string
+	flags   login.Flags
+	login   login.Login
+	// nodes are the ids of the brokers, sorted.
+	nodes []int32
+	// metadataTopic: a broker is of Kafka 3.6 to 3.8.
+	metadataTopic bool
+}
+
+// Discover reads the broker list. Notes on the flags are written to notes.
+func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
+	client, err := NewClient(f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime})
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	if client.Note != "" {
+		fmt.Fprintln(notes, "note:", program.Printable(client.Note))
+	}
+	listing, cancel := context.WithTimeout(ctx, listTime)
+	defer cancel()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{} // none
+	resp, err := req.RequestWith(listing, client)
+	if err != nil {
+		return nil, UnreachableError{client.Explain(fmt.Errorf("no broker can be reached: %w", err))}
+	}
+	c := &Cluster{servers: client.servers, flags: f.Flags, login: client.login}
+	for _, b := range resp.Brokers {
+		if b.NodeID >= 0 {
+			c.nodes = append(c.nodes, b.NodeID)
+		}
+	}
+	if c.nodes = slices.Compact(slices.Sorted(slices.Values(c.nodes))); len(c.nodes) == 0 {
+		return nil, UnreachableError{client.Explain(errors.New("the broker list is empty: try again when the brokers have started"))}
+	}
+	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes)
+	return c, nil
+}
+
+// anyWithoutTieredOffsets reports whether a broker has tiered storage and lacks -5. One that does not
+// respond does not count: check reports it.
+func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32) bool {
+	ctx, cancel := context.WithTimeout(ctx, versionsTime)
+	defer cancel()
+	var found atomic.Bool
+	var requests errgroup.Group
+	requests.SetLimit(maxProbes)
+	for _, id := range nodes {
+		requests.Go(func() error {
+			versions, err := client.Versions(ctx, id)
+			if err == nil {
+				if highest, _ := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); highest == codec.ListOffsetsLocal {
+					found.Store(true)
+				}
+			}
+			return nil
+		})
+	}
+	_ = requests.Wait()
+	return found.Load()
+}

@@ -1,0 +1,111 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"tiergate/config"
+	"tiergate/internal/strictyaml"
+	"tiergate/upstream/login"
+)
+
+// Source is where a command gets its configuration: from a file, or from the cluster.
+type Source struct {
+	// File may be "-", for Stdin.
+	File  string
+	Stdin io.Reader
+	Flags
+	Ports
+}
+
+// NewSource returns the source of a command line, which has a file as flag or as argument, or brokers.
+func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
+	s := Source{File: cmp.Or(flag, argument), Stdin: os.Stdin, Flags: cluster, Ports: at}
+	switch {
+	case flag != "" && argument != "":
+		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
+	case s.File == "" && len(s.BootstrapServers) == 0:
+		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-server HOST:PORT)")
+	case s.File != "" && (len(s.BootstrapServers) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
+		return s, errors.New("a configuration has the brokers, TLS, SASL and ports: use either the file or their flags")
+	}
+	return s, nil
+}
+
+// Loaded is the configuration of a source.
+type Loaded struct {
+	*config.Config
+	// Login is zero unless it is from a properties file.
+	Login login.Login
+	// Again is for a reload. It does not discover again: ports must not move to other brokers.
+	Again func() (*config.Config, error)
+	// clientFlags reminds of what clients need besides the address.
+	clientFlags string
+}
+
+// Load reads the file, or discovers the cluster. Notes on the flags are written to notes.
+func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
+	switch s.File {
+	case "":
+		cluster, err := s.Discover(ctx, software, notes)
+		if err != nil {
+			return l, err
+		}
+		l.Again = func() (*config.Config, error) {
+			cfg, _, err := cluster.Config(s.Ports)
+			return cfg, err
+		}
+		if cluster.login.SASL != nil {
+			l.clientFlags = "   # with SASL, and without TLS"
+		}
+		l.Config, l.Login, err = cluster.Config(s.Ports)
+		return l, err
+	case "-":
+		l.Again = func() (*config.Config, error) { return nil, ErrStdin }
+		l.Config, err = read(s.Stdin)
+		return l, err
+	}
+	l.Again = func() (*config.Config, error) { return config.Load(s.File) }
+	l.Config, err = l.Again()
+	return l, err
+}
+
+// ErrStdin refuses a reload or an upgrade.
+var ErrStdin = errors.New("the configuration was read from standard input, so it cannot be read again: restart tiergate, with a file")
+
+func read(stdin io.Reader) (*config.Config, error) {
+	text, err := io.ReadAll(io.LimitReader(stdin, int64(strictyaml.MaxSize)<<20+1))
+	if err = cmp.Or(err, strictyaml.MaxSize.Check(int64(len(text)))); err != nil {
+		return nil, fmt.Errorf("cannot read the configuration: standard input: %w", err)
+	}
+	return config.Parse("standard input", text)
+}
+
+// Announce warns of an insecure Login. It returns a writer for the map of addresses, which adds
+// where clients connect.
+func (l Loaded) Announce(out, warnings io.Writer) io.Writer {
+	for _, text := range l.Insecure() {
+		fmt.Fprintln(warnings, "INSECURE:", text)
+	}
+	return footed{out, fmt.Sprintf("\nClients connect to %v, until Ctrl-C. Status: http://%v/status\nTry: tiergate offsets -b %[1]v%[3]s\n",
+		l.Listeners[0].Bootstrap, l.Admin.Address, l.clientFlags)}
+}
+
+// footed writes a text after each write.
+type footed struct {
+	to     io.Writer
+	footer string
+}
+
+func (f footed) Write(text []byte) (int, error) {
+	n, err := f.to.Write(append(slices.Clip(text), f.footer...))
+	return min(n, len(text)), err
+}

@@ -1,0 +1,89 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package check
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/codec"
+	"tiergate/config"
+	"tiergate/internal/program"
+	"tiergate/upstream"
+)
+
+// monitorTime bounds the requests about the monitor's topics.
+const monitorTime = 15 * time.Second
+
+// probeMonitor returns notes on entries of monitor.topics that select nothing, and on topics that the
+// monitor may not read. The brokers tell the rights (KIP-430), so nothing is fetched.
+func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
+	ctx, cancel := context.WithTimeout(ctx, monitorTime)
+	defer cancel()
+	topics, err := listTopics(ctx, of.Brokers)
+	if err != nil {
+		return []string{"the topics of the upload monitor cannot be listed: " + err.Error()}
+	}
+	m := of.Cluster.Monitor
+	var names []string
+	for name, t := range topics {
+		if !t.IsInternal && !codec.NeverTiered(name) && (len(m.Topics) == 0 || matches(name, m.Topics...)) && !matches(name, m.ExcludeTopics...) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	storage := of.Brokers.ResolveRemoteStorage(ctx, names)
+	names = slices.DeleteFunc(names, func(name string) bool { return storage[name] == codec.RemoteStorageDisabled })
+	var notes []string
+	for _, pattern := range m.Topics {
+		if !slices.ContainsFunc(names, func(name string) bool { return matches(name, pattern) }) {
+			notes = append(notes, fmt.Sprintf("%q of monitor.topics selects no topic with remote storage that the service client may DESCRIBE; "+
+				"patterns are not regular expressions: * stands for any text, ? for any character", pattern))
+		}
+	}
+	unread := slices.DeleteFunc(names, func(name string) bool {
+		allowed := topics[name].AuthorizedOperations
+		return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationRead) != 0 // the first: the broker does not tell
+	})
+	if len(unread) > 0 {
+		notes = append(notes, fmt.Sprintf("the upload monitor has no age of pending records for %s, such as %q: grant READ on the topics to the service client",
+			program.Count(len(unread), "topic"), unread[0]))
+	}
+	return notes
+}
+
+func listTopics(ctx context.Context, of *upstream.Cluster) (map[string]kmsg.MetadataResponseTopic, error) {
+	client, err := of.NewClient()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	topics := map[string]kmsg.MetadataResponseTopic{}
+	for _, t := range resp.Topics {
+		if t.Topic != nil {
+			topics[*t.Topic] = t
+		}
+	}
+	return topics, nil
+}
+
+func matches(topic string, patterns ...config.TopicPattern) bool {
+	return slices.ContainsFunc(patterns, func(pattern config.TopicPattern) bool {
+		matched, _ := path.Match(string(pattern), topic) // the configuration has checked it
+		return matched
+	})
+}

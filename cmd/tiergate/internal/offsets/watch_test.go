@@ -1,0 +1,34 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/cmd/tiergate/internal/terminal"
+)
+
+// Many partitions with long names and large offsets fit a small terminal, the largest backlog first.
+func TestWatchFitsATerminal(t *testing.T) {
+	table := &offsetTable{watched: true}
+	const from = 123_456_789_000
+	for i := range int32(100) {
+		table.rows = append(table.rows, row("com.example.orders.payments.settled.v2", i, 1, 0, from-100, from-1, from, from+int64(i)))
+	}
+	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
+	size := terminal.Size{Columns: 80, Rows: 24}
+	got := table.screen("now\n\n", size)
+	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +-\n[^\n]* 98 .*` +
+		`Too narrow for LOG START, .*\nand 83 more partitions, with 3,403 records pending; unknown for 1\n$`)
+	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
+		t.Errorf("got\n%s", got)
+	}
+	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 101 || !strings.Contains(got, "LOG START") {
+		t.Errorf("a pipe gets\n%s", got)
+	}
+}
