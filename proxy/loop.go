@@ -70,12 +70,14 @@ func newLoop(s *Server) (*loop, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open poller: %w", err)
 	}
-	return &loop{
+	l := &loop{
 		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().pipesOfLoop()),
 		sessions: map[*session]struct{}{}, buf: make([]byte, bufferSize),
 		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}, 1),
-	}, nil
+	}
+	l.reactor.OnRefusal(s.warnRefused)
+	return l, nil
 }
 
 // run serves events until a posted stop.

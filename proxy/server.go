@@ -59,6 +59,8 @@ type Server struct {
 	running sync.WaitGroup
 	// sys is kernel, but in tests that have calls fail.
 	sys system
+	// refusedCalls has the names of the system calls that warnRefused has logged.
+	refusedCalls sync.Map
 	// tickEvery is defaultTickEvery, but for tests that move the clock themselves.
 	tickEvery time.Duration
 	// closing guards closed: no work begins after Close has begun to wait for it.
@@ -219,6 +221,14 @@ func (s *Server) warnUnmapped(now time.Time) {
 	defer s.changing.Unlock()
 	for _, e := range s.endpoints {
 		e.warnUnmapped(now)
+	}
+}
+
+// warnRefused logs the first refusal of a system call that is needed only for speed.
+func (s *Server) warnRefused(call string, err error) {
+	if _, logged := s.refusedCalls.LoadOrStore(call, nil); !logged {
+		s.log.Warn("a system call is refused, so large frames cost more CPU time: check the seccomp filter, and for F_SETPIPE_SZ the sysctls fs.pipe-*",
+			"call", call, "error", err)
 	}
 }
 

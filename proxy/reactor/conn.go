@@ -196,9 +196,20 @@ func (c *Conn) SetLowWater(bytes int) error {
 	if bytes == c.lowWater || c.readable || c.ended || c.loop.sys.LowWater == nil {
 		return nil
 	}
-	c.lowWater = bytes
+	if c.lowWater == 0 && c.loop.noLowWater {
+		return nil
+	}
+	const call = "setsockopt SO_RCVLOWAT"
 	c.loop.counts.Controls++
-	return os.NewSyscallError("setsockopt SO_RCVLOWAT", c.loop.sys.LowWater(c.fd, bytes))
+	err := c.loop.sys.LowWater(c.fd, bytes)
+	// A mark that cannot be lowered is an error: it would hide the last bytes of a frame.
+	if err != nil && c.lowWater == 0 && isRefusal(err) {
+		c.loop.noLowWater = true
+		c.loop.refusals.report(call, err)
+		return nil
+	}
+	c.lowWater = bytes
+	return os.NewSyscallError(call, err)
 }
 
 // watch sets the interest: as given in reading, and in writing where unsent bytes wait for room.

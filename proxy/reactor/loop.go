@@ -22,6 +22,9 @@ type Loop struct {
 	scheduled, spare []Task
 	pipes            pipes
 	counts           Counts
+	refusals         refusals
+	// noLowWater: the system has refused SO_RCVLOWAT.
+	noLowWater bool
 }
 
 // Task is work that a loop does after the events of a round.

@@ -18,7 +18,7 @@ const CanSplice = true
 
 // addPipes adds the calls that pipes need.
 func (s *System) addPipes() {
-	s.Splice, s.Pipe = splice, unix.Pipe2
+	s.Splice, s.Pipe, s.ReadPipe = splice, unix.Pipe2, unix.Read
 	s.Resize = func(fd, size int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, size) }
 }
 
@@ -40,8 +40,9 @@ type pipes struct {
 	// (/proc/sys/fs/pipe-user-pages-soft); the loops share that.
 	limit int
 	// counted is what open was at the last count; none is how often there was no pipe since.
-	counted int
-	none    uint64
+	counted  int
+	none     uint64
+	refusals refusals
 }
 
 // take returns an empty pipe, or nil when there are as many as allowed or the system
@@ -65,7 +66,10 @@ func (p *pipes) make() *pipe {
 		return nil
 	}
 	var fds [2]int
-	if p.sys.Pipe(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC) != nil {
+	if err := p.sys.Pipe(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
+		if isRefusal(err) {
+			p.disable("pipe2", err)
+		}
 		return nil
 	}
 	size, err := p.sys.Resize(fds[1], pipeSize)
@@ -73,10 +77,32 @@ func (p *pipes) make() *pipe {
 		// The soft limit of this user is reached: such a small pipe is worse than copying.
 		_ = p.sys.Close(fds[0])
 		_ = p.sys.Close(fds[1])
+		if isRefusal(err) {
+			// That limit gives EPERM too, and passes. So the next frame tries again.
+			p.refusals.report("fcntl F_SETPIPE_SZ", err)
+		}
 		return nil
 	}
 	p.open++
 	return &pipe{read: fds[0], write: fds[1], size: size}
+}
+
+// disable opens no more pipes, because the system has refused a call.
+func (p *pipes) disable(call string, err error) {
+	p.limit = 0
+	p.close()
+	p.refusals.report(call, err)
+}
+
+// spliceRefused reports whether a splice has failed because the system refuses the call. A socket can
+// have the same errors, such as EACCES after an ICMPv6 message. A splice without descriptors tells the
+// two apart: if it is allowed, it fails with EBADF.
+func (p *pipes) spliceRefused(err error) bool {
+	if !isRefusal(err) {
+		return false
+	}
+	_, err = p.sys.Splice(-1, -1, 1)
+	return isRefusal(err)
 }
 
 // give takes a pipe back. One that holds bytes is closed.

@@ -14,8 +14,9 @@ func (*System) addLowWater() {}
 type pipe struct{}
 
 type pipes struct {
-	sys   *System
-	limit int
+	sys      *System
+	limit    int
+	refusals refusals
 }
 
 func (*pipes) trim()         {}

@@ -80,7 +80,10 @@ func OpenGnet(o PollerOptions) (Poller, error) {
 // open opens and registers the poller's own descriptors.
 func (p *gnetPoller) open(o PollerOptions) (err error) {
 	var fds [2]int
-	if err = unix.Pipe(fds[:]); err != nil {
+	if err = unix.Pipe(fds[:]); isRefusal(err) {
+		fds, err = unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	}
+	if err != nil {
 		return fmt.Errorf("open wake pipe: %w", err)
 	}
 	p.wakeRead, p.wakeSend = fds[0], fds[1]

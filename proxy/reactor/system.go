@@ -26,10 +26,12 @@ type System struct {
 	// Close closes a socket or an end of a pipe.
 	Close func(fd int) error
 	// Splice moves up to n bytes from one descriptor to the other, of which one is a pipe. It
-	// and the next two are only called where CanSplice is true.
+	// and the next three are only called where CanSplice is true.
 	Splice func(from, to, n int) (int, error)
 	// Pipe opens a pipe as pipe2(2) does.
 	Pipe func(fds []int, flags int) error
+	// ReadPipe takes bytes out of a pipe as read(2) does.
+	ReadPipe func(fd int, p []byte) (int, error)
 	// Resize sets the capacity of the pipe behind a descriptor and returns what it is then.
 	Resize func(fd, size int) (int, error)
 }

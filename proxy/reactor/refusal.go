@@ -1,0 +1,34 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package reactor
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
+
+// isRefusal reports whether err is how a seccomp filter or a sandbox refuses a system call.
+func isRefusal(err error) bool {
+	errno, _ := errors.AsType[unix.Errno](err)
+	switch errno {
+	case unix.EPERM, unix.EACCES, unix.ENOSYS, unix.EINVAL, unix.EOPNOTSUPP, unix.ENOPROTOOPT:
+		return true
+	default:
+		return false
+	}
+}
+
+// refusals gets the system calls that were refused. It may be nil.
+type refusals func(call string, err error)
+
+func (r refusals) report(call string, err error) {
+	if r != nil {
+		r(call, err)
+	}
+}
+
+// OnRefusal has f called on the loop when the system refuses a call that is needed only for speed. The
+// loop does without it. f may be called again for the same call.
+func (l *Loop) OnRefusal(f func(call string, err error)) { l.refusals, l.pipes.refusals = f, f }
