@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -21,6 +23,10 @@ const (
 	spareThreads = 8
 	// maxProcessors bounds the threads. sysmon is one thread, so with more processors it costs little.
 	maxProcessors = 16
+	// minPendingSignals is the least RLIMIT_SIGPENDING that is surely enough for one signal to each thread.
+	minPendingSignals = 256
+	// probeSignal is a real-time signal that Go ignores.
+	probeSignal = syscall.Signal(63)
 )
 
 // SlowSysmon has the Go runtime's monitor thread (sysmon) wake up every 8 to 18 ms.
@@ -30,10 +36,10 @@ const (
 // Go has no setting for it, so the thread gets a large timer slack (prctl(2)).
 //
 // It must run before anything else starts threads. sysmon stays as it is in a binary that is linked with
-// cgo, or where prctl is not allowed: tiergate then needs more CPU time, and works the same.
+// cgo, or where prctl or queued signals are not allowed: tiergate then needs more CPU time, and works the same.
 func SlowSysmon() {
 	processors := runtime.GOMAXPROCS(0)
-	if processors > maxProcessors {
+	if processors > maxProcessors || !canSignalThreads() {
 		return
 	}
 	// With one processor, no thread starts another one before it has its slack back. Setting the number
@@ -51,6 +57,15 @@ func SlowSysmon() {
 	restore()
 	// A thread that sysmon starts inherits its slack. It starts none while one of these is idle.
 	onThreads(2*processors+spareThreads, restore)
+}
+
+// canSignalThreads reports whether real-time signals can be queued. AllThreadsSyscall sends one to each
+// thread, and spins forever if the kernel drops it. The limit is shared by all processes of a user, so
+// one signal is tried too.
+func canSignalThreads() bool {
+	var limit unix.Rlimit
+	return unix.Getrlimit(unix.RLIMIT_SIGPENDING, &limit) == nil && limit.Cur >= minPendingSignals &&
+		unix.Tgkill(unix.Getpid(), unix.Gettid(), probeSignal) == nil
 }
 
 // onThreads calls f on n different threads. The runtime uses its idle threads before it starts others,
