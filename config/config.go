@@ -32,6 +32,7 @@ type Config struct {
 	Limits   Limits         `yaml:"limits"`
 	Log      Log            `yaml:"log"`
 	Admin    Admin          `yaml:"admin"`
+	Runtime  Runtime        `yaml:"runtime"`
 
 	notes []string
 	// spellings are the values with variables as the file has them, by path.
@@ -209,6 +210,14 @@ type Admin struct {
 // Password reads PasswordFile at each call, as SASL.Password does. Safe for any goroutine.
 func (a *Admin) Password() (string, error) { return readSecret(a.PasswordFile) }
 
+// Runtime is how tiergate uses Go's runtime.
+type Runtime struct {
+	// EventLoops is the number of event loops, and of Go's processors; 0: GOMAXPROCS.
+	EventLoops int `yaml:"event_loops"`
+	// SchedulerTuning allows the two measures on Go's scheduler of docs/gnet.md.
+	SchedulerTuning bool `yaml:"scheduler_tuning"`
+}
+
 // Defaults returns the default of every key. Upstream.BootstrapServers and Listeners have
 // none.
 func Defaults() Config {
@@ -233,8 +242,9 @@ func Defaults() Config {
 			LingerTimeout:           Duration(limits.LingerTimeout),
 			DrainTimeout:            Duration(limits.DrainTimeout),
 		},
-		Log:   Log{Level: LogLevelInfo, Format: LogFormatText},
-		Admin: Admin{Address: HostPort{Host: "127.0.0.1", Port: 9644}},
+		Log:     Log{Level: LogLevelInfo, Format: LogFormatText},
+		Admin:   Admin{Address: HostPort{Host: "127.0.0.1", Port: 9644}},
+		Runtime: Runtime{SchedulerTuning: true},
 	}
 	c.setDefaults()
 	return c

@@ -70,8 +70,9 @@ func TestParseReadmeFile(t *testing.T) {
 			LingerTimeout:           Duration(30 * time.Second),
 			DrainTimeout:            Duration(30 * time.Second),
 		},
-		Log:   Log{Level: LogLevelInfo, Format: LogFormatText},
-		Admin: Admin{Address: HostPort{"127.0.0.1", 9644}},
+		Log:     Log{Level: LogLevelInfo, Format: LogFormatText},
+		Admin:   Admin{Address: HostPort{"127.0.0.1", 9644}},
+		Runtime: Runtime{SchedulerTuning: true},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -130,6 +131,7 @@ limits:
   linger_timeout: 3s
   drain_timeout: 4s
 log: {level: debug, format: json}
+runtime: {event_loops: 3, scheduler_tuning: false}
 admin: {address: "0.0.0.0:9644"}
 `))
 	if err != nil {
@@ -168,8 +170,9 @@ admin: {address: "0.0.0.0:9644"}
 			LingerTimeout: Duration(3 * time.Second), DrainTimeout: Duration(4 * time.Second),
 			FirstRequestTimeout: Duration(5 * time.Second), ProgressTimeout: Duration(6 * time.Second), LookupTimeout: Duration(7 * time.Second),
 		},
-		Log:   Log{Level: LogLevelDebug, Format: LogFormatJSON},
-		Admin: Admin{Address: HostPort{"0.0.0.0", 9644}},
+		Log:     Log{Level: LogLevelDebug, Format: LogFormatJSON},
+		Admin:   Admin{Address: HostPort{"0.0.0.0", 9644}},
+		Runtime: Runtime{EventLoops: 3},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -215,11 +218,11 @@ func TestFileFaults(t *testing.T) {
 	f("{}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("log: {level: info}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
-		"tiering, monitor, clusters, limits, log, admin, or remove the key")
+		"tiering, monitor, clusters, limits, log, admin, runtime, or remove the key")
 	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
-		"tiering, monitor, clusters, limits, log, admin")
+		"tiering, monitor, clusters, limits, log, admin, runtime")
 	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
-		"tiering, monitor, clusters, limits, log, admin")
+		"tiering, monitor, clusters, limits, log, admin, runtime")
 	f(readmeFile+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
 	f("a: \"x\n", "f:1:4: invalid YAML: found unexpected end of stream while scanning a quoted scalar that begins on line 1")
@@ -279,7 +282,7 @@ func TestKeyFaults(t *testing.T) {
 	f(readmeFile+"limits:\n  <<: 3\n", "f:12:7: limits: invalid value of <<: want a mapping or a list of mappings, e.g. *defaults")
 	f(readmeFile+"limits:\n  [a]: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(readmeFile+"7: 3\n",
-		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin`)
+		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin, runtime`)
 }
 
 // A colon without a space after it is a part of the text.
@@ -585,6 +588,8 @@ func TestNumberFaults(t *testing.T) {
 	f("limits.max_pending_connections", "0", `invalid value "0": want a positive number of connections; otherwise no client can use TLS`)
 	f("limits.max_handshakes", "0", `invalid value "0": want a positive number of handshakes; otherwise no client can use TLS`)
 	f("limits.handshake_timeout", "0s", `invalid value "0s": want `+duration+`; otherwise every handshake times out`)
+	f("runtime.event_loops", "-1", `invalid value "-1": want 1 to 1024, or 0 (one for each processor)`)
+	f("runtime.event_loops", "1025", `invalid value "1025": want 1 to 1024, or 0 (one for each processor)`)
 	f("limits.max_pipes", "-1", `invalid value "-1": want 0 (no pipes, bytes are copied) or more`)
 	f("limits.max_sessions", "-1", `invalid value "-1": want 0 (unlimited) or more`)
 	f("limits.max_sessions_per_client", "-1", `invalid value "-1": want 0 (unlimited) or more`)

@@ -34,6 +34,16 @@ func (d *decoder) validate(c *Config) {
 	binds := d.binds(c)
 	d.loops(c, binds, d.overlaps(binds))
 	d.limits(c.Limits)
+	d.eventLoops(c.Runtime.EventLoops)
+}
+
+// maxEventLoops bounds runtime.event_loops. Each loop takes a thread, buffers and descriptors.
+const maxEventLoops = 1024
+
+func (d *decoder) eventLoops(n int) {
+	if path := "runtime.event_loops"; d.Given(path) && (n < 0 || n > maxEventLoops) {
+		d.Fault(path, "invalid value %q: want 1 to %d, or 0 (one for each processor)", d.Texts[path], maxEventLoops)
+	}
 }
 
 // located is a cluster and its path, which is empty for the top level of the file.

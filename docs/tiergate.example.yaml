@@ -201,3 +201,9 @@ admin:
   #   password_file: admin-password
   # Allows POST /reload, POST /drain and profiles to everyone who reaches the port.
   # control: false
+
+runtime:
+  # The number of event loops, and of cores in use. 0: one for each processor (GOMAXPROCS).
+  # event_loops: 0
+  # false switches off the two measures on Go's scheduler (gnet.md).
+  # scheduler_tuning: true

@@ -66,9 +66,12 @@ type loop struct {
 
 // newLoop opens a poller. The caller runs the loop in a goroutine.
 func newLoop(s *Server) (*loop, error) {
-	poller, err := s.sys.openPoller(reactor.PollerOptions{WatchRuntime: len(s.loops) == 0})
+	poller, err := s.sys.openPoller(reactor.PollerOptions{WatchRuntime: len(s.loops) == 0, NoYield: s.opts.Load().NoYield})
 	if err != nil {
 		return nil, fmt.Errorf("open poller: %w", err)
+	}
+	if reactor.WatchesRuntime(poller) {
+		s.yields.Store(true)
 	}
 	l := &loop{
 		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().pipesOfLoop()),

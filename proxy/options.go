@@ -99,6 +99,8 @@ type Options struct {
 	Inherited []net.Listener
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
+	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
+	NoYield bool
 	// MaxRequestBytes bounds the size field of a request.
 	MaxRequestBytes int32
 	// MaxResponseBytes bounds the size field of a response.

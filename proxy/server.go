@@ -59,6 +59,8 @@ type Server struct {
 	running sync.WaitGroup
 	// sys is kernel, but in tests that have calls fail.
 	sys system
+	// yields: a loop watches the runtime's poller.
+	yields atomic.Bool
 	// refusedCalls has the names of the system calls that warnRefused has logged.
 	refusedCalls sync.Map
 	// tickEvery is defaultTickEvery, but for tests that move the clock themselves.
@@ -143,6 +145,12 @@ func (s *Server) Start() error {
 	s.background(s.reclaim)
 	return nil
 }
+
+// Loops returns the number of event loops.
+func (s *Server) Loops() int { return s.opts.Load().Loops }
+
+// Yields reports whether the loops yield to goroutines whose sockets are ready (docs/gnet.md).
+func (s *Server) Yields() bool { return s.yields.Load() }
 
 // errLoopFailed says that the poller of an event loop has failed.
 var errLoopFailed = errors.New("an event loop has failed")

@@ -132,7 +132,7 @@ func TestRestrictedProcess(t *testing.T) {
 	_, _ = rand.Read(records)
 	for name, warning := range map[string]string{
 		"splice": "call=splice", "pipe2": "call=pipe2", "fcntl F_SETPIPE_SZ": `call="fcntl F_SETPIPE_SZ"`,
-		"setsockopt SO_RCVLOWAT": `call="setsockopt SO_RCVLOWAT"`, "prctl": "", noSignals: "",
+		"setsockopt SO_RCVLOWAT": `call="setsockopt SO_RCVLOWAT"`, "prctl": "slow_sysmon=false", noSignals: "slow_sysmon=false",
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := startSim(t, sim.Options{Brokers: 1})
@@ -171,9 +171,7 @@ listeners: [{name: clients, direct: {%q: %q}}]
 					t.Fatalf("the response differs from the request: %d of %d bytes, error %v", n, len(want), err)
 				}
 			}
-			if warning != "" {
-				s.awaitLines(t, 1, warning)
-			}
+			s.awaitLines(t, 1, warning)
 		})
 	}
 }

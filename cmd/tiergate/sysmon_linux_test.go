@@ -9,16 +9,78 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 )
 
+// hasCgo reports whether the test's binary is linked with cgo, as with the race detector.
+func hasCgo() bool {
+	_, _, errno := syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0, 0, 0)
+	return errno == syscall.ENOTSUP
+}
+
+// schedulerCases are processes by their GOMAXPROCS and their keys of runtime, and what is in effect in them.
+var schedulerCases = []struct {
+	processors  int
+	keys        string
+	loops       int
+	slow, yield bool
+}{
+	{2, "", 2, true, true},
+	{2, "scheduler_tuning: false", 2, false, false},
+	{2, "event_loops: 3", 3, true, true},
+	{64, "event_loops: 2", 2, true, true},
+	{17, "", 17, false, true},
+}
+
+func startWithRuntime(t *testing.T, processors int, keys string) *serving {
+	t.Helper()
+	s := newServing(t)
+	s.edit(t, "upstream:", "runtime: {"+keys+"}\nupstream:")
+	s.cmd.Env = append(s.cmd.Environ(), fmt.Sprint("GOMAXPROCS=", processors))
+	s.start(t)
+	return s
+}
+
+// The log and the metrics say how many loops there are, and which measures are in effect.
+func TestSchedulerIsReported(t *testing.T) {
+	for _, c := range schedulerCases {
+		t.Run(fmt.Sprint(c.processors, " ", c.keys), func(t *testing.T) {
+			s := startWithRuntime(t, c.processors, c.keys)
+			slow := c.slow && !hasCgo()
+			line := s.awaitLines(t, 1, "event loops are running")[0]
+			want := fmt.Sprintf("event_loops=%d slow_sysmon=%t yield=%t", c.loops, slow, c.yield)
+			if !strings.Contains(line, want) || strings.Contains(line, "reason=") == slow {
+				t.Errorf("got %q, want %q, and a reason unless sysmon is slow", line, want)
+			}
+			value := map[bool]string{false: "0", true: "1"}
+			for series, want := range map[string]string{
+				`tiergate_scheduler_tuning{measure="slow_sysmon"}`: value[slow],
+				`tiergate_scheduler_tuning{measure="yield"}`:       value[c.yield],
+				"go_sched_gomaxprocs_threads":                      strconv.Itoa(c.loops),
+			} {
+				if got := s.metric(t, series); got != want {
+					t.Errorf("%s is %q, want %q", series, got, want)
+				}
+			}
+		})
+	}
+}
+
 // One thread of "tiergate serve" has the large timer slack. On any other, it would delay the runtime's
 // short sleeps, and with them the event loops. With cgo (the race detector) no thread has it.
 func TestOnlySysmonIsSlow(t *testing.T) {
-	s := newServing(t)
-	s.cmd.Env = append(s.cmd.Environ(), "GOMAXPROCS=2")
-	s.start(t)
+	for _, c := range schedulerCases {
+		t.Run(fmt.Sprint(c.processors, " ", c.keys), func(t *testing.T) {
+			checkSlack(t, startWithRuntime(t, c.processors, c.keys), c.slow)
+		})
+	}
+}
+
+func checkSlack(t *testing.T, s *serving, slow bool) {
+	t.Helper()
 	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", s.cmd.Process.Pid))
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +101,10 @@ func TestOnlySysmonIsSlow(t *testing.T) {
 		got[string(slack)]++
 	}
 	want := map[string]int{"8000000\n": 1, "50000\n": len(threads) - 1}
-	if _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_GETPID, 0, 0, 0); errno == syscall.ENOTSUP {
+	if !slow {
+		want = map[string]int{"50000\n": len(threads)}
+	}
+	if hasCgo() {
 		inherited, _, _ := syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_GET_TIMERSLACK, 0, 0)
 		want = map[string]int{fmt.Sprintln(inherited): len(threads)}
 	}

@@ -31,6 +31,8 @@ type PollerOptions struct {
 	// WatchRuntime has the loop yield to goroutines as soon as their sockets are ready. One loop of a
 	// process should have it. It has an effect only on Linux.
 	WatchRuntime bool
+	// NoYield leaves Go's scheduler alone: the loop never yields, whatever WatchRuntime says.
+	NoYield bool
 }
 
 // Interest is what the poller reports of a socket, beside the end of the peer's direction

@@ -24,7 +24,8 @@ type gnetPoller struct {
 	// none is left.)
 	wakeRead, wakeSend int
 	// controls counts the calls that change what is waited for.
-	controls  uint64
+	controls uint64
+	// scheduler is nil if the loop never yields.
 	scheduler *scheduler
 	// runtimePoller is the descriptor of the Go runtime's poller, or -1 if it is not watched.
 	runtimePoller int
@@ -95,6 +96,9 @@ func (p *gnetPoller) open(o PollerOptions) (err error) {
 	if err != nil {
 		return fmt.Errorf("wake pipe: %w", err)
 	}
+	if o.NoYield {
+		return nil
+	}
 	if p.scheduler, err = openScheduler(); err != nil || !o.WatchRuntime {
 		return err
 	}
@@ -103,6 +107,12 @@ func (p *gnetPoller) open(o PollerOptions) (err error) {
 		p.runtimePoller = fd
 	}
 	return nil
+}
+
+// WatchesRuntime reports whether p has its loop yield as PollerOptions.WatchRuntime asks. Safe for any goroutine.
+func WatchesRuntime(p Poller) bool {
+	gnet, ok := p.(*gnetPoller)
+	return ok && gnet.runtimePoller >= 0
 }
 
 // Close closes the poller, after run.
@@ -121,7 +131,7 @@ func (p *gnetPoller) Post(f func()) error {
 	// High priority keeps all tasks in one queue, and so in order.
 	return p.gnet.Trigger(queue.HighPriority, func(any) error {
 		f()
-		p.yield = true // f may have started or woken a goroutine
+		p.yield = p.scheduler != nil // f may have started or woken a goroutine
 		return nil
 	}, nil)
 }

@@ -145,3 +145,18 @@ func TestRuntimePollerIsFound(t *testing.T) {
 		}
 	}
 }
+
+// With NoYield a loop has nothing to yield with, and runs its tasks and rounds all the same.
+func TestNoYield(t *testing.T) {
+	p, err := OpenGnet(PollerOptions{WatchRuntime: true, NoYield: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	if WatchesRuntime(p) || p.(*gnetPoller).scheduler != nil {
+		t.Error("the poller can yield")
+	}
+	if err := errors.Join(p.Post(p.Again), p.Run(func(int, Edges) {}, p.Stop)); err != nil {
+		t.Error(err)
+	}
+}

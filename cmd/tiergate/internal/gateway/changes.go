@@ -207,8 +207,9 @@ func (g *Gateway) replace(ctx context.Context) error {
 func fixedKeys(old, next *config.Config) []string {
 	changed := map[string]bool{
 		"admin": !reflect.DeepEqual(old.Admin, next.Admin), "log.format": old.Log.Format != next.Log.Format, "limits.max_pipes": old.Limits.MaxPipes != next.Limits.MaxPipes,
+		"runtime.event_loops": old.Runtime.EventLoops != next.Runtime.EventLoops, "runtime.scheduler_tuning": old.Runtime.SchedulerTuning != next.Runtime.SchedulerTuning,
 	}
-	return slices.DeleteFunc([]string{"admin", "log.format", "limits.max_pipes"}, func(key string) bool { return !changed[key] })
+	return slices.DeleteFunc([]string{"admin", "log.format", "limits.max_pipes", "runtime.event_loops", "runtime.scheduler_tuning"}, func(key string) bool { return !changed[key] })
 }
 
 func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {

@@ -58,6 +58,7 @@ type Gateway struct {
 	current   *clusters.Current
 	server    *proxy.Server
 	changes   *changes
+	scheduler host.Scheduler
 	// drain begins what the first SIGTERM begins.
 	drain    context.CancelFunc
 	stopping atomic.Bool
@@ -67,6 +68,7 @@ type Gateway struct {
 func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	opts.From = cmp.Or(opts.From, &handover.Predecessor{})
 	g := &Gateway{opts: opts, metrics: newRegistry(opts.Build, opts.Err)}
+	g.scheduler = host.SetScheduler(cfg.Runtime.EventLoops, cfg.Runtime.SchedulerTuning)
 	g.level.Set(logLevels[cfg.Log.Level])
 	g.log = g.warnings.keep(newQueuedLogger(cfg.Log.Format, &g.level, opts.Err))
 	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)
@@ -80,6 +82,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	}
 	first := g.options(g.Current())
 	first.Inherited = opts.From.Listeners
+	first.Loops, first.NoYield = cfg.Runtime.EventLoops, g.scheduler.NoTuning != nil
 	if g.server, err = proxy.New(first); err != nil {
 		g.current.Close()
 		return nil, err

@@ -149,12 +149,13 @@ func TestReload(t *testing.T) {
 	f(file(at(2), ""), "", at(2))
 	f(file(at(3), "log: {level: debug}"), "is in use by another tiergate", at(2))
 	f(file(at(1), "log: {format: json}\nlimits: {max_pipes: 1}"), "cannot change log.format, limits.max_pipes", at(2))
+	f(file(at(1), "runtime: {event_loops: 3, scheduler_tuning: false}"), "cannot change runtime.event_loops, runtime.scheduler_tuning", at(2))
 	if got := g.level.Level(); got != slog.LevelInfo {
 		t.Errorf("a failed reload has set the log level %v", got)
 	}
 	f(file(at(1), "log: {level: debug}"), "", at(1))
-	if p := g.Process(); g.level.Level() != slog.LevelDebug || p.Begun != 4 || p.Ended != 4 || p.Error != "" {
-		t.Errorf("log level %v and %+v, want debug after four changes", g.level.Level(), p)
+	if p := g.Process(); g.level.Level() != slog.LevelDebug || p.Begun != 5 || p.Ended != 5 || p.Error != "" {
+		t.Errorf("log level %v and %+v, want debug after five changes", g.level.Level(), p)
 	}
 	stop()
 	if err := <-ended; err != nil {

@@ -53,6 +53,7 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 	if err := g.listen(stop); err != nil {
 		return err
 	}
+	g.reportScheduler()
 	admin := serveAdmin(socket, g.log, g.metrics)
 	defer admin.Close()
 	first.Start(stop.Now)

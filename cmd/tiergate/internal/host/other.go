@@ -13,5 +13,7 @@ import (
 // SlowSysmon does nothing: only Linux has timer slack.
 func SlowSysmon() {}
 
+func settleSysmon(int, error) error { return sysmon.off }
+
 // SplitStderr returns standard error: only Linux can reopen a pipe.
 func SplitStderr() io.Writer { return os.Stderr }

@@ -4,6 +4,9 @@
 package host
 
 import (
+	"errors"
+	"fmt"
+	"os"
 	"runtime"
 	"sync"
 	"syscall"
@@ -37,26 +40,68 @@ const (
 //
 // It must run before anything else starts threads. sysmon stays as it is in a binary that is linked with
 // cgo, or where prctl or queued signals are not allowed: tiergate then needs more CPU time, and works the same.
-func SlowSysmon() {
-	processors := runtime.GOMAXPROCS(0)
-	if processors > maxProcessors || !canSignalThreads() {
-		return
+//
+// That is before the configuration is read, so SetScheduler must follow.
+func SlowSysmon() { sysmon.off = slowSysmon() }
+
+func slowSysmon() error {
+	if err := checkGo(runtime.Version()); err != nil {
+		return err
+	}
+	if !canSignalThreads() {
+		return errors.New("too few signals can be queued (ulimit -i)")
 	}
 	// With one processor, no thread starts another one before it has its slack back. Setting the number
 	// also stops Go from changing it with the container's limit: each loop needs a processor.
-	runtime.GOMAXPROCS(1)
+	sysmon.processors = runtime.GOMAXPROCS(1)
+	processors := min(sysmon.processors, maxProcessors)
 	defer runtime.GOMAXPROCS(processors)
 	// Without privileges a thread can only set its own slack, and sysmon runs no goroutine. So all
 	// threads get the large one, and then all that run goroutines take the usual one.
-	if _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(sysmonSlack), 0); errno != 0 {
-		return
+	if err := setAllSlack(sysmonSlack); err != nil {
+		return err
 	}
-	restore := func() {
-		_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(usualSlack), 0)
+	restoreSlack()
+	startThreads(processors)
+	return nil
+}
+
+// settleSysmon keeps sysmon slow for so many processors, or undoes SlowSysmon and returns why.
+func settleSysmon(processors int, noTuning error) error {
+	off := noTuning
+	if off == nil && processors > maxProcessors {
+		off = fmt.Errorf("more than %d event loops", maxProcessors)
 	}
-	restore()
-	// A thread that sysmon starts inherits its slack. It starts none while one of these is idle.
-	onThreads(2*processors+spareThreads, restore)
+	if off != nil {
+		_ = setAllSlack(usualSlack) // the same call has succeeded before
+	} else if processors > runtime.GOMAXPROCS(0) {
+		startThreads(processors)
+	}
+	return off
+}
+
+// setAllSlack sets the timer slack of all threads.
+func setAllSlack(slack time.Duration) error {
+	switch _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(slack), 0); errno {
+	case 0:
+		return nil
+	case syscall.ENOTSUP:
+		return errors.New("the binary is linked with cgo")
+	default:
+		return os.NewSyscallError("prctl", errno)
+	}
+}
+
+// restoreSlack gives the calling thread the usual timer slack.
+func restoreSlack() {
+	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(usualSlack), 0)
+}
+
+// startThreads leaves enough idle threads with the usual slack for so many processors. A thread that
+// sysmon starts inherits its slack. It starts none while one of these is idle.
+func startThreads(processors int) {
+	existing, _ := runtime.ThreadCreateProfile(nil)
+	onThreads(max(existing, 2*processors+spareThreads), restoreSlack)
 }
 
 // canSignalThreads reports whether real-time signals can be queued. AllThreadsSyscall sends one to each

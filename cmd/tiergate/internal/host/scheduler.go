@@ -1,0 +1,59 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package host
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"go/version"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// testedGo are the versions of Go on which the tests of both measures of docs/gnet.md ran. The measures
+// rely on internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of
+// proxy/reactor pass with it.
+var testedGo = []string{"go1.26"}
+
+// checkGo returns an error unless a result of runtime.Version is of testedGo.
+func checkGo(running string) error {
+	release, _, _ := strings.Cut(running, " ") // experiments may follow
+	if !slices.Contains(testedGo, version.Lang(release)) {
+		return fmt.Errorf("not tested with %s", running)
+	}
+	return nil
+}
+
+// sysmon is what SlowSysmon has done. Only the goroutine that starts the process writes it.
+var sysmon = struct {
+	// off is why sysmon is not slow, or nil.
+	off error
+	// processors is GOMAXPROCS before SlowSysmon; 0 if it has not changed that.
+	processors int
+}{off: errors.ErrUnsupported}
+
+// Scheduler says why the measures on Go's scheduler are off.
+type Scheduler struct {
+	// NoTuning is why neither may be used, or nil.
+	NoTuning error
+	// NoSlowSysmon is why sysmon is not slow, or nil.
+	NoSlowSysmon error
+}
+
+// SetScheduler applies the keys of runtime, before the loops start. It gives each loop a processor;
+// with 0 loops their number is Go's default. It undoes SlowSysmon where that is not wanted.
+func SetScheduler(loops int, tuning bool) Scheduler {
+	noTuning := checkGo(runtime.Version())
+	if !tuning {
+		noTuning = errors.New("runtime.scheduler_tuning is false")
+	}
+	processors := cmp.Or(loops, sysmon.processors)
+	if sysmon.off == nil {
+		sysmon.off = settleSysmon(processors, noTuning)
+	}
+	runtime.GOMAXPROCS(processors) // 0 changes nothing
+	return Scheduler{NoTuning: noTuning, NoSlowSysmon: cmp.Or(noTuning, sysmon.off)}
+}
