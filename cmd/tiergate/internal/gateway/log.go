@@ -110,7 +110,8 @@ type keeper struct {
 }
 
 func (k keeper) WithAttrs(a []slog.Attr) slog.Handler { return keeper{k.Handler.WithAttrs(a), k.to} }
-func (k keeper) WithGroup(name string) slog.Handler   { return keeper{k.Handler.WithGroup(name), k.to} }
+
+func (k keeper) WithGroup(name string) slog.Handler { return keeper{k.Handler.WithGroup(name), k.to} }
 
 func (k keeper) Handle(ctx context.Context, r slog.Record) error {
 	clip := func(text string) string { return strings.Clone(text[:min(len(text), maxWarningText)]) }
