@@ -4,20 +4,12 @@
 package kafka
 
 import (
-	"context"
 	"encoding/hex"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
-
-func testContext(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
-}
 
 func TestDecodeResponseRefusesBytesLeftOver(t *testing.T) {
 	good := []byte{0, 0, 0, 6, 0, 0, 0, 1, 0, 0}
