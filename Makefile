@@ -18,7 +18,8 @@ GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 PREFIX    ?= /usr/local
 
 .PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
-	lint lint-go lint-repository lint-scripts vuln cross fuzz microbench bench load profile storm instances endurance day abuse \
+	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade cross \
+	fuzz microbench bench load profile storm instances endurance day abuse \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -129,6 +130,12 @@ lint-scripts: .cache/lint/installed
 
 vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its database cannot be reached
 	@.ci/vuln
+
+previous: ## the exported Go API and tiergate upgrade, against the last release; needs the git history
+	@.ci/steps previous-api previous-upgrade
+
+previous-api previous-upgrade:
+	@.ci/previous $(@:previous-%=%)
 
 cross: ## builds everything for the other platforms of a release
 	for t in linux/arm64 darwin/arm64; do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -pgo=off ./... || exit 1; done
