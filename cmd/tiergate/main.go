@@ -45,9 +45,9 @@ const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffs
 
 Begin with "tiergate-loadtest demo", or with a cluster of yours:
 
-    tiergate check -b kafka:9092                   # what do its brokers support?
-    tiergate serve -b kafka:9092                   # clients connect to 127.0.0.1:9192
-    tiergate init -b kafka:9092 > tiergate.yaml    # a file for more than that`
+    tiergate check -b kafka:9092                  # what do its brokers support?
+    tiergate serve -b kafka:9092                  # serve it on 127.0.0.1:9192
+    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that`
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {

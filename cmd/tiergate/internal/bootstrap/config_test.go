@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -44,13 +42,9 @@ func TestPortsForNodes(t *testing.T) {
 
 // The secrets of a properties file become variables, and what a configuration cannot say is said.
 func TestLoginOfProperties(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(file, []byte("\ufeffssl.keystore.location=/k.p12 \r\nssl.keystore.password=u:secret\r\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c := &Cluster{servers: []string{"kafka:9092"}, nodes: []int32{0}, flags: login.Flags{CommandConfig: file}, login: login.Login{
+	c := &Cluster{servers: []string{"kafka:9092"}, nodes: []int32{0}, flags: login.Flags{CommandConfig: "p"}, login: login.Login{
 		TLS: &login.TLS{
-			CAs: []*x509.Certificate{{}}, Certificate: &tls.Certificate{}, AnyHost: true,
+			CAs: []*x509.Certificate{{}}, Certificate: &tls.Certificate{}, CertFile: "/k.p12", AnyHost: true, Passwords: []string{"ssl.keystore.password"},
 		},
 		SASL: &login.SASL{Mechanism: login.OAuthBearer, Username: "id", TokenEndpoint: "https://u:secret@idp/token", Scopes: []string{"a"}, Extensions: map[string]string{"c": "d"}},
 	}}

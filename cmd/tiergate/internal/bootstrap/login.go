@@ -10,9 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/magiconair/properties"
 
 	"tiergate/config"
 	"tiergate/internal/textfile"
@@ -40,29 +37,6 @@ func (b *block) variable(key, what string) {
 	fmt.Fprintf(b, "    %s_env: TIERGATE_%s # set this variable to %s\n", key, strings.ToUpper(key), what)
 }
 
-// readProperties returns those of a file that login has accepted: a Login has the certificates, but not
-// the names of their files. There are none if it cannot be read again, as a pipe.
-func readProperties(file string) map[string]string {
-	const limit = 4 // MiB, as for login
-	content, err := textfile.ReadRegular(textfile.Resolve("", file), limit)
-	if err != nil {
-		return nil
-	}
-	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}
-	if utf8.Valid(content) {
-		loader.Encoding = properties.UTF8
-	}
-	parsed, err := loader.LoadBytes(textfile.Lines(content))
-	if err != nil {
-		return nil
-	}
-	all := parsed.Map()
-	for key, value := range all {
-		all[key] = strings.TrimSpace(value)
-	}
-	return all
-}
-
 // tls returns upstream.tls, or "".
 func (c *Cluster) tls() string {
 	t, f := c.login.TLS, c.flags
@@ -70,15 +44,10 @@ func (c *Cluster) tls() string {
 		return ""
 	}
 	var b block
-	p := readProperties(f.CommandConfig)
-	ca := cmp.Or(f.TLSCA, p["ssl.truststore.location"], p["ssl.ca.location"])
-	if len(t.CAs) == 0 {
-		ca = "" // the word probe of librdkafka
-	}
-	cert := cmp.Or(f.TLSCert, p["ssl.keystore.location"], p["ssl.certificate.location"])
+	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
 	b.file("ca_file", ca)
 	b.file("cert_file", cert)
-	b.file("key_file", cmp.Or(f.TLSKey, p["ssl.key.location"]))
+	b.file("key_file", cmp.Or(f.TLSKey, t.KeyFile))
 	b.file("truststore_password_file", f.TLSCAPasswordFile)
 	b.file("keystore_password_file", f.TLSPasswordFile)
 	b.file("key_password_file", f.TLSPasswordFile)
@@ -93,7 +62,7 @@ func (c *Cluster) tls() string {
 		if key == "truststore" {
 			used = len(t.CAs) > 0
 		}
-		if property := "ssl." + key + ".password"; used && p[property] != "" {
+		if property := "ssl." + key + ".password"; used && slices.Contains(t.Passwords, property) {
 			b.variable(key+"_password", property)
 		}
 	}

@@ -95,7 +95,7 @@ func (l Loaded) Announce(out, warnings io.Writer) io.Writer {
 	for _, text := range l.Insecure() {
 		fmt.Fprintln(warnings, "INSECURE:", text)
 	}
-	return footed{out, fmt.Sprintf("\nClients connect to %v, until Ctrl-C. Status: http://%v/status\nTry: tiergate offsets -b %[1]v%[3]s\n",
+	return footed{out, fmt.Sprintf("\nClients connect to %v, until Ctrl-C.\nStatus: http://%v/status\nTry: tiergate offsets -b %[1]v%[3]s\n",
 		l.Listeners[0].Bootstrap, l.Admin.Address, l.clientFlags)}
 }
 
