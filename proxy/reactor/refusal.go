@@ -5,6 +5,7 @@ package reactor
 
 import (
 	"errors"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -12,12 +13,7 @@ import (
 // isRefusal reports whether err is how a seccomp filter or a sandbox refuses a system call.
 func isRefusal(err error) bool {
 	errno, _ := errors.AsType[unix.Errno](err)
-	switch errno {
-	case unix.EPERM, unix.EACCES, unix.ENOSYS, unix.EINVAL, unix.EOPNOTSUPP, unix.ENOPROTOOPT:
-		return true
-	default:
-		return false
-	}
+	return slices.Contains([]unix.Errno{unix.EPERM, unix.EACCES, unix.ENOSYS, unix.EINVAL, unix.EOPNOTSUPP, unix.ENOPROTOOPT}, errno)
 }
 
 // refusals gets the system calls that were refused. It may be nil.

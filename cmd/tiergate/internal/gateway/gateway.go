@@ -68,7 +68,7 @@ type Gateway struct {
 func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	opts.From = cmp.Or(opts.From, &handover.Predecessor{})
 	g := &Gateway{opts: opts, metrics: newRegistry(opts.Build, opts.Err)}
-	g.scheduler = host.SetScheduler(cfg.Runtime.EventLoops, cfg.Runtime.SchedulerTuning)
+	g.scheduler = host.SetScheduler(host.Runtime(cfg.Runtime))
 	g.level.Set(logLevels[cfg.Log.Level])
 	g.log = g.warnings.keep(newQueuedLogger(cfg.Log.Format, &g.level, opts.Err))
 	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)

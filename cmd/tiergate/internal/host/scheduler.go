@@ -43,14 +43,20 @@ type Scheduler struct {
 	NoSlowSysmon error
 }
 
+// Runtime has the keys of config.Runtime.
+type Runtime struct {
+	EventLoops      int
+	SchedulerTuning bool
+}
+
 // SetScheduler applies the keys of runtime, before the loops start. It gives each loop a processor;
 // with 0 loops their number is Go's default. It undoes SlowSysmon where that is not wanted.
-func SetScheduler(loops int, tuning bool) Scheduler {
+func SetScheduler(keys Runtime) Scheduler {
 	noTuning := checkGo(runtime.Version())
-	if !tuning {
+	if !keys.SchedulerTuning {
 		noTuning = errors.New("runtime.scheduler_tuning is false")
 	}
-	processors := cmp.Or(loops, sysmon.processors)
+	processors := cmp.Or(keys.EventLoops, sysmon.processors)
 	if sysmon.off == nil {
 		sysmon.off = settleSysmon(processors, noTuning)
 	}

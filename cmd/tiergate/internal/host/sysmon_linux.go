@@ -58,7 +58,7 @@ func slowSysmon() error {
 	defer runtime.GOMAXPROCS(processors)
 	// Without privileges a thread can only set its own slack, and sysmon runs no goroutine. So all
 	// threads get the large one, and then all that run goroutines take the usual one.
-	if err := setAllSlack(sysmonSlack); err != nil {
+	if err := setAllSlack(uintptr(sysmonSlack)); err != nil {
 		return err
 	}
 	restoreSlack()
@@ -73,7 +73,7 @@ func settleSysmon(processors int, noTuning error) error {
 		off = fmt.Errorf("more than %d event loops", maxProcessors)
 	}
 	if off != nil {
-		_ = setAllSlack(usualSlack) // the same call has succeeded before
+		_ = setAllSlack(uintptr(usualSlack)) // the same call has succeeded before
 	} else if processors > runtime.GOMAXPROCS(0) {
 		startThreads(processors)
 	}
@@ -81,8 +81,8 @@ func settleSysmon(processors int, noTuning error) error {
 }
 
 // setAllSlack sets the timer slack of all threads.
-func setAllSlack(slack time.Duration) error {
-	switch _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(slack), 0); errno {
+func setAllSlack(nanoseconds uintptr) error {
+	switch _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, nanoseconds, 0); errno {
 	case 0:
 		return nil
 	case syscall.ENOTSUP:
