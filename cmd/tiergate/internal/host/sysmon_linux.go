@@ -82,10 +82,10 @@ func settleSysmon(processors int, noTuning error) error {
 
 // setAllSlack sets the timer slack of all threads.
 func setAllSlack(nanoseconds uintptr) error {
-	switch _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, nanoseconds, 0); errno {
-	case 0:
+	switch _, _, errno := syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, nanoseconds, 0); {
+	case errno == 0:
 		return nil
-	case syscall.ENOTSUP:
+	case errors.Is(errno, syscall.ENOTSUP):
 		return errors.New("the binary is linked with cgo")
 	default:
 		return os.NewSyscallError("prctl", errno)
