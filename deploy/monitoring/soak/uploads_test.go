@@ -80,6 +80,7 @@ func TestUploadAlerts(t *testing.T) {
 	restartWith := func(metadataAt string) {
 		must(t, node.Stop(ctx))
 		must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.bootstrap.servers", metadataAt))
+		must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.metadata.recovery.strategy", "none")) // or its client spins
 		must(t, node.SetProperty("rlmm.config.remote.log.metadata.initialization.retry.max.timeout.ms", "3600000"))
 		must(t, node.Start(ctx))
 	}

@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -130,7 +129,7 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 	for ; rounds < 20 || time.Now().Before(end); rounds++ {
 		for _, node := range []int32{1, 2} {
 			must(t, f.pendingUpload(t.Context(), node, uploaded, closed))
-			must(t, f.pendingUpload(t.Context(), node, fresh, -1))
+			must(t, f.pendingUpload(t.Context(), node, fresh, 0))
 		}
 		must(t, f.scrape(t.Context(), 1, 2))
 		<-time.After(250 * time.Millisecond)
@@ -142,20 +141,21 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 
 // The leader's metadata manager cannot start, so it returns -4 above 0 and no offset for -5.
 func (f *fleet) testUnawareLeader(t *testing.T) {
-	ctx, node := t.Context(), f.cluster.Node(2)
+	ctx, node := t.Context(), f.cluster.Node(1) // the controller: another node would wait for the end of its session
 	nobody, err := kafka.FreePorts(1)
 	must(t, err)
 	must(t, node.Stop(ctx))
 	must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.bootstrap.servers", kafka.Loopback(nobody[0])))
+	must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.metadata.recovery.strategy", "none")) // or its client spins
 	must(t, node.SetProperty("rlmm.config.remote.log.metadata.initialization.retry.max.timeout.ms", "3600000"))
 	must(t, node.Start(ctx))
 	f.await(t, "an unknown partition", func(ctx context.Context) error {
 		return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, 1)
 	})
-	must(t, f.pendingUpload(ctx, 2, uploaded, -1))
+	must(t, f.pendingUpload(ctx, 1, uploaded, -1))
 	series, err := f.series(ctx)
 	must(t, err)
-	labels := f.labels(uploaded, 2)
+	labels := f.labels(uploaded, 1)
 	for _, name := range []string{"records_pending" + labels, "oldest_pending_age_seconds" + labels, `topic_records_pending{topic="uploaded"}`} {
 		if value, found := series["tiergate_monitor_"+name]; found {
 			t.Errorf("%s is %v, want no series", name, value)
@@ -177,7 +177,7 @@ func (f *fleet) testUnawareLeader(t *testing.T) {
 		got[row.Partition] = string(row.Pending)
 	}
 	leads := f.leads[uploaded]
-	if want := map[int32]string{leads[1]: fmt.Sprint(open), leads[2]: "null", leads[3]: fmt.Sprint(open)}; !maps.Equal(got, want) {
+	if want := map[int32]string{leads[1]: "null", leads[2]: fmt.Sprint(open), leads[3]: fmt.Sprint(open)}; !maps.Equal(got, want) {
 		t.Errorf("tiergate offsets: pending records %v, want %v", got, want)
 	}
 }
@@ -196,7 +196,7 @@ func (f *fleet) pendingUpload(ctx context.Context, node int32, topic string, wan
 		return err
 	}
 	if p := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; p.ErrorCode != 0 || p.Offset != want {
-		return fmt.Errorf("-6 of %s at node %d: %d (%w), want %d", topic, node, p.Offset, kerr.ErrorForCode(p.ErrorCode), want)
+		return fmt.Errorf("-6 of %s at node %d: %d with error code %d, want %d", topic, node, p.Offset, p.ErrorCode, want)
 	}
 	return nil
 }
