@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,7 @@ func TestUploadAlerts(t *testing.T) {
 	until(t, "uploads of all topics", func() bool { return s.value(ctx, "count(tiergate_monitor_local_log_start_offset > 0)") == "4" })
 	longLocal := map[string]string{"local.retention.ms": "-2"} // or the broker closes the active segment
 	must(t, cluster.AlterTopicConfigs(ctx, "quiet", longLocal))
+	must(t, cluster.AlterTopicConfigs(ctx, "backfill", longLocal))
 	longLocal["remote.log.copy.disable"] = "true"
 	must(t, cluster.AlterTopicConfigs(ctx, "disabled", longLocal))
 	pause(ctx, 2*time.Second)
@@ -48,8 +50,8 @@ func TestUploadAlerts(t *testing.T) {
 
 	step(t, "no fault for %v", silent)
 	pause(ctx, silent)
-	if age := s.value(ctx, `count(tiergate_monitor_oldest_pending_age_seconds{topic!="moving"} > 90)`); age != "3" {
-		t.Errorf("%s of the three harmless topics have old pending records", age)
+	if age := s.value(ctx, `max_over_time(tiergate_monitor_oldest_pending_age_seconds{topic!="moving"}[30s]) > 90`); len(strings.Fields(age)) != 3 {
+		t.Errorf("ages above 90 s: %s; want those of the three harmless topics", age)
 	}
 	step(t, "a restart, and no fault for %v", silent)
 	must(t, cluster.Restart(ctx))
@@ -75,18 +77,10 @@ func TestUploadAlerts(t *testing.T) {
 
 	step(t, "the metadata manager cannot start")
 	defer s.expect(unknown, stuck, "TiergateUploadsUnread")()
-	nobody, err := kafka.FreePorts(1)
-	must(t, err)
-	restartWith := func(metadataAt string) {
-		must(t, node.Stop(ctx))
-		must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.bootstrap.servers", metadataAt))
-		must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.metadata.recovery.strategy", "none")) // or its client spins
-		must(t, node.SetProperty("rlmm.config.remote.log.metadata.initialization.retry.max.timeout.ms", "3600000"))
-		must(t, node.Start(ctx))
-	}
-	restartWith(kafka.Loopback(nobody[0]))
-	s.until(true, unknown)
-	restartWith(node.Address())
+	stand.RestartUnaware(t, node, func() { s.until(true, unknown) })
+	node.Kill()
+	must(t, node.SetProperty(stand.MetadataServers, node.Address()))
+	must(t, node.Start(ctx))
 	until(t, "known uploads", func() bool { return s.value(ctx, `count(tiergate_monitor_records_pending{topic="moving"})`) == "1" })
 	s.until(false, unknown)
 }

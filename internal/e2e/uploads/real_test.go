@@ -142,15 +142,13 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 // The leader's metadata manager cannot start, so it returns -4 above 0 and no offset for -5.
 func (f *fleet) testUnawareLeader(t *testing.T) {
 	ctx, node := t.Context(), f.cluster.Node(1) // the controller: another node would wait for the end of its session
-	nobody, err := kafka.FreePorts(1)
-	must(t, err)
-	must(t, node.Stop(ctx))
-	must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.bootstrap.servers", kafka.Loopback(nobody[0])))
-	must(t, node.SetProperty("rlmm.config.remote.log.metadata.common.client.metadata.recovery.strategy", "none")) // or its client spins
-	must(t, node.SetProperty("rlmm.config.remote.log.metadata.initialization.retry.max.timeout.ms", "3600000"))
-	must(t, node.Start(ctx))
-	f.await(t, "an unknown partition", func(ctx context.Context) error {
-		return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, 1)
+	stand.RestartUnaware(t, node, func() {
+		f.await(t, "an unknown partition", func(ctx context.Context) error {
+			return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, 1)
+		})
+	})
+	f.await(t, "all leaders", func(ctx context.Context) error {
+		return f.gauge(ctx, `tiergate_monitor_partitions_without_offsets`, 1)
 	})
 	must(t, f.pendingUpload(ctx, 1, uploaded, -1))
 	series, err := f.series(ctx)
