@@ -97,8 +97,10 @@ func rules() []rule {
 		command("internal/listeners"),
 		command("internal/clusters", inner+"listeners"),
 		command("internal/gateway", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
-		command("internal/check", inner+"clusters", inner+"listeners"),
-		command("internal/offsets", inner+"check", inner+"clusters"),
+		command("internal/terminal"),
+		command("internal/bootstrap", inner+"clusters"),
+		command("internal/check", inner+"bootstrap", inner+"clusters", inner+"listeners", inner+"terminal"),
+		command("internal/offsets", inner+"bootstrap", inner+"check", inner+"clusters", inner+"terminal"),
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
@@ -152,7 +154,7 @@ func command(folder string, application ...string) rule {
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",
 			"github.com/KimMachineGun/automemlimit", "github.com/pires/go-proxyproto", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/term",
 		},
-		tests: []string{"cmd/tiergate", "internal/sim", "internal/testkit", "loadtest/kafka"},
+		tests: []string{"cmd/tiergate", "internal/sim", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 	}
 }
 

@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pendingupload answers ListOffsets with timestamp -6 (earliest pending upload
-// offset, KIP-1023) from what brokers of Kafka 3.9 to 4.1 can be requested to return. It has no
+// Package pendingupload serves ListOffsets with timestamp -6 (earliest pending upload
+// offset, KIP-1023) from the lookups that brokers of Kafka 3.9 to 4.1 have. It has no
 // socket, goroutine or clock: responses of the broker go in, requests for it come out.
 //
 // # One exchange

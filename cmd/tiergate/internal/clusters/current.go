@@ -23,7 +23,7 @@ import (
 // Options are what all configurations of a process share.
 type Options struct {
 	Log *slog.Logger
-	// Software is the version that brokers are told.
+	// Software is the version that is sent to brokers.
 	Software string
 	// UploadsKnown reports whether a process before this one has read a cluster's __remote_log_metadata. Nil: none has.
 	UploadsKnown func(config.Name) bool

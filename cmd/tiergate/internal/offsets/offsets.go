@@ -26,7 +26,7 @@ type Options struct {
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL"`
 }
 
-// List requests the offsets and prints them. software is the version that brokers are told.
+// List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
 	client, err := bootstrap.NewClient(c.BootstrapServers, c.Flags, bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout})
 	if err != nil {
