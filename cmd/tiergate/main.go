@@ -41,7 +41,7 @@ type cli struct {
 }
 
 const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of ` +
-	`Kafka 3.9 to 4.1, which do not support it. Everything else passes through.
+	`Kafka 3.6 to 4.1, which do not support it. Everything else passes through.
 
 Begin with "tiergate-loadtest demo", or with a cluster of yours:
 

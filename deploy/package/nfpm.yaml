@@ -11,7 +11,7 @@ license: Apache-2.0
 maintainer: the tiergate authors
 description: |
   Kafka proxy that serves EARLIEST_PENDING_UPLOAD
-  tiergate runs in front of Kafka 3.9 to 4.1 and serves the ListOffsets timestamp -6 (KIP-1023)
+  tiergate runs in front of Kafka 3.6 to 4.1 and serves the ListOffsets timestamp -6 (KIP-1023)
   for them. All other traffic passes through.
 contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
@@ -19,6 +19,8 @@ contents:
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
   - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
+  - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/alerts.yaml, file_info: {mode: 0644}}
+  - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/dashboard.json, file_info: {mode: 0644}}
   - {src: dist/LICENSES.txt, dst: /usr/share/doc/tiergate/copyright, file_info: {mode: 0644}}
   - {src: dist/tiergate.1.gz, dst: /usr/share/man/man1/tiergate.1.gz, file_info: {mode: 0644}}
   - {src: dist/tiergate.bash, dst: /usr/share/bash-completion/completions/tiergate, file_info: {mode: 0644}}

@@ -69,6 +69,9 @@ func Brokers(texts ...string) ([]string, error) {
 	var brokers []string
 	for _, text := range List(strings.Join(texts, ",")) {
 		_, address := Scheme(text)
+		if strings.Contains(address, "@") { // not quoted: it can have a password
+			return nil, errors.New("invalid address: found a user in front of the host; want host:port")
+		}
 		if strings.HasPrefix(address, ":") && strings.Count(address, ":") == 1 {
 			address = "localhost" + address
 		}

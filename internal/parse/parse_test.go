@@ -83,6 +83,7 @@ func TestBrokers(t *testing.T) {
 		"[localhost:9092]": {":9092", "PLAINTEXT://:9092"},
 		"[[::1]:9092]":     {"[::1]:9092", "[::1]", "::1"},
 
+		"invalid address: found a user in front of the host; want host:port": {"alice:secret@a:9092"},
 		"missing address: want host:port":                                    {"", " , "},
 		`invalid address "9092": missing host; want host:port`:               {"9092"},
 		`invalid address "a:1 b:2": found several addresses; want host:port`: {"a:1 b:2"},

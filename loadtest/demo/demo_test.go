@@ -9,8 +9,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -253,21 +251,5 @@ func TestDemoWithoutItsProxy(t *testing.T) {
 	err := d.keep(t.Context(), time.Hour)
 	if err == nil || !strings.HasPrefix(err.Error(), "tiergate ended unexpectedly:\n") {
 		t.Errorf("got %v", err)
-	}
-}
-
-// What the demo says to write into a file is a configuration.
-func TestDemoConfigIsRight(t *testing.T) {
-	var text strings.Builder
-	for line := range strings.Lines(firstConfig) {
-		text.WriteString(strings.TrimPrefix(line, "  "))
-	}
-	file := filepath.Join(t.TempDir(), "tiergate.yaml")
-	if err := os.WriteFile(file, []byte(text.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command(binary, "serve", "--dry-run", "--config", file).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "127.0.0.1:9192") {
-		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -325,22 +325,11 @@ func columns(lines [][]string) string {
 	return text.String()
 }
 
-// firstConfig is the shortest configuration for real use.
-const firstConfig = `  upstream:
-    bootstrap_servers: ["your-broker:9092"]
-  listeners:
-    - name: clients
-      bootstrap: "127.0.0.1:9192"
-      nodes: "127.0.0.1:9200-9209"      # node id 0 at 9200 ... node id 9 at 9209
-      advertised_host: "127.0.0.1"
-`
-
 // next is the way from the demo to real use.
 const next = `
-Next: run tiergate in front of your brokers (Kafka 3.9 to 4.1). Save this as tiergate.yaml, set the addresses:
+Next: run tiergate in front of your brokers (Kafka 3.6 to 4.1).
 
-` + firstConfig + `
-then  tiergate check --config tiergate.yaml   checks each of your brokers,
-and   tiergate serve --config tiergate.yaml   serves clients; their bootstrap server is 127.0.0.1:9192.
-      tiergate-loadtest demo --keep           keeps this demo running, so that you can try clients first.
+  tiergate check -b your-broker:9092   checks each of your brokers,
+  tiergate serve -b your-broker:9092   serves clients; their bootstrap server is 127.0.0.1:9192.
+  tiergate-loadtest demo --keep        keeps this demo running, so that you can try clients first.
 `

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"tiergate/internal/tlsfile"
@@ -99,10 +100,22 @@ func passwordOf(flag, file string) (p tlsfile.Password, err error) {
 	if p.Setting = flag; file == "" {
 		return p, nil
 	}
-	if p.Text, err = SecretFile(file)(); err != nil {
-		return p, fmt.Errorf("%s: %w", flag, err)
+	p.Text, err = secretOf(flag, file)()
+	return p, err
+}
+
+// secretOf is SecretFile for a flag. It does not quote a file that does not exist: that may be the secret itself.
+func secretOf(flag, file string) func() (string, error) {
+	return func() (string, error) {
+		secret, err := SecretFile(file)()
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return "", fmt.Errorf("%s: no such file; want a file that contains the password", flag)
+		case err != nil:
+			return "", fmt.Errorf("%s: %w", flag, err)
+		}
+		return secret, nil
 	}
-	return p, nil
 }
 
 func (f Flags) sasl() (*SASL, error) {
@@ -117,7 +130,7 @@ func (f Flags) sasl() (*SASL, error) {
 		if f.SASLUsername == "" || f.SASLPasswordFile == "" {
 			return nil, fmt.Errorf("--sasl-mechanism %s needs --sasl-username and --sasl-password-file", s.Mechanism)
 		}
-		s.Password = SecretFile(f.SASLPasswordFile)
+		s.Password = secretOf("--sasl-password-file", f.SASLPasswordFile)
 	case OAuthBearer:
 		if f.SASLTokenFile == "" {
 			return nil, errors.New("--sasl-mechanism OAUTHBEARER needs --sasl-token-file; for client credentials, use --command-config")

@@ -62,6 +62,7 @@ func (r brokerRow) advertisedAs() string { return cmp.Or(strings.Join(r.advertis
 
 // rows returns every broker that a listener needs, without duplicates: those of the cluster's
 // list if addresses are rewritten, those of direct listeners, and unreachable bootstrap servers.
+// Without a listener, as for the monitor alone, all brokers count.
 func (b Cluster) rows() []brokerRow {
 	var rows []brokerRow
 	byAddress := map[string]int{}
@@ -77,7 +78,7 @@ func (b Cluster) rows() []brokerRow {
 	for _, c := range b.nodes {
 		advertised := b.advertisedAs(c.NodeID)
 		switch {
-		case len(advertised) > 0, b.bare:
+		case len(advertised) > 0, len(b.Listeners) == 0:
 			add(c, advertised)
 		case c.Err != nil && c.NodeID < 0:
 			add(c, nil)

@@ -32,7 +32,7 @@ func (f Report) text(size terminal.Size) string {
 	if len(f.Clusters) > 1 {
 		what = "the clusters"
 	}
-	if !f.bare {
+	if len(f.addresses()) > 0 {
 		fmt.Fprintf(&tables, "Where clients reach %s:\n\n", what)
 		_ = listeners.PrintMap(&tables, f.addresses()) // a builder takes everything
 		fmt.Fprintf(&tables, "\nReplication:\n\n%s\n\n", strings.Join(f.each(Cluster.replicaLines), "\n"))

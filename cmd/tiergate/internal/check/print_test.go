@@ -34,6 +34,18 @@ func TestCheckFitsATerminal(t *testing.T) {
 	}
 }
 
+// The monitor alone needs every broker, and has no addresses.
+func TestCheckWithoutListeners(t *testing.T) {
+	c, _ := fixture.Listener(t, `{name: a, bootstrap: "h:1", nodes: "h:10-19", advertised_host: h}`)
+	c.Listeners = nil
+	found := Cluster{cfg: c, NamedCluster: c.All()[0], nodes: []upstream.Capability{broker(0, 10), broker(1, 10)}}
+	found.nodes[1].Err = errors.New("connection refused")
+	got := Report{Clusters: []Cluster{found}}.text(terminal.Size{})
+	if !regexp.MustCompile(`(?s)^Support for .*\n0 .*by tiergate.*\n1 .*unreachable.*PROBLEM: node 1`).MatchString(got) {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 // What is unknown is null.
 func TestJSONOfABrokerThatIsDown(t *testing.T) {
 	c, _ := fixture.Listener(t, `{name: a, bootstrap: "h:1", nodes: "h:10-19", advertised_host: h}`)

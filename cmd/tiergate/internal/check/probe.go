@@ -55,8 +55,6 @@ type Cluster struct {
 	replicas []replicaRoute
 	// monitor are the notes on the upload monitor.
 	monitor []string
-	// bare: all brokers count, though there is no listener.
-	bare bool
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
 }
@@ -85,16 +83,15 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	found.Certificates, found.insecure = set.TLS.Lives(), loaded.Insecure()
 	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	for _, one := range set.Clusters {
-		probed := found.probeBrokers(ctx, cfg, one)
+		probed := probeBrokers(ctx, cfg, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
 	return found, nil
 }
 
-func (f Report) probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
+func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
 	found := Capabilities(ctx, cfg, of)
-	found.bare = f.bare
 	found.replicas = probeReplicas(ctx, of, found.direct)
 	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
 		found.servers = of.Brokers.BootstrapServers(ctx)

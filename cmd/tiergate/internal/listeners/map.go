@@ -121,6 +121,9 @@ func BootstrapServers(of config.NamedCluster) []string {
 
 // PrintMap writes the map as a table.
 func PrintMap(w io.Writer, rows []Row) error {
+	if len(rows) == 0 { // the monitor alone
+		return nil
+	}
 	lines := [][]string{{"CLUSTER", "LISTENER", "SERVES", "ADVERTISED AS", "LISTENS ON", "BROKER"}}
 	for _, r := range rows {
 		lines = append(lines, []string{r.Cluster, r.Listener, r.Serves, r.Advertised, r.Listens, r.Broker})
