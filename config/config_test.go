@@ -16,7 +16,7 @@ import (
 	"tiergate/rewrite"
 )
 
-// readmeFile is the first file of the README, which must work as it stands.
+// readmeFile is the file of the README, with two keys more. It must work as it stands.
 const readmeFile = `upstream:
   bootstrap_servers: ["127.0.0.1:29092"]
 listeners:
