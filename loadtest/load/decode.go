@@ -62,6 +62,7 @@ func groups() map[string]string {
 		"producing": "produce produce-consume group-churn",
 		"reading":   "produce-consume consume catch-up",
 		"framed":    "frames frames-idle frames-stalled",
+		"tools":     "producer-perf-test consumer-perf-test",
 		"relayed":   "latency bandwidth cut-fin cut-rst half-open blackhole",
 	}
 }

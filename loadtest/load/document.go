@@ -57,6 +57,9 @@ func (s *Scenario) Time() string {
 		if p.givenWork() {
 			p.Duration = Duration(settleTime)
 		}
+		if p.Workloads[0].Kind.perfTest() {
+			p.Duration = Duration(perfTestTime)
+		}
 		turns := 0
 		for _, t := range p.Targets {
 			if len(p.workloadsOn(t)) > 0 {

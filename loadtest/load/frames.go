@@ -182,30 +182,6 @@ func (j *framesJob) figures(w *watch, r *report.Round) map[report.Figure]float64
 	return f
 }
 
-// startForFrames starts the target, set for the work of the phase, if it does not run. Where
-// memory is measured, each turn has a new process.
-func (u *turn) startForFrames(ctx context.Context) error {
-	t, work := u.target, gate.Work{Small: true}
-	fresh := false
-	for _, w := range u.phase.workloadsOn(t.spec.Name) {
-		fresh = fresh || w.Kind != WorkloadFrames
-		work.Small = work.Small && !w.bulk()
-		if w.TLS {
-			work.Certificate = u.certificate
-		}
-	}
-	if fresh {
-		if err := t.stop(ctx); err != nil {
-			return err
-		}
-	}
-	if t.launch == nil || len(t.pids()) > 0 {
-		return nil
-	}
-	t.work = work
-	return t.start(ctx)
-}
-
 // reportCounts adds what a turn has counted to the figures of an earlier round.
 func (u *turn) reportCounts(w *watch, t *report.Target) {
 	for _, j := range u.jobs {

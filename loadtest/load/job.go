@@ -34,6 +34,11 @@ type job interface {
 	close(ctx context.Context)
 }
 
+// figurer is a job with figures that do not follow from its meter.
+type figurer interface {
+	figures(w *watch, r *report.Round) map[report.Figure]float64
+}
+
 // measured is a workload of the report, without rounds.
 type measured struct {
 	workload report.Workload
@@ -97,6 +102,8 @@ func newJob(s setting) job {
 		return &tieringJob{setting: s}
 	case WorkloadFrames, WorkloadIdle, WorkloadStalled:
 		return &framesJob{setting: s}
+	case WorkloadProducerPerfTest, WorkloadConsumerPerfTest:
+		return &perfTestJob{setting: s}
 	}
 	panic("no job for kind " + string(s.spec.Kind)) // Parse has checked the kind
 }

@@ -354,10 +354,8 @@ type turn struct {
 func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error {
 	u := &turn{runner: r, phase: p, target: t, round: round, counting: round > p.Rounds, begun: make(chan struct{})}
 	r.Progress.Say("phase %s, round %d of %d, target %s", p.Name, round, p.Rounds+p.Counting, t.spec.Name)
-	if t.cluster.server != nil {
-		if err := u.startForFrames(ctx); err != nil {
-			return err
-		}
+	if err := u.setTarget(ctx); err != nil {
+		return err
 	}
 	for _, w := range p.workloadsOn(t.spec.Name) {
 		number := r.next()
@@ -394,6 +392,28 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 	}
 	u.reportTurn(meters)
 	return errors.Join(err, t.endTurn(r.Now))
+}
+
+// setTarget starts the target anew unless it runs, set for the work of the phase. Where memory is
+// measured, each turn has a new process.
+func (u *turn) setTarget(ctx context.Context) error {
+	t, frames := u.target, u.target.cluster.server != nil
+	work, fresh := gate.Work{Small: frames}, frames && len(t.pids()) == 0
+	for _, w := range u.phase.workloadsOn(t.spec.Name) {
+		fresh = fresh || w.Kind == WorkloadIdle || w.Kind == WorkloadStalled
+		work.Small = work.Small && !w.bulk()
+		if w.TLS {
+			work.Certificate = u.certificate
+		}
+	}
+	if !fresh && work == t.work {
+		return nil
+	}
+	if err := t.stop(ctx); err != nil {
+		return err
+	}
+	t.work = work
+	return t.start(ctx)
 }
 
 // play runs the warm-up and the measured time.
@@ -476,7 +496,7 @@ func (u *turn) reportTurn(w *watch) {
 		for _, m := range j.measured() {
 			round := m.meter.round(u.round)
 			round.Counts.Add(m.counts)
-			if f, ok := j.(*framesJob); ok {
+			if f, ok := j.(figurer); ok {
 				round.Figures = f.figures(w, &round)
 			}
 			if len(u.phase.Faults) > 0 {
@@ -539,6 +559,7 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	if err := c.onlyPhases(o.Phases); err != nil {
 		return nil, nil, err
 	}
+	missing = append(missing, c.withoutPerfTests()...)
 	if err := c.servable(); err != nil {
 		return nil, nil, err
 	}
@@ -580,6 +601,22 @@ func (s *Scenario) onlyPhases(beginnings []string) error {
 	}
 	s.Bounds = slices.DeleteFunc(s.Bounds, func(b Bound) bool { return len(b.Workloads) == 0 && missing(b.Workload) })
 	return nil
+}
+
+// withoutPerfTests removes the phases of Kafka's own tools if Options.Cluster has replaced the real
+// clusters. It returns a note for each.
+func (s *Scenario) withoutPerfTests() (notes []string) {
+	if slices.ContainsFunc(s.Clusters, func(c Cluster) bool { return c.Kind == ClusterReal }) {
+		return nil
+	}
+	s.Phases = slices.DeleteFunc(s.Phases, func(p Phase) bool {
+		tool := p.Workloads[0].Kind.perfTest() // it is alone in its phase
+		if tool {
+			notes = append(notes, fmt.Sprintf("phase %s is left out: Kafka's own tools need a cluster of kind: real", p.Name))
+		}
+		return tool
+	})
+	return notes
 }
 
 // impossible returns why a target is not possible here, or "".

@@ -109,7 +109,7 @@ type Phase struct {
 // Workload is what some clients do.
 type Workload struct {
 	Name string       `yaml:"name"`
-	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin requests pending-upload tiering-changes frames frames-idle frames-stalled"`
+	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin requests pending-upload tiering-changes frames frames-idle frames-stalled producer-perf-test consumer-perf-test"`
 	// Targets that it runs on; empty: those of the phase.
 	Targets []string `yaml:"targets"`
 	// Topic is one of Scenario.Topics; empty: a new one for each turn. It has no effect with
@@ -117,12 +117,14 @@ type Workload struct {
 	Topic string `yaml:"topic" for:"consume catch-up requests pending-upload connections admin"`
 	// Clients is the number of producers, consumers, members or connections.
 	Clients int `yaml:"clients" min:"1" default:"1"`
+	// Records is how many one of Kafka's own tools transfers in a turn.
+	Records int `yaml:"records" min:"1" default:"100000" for:"tools"`
 
-	Partitions int               `yaml:"partitions" min:"1" default:"12" for:"producing"`
+	Partitions int               `yaml:"partitions" min:"1" default:"12" for:"producing tools"`
 	Replicas   int               `yaml:"replicas" min:"1" default:"1" for:"producing tiering-changes"`
 	Configs    map[string]string `yaml:"configs" for:"producing"`
 
-	RecordSize  Size     `yaml:"record_size" min:"40" default:"1KiB" for:"producing"`
+	RecordSize  Size     `yaml:"record_size" min:"40" default:"1KiB" for:"producing tools"`
 	Batch       Size     `yaml:"batch" min:"1KiB" default:"1MiB" for:"producing"`
 	Linger      Duration `yaml:"linger" for:"producing"`
 	Acks        Acks     `yaml:"acks" oneof:"all leader none" default:"all" for:"producing"`
@@ -154,11 +156,11 @@ type Workload struct {
 	// Timestamp is the timestamp that pending-upload requests.
 	Timestamp int `yaml:"timestamp" default:"-6" for:"pending-upload"`
 
-	// API is what is requested. Frame and TLS are for workloads of frames: the length of the larger
-	// frame, and whether clients use TLS.
+	// API is what is requested. Frame is the length of the larger frame. TLS is whether clients use
+	// TLS, which the target terminates.
 	API   string `yaml:"api" oneof:"fetch produce list-offsets metadata" default:"fetch" for:"framed requests"`
 	Frame Size   `yaml:"frame" min:"64" default:"1MiB" for:"framed"`
-	TLS   bool   `yaml:"tls" for:"framed"`
+	TLS   bool   `yaml:"tls" for:"framed tools"`
 }
 
 // RateOf is a share of the rate of a workload in an earlier phase.
@@ -260,7 +262,9 @@ func (s *Scenario) oneByOne() []Phase {
 // givenWork reports whether the phase ends when its workloads have done their work, and not after
 // its duration.
 func (p *Phase) givenWork() bool {
-	return slices.ContainsFunc(p.Workloads, func(w Workload) bool { return w.Kind == WorkloadIdle || w.Kind == WorkloadStalled })
+	return slices.ContainsFunc(p.Workloads, func(w Workload) bool {
+		return w.Kind == WorkloadIdle || w.Kind == WorkloadStalled || w.Kind.perfTest()
+	})
 }
 
 // target returns the target of that name, or nil.

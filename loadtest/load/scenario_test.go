@@ -77,6 +77,23 @@ phases:
 		`s.yaml:5:40: phases[0].workloads[0].topic: not allowed with kind: produce`)
 	f("requests that change", strings.Replace(ok, "produce", "requests, topic: t", 1)+"topics: [{name: t, tiered: true, records: 1}]\n",
 		`s.yaml:5:41: phases[0].workloads[0].topic: want a topic with records that is not tiered, so that responses stay the same`)
+	f("tools", `name: a
+clusters: [{kind: sim}]
+targets: [{kind: direct}]
+phases:
+  - name: p
+    workloads:
+      - {kind: producer-perf-test, clients: 2, tls: true, linger: 1ms}
+  - name: q
+    workloads: [{kind: produce, records: 5}]
+`,
+		`s.yaml:7:16: phases[0].workloads[0].kind: want a cluster of kind: real for Kafka's own tools`,
+		`s.yaml:7:45: phases[0].workloads[0].clients: want 1: the tool is one client`,
+		`s.yaml:7:53: phases[0].workloads[0].tls: want false, or only targets that are one proxy which the run starts`,
+		`s.yaml:7:67: phases[0].workloads[0].linger: not allowed with kind: producer-perf-test`,
+		`s.yaml:9:42: phases[1].workloads[0].records: not allowed with kind: produce`)
+	f("tool beside others", strings.Replace(ok, "{kind: produce}", "{kind: consumer-perf-test}, {kind: produce}", 1),
+		`s.yaml:5:24: phases[0].workloads[0].kind: want a phase without other workloads, or with one_by_one: true`)
 	f("names", `name: a
 clusters: [{name: c, kind: sim}]
 targets: [{kind: direct, cluster: d}, {kind: nginx, baseline: y}]
@@ -171,7 +188,8 @@ func TestOverrides(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	// haproxy and nginx are left out because they rewrite no addresses, and so are their bounds.
-	if len(missing) != 10 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 1 || c.Bounds[0].Against != "direct" {
+	// The four phases of Kafka's own tools need real brokers.
+	if len(missing) != 16 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 1 || c.Bounds[0].Against != "direct" {
 		t.Errorf("missing %q, bounds %+v", missing, c.Bounds)
 	}
 	if _, _, err := s.with(Options{Cluster: "nowhere"}); err == nil || err.Error() != `invalid cluster "nowhere": want "real", "sim", or addresses host:port,host:port` {
@@ -196,7 +214,7 @@ func TestOverrides(t *testing.T) {
 	f("pending-upload-storm", "scenario pending-upload-storm compares clusters older and native, which are both kafka:9092 here: "+
 		"choose targets of one of them with --target", Options{Cluster: "kafka:9092"})
 	f("pending-upload-storm", "<nil>", Options{Cluster: "kafka:9092", Targets: []string{"tiergate", "latest-tiered"}})
-	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 4 || len(s.Bounds) != 9 {
+	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 4 || len(s.Bounds) != 11 {
 		t.Errorf("the scenario itself was changed: %+v", s)
 	}
 }

@@ -174,6 +174,21 @@ func (v *validator) workloadFaults(path string, p *Phase, w *Workload) {
 		v.need(rule{path + ".topic", w.API != "fetch" || t.Records > 0 && !t.Tiered, "a topic with records that is not tiered, so that responses stay the same"})
 	}
 	v.numberFaults(path, w)
+	if w.Kind.perfTest() {
+		v.perfTestFaults(path, p, w)
+	}
+}
+
+// perfTestFaults checks a workload of Kafka's own tools.
+func (v *validator) perfTestFaults(path string, p *Phase, w *Workload) {
+	v.need(rule{path + ".kind", p.OneByOne || len(p.Workloads) == 1, "a phase without other workloads, or with one_by_one: true"})
+	v.need(rule{path + ".clients", w.Clients == 1, "1: the tool is one client"})
+	for _, name := range w.Targets {
+		if t := v.scenario.target(name); t != nil {
+			terminates := t.relays() || t.Kind == TargetTiergate && t.Instances == 0
+			v.need(rule{path + ".tls", !w.TLS || terminates, "false, or only targets that are one proxy which the run starts"})
+		}
+	}
 }
 
 // clusterOf reports a workload that its cluster cannot serve.
@@ -189,6 +204,8 @@ func (c *Cluster) refuses(w WorkloadKind) (want string) {
 	switch {
 	case w == WorkloadTiering && c.Kind == ClusterSim:
 		return "another kind for a simulated cluster, whose topics cannot be altered"
+	case w.perfTest() && c.Kind != ClusterReal:
+		return "a cluster of kind: real for Kafka's own tools"
 	case w.ofFrames() != (c.Kind == ClusterFrames):
 		return "frames, frames-idle or frames-stalled with a cluster of kind: frames, and only there"
 	}

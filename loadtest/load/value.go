@@ -155,7 +155,15 @@ const (
 	WorkloadFrames         WorkloadKind = "frames"
 	WorkloadIdle           WorkloadKind = "frames-idle"
 	WorkloadStalled        WorkloadKind = "frames-stalled"
+
+	WorkloadProducerPerfTest WorkloadKind = "producer-perf-test"
+	WorkloadConsumerPerfTest WorkloadKind = "consumer-perf-test"
 )
+
+// perfTest reports whether the workload is one of Kafka's own tools, which come with a real cluster.
+func (k WorkloadKind) perfTest() bool {
+	return k == WorkloadProducerPerfTest || k == WorkloadConsumerPerfTest
+}
 
 // ofFrames reports whether the workload needs a cluster of kind frames.
 func (k WorkloadKind) ofFrames() bool {

@@ -104,9 +104,13 @@ func (w *watch) begin() {
 }
 
 // profile records a CPU profile of tiergate, of at most half a minute, that ends before the turn does.
+// The end of given work is not known, so that profile may be longer than the turn.
 func (w *watch) profile(ctx context.Context) {
 	u := w.turnOf
 	seconds := min(30, max(1, int(time.Duration(u.phase.Duration).Seconds())-1))
+	if u.phase.givenWork() {
+		ctx, seconds = u.Now, min(seconds, 6)
+	}
 	page, err := gate.Get(ctx, fmt.Sprintf("%s/debug/pprof/profile?seconds=%d", strings.TrimSuffix(u.target.metrics, "/metrics"), seconds))
 	if err == nil {
 		name := fmt.Sprintf("%s-%d.pprof", u.phase.Name, u.round)
@@ -210,7 +214,8 @@ func (w *watch) finish() {
 	for _, m := range w.meters {
 		m.finish(w.end)
 	}
-	if len(w.process) == 0 || w.end.Sub(w.start).Seconds() > float64(len(w.process))+0.1 {
+	// All of given work counts, so all of its CPU time must.
+	if len(w.process) == 0 || w.turnOf.phase.givenWork() || w.end.Sub(w.start).Seconds() > float64(len(w.process))+0.1 {
 		w.sample()
 	}
 }

@@ -73,11 +73,24 @@ phases:
     workloads:
       - {name: produce-beside, kind: produce, clients: 4, partitions: 12, rate: 2000}
       - {name: connections, kind: connections, clients: 16, rate: 50}
+  # Kafka's own tools with their defaults: batches of 16 KiB. The duration is the most that one may take.
+  - name: java
+    one_by_one: true
+    targets: [haproxy, tiergate]
+    rounds: 8
+    duration: 1m
+    workloads:
+      - {name: java-produce, kind: producer-perf-test, records: 400000, record_size: 1000, partitions: 6}
+      - {name: java-consume, kind: consumer-perf-test, records: 1500000, record_size: 1000, partitions: 6}
+      - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 200000, record_size: 1000, partitions: 6}
+      - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 600000, record_size: 1000, partitions: 6}
 
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
-  - {text: 'CPU per GB', target: tiergate, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.3}
+  - {text: 'CPU per GB', target: tiergate, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1}
   - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.1}
+  - {text: 'CPU per GB', target: tiergate, workloads: [java-produce, java-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 0.9}
+  - {text: 'CPU per GB', target: tiergate, workloads: [java-tls-produce, java-tls-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 0.7}
   - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1}
   - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
   - {text: added p50 at half of the maximum (us), target: tiergate, workload: produce-half, figure: p50, by: difference, against: direct, at_most: 100}
