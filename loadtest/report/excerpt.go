@@ -5,6 +5,7 @@ package report
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -21,7 +22,7 @@ func Excerpt(r *Run) string {
 	d := r.document()
 	d.Headline = []string{r.extent() + ".", r.Environment.words() + "."}
 	d.Result.Reasons = r.reasonsBesideBounds()
-	d.Sections = []section{r.boundsSection()}
+	d.Sections = []section{r.boundsIn(r.shortRows())}
 	if ratios := r.ratioSections(); len(ratios) <= mostRatioTables {
 		d.Sections = append(d.Sections, ratios...)
 	}
@@ -33,6 +34,57 @@ func Excerpt(r *Run) string {
 		d.Sections = append(d.Sections, section{Title: "Verification", Text: verified})
 	}
 	return d.markdown()
+}
+
+// shortRows returns the bounds in rows. The workloads in which a scenario's bound is held share one.
+func (r *Run) shortRows() [][]Checked {
+	var rows [][]Checked
+	for _, b := range r.Bounds {
+		c := r.Check(b)
+		i := slices.IndexFunc(rows, func(row []Checked) bool {
+			return c.Verdict == Held && row[0].Verdict == Held && reflect.DeepEqual(c.general(), row[0].general())
+		})
+		if i < 0 {
+			rows = append(rows, []Checked{c})
+		} else {
+			rows[i] = append(rows[i], c)
+		}
+	}
+	return rows
+}
+
+// general returns the bound without what differs between its workloads.
+func (b Bound) general() Bound {
+	b.Text, b.Workload = strings.TrimSuffix(b.Text, ", "+b.Workload), ""
+	if b.BestOf != nil {
+		b.Against = ""
+	}
+	return b
+}
+
+// mostNames is how many workloads a row names. More are counted.
+const mostNames = 3
+
+// joined returns the text of a bound that is held in several workloads, and the range of their
+// medians and of their intervals.
+func joined(all []Checked) (text, measured string) {
+	var names []string
+	var values, ends []float64
+	for _, c := range all {
+		names, values = append(names, c.Workload), append(values, c.Value)
+		if c.Interval != nil {
+			ends = append(ends, c.Interval.Low, c.Interval.High)
+		}
+	}
+	if len(names) > mostNames {
+		names = []string{fmt.Sprintf("%d workloads", len(names))}
+	}
+	show := all[0].show
+	measured = show(slices.Min(values)) + " to " + show(slices.Max(values))
+	if len(ends) > 0 {
+		measured += " [" + span(slices.Min(ends), slices.Max(ends), show) + "]"
+	}
+	return all[0].general().Text + ", " + strings.Join(names, ", "), measured
 }
 
 // reasonsBesideBounds returns the reasons of the result that the table of bounds does not show.

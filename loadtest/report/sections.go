@@ -406,25 +406,47 @@ func (r *Run) toBest(target, _, workload string, f Figure) Spread {
 
 // boundsSection has a row for each bound.
 func (r *Run) boundsSection() section {
+	var rows [][]Checked
+	for _, b := range r.Bounds {
+		rows = append(rows, []Checked{r.Check(b)})
+	}
+	return r.boundsIn(rows)
+}
+
+// boundsIn is the section of bounds. The bounds of a row have the same limits and the same verdict.
+func (r *Run) boundsIn(rows [][]Checked) section {
 	s := section{Title: "Bounds"}
 	t := Table{Head: []string{"bound", "measured", "limit", "verdict"}}
 	against := slices.ContainsFunc(r.Bounds, func(b Bound) bool { return b.BestOf != nil })
 	if against {
 		t.Head = append(t.Head, "against")
 	}
-	for _, b := range r.Bounds {
-		c := r.Check(b)
-		row := []string{b.Text, Spread{Median: c.Value, Interval: c.Interval}.estimate(c.show), b.wanted(), c.words()}
+	for _, all := range rows {
+		c := all[0]
+		row := []string{c.Text, Spread{Median: c.Value, Interval: c.Interval}.estimate(c.show), c.wanted(), c.words()}
+		if len(all) > 1 {
+			row[0], row[1] = joined(all)
+		}
 		if against {
-			row = append(row, cmp.Or(c.Against, none))
+			row = append(row, opponents(all))
 		}
 		t.Rows = append(t.Rows, row)
-		if b.paired() {
+		if c.paired() {
 			s.Text = "A comparison is held or missed if its whole 95 % confidence interval [in brackets] is; an interval needs six rounds. The result of the run goes by the medians."
 		}
 	}
 	s.Tables = []Table{t}
 	return s
+}
+
+// opponents names the targets that bounds compare with.
+func opponents(all []Checked) string {
+	var names []string
+	for _, c := range all {
+		names = append(names, cmp.Or(c.Against, none))
+	}
+	slices.Sort(names)
+	return strings.Join(slices.Compact(names), ", ")
 }
 
 // words is the verdict, and what the result of the run makes of one that is open.
