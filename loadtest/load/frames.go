@@ -22,7 +22,7 @@ import (
 // framesJob exchanges prepared frames with the server of a cluster of kind frames. The workload
 // is one of three:
 //
-//   - frames: as many exchanges as possible.
+//   - frames: as many exchanges as possible, or at a rate.
 //   - frames-idle: connections that do one exchange each, and then nothing.
 //   - frames-stalled: clients request a frame in the warm-up, and read it in the measured time.
 //
@@ -65,6 +65,9 @@ func (w *Workload) framesText() string {
 	if w.Kind == WorkloadStalled {
 		return text + ", one on each, which is read after the warm-up and compared byte for byte"
 	}
+	if w.Rate > 0 {
+		return text + fmt.Sprintf(", %.0f requests/s in all, at most %d in flight on each", w.Rate, w.Requests)
+	}
 	return text + fmt.Sprintf(", %d in flight on each", w.Requests)
 }
 
@@ -76,7 +79,7 @@ func (j *framesJob) prepare(ctx context.Context) (err error) {
 	j.got = j.measure("", j.spec.framesText(), operation, "", closedLoop)
 	j.gauge = j.got.meter.gauge()
 	load := raw.Load{
-		Exchange: j.spec.exchange(), Pipeline: j.spec.Requests, Compare: j.spec.Kind == WorkloadStalled,
+		Exchange: j.spec.exchange(), Pipeline: j.spec.Requests, Rate: j.spec.Rate, Compare: j.spec.Kind == WorkloadStalled,
 		Arrived: func(at time.Time, bytes int) { j.gauge.add(at, 0, bytes) },
 		Done:    func(_, at time.Time, bytes int) { j.gauge.add(at, 1, bytes) },
 	}
@@ -174,6 +177,7 @@ func (j *framesJob) figures(w *watch, r *report.Round) map[report.Figure]float64
 	f[report.FigureRSS] = float64(last.RSS)
 	if j.spec.Kind == WorkloadIdle {
 		f[report.FigureRSSAtRest] = float64(first.RSS)
+		f[report.FigureRSSAnonAtRest] = float64(first.RSSAnon)
 		f[report.FigureRSSConnection] = float64(last.RSS-first.RSS) / float64(j.spec.Clients)
 	}
 	if j.spec.Kind == WorkloadStalled {

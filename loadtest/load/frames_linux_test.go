@@ -31,6 +31,7 @@ phases:
     workloads:
       - {name: bulk, kind: frames, frame: 100KiB, requests_in_flight: 2}
       - {name: metadata, kind: frames, api: metadata, clients: 3, requests_in_flight: 4}
+      - {name: paced, kind: frames, frame: 200, clients: 3, rate: 1000, targets: [copy]}
   - name: tls
     targets: [tiergate, copy]
     duration: 300ms
@@ -63,7 +64,7 @@ bounds:
 		"bulk":     {report.FigureThroughput, report.FigureP50, report.FigureCPUOfAll, report.FigurePeakRSS, report.FigureEvents},
 		"metadata": {report.FigureRate, report.FigureP99, report.FigureRSS, report.FigureEvents},
 		"tls":      {report.FigureThroughput, report.FigureP50},
-		"idle":     {report.FigureRSSAtRest, report.FigureRSSConnection},
+		"idle":     {report.FigureRSSAtRest, report.FigureRSSAnonAtRest, report.FigureRSSConnection},
 		"stalled":  {report.FigureThroughput, report.FigureRSSStalled},
 	} {
 		for _, f := range figures {
@@ -71,6 +72,9 @@ bounds:
 				t.Errorf("%s of %s: %+v, want a value above 0", f, workload, v)
 			}
 		}
+	}
+	if own, all := gate.Spread("idle", report.FigureRSSAnonAtRest), gate.Spread("idle", report.FigureRSSAtRest); own.Median >= all.Median {
+		t.Errorf("own memory at rest %v, want less than all resident memory, %v", own.Median, all.Median)
 	}
 	// 3 clients read 5 MiB each, but for the head of 8 bytes.
 	if got, want := gate.Workload("stalled").Rounds[0].Bytes(), int64(3*(5<<20-8)); got != want {

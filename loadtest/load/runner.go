@@ -273,7 +273,7 @@ func (r *runner) phase(ctx context.Context, p *Phase) error {
 				return ctx.Err()
 			}
 			t := targets[(i+round)%len(targets)]
-			if failed[t] {
+			if failed[t] || round >= p.Rounds && t.launch == nil && t.metrics == "" { // there is nothing to count
 				continue
 			}
 			if err := r.turn(ctx, p, t, round+1); err != nil {
@@ -375,7 +375,7 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 		}
 	}
 	counts := func(into *loopCounts) (err error) {
-		if u.counting && t.metrics != "" {
+		if round == p.Rounds+1 && t.metrics != "" { // only once: waiting for the loops' counts takes seconds
 			*into, err = t.loopCounts(u.Now)
 		}
 		return err

@@ -97,8 +97,8 @@ type Phase struct {
 	// Targets of the phase; empty: all.
 	Targets []string `yaml:"targets"`
 	Rounds  int      `yaml:"rounds" min:"1" default:"1"`
-	// Counting is how many rounds more count system calls and events. Nothing else is taken from
-	// them, because counting slows a target down.
+	// Counting is how many rounds more count system calls, and the first of them events. Nothing else
+	// is taken from them, because counting slows a target down.
 	Counting  int        `yaml:"counting" min:"0"`
 	WarmUp    Duration   `yaml:"warm_up"`
 	Duration  Duration   `yaml:"duration" default:"10s"`
@@ -140,8 +140,8 @@ type Workload struct {
 
 	// Rate is of all clients together, per second: records, connections or requests. 0: a
 	// closed loop, as many as possible.
-	Rate   float64 `yaml:"rate" min:"0" for:"producing connections admin"`
-	RateOf *RateOf `yaml:"rate_of" for:"producing connections admin"`
+	Rate   float64 `yaml:"rate" min:"0" for:"producing connections admin frames"`
+	RateOf *RateOf `yaml:"rate_of" for:"producing connections admin frames"`
 
 	Consumers int `yaml:"consumers" min:"1" default:"1" for:"produce-consume group-churn"`
 	// ConsumeRate bounds the records per second of each consumer; 0: no bound.

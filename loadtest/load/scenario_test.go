@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"tiergate/internal/strictyaml"
 	"tiergate/loadtest/fault"
+	"tiergate/loadtest/report"
 )
 
 func TestFaultsOfScenarios(t *testing.T) {
@@ -92,6 +94,8 @@ phases:
 		`s.yaml:7:53: phases[0].workloads[0].tls: want false, or only targets that are one proxy which the run starts`,
 		`s.yaml:7:67: phases[0].workloads[0].linger: not allowed with kind: producer-perf-test`,
 		`s.yaml:9:42: phases[1].workloads[0].records: not allowed with kind: produce`)
+	f("rate with TLS", strings.Replace(ok, "produce", "frames, tls: true, rate: 5", 1)+"clusters: [{kind: frames}]\n",
+		`s.yaml:5:37: phases[0].workloads[0].tls: want false, or a workload without a rate`)
 	f("tool beside others", strings.Replace(ok, "{kind: produce}", "{kind: consumer-perf-test}, {kind: produce}", 1),
 		`s.yaml:5:24: phases[0].workloads[0].kind: want a phase without other workloads, or with one_by_one: true`)
 	f("names", `name: a
@@ -160,6 +164,28 @@ func TestBuiltinScenarios(t *testing.T) {
 	quick := list[len(list)-1]
 	if total, err := time.ParseDuration(quick.Time()); err != nil || total > 25*time.Second {
 		t.Errorf("quick takes %s", quick.Time())
+	}
+}
+
+// A ratio of fewer than six rounds has no interval, and so no verdict.
+func TestRoundsOfComparisons(t *testing.T) {
+	for _, name := range []string{"bench", "maximum-and-half"} {
+		s, err := Open(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range s.bounds() {
+			p := find(s.Phases, func(p *Phase) bool {
+				return slices.ContainsFunc(p.Workloads, func(w Workload) bool { return w.Name == b.Workload })
+			})
+			rounds := p.Rounds
+			if b.Figure == report.FigureCalls || b.Figure == report.FigureWaits {
+				rounds = p.Counting
+			}
+			if b.By != report.ByValue && rounds < 6 {
+				t.Errorf("%s, bound %q: %d rounds, want at least 6", name, b.Text, rounds)
+			}
+		}
 	}
 }
 

@@ -358,6 +358,9 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 		version = strings.TrimSpace(string(out))
 	}
 	t.text = fmt.Sprintf("%s, %s addresses", version, map[Mode]string{ModeRewrite: "rewrites", ModeDirect: "does not rewrite"}[t.spec.Mode])
+	if t.spec.Threads > 0 {
+		t.text += fmt.Sprintf(", GOMAXPROCS=%d", t.spec.Threads)
+	}
 	if t.spec.Instances == 0 {
 		return t.openSingle(ctx, o, upstream)
 	}

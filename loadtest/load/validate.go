@@ -242,6 +242,7 @@ func (v *validator) numberFaults(path string, w *Workload) {
 	v.need(rule{path + ".abort_share", w.AbortShare >= 0 && w.AbortShare < 1, "from 0 to below 1"})
 	v.need(rule{path + ".abort_share", w.AbortShare == 0 || w.Transaction > 0, "0, or a workload with transaction"})
 	v.need(rule{path + ".transaction", w.Transaction == 0 || w.Acks == AcksAll && w.Idempotent, "0, or acks: all and idempotent: true"})
+	v.need(rule{path + ".tls", !w.TLS || w.Rate == 0 && w.RateOf == nil, "false, or a workload without a rate"})
 	if w.RateOf == nil {
 		return
 	}

@@ -65,6 +65,7 @@ func (w *watch) used() used {
 		if one, err := machine.Of(pid); err == nil {
 			u.CPU += one.CPU
 			u.RSS += one.RSS
+			u.RSSAnon += one.RSSAnon
 			u.Peak += one.Peak
 		}
 	}

@@ -23,6 +23,8 @@ type Usage struct {
 	// Resident memory in bytes, now, and at most since they were started or since ResetPeak.
 	// Pages that processes share count for each of them.
 	RSS, Peak int64
+	// RSSAnon is the part of RSS that is not pages of files, such as the program's.
+	RSSAnon int64
 }
 
 // Environment describes this machine; what is unknown stays empty.

@@ -48,6 +48,7 @@ func (u *Usage) add(pid int) error {
 	cpu, err := cpuOf(pid)
 	u.CPU += cpu
 	u.RSS += int64(status.VmRSS)
+	u.RSSAnon += int64(status.RssAnon)
 	u.Peak += int64(status.VmHWM)
 	return err
 }

@@ -46,7 +46,7 @@ func TestBusy(t *testing.T) {
 // Memory is in bytes. That of a process that has ended is unknown, not 0.
 func TestMemory(t *testing.T) {
 	var u Usage
-	if err := u.add(os.Getpid()); err != nil || u.RSS < 1<<20 || u.Peak < 1<<20 || memory() < u.Peak {
+	if err := u.add(os.Getpid()); err != nil || u.RSS < 1<<20 || u.RSSAnon < 64<<10 || u.RSSAnon >= u.RSS || u.Peak < 1<<20 || memory() < u.Peak {
 		t.Errorf("%+v of %d bytes, %v", u, memory(), err)
 	}
 	zombie := exec.Command("true")

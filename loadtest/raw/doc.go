@@ -35,6 +35,9 @@ type Load struct {
 	Exchange
 	// Pipeline is how many requests of a connection are in flight.
 	Pipeline int
+	// Rate is how many requests all connections together send in a second, up to a million and only
+	// without TLS; 0: as many as possible.
+	Rate float64
 	// Compare compares every byte of the responses.
 	Compare bool
 	// TLS is the clients' configuration; nil: plain TCP.

@@ -23,6 +23,7 @@ type Generator struct {
 	format *format
 	conns  map[int32]*clientConn
 	secure *secureConns // with TLS
+	ticker *ticker      // with a rate, from the first connections on
 	start  []byte       // of every request
 	// missing is how many requests have no response yet.
 	missing atomic.Int64
@@ -61,6 +62,9 @@ func (g *Generator) Close() {
 		_ = unix.Close(c.fd)
 	}
 	g.conns = nil
+	if g.ticker != nil {
+		_ = unix.Close(g.ticker.fd)
+	}
 	_ = unix.Close(g.format.poll.fd)
 }
 
@@ -68,7 +72,7 @@ func (g *Generator) Close() {
 func (g *Generator) Missing() int64 { return g.missing.Load() }
 
 // Connect opens n connections that send quota requests each, or with 0 as many as they can, and
-// sends the first ones. With TLS there is no quota.
+// sends the first ones. With TLS or a rate there is no quota.
 func (g *Generator) Connect(ctx context.Context, address string, n int, quota int64) error {
 	if quota == 0 {
 		quota = 1 << 40
@@ -76,6 +80,9 @@ func (g *Generator) Connect(ctx context.Context, address string, n int, quota in
 	g.missing.Add(int64(n) * quota)
 	if g.secure != nil {
 		return g.secure.connect(ctx, g, address, n)
+	}
+	if g.Rate > 0 {
+		quota = 0 // the ticker raises it
 	}
 	for range n {
 		fd, err := dial(address)
@@ -88,7 +95,23 @@ func (g *Generator) Connect(ctx context.Context, address string, n int, quota in
 		if err = c.flush(); err != nil {
 			return fmt.Errorf("send: %w", err)
 		}
+		if g.Rate > 0 {
+			if err = g.pace(c); err != nil {
+				return err
+			}
+		}
 	}
+	return nil
+}
+
+// pace gives a connection its share of the rate.
+func (g *Generator) pace(c *clientConn) (err error) {
+	if g.ticker == nil {
+		if g.ticker, err = newTicker(g.format.poll, g.Rate); err != nil {
+			return err
+		}
+	}
+	g.ticker.conns = append(g.ticker.conns, c)
 	return nil
 }
 
@@ -115,12 +138,23 @@ func (g *Generator) Run(ctx context.Context) error {
 		}
 		now := time.Now()
 		for _, e := range events {
-			c := g.conns[e.Fd]
-			c.now = now
-			if err = c.event(e.Events); err != nil {
-				return fmt.Errorf("after %d responses on this connection: %w", c.received, err)
+			if err = g.event(e, now); err != nil {
+				return err
 			}
 		}
+	}
+	return nil
+}
+
+// event serves a connection or the ticker.
+func (g *Generator) event(e unix.EpollEvent, now time.Time) error {
+	c := g.conns[e.Fd]
+	if c == nil {
+		return g.ticker.tick(now)
+	}
+	c.now = now
+	if err := c.event(e.Events); err != nil {
+		return fmt.Errorf("after %d responses on this connection: %w", c.received, err)
 	}
 	return nil
 }

@@ -120,6 +120,37 @@ func TestExchanges(t *testing.T) {
 	}
 }
 
+// With a rate, connections take turns, no request is sent before it is due, and none is beyond the pipeline.
+func TestRate(t *testing.T) {
+	for _, rate := range []float64{1000, 1e9} {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		responses := 0
+		g, err := New(Load{Exchange: NewExchange(codec.KeyFetch, 200), Pipeline: 2, Rate: rate, Arrived: func(time.Time, int) {}, Done: func(_, _ time.Time, _ int) {
+			if responses++; responses == 30 {
+				cancel()
+			}
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(g.Close)
+		began := time.Now()
+		if err = g.Connect(ctx, startBroker(t).address, 3, 0); err == nil {
+			err = g.Run(ctx)
+		}
+		if err != nil || responses < 30 {
+			t.Fatalf("rate %v: %d responses, %v", rate, responses, err)
+		}
+		share := int64(time.Since(began).Seconds()*rate)/3 + 1
+		for _, c := range g.conns {
+			if due := int64(c.sent) + c.quota; c.sent == 0 || due > share || c.sent-c.received > 2 {
+				t.Errorf("rate %v: %d due, %d sent, %d received; want 1 to %d due, and at most 2 in flight", rate, due, c.sent, c.received, share)
+			}
+		}
+	}
+}
+
 // The frames of an API are what they seem, also as the generator and the server send them.
 func TestFixedFrames(t *testing.T) {
 	for _, key := range []int16{codec.KeyListOffsets, codec.KeyMetadata} {

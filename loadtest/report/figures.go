@@ -44,6 +44,7 @@ func shapes() []shape {
 		{FigureCPUOfAll, "CPU per GB of target, clients and server", "of all three", "s", 1, ofUse},
 		{FigureCPUPerMillion, "CPU per million operations", "CPU s per million %s", "s", 1, ofUse},
 		{FigureRSSAtRest, "memory at rest", "at rest MiB", "MiB", 1 << 20, ofUse},
+		{FigureRSSAnonAtRest, "own memory at rest (RssAnon)", "of it own MiB", "MiB", 1 << 20, ofUse},
 		{FigureRSSConnection, "memory per connection", "KiB per connection", "KiB", 1 << 10, ofUse},
 		{FigureRSSStalled, "memory while clients do not read", "stalled MiB", "MiB", 1 << 20, ofUse},
 		{FigureRSS, "memory at the end", "RSS MiB", "MiB", 1 << 20, ofUse},

@@ -281,6 +281,7 @@ const (
 	FigureCPUOfAll      Figure = "cpu_of_all_per_gb"  // CPU seconds of target, clients and server per 10^9 bytes
 	FigureRSS           Figure = "rss"                // bytes at the end
 	FigureRSSAtRest     Figure = "rss_at_rest"        // bytes before the first connection
+	FigureRSSAnonAtRest Figure = "rss_anon_at_rest"   // of these, the process's own (RssAnon)
 	FigureRSSConnection Figure = "rss_per_connection" // bytes, without those at rest
 	FigureRSSStalled    Figure = "rss_stalled"        // most bytes while clients do not read
 

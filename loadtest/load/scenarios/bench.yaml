@@ -10,6 +10,8 @@ clusters:
 targets:
   - {name: direct, kind: direct}
   - {name: tiergate, kind: tiergate, baseline: direct}
+  # As on a node with 64 cores and no CPU limit.
+  - {name: tiergate-64, kind: tiergate, threads: 64, baseline: tiergate}
   - {name: haproxy, kind: haproxy, baseline: direct}
   - {name: nginx, kind: nginx, baseline: direct}
   - {name: io.Copy, kind: copy, baseline: direct}
@@ -18,10 +20,11 @@ phases:
   # Up to 4 KiB a frame, operations count: requests per second, latency, and CPU per request. Above
   # that, bytes do: throughput and CPU per GB. A frame of 66,048 bytes is one batch of 64 KiB.
   # Rounds are many and short, because the speed of a shared machine changes within seconds.
-  - name: plain
+  - name: bulk
     one_by_one: true
-    rounds: 11
-    counting: 1
+    targets: [direct, tiergate, haproxy, nginx, io.Copy]
+    rounds: 9
+    counting: 6 # bounds compare these counts, and an interval needs six rounds
     warm_up: 150ms
     duration: 400ms
     workloads:
@@ -32,15 +35,32 @@ phases:
       - {name: down-64MiB-4, kind: frames, frame: 64MiB, clients: 4, requests_in_flight: 2}
       - {name: down-64KiB-16, kind: frames, frame: 66048, clients: 16, requests_in_flight: 8}
       - {name: up-64KiB-16, kind: frames, api: produce, frame: 66048, clients: 16, requests_in_flight: 8}
+  - name: small
+    one_by_one: true
+    targets: [direct, tiergate, haproxy, nginx, io.Copy]
+    rounds: 9
+    counting: 1
+    warm_up: 150ms
+    duration: 400ms
+    workloads:
       - {name: ping-64x1, kind: frames, frame: 200, clients: 64, requests_in_flight: 1}
       - {name: ping-64x8, kind: frames, frame: 200, clients: 64, requests_in_flight: 8}
       - {name: ping-1000x1, kind: frames, frame: 200, clients: 1000, requests_in_flight: 1}
       - {name: ping-1000x8, kind: frames, frame: 200, clients: 1000, requests_in_flight: 8}
       - {name: list-offsets-64x8, kind: frames, api: list-offsets, clients: 64, requests_in_flight: 8}
       - {name: metadata-64x8, kind: frames, api: metadata, clients: 64, requests_in_flight: 8}
+  - name: loops
+    one_by_one: true
+    targets: [tiergate, tiergate-64]
+    rounds: 11
+    warm_up: 250ms
+    duration: 750ms
+    workloads:
+      - {name: loops-full, kind: frames, frame: 200, clients: 64, requests_in_flight: 1}
+      - {name: loops-5000, kind: frames, frame: 200, clients: 64, requests_in_flight: 1, rate: 5000}
   - name: tls
     one_by_one: true
-    targets: [tiergate, haproxy, nginx, io.Copy]
+    targets: [tiergate, haproxy, io.Copy]
     rounds: 11
     warm_up: 150ms
     duration: 400ms
@@ -60,6 +80,7 @@ phases:
       - {name: idle-9000, kind: frames-idle, frame: 200, clients: 9000, targets: [tiergate, haproxy, nginx]}
   - name: stalled
     one_by_one: true
+    targets: [direct, tiergate, haproxy, nginx, io.Copy]
     warm_up: 5s
     duration: 5m
     workloads:
@@ -69,7 +90,9 @@ bounds:
   - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.95,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.1,
-     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
+     workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4]}
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1,
+     workloads: [down-64KiB-16, up-64KiB-16]}
   - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1,
      workloads: [down-64KiB-16, up-64KiB-16]}
   - {text: 'epoll waits per GB', target: tiergate, figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2,
@@ -84,11 +107,13 @@ bounds:
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
   - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1,
      workloads: [list-offsets-64x8, metadata-64x8]}
+  - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.1,
+     workloads: [loops-full, loops-5000]}
   - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.15,
      workloads: [tls-down-1MiB-16, tls-up-1MiB-16]}
   - {text: 'memory per idle connection', target: tiergate, figure: rss_per_connection, by: value, at_most: 8192,
      workloads: [idle-1000, idle-9000]}
-  - {text: 'memory at rest, without connections', target: tiergate, figure: rss_at_rest, by: value, at_most: 20971520,
+  - {text: 'own memory at rest (RssAnon)', target: tiergate, figure: rss_anon_at_rest, by: value, at_most: 8388608,
      workloads: [idle-1000, idle-9000]}
   - {text: 'memory while readers stall', target: tiergate, figure: peak_rss, by: value, at_most: 100663296,
      workloads: [stalled-200x50MiB]}

@@ -24,13 +24,15 @@ targets:
 
 phases:
   - name: maximum-produce
+    targets: [direct, haproxy, tiergate]
     rounds: 15
-    counting: 1
+    counting: 6 # a bound compares these counts, and an interval needs six rounds
     warm_up: 1s
     duration: 2s
     workloads:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
   - name: maximum-consume
+    targets: [direct, haproxy, tiergate]
     rounds: 15
     warm_up: 500ms
     duration: 2s
@@ -39,7 +41,7 @@ phases:
   # HAProxy splices here too, which does not suit small requests: their bounds compare with nginx.
   - name: requests
     one_by_one: true
-    rounds: 31
+    rounds: 17
     warm_up: 250ms
     duration: 500ms
     workloads:
@@ -47,7 +49,8 @@ phases:
       - {name: list-offsets, kind: requests, api: list-offsets, topic: prepared, clients: 16}
       - {name: metadata, kind: requests, api: metadata, topic: prepared, clients: 16}
   - name: half
-    rounds: 5
+    targets: [direct, haproxy, tiergate]
+    rounds: 6
     warm_up: 2s
     duration: 8s
     workloads:
@@ -60,14 +63,16 @@ phases:
         configs: {segment.bytes: "268435456"}
         rate_of: {workload: produce, target: direct, share: 0.5}
   - name: light
-    rounds: 5
+    targets: [direct, haproxy, tiergate]
+    rounds: 6
     warm_up: 1s
     duration: 4s
     workloads:
       - {name: produce-light, kind: produce, clients: 2, partitions: 12, rate: 2000}
   # New connections while every event loop has traffic.
   - name: connecting
-    rounds: 5
+    targets: [direct, haproxy, tiergate]
+    rounds: 6
     warm_up: 500ms
     duration: 2s
     workloads:
