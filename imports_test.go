@@ -45,7 +45,7 @@ const (
 )
 
 // rules returns one row for each folder. The row with the longest matching folder counts. Default
-// answer to a dependency is no: a new one is argued for in ARCHITECTURE.md.
+// answer to a dependency is no: a new one is argued for in docs/dependencies.md.
 func rules() []rule {
 	return []rule{
 		{folder: "codec", others: []string{franz + "kmsg"}, core: true},

@@ -58,6 +58,12 @@ func (c *Cluster) settled(topic string) (status codec.RemoteStorage, ok bool) {
 
 // CachedRemoteStorage returns the status of a topic's remote storage if it was looked up
 // within StatusTTL. It never blocks: loops call it.
+//
+// Only its age keeps a status fresh. There are two alternatives: to drop entries when CreateTopics,
+// DeleteTopics or a config change passes, or to use the topic id of Metadata responses as the key.
+// Both miss what another tiergate, a direct client or a controller does, and both buffer frames that
+// are streamed. Clients can send such requests without the right to change anything, so drops would
+// need a minimum interval; a status that never lives longer than that interval needs no drops.
 func (c *Cluster) CachedRemoteStorage(topic string) codec.RemoteStorage {
 	if status, ok := c.settled(topic); ok {
 		return status

@@ -434,9 +434,10 @@ retries if it is configured to, for example with "retries" of kafka-python 2.
 
 `
 
-// text is Markdown: the table, and the errors in it.
+// text is Markdown: the table, the clients that need no row because they saw no error, and the errors.
 func (r *faultResults) text() string {
 	var seen footnotes
+	var undisturbed []string
 	var b strings.Builder
 	columns := append([]string{"client", "release"}, faults()...)
 	b.WriteString(row(columns) + "|" + strings.Repeat("---|", len(columns)) + "\n")
@@ -455,7 +456,18 @@ func (r *faultResults) text() string {
 			}
 			columns = append(columns, through)
 		}
-		b.WriteString(row(columns))
+		if slices.ContainsFunc(columns[2:], func(cell string) bool { return cell != "none" }) {
+			b.WriteString(row(columns))
+		} else {
+			undisturbed = append(undisturbed, c.Name+" "+c.Version)
+		}
+	}
+	if len(undisturbed) > 0 {
+		var lines []string
+		for names := range slices.Chunk(undisturbed, 4) {
+			lines = append(lines, strings.Join(names, ", "))
+		}
+		b.WriteString("\nWithout any error: " + strings.Join(lines, ",\n") + ".\n")
 	}
 	if len(seen) > 0 {
 		b.WriteString("\nErrors that reach the application:\n\n")
@@ -480,15 +492,18 @@ func (f *footnotes) numbers(lines []string) string {
 
 func TestFaultText(t *testing.T) {
 	one, two := clients.Client{Name: "one", Version: "1.0"}, clients.Client{Name: "two", Version: "2.0"}
-	r := faultResults{clients: []clients.Client{one, two}, rows: map[string]map[string]disturbance{"one 1.0": {
+	three := clients.Client{Name: "three", Version: "3.0"}
+	r := faultResults{clients: []clients.Client{one, two, three}, rows: map[string]map[string]disturbance{"one 1.0": {
 		leadersMove:      {},
 		brokerIsKilled:   {Directly: []string{"a", "b"}, Through: []string{"b"}},
 		tiergateRestarts: {Through: []string{"b", "c"}, Different: true},
 		tiergateUpgrade:  {Through: []string{"a"}},
-	}}}
+	}, "three 3.0": {leadersMove: {}, brokerIsKilled: {}, tiergateRestarts: {}, tiergateUpgrade: {}}}}
 	want := "| client | release | leaders move | a broker is killed and starts again | tiergate restarts | `tiergate upgrade` |\n" + `|---|---|---|---|---|---|
 | one | 1.0 | none | 1 (directly 2, 1) | **differs**: 1, 3 | 2 |
 | two | 2.0 | not run | not run | not run | not run |
+
+Without any error: three 3.0.
 
 Errors that reach the application:
 

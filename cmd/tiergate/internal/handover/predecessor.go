@@ -10,6 +10,13 @@
 //
 // Both processes accept from the same queues, until the old one closes its descriptors. So no
 // connection is refused, and none is lost in a queue.
+//
+// The alternatives lose connections or need more. With SO_REUSEPORT each process has a queue of its
+// own, and the kernel resets what is left in the old one. With systemd's socket units every port is
+// configured twice. With its descriptor store clients wait until the old process has drained, and
+// both work under systemd only. cloudflare/tableflip v1.2.3 keeps a duplicate of every socket until
+// the process ends, so an address that a reload removes would still take connections. It also refuses
+// an upgrade while the previous process drains, and does not report why a new process has failed.
 package handover
 
 import (

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// sysmonSlack is how late the kernel may wake sysmon. 3 ms saved only half as much
+	// sysmonSlack is how late the kernel may wake sysmon. 3 ms saves only half as much
 	// CPU time (docs/gnet.md).
 	sysmonSlack = 8 * time.Millisecond
 	// usualSlack is the kernel's default.
