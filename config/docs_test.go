@@ -124,18 +124,22 @@ func TestSecurityPageHasEveryLimit(t *testing.T) {
 	}
 }
 
-// Complete examples on the page are valid, given the files that they name.
+// Complete examples in the pages are valid, given the files that they name.
 func TestDocumentationExamples(t *testing.T) {
-	page, err := os.ReadFile("../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"README.md", "docs/configuration.md", "docs/follower.md", "docs/monitor.md"} {
+		text, err := os.ReadFile("../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
 	dir := certificateFiles(t)
 	names := map[string]string{"ca_file": "ca.pem", "client_ca_file": "ca.pem", "cert_file": "a.pem", "key_file": "a.key", "password_file": "password"}
 	found := 0
 	for _, block := range strings.Split(string(page), "```yaml\n")[1:] {
 		text, _, _ := strings.Cut(block, "```")
-		if !strings.HasPrefix(text, "upstream:") && !strings.HasPrefix(text, "clusters:") {
+		if !strings.HasPrefix(strings.TrimSpace(text), "upstream:") && !strings.HasPrefix(text, "clusters:") {
 			continue // a part of a file
 		}
 		found++
@@ -147,8 +151,8 @@ func TestDocumentationExamples(t *testing.T) {
 			t.Errorf("%v\nin\n%s", err, text)
 		}
 	}
-	if found < 4 {
-		t.Errorf("%d complete examples, want at least 4", found)
+	if found < 5 {
+		t.Errorf("%d complete examples, want at least 5", found)
 	}
 }
 

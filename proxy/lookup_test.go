@@ -288,7 +288,7 @@ func compareLines(t *testing.T, got, want []string) {
 	}
 }
 
-// In every log state of the specification, before a broker that ends at 9 and one that
+// In every log state of tierlog.Vectors, before a broker that ends at 9 and one that
 // ends at 10, the client gets what a native broker would respond, whether it has requested
 // for the versions before or not. The lookups are -4, -2, -5, -1, in this order, with
 // correlation ids of our own and the client's client id.

@@ -9,7 +9,7 @@ import (
 	"tiergate/codec"
 )
 
-// TestVectors holds the model to what real brokers answered (the specification's table).
+// TestVectors holds the model to what real brokers answered (docs/earliest-pending-upload.md).
 func TestVectors(t *testing.T) {
 	for _, v := range Vectors() {
 		t.Run(v.Name, func(t *testing.T) {

@@ -11,7 +11,7 @@ type OffsetEpoch struct {
 	Epoch  int32
 }
 
-// Vector is one log state of the specification and what real brokers answered in it to
+// Vector is one log state of Vectors and what real brokers answered in it to
 // a consumer that reads uncommitted.
 type Vector struct {
 	Name string
@@ -25,7 +25,7 @@ type Vector struct {
 	PendingUpload OffsetEpoch
 }
 
-// Vectors returns the log states of the specification. They were observed on Kafka
+// Vectors returns the log states of docs/earliest-pending-upload.md. They were observed on Kafka
 // 3.9.1, 4.1.1 and 4.3.0.
 func Vectors() []Vector {
 	none := OffsetEpoch{-1, -1}

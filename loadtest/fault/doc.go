@@ -18,7 +18,7 @@
 //
 // # Why the relay is our own
 //
-// Shopify's toxiproxy 2.5.0 was tried as a library and rejected for these reasons:
+// Shopify's toxiproxy 2.5.0 does not work as a library here:
 //
 //   - A client that does not read (a slow consumer) blocks Toxics.AddToxicJson for ever, and
 //     by its lock every new connection: a toxic is added between two goroutines while one

@@ -22,7 +22,7 @@ type Position struct {
 	Epoch  int32
 }
 
-// String is the form of the vectors table, offset/epoch.
+// String is offset/epoch, as in docs/earliest-pending-upload.md.
 func (p Position) String() string { return fmt.Sprintf("%d/%d", p.Offset, p.Epoch) }
 
 // NoPosition is what a broker returns if there is no such offset.
@@ -196,7 +196,7 @@ func (c *Cluster) DeleteRecords(ctx context.Context, topic string, before int64)
 // Lookups are the four offsets that -6 is computed from.
 type Lookups struct{ Start, Local, Tiered, Last Position }
 
-// String names the timestamps, as the vectors table does.
+// String names the timestamps, as docs/earliest-pending-upload.md does.
 func (k Lookups) String() string {
 	return fmt.Sprintf("-2: %v, -4: %v, -5: %v, -1: %v", k.Start, k.Local, k.Tiered, k.Last)
 }

@@ -12,7 +12,7 @@ import (
 	"tiergate/internal/tierlog"
 )
 
-// TestVectors composes the response in every log state of the specification.
+// TestVectors composes the response in every log state of docs/earliest-pending-upload.md.
 func TestVectors(t *testing.T) {
 	for _, v := range tierlog.Vectors() {
 		for _, version := range []int16{9, 10} {

@@ -82,7 +82,7 @@ func (b *bench) compareLive(t *testing.T, ctx context.Context, logs []logstates.
 	}
 }
 
-// pendingUpload applies the rules of the -6 specification to a highest tiered offset.
+// pendingUpload applies the rules of docs/earliest-pending-upload.md to a highest tiered offset.
 func (b *bench) pendingUpload(t *testing.T, ctx context.Context, conn *kafka.Conn, l logstates.StateLog, tier int64) int64 {
 	t.Helper()
 	at := map[int64]int64{}

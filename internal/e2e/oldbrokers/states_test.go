@@ -16,8 +16,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// TestTieredOffsetsBesideTheLeader goes through the states of a log's life: those of the
-// vectors table with several epochs, restarts, kill -9, copies that fail, remote
+// TestTieredOffsetsBesideTheLeader goes through the states of a log's life: those of
+// docs/earliest-pending-upload.md with several epochs, restarts, kill -9, copies that fail, remote
 // retention, topics that are deleted and created again.
 func TestTieredOffsetsBesideTheLeader(t *testing.T) {
 	eachVersion(t, func(t *testing.T, version string) {

@@ -45,7 +45,7 @@ type moment struct{ pending, start sample }
 // through tiergate, and compare: what tiergate answers must be what the node itself
 // answered between the start of the request and its end. A broker of 4.3 says so natively;
 // for an older one the four lookups and the epochs are requested directly, and composed
-// as the rules of the -6 specification have it, by code that shares nothing with tiergate's.
+// by the rules of docs/earliest-pending-upload.md, with code that shares nothing with tiergate's.
 type askers struct {
 	*whole
 	topic      string

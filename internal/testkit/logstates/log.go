@@ -2,8 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package logstates brings partitions of real brokers into known states, and reads what the
-// brokers have of them: on their disks and, for Kafka 3.6 to 3.8, in memory. The rows of the
-// vectors table in the -6 specification are among the states.
+// brokers have of them: on their disks and, for Kafka 3.6 to 3.8, in memory. The log states of
+// docs/earliest-pending-upload.md are among them.
 package logstates
 
 import (

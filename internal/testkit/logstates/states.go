@@ -167,7 +167,7 @@ func rolledByTime() map[string]string {
 	return tiered(map[string]string{"segment.ms": strconv.FormatInt(rollAfter.Milliseconds(), 10)})
 }
 
-// All returns the states of the vectors table, in its order, and some more: several
+// All returns the log states of docs/earliest-pending-upload.md, in its order, and some more: several
 // epochs within what is pending, open transactions, deletions where nothing is uploaded.
 func All() []State {
 	return append(vectorStates(), moreStates()...)
