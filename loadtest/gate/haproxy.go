@@ -19,6 +19,8 @@ func (r Relay) haproxy() (*exec.Cmd, error) {
 	splice, bufsize, bind := "", 16<<10, ""
 	switch {
 	case r.Work.Small:
+	case r.Work.Buffered:
+		bufsize = 256 << 10
 	case r.Work.Certificate != "":
 		bufsize = 64 << 10
 	default:

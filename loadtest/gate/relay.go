@@ -45,6 +45,8 @@ type Relay struct {
 type Work struct {
 	// Small: frames of up to a few KiB.
 	Small bool
+	// Buffered: frames that cost HAProxy least if it copies them through large buffers.
+	Buffered bool
 	// Certificate is a file with certificate and key, if clients use TLS.
 	Certificate string
 }

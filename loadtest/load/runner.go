@@ -402,6 +402,8 @@ func (u *turn) setTarget(ctx context.Context) error {
 	for _, w := range u.phase.workloadsOn(t.spec.Name) {
 		fresh = fresh || w.Kind == WorkloadIdle || w.Kind == WorkloadStalled
 		work.Small = work.Small && !w.bulk()
+		// With splice, HAProxy halves the throughput of Java's producer and saves no CPU time.
+		work.Buffered = w.Kind == WorkloadProducerPerfTest || w.Kind.perfTest() && w.TLS
 		if w.TLS {
 			work.Certificate = u.certificate
 		}

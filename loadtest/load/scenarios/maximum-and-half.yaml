@@ -79,13 +79,14 @@ phases:
       - {name: produce-beside, kind: produce, clients: 4, partitions: 12, rate: 2000}
       - {name: connections, kind: connections, clients: 16, rate: 50}
   # Kafka's own tools with their defaults: batches of 16 KiB. The duration is the most that one may take.
+  # HAProxy splices for java-consume. For the others it has buffers of 256 KiB, which cost it less.
   - name: java
     one_by_one: true
     targets: [haproxy, tiergate]
     rounds: 8
     duration: 1m
     workloads:
-      - {name: java-produce, kind: producer-perf-test, records: 400000, record_size: 1000, partitions: 6}
+      - {name: java-produce, kind: producer-perf-test, records: 350000, record_size: 1000, partitions: 6}
       - {name: java-consume, kind: consumer-perf-test, records: 1500000, record_size: 1000, partitions: 6}
       - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 200000, record_size: 1000, partitions: 6}
       - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 600000, record_size: 1000, partitions: 6}
