@@ -61,7 +61,7 @@ phases:
   - name: tls
     one_by_one: true
     targets: [tiergate, haproxy, io.Copy]
-    rounds: 11
+    rounds: 9
     warm_up: 150ms
     duration: 400ms
     workloads:

@@ -33,7 +33,7 @@ phases:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
   - name: maximum-consume
     targets: [direct, haproxy, tiergate]
-    rounds: 15
+    rounds: 11
     warm_up: 500ms
     duration: 2s
     workloads:
