@@ -93,7 +93,7 @@ func TestFaultsOfAScenarioAreAllPrinted(t *testing.T) {
 	}
 	code, _, errs := command(t, "run", file)
 	want := file + `:3:20: phases[0].durtion: unknown key: did you mean "duration"?` + "\n" +
-		file + `:3:52: phases[0].workloads[0].kind: unknown value "prod": want one of produce, consume, produce-consume, catch-up, group-churn, connections, admin, requests, pending-upload, tiering-changes, frames, frames-idle, frames-stalled` + "\n" +
+		file + `:3:52: phases[0].workloads[0].kind: unknown value "prod": want one of produce, consume, produce-consume, catch-up, group-churn, connections, admin, requests, pending-upload, tiering-changes, frames, frames-idle, frames-stalled, producer-perf-test, consumer-perf-test` + "\n" +
 		"tiergate-loadtest: 2 faults in " + file + "\n"
 	if code != program.ExitFault || errs != want {
 		t.Errorf("exit code %d\ngot  %s\nwant %s", code, errs, want)
