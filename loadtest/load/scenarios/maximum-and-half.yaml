@@ -86,10 +86,10 @@ phases:
     rounds: 8
     duration: 1m
     workloads:
-      - {name: java-produce, kind: producer-perf-test, records: 350000, record_size: 1000, partitions: 6}
-      - {name: java-consume, kind: consumer-perf-test, records: 1500000, record_size: 1000, partitions: 6}
-      - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 200000, record_size: 1000, partitions: 6}
-      - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 600000, record_size: 1000, partitions: 6}
+      - {name: java-produce, kind: producer-perf-test, records: 300000, record_size: 1000, partitions: 6}
+      - {name: java-consume, kind: consumer-perf-test, records: 1200000, record_size: 1000, partitions: 6}
+      - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 160000, record_size: 1000, partitions: 6}
+      - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 500000, record_size: 1000, partitions: 6}
 
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 1}
