@@ -36,20 +36,22 @@ targets:
 
 phases:
   - name: storm
-    rounds: 3
-    warm_up: 3s
-    duration: 10s
+    rounds: 6
+    warm_up: 2s
+    duration: 4s
     workloads:
       - {name: lookups, kind: pending-upload, topic: storm, clients: 64, targets: [tiergate, native]}
       - {name: lookups, kind: pending-upload, topic: storm, clients: 64, timestamp: -5, targets: [latest-tiered]}
   # The same clients with pauses: latency without queueing at a busy broker.
+  # The clients start within 6 s, so a fifth of the measured requests are the first of a connection.
   - name: paced
-    rounds: 3
-    warm_up: 3s
-    duration: 15s
+    rounds: 6
+    warm_up: 4s
+    duration: 10s
     workloads:
       - {name: lookups-paced, kind: pending-upload, topic: storm, clients: 64, every: 6s, targets: [tiergate, native]}
       - {name: lookups-paced, kind: pending-upload, topic: storm, clients: 64, every: 6s, timestamp: -5, targets: [latest-tiered]}
 
 bounds:
   - {text: p50 of -6 through tiergate beside the plain -5, target: tiergate, workload: lookups, figure: p50, by: ratio, against: latest-tiered, at_most: 2.5}
+  - {text: p50 of -6 through tiergate beside the plain -5 with pauses, target: tiergate, workload: lookups-paced, figure: p50, by: ratio, against: latest-tiered, at_most: 1.5}
