@@ -78,6 +78,10 @@
 // looked how far remote storage goes (TierStateMachine.buildRemoteLogAuxState). Nor does a
 // follower, which responds to the debugging replica id -2: that has all four sent.
 //
+// One lookup is never enough. -5 is the same whether or not a readable record follows it, and a
+// request may name a partition only once. An end from an earlier request may be that of a topic
+// which was created again, and OffsetForLeaderEpoch returns the log end, not what may be read.
+//
 // # The rules
 //
 //  1. An error code in any lookup is the result. A partition that is missing from an
