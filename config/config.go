@@ -212,9 +212,9 @@ func (a *Admin) Password() (string, error) { return readSecret(a.PasswordFile) }
 
 // Runtime is how tiergate uses Go's runtime.
 type Runtime struct {
-	// EventLoops is the number of event loops, and of Go's processors; 0: GOMAXPROCS.
+	// EventLoops bounds the event loops, and Go's processors; 0: GOMAXPROCS.
 	EventLoops int `yaml:"event_loops"`
-	// SchedulerTuning allows the two measures on Go's scheduler of docs/gnet.md.
+	// SchedulerTuning allows the measures on Go's scheduler of docs/gnet.md.
 	SchedulerTuning bool `yaml:"scheduler_tuning"`
 }
 

@@ -203,7 +203,7 @@ admin:
   # control: false
 
 runtime:
-  # The number of event loops, and of cores in use. 0: one for each processor (GOMAXPROCS).
+  # The most event loops, and so the most cores in use. 0: one for each processor (GOMAXPROCS).
   # event_loops: 0
-  # false switches off the two measures on Go's scheduler (gnet.md).
+  # false switches off the three measures on Go's scheduler (gnet.md).
   # scheduler_tuning: true

@@ -155,6 +155,13 @@ func (a *admission) heaviest(peer net.Addr) (share netip.Addr, n int) {
 	return share, 0
 }
 
+// sessions is how many there are, also those that are on their way to a loop.
+func (a *admission) sessions() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.open
+}
+
 // limit is how many sessions there can be; 0: any number.
 func (a *admission) limit() int {
 	a.mu.Lock()

@@ -8,7 +8,8 @@
 // A session is one client connection and one broker connection on one event loop. Package
 // reactor has the loops and the connections. A loop is one goroutine; it owns all state of its
 // sessions, so a session has no lock. Other goroutines (accept, dial, remote storage lookups, the
-// ticker) reach a session only by posting a function to its loop.
+// ticker) reach a session only by posting a function to its loop. Sessions move between loops
+// (balance.go), so a posted function first asks whether the loop still has the session.
 //
 // Each session has two flows, requests (client to broker) and responses (broker to
 // client). A flow is pumped: it reads a piece into the loop's one buffer, finds the frames
@@ -38,5 +39,5 @@
 //
 // Everything exported is safe for concurrent use unless its comment says otherwise.
 // Unexported methods of loop, session and flow are for the loop's goroutine only, except
-// loop.post and loop.stop.
+// loop.post, loop.await and loop.stop.
 package proxy

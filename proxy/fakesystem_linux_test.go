@@ -68,7 +68,9 @@ type fakeSocket struct {
 	// full: a write has taken less than it was given. woken: the poller has an event.
 	full, woken bool
 	watched     bool
-	interest    reactor.Interest
+	// corked: the last bytes were sent with MSG_MORE.
+	corked   bool
+	interest reactor.Interest
 	// lowWater is how many bytes make it readable for the poller.
 	lowWater int
 }
@@ -96,7 +98,7 @@ func (f *fakeSystem) system() system {
 		spawn:      func(_ *sync.WaitGroup, job func()) { f.jobs = append(f.jobs, job) },
 		now:        func() time.Time { return f.now },
 		System: reactor.System{
-			Receive: f.receive, Peek: f.peek, Send: f.send, SendMore: f.send,
+			Receive: f.receive, Peek: f.peek, Send: f.send, SendMore: f.sendMore,
 			Linger: func(fd int, l *unix.Linger) error {
 				f.adopt(fd)
 				f.socket(fd).lingers = l.Onoff != 0
@@ -277,8 +279,14 @@ func (f *fakeSystem) send(fd int, p []byte) (int, error) {
 		s.woken = true // the room comes a moment later
 	}
 	s.full = s.full || n < len(p)
-	s.out = append(s.out, p[:n]...)
+	s.out, s.corked = append(s.out, p[:n]...), false
 	return n, nil
+}
+
+func (f *fakeSystem) sendMore(fd int, p []byte) (int, error) {
+	n, err := f.send(fd, p)
+	f.socket(fd).corked = f.socket(fd).corked || n > 0
+	return n, err
 }
 
 // unacknowledged is that of a peer that acknowledges what it reads, and never a FIN.
@@ -350,6 +358,14 @@ func (f *fakeSystem) Add(fd int) error {
 	}
 	s := f.socket(fd)
 	s.watched, s.woken, s.interest = true, true, reactor.InterestRead
+	return nil
+}
+
+func (f *fakeSystem) Remove(fd int) error {
+	if f.once(200) {
+		return unix.ENOMEM
+	}
+	f.socket(fd).watched = false
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -277,10 +276,4 @@ func BenchmarkNewConnection(b *testing.B) {
 	for _, c := range cases[1:] {
 		b.ReportMetric(float64(c.took)/float64(cases[0].took), c.name+"/plain")
 	}
-}
-
-func cpuTime() time.Duration {
-	var usage syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails for invalid arguments only
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

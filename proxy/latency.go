@@ -59,7 +59,7 @@ func (h *byAPI) of(i interval, place int) *histogram {
 // stopwatch measures frames on one loop. It reads the clock twice for each piece of work that
 // moves frames, however many: when the first bytes are read, and at the end.
 type stopwatch struct {
-	// clock returns the time since the loop was made.
+	// clock returns the time since the server was made: sessions take their times to other loops.
 	clock func() time.Duration
 	// now is the clock at the beginning of this piece of work; 0 if it was not read yet.
 	now time.Duration
@@ -85,8 +85,7 @@ type passage struct {
 	of    interval
 }
 
-func newStopwatch() stopwatch {
-	start := time.Now()
+func newStopwatch(start time.Time) stopwatch {
 	return stopwatch{clock: func() time.Duration { return time.Since(start) + 1 }}
 }
 

@@ -37,7 +37,7 @@ func TestLatencies(t *testing.T) {
 // On a busy loop one piece of work stands for eight, and frames that waited are all measured.
 func TestStopwatchOfABusyLoop(t *testing.T) {
 	const frames = 10_000
-	w := newStopwatch()
+	w := newStopwatch(time.Now())
 	w.clock = func() time.Duration { return time.Second }
 	for range frames {
 		w.passes(requestAdded, 3, w.time())
@@ -54,7 +54,7 @@ func TestStopwatchOfABusyLoop(t *testing.T) {
 // The stopwatch must cost next to nothing beside the system calls for a frame: one frame in
 // each piece of work is the worst case.
 func BenchmarkStopwatch(b *testing.B) {
-	w := newStopwatch()
+	w := newStopwatch(time.Now())
 	b.ReportAllocs()
 	for b.Loop() {
 		w.passes(requestAdded, 3, w.time())

@@ -47,6 +47,9 @@ type loop struct {
 	budget, stride int
 	// events counts the events of sockets.
 	events uint64
+	// pieces counts the calls of guard; workTime is an estimate of their nanoseconds, for balance.
+	pieces   uint64
+	workTime atomic.Int64
 	// now is the time of the last tick: coarse, and free to read.
 	now      time.Time
 	draining bool
@@ -58,9 +61,11 @@ type loop struct {
 	// none is lost if it fails. mu guards them.
 	mu     sync.Mutex
 	posted []func()
-	// failed is set from the poller's failure until the loop's stop. Meanwhile wake announces a task,
-	// and stopped the stop.
-	failed        atomic.Bool
+	// failed is set from the poller's failure until the loop's stop.
+	failed atomic.Bool
+	// parked is set while the loop does not use its poller. Meanwhile wake announces a task, and stopped
+	// the stop.
+	parked        atomic.Bool
 	wake, stopped chan struct{}
 }
 
@@ -74,10 +79,13 @@ func newLoop(s *Server) (*loop, error) {
 		s.yields.Store(true)
 	}
 	l := &loop{
-		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().pipesOfLoop()),
+		server: s, reactor: reactor.NewLoop(poller, &s.sys.System, s.opts.Load().MaxPipes),
 		sessions: map[*session]struct{}{}, buf: make([]byte, bufferSize),
-		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(),
+		budget: pumpBudget, stride: pumpStride, now: s.sys.now(), watch: newStopwatch(s.made),
 		wake: make(chan struct{}, 1), stopped: make(chan struct{}, 1),
+	}
+	if len(s.loops) > 0 {
+		l.reactor.SharePipes(s.loops[0].reactor)
 	}
 	l.reactor.OnRefusal(s.warnRefused)
 	return l, nil
@@ -85,6 +93,9 @@ func newLoop(s *Server) (*loop, error) {
 
 // run serves events until a posted stop.
 func (l *loop) run() {
+	if l.parked.Load() {
+		l.park()
+	}
 	if err := l.reactor.Run(); err != nil {
 		l.server.log.Error("an event loop failed: its clients are disconnected, and new ones may get no response: restart tiergate, and please report it", "error", err)
 		l.runWithoutPoller()
@@ -102,14 +113,36 @@ func (l *loop) runWithoutPoller() {
 	l.failed.Store(true)
 	defer l.failed.Store(false)
 	l.endSessions()
+	l.park()
+}
+
+// park runs posted tasks without the poller, until the loop has a session or is stopped. A parked loop
+// has no thread, processor, pipe or tick. In the poller it would keep a processor after each task, which
+// another loop may need.
+func (l *loop) park() {
+	l.parked.Store(true)
+	defer l.runAllPosted() // what was posted for a parked loop is not announced to the poller
+	defer l.parked.Store(false)
 	for {
-		l.runAllPosted()
+		l.now = l.server.sys.now()
+		if l.runAllPosted(); len(l.sessions) > 0 {
+			return
+		}
+		l.reactor.ClosePipes()
+		l.report()
 		select {
 		case <-l.wake:
 		case <-l.stopped:
+			notify(l.stopped) // it may park again before the poller sees the stop
 			return
 		}
 	}
+}
+
+// has reports whether a session is open and on this loop. Nothing of any other may be touched.
+func (l *loop) has(s *session) bool {
+	_, ok := l.sessions[s]
+	return ok
 }
 
 func (l *loop) runAllPosted() {
@@ -161,13 +194,23 @@ func (l *loop) post(f func()) {
 	l.mu.Lock()
 	l.posted = append(l.posted, f)
 	l.mu.Unlock()
-	if l.failed.Load() {
+	if l.parked.Load() {
 		notify(l.wake)
 		return
 	}
 	if err := l.reactor.Post(func() { l.runPosted() }); err != nil {
 		l.server.log.Error("an event loop cannot be woken: restart tiergate, and please report it", "error", err)
 	}
+}
+
+// await is post that returns when f has run. It must come before the loop's stop.
+func (l *loop) await(f func()) {
+	ran := make(chan struct{})
+	l.post(func() {
+		defer close(ran)
+		f()
+	})
+	<-ran
 }
 
 // stop ends run after the tasks posted before it.
@@ -178,6 +221,9 @@ func (l *loop) stop() {
 
 // guard runs f, which works for s: a panic costs that session and no other.
 func (l *loop) guard(s *session, f func()) {
+	if l.pieces++; l.pieces%timedWork == 0 {
+		defer l.timeWork(time.Now())
+	}
 	defer func() {
 		if p := recover(); p != nil {
 			l.server.log.Error("panic in a session, which is closed: a defect of tiergate, please report it", "panic", p, "stack", string(debug.Stack()))
@@ -210,7 +256,7 @@ type ticks struct {
 func (t *ticks) Run() {
 	n := min(sessionsAtOnce, len(t.left))
 	for _, s := range t.left[:n] {
-		if s.state != stateEnded {
+		if t.loop.has(s) {
 			t.loop.guard(s, s.tick)
 		}
 	}

@@ -149,7 +149,7 @@ func (s *Server) closeSessions(eligible func(*session) bool, pick func([]candida
 	picked := pick(slices.Concat(byLoop...))
 	_ = s.onLoops(s.ctx, func(l *loop) { // an error: the server is closing all of them
 		for _, c := range picked {
-			if c.session.loop == l {
+			if l.has(c.session) {
 				l.guard(c.session, func() { c.session.end(why, explain(c.session)) })
 			}
 		}

@@ -137,7 +137,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		return track(m, prometheus.NewCounterVec(prometheus.CounterOpts(gauge(name, help)), labels))
 	}
 	m.lag = track(m, prometheus.NewHistogram(latencyOpts("loop_lag_seconds",
-		"Time that an event loop takes to begin something new, measured once a second for each loop. It grows when the CPU time is not enough.")))
+		"Time that an event loop takes to begin something new, measured once a second for each loop in use. It grows when the CPU time is not enough.")))
 	m.sessions = gauges("sessions", "Sessions that are open now: a client connection and its broker connection.", "listener")
 	m.opened = counters("sessions_opened_total", "Client connections that were accepted.", "listener")
 	m.ended = counters("sessions_ended_total", "Sessions that ended, by reason.", "reason")
@@ -166,6 +166,8 @@ func newMetrics(s *Server) (*metrics, error) {
 		func() float64 { return float64(s.unbound.Load()) }))
 	m.limit = track(m, prometheus.NewGaugeFunc(gauge("sessions_limit", "The maximum number of sessions: limits.max_sessions or what ulimit -n allows, whichever is less; 0: no limit."),
 		func() float64 { return float64(s.admission.limit()) }))
+	track(m, prometheus.NewGaugeFunc(gauge("active_loops", "Event loops that get sessions now. Their number follows the CPU time, up to runtime.event_loops."),
+		func() float64 { return float64(s.active.Load()) }))
 	m.unspliced = counters("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left.").WithLabelValues()
 	m.events = counters("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done.", "outcome")
 	m.calls = counters("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted.", "call")

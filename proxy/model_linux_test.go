@@ -828,7 +828,7 @@ func (w *world) reclaim() bool {
 
 // step does one thing.
 func (w *world) step() {
-	switch n := w.number(20, "step"); n {
+	switch n := w.number(21, "step"); n {
 	case 0, 1, 2, 3:
 		w.request(w.pair())
 	case 4, 5:
@@ -852,11 +852,28 @@ func (w *world) step() {
 	case 16:
 		w.round()
 		w.round()
+	case 17:
+		w.move(w.pair())
 	default:
 		w.rare(w.number(16, "rare"))
 	}
 	w.round()
 	w.check()
+}
+
+// move takes a session off the loop and puts it back, as on another loop. Its peers go on in between.
+func (w *world) move(p *pair) {
+	for s := range w.loop.sessions {
+		if s.peer.String() == p.name && s.leaveLoop() {
+			w.note("%s moves", p.name)
+			w.clientSends(p, w.size("client sends"))
+			w.brokerSends(p, w.size("broker sends"))
+			w.clientReads(p, w.size("client reads"))
+			w.round()
+			s.joinLoop(w.loop)
+			return
+		}
+	}
 }
 
 // rare does one thing that would end too many sessions if it came often.
@@ -930,6 +947,8 @@ func (w *world) check() {
 		}
 		w.checkMark(&s.requests)
 		w.checkMark(&s.responses)
+		w.checkCork(&s.requests)
+		w.checkCork(&s.responses)
 		if s.memory.buffered < kept {
 			w.fail("%s keeps %d bytes and accounts for %d", s.peer, kept, s.memory.buffered)
 		}
@@ -964,6 +983,13 @@ func (w *world) checkMark(f *flow) {
 		if left := max(0, f.frame.left-int64(len(f.carry))); int64(socket.lowWater) > left {
 			w.fail("%s waits for %d bytes, its frame has %d more", f.session.peer, socket.lowWater, left)
 		}
+	}
+}
+
+// checkCork checks that no socket keeps the end of a complete frame back.
+func (w *world) checkCork(f *flow) {
+	if socket := w.os.socks[f.to.State().Descriptor]; socket != nil && socket.corked && f.frame.left == 0 && !f.to.HasUnsent() && !f.to.Shut() {
+		w.fail("%s: a complete frame from the %s is corked", f.session.peer, f.sender)
 	}
 }
 

@@ -99,6 +99,10 @@ type Options struct {
 	Inherited []net.Listener
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
+	// SetProcessors, unless nil, has the loops follow the need: sessions are kept on as few as the CPU time of
+	// the process requires, on Linux. It is told how many processors Go needs for that, and must set
+	// GOMAXPROCS. With nil, new sessions go to all loops in turn. Only Start reads it.
+	SetProcessors func(n int)
 	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
 	NoYield bool
 	// MaxRequestBytes bounds the size field of a request.
@@ -127,7 +131,7 @@ type Options struct {
 	// MaxInflight is the number of exchanges of one session at which its client is not read.
 	MaxInflight int
 	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over all loops
-	// (Linux only). Without a pipe, bytes are copied. Each loop has one at least. Negative means none.
+	// (Linux only). Without a pipe, bytes are copied. Negative means none.
 	MaxPipes int
 	// DialTimeout bounds opening the broker side, all addresses together.
 	DialTimeout time.Duration
@@ -205,12 +209,4 @@ func (o *Options) complete() (sessions int, err error) {
 		}
 	}
 	return sessions, nil
-}
-
-// pipesOfLoop returns how many pipes each loop may have.
-func (o *Options) pipesOfLoop() int {
-	if o.MaxPipes <= 0 {
-		return 0
-	}
-	return max(1, o.MaxPipes/o.Loops)
 }

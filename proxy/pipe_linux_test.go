@@ -48,12 +48,3 @@ func TestPipesAreCounted(t *testing.T) {
 	awaitOnLoop(t, s, "the pipe is idle", func(l *loop) bool { open := l.reactor.State(); return open.Pipes == open.IdlePipes })
 	counted(0)
 }
-
-// With more CPUs than pipes, each loop has one all the same.
-func TestPipesOfLoop(t *testing.T) {
-	for _, c := range []struct{ pipes, loops, want int }{{128, 2, 64}, {128, 192, 1}, {-1, 1, 0}, {-1, 4, 0}} {
-		if got := (&Options{MaxPipes: c.pipes, Loops: c.loops}).pipesOfLoop(); got != c.want {
-			t.Errorf("%d pipes, %d loops: %d for each, want %d", c.pipes, c.loops, got, c.want)
-		}
-	}
-}

@@ -147,6 +147,7 @@ func (f *flow) noteEnd() {
 // tick runs about once a second.
 func (s *session) tick() {
 	s.requests.frame.slow, s.responses.frame.slow = true, true // until their next frames begin
+	s.forgetCost()
 	s.linger()
 	s.requests.noteStall()
 	s.responses.noteStall()

@@ -29,6 +29,7 @@ type Server struct {
 	opts    atomic.Pointer[Options]
 	log     *slog.Logger
 	metrics *metrics
+	made    time.Time
 	// changing guards endpoints and unbinding.
 	changing sync.Mutex
 	// endpoints are in the order of Options.Endpoints. Each has a socket of its own.
@@ -39,8 +40,10 @@ type Server struct {
 	// that were accepted and have no session yet.
 	arriving atomic.Int64
 	// unbound is how many sockets do not listen yet: see lateListener.
-	unbound   atomic.Int32
-	loops     []*loop
+	unbound atomic.Int32
+	loops   []*loop
+	// active is how many of the first loops get sessions, and next counts those.
+	active    atomic.Int32
 	next      atomic.Uint32
 	admission admission
 	// displacing is locked while sessions are ended for others.
@@ -59,8 +62,8 @@ type Server struct {
 	running sync.WaitGroup
 	// sys is kernel, but in tests that have calls fail.
 	sys system
-	// yields: a loop watches the runtime's poller.
-	yields atomic.Bool
+	// yields: a loop watches the runtime's poller. follows: the loops follow the need.
+	yields, follows atomic.Bool
 	// refusedCalls has the names of the system calls that warnRefused has logged.
 	refusedCalls sync.Map
 	// tickEvery is defaultTickEvery, but for tests that move the clock themselves.
@@ -84,7 +87,7 @@ func New(opts Options) (*Server, error) {
 	}
 	s := &Server{
 		account: account{wake: make(chan struct{}, 1)}, log: opts.Logger, tickEvery: defaultTickEvery, pace: rate.NewLimiter(rate.Inf, 1),
-		sys: kernel(), admission: newAdmission(), pending: newPending(), heavy: make(chan struct{}, opts.Loops),
+		made: time.Now(), sys: kernel(), admission: newAdmission(), pending: newPending(), heavy: make(chan struct{}, opts.Loops),
 	}
 	s.limit(&opts, sessions)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -134,9 +137,11 @@ func (s *Server) Start() error {
 			s.running.Wait()
 			return err
 		}
+		l.parked.Store(len(s.loops) > 0)
 		s.loops = append(s.loops, l)
 		s.running.Go(l.run)
 	}
+	s.startBalance()
 	s.use(next)
 	if n := s.admission.limit(); n > 0 {
 		s.log.Info("the number of sessions is limited", "sessions", n, "descriptors", s.opts.Load().MaxDescriptors)
@@ -146,8 +151,25 @@ func (s *Server) Start() error {
 	return nil
 }
 
-// Loops returns the number of event loops.
+// startBalance has the loops follow the need, where that is wanted and possible.
+func (s *Server) startBalance() {
+	setProcessors := s.opts.Load().SetProcessors
+	if setProcessors == nil || !s.loops[0].reactor.CanMove() || s.sys.cpuTime() < 0 {
+		s.active.Store(int32(len(s.loops)))
+		return
+	}
+	s.follows.Store(true)
+	s.active.Store(1)
+	if len(s.loops) > 1 {
+		s.background(func() { s.balance(setProcessors) })
+	}
+}
+
+// Loops returns the number of event loops, active or not.
 func (s *Server) Loops() int { return s.opts.Load().Loops }
+
+// FollowsNeed reports whether Options.SetProcessors is in effect.
+func (s *Server) FollowsNeed() bool { return s.follows.Load() }
 
 // Yields reports whether the loops yield to goroutines whose sockets are ready (docs/gnet.md).
 func (s *Server) Yields() bool { return s.yields.Load() }
@@ -159,10 +181,14 @@ var errLoopFailed = errors.New("an event loop has failed")
 // loop does not before it ends, or says that a loop has failed. It may be called by any goroutine
 // after Start.
 func (s *Server) Alive(ctx context.Context) error {
-	if slices.ContainsFunc(s.loops, func(l *loop) bool { return l.failed.Load() }) {
+	if s.loopFailed() {
 		return errLoopFailed
 	}
 	return s.onLoops(ctx, func(*loop) {})
+}
+
+func (s *Server) loopFailed() bool {
+	return slices.ContainsFunc(s.loops, func(l *loop) bool { return l.failed.Load() })
 }
 
 // background runs f in a goroutine that Close waits for. f must end soon after s.ctx.
@@ -213,8 +239,13 @@ func (s *Server) tick() {
 		case <-s.ctx.Done():
 			return
 		case now := <-ticker.C:
-			for _, l := range s.loops {
-				l.post(func() { l.tick(now) })
+			for _, l := range awake(s.loops) {
+				l.post(func() {
+					// The first loop watches the runtime's poller.
+					if l.tick(now); l != s.loops[0] && len(l.sessions) == 0 && !l.parked.Load() {
+						l.park()
+					}
+				})
 			}
 			s.warnUnmapped(now)
 		}
@@ -273,11 +304,10 @@ func (s *Server) awaitNone(ctx context.Context, count func(context.Context) (int
 	}
 }
 
-// sessions returns how many sessions all loops have.
+// sessions returns how many sessions there are, once the loops have run what was posted.
 func (s *Server) sessions(ctx context.Context) (int, error) {
-	var total atomic.Int64
-	err := s.onLoops(ctx, func(l *loop) { total.Add(int64(len(l.sessions))) })
-	return int(total.Load()), err
+	err := s.onLoops(ctx, func(*loop) {})
+	return s.admission.sessions(), err
 }
 
 // drain begins to end the loop's sessions.
@@ -315,10 +345,10 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// pick returns the loop for the next session, in turn. It is a failed one, which resets its
+// pick returns the loop for the next session: the active ones in turn. It is a failed one, which resets its
 // clients, only if all have failed.
 func (s *Server) pick() *loop {
-	first := int(s.next.Add(1) % uint32(len(s.loops)))
+	first := int(s.next.Add(1) % uint32(max(1, s.active.Load())))
 	for i := range s.loops {
 		if l := s.loops[(first+i)%len(s.loops)]; !l.failed.Load() {
 			return l

@@ -56,6 +56,10 @@ type session struct {
 	// lookup is the -6 response that is being made, or nil.
 	lookup  *lookup
 	lookups lookupRequests
+	// offLoops is how many calls of offLoop are not done.
+	offLoops int
+	// pastCost is the part of cost that is not recent.
+	pastCost uint64
 
 	state  state
 	seen   milestones
@@ -310,9 +314,14 @@ func (s *session) offLoop(timeout time.Duration, work func(context.Context) erro
 	if timeout != 0 {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 	}
-	s.loop.server.background(func() {
+	l := s.loop
+	s.offLoops++
+	l.server.background(func() {
 		defer cancel()
-		err := s.loop.server.recovered(func() error { return work(ctx) })
-		s.loop.post(func() { s.loop.guard(s, func() { done(err) }) })
+		err := l.server.recovered(func() error { return work(ctx) })
+		l.post(func() {
+			s.offLoops--
+			l.guard(s, func() { done(err) })
+		})
 	})
 }

@@ -45,7 +45,8 @@ const sessionsAtOnce = 1000
 
 // Sessions returns the states of the first sessions by compare, at most limit of them, and how
 // many sessions there are. It takes memory for limit and some thousand states. Loops serve their
-// clients in between, so the states are not all of the same moment. The error is that of ctx, or
+// clients in between, so the states are not all of the same moment, and a session that moves to
+// another loop meanwhile may be missed or counted twice. The error is that of ctx, or
 // says that the server was closed. It may be called by any goroutine after Start.
 func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b SessionState) int) (first []SessionState, total int, err error) {
 	for _, l := range s.loops {
@@ -55,7 +56,7 @@ func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b Sess
 		}
 		for some := range slices.Chunk(all, sessionsAtOnce) {
 			var states []SessionState
-			if err := s.on(ctx, func(*loop) { states = statesOf(some) }, l); err != nil {
+			if err := s.on(ctx, func(*loop) { states = l.statesOf(some) }, l); err != nil {
 				return nil, 0, err
 			}
 			total += len(states)
@@ -67,11 +68,11 @@ func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b Sess
 	return first, total, nil
 }
 
-// statesOf describes the sessions that have not ended.
-func statesOf(sessions []*session) []SessionState {
+// statesOf describes the sessions that the loop still has.
+func (l *loop) statesOf(sessions []*session) []SessionState {
 	states := make([]SessionState, 0, len(sessions))
 	for _, s := range sessions {
-		if s.state != stateEnded {
+		if l.has(s) {
 			states = append(states, s.snapshot())
 		}
 	}

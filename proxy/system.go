@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"tiergate/proxy/reactor"
 )
 
@@ -20,9 +22,19 @@ type system struct {
 	spawn func(work *sync.WaitGroup, f func())
 	// now is the clock, where the time of the last tick is too coarse.
 	now func() time.Time
+	// cpuTime is what the process has used so far; negative if the system refuses to say.
+	cpuTime func() time.Duration
 }
 
 // kernel is the real system.
 func kernel() system {
-	return system{System: reactor.Kernel(), openPoller: reactor.OpenGnet, spawn: (*sync.WaitGroup).Go, now: time.Now}
+	return system{System: reactor.Kernel(), openPoller: reactor.OpenGnet, spawn: (*sync.WaitGroup).Go, now: time.Now, cpuTime: cpuTime}
+}
+
+func cpuTime() time.Duration {
+	var used unix.Rusage
+	if unix.Getrusage(unix.RUSAGE_SELF, &used) != nil {
+		return -1
+	}
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }

@@ -32,6 +32,9 @@ type Stream struct {
 	cursor codec.Cursor
 }
 
+// Use has the stream use another scratch, like Conversation.Use.
+func (s *Stream) Use(scratch *Scratch) { s.scratch = scratch }
+
 // position is where a walk is.
 type position struct {
 	at step

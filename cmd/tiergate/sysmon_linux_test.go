@@ -13,6 +13,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"tiergate/internal/testkit/fixture"
 )
 
 // hasCgo reports whether the test's binary is linked with cgo, as with the race detector.
@@ -23,16 +26,16 @@ func hasCgo() bool {
 
 // schedulerCases are processes by their GOMAXPROCS and their keys of runtime, and what is in effect in them.
 var schedulerCases = []struct {
-	processors  int
-	keys        string
-	loops       int
-	slow, yield bool
+	processors int
+	keys       string
+	loops      int
+	tuned      bool
 }{
-	{2, "", 2, true, true},
-	{2, "scheduler_tuning: false", 2, false, false},
-	{2, "event_loops: 3", 3, true, true},
-	{64, "event_loops: 2", 2, true, true},
-	{17, "", 17, false, true},
+	{2, "", 2, true},
+	{2, "scheduler_tuning: false", 2, false},
+	{2, "event_loops: 3", 3, true},
+	{64, "event_loops: 2", 2, true},
+	{64, "", 64, true},
 }
 
 func startWithRuntime(t *testing.T, processors int, keys string) *serving {
@@ -49,22 +52,28 @@ func TestSchedulerIsReported(t *testing.T) {
 	for _, c := range schedulerCases {
 		t.Run(fmt.Sprint(c.processors, " ", c.keys), func(t *testing.T) {
 			s := startWithRuntime(t, c.processors, c.keys)
-			slow := c.slow && !hasCgo()
+			slow := c.tuned && !hasCgo()
 			line := s.awaitLines(t, 1, "event loops are running")[0]
-			want := fmt.Sprintf("event_loops=%d slow_sysmon=%t yield=%t", c.loops, slow, c.yield)
+			want := fmt.Sprintf("event_loops=%d slow_sysmon=%t yield=%t follow_need=%[3]t", c.loops, slow, c.tuned)
 			if !strings.Contains(line, want) || strings.Contains(line, "reason=") == slow {
 				t.Errorf("got %q, want %q, and a reason unless sysmon is slow", line, want)
 			}
 			value := map[bool]string{false: "0", true: "1"}
 			for series, want := range map[string]string{
 				`tiergate_scheduler_tuning{measure="slow_sysmon"}`: value[slow],
-				`tiergate_scheduler_tuning{measure="yield"}`:       value[c.yield],
-				"go_sched_gomaxprocs_threads":                      strconv.Itoa(c.loops),
+				`tiergate_scheduler_tuning{measure="yield"}`:       value[c.tuned],
+				`tiergate_scheduler_tuning{measure="follow_need"}`: value[c.tuned],
 			} {
 				if got := s.metric(t, series); got != want {
 					t.Errorf("%s is %q, want %q", series, got, want)
 				}
 			}
+			idle := strconv.Itoa(map[bool]int{false: c.loops, true: 1}[c.tuned])
+			scrapes := time.Tick(200 * time.Millisecond) // without a pause they would keep a processor busy
+			fixture.Await(t, idle+" active loops and processors", func() bool {
+				<-scrapes
+				return s.metric(t, "tiergate_active_loops") == idle && s.metric(t, "go_sched_gomaxprocs_threads") == idle
+			})
 		})
 	}
 }
@@ -74,7 +83,7 @@ func TestSchedulerIsReported(t *testing.T) {
 func TestOnlySysmonIsSlow(t *testing.T) {
 	for _, c := range schedulerCases {
 		t.Run(fmt.Sprint(c.processors, " ", c.keys), func(t *testing.T) {
-			checkSlack(t, startWithRuntime(t, c.processors, c.keys), c.slow)
+			checkSlack(t, startWithRuntime(t, c.processors, c.keys), c.tuned)
 		})
 	}
 }

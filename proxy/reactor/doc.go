@@ -32,7 +32,8 @@
 //
 // Loop.Post, Loop.Stop, Handshake, Detach and Socket.Reset may be called by any goroutine,
 // everything else by the loop's only. So there are no locks. The package starts no goroutine, and
-// has no ticker: the owner calls Tick about once a second.
+// has no ticker: the owner calls Tick about once a second. A connection moves to another loop by
+// Conn.Leave on the one, and Conn.Join on the other.
 //
 // # Errors
 //

@@ -3,6 +3,11 @@
 
 package reactor
 
+import (
+	"slices"
+	"sync/atomic"
+)
+
 // ReadSize is the most that one read takes from a socket, in bytes. 64 KiB costs a bulk
 // transfer nothing against larger sizes and bounds what a stalled connection keeps.
 const ReadSize = 64 << 10
@@ -51,9 +56,12 @@ type Counts struct {
 func NewLoop(p Poller, sys *System, maxPipes int) *Loop {
 	return &Loop{
 		sys: sys, poller: p, conns: map[int]*Conn{}, cipherIn: make([]byte, ReadSize),
-		pipes: pipes{sys: sys, limit: maxPipes},
+		pipes: pipes{sys: sys, limit: maxPipes, all: new(atomic.Int64)},
 	}
 }
+
+// SharePipes has the pipes of l and other count together, against the limit of each. It comes before Run.
+func (l *Loop) SharePipes(other *Loop) { l.pipes.all = other.pipes.all }
 
 // Run serves events until a posted stop, or until the poller fails. Connections that are open
 // then stay open: their owners close them, and then the loop.
@@ -81,6 +89,11 @@ func (l *Loop) Schedule(t Task) {
 	}
 }
 
+// Unschedule undoes Schedule. It is for posted functions.
+func (l *Loop) Unschedule(t Task) {
+	l.scheduled = slices.DeleteFunc(l.scheduled, func(other Task) bool { return other == t })
+}
+
 // runScheduled runs the tasks that were scheduled until now.
 func (l *Loop) runScheduled() {
 	tasks := l.scheduled
@@ -93,6 +106,9 @@ func (l *Loop) runScheduled() {
 
 // Tick gives an unused pipe back to the system. The owner calls it about once a second.
 func (l *Loop) Tick() { l.pipes.trim() }
+
+// ClosePipes gives all unused pipes back to the system.
+func (l *Loop) ClosePipes() { l.pipes.close() }
 
 // Moved returns how many bytes have moved since the last TakeCounts: an event after which it is
 // the same was useless.

@@ -3,7 +3,11 @@
 
 package reactor
 
-import "golang.org/x/sys/unix"
+import (
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
 
 const (
 	// pipeMin is the least capacity of a pipe that is worth its use.
@@ -11,6 +15,9 @@ const (
 	// pipeSize is the capacity of a pipe. The kernel's default of 64 KiB would
 	// need eight times the system calls.
 	pipeSize = 512 << 10
+	// firstPipeSize is that of a loop's first pipe, which carries everything while no reader lags. It takes
+	// what a Fetch response has of a partition by default, and is the most that Linux allows by default.
+	firstPipeSize = 1 << 20
 )
 
 // CanSplice says whether the system can move bytes between sockets without copying them.
@@ -36,8 +43,9 @@ type pipes struct {
 	sys  *System
 	idle []*pipe
 	open int
-	// limit bounds open. An unprivileged user may have 64 MiB in pipes
-	// (/proc/sys/fs/pipe-user-pages-soft); the loops share that.
+	// all is how many are open on the loops that share limit. An unprivileged user may have 64 MiB in
+	// pipes (/proc/sys/fs/pipe-user-pages-soft).
+	all   *atomic.Int64
 	limit int
 	// counted is what open was at the last count; none is how often there was no pipe since.
 	counted  int
@@ -53,8 +61,12 @@ func (p *pipes) take() *pipe {
 		p.idle = p.idle[:n-1]
 		return taken
 	}
-	made := p.make()
+	var made *pipe
+	if p.all.Add(1) <= int64(p.limit) {
+		made = p.make()
+	}
 	if made == nil {
+		p.all.Add(-1)
 		p.none++
 	}
 	return made
@@ -62,9 +74,6 @@ func (p *pipes) take() *pipe {
 
 // make opens a pipe, or returns nil.
 func (p *pipes) make() *pipe {
-	if p.open >= p.limit {
-		return nil
-	}
 	var fds [2]int
 	if err := p.sys.Pipe(fds[:], unix.O_NONBLOCK|unix.O_CLOEXEC); err != nil {
 		if isRefusal(err) {
@@ -72,7 +81,7 @@ func (p *pipes) make() *pipe {
 		}
 		return nil
 	}
-	size, err := p.sys.Resize(fds[1], pipeSize)
+	size, err := p.resize(fds[1])
 	if err != nil || size < pipeMin {
 		// The soft limit of this user is reached: such a small pipe is worse than copying.
 		_ = p.sys.Close(fds[0])
@@ -85,6 +94,16 @@ func (p *pipes) make() *pipe {
 	}
 	p.open++
 	return &pipe{read: fds[0], write: fds[1], size: size}
+}
+
+// resize gives a new pipe its capacity, and returns that.
+func (p *pipes) resize(fd int) (int, error) {
+	if p.open == 0 {
+		if size, err := p.sys.Resize(fd, firstPipeSize); err == nil {
+			return size, nil
+		}
+	}
+	return p.sys.Resize(fd, pipeSize)
 }
 
 // disable opens no more pipes, because the system has refused a call.
@@ -119,6 +138,14 @@ func (p *pipes) drop(old *pipe) {
 	_ = p.sys.Close(old.read)
 	_ = p.sys.Close(old.write)
 	p.open--
+	p.all.Add(-1)
+}
+
+// own counts a connection's pipe, if it has one, that comes from another loop (1) or goes there (-1).
+func (p *pipes) own(moved *pipe, n int) {
+	if moved != nil {
+		p.open += n
+	}
 }
 
 // trim closes one idle pipe: a tick calls it, so that a quiet loop gives its pipes back.

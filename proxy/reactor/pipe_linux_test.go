@@ -5,6 +5,7 @@ package reactor
 
 import (
 	"os"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -30,10 +31,32 @@ func TestPipesThatCannotBeHad(t *testing.T) {
 	} {
 		sys := Kernel()
 		change(&sys)
-		p := pipes{sys: &sys, limit: 1}
+		p := pipes{sys: &sys, limit: 1, all: new(atomic.Int64)}
 		before := descriptors(t)
-		if got := p.take(); got != nil || p.none != 1 || p.open != 0 || descriptors(t) != before {
+		if got := p.take(); got != nil || p.none != 1 || p.open != 0 || p.all.Load() != 0 || descriptors(t) != before {
 			t.Errorf("%s: got %v, %d are open, %d descriptors, before %d", name, got, p.open, descriptors(t), before)
 		}
+	}
+}
+
+// Only the first pipe is large, where the system allows that. Loops that share pipes share their limit.
+func TestSizesAndLimitOfPipes(t *testing.T) {
+	for most, first := range map[int]int{firstPipeSize: firstPipeSize, pipeSize: pipeSize} {
+		sys := Kernel()
+		sys.Resize = func(_, size int) (int, error) {
+			if size > most {
+				return 0, unix.EPERM
+			}
+			return size, nil
+		}
+		one, other := NewLoop(nil, &sys, 2), NewLoop(nil, &sys, 2)
+		other.SharePipes(one)
+		a, b := one.pipes.take(), one.pipes.take()
+		if a.size != first || b.size != pipeSize || other.pipes.take() != nil {
+			t.Errorf("at most %d bytes: pipes of %d and %d, and %d on the other loop", most, a.size, b.size, other.pipes.open)
+		}
+		one.pipes.drop(a)
+		one.pipes.drop(b)
+		other.pipes.drop(other.pipes.take())
 	}
 }

@@ -5,6 +5,8 @@
 
 package reactor
 
+import "sync/atomic"
+
 // CanSplice says whether the system can move bytes between sockets without copying them.
 const CanSplice = false
 
@@ -16,17 +18,22 @@ type pipe struct{}
 type pipes struct {
 	sys      *System
 	limit    int
+	all      *atomic.Int64
 	refusals refusals
 }
 
-func (*pipes) trim()         {}
-func (*pipes) count(*Counts) {}
-func (*pipes) close()        {}
+func (*pipes) trim()          {}
+func (*pipes) count(*Counts)  {}
+func (*pipes) own(*pipe, int) {}
+func (*pipes) close()         {}
 
 func (*pipes) size() (open, idle int) { return 0, 0 }
 
 // Splice does nothing: CanSplice is false.
 func (*Conn) Splice(*Conn, int64) (n int, ok bool, err error) { return 0, false, nil }
+
+// Gather does nothing either.
+func (*Conn) Gather(*Conn, int64) (n int, ok bool, err error) { return 0, false, nil }
 
 func (*Conn) flushPipe() {}
 func (*Conn) dropPipe()  {}

@@ -16,6 +16,12 @@ func (p *gnetPoller) Add(fd int) error {
 	return p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true)
 }
 
+// Remove undoes Add. gnet has that for epoll only.
+func (p *gnetPoller) Remove(fd int) error {
+	p.controls++
+	return p.gnet.Delete(fd)
+}
+
 // Modify changes what is reported of a socket. gnet has no way to change a socket to
 // writing alone or to nothing: it is registered anew for writing then, which reports at
 // once that it has room, if it has.

@@ -83,6 +83,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	first := g.options(g.Current())
 	first.Inherited = opts.From.Listeners
 	first.Loops, first.NoYield = cfg.Runtime.EventLoops, g.scheduler.NoTuning != nil
+	first.SetProcessors = g.scheduler.SetProcessors
 	if g.server, err = proxy.New(first); err != nil {
 		g.current.Close()
 		return nil, err

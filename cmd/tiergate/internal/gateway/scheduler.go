@@ -21,6 +21,7 @@ func (g *Gateway) reportScheduler() {
 	}
 	report("slow_sysmon", g.scheduler.NoSlowSysmon == nil)
 	report("yield", g.server.Yields())
+	report("follow_need", g.server.FollowsNeed())
 	if why := g.scheduler.NoSlowSysmon; why != nil {
 		fields = append(fields, "reason", why.Error())
 	}

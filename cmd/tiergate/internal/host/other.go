@@ -13,7 +13,8 @@ import (
 // SlowSysmon does nothing: only Linux has timer slack.
 func SlowSysmon() {}
 
-func settleSysmon(int, error) error { return sysmon.off }
+func restoreSysmon(error) {}
+func prepareThreads(int)  {}
 
 // SplitStderr returns standard error: only Linux can reopen a pipe.
 func SplitStderr() io.Writer { return os.Stderr }

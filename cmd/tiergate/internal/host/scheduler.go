@@ -4,7 +4,6 @@
 package host
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"go/version"
@@ -13,7 +12,7 @@ import (
 	"strings"
 )
 
-// testedGo are the versions of Go on which the tests of both measures of docs/gnet.md ran. The measures
+// testedGo are the versions of Go on which the tests of the measures of docs/gnet.md ran. The measures
 // rely on internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of
 // proxy/reactor pass with it.
 var testedGo = []string{"go1.26"}
@@ -27,20 +26,23 @@ func checkGo(running string) error {
 	return nil
 }
 
-// sysmon is what SlowSysmon has done. Only the goroutine that starts the process writes it.
+// sysmon is what SlowSysmon has done. The goroutine that starts the process writes it, and later the one
+// that calls SetProcessors.
 var sysmon = struct {
 	// off is why sysmon is not slow, or nil.
 	off error
-	// processors is GOMAXPROCS before SlowSysmon; 0 if it has not changed that.
+	// processors is for how many there are threads with the usual slack.
 	processors int
 }{off: errors.ErrUnsupported}
 
 // Scheduler says why the measures on Go's scheduler are off.
 type Scheduler struct {
-	// NoTuning is why neither may be used, or nil.
+	// NoTuning is why none may be used, or nil.
 	NoTuning error
 	// NoSlowSysmon is why sysmon is not slow, or nil.
 	NoSlowSysmon error
+	// SetProcessors changes GOMAXPROCS while the loops run. It is nil with NoTuning.
+	SetProcessors func(n int)
 }
 
 // Runtime has the keys of config.Runtime.
@@ -56,10 +58,15 @@ func SetScheduler(keys Runtime) Scheduler {
 	if !keys.SchedulerTuning {
 		noTuning = errors.New("runtime.scheduler_tuning is false")
 	}
-	processors := cmp.Or(keys.EventLoops, sysmon.processors)
-	if sysmon.off == nil {
-		sysmon.off = settleSysmon(processors, noTuning)
+	runtime.GOMAXPROCS(keys.EventLoops) // 0 changes nothing
+	if noTuning != nil {
+		restoreSysmon(noTuning)
+		return Scheduler{NoTuning: noTuning, NoSlowSysmon: noTuning}
 	}
-	runtime.GOMAXPROCS(processors) // 0 changes nothing
-	return Scheduler{NoTuning: noTuning, NoSlowSysmon: cmp.Or(noTuning, sysmon.off)}
+	return Scheduler{NoSlowSysmon: sysmon.off, SetProcessors: setProcessors}
+}
+
+func setProcessors(n int) {
+	runtime.GOMAXPROCS(n)
+	prepareThreads(n)
 }

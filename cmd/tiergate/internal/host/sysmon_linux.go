@@ -5,7 +5,6 @@ package host
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"runtime"
 	"sync"
@@ -24,8 +23,6 @@ const (
 	// spareThreads are for signals, the runtime's poller, the log and files. Each processor gets two more:
 	// one that runs on it, and one for a loop that waits.
 	spareThreads = 8
-	// maxProcessors bounds the threads. sysmon is one thread, so with more processors it costs little.
-	maxProcessors = 16
 	// minPendingSignals is the least RLIMIT_SIGPENDING that is surely enough for one signal to each thread.
 	minPendingSignals = 256
 	// probeSignal is a real-time signal that Go ignores.
@@ -53,31 +50,25 @@ func slowSysmon() error {
 	}
 	// With one processor, no thread starts another one before it has its slack back. Setting the number
 	// also stops Go from changing it with the container's limit: each loop needs a processor.
-	sysmon.processors = runtime.GOMAXPROCS(1)
-	processors := min(sysmon.processors, maxProcessors)
-	defer runtime.GOMAXPROCS(processors)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	// Without privileges a thread can only set its own slack, and sysmon runs no goroutine. So all
 	// threads get the large one, and then all that run goroutines take the usual one.
 	if err := setAllSlack(uintptr(sysmonSlack)); err != nil {
 		return err
 	}
 	restoreSlack()
-	startThreads(processors)
+	existing, _ := runtime.ThreadCreateProfile(nil)
+	onThreads(max(existing, threadsFor(1)), restoreSlack)
+	sysmon.processors = 1
 	return nil
 }
 
-// settleSysmon keeps sysmon slow for so many processors, or undoes SlowSysmon and returns why.
-func settleSysmon(processors int, noTuning error) error {
-	off := noTuning
-	if off == nil && processors > maxProcessors {
-		off = fmt.Errorf("more than %d event loops", maxProcessors)
-	}
-	if off != nil {
+// restoreSysmon undoes SlowSysmon, if that has worked.
+func restoreSysmon(why error) {
+	if sysmon.off == nil {
 		_ = setAllSlack(uintptr(usualSlack)) // the same call has succeeded before
-	} else if processors > runtime.GOMAXPROCS(0) {
-		startThreads(processors)
+		sysmon.off = why
 	}
-	return off
 }
 
 // setAllSlack sets the timer slack of all threads.
@@ -97,12 +88,16 @@ func restoreSlack() {
 	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(usualSlack), 0)
 }
 
-// startThreads leaves enough idle threads with the usual slack for so many processors. A thread that
+// prepareThreads leaves enough idle threads with the usual slack for so many processors. A thread that
 // sysmon starts inherits its slack. It starts none while one of these is idle.
-func startThreads(processors int) {
-	existing, _ := runtime.ThreadCreateProfile(nil)
-	onThreads(max(existing, 2*processors+spareThreads), restoreSlack)
+func prepareThreads(processors int) {
+	if sysmon.off == nil && processors > sysmon.processors {
+		sysmon.processors = processors
+		onThreads(threadsFor(processors), restoreSlack)
+	}
 }
+
+func threadsFor(processors int) int { return 2*processors + spareThreads }
 
 // canSignalThreads reports whether real-time signals can be queued. AllThreadsSyscall sends one to each
 // thread, and spins forever if the kernel drops it. The limit is shared by all processes of a user, so

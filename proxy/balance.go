@@ -1,0 +1,183 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// Loops follow the need.
+//
+// A loop that finds several events at a wake-up is cheaper than several loops that find one each. And
+// while a processor of Go is idle, gnet wakes a thread before each wait (docs/gnet.md). So Go has as
+// few processors as the CPU time of the process requires, and sessions are kept on as many loops. They are
+// on fewer while the time goes to other goroutines, such as handshakes or a large scrape, which then
+// delay no loop. Kafka's connections last for days, so sessions move when the number of loops changes, or
+// when a loop has more than its share of the work.
+const (
+	// balanceEvery is how often the CPU time is looked at.
+	balanceEvery = 100 * time.Millisecond
+	// Processors and loops are added when they are busy for more than busyShare of the time, so many that
+	// they are for easyShare. Their number thus doubles while they are saturated.
+	busyShare, easyShare = 0.7, 0.5
+	// calmLooks is after how many looks those are given up that none of them needed.
+	calmLooks = 50
+	// evenLooks is after how many looks the work is evened out.
+	evenLooks = 10
+	// timedWork is of how many pieces of work a loop times one. It is odd, since requests and responses alternate.
+	timedWork = 7
+	// loopOverhead times the work for sessions is more than loops need with their waits and wake-ups.
+	loopOverhead = 2
+)
+
+// need decides how many processors, or loops, there are.
+type need struct {
+	count, most int
+	// calm is how many looks in a row needed fewer, peak the most that any of them needed.
+	calm, peak int
+}
+
+// observe takes how many cores were kept busy since the last look.
+func (n *need) observe(cores float64) {
+	want := max(1, int(math.Ceil(cores/easyShare)))
+	if want >= n.count {
+		n.calm, n.peak = 0, 0
+		if cores > busyShare*float64(n.count) {
+			n.count = min(want, 2*n.count, n.most)
+		}
+		return
+	}
+	if n.calm, n.peak = n.calm+1, max(n.peak, want); n.calm == calmLooks {
+		n.count, n.calm, n.peak = n.peak, 0, 0
+	}
+}
+
+// balance has the loops follow the need until the server closes.
+func (s *Server) balance(setProcessors func(int)) {
+	ticker := time.NewTicker(balanceEvery)
+	defer ticker.Stop()
+	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops)}
+	at, used, processors := time.Now(), s.sys.cpuTime(), 0
+	for look := 0; ; look++ {
+		// Every loop that is awake needs a processor: it keeps one while it waits for events.
+		active := loops.count
+		leaving := len(awake(s.loops[active:]))
+		if now := max(process.count, active+leaving); now != processors {
+			processors = now
+			setProcessors(now)
+		}
+		if before := s.active.Swap(int32(active)); int(before) != active || active+leaving > 1 && look%evenLooks == 0 {
+			s.rebalance(active)
+		}
+		select {
+		case <-s.ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		now, total := time.Now(), s.sys.cpuTime()
+		// The kernel's count may lag by milliseconds, and a tick may follow a late one at once.
+		period := float64(max(now.Sub(at), balanceEvery))
+		process.observe(float64(total-used) / period)
+		loops.observe(float64(min(total-used, loopOverhead*s.takeWorkTime())) / period)
+		at, used = now, total
+	}
+}
+
+// takeWorkTime returns how long all loops have worked for sessions since the last call.
+func (s *Server) takeWorkTime() (sum time.Duration) {
+	for _, l := range s.loops {
+		sum += time.Duration(l.workTime.Swap(0))
+	}
+	return sum
+}
+
+// timeWork counts a timed piece of work for the untimed ones too.
+func (l *loop) timeWork(began time.Time) { l.workTime.Add(int64(timedWork * time.Since(began))) }
+
+// awake returns the loops that are not parked.
+func awake(loops []*loop) (some []*loop) {
+	for _, l := range loops {
+		if !l.parked.Load() {
+			some = append(some, l)
+		}
+	}
+	return some
+}
+
+// rebalance spreads the sessions over the first loops.
+func (s *Server) rebalance(active int) {
+	if s.loopFailed() {
+		return
+	}
+	loads := make([][]load, len(s.loops))
+	err := s.on(s.ctx, func(l *loop) {
+		own := make([]load, 0, len(l.sessions))
+		for se := range l.sessions {
+			own = append(own, load{se, se.recentCost()})
+		}
+		loads[slices.Index(s.loops, l)] = own
+	}, awake(s.loops)...)
+	if err != nil {
+		return // the server closes
+	}
+	for from, moves := range plan(loads, active) {
+		s.moveSessions(s.loops[from], moves)
+	}
+}
+
+// load is a session with its recentCost.
+type load struct {
+	session *session
+	cost    uint64
+}
+
+// plan returns for each loop which of its sessions move. All leave a loop that is not active. One with an
+// eighth more than its share gives away sessions, the most costly first, where that clearly helps.
+func plan(loads [][]load, active int) [][]move {
+	totals, all := make([]uint64, len(loads)), uint64(0)
+	for i := range loads {
+		for _, l := range loads[i] {
+			totals[i] += l.cost
+		}
+		all += totals[i]
+	}
+	most := all / uint64(active) * 9 / 8
+	moves := make([][]move, len(loads))
+	for from := len(loads) - 1; from >= 0; from-- {
+		if from < active && totals[from] <= most {
+			continue
+		}
+		slices.SortFunc(loads[from], func(a, b load) int { return cmp.Compare(b.cost, a.cost) })
+		for _, l := range loads[from] {
+			to := slices.Index(totals, slices.Min(totals[:active]))
+			if from >= active || totals[from] > most && 4*l.cost <= 3*(totals[from]-totals[to]) {
+				moves[from] = append(moves[from], move{l.session, to})
+				totals[from] -= l.cost
+				totals[to] += l.cost
+			}
+		}
+	}
+	return moves
+}
+
+// cost estimates the CPU time of the session so far, in microseconds, by the figures of docs/scale.md.
+// Only its ratio to that of other sessions matters.
+func (s *session) cost() uint64 {
+	const perFrame = 10
+	bytesPerMicrosecond := uint64(4000)
+	if s.requests.encrypted() {
+		bytesPerMicrosecond = 1000
+	}
+	in, out := &s.requests.input, &s.responses.input
+	return perFrame*(in.frames+out.frames) + (in.bytes+out.bytes)/bytesPerMicrosecond
+}
+
+// recentCost is the cost of the last seconds. An idle session costs its tick.
+func (s *session) recentCost() uint64 { return s.cost() - s.pastCost + 1 }
+
+// forgetCost halves the recent cost. Each tick calls it.
+func (s *session) forgetCost() { s.pastCost += s.recentCost() / 2 }
