@@ -102,8 +102,8 @@ type frameState struct {
 	entered bool
 	// spliced: some of the bytes that stream now went through a pipe.
 	spliced bool
-	// slow: it was incomplete at a tick. Its rest gets no low-water mark, so that deadlines here and at
-	// the peer see the progress of a slow sender.
+	// slow: it was incomplete at a tick. Its rest gets no low-water mark and is not corked, so that
+	// deadlines here and at the peer see the progress of a slow sender.
 	slow bool
 	// stream parses it in partWalk; opaque is how many bytes pass before stream must look again.
 	stream *rewrite.Stream
@@ -167,11 +167,10 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		}
 		if f.splices() {
 			n, ok, err := f.splice()
-			if err != nil {
-				f.finish(err)
+			if moved += n; err != nil {
+				return moved, err
 			}
 			if ok {
-				moved += n
 				continue
 			}
 		}

@@ -61,15 +61,22 @@ func (f *flow) scan(window []byte) (int, error) {
 		at += n
 		run = at
 	}
-	if f.splicable(f.streams()) {
-		// Frames that are complete do not wait for the rest of this one.
-		head = max(run, head)
+	// Frames that are complete do not wait for the rest of this one. They get a write of their own only
+	// before a splice.
+	head = max(run, head)
+	if alone := run == head && len(f.session.loop.joined) == 0; alone && f.corks() || f.splicable(f.streams()) {
 		f.emit(window[run:head])
 		f.to.WriteMore(window[head:at])
 	} else {
 		f.emit(window[run:at])
 	}
 	return at, nil
+}
+
+// corks reports whether the socket may keep the last bytes of the present frame until more of it comes.
+// No peer can use half a frame, and a short segment costs both kernels nearly as much as a full one.
+func (f *flow) corks() bool {
+	return f.frame.left > 0 && (f.frame.part == partPass || f.frame.part == partWalk) && !f.frame.slow
 }
 
 // maxJoined is how many bytes are copied to be written with others: less than a system call

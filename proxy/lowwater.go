@@ -10,10 +10,10 @@ import (
 
 const (
 	// A flow's first mark is firstLowWater bytes. Later ones follow the sender's rate, between
-	// minLowWater and maxLowWater, which is what one pipe takes.
+	// minLowWater and maxLowWater, which is what a loop's first pipe takes.
 	minLowWater   = 4 << 10
 	firstLowWater = 64 << 10
-	maxLowWater   = 512 << 10
+	maxLowWater   = 1 << 20
 	// maxLowWaterWait is how long the bytes of one mark should take to arrive. A frame is delayed by
 	// as much if its other connection is no faster.
 	maxLowWaterWait = 5 * time.Millisecond

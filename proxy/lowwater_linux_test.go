@@ -32,8 +32,8 @@ func TestLargeFramesWakeRarely(t *testing.T) {
 		mark   int64 // at the start; 0 in a new session
 	}{
 		{spliceMin + 2000, 2, 0},
-		{maxLowWater, 5, 0},
-		{4 * maxLowWater, 8, 0},
+		{maxLowWater, 6, 0},
+		{3 * maxLowWater, 8, 0},
 		{maxLowWater, 2, maxLowWater},
 		{2*maxLowWater + 100_000, 4, maxLowWater},
 	} {

@@ -28,8 +28,8 @@ func TestHeadsOfLargeFramesAreNotRead(t *testing.T) {
 	got := l.reactor.TakeCounts()
 	got.Bytes, got.Pipes = 0, 0
 	// The first is read in two pieces, of reactor.ReadSize and the rest. The others cost a look each,
-	// and the last is read then.
-	if want := (reactor.Counts{Reads: 2 + 3 + 1, Writes: 2 + 1, Splices: 4}); got != want {
+	// and leave their pipe together. The last is read then.
+	if want := (reactor.Counts{Reads: 2 + 3 + 1, Writes: 2 + 1, Splices: 3}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
@@ -117,4 +117,49 @@ func TestSlowClientGetsTheLastLargeFrame(t *testing.T) {
 		got = append(got, client.read(1<<20)...)
 	}
 	compare(t, "what the client got", got, sent)
+}
+
+// The end is not taken by the look behind a frame that is still in its pipe, and a failure is not lost there.
+func TestResetBehindASplicedFrame(t *testing.T) {
+	f, s, client, broker := oneSession(t, 100_000)
+	client.arrive(request(1, 11, 1))
+	f.round()
+	sent := response(1, make([]byte, 400_000)...)
+	broker.arrive(sent)
+	broker.cut()
+	f.round()
+	if se := only(s.loops[0]); se.broker.Ended() || !se.broker.Shut() || !se.client.State().Piped {
+		t.Fatalf("the broker has ended: %t, takes nothing: %t; the client: %+v", se.broker.Ended(), se.broker.Shut(), se.client.State())
+	}
+	var got []byte
+	for range 6 {
+		got = append(got, client.read(1<<20)...)
+		f.round()
+	}
+	compare(t, "what the client got", got, sent)
+	if !client.shut {
+		t.Error("the client has not got the end")
+	}
+}
+
+// Only bytes of a frame that is incomplete may be kept back by the socket, and only until the next tick.
+func TestOnlyIncompleteFramesAreCorked(t *testing.T) {
+	for _, size := range []int{1000, 40_000} {
+		f, s, client, broker := oneSession(t, 1<<20)
+		frame := func(id int32) []byte { return request(30, 1, id, make([]byte, size)...) }
+		sends := func(what string, p []byte, want bool) {
+			t.Helper()
+			client.arrive(p)
+			fakeRounds(f)
+			if got := broker.read(1 << 20); broker.corked != want || len(got) != len(p) {
+				t.Errorf("%d bytes, %s: %d of %d bytes were sent, corked: %t", size, what, len(got), len(p), broker.corked)
+			}
+		}
+		half := size / 2
+		sends("the first half", frame(1)[:half], true)
+		sends("the second half", frame(1)[half:], false)
+		sends("a frame and a half", append(frame(2), frame(3)[:half]...), false)
+		s.loops[0].tick(f.now)
+		sends("more after a tick", frame(3)[half:size*9/10], false)
+	}
 }

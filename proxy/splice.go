@@ -38,45 +38,72 @@ func (f *flow) splices() bool {
 	return f.streams() >= least && len(f.carry) == 0 && f.from.CanRead() && !f.to.Shut() && f.piped()
 }
 
-// splice moves bytes of the present frame from socket to pipe to socket, never past the
-// frame's end. ok is false when there is no pipe.
-func (f *flow) splice() (n int, ok bool, err error) {
-	n, ok, err = f.to.Splice(f.from, f.streams())
-	if !ok {
-		f.bulk = false
-		return 0, false, nil
-	}
-	if n > 0 {
+// splice moves bytes from socket to pipe to socket: of the present frame, and of the large frames behind
+// it that are there already and fit. Sent one by one, each would cost a system call and a short segment. ok is
+// false when there is no pipe. An error is a protocol error.
+func (f *flow) splice() (moved int, ok bool, err error) {
+	defer f.to.Flush()
+	for {
+		n, ok, err := f.to.Gather(f.from, f.streams())
+		if !ok {
+			f.bulk = false
+			return moved, moved > 0, nil
+		}
+		if err != nil {
+			f.finish(err)
+		}
+		if n == 0 {
+			return moved, true, nil
+		}
 		f.frame.left -= int64(n)
 		if f.frame.part == partWalk {
 			f.frame.opaque -= int64(n)
 		}
 		f.frame.spliced = true
 		f.received(n)
+		if moved += n; !f.peeks() {
+			return moved, true, nil
+		}
+		// The end of the direction is not taken here: the session would close before the pipe is empty.
+		if _, err := f.beginPeeked(f.from.PeekAhead(f.head())); err != nil || !f.splices() {
+			return moved, true, err
+		}
 	}
-	return n, true, err
 }
 
-// peek begins the next frame of a run of large ones without reading its head, which is then
-// spliced with the rest. It reports whether there is something to do for the caller but to
-// read. A frame that will be changed must be read: its size field may change.
+// peeks reports whether the next frame follows a large one, and may be begun without reading its head, which
+// is then spliced with the rest. A frame that will be changed must be read: its size field may change.
+func (f *flow) peeks() bool {
+	return f.bulk && f.frame.left == 0 && len(f.carry) == 0 && f.from.CanRead() && f.piped() && f.handler.opaque()
+}
+
+// head is the buffer for a peek.
+func (f *flow) head() []byte { return f.session.loop.buf[:spliceReadSize] }
+
+// peek begins the next frame if peeks allows it. It reports whether there is something to do for the caller
+// but to read.
 func (f *flow) peek() (bool, error) {
-	if !f.bulk || f.frame.left > 0 || len(f.carry) > 0 || !f.from.CanRead() || !f.piped() || !f.handler.opaque() {
+	if !f.peeks() {
 		return false, nil
 	}
-	n, err := f.from.Peek(f.session.loop.buf[:spliceReadSize])
+	n, err := f.from.Peek(f.head())
 	if err != nil {
 		f.finish(err)
 		return true, nil
 	}
+	return f.beginPeeked(n)
+}
+
+// beginPeeked is the rest of peek, with n bytes in head.
+func (f *flow) beginPeeked(n int) (bool, error) {
 	if n == 0 {
 		return false, nil
 	}
-	if f.sender == PeerClient && n >= codec.RequestFixedLen && codec.RequestKey(f.session.loop.buf) == saslHandshakeKey {
+	if f.sender == PeerClient && n >= codec.RequestFixedLen && codec.RequestKey(f.head()) == saslHandshakeKey {
 		return false, nil // it may stall the flow, and must be sent before
 	}
 	f.input.at = f.session.loop.watch.time()
-	err = f.begin(f.session.loop.buf[:n])
+	err := f.begin(f.head()[:n])
 	switch {
 	case errors.Is(err, errNeedMore):
 		return false, nil // it is read, and carried over until more has come

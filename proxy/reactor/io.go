@@ -58,6 +58,16 @@ func (c *Conn) Peek(p []byte) (int, error) {
 	}
 }
 
+// PeekAhead is Peek that does not take the end: a later read finds that. After a failure nothing can be
+// sent any more.
+func (c *Conn) PeekAhead(p []byte) int {
+	n, err := c.Peek(p)
+	if c.ended = false; err != nil && !errors.Is(err, ErrClosed) {
+		c.Abandon()
+	}
+	return n
+}
+
 // received turns the result of a system call that takes bytes from the socket into that of
 // Read. call names it in errors.
 func (c *Conn) received(call string, n int, err error) (int, error) {
@@ -89,8 +99,8 @@ func (c *Conn) WriteOwned(p []byte) {
 	}
 }
 
-// WriteMore is Write for bytes that a splice follows at once: the socket may keep them
-// until then, and send them in one segment with what comes.
+// WriteMore is Write for bytes that are of no use without those that follow: the socket may keep a
+// short segment until then, or for about 200 ms (MSG_MORE).
 func (c *Conn) WriteMore(p []byte) { c.unsent.add(c.offer(p, c.loop.sys.SendMore)) }
 
 // offer writes as much of p as the socket takes now, and returns the rest: all of p while
@@ -102,7 +112,7 @@ func (c *Conn) offer(p []byte, send func(fd int, p []byte) (int, error)) []byte 
 			continue
 		}
 		n := min(len(p), sealedPiece)
-		c.writeSealed(c.encrypt(p[:n]))
+		c.writeSealed(c.encrypt(p[:n]), send)
 		p = p[n:]
 	}
 	if c.shut {

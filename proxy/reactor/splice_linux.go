@@ -13,29 +13,42 @@ import (
 // Read and a Write; c must have no unsent bytes. What c does not take stays in a pipe, unsent. ok
 // is false, and nothing was done, when there is no pipe or the system refuses to splice.
 func (c *Conn) Splice(from *Conn, limit int64) (n int, ok bool, err error) {
-	p := c.loop.pipes.take()
-	if p == nil {
-		return 0, false, nil
+	n, ok, err = c.Gather(from, limit)
+	c.Flush()
+	return n, ok, err
+}
+
+// Gather is Splice that leaves the bytes in the pipe until Flush. Further calls add to them, so that all
+// are sent with one system call, in full segments. n is 0 too when the pipe is full.
+func (c *Conn) Gather(from *Conn, limit int64) (n int, ok bool, err error) {
+	if c.piped == nil {
+		if c.piped = c.loop.pipes.take(); c.piped == nil {
+			return 0, false, nil
+		}
 	}
-	n, refused, err := from.spliceTo(p, int(min(limit, int64(p.size))))
+	p := c.piped
+	if p.filled == p.size {
+		return 0, true, nil
+	}
+	n, refused, err := from.spliceTo(p, int(min(limit, int64(p.size-p.filled))))
 	if refused {
-		c.loop.pipes.give(p)
+		c.unpipe()
 		c.loop.pipes.disable("splice", err)
 		return 0, false, nil
 	}
-	c.piped = p
-	c.Flush()
 	return n, true, err
 }
 
-// spliceTo fills an empty pipe from the socket, like Read. Since the pipe is empty,
-// EAGAIN can only mean that the socket has nothing.
+// spliceTo fills a pipe from the socket, like Read.
 func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 	for {
 		c.loop.counts.Splices++
 		n, err = c.loop.sys.Splice(c.fd, p.write, limit)
 		if errors.Is(err, unix.EINTR) {
 			continue
+		}
+		if errors.Is(err, unix.EAGAIN) && p.filled > 0 {
+			return 0, false, nil // the pipe may be full: that says nothing of the socket
 		}
 		if err != nil && c.loop.pipes.spliceRefused(err) {
 			return 0, true, err

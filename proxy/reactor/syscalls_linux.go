@@ -35,7 +35,7 @@ func send(fd int, p []byte) (int, error) {
 	return sendTo(fd, p, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 }
 
-// sendMore is send for bytes that others follow at once.
+// sendMore is send for bytes that others follow.
 func sendMore(fd int, p []byte) (int, error) {
 	return sendTo(fd, p, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL|unix.MSG_MORE)
 }

@@ -26,7 +26,7 @@ func peek(fd int, p []byte) (int, error) {
 // send writes to a socket.
 func send(fd int, p []byte) (int, error) { return syscall.Write(fd, p) }
 
-// sendMore is send for bytes that others follow at once.
+// sendMore is send for bytes that others follow.
 func sendMore(fd int, p []byte) (int, error) {
 	return unix.SendmsgN(fd, p, nil, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL|unix.MSG_MORE)
 }

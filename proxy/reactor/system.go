@@ -11,7 +11,7 @@ import "golang.org/x/sys/unix"
 // sockets. No call may block.
 type System struct {
 	// Receive and Send move bytes of a socket. Peek is Receive that leaves them there, SendMore
-	// is Send for bytes that others follow at once.
+	// is Send for bytes that others follow.
 	Receive, Peek, Send, SendMore func(fd int, p []byte) (int, error)
 	// Linger sets SO_LINGER: whether closing resets the connection.
 	Linger func(fd int, l *unix.Linger) error

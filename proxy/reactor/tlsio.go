@@ -51,7 +51,7 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 		}
 		switch {
 		case err == nil:
-		case errors.As(err, new(againError)):
+		case errors.Is(err, againError{}):
 			w.in = nil // all was taken
 			if !c.readable {
 				c.tls.pending = false
@@ -125,7 +125,7 @@ func (c *Conn) sendKeyUpdates() error {
 		c.tls.updates = 0
 	}
 	c.tls.updates += len(w.out)
-	c.writeSealed(w.out)
+	c.writeSealed(w.out, c.loop.sys.Send)
 	w.out = nil
 	if c.HasUnsent() && c.tls.updates > maxKeyUpdates {
 		return errKeyUpdates
@@ -165,7 +165,7 @@ func (c *Conn) notifyClose() {
 	c.tls.notified = true
 	_ = c.tls.conn.CloseWrite()
 	c.tls.notice = len(c.tls.wire.out)
-	c.writeSealed(c.tls.wire.out)
+	c.writeSealed(c.tls.wire.out, c.loop.sys.Send)
 	c.tls.wire.out = nil
 }
 
@@ -175,13 +175,13 @@ func (c *Conn) notifyClose() {
 const sealedPiece = 64 << 10
 
 // writeSealed gives records to the socket, after those that wait.
-func (c *Conn) writeSealed(p []byte) {
+func (c *Conn) writeSealed(p []byte, send func(fd int, p []byte) (int, error)) {
 	if c.shut {
 		return
 	}
 	n := 0
 	if c.tls.sealed.len() == 0 && c.writable {
-		n = c.push(p, c.loop.sys.Send)
+		n = c.push(p, send)
 	}
 	if n < len(p) && !c.shut {
 		c.tls.sealed.add(p[n:])
