@@ -13,16 +13,14 @@ import (
 
 // haproxy returns the command that runs HAProxy in the foreground, at its best for each kind of
 // work, found by trying: splice in both directions more than halves the CPU time of bulk and is
-// worse than none, also as splice-auto, for small frames. Pipes of 512 KiB are what tiergate has
-// too.
+// worse than none, also as splice-auto, for small frames. Pipes of 1 MiB save no more than those of
+// 512 KiB.
 func (r Relay) haproxy() (*exec.Cmd, error) {
 	splice, bufsize, bind := "", 16<<10, ""
 	switch {
 	case r.Work.Small:
-	case r.Work.Buffered:
+	case r.Work.Buffered, r.Work.Certificate != "":
 		bufsize = 256 << 10
-	case r.Work.Certificate != "":
-		bufsize = 64 << 10
 	default:
 		splice = "option splice-request\n    option splice-response"
 	}
