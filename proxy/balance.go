@@ -151,6 +151,7 @@ func plan(loads [][]load, active int) [][]move {
 		if from < active && totals[from] <= most {
 			continue
 		}
+		before := slices.Clone(totals)
 		slices.SortFunc(loads[from], func(a, b load) int { return cmp.Compare(b.cost, a.cost) })
 		for _, l := range loads[from] {
 			to := slices.Index(totals, slices.Min(totals[:active]))
@@ -159,6 +160,10 @@ func plan(loads [][]load, active int) [][]move {
 				totals[from] -= l.cost
 				totals[to] += l.cost
 			}
+		}
+		// Beside a few busy sessions, thousands of idle ones would go back and forth for nothing.
+		if from < active && before[from]-totals[from] < before[from]/16 {
+			moves[from], totals = nil, before
 		}
 	}
 	return moves

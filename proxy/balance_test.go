@@ -66,7 +66,8 @@ func TestPlan(t *testing.T) {
 		active       int
 	}{
 		"two busy sessions part":         {loops{{900, 1000}, {}}, loops{{900}, {1000}}, 2},
-		"one busy session is left alone": {loops{{1, 2, 1000}, {}}, loops{{1000}, {1, 2}}, 2},
+		"one busy session is left alone": {loops{{100, 200, 1000}, {}}, loops{{1000}, {100, 200}}, 2},
+		"idle sessions are not worth it": {loops{{1, 1, 900}, {600}}, loops{{1, 1, 900}, {600}}, 2},
 		"three on two loops stay":        {loops{{10, 10}, {10}}, loops{{10, 10}, {10}}, 2},
 		"a small difference is borne":    {loops{{1, 4, 50}, {45}}, loops{{1, 4, 50}, {45}}, 2},
 		"spare loops are emptied":        {loops{{5}, {1}, {1, 4}}, loops{{1, 5}, {1, 4}, {}}, 2},

@@ -134,6 +134,8 @@ func (h candidate) magnitude() int { return bits.Len64(uint64(max(h.bytes, 2*buf
 // closeSessions ends the sessions that pick selects from all for which eligible is true. Each loop
 // picks among its own first.
 func (s *Server) closeSessions(eligible func(*session) bool, pick func([]candidate) []candidate, why reason, explain func(*session) error) {
+	s.moving.Lock()
+	defer s.moving.Unlock()
 	byLoop := make([][]candidate, len(s.loops))
 	if s.onLoops(s.ctx, func(l *loop) {
 		var own []candidate
@@ -210,16 +212,20 @@ func (l *loop) resumeWaiting() {
 	waiting := l.waiting
 	l.waiting = nil
 	for _, f := range waiting {
-		s, since, had := f.session, f.wait.since, cap(f.frame.partial)
 		l.server.account.countWaiting(f, -1)
-		if s.state == stateEnded || f.stall != stallMemory {
-			continue
+		if f.session.state != stateEnded && f.stall == stallMemory {
+			l.guard(f.session, f.retry)
 		}
-		f.stall = stallNone
-		l.guard(s, func() { s.advance(f) })
-		if f.stall == stallMemory && cap(f.frame.partial) == had {
-			f.wait.since = since // it got nothing
-		}
+	}
+}
+
+// retry has a flow go on that has waited for room, and is on no loop's list of those.
+func (f *flow) retry() {
+	since, had := f.wait.since, cap(f.frame.partial)
+	f.stall = stallNone
+	f.session.advance(f)
+	if f.stall == stallMemory && cap(f.frame.partial) == had {
+		f.wait.since = since // it got nothing
 	}
 }
 

@@ -16,6 +16,7 @@ type move struct {
 // closed. Close waits for its goroutine.
 func (s *Server) moveSessions(from *loop, moves []move) {
 	for some := range slices.Chunk(moves, sessionsAtOnce) {
+		s.moving.Lock()
 		left := map[*loop][]*session{}
 		from.await(func() {
 			for _, m := range some {
@@ -31,6 +32,7 @@ func (s *Server) moveSessions(from *loop, moves []move) {
 				}
 			})
 		}
+		s.moving.Unlock()
 	}
 }
 
@@ -87,10 +89,12 @@ func (s *session) restart() {
 	}
 	s.endIfRevoked()
 	for _, f := range []*flow{&s.requests, &s.responses} {
-		if f.stall == stallMemory {
-			f.stall = stallNone // it tries again, and waits on this loop
-		}
-		if s.state != stateEnded {
+		switch {
+		case s.state == stateEnded:
+		case f.stall == stallMemory:
+			s.loop.unwait(f) // the other flow may have moved it on
+			f.retry()
+		default:
 			s.advance(f)
 		}
 	}

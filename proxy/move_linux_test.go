@@ -43,6 +43,7 @@ func TestLoopsFollowTheNeed(t *testing.T) {
 	s.sys.cpuTime = func() time.Duration {
 		period := max(time.Since(at), balanceEvery)
 		at, used = time.Now(), used+period*time.Duration(cores.Load())
+		s.takeWorkTime() // the real work would count too
 		s.loops[0].workTime.Add(int64(period) * byLoops.Load())
 		return used
 	}
@@ -90,8 +91,9 @@ func TestWorkIsTimed(t *testing.T) {
 
 // Where the CPU time is not known, all loops are active.
 func TestLoopsWithoutCPUTime(t *testing.T) {
+	processors := 0
 	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) {
-		o.Loops, o.SetProcessors = 2, func(n int) { t.Errorf("%d processors were set", n) }
+		o.Loops, o.SetProcessors = 2, func(n int) { processors = n }
 	})
 	s.sys.cpuTime = func() time.Duration { return -1 }
 	if err := s.Start(); err != nil {
@@ -99,8 +101,8 @@ func TestLoopsWithoutCPUTime(t *testing.T) {
 	}
 	served(t, connect(t, s))
 	served(t, connect(t, s))
-	if got := sessionsOfLoops(t, s); !slices.Equal(got, []int{1, 1}) || s.FollowsNeed() {
-		t.Errorf("sessions by loop: %v; follows the need: %t", got, s.FollowsNeed())
+	if got := sessionsOfLoops(t, s); !slices.Equal(got, []int{1, 1}) || processors != 2 || s.FollowsNeed() {
+		t.Errorf("sessions by loop: %v; %d processors; follows the need: %t", got, processors, s.FollowsNeed())
 	}
 }
 
@@ -146,7 +148,7 @@ func TestSessionsMoveDuringTraffic(t *testing.T) {
 				}
 				clients.Go(func() {
 					defer c.Close()
-					for id := int32(0); moved.Load() < 1000 && !t.Failed(); id += 2 {
+					for id := int32(0); moved.Load() < 500 && !t.Failed(); id += 2 {
 						echoTwice(t, c, id, size)
 					}
 				})

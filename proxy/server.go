@@ -48,6 +48,8 @@ type Server struct {
 	admission admission
 	// displacing is locked while sessions are ended for others.
 	displacing sync.Mutex
+	// moving is locked while sessions are between loops, and by whoever must find all of them.
+	moving sync.Mutex
 	// pace spreads accepted connections.
 	pace    *rate.Limiter
 	account account
@@ -155,7 +157,9 @@ func (s *Server) Start() error {
 func (s *Server) startBalance() {
 	setProcessors := s.opts.Load().SetProcessors
 	if setProcessors == nil || !s.loops[0].reactor.CanMove() || s.sys.cpuTime() < 0 {
-		s.active.Store(int32(len(s.loops)))
+		if s.active.Store(int32(len(s.loops))); setProcessors != nil {
+			setProcessors(len(s.loops))
+		}
 		return
 	}
 	s.follows.Store(true)
