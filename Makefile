@@ -170,17 +170,17 @@ profile: build ## records anew what the compiler optimises tiergate for, in 3 mi
 	gzip -dc bin/profile/all.gz >bin/profile/all
 	LC_ALL=C sed "s|$(CURDIR)|$$(printf %s '$(CURDIR)' | tr -c '' .)|g" bin/profile/all | gzip -n >$(PROFILE)
 
-storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes docs/performance-detail.md
-	bin/tiergate-loadtest run pending-upload-storm --out bin/storm --doc $(DETAIL)
+storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers
+	bin/tiergate-loadtest run pending-upload-storm --out bin/storm
 
 instances: build ## three tiergates behind HAProxy are killed, added and restarted; 3 minutes
 	bin/tiergate-loadtest run instances --out bin/instances
 
-endurance: build ## half an hour with faults on three brokers; writes docs/performance-detail.md
-	bin/tiergate-loadtest run endurance --out bin/endurance --doc $(DETAIL)
+endurance: build ## half an hour with faults on three brokers
+	bin/tiergate-loadtest run endurance --out bin/endurance
 
-day: build ## the faults of a day in 45 minutes on three brokers; writes docs/performance-detail.md
-	bin/tiergate-loadtest run day-of-faults --out bin/day --doc $(DETAIL)
+day: build ## the faults of a day in 45 minutes on three brokers
+	bin/tiergate-loadtest run day-of-faults --out bin/day
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
 	bin/tiergate-loadtest abuse --tiergate bin/tiergate --doc docs/abuse.md

@@ -34,7 +34,7 @@ sidecarOf: ""
 # fails for a StatefulSet that plain `kubectl apply` has written.
 sidecarMethod: apply
 
-# 1 CPU carries about 1 GB/s of traffic without TLS. Memory: limits.max_buffered_bytes (512 MiB)
+# 1 CPU carries about 1 GB/s, or 0.3 with TLS. Memory: limits.max_buffered_bytes (512 MiB)
 # and 128 MiB, 10 KiB for each connection, up to 100 KiB with TLS, and the kernel's buffers. See
 # docs/scale.md. There is no CPU limit, since throttling would delay all clients at once.
 # tiergate then uses as many CPUs as it requests, rounded up: the chart sets GOMAXPROCS, unless env
