@@ -100,7 +100,7 @@ type Options struct {
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
 	// SetProcessors, unless nil, has the loops follow the need: sessions are kept on as few as the CPU time of
-	// the process requires, on Linux. It is told how many processors Go needs for that, and must set
+	// the process requires, on Linux. It is given how many processors Go needs for that, and must set
 	// GOMAXPROCS. With nil, new sessions go to all loops in turn. Only Start reads it.
 	SetProcessors func(n int)
 	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
