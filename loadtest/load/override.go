@@ -1,0 +1,159 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tiergate/loadtest/gate"
+	"tiergate/upstream/login"
+)
+
+// with returns the scenario with the options applied, and notes on what is left out.
+func (s *Scenario) with(o Options) (*Scenario, []string, error) {
+	c := *s
+	c.Clusters, c.Targets, c.Phases = slices.Clone(s.Clusters), slices.Clone(s.Targets), s.oneByOne()
+	var missing []string
+	if err := c.overrideClusters(o.Cluster, o.Login); err != nil {
+		return nil, nil, err
+	}
+	for _, name := range o.Targets {
+		if s.target(name) == nil {
+			return nil, nil, fmt.Errorf("scenario %s has no target %q", s.Name, name)
+		}
+	}
+	c.Targets = slices.DeleteFunc(c.Targets, func(t Target) bool {
+		if len(o.Targets) > 0 && !slices.Contains(o.Targets, t.Name) {
+			return true
+		}
+		why := c.impossible(t)
+		if why != "" {
+			missing = append(missing, fmt.Sprintf("target %s is left out: %s", t.Name, why))
+		}
+		return why != ""
+	})
+	if len(c.Targets) == 0 {
+		return nil, nil, fmt.Errorf("scenario %s: no target is left (%s)", s.Name, missing)
+	}
+	c.Clusters = slices.DeleteFunc(c.Clusters, func(k Cluster) bool {
+		return !slices.ContainsFunc(c.Targets, func(t Target) bool { return t.Cluster == k.Name })
+	})
+	for i := range c.Phases {
+		p := &c.Phases[i]
+		p.Workloads = slices.Clone(p.Workloads)
+		if o.Duration > 0 && !p.givenWork() {
+			p.Duration = Duration(o.Duration)
+		}
+		if o.Rounds > 0 {
+			p.Rounds = o.Rounds
+			p.Counting = min(p.Counting, o.Rounds)
+		}
+	}
+	if err := c.onlyPhases(o.Phases); err != nil {
+		return nil, nil, err
+	}
+	missing = append(missing, c.withoutPerfTests()...)
+	if err := c.servable(); err != nil {
+		return nil, nil, err
+	}
+	c.Bounds = slices.DeleteFunc(slices.Clone(c.Bounds), func(b Bound) bool {
+		if c.measures(b) {
+			return false
+		}
+		missing = append(missing, fmt.Sprintf("bound %q is not checked: one of its targets is not part of this run", cmp.Or(b.Text, b.Figure)))
+		return true
+	})
+	return &c, missing, nil
+}
+
+// measures reports whether all targets of a bound are part of the run; of those of best_of, one.
+func (s *Scenario) measures(b Bound) bool {
+	isTarget := func(name string) bool { return s.target(name) != nil }
+	return isTarget(b.Target) && (b.Against == "" || isTarget(b.Against)) && (b.BestOf == nil || slices.ContainsFunc(b.BestOf, isTarget))
+}
+
+// onlyPhases removes the phases whose names begin with none of these, and their bounds.
+func (s *Scenario) onlyPhases(beginnings []string) error {
+	if len(beginnings) == 0 {
+		return nil
+	}
+	s.Phases = slices.DeleteFunc(s.Phases, func(p Phase) bool {
+		return !slices.ContainsFunc(beginnings, func(start string) bool { return strings.HasPrefix(p.Name, start) })
+	})
+	if len(s.Phases) == 0 {
+		return fmt.Errorf("scenario %s has no phase whose name begins with %s", s.Name, strings.Join(beginnings, " or "))
+	}
+	missing := func(workload string) bool {
+		return !slices.ContainsFunc(s.Phases, func(p Phase) bool {
+			return slices.ContainsFunc(p.Workloads, func(w Workload) bool { return w.Name == workload })
+		})
+	}
+	s.Bounds = slices.Clone(s.Bounds)
+	for i := range s.Bounds {
+		s.Bounds[i].Workloads = slices.DeleteFunc(slices.Clone(s.Bounds[i].Workloads), missing)
+	}
+	s.Bounds = slices.DeleteFunc(s.Bounds, func(b Bound) bool { return len(b.Workloads) == 0 && missing(b.Workload) })
+	return nil
+}
+
+// withoutPerfTests removes the phases of Kafka's own tools if Options.Cluster has replaced the real
+// clusters. It returns a note for each.
+func (s *Scenario) withoutPerfTests() (notes []string) {
+	if slices.ContainsFunc(s.Clusters, func(c Cluster) bool { return c.Kind == ClusterReal }) {
+		return nil
+	}
+	s.Phases = slices.DeleteFunc(s.Phases, func(p Phase) bool {
+		tool := p.Workloads[0].Kind.perfTest() // it is alone in its phase
+		if tool {
+			notes = append(notes, fmt.Sprintf("phase %s is left out: Kafka's own tools need a cluster of kind: real", p.Name))
+		}
+		return tool
+	})
+	return notes
+}
+
+// impossible returns why a target is not possible here, or "".
+func (s *Scenario) impossible(t Target) string {
+	if kind := s.cluster(t.Cluster).Kind; t.atBrokersAddress() && kind != ClusterReal && kind != ClusterFrames {
+		return "it rewrites no addresses, so it needs real brokers that advertise its port"
+	}
+	if t.relays() {
+		if err := gate.Missing(string(t.Kind)); err != nil {
+			return err.Error()
+		}
+	}
+	if err := gate.Missing(gate.HAProxy); err != nil && t.Instances > 0 {
+		return err.Error()
+	}
+	return ""
+}
+
+// overrideClusters applies Options.Cluster and Options.Login.
+func (s *Scenario) overrideClusters(from string, as login.Login) error {
+	defer func() {
+		for i := range s.Clusters {
+			if s.Clusters[i].Kind == ClusterExisting {
+				s.Clusters[i].login = as
+			}
+		}
+	}()
+	if from == "" {
+		return nil
+	}
+	kind, addresses := ClusterKind(from), []string(nil)
+	if kind != ClusterReal && kind != ClusterSim {
+		var err error
+		if addresses, err = splitAddresses(from); err != nil {
+			return err
+		}
+		kind = ClusterExisting
+	}
+	for i := range s.Clusters {
+		s.Clusters[i].Kind, s.Clusters[i].Bootstrap = kind, addresses
+	}
+	return nil
+}
