@@ -77,6 +77,7 @@ func testHistoryOf(t *testing.T, ctx context.Context, s *stand, prepare func(*ti
 		must(t, err)
 		m := replay(t, l, epoch)
 		prepare(m)
+		compareCacheStart(t, ctx, conn, l, m)
 		for _, isolation := range []int8{readUncommitted, readCommitted} {
 			for _, replicaID := range []int32{consumer, tierlog.DebuggingReplicaID, nodeID} {
 				for _, current := range []int32{anyEpoch, epoch, epoch - 1, epoch + 1} {
@@ -94,6 +95,26 @@ func testHistoryOf(t *testing.T, ctx context.Context, s *stand, prepare func(*ti
 		}
 	}
 	report(t, "history in front of Kafka %s: %d responses compared with the model of the same log", s.cluster.Jars().Version, comparisons)
+}
+
+// compareCacheStart requests the end of epoch -2. The epoch search relies on getting the start of
+// the leader epoch cache for it, which the protocol does not promise.
+func compareCacheStart(t *testing.T, ctx context.Context, conn *kafka.Conn, l logstates.StateLog, m *tierlog.Log) {
+	t.Helper()
+	const beforeEpochs = -2
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.Version, req.ReplicaID = codec.OffsetForLeaderEpochLookup, consumer
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
+		Topic:      l.Topic,
+		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: anyEpoch, LeaderEpoch: beforeEpochs}},
+	}}
+	resp, err := conn.Request(ctx, req)
+	must(t, err)
+	p := resp.(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]
+	got := tierlog.EpochEnd{ErrorCode: p.ErrorCode, Epoch: p.LeaderEpoch, EndOffset: p.EndOffset}
+	if want := m.EpochEndOffset(beforeEpochs, anyEpoch); got != want {
+		t.Errorf("log state %q: the end of epoch %d is %+v, want %+v\nmodel: %v", l.State.Name, beforeEpochs, got, want, m)
+	}
 }
 
 // compareWithModel compares the response to a request of one partition.

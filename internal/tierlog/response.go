@@ -63,8 +63,8 @@ func (l *Log) NativeEarliestPendingUpload(isolation int8, replicaID, currentLead
 
 // EpochEndOffset responds to one epoch of an OffsetForLeaderEpoch request as every broker
 // does: the epoch's floor entry and where the next entry starts; the log end for the
-// newest epoch; -1 and -1 for an epoch above it. For an epoch older than the first
-// entry it is that epoch itself and the start of the first entry.
+// newest epoch; -1 and -1 for an epoch above it, and for -1. For any other epoch older than the
+// first entry it is that epoch itself and the start of the first entry.
 func (l *Log) EpochEndOffset(epoch, currentLeaderEpoch int32) EpochEnd {
 	if code := l.refuse(ConsumerReplicaID, currentLeaderEpoch); code != None {
 		return EpochEnd{ErrorCode: code, Epoch: noEpoch, EndOffset: noOffset}
@@ -72,7 +72,7 @@ func (l *Log) EpochEndOffset(epoch, currentLeaderEpoch int32) EpochEnd {
 	above := sort.Search(len(l.epochs), func(i int) bool { return l.epochs[i].epoch > epoch })
 	newest := above == len(l.epochs)
 	switch {
-	case epoch < 0, newest && (above == 0 || l.epochs[above-1].epoch != epoch):
+	case epoch == noEpoch, newest && (above == 0 || l.epochs[above-1].epoch != epoch):
 		return EpochEnd{Epoch: noEpoch, EndOffset: noOffset}
 	case newest:
 		return EpochEnd{Epoch: epoch, EndOffset: l.logEnd}

@@ -161,7 +161,8 @@ func TestEpochEnds(t *testing.T) {
 	l.Append(10)
 	l.DeleteRecords(4)
 	for epoch, want := range map[int32]EpochEnd{
-		-1: {Epoch: -1, EndOffset: -1}, 1: {Epoch: 1, EndOffset: 4}, 2: {Epoch: 2, EndOffset: 10}, 4: {Epoch: 2, EndOffset: 10},
+		-2: {Epoch: -2, EndOffset: 4}, -1: {Epoch: -1, EndOffset: -1},
+		1: {Epoch: 1, EndOffset: 4}, 2: {Epoch: 2, EndOffset: 10}, 4: {Epoch: 2, EndOffset: 10},
 		5: {Epoch: 5, EndOffset: 20}, 6: {Epoch: 5, EndOffset: 20}, 8: {Epoch: 8, EndOffset: 30}, 9: {Epoch: -1, EndOffset: -1},
 	} {
 		if got := l.EpochEndOffset(epoch, -1); got != want {

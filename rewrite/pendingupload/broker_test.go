@@ -44,6 +44,9 @@ type broker struct {
 	requests, lagging int
 	// largest is the length of the largest frame, in or out.
 	largest int
+	// beforeEpoch, unless nil, is called before each row of an OffsetForLeaderEpoch response:
+	// a broker holds no lock from one row to the next.
+	beforeEpoch func()
 }
 
 // reply returns the response frame to a request frame.
@@ -200,6 +203,9 @@ func (b *broker) epochEnds(req *kmsg.OffsetForLeaderEpochRequest) *kmsg.OffsetFo
 		named[t.Topic] = true
 		rt := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
+			if b.beforeEpoch != nil {
+				b.beforeEpoch()
+			}
 			end := tierlog.EpochEnd{ErrorCode: unknownTopicOrPartition, Epoch: -1, EndOffset: -1}
 			if logs := b.logs[t.Topic]; int(p.Partition) < len(logs) {
 				end = logs[p.Partition].EpochEndOffset(p.LeaderEpoch, p.CurrentLeaderEpoch)

@@ -129,8 +129,9 @@
 //
 // One case remains: the log start passes the result while it is being composed, which
 // takes a DeleteRecords of records that were not uploaded yet. Then the result may be an
-// offset that is gone, as a native result would be one moment later; where the epoch
-// search notices it, the partition gets OFFSET_NOT_AVAILABLE, which clients retry.
+// offset that is gone, as a native result would be one moment later, but never with the epoch
+// of another record: where that could happen, in the epoch search, the partition gets
+// OFFSET_NOT_AVAILABLE, which clients retry.
 //
 // # Where the response is not the native one
 //

@@ -22,12 +22,16 @@ package pendingupload
 // whatever the history. One round is enough in nearly every case.
 //
 // For an e older than its first entry the broker responds with e itself and the start of
-// that entry, so two candidates with different epochs and one end offset, which no two
-// entries that hold records have, show that the log start has passed X in the meantime.
-// The candidate right below the lower bound is there for that alone.
+// that entry. Once the log start has passed X, every old epoch therefore seems to be that of X,
+// and that can begin between any two rows of a response. So the last row of each partition is
+// beforeEpochs: if the cache still reaches X then, it did for all rows before.
 //
 // Source: LeaderEpochFileCache.endOffsetFor and epochForOffset; KIP-320.
 const (
+	// beforeEpochs is older than every entry, so its end is where the cache starts. -1 would get
+	// no end: it means "no epoch".
+	beforeEpochs int32 = -2
+
 	// candidatesPerRound bounds a round: 13 bytes each in the request, 19 in the response, 0.4
 	// and 0.6 MiB in all. Only a request of more than 8192 partitions that all need a search
 	// exceeds it, by minCandidates for each, less than four times its own size.
@@ -61,21 +65,17 @@ func (m *Machine) setBounds(i int, s bounds) {
 // lowest is the lowest epoch that is possible.
 func (s bounds) lowest() int32 { return max(0, s.lo) }
 
-// below is the number of candidates below the bounds.
-func (s bounds) below() int { return bit(s.lo > 0) }
-
 // candidates is the number of candidates, at most width.
 func (s bounds) candidates(width int) int {
-	return min(width, s.below()+int(s.hi)-int(s.lowest()))
+	return min(width, int(s.hi)-int(s.lowest())+1)
 }
 
-// candidate returns one of them. They ascend.
+// candidate returns one of them. They ascend, but for the last one: beforeEpochs.
 func (s bounds) candidate(k, width int) int32 {
-	k -= s.below()
-	if k < 0 {
-		return s.lo - 1
+	if k == s.candidates(width)-1 {
+		return beforeEpochs
 	}
-	width -= s.below()
+	width--
 	lo, left := int(s.lowest()), int(s.hi)-int(s.lowest())
 	head, tail := width/2, max(1, width/8)
 	spread := width - head - tail
@@ -190,11 +190,9 @@ func (r *round) take(i int, row []byte) {
 // one of them past it, so a search ends.
 func (r *round) narrow(e epochEnd) {
 	requested, x := r.m.epoch(r.i, r.taken), r.m.result.offsets[r.i]
-	if r.taken > 0 && !e.undefined() && e.endOffset > x && e.endOffset == r.last.endOffset && e.epoch != r.last.epoch {
-		r.passed = true
-	}
 	switch {
-	case requested < r.m.boundsOf(r.i).lowest():
+	case requested == beforeEpochs:
+		r.passed = r.known.lo >= 0 && e.endOffset > x
 	case e.undefined():
 		r.known.hi = min(r.known.hi, requested-1)
 	case e.endOffset <= x:
@@ -217,7 +215,7 @@ func (r *round) end() {
 	case r.taken != r.requested:
 		p.fail(unknownServerError)
 	case r.m.older != nil:
-	case r.m.boundsOf(r.i).lo >= 0 && r.passed:
+	case r.passed:
 		p.fail(offsetNotAvailable)
 	case r.contradicted:
 		p.fail(unknownServerError)

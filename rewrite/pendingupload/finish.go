@@ -6,7 +6,7 @@ package pendingupload
 import "tiergate/codec"
 
 // finish makes the response: the broker's response to the client's own request with the
-// partitions of the table patched. What the machine knows of them is dropped.
+// partitions of the table patched. What the machine knows of them is dropped, unless another one needs it.
 func (m *Machine) finish() {
 	m.patch()
 	if m.replica != nil {
@@ -16,6 +16,9 @@ func (m *Machine) finish() {
 		m.count()
 	}
 	m.stage, m.sent, m.received = finished, 0, 0
+	if m.older != nil && m.older.inner {
+		return
+	}
 	m.parts, m.topics, m.result, m.spare = nil, topics{}, column{}, column{}
 	if m.older != nil {
 		m.older.parts, m.older.ids = nil, nil

@@ -203,6 +203,7 @@ func (m *Machine) Ready() (a Lookup, ok bool) {
 	m.sent++
 	if k == highestRemote && m.version == codec.ListOffsetsLocal {
 		m.latestTiered, m.own = newLatestTiered(m.own), Request{}
+		m.latestTiered.older.inner = true
 		return m.latestTiered.Ready()
 	}
 	m.report.Lookups++

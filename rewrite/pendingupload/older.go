@@ -24,7 +24,8 @@ import "tiergate/codec"
 // own; the reply alone does not tell for an e older than the cache, which comes back as e
 // with the log start. The offset is that of the first such e, at most the epoch's last one.
 // Its epoch is e if it is at or after the start of e, as the reply for e-1 shows;
-// otherwise the entries below are requested, one in each round.
+// otherwise the entries below are requested, one in each round, until one starts at or below it.
+// If none does, the offset was deleted meanwhile and has no epoch.
 //
 // A local segment is deleted only after its upload is known. So a local log that starts
 // above the log start, and above the offset after the one found, shows that what was found
@@ -69,24 +70,27 @@ type older struct {
 	parts       []olderPart // as Machine.parts
 	ids         [][16]byte  // by topic; zero where the broker gave none
 	floorRounds int
-	unknown     []Partition // of which nothing can be said
-	name        string      // of the topic that was named last
+	name        string // of the topic that was named last
+	inner       bool   // another machine takes the response, and reads the partitions then
 }
 
 // olderPart is what is known of a partition besides its partition.
 type olderPart struct {
 	local, start int64
-	current      int32 // leader epoch
+	// The epochs of these two, and the leader's.
+	localEpoch, startEpoch, current int32
 	// floor: the epoch of the offset is this or an older one.
 	floor int32
 	// uploaded has the epochs that were not requested yet.
 	uploaded Uploaded
 	// again: it was found out twice what is uploaded.
 	again bool
+	// unknown: nothing can be said of what is uploaded.
+	unknown bool
 }
 
 const (
-	olderPartSize   = 72
+	olderPartSize   = 80
 	topicIDSize     = 16
 	epochOffsetSize = 16
 )
@@ -133,21 +137,27 @@ func (m *Machine) takeLatestTiered() error {
 	m.report.Lookups += made.report.Lookups
 	m.report.EpochRounds += made.report.EpochRounds
 	m.report.UnknownUploads = made.report.UnknownUploads
-	for _, p := range made.older.unknown {
-		m.giveUp(p.Topic, p.Partition)
-	}
+	made.each(empty, func(k, topic int) {
+		m.takeNoUploads(made.topics.name(&made.topics.list[topic]), made.parts[k].index, &made.older.parts[k])
+	})
 	return m.Step(made.response)
 }
 
-// giveUp ends a partition that requested -6 with none: a -5 that is not known is not one of
-// nothing uploaded, of which the log start would be the result.
-func (m *Machine) giveUp(topic string, index int32) {
-	t := m.topics.named([]byte(topic))
+// takeNoUploads takes what lies behind a -5 without an offset.
+func (m *Machine) takeNoUploads(topic []byte, index int32, q *olderPart) {
+	t := m.topics.named(topic)
 	if t == nil {
 		return
 	}
-	if i := m.find(t, int(t.first), index); i >= 0 && m.parts[i].outcome == undecided {
+	switch i := m.find(t, int(t.first), index); {
+	case i < 0 || m.parts[i].outcome != undecided:
+	case q.unknown:
+		// That is not "nothing uploaded", of which the log start would be the result.
 		m.parts[i].outcome = empty
+	default:
+		// It holds for the log start that it was found with: uploads above an earlier one may be deleted since.
+		m.result.put(i, point{q.local, q.localEpoch})
+		m.spare.put(i, point{q.start, q.startEpoch})
 	}
 }
 
@@ -155,9 +165,9 @@ func (m *Machine) giveUp(topic string, index int32) {
 func (q *olderPart) apply(k kind, at point) {
 	switch k { //nolint:exhaustive // the only other lookup of this stage is that of the last fetchable offset
 	case localStart:
-		q.local = at.offset
+		q.local, q.localEpoch = at.offset, at.epoch
 	case logStart:
-		q.start = at.offset
+		q.start, q.startEpoch = at.offset, at.epoch
 	default:
 		q.current = at.epoch
 	}
@@ -201,7 +211,7 @@ func (m *Machine) Take(uploaded []Uploaded) error {
 		case q.uploaded.Unavailable:
 			p.fail(offsetNotAvailable)
 		case !q.uploaded.Known, m.older.ids[topic] == [16]byte{}:
-			m.unknown(i, topic)
+			m.unknown(i)
 		}
 	})
 	m.endUploaders()
@@ -230,9 +240,8 @@ func (m *Machine) named(i, topic int) Partition {
 }
 
 // unknown ends a partition of which nothing can be said: none, never a guess.
-func (m *Machine) unknown(i, topic int) {
-	m.parts[i].outcome = empty
-	m.older.unknown = append(m.older.unknown, m.named(i, topic))
+func (m *Machine) unknown(i int) {
+	m.parts[i].outcome, m.older.parts[i].unknown = empty, true
 	m.report.UnknownUploads++
 }
 
@@ -247,9 +256,20 @@ func (q *olderPart) epochs(s stage) int {
 // epoch returns one of them: in a round of uploaders, the one below each and that itself.
 func (q *olderPart) epoch(s stage, k int) int32 {
 	if s == floors {
-		return q.floor - 1
+		return epochBelow(q.floor)
 	}
-	return q.uploaded.Epochs[k/2].Epoch - 1 + int32(k%2)
+	if k%2 == 0 {
+		return epochBelow(q.uploaded.Epochs[k/2].Epoch)
+	}
+	return q.uploaded.Epochs[k/2].Epoch
+}
+
+// epochBelow returns the epoch whose end is where epoch starts.
+func epochBelow(epoch int32) int32 {
+	if epoch == 0 {
+		return beforeEpochs
+	}
+	return epoch - 1
 }
 
 // takeEnd takes the end of an epoch; below is that of the one before it in the request.
@@ -278,9 +298,9 @@ func (m *Machine) takeUploader(i int, up EpochOffset, below, e epochEnd) {
 	case offset < 0:
 		p.outcome = empty
 		return
-	case offset < q.start:
+	case offset < q.start, offset < below.endOffset && below.epoch < 0:
 		p.outcome, x.epoch = withOffset, -1
-	case !below.undefined() && offset < below.endOffset:
+	case offset < below.endOffset:
 		p.outcome, x.epoch, q.floor = searching, -1, below.epoch
 	default:
 		p.outcome = withOffset
@@ -294,13 +314,14 @@ func (q *olderPart) disproves(offset int64) bool { return q.local > q.start && a
 
 // takeFloor takes the reply for the epoch below q.floor, which the offset's epoch is, or is above.
 func (m *Machine) takeFloor(i int, e epochEnd) {
-	q := &m.older.parts[i]
-	if e.undefined() || e.endOffset <= m.result.offsets[i] || e.epoch >= q.floor {
-		m.result.epochs[i] = q.floor
-		m.parts[i].outcome = withOffset
-		return
+	switch p, q := &m.parts[i], &m.older.parts[i]; {
+	case e.endOffset <= m.result.offsets[i] || e.epoch >= q.floor:
+		p.outcome, m.result.epochs[i] = withOffset, q.floor
+	case e.epoch < 0: // the cache starts above the offset, which so has no epoch
+		p.outcome = withOffset
+	default:
+		q.floor = e.epoch
 	}
-	q.floor = e.epoch
 }
 
 // endLineage ends a round of epochs that uploaded.
@@ -314,20 +335,20 @@ func (m *Machine) endLineage() {
 
 // endUploaders decides the partitions of which no epoch is left to be requested.
 func (m *Machine) endUploaders() {
-	m.each(undecided, func(i, topic int) {
+	m.each(undecided, func(i, _ int) {
 		switch q := &m.older.parts[i]; {
 		case len(q.uploaded.Epochs) > 0:
 		case q.uploaded.Cut:
-			m.unknown(i, topic)
+			m.unknown(i)
 		case q.disproves(-1):
 			m.parts[i].outcome = outdated
 		default:
 			m.parts[i].outcome = empty // nothing is uploaded of this log
 		}
 	})
-	m.each(outdated, func(i, topic int) {
+	m.each(outdated, func(i, _ int) {
 		if m.older.parts[i].again {
-			m.unknown(i, topic)
+			m.unknown(i)
 		}
 	})
 }

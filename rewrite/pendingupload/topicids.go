@@ -45,7 +45,7 @@ func (m *Machine) takeTopicIDs(frame []byte) error {
 		t := &m.topics.list[n]
 		for i := int(t.first); i < int(t.end); i++ {
 			if ids[n] != m.older.ids[n] && m.parts[i].outcome != failed {
-				m.unknown(i, n)
+				m.unknown(i)
 			}
 		}
 	}
