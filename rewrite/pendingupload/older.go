@@ -16,7 +16,7 @@ import "tiergate/codec"
 //	Metadata                 topic ids: a topic that is created anew has another
 //	-4, -2, -1               -2 is the client's own request, with -2 for -5
 //	AwaitUploaded            the uploaded parts are found out
-//	OffsetForLeaderEpoch     for e-1 and e of the three newest epochs e that uploaded
+//	OffsetForLeaderEpoch     for e and e-1 of the three newest epochs e that uploaded
 //	Metadata                 the ids are still these
 //
 // OffsetForLeaderEpoch(e) gives (floor entry of e, start of the next entry). e is in the
@@ -25,7 +25,8 @@ import "tiergate/codec"
 // with the log start. The offset is that of the first such e, at most the epoch's last one.
 // Its epoch is e if it is at or after the start of e, as the reply for e-1 shows;
 // otherwise the entries below are requested, one in each round, until one starts at or below it.
-// If none does, the offset was deleted meanwhile and has no epoch.
+// If none does, the cache starts above the offset, which so has no epoch. e-1 comes after e:
+// if records are deleted while the broker responds, the reply for e-1 shows it.
 //
 // A local segment is deleted only after its upload is known. So a local log that starts
 // above the log start, and above the offset after the one found, shows that what was found
@@ -35,7 +36,7 @@ const (
 	// lineageEpochs are requested in one round; two requests were never needed for more.
 	lineageEpochs = 3
 	// maxFloorRounds bounds the search for an epoch below the one that was found. Only an
-	// unclean election leads there at all.
+	// unclean election leads there, or a cache that starts above the offset.
 	maxFloorRounds = 16
 )
 
@@ -253,12 +254,12 @@ func (q *olderPart) epochs(s stage) int {
 	return 2 * min(lineageEpochs, len(q.uploaded.Epochs))
 }
 
-// epoch returns one of them: in a round of uploaders, the one below each and that itself.
+// epoch returns one of them: in a round of uploaders, each one and then the one below it.
 func (q *olderPart) epoch(s stage, k int) int32 {
 	if s == floors {
 		return epochBelow(q.floor)
 	}
-	if k%2 == 0 {
+	if k%2 == 1 {
 		return epochBelow(q.uploaded.Epochs[k/2].Epoch)
 	}
 	return q.uploaded.Epochs[k/2].Epoch
@@ -272,19 +273,19 @@ func epochBelow(epoch int32) int32 {
 	return epoch - 1
 }
 
-// takeEnd takes the end of an epoch; below is that of the one before it in the request.
-func (m *Machine) takeEnd(i, k int, below, e epochEnd) {
+// takeEnd takes the end of an epoch; last is that of the one before it in the request.
+func (m *Machine) takeEnd(i, k int, last, e epochEnd) {
 	switch {
 	case m.stage == floors:
 		m.takeFloor(i, e)
 	case k%2 == 1:
-		m.takeUploader(i, m.older.parts[i].uploaded.Epochs[k/2], below, e)
+		m.takeUploader(i, m.older.parts[i].uploaded.Epochs[k/2], last, e)
 	}
 }
 
 // takeUploader decides whether an epoch that uploaded is in the lineage of the log, and if so the
 // partition; e is the reply for the epoch, below that for the one below it.
-func (m *Machine) takeUploader(i int, up EpochOffset, below, e epochEnd) {
+func (m *Machine) takeUploader(i int, up EpochOffset, e, below epochEnd) {
 	p, q := &m.parts[i], &m.older.parts[i]
 	if e.undefined() || e.epoch != up.Epoch || e.endOffset <= q.start && e.epoch != q.current {
 		return

@@ -196,3 +196,22 @@ func TestDeleteRecordsAtEveryInstant(t *testing.T) {
 		}
 	}
 }
+
+// An unclean election has cut epoch 0 at 36, below what it uploaded: -5 is 35 in epoch 0. No later
+// offset gets that epoch, whenever records are deleted.
+func TestDeleteRecordsAfterUncleanElection(t *testing.T) {
+	uploaded := func(Partition, bool) Uploaded { return Uploaded{Known: true, Epochs: []EpochOffset{{0, 40}}} }
+	for instant := range 10 {
+		l, left := threeEpochs(0, -1), instant
+		b := olderBroker(t, l)
+		b.beforeEpoch = func() {
+			if left--; left == -1 {
+				l.DeleteRecords(38)
+			}
+		}
+		got, _ := olderResponse(t, b, codec.LatestTieredTimestamp, uploaded, func(int) { b.beforeEpoch() })
+		if got != at(35, 0) && got != at(got.Offset, -1) || got.Offset >= 38 {
+			t.Errorf("deleted at instant %d: got %+v", instant, got)
+		}
+	}
+}
