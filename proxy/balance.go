@@ -24,6 +24,8 @@ const (
 	// Processors and loops are added when they are busy for more than busyShare of the time, so many that
 	// they are for easyShare. Their number thus doubles while they are saturated.
 	busyShare, easyShare = 0.7, 0.5
+	// A single one has lower shares: all sessions wait for its large frames, and when it waits for a core.
+	busyAlone, easyAlone = 0.4, 0.3
 	// calmLooks is after how many looks those are given up that none of them needed.
 	calmLooks = 50
 	// evenLooks is after how many looks the work is evened out.
@@ -43,10 +45,13 @@ type need struct {
 
 // observe takes how many cores were kept busy since the last look.
 func (n *need) observe(cores float64) {
-	want := max(1, int(math.Ceil(cores/easyShare)))
+	want := 1
+	if cores > easyAlone {
+		want = max(2, int(math.Ceil(cores/easyShare)))
+	}
 	if want >= n.count {
 		n.calm, n.peak = 0, 0
-		if cores > busyShare*float64(n.count) {
+		if cores > busyShare*float64(n.count) || n.count == 1 && cores > busyAlone {
 			n.count = min(want, 2*n.count, n.most)
 		}
 		return

@@ -17,8 +17,11 @@ func TestNeed(t *testing.T) {
 		cores       []float64
 		want        int
 	}{
-		"light traffic stays on one loop":       {1, 64, calm(0.7, 200), 1},
-		"a busy loop gets another":              {1, 64, []float64{0.75}, 2},
+		"light traffic stays on one loop":       {1, 64, calm(0.4, 200), 1},
+		"a busy loop gets another":              {1, 64, []float64{0.45}, 2},
+		"two loops bear more each":              {2, 64, calm(1.4, 200), 2},
+		"two busy loops get another":            {2, 64, []float64{1.45}, 3},
+		"light traffic returns to one loop":     {2, 64, calm(0.3, calmLooks), 1},
 		"saturated loops double":                {1, 64, []float64{1, 2, 4, 8}, 16},
 		"no more than double":                   {1, 64, []float64{30}, 2},
 		"no more than there are":                {2, 3, []float64{2, 3}, 3},
@@ -26,7 +29,7 @@ func TestNeed(t *testing.T) {
 		"a long one does":                       {8, 64, calm(0, calmLooks), 1},
 		"the peak of a calm time decides":       {8, 64, append([]float64{1.4}, calm(0, calmLooks-1)...), 3},
 		"a busy moment begins the count anew":   {8, 64, slices.Concat(calm(0, calmLooks-1), []float64{4}, calm(0, calmLooks-1)), 8},
-		"the load that added a loop keeps that": {1, 64, calm(0.71, 200), 2},
+		"the load that added a loop keeps that": {1, 64, append([]float64{0.41}, calm(0.31, 200)...), 2},
 	} {
 		n := need{count: c.loops, most: c.most}
 		for _, cores := range c.cores {

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"io"
 	"maps"
 	"net"
 	"slices"
@@ -218,4 +219,49 @@ func TestDrainDuringAMove(t *testing.T) {
 	}
 	onLoop(t, s.loops[0], func() { se.joinLoop(s.loops[0]) })
 	_ = ending(t, c)
+}
+
+// A frame that waits for room is as long overdue after a move as before, or moves would keep it
+// from ever having room made.
+func TestMoveKeepsTheWaitForRoom(t *testing.T) {
+	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(1)).dial, rewrite.Rules{}, func(o *Options) { o.Loops = 2 })
+	c := greet(t, s) // on the second loop
+	others := s.account.limit.Load() * 15 / 16
+	s.account.total.Add(others)
+	defer s.account.total.Add(-others)
+	large := pendingRequest(3, 5000)
+	mustWrite(t, c, large[:len(large)-1])
+	await(t, "the frame waits", func() bool { return s.account.waiting.Load() == 1 })
+	var before, after time.Time
+	onLoop(t, s.loops[1], func() { before = only(s.loops[1]).requests.wait.since })
+	s.rebalance(1)
+	onLoop(t, s.loops[0], func() { after = only(s.loops[0]).requests.wait.since })
+	if waiting := s.account.waiting.Load(); !after.Equal(before) || waiting != 1 {
+		t.Errorf("it waits since %v, and after the move since %v; %d wait", before, after, waiting)
+	}
+}
+
+// A session that is to be closed is found, also if it moves just then.
+func TestMovingSessionsAreClosed(t *testing.T) {
+	s := newServer(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.Loops = 3 })
+	for range 50 {
+		served(t, connect(t, s))
+		var moves []move
+		var from *loop
+		for i, l := range s.loops {
+			onLoop(t, l, func() {
+				for se := range l.sessions {
+					from, moves = l, append(moves, move{se, (i + 1) % len(s.loops)})
+				}
+			})
+		}
+		var mover sync.WaitGroup
+		mover.Go(func() { s.moveSessions(from, moves) })
+		s.closeSessions(func(*session) bool { return true }, func(all []candidate) []candidate { return all },
+			reasonBufferFull, func(*session) error { return io.ErrShortBuffer })
+		mover.Wait()
+		if left := sessionsOfLoops(t, s); slices.Max(left) > 0 {
+			t.Fatalf("sessions left, by loop: %v", left)
+		}
+	}
 }
