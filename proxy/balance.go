@@ -24,7 +24,7 @@ const (
 	// Processors and loops are added when they are busy for more than busyShare of the time, so many that
 	// they are for easyShare. Their number thus doubles while they are saturated.
 	busyShare, easyShare = 0.7, 0.5
-	// A single one has lower shares: all sessions wait for its large frames, and when it waits for a core.
+	// A single loop has lower shares: all sessions wait for its large frames, and when it waits for a core.
 	busyAlone, easyAlone = 0.4, 0.3
 	// calmLooks is after how many looks those are given up that none of them needed.
 	calmLooks = 50
@@ -39,19 +39,20 @@ const (
 // need decides how many processors, or loops, there are.
 type need struct {
 	count, most int
+	ofLoops     bool
 	// calm is how many looks in a row needed fewer, peak the most that any of them needed.
 	calm, peak int
 }
 
 // observe takes how many cores were kept busy since the last look.
 func (n *need) observe(cores float64) {
-	want := 1
-	if cores > easyAlone {
-		want = max(2, int(math.Ceil(cores/easyShare)))
+	want := max(1, int(math.Ceil(cores/easyShare)))
+	if n.ofLoops && cores > easyAlone {
+		want = max(2, want)
 	}
 	if want >= n.count {
 		n.calm, n.peak = 0, 0
-		if cores > busyShare*float64(n.count) || n.count == 1 && cores > busyAlone {
+		if cores > busyShare*float64(n.count) || n.ofLoops && n.count == 1 && cores > busyAlone {
 			n.count = min(want, 2*n.count, n.most)
 		}
 		return
@@ -65,7 +66,7 @@ func (n *need) observe(cores float64) {
 func (s *Server) balance(setProcessors func(int)) {
 	ticker := time.NewTicker(balanceEvery)
 	defer ticker.Stop()
-	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops)}
+	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops), ofLoops: true}
 	at, used, processors := time.Now(), s.sys.cpuTime(), 0
 	for look := 0; ; look++ {
 		// Every loop that is awake needs a processor: it keeps one while it waits for events.

@@ -31,12 +31,25 @@ func TestNeed(t *testing.T) {
 		"a busy moment begins the count anew":   {8, 64, slices.Concat(calm(0, calmLooks-1), []float64{4}, calm(0, calmLooks-1)), 8},
 		"the load that added a loop keeps that": {1, 64, append([]float64{0.41}, calm(0.31, 200)...), 2},
 	} {
-		n := need{count: c.loops, most: c.most}
+		n := need{count: c.loops, most: c.most, ofLoops: true}
 		for _, cores := range c.cores {
 			n.observe(cores)
 		}
 		if n.count != c.want {
 			t.Errorf("%s: %d loops, want %d", name, n.count, c.want)
+		}
+	}
+}
+
+// An idle processor makes light traffic costly, so a scrape now and then neither adds nor keeps one.
+func TestScrapesNeedNoProcessor(t *testing.T) {
+	for count := 1; count <= 2; count++ {
+		n := need{count: count, most: 64}
+		for range calmLooks {
+			n.observe(0.45)
+		}
+		if n.count != 1 {
+			t.Errorf("%d processors became %d, want 1", count, n.count)
 		}
 	}
 }

@@ -69,11 +69,15 @@ func TestSchedulerIsReported(t *testing.T) {
 				}
 			}
 			idle := strconv.Itoa(map[bool]int{false: c.loops, true: 1}[c.tuned])
-			scrapes := time.Tick(200 * time.Millisecond) // without a pause they would keep a processor busy
-			fixture.Await(t, idle+" active loops and processors", func() bool {
-				<-scrapes
-				return s.metric(t, "tiergate_active_loops") == idle && s.metric(t, "go_sched_gomaxprocs_threads") == idle
-			})
+			for _, series := range []string{"tiergate_active_loops", "go_sched_gomaxprocs_threads"} {
+				fixture.Await(t, series+" of "+idle, func() bool {
+					if s.metric(t, series) == idle {
+						return true
+					}
+					<-time.After(6 * time.Second) // on a slow machine, scrapes keep a processor for 5 s
+					return false
+				})
+			}
 		})
 	}
 }
