@@ -1,0 +1,199 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"tiergate/loadtest/gate"
+	"tiergate/loadtest/machine"
+)
+
+// turn is one target in one round of a phase.
+type turn struct {
+	*runner
+	phase  *Phase
+	target *target
+	round  int
+	jobs   []job
+	faults *faults
+	// counting: the turn counts system calls and events, see Phase.Counting.
+	counting                bool
+	loopsBefore, loopsAfter loopCounts
+	begun                   chan struct{} // closed when the measured time begins
+}
+
+func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error {
+	u := &turn{runner: r, phase: p, target: t, round: round, counting: round > p.Rounds, begun: make(chan struct{})}
+	r.Progress.Say("phase %s, round %d of %d, target %s", p.Name, round, p.Rounds+p.Counting, t.spec.Name)
+	if err := u.setTarget(ctx); err != nil {
+		return err
+	}
+	for _, w := range p.workloadsOn(t.spec.Name) {
+		number := r.next()
+		u.jobs = append(u.jobs, newJob(setting{
+			spec: w, phase: p.Name, target: t, cluster: t.cluster, number: number, topic: fmt.Sprintf("load-%s-%s-%x", w.Name, t.spec.Name, number),
+			begun: u.begun, tls: r.tls,
+		}))
+	}
+	defer func() {
+		for _, j := range u.jobs {
+			j.close(r.Now)
+		}
+	}()
+	for _, j := range u.jobs {
+		if err := j.prepare(r.Now); err != nil {
+			return err
+		}
+	}
+	counts := func(into *loopCounts) (err error) {
+		if round == p.Rounds+1 && t.metrics != "" { // only once: waiting for the loops' counts takes seconds
+			*into, err = t.loopCounts(u.Now)
+		}
+		return err
+	}
+	if err := counts(&u.loopsBefore); err != nil {
+		return err
+	}
+	meters, err := u.play(ctx)
+	if err == nil {
+		err = counts(&u.loopsAfter)
+	}
+	if err == nil {
+		err = u.verify()
+	}
+	u.reportTurn(meters)
+	return errors.Join(err, t.endTurn(r.Now))
+}
+
+// setTarget starts the target anew unless it runs, set for the work of the phase. Where memory is
+// measured, each turn has a new process.
+func (u *turn) setTarget(ctx context.Context) error {
+	t, frames := u.target, u.target.cluster.server != nil
+	work, fresh := gate.Work{Small: frames}, frames && len(t.pids()) == 0
+	for _, w := range u.phase.workloadsOn(t.spec.Name) {
+		fresh = fresh || w.Kind == WorkloadIdle || w.Kind == WorkloadStalled
+		work.Small = work.Small && !w.bulk()
+		// With splice, HAProxy halves the throughput of Java's producer and saves no CPU time.
+		work.Buffered = w.Kind == WorkloadProducerPerfTest || w.Kind.perfTest() && w.TLS
+		if w.TLS {
+			work.Certificate = u.certificate
+		}
+	}
+	if !fresh && work == t.work {
+		return nil
+	}
+	if err := t.stop(ctx); err != nil {
+		return err
+	}
+	t.work = work
+	return t.start(ctx)
+}
+
+// play runs the warm-up and the measured time.
+func (u *turn) play(ctx context.Context) (*watch, error) {
+	stop := make(chan struct{})
+	_ = machine.ResetPeak(u.target.pids()...) // unknown on some systems
+	life, giveUp := context.WithCancel(u.Now)
+	defer giveUp()
+	g, running := errgroup.WithContext(life)
+	for _, j := range u.jobs {
+		g.Go(func() error { return j.run(running, stop) })
+	}
+	ended := make(chan error, 1) // also earlier than stop, if the amount of work is given
+	go func() { ended <- g.Wait() }()
+	w := newWatch(u)
+	wait := func() error {
+		if u.phase.WarmUp > 0 {
+			if err := w.wait(ctx, running, -time.Duration(u.phase.WarmUp)); err != nil || ctx.Err() != nil {
+				return err
+			}
+		}
+		if err := w.first(ctx, running); err != nil || ctx.Err() != nil {
+			return err
+		}
+		w.begin()
+		close(u.begun)
+		u.faults = u.startFaults(running, w.start)
+		return w.wait(ctx, running, time.Duration(u.phase.Duration))
+	}
+	err := wait()
+	w.finish()
+	u.faults.end()
+	u.revive()
+	close(stop)
+	jobErr := finishWithin(finishTimeout, ended, giveUp)
+	w.close()
+	if errors.Is(err, errLoadEnded) || ctx.Err() != nil {
+		err = nil // jobErr has the reason, or the run was interrupted and is reported so far
+	}
+	return w, errors.Join(err, jobErr)
+}
+
+// finishWithin waits for the jobs to finish what they have started, e.g. a transaction. Without a
+// limit, a partition that is not available any more would keep the run waiting for ever.
+func finishWithin(limit time.Duration, ended <-chan error, giveUp func()) error {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case err := <-ended:
+		return err
+	case <-timer.C:
+		giveUp()
+		return errors.Join(fmt.Errorf("the workloads did not finish within %v after the end of the measured time", limit), <-ended)
+	}
+}
+
+// verify reads all records back. An error of one job does not stop the others.
+func (u *turn) verify() error {
+	errs := make([]error, len(u.jobs))
+	var wg sync.WaitGroup
+	for i, j := range u.jobs {
+		wg.Go(func() { errs[i] = j.finish(u.Now) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// reportTurn adds the turn to the report.
+func (u *turn) reportTurn(w *watch) {
+	if w == nil || w.start.IsZero() {
+		return
+	}
+	t := u.report.Target(u.target.spec.Name)
+	if u.counting {
+		u.reportCounts(w, t)
+		return
+	}
+	t.Turns = append(t.Turns, w.turn())
+	for _, j := range u.jobs {
+		for _, m := range j.measured() {
+			round := m.meter.round(u.round)
+			round.Counts.Add(m.counts)
+			if f, ok := j.(figurer); ok {
+				round.Figures = f.figures(w, &round)
+			}
+			if len(u.phase.Faults) > 0 {
+				m.meter.addPause(&round)
+			}
+			if t.Workload(m.workload.Name) == nil {
+				m.workload.Planned = u.phase.Rounds
+				t.Workloads = append(t.Workloads, m.workload)
+			}
+			into := t.Workload(m.workload.Name)
+			into.Rounds = append(into.Rounds, round)
+			for _, note := range m.notes {
+				u.Progress.Say("%s, round %d, %s: %s", u.target.spec.Name, u.round, m.workload.Name, note)
+				u.found = append(u.found, []string{u.target.spec.Name, strconv.Itoa(u.round), m.workload.Name, note})
+			}
+		}
+	}
+}
