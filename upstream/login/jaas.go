@@ -6,6 +6,8 @@ package login
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -33,15 +35,23 @@ func parseJAAS(text string) (options map[string]string, err error) {
 	return options, nil
 }
 
+// javaWord is a word of Java's tokenizer, directly followed by a comment. Other words without quotes,
+// such as numbers and paths, are accepted too, although Java refuses them.
+var javaWord = regexp.MustCompile(`^([\pL_$][\pL\d_$.-]*)/[/*]`)
+
 // jaasWords splits text at white space, "=" and ";", which are words of their own. Quoted text
-// is one word, without its quotes.
+// is one word, without its quotes. Comments are dropped.
 func jaasWords(text string) ([]string, error) {
 	var words []string
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
-		switch c := text[0]; c {
-		case '=', ';':
+		switch c := text[0]; {
+		case strings.HasPrefix(text, "/*"):
+			_, text, _ = strings.Cut(text[2:], "*/")
+		case strings.HasPrefix(text, "//"):
+			_, text, _ = strings.Cut(text, "\n")
+		case strings.IndexByte("=;", c) >= 0:
 			words, text = append(words, text[:1]), text[1:]
-		case '"', '\'':
+		case c == '"' || c == '\'':
 			word, rest, ok := unquote(text[1:], c)
 			if !ok {
 				return nil, errJAAS
@@ -52,14 +62,19 @@ func jaasWords(text string) ([]string, error) {
 			if end < 0 {
 				end = len(text)
 			}
+			if found := javaWord.FindStringSubmatch(text[:end]); found != nil {
+				end = len(found[1])
+			}
 			words, text = append(words, text[:end]), text[end:]
 		}
 	}
 	return words, nil
 }
 
-// unquote returns the text in front of the closing quote, and what follows it. After a
-// backslash, n, r and t are control characters, and any other character is itself.
+var octal = regexp.MustCompile(`^([0-3][0-7]{2}|[0-7]{1,2})`)
+
+// unquote returns the text in front of the closing quote, and what follows it. After a backslash,
+// octal digits and the letters of C are control characters, and any other character is itself.
 func unquote(text string, quote byte) (word, rest string, ok bool) {
 	var b strings.Builder
 	for i := 0; i < len(text); i++ {
@@ -68,8 +83,12 @@ func unquote(text string, quote byte) (word, rest string, ok bool) {
 			return b.String(), text[i+1:], true
 		case c == '\\' && i+1 < len(text):
 			i++
-			if control := strings.IndexByte("nrt", text[i]); control >= 0 {
-				b.WriteByte("\n\r\t"[control])
+			if digits := octal.FindString(text[i:]); digits != "" {
+				code, _ := strconv.ParseUint(digits, 8, 8)
+				b.WriteRune(rune(code))
+				i += len(digits) - 1
+			} else if control := strings.IndexByte("abfnrtv", text[i]); control >= 0 {
+				b.WriteByte("\a\b\f\n\r\t\v"[control])
 			} else {
 				b.WriteByte(text[i])
 			}

@@ -173,7 +173,11 @@ func TestPropertiesFaults(t *testing.T) {
 		},
 		{"security.protocol=SSL\nssl.truststore.certificates=garbage", `"ssl.truststore.certificates" is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----`},
 		{"security.protocol=SSL\nssl.truststore.location=/none.jks", "ssl.truststore.location: open /none.jks: no such file or directory"},
-		{"config.providers=file", "config.providers is not supported: write the values into the file"},
+		{
+			"config.providers=v\nconfig.providers.v.class=example.Vault\nssl.key.password=${v:a:b}",
+			"ssl.key.password: the config provider example.Vault is not supported: want Kafka's FileConfigProvider, " +
+				"DirectoryConfigProvider or EnvVarConfigProvider, or the value itself",
+		},
 	} {
 		file := filepath.Join(files(t, c.properties), "client.properties")
 		if _, _, err := FromProperties(file); fmt.Sprint(err) != file+": "+c.want {

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/magiconair/properties"
-
 	"tiergate/internal/parse"
 	"tiergate/internal/textfile"
 	"tiergate/internal/tlsfile"
@@ -29,7 +27,6 @@ const kerberos = "GSSAPI"
 // unsupported are properties that change how a client connects, and are not supported.
 func unsupported() map[string]string {
 	return map[string]string{ //nolint:gosec // G101: names of properties, no credentials
-		"config.providers":                     "write the values into the file",
 		"ssl.engine.factory.class":             "give PEM, PKCS #12 or JKS files instead",
 		"ssl.provider":                         "give PEM, PKCS #12 or JKS files instead",
 		"sasl.login.class":                     "use one of Kafka's own login modules",
@@ -80,19 +77,11 @@ func (p javaProperties) password(key string) tlsfile.Password {
 // that have no effect here, sorted. Keys that have one but are not supported are an error.
 // Lines that do not look like a client's property may be secrets, so the last element only counts them.
 func FromProperties(file string) (l Login, ignored []string, err error) {
-	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
+	p, err := readClientProperties(file)
 	if err != nil {
 		return Login{}, nil, err
 	}
-	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true} // as java.util.Properties
-	if isUnicode || librdkafkaLogin.Match(content) {
-		loader.Encoding = properties.UTF8
-	}
-	parsed, err := loader.LoadBytes(textfile.Lines(content))
-	if err != nil { // which may quote the file
-		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
-	}
-	p := javaProperties(parsed.Map())
+	keys := len(p)
 	withoutProtocol := p.needProtocol()
 	if l, err = p.login(); err != nil {
 		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
@@ -104,7 +93,7 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	}
 	switch others := len(p) - len(ignored); {
 	case others == 0:
-	case others == parsed.Len():
+	case others == keys:
 		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
 	default:
 		ignored = append(ignored, fmt.Sprintf("%d more (not shown)", others))
@@ -115,15 +104,18 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	return l, ignored, nil
 }
 
+// FromMap returns the login of properties that ReadProperties has read. The keys are those of a
+// client, without the prefix of a listener. It ignores other keys, and does not change the map.
+func FromMap(properties map[string]string) (Login, error) {
+	return javaProperties(maps.Clone(properties)).login()
+}
+
 // needProtocol reports whether there are keys of TLS or SASL, and no security.protocol that turns them on.
 func (p javaProperties) needProtocol() bool {
 	return strings.TrimSpace(p["security.protocol"]) == "" && slices.ContainsFunc(slices.Collect(maps.Keys(p)), func(key string) bool {
 		return strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.")
 	})
 }
-
-// librdkafkaLogin is a key that only librdkafka has. That sends the bytes of the file unchanged.
-var librdkafkaLogin = regexp.MustCompile(`(?m)^sasl\.username\b`)
 
 var errNotProperties = errors.New("not a properties file of a Kafka client: want lines such as security.protocol=SSL")
 
@@ -132,6 +124,10 @@ var errNotProperties = errors.New("not a properties file of a Kafka client: want
 var clientKey = regexp.MustCompile(`^(acks|retries|debug|[a-z][a-z0-9]*(\.[a-z0-9_-]+)+)$`)
 
 func (p javaProperties) login() (l Login, err error) {
+	if faults := p.unresolved(); len(faults) > 0 {
+		return l, errors.Join(faults...)
+	}
+	maps.DeleteFunc(p, func(key, _ string) bool { return strings.HasPrefix(key, "config.providers") })
 	var faults []error
 	hints := unsupported()
 	for _, key := range slices.Sorted(maps.Keys(hints)) {
@@ -223,7 +219,8 @@ func (p javaProperties) tls() (*TLS, error) {
 	}
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, given := p[identification]
-	t.AnyHost = p.take(identification) == "" && given
+	algorithm := p.take(identification)
+	t.AnyHost = given && algorithm == "" || strings.EqualFold(algorithm, "none") // the second is librdkafka's
 	return &t, errors.Join(faults...)
 }
 

@@ -1,0 +1,136 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package login
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/magiconair/properties"
+
+	"tiergate/internal/textfile"
+)
+
+// ReadProperties returns the properties of a file as Kafka's brokers and Java clients read it, with
+// the variables of its config.providers replaced: those of files, folders and the environment. A
+// variable without a value stays as it is, as in Kafka. The file may have 4 MiB.
+func ReadProperties(file string) (map[string]string, error) {
+	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
+	if err != nil {
+		return nil, err
+	}
+	if isUnicode {
+		return resolved(file, string(content))
+	}
+	return resolved(file, latin1(content)) // as java.util.Properties
+}
+
+// readClientProperties is ReadProperties for a file that may also be one of librdkafka.
+func readClientProperties(file string) (javaProperties, error) {
+	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
+	if err != nil {
+		return nil, err
+	}
+	if librdkafkaKey.Match(content) && !javaKey.Match(content) {
+		if p, ok := kcatSyntax(string(textfile.Lines(content))); ok {
+			return p, nil
+		}
+	}
+	if isUnicode || librdkafkaLogin.Match(content) {
+		return resolved(file, string(content))
+	}
+	return resolved(file, latin1(content))
+}
+
+// resolved parses the text of a file, and replaces its variables.
+func resolved(file, text string) (javaProperties, error) {
+	p, err := javaSyntax(text)
+	if err == nil {
+		p, err = p.resolve()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return p, nil
+}
+
+var (
+	// librdkafkaKey and javaKey find keys that only one of the two clients has.
+	librdkafkaKey = regexp.MustCompile(`(?m)^\s*(sasl\.(username|password|mechanisms|kerberos\.(keytab|principal)|oauthbearer\.(method|client\.(id|secret)))|` +
+		`ssl\.(ca|certificate|key)\.(location|pem)|enable\.ssl\.certificate\.verification)=`)
+	javaKey = regexp.MustCompile(`(?m)^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate)|config\.providers)`)
+	// librdkafkaLogin is a user of librdkafka, which sends the bytes of the file unchanged.
+	librdkafkaLogin = regexp.MustCompile(`(?m)^sasl\.username\b`)
+)
+
+func latin1(content []byte) string {
+	runes := make([]rune, len(content))
+	for i, b := range content {
+		runes[i] = rune(b)
+	}
+	return string(runes)
+}
+
+// kcatSyntax parses the file of kcat -F: a key and a value on each line. A backslash is itself,
+// except in front of : and =.
+func kcatSyntax(text string) (p javaProperties, ok bool) {
+	p = javaProperties{}
+	for line := range strings.Lines(strings.NewReplacer(`\:`, ":", `\=`, "=").Replace(text)) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, found := strings.Cut(line, "=")
+		if !found || !clientKey.MatchString(key) {
+			return nil, false
+		}
+		p[key] = value
+	}
+	return p, true
+}
+
+// javaSyntax parses the format of java.util.Properties.
+func javaSyntax(text string) (javaProperties, error) {
+	text = escapes.ReplaceAllStringFunc(joinLines(text), joinSurrogates)
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	parsed, err := loader.LoadBytes([]byte(text))
+	if err != nil { // which may quote the file
+		return nil, errNotProperties
+	}
+	return parsed.Map(), nil
+}
+
+// joinLines joins continued lines, and drops comments. The library refuses a continued key, and a
+// backslash at the end of the file.
+func joinLines(text string) string {
+	var joined strings.Builder
+	continued := false
+	for line := range strings.SplitSeq(string(textfile.Lines([]byte(text))), "\n") {
+		line = strings.TrimLeft(line, " \t\f")
+		if !continued && (line == "" || line[0] == '#' || line[0] == '!') {
+			continue
+		}
+		if continued = (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1; continued {
+			joined.WriteString(line[:len(line)-1])
+		} else {
+			joined.WriteString(line + "\n")
+		}
+	}
+	return joined.String()
+}
+
+// escapes finds an escaped backslash, or the two escapes of a character above U+FFFF.
+var escapes = regexp.MustCompile(`\\\\|\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}`)
+
+// joinSurrogates replaces two escapes by their character. The library decodes each by itself.
+func joinSurrogates(escape string) string {
+	if escape == `\\` {
+		return escape
+	}
+	high, _ := strconv.ParseUint(escape[2:6], 16, 16)
+	low, _ := strconv.ParseUint(escape[8:], 16, 16)
+	return string(utf16.DecodeRune(rune(high), rune(low)))
+}

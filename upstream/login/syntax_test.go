@@ -1,0 +1,69 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package login
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The passwords that Java's client and kcat send. internal/e2e/identity compares with the real ones.
+func TestPasswordsOfProperties(t *testing.T) {
+	const (
+		plain     = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
+		jaas      = plain + `sasl.jaas.config=M required username="a" `
+		kcat      = plain + "sasl.username=a\n"
+		class     = ".class=org.apache.kafka.common.config.provider."
+		providers = "config.providers=file,dir,env\nconfig.providers.file" + class + "FileConfigProvider\n" +
+			"config.providers.dir" + class + "DirectoryConfigProvider\nconfig.providers.env" + class + "EnvVarConfigProvider\n"
+		noValue = " has no value, or config.providers."
+	)
+	t.Setenv("SECRET", "of the environment")
+	for properties, want := range map[string]string{
+		kcat + `sasl.password=ab\cd`:       `secret=ab\cd`,
+		kcat + `sasl.password=a\=b\:c\`:    `secret=a=b:c\`,
+		kcat + `sasl.password = ab\cd`:     "secret=abcd", // kcat refuses the space, so it is Java's syntax
+		jaas + `/* "b" */ password="s";`:   "secret=s",
+		jaas + `password=s/*;*/; // "end`:  "secret=s",
+		jaas + `// a \n password="s//";`:   "secret=s//",
+		jaas + `password="s";\`:            "secret=s",
+		jaas + "password=\"s\";\\\n":       "secret=s",
+		jaas + `password="\\101\\v\\q";`:   "secret=A\vq",
+		jaas + `password="\uD83D\uDE00";`:  "secret=😀",
+		jaas + `password="${env:SECRET}";`: "secret=${env:SECRET}",
+
+		"# \\\nsecurity.\\\n  protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=a password=s;": "secret=s",
+
+		providers + jaas + `password="${env:SECRET}";`:                                         "secret=of the environment",
+		providers + jaas + `password="${file:DIR/client.properties:a.b}";` + "\na.b=ä":         "secret=ä a.b",
+		providers + plain + "sasl.username=a\nsasl.password=${dir:DIR:password}":               "secret=secret",
+		providers + jaas + `password="${dir:DIR:none}";`:                                       noValue + "dir.param does not allow it",
+		providers + jaas + `password="${file:DIR/none:a}";`:                                    "/none: no such file or directory",
+		providers + "config.providers.dir.param.allowed.paths=/usr\nssl.a=${dir:DIR:password}": noValue + "dir.param does not allow it",
+		providers + "config.providers.env.param.allowlist.pattern=S\nssl.a=${env:SECRET}":      "${env:SECRET}" + noValue + "env.param does not allow it",
+		providers + "a=" + strings.Repeat("${env:SECRET}", maxVariables+1):                     "want at most 1000, with 4 MiB together",
+	} {
+		file := filepath.Join(files(t, properties), "client.properties")
+		got := strings.Replace(outcome(t, Flags{CommandConfig: file}), file+": these keys have no effect here: ", "", 1)
+		if !strings.HasSuffix(got, want) {
+			t.Errorf("%.400s:\ngot  %s\nwant %s", properties, got, want)
+		}
+	}
+}
+
+// A broker's file has keys of its own, and variables in any of them.
+func TestReadProperties(t *testing.T) {
+	t.Setenv("NODE", "7")
+	dir := files(t, "config.providers=env\nconfig.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n"+
+		"node.id=${env:NODE}\nsecurity.protocol=SSL\nssl.keystore.location=DIR/client.pem\nssl.endpoint.identification.algorithm=none")
+	p, err := ReadProperties(filepath.Join(dir, "client.properties"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := FromMap(p)
+	if err != nil || p["node.id"] != "7" || len(p) != 6 || describe(t, l) != "TLS as=client any host" {
+		t.Errorf("%v: %s, %v", p, describe(t, l), err)
+	}
+}
