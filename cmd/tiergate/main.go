@@ -31,6 +31,7 @@ type cli struct {
 	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
 	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
 	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`
+	Replicas   ReplicasCmd   `cmd:"" help:"List the replicas of tiered partitions, and find those that would delete remote data as leader."`
 	Reload     ReloadCmd     `cmd:"" help:"Let a running tiergate read its configuration again."`
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running tiergate by a new process, without an outage."`
 	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster: runs \"tiergate-loadtest demo\"."`

@@ -175,3 +175,11 @@ groups:
         annotations:
           summary: "The upload monitor of {{ $labels.instance }} leaves out {{ $value }} partitions"
           runbook: docs/monitor.md#tiergateuploadsoverlimit
+      # After a leader change, a healthy replica can be suspect for about a minute.
+      - alert: TiergateReplicaDamaged
+        expr: sum without (state) (tiergate_monitor_replicas{state=~"damaged|suspect"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} replicas would delete remote data as leaders, according to {{ $labels.instance }}"
+          runbook: docs/monitor.md#tiergatereplicadamaged

@@ -266,6 +266,7 @@ func TestAlerts(t *testing.T) {
 		"TiergateUploadsUnread":        {`tiergate_monitor_partitions_without_offsets`, still, "0x60 1x60"},
 		"TiergateUploadsUnknown":       {`tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, still, "0x60 1x60"},
 		"TiergateUploadsStuck":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
+		"TiergateReplicaDamaged":       {`tiergate_monitor_replicas{state="damaged"}`, still, "0x60 1x60"},
 		"TiergateUploadsOverLimit":     {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}
 	const others = `  tiergate_sessions_limit 1000x121

@@ -21,7 +21,7 @@
 // uploaded records is served by kfake from memory. kfake serves ListOffsets for -3 and for
 // real timestamps. A broker's "remote.log.storage.system.enable" is a response to
 // DescribeConfigs and changes nothing else. Replication does not exist: the replicas
-// that Metadata names hold nothing.
+// that Metadata names have the offsets of the leader, or those of Cluster.SetReplica.
 //
 // Responses are a broker's where brokers differ from the obvious: partitions of a
 // ListOffsets response come in another order than they were requested in, and a

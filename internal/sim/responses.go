@@ -37,7 +37,7 @@ func (c *Cluster) fill(nodeID int32, request kmsg.Request, response kmsg.Respons
 	}
 	switch request := request.(type) {
 	case *kmsg.ListOffsetsRequest:
-		c.fillListOffsets(request, response.(*kmsg.ListOffsetsResponse))
+		c.fillListOffsets(nodeID, request, response.(*kmsg.ListOffsetsResponse))
 	case *kmsg.OffsetForLeaderEpochRequest:
 		c.fillOffsetForLeaderEpoch(request, response.(*kmsg.OffsetForLeaderEpochResponse))
 	case *kmsg.DescribeConfigsRequest:
@@ -73,7 +73,7 @@ type topicPartition struct {
 }
 
 // fillListOffsets fills in the models' offsets where kfake found nothing to refuse.
-func (c *Cluster) fillListOffsets(request *kmsg.ListOffsetsRequest, response *kmsg.ListOffsetsResponse) {
+func (c *Cluster) fillListOffsets(nodeID int32, request *kmsg.ListOffsetsRequest, response *kmsg.ListOffsetsResponse) {
 	requested := make(map[topicPartition]*kmsg.ListOffsetsRequestTopicPartition)
 	for i := range request.Topics {
 		t := &request.Topics[i]
@@ -91,7 +91,7 @@ func (c *Cluster) fillListOffsets(request *kmsg.ListOffsetsRequest, response *km
 			p := &t.Partitions[j]
 			wanted := requested[topicPartition{t.Topic, p.Partition}]
 			if p.ErrorCode == 0 && wanted != nil && request.Version > 0 {
-				c.listOffset(request, t.Topic, wanted, p)
+				c.listOffset(nodeID, request, t.Topic, wanted, p)
 			}
 		}
 		slices.Reverse(t.Partitions)
@@ -113,10 +113,15 @@ func withoutDuplicates(partitions []kmsg.ListOffsetsResponseTopicPartition) []km
 }
 
 // listOffset fills one partition from its model, if it has one.
-func (c *Cluster) listOffset(request *kmsg.ListOffsetsRequest, name string, wanted *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
+func (c *Cluster) listOffset(nodeID int32, request *kmsg.ListOffsetsRequest, name string, wanted *kmsg.ListOffsetsRequestTopicPartition, out *kmsg.ListOffsetsResponseTopicPartition) {
 	t, p, err := c.partition(name, wanted.Partition)
 	if err != nil {
 		return // a topic that a client created: kfake's response
+	}
+	if own := p.replicas[nodeID]; own != nil && request.ReplicaID == tierlog.DebuggingReplicaID {
+		a := own.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, -1) // kfake has checked the epoch
+		out.ErrorCode, out.Timestamp, out.Offset, out.LeaderEpoch = a.ErrorCode, a.Timestamp, a.Offset, a.Epoch
+		return
 	}
 	var a tierlog.Response
 	switch wanted.Timestamp {

@@ -38,6 +38,8 @@ type partition struct {
 	// transaction is set while a client's open transaction, not a test, holds the
 	// model's last stable offset.
 	transaction bool
+	// replicas are the logs of brokers that differ from log, by node id.
+	replicas map[int32]*tierlog.Log
 }
 
 // AddTopics creates topics, with the records that their models speak of.
@@ -102,6 +104,22 @@ func (c *Cluster) Model(topic string, partition int32) (*tierlog.Log, error) {
 	}
 	c.catchUp(t)
 	return p.log.Clone(), nil
+}
+
+// SetReplica gives a broker a log of its own, which ListOffsets with the replica id -2 reads there.
+// The cluster owns it. With nil, the broker has the leader's log again.
+func (c *Cluster) SetReplica(topic string, partition, nodeID int32, log *tierlog.Log) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, p, err := c.partition(topic, partition)
+	if err != nil {
+		return err
+	}
+	if p.replicas == nil {
+		p.replicas = map[int32]*tierlog.Log{}
+	}
+	p.replicas[nodeID] = log
+	return nil
 }
 
 // MoveLeader makes a node the leader of a partition, in a new leader epoch.

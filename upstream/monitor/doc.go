@@ -15,6 +15,8 @@
 //	  Fetch                        one batch, for each partition whose -6 has changed, or whose
 //	                               segment may have been closed by segment.ms
 //
+// A survey of replicas follows, of some topics at a time (replicas.go).
+//
 // Offsets only grow, and each of -5, -6 and -1 is at most the next one, so the number of pending
 // records is never negative. Where a broker does not support -6, it is composed as for clients: a
 // rewrite.Conversation decides what the broker lacks, and its pendingupload.Machine makes the

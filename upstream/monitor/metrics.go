@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tiergate/internal/survey"
 	"tiergate/internal/upload"
 )
 
@@ -23,7 +24,7 @@ type metrics struct {
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
 
-	localStart, stalled, overdue, unknown, copyDisabled *prometheus.Desc
+	localStart, stalled, overdue, unknown, copyDisabled, replicas *prometheus.Desc
 
 	topicPartitions, topicUnknown, topicPending, topicAge, topicStalled, topicOverdue *prometheus.Desc
 }
@@ -58,6 +59,7 @@ func newMetrics(m *Monitor) *metrics {
 		overdue:      desc("upload_overdue_seconds", "Time for which a closed segment has been due for upload; 0 if none is known to be.", one...),
 		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
+		replicas:     desc("replicas", "Replicas of the monitored topics, by state; damaged: as leader it would delete remote data.", "state"),
 
 		topicPartitions: desc("topic_partitions", "Monitored partitions of the topic.", "topic"),
 		topicUnknown:    desc("topic_partitions_unknown", "Monitored partitions of the topic whose pending records are unknown.", "topic"),
@@ -83,7 +85,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
-		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled,
+		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas,
 		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
 	} {
 		out <- d
@@ -136,6 +138,10 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, why := range upload.Reasons() {
 		to.set(m.unknown, float64(unknown[why]), string(why))
+	}
+	replicas := m.of.ReplicaStates()
+	for _, state := range survey.States() {
+		to.set(m.replicas, float64(replicas[state]), string(state))
 	}
 	to.set(m.partitions, float64(len(partitions)))
 	to.set(m.faults, float64(faults))

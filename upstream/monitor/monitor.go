@@ -104,7 +104,8 @@ type Partition struct {
 	// Err is why the offsets are not known, or why they do not show how far the partition is uploaded.
 	Err error
 
-	topicID [16]byte
+	topicID  [16]byte
+	replicas int32
 	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
 	logStart int64
 	config   upload.Topic
@@ -159,11 +160,15 @@ type Monitor struct {
 	// What was logged, and is not logged again while it lasts.
 	unmatched, unreadable []string
 	withoutSizes          bool
+	// surveyed is when the last survey of replicas began, and lastSurveyed its last topic.
+	surveyed     time.Time
+	lastSurveyed string
 
 	mu         sync.Mutex
-	partitions []*Partition           // of the last round; not changed afterwards
-	cutTopic   string                 // the first topic with a partition over the limit
-	configs    map[string]topicConfig // replaced, never changed
+	partitions []*Partition             // of the last round; not changed afterwards
+	cutTopic   string                   // the first topic with a partition over the limit
+	configs    map[string]topicConfig   // replaced, never changed
+	replicas   map[string]topicReplicas // the same
 	// ended: there was a round. withoutUploads: the last one began before __remote_log_metadata was read.
 	ended, withoutUploads bool
 
@@ -232,6 +237,9 @@ func (m *Monitor) run() {
 		withoutUploads := m.awaitsUploads()
 		ctx, cancel := context.WithTimeout(m.running, max(m.opts.Interval, minRoundTime))
 		err := m.round(ctx)
+		cancel()
+		ctx, cancel = context.WithTimeout(m.running, surveyTime)
+		m.surveyReplicas(ctx)
 		cancel()
 		if m.running.Err() != nil {
 			return
@@ -332,7 +340,7 @@ func (m *Monitor) round(ctx context.Context) error {
 func (m *Monitor) unlocated(err error) []*Partition {
 	var all []*Partition
 	for _, p := range m.Partitions() {
-		all = append(all, &Partition{Topic: p.Topic, Partition: p.Partition, Leader: -1, Err: err, topicID: p.topicID, refused: p.refused})
+		all = append(all, &Partition{Topic: p.Topic, Partition: p.Partition, Leader: -1, Err: err, topicID: p.topicID, replicas: p.replicas, refused: p.refused})
 	}
 	return all
 }

@@ -240,7 +240,7 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 			continue
 		}
 		for _, p := range t.Partitions {
-			one := &Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID}
+			one := &Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID, replicas: int32(len(p.Replicas))} //nolint:gosec // a count
 			if p.Leader < 0 {
 				one.Err = errNoLeader
 			}

@@ -23,6 +23,7 @@ import (
 	"tiergate/config"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
+	"tiergate/internal/survey"
 	"tiergate/internal/upload"
 	"tiergate/upstream/monitor"
 )
@@ -53,6 +54,9 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		for _, m := range one.Brokers.Missing() {
 			p.Problems = append(p.Problems, fmt.Sprintf("node %d (%s) is missing from the broker list since %s: it is down or was removed",
 				m.NodeID, m.Address(), m.Since.UTC().Format(time.DateTime)))
+		}
+		if n := one.Monitor.ReplicaStates()[survey.Damaged]; n > 0 {
+			p.Problems = append(p.Problems, program.Count(n, "damaged replica")+" would delete remote data as leader: run tiergate replicas for the repair")
 		}
 	}
 	if gap := of.LogGap; gap.Lines > 0 {

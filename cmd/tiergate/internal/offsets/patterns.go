@@ -4,7 +4,6 @@
 package offsets
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -18,6 +17,28 @@ import (
 
 func isPattern(topic string) bool { return strings.ContainsAny(topic, "*?") }
 
+// Topics returns the topics that the values of --topic select: without any, all except internal ones.
+func Topics(ctx context.Context, client kmsg.Requestor, selected []string) ([]string, error) {
+	if len(selected) > 0 {
+		return expand(ctx, client, selected)
+	}
+	return listTopics(ctx, client)
+}
+
+// listTopics returns all topics except internal ones.
+func listTopics(ctx context.Context, client kmsg.Requestor) (names []string, err error) {
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	if err != nil {
+		return nil, fmt.Errorf("no broker can be reached: %w", err)
+	}
+	for _, t := range resp.Topics {
+		if t.Topic != nil && !t.IsInternal && !codec.NeverTiered(*t.Topic) {
+			names = append(names, *t.Topic)
+		}
+	}
+	return names, nil
+}
+
 // expand replaces patterns, which are those of monitor.topics, by the topics that they match. Internal
 // topics match none.
 func expand(ctx context.Context, client kmsg.Requestor, topics []string) ([]string, error) {
@@ -25,18 +46,17 @@ func expand(ctx context.Context, client kmsg.Requestor, topics []string) ([]stri
 	if len(names) == len(topics) {
 		return names, nil
 	}
-	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	all, err := listTopics(ctx, client)
 	if err != nil {
-		return nil, fmt.Errorf("no broker can be reached: %w", err)
+		return nil, err
 	}
 	for _, pattern := range topics {
 		if !isPattern(pattern) {
 			continue
 		}
 		before := len(names)
-		for _, t := range resp.Topics {
-			name := *cmp.Or(t.Topic, new(""))
-			if matched, _ := path.Match(pattern, name); matched && !t.IsInternal && !codec.NeverTiered(name) {
+		for _, name := range all {
+			if matched, _ := path.Match(pattern, name); matched {
 				names = append(names, name)
 			}
 		}

@@ -19,9 +19,6 @@ import (
 	"tiergate/upstream/monitor"
 )
 
-// clearScreen moves the cursor of a terminal to the top left, and erases everything.
-const clearScreen = "\x1b[H\x1b[2J"
-
 // pendingRecord is the first record of a partition that is not uploaded yet.
 type pendingRecord struct {
 	topicID   [16]byte
@@ -31,10 +28,8 @@ type pendingRecord struct {
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	ticker := time.NewTicker(max(c.Every, 100*time.Millisecond))
-	defer ticker.Stop()
 	known := map[pendingRecord]time.Time{}
-	for {
+	return terminal.Watch(ctx, c.Every, func() error {
 		table, err := c.request(ctx, client)
 		if ctx.Err() != nil {
 			return nil
@@ -42,31 +37,20 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		if err == nil {
 			known = c.findOldest(ctx, client, table, known)
 		}
-		size, start := terminal.SizeOf(w), "\n"
-		if size != (terminal.Size{}) {
-			start = clearScreen
-		}
-		head := fmt.Sprintf("%s, every %v, until Ctrl-C\n\n", time.Now().Format(time.DateTime), c.Every)
+		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)
 		switch {
 		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)
 		case c.JSON:
-			fmt.Fprint(w, strings.TrimSuffix(start, "\n"))
+			fmt.Fprint(w, strings.TrimSuffix(size.Clear(), "\n"))
 			err = table.printJSON(w)
 		case err != nil:
-			_, err = fmt.Fprint(w, start+size.Wrap(head+err.Error()))
+			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(head+err.Error()))
 		default:
-			_, err = fmt.Fprint(w, start+table.screen(size.Wrap(head), size))
+			_, err = fmt.Fprint(w, size.Clear()+table.screen(size.Wrap(head), size))
 		}
-		if err != nil {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
-	}
+		return err
+	})
 }
 
 // findOldest fills in oldest. It returns the timestamps that are still of use.

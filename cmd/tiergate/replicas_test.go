@@ -1,0 +1,73 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"tiergate/codec"
+	"tiergate/internal/program"
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
+)
+
+func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode int, want ...string) {
+	t.Helper()
+	var out bytes.Buffer
+	code := run(append([]string{"replicas", "-b", cluster.Addresses()[0]}, args...), program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &out)
+	rest, found := out.String(), true
+	for i := 0; i < len(want) && found; i++ {
+		_, rest, found = strings.Cut(rest, want[i])
+	}
+	if code != wantCode || !found {
+		t.Errorf("exit code %d\n%s\nwant %d, and in this order\n%s", code, &out, wantCode, strings.Join(want, "\n"))
+	}
+}
+
+func TestReplicas(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	wantReplicas(t, cluster, nil, program.ExitOK, "21 replicas: 21 intact; 0 not in sync.\n")
+	wantReplicas(t, cluster, []string{"-t", "sessions"}, program.ExitOK, "No topic with remote storage was found.\n")
+	wantReplicas(t, cluster, []string{"-t", "order"}, program.ExitFault, `topic "order": UNKNOWN_TOPIC_OR_PARTITION`)
+
+	damaged := tierlog.New(0)
+	damaged.SetRemoteStorage(codec.RemoteStorageEnabled)
+	damaged.Append(4200)
+	damaged.Upload(4199)
+	damaged.DeleteLocal(4200)
+	damaged.LoseEpochs()
+	damaged.Append(900)
+	for _, err := range []error{cluster.MoveLeader("orders", 0, 0), cluster.SetReplica("orders", 0, 1, damaged)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantReplicas(t, cluster, []string{"-t", "ord*"}, program.ExitIncomplete,
+		"PROBLEM: orders-0 on node 1 is damaged: it lacks the leader epochs from its log start 0 on. As leader it would delete remote data.\n",
+		"\n"+`{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2]}]}`+"\n",
+		"\n"+`{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2,1]}]}`+"\n", `
+TOPIC   PARTITION  REPLICA      ROLE  IN SYNC    STATE  LOG START  LOCAL START   END  RECORDS BEHIND
+orders          0        1  follower      yes  damaged          0         4200  5100             100
+orders          0        0    leader      yes   intact          0         3000  5200               0
+`, "9 replicas: 1 damaged, 8 intact; 0 not in sync.\n")
+	wantReplicas(t, cluster, []string{"--json"}, program.ExitIncomplete,
+		`{"topic":"orders","partition":0,"replica":1,"leader":0,"in_sync":true,"log_start":0,"local_log_start":4200,"end":5100,"lag":100,`+
+			`"state":"damaged","damaged":true,"reason":"no_epochs","repair":{"without":[0,2],"restored":[0,2,1]}}`+"\n", `"state":"intact","damaged":false}`)
+}
+
+func TestReplicasOfASilentBroker(t *testing.T) {
+	t.Parallel()
+	wake := make(chan struct{})
+	defer close(wake)
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), OnRequest: func(node int32, frame []byte) {
+		if node == 1 && codec.RequestKey(frame) == codec.KeyListOffsets {
+			<-wake
+		}
+	}})
+	wantReplicas(t, cluster, []string{"-t", "orders", "--timeout", "18s"}, program.ExitIncomplete,
+		"PROBLEM: unknown state of 3 replicas on node 1: the broker does not respond", "unknown      unknown  unknown", "9 replicas: 3 unknown, 6 intact")
+}

@@ -1,0 +1,183 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// maxReadings bounds how often a partition is read: a leader change, a finding, and its confirmation.
+const maxReadings = 3
+
+// Client sends requests to a cluster. A kgo.Client is one.
+type Client interface {
+	kmsg.Requestor
+	Broker(id int) *kgo.Broker
+}
+
+// Options configure a survey.
+type Options struct {
+	// Timeout bounds one request. A broker that fails one gets no other. Default: 5 s.
+	Timeout time.Duration
+	// Pause is the time before a partition is read again. Default: 1 s, twice the time that a
+	// follower waits for a Fetch response.
+	Pause time.Duration
+	// OnRequest is called for each request, from several goroutines. Default: nothing.
+	OnRequest func()
+}
+
+// Take returns the partitions of topics, sorted by topic and number. It needs DESCRIBE on them.
+//
+// If some topics cannot be described, it returns the partitions of the others and an error. All
+// other faults, and the end of ctx, make replicas Unknown.
+func Take(ctx context.Context, client Client, topics []string, opts Options) ([]*Partition, error) {
+	return newSurvey(client, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, opts).take(ctx, topics)
+}
+
+type survey struct {
+	opts    Options
+	cluster kmsg.Requestor
+	broker  func(id int32) kmsg.Requestor
+	nodes   map[int32]*node
+}
+
+func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts Options) *survey {
+	opts.Timeout, opts.Pause = cmp.Or(opts.Timeout, 5*time.Second), cmp.Or(opts.Pause, time.Second)
+	if opts.OnRequest == nil {
+		opts.OnRequest = func() {}
+	}
+	return &survey{opts: opts, cluster: cluster, broker: broker, nodes: map[int32]*node{}}
+}
+
+func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error) {
+	all, err := s.describe(ctx, topics)
+	s.read(ctx, all)
+	open := slices.DeleteFunc(slices.Clone(all), func(p *Partition) bool { return !s.needsReading(p, nil) })
+	for n := 1; n < maxReadings && len(open) > 0 && sleep(ctx, s.opts.Pause); n++ {
+		open = s.readAgain(ctx, open)
+	}
+	for _, p := range open {
+		for _, r := range p.Replicas {
+			if r.isFinding() && !r.confirmed {
+				r.State, r.Reason = Unknown, Changing
+			}
+		}
+	}
+	s.explainStarts(ctx, all)
+	return all, err
+}
+
+func (r *Replica) isFinding() bool { return r.State == Damaged || r.State == Suspect }
+
+// needsReading reports whether another reading can change the result, and notes which findings
+// the reading before confirms.
+func (s *survey) needsReading(p, before *Partition) (needs bool) {
+	for _, r := range p.Replicas {
+		if r.isFinding() && before != nil && before.LeaderEpoch == p.LeaderEpoch {
+			earlier := before.Replica(r.Node)
+			r.confirmed = earlier != nil && earlier.State == r.State
+		}
+		needs = needs || r.isFinding() && !r.confirmed || kerr.IsRetriable(r.Err) && s.nodes[r.Node].err == nil
+	}
+	return needs
+}
+
+// readAgain replaces partitions by a new reading, and returns those that need another one.
+func (s *survey) readAgain(ctx context.Context, partitions []*Partition) (open []*Partition) {
+	described, _ := s.describe(ctx, topicsOf(partitions)) // partitions that are missing keep their last reading
+	var old, fresh []*Partition
+	for _, p := range partitions {
+		if i, found := slices.BinarySearchFunc(described, p, compare); found {
+			old, fresh = append(old, p), append(fresh, described[i])
+		} else {
+			open = append(open, p)
+		}
+	}
+	s.read(ctx, fresh)
+	for i, p := range old {
+		if s.needsReading(fresh[i], p) {
+			open = append(open, p)
+		}
+		*p = *fresh[i]
+	}
+	slices.SortFunc(open, compare)
+	return open
+}
+
+// describe returns the partitions of topics, sorted and without offsets.
+func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, error) {
+	if len(topics) == 0 {
+		return nil, nil // a request without topics would be one for all
+	}
+	req := kmsg.NewPtrMetadataRequest()
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
+	}
+	s.opts.OnRequest()
+	resp, err := req.RequestWith(ctx, s.cluster)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("replicas of partitions: %w", err)
+	}
+	for _, b := range resp.Brokers {
+		if n := s.nodes[b.NodeID]; n == nil || errors.Is(n.err, errDown) {
+			s.nodes[b.NodeID] = &node{opts: &s.opts, to: s.broker(b.NodeID)}
+		}
+	}
+	var all []*Partition
+	for _, t := range resp.Topics {
+		name := *cmp.Or(t.Topic, new(""))
+		if t.ErrorCode != 0 {
+			err = errors.Join(err, fmt.Errorf("topic %q: %w", name, kerr.ErrorForCode(t.ErrorCode)))
+			continue
+		}
+		for _, described := range t.Partitions {
+			p := &Partition{Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch}
+			for _, id := range described.Replicas {
+				p.Replicas = append(p.Replicas, &Replica{Node: id, InSync: slices.Contains(described.ISR, id), Lag: -1})
+				if s.nodes[id] == nil {
+					s.nodes[id] = &node{err: errDown}
+				}
+			}
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, compare)
+	return all, err
+}
+
+func compare(a, b *Partition) int {
+	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// topicsOf returns the topics of sorted partitions.
+func topicsOf(partitions []*Partition) []string {
+	var topics []string
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
+	}
+	return slices.Compact(topics)
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,231 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/internal/tierlog"
+)
+
+// cluster is the partition t-0 on simulated brokers, each with its own log.
+type cluster struct {
+	mu            sync.Mutex
+	logs          map[int32]*tierlog.Log
+	isr           []int32
+	leader, epoch int32
+	down, silent  int32
+	// firstKept is the first record that is neither deleted nor expired.
+	firstKept int64
+	// before runs before each ListOffsets, with their number so far.
+	before   func(n int)
+	requests int
+}
+
+// usual has the log start 0, the epochs 0 to 2 from 0, 1000 and 2200, the local start 1200 and the end 3000.
+func usual() *tierlog.Log {
+	l := tierlog.New(0)
+	l.SetRemoteStorage(codec.RemoteStorageEnabled)
+	l.Append(1000)
+	l.NewLeaderEpoch(1)
+	l.Append(1200)
+	l.NewLeaderEpoch(2)
+	l.Append(800)
+	l.Upload(2799)
+	l.DeleteLocal(1200)
+	return l
+}
+
+// withoutEpochs starts at 2800, and has the log start 0.
+func withoutEpochs(records int64) *tierlog.Log {
+	l := tierlog.New(2)
+	l.SetRemoteStorage(codec.RemoteStorageEnabled)
+	l.Append(2800)
+	l.Upload(2799)
+	l.DeleteLocal(2800)
+	l.LoseEpochs()
+	l.Append(records)
+	return l
+}
+
+type requestor func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+func (f requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return f(ctx, req)
+}
+
+func (c *cluster) broker(id int32) kmsg.Requestor {
+	return requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		if id == c.silent {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		req.SetVersion(req.MaxVersion())
+		resp := req.ResponseKind()
+		switch resp := resp.(type) {
+		case *kmsg.MetadataResponse:
+			nodes := slices.Sorted(maps.Keys(c.logs))
+			for _, node := range nodes {
+				if node != c.down {
+					resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: node})
+				}
+			}
+			resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{
+				{Leader: c.leader, LeaderEpoch: c.epoch, Replicas: nodes, ISR: c.isr},
+			}}}
+		case *kmsg.ListOffsetsResponse:
+			c.requests++
+			c.before(c.requests)
+			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{
+				c.listOffset(id, req.(*kmsg.ListOffsetsRequest)),
+			}}}
+		case *kmsg.OffsetForLeaderEpochResponse:
+			end := c.logs[id].EpochEndOffset(req.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Partitions[0].LeaderEpoch, -1)
+			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: end.EndOffset}}}}
+		}
+		return resp, nil
+	})
+}
+
+func (c *cluster) listOffset(id int32, req *kmsg.ListOffsetsRequest) kmsg.ListOffsetsResponseTopicPartition {
+	wanted := req.Topics[0].Partitions[0]
+	if wanted.CurrentLeaderEpoch != c.epoch {
+		return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: tierlog.FencedLeaderEpoch, Offset: -1}
+	}
+	if wanted.Timestamp >= 0 {
+		wanted.Timestamp = c.firstKept
+	}
+	got := c.logs[id].ListOffset(wanted.Timestamp, 0, req.ReplicaID, -1)
+	return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: got.ErrorCode, Offset: got.Offset, LeaderEpoch: got.Epoch}
+}
+
+// Each case changes three healthy replicas, of which node 1 leads.
+func TestStates(t *testing.T) {
+	const healthy = "intact, intact, intact"
+	for name, c := range map[string]struct {
+		change func(c *cluster)
+		want   string
+	}{
+		"healthy":   {func(*cluster) {}, healthy},
+		"no epochs": {func(c *cluster) { c.logs[3] = withoutEpochs(200) }, "intact, intact, damaged no_epochs"},
+		"no epochs, and not in sync": {
+			func(c *cluster) { c.logs[3], c.isr = withoutEpochs(100), []int32{1, 2} }, "intact, intact, damaged no_epochs",
+		},
+		"no epochs, empty and in sync": {func(c *cluster) { c.logs[3] = withoutEpochs(0) }, "intact, intact, damaged no_epochs"},
+		"a leader without epochs":      {func(c *cluster) { c.logs[1] = withoutEpochs(200) }, "damaged no_epochs, intact, intact"},
+		"being built": {
+			func(c *cluster) { c.logs[3], c.isr = withoutEpochs(0), []int32{1, 2} }, "intact, intact, building no_epochs",
+		},
+		"built during the survey": {func(c *cluster) {
+			c.logs[3] = withoutEpochs(0)
+			time.AfterFunc(time.Millisecond, func() { c.mu.Lock(); c.logs[3] = usual(); c.mu.Unlock() })
+		}, healthy},
+		"no epochs of deleted records": {func(c *cluster) {
+			c.logs[3] = withoutEpochs(200)
+			c.logs[1].DeleteRecords(2800)
+		}, healthy},
+		"empty": {func(c *cluster) {
+			for _, l := range c.logs {
+				l.DeleteRecords(3000)
+			}
+		}, healthy},
+		"truncated":                {func(c *cluster) { c.logs[3].DeleteRecords(2200) }, "intact, intact, damaged start_above_leader"},
+		"a log start that lags":    {func(c *cluster) { c.logs[1].DeleteRecords(400) }, healthy},
+		"a leader that lags":       {func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstKept = 2200 }, healthy},
+		"above, for another cause": {func(c *cluster) { c.logs[3].DeleteRecords(400) }, "intact, intact, suspect start_above_leader"},
+		"records are deleted all the time": {func(c *cluster) {
+			c.before = func(n int) {
+				for _, l := range c.logs {
+					l.DeleteRecords(int64(n) * 100)
+				}
+			}
+		}, healthy},
+		"the leader changes": {func(c *cluster) {
+			c.logs[3] = withoutEpochs(200)
+			c.before = func(n int) {
+				if n == 5 {
+					c.leader, c.epoch = 2, 3
+				}
+			}
+		}, "intact, intact, damaged no_epochs"},
+		"the leader changes all the time": {
+			func(c *cluster) { c.before = func(int) { c.epoch++ } }, "unknown no_offsets, unknown no_offsets, unknown no_offsets",
+		},
+		"silent": {func(c *cluster) { c.silent, c.logs[3] = 2, withoutEpochs(200) }, "intact, unknown no_offsets, damaged no_epochs"},
+		"no leader": {func(c *cluster) {
+			c.down, c.leader = 1, -1
+			c.logs[3].DeleteRecords(2200)
+		}, "unknown no_offsets, intact, unknown no_leader"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				of := newCluster()
+				c.change(of)
+				if got := of.states(t, t.Context()); got != c.want {
+					t.Errorf("got %s, want %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func newCluster() *cluster {
+	return &cluster{logs: map[int32]*tierlog.Log{1: usual(), 2: usual(), 3: usual()}, isr: []int32{1, 2, 3}, leader: 1, epoch: 2, before: func(int) {}}
+}
+
+func (c *cluster) states(t *testing.T, ctx context.Context) string {
+	all, err := newSurvey(c.broker(1), c.broker, Options{}).take(ctx, []string{"t"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var states []string
+	for _, r := range all[0].Replicas {
+		states = append(states, strings.TrimSpace(fmt.Sprint(r.State, " ", r.Reason)))
+	}
+	return strings.Join(states, ", ")
+}
+
+func TestFindingThatIsNotConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		c.logs[3] = withoutEpochs(200)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if got, want := c.states(t, ctx), "intact, intact, unknown changing"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
+func TestRepair(t *testing.T) {
+	f := func(want Repair, replicas ...*Replica) {
+		t.Helper()
+		for i, r := range replicas {
+			r.Node = int32(i + 1)
+		}
+		if got, ok := (&Partition{Replicas: replicas}).Repair(); !reflect.DeepEqual(got, want) || ok != (want.Without != nil) {
+			t.Errorf("got %v, %t, want %v", got, ok, want)
+		}
+	}
+	in, out := func(s State) *Replica { return &Replica{State: s, InSync: true} }, func(s State) *Replica { return &Replica{State: s} }
+	f(Repair{[]int32{2, 3}, []int32{2, 3, 1}}, in(Damaged), in(Intact), in(Intact))
+	f(Repair{[]int32{4, 2}, []int32{4, 2, 3, 1}}, in(Damaged), in(Unknown), out(Intact), in(Intact))
+	f(Repair{}, in(Damaged), out(Intact), in(Suspect))
+	f(Repair{}, in(Intact), out(Building))
+	f(Repair{})
+}

@@ -1,0 +1,53 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"tiergate/internal/sim"
+	"tiergate/internal/survey"
+)
+
+func TestDamagedReplica(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, sim.Options{Topics: sim.SampleTopics()}, Options{Topics: []string{"orders"}})
+	b.rounds(1)
+	b.wantSeries(map[string]float64{"replicas unknown": 9, "replicas intact": 0})
+	damaged := b.model("orders", 0)
+	damaged.LoseEpochs()
+	node := (b.cluster.Leader("orders", 0) + 1) % 3
+	if err := b.cluster.SetReplica("orders", 0, node, damaged); err != nil {
+		t.Fatal(err)
+	}
+	b.surveyReplicas(t.Context())
+	b.wantSeries(map[string]float64{"replicas damaged": 1, "replicas intact": 8, "replicas unknown": 0})
+
+	down := []*survey.Partition{{Topic: "orders", Replicas: []*survey.Replica{{Node: node, State: survey.Unknown}}}}
+	if got := b.countReplicas(down)["orders"].harmful; len(got) != 1 {
+		t.Errorf("while its broker is down: %v, want the damaged replica", got)
+	}
+	if log := b.log.String(); strings.Count(log, "replicas are damaged") != 1 || !strings.Contains(log, "orders-0 on node") {
+		t.Errorf("log:\n%s", log)
+	}
+
+	if err := b.cluster.SetReplica("orders", 0, node, nil); err != nil {
+		t.Fatal(err)
+	}
+	b.clock = b.clock.Add(surveyEvery)
+	b.surveyReplicas(t.Context())
+	b.wantSeries(map[string]float64{"replicas damaged": 0, "replicas intact": 9})
+}
+
+func TestSurveysCoverAllTopics(t *testing.T) {
+	m := &Monitor{replicas: map[string]topicReplicas{"b": {harmful: map[replicaID]survey.State{{}: survey.Damaged}}}}
+	sizes := map[string]int{"a": partitionsPerSurvey - 1, "b": 1, "c": 2 * partitionsPerSurvey, "d": 1}
+	for _, want := range [][]string{{"a", "b"}, {"c", "b"}, {"d", "a", "b"}, {"b", "c"}} {
+		if got := m.nextTopics(sizes); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
