@@ -68,7 +68,7 @@ func withoutLeadingZero(number *strictyaml.Scalar) *strictyaml.Scalar {
 	return &strict
 }
 
-// custom reads the mappings whose keys the user chooses.
+// custom reads the mappings whose keys the user chooses, and lists with rules of their own.
 func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 	entries := func(pathOf func(path, key string) string) []strictyaml.Entry {
 		var list []strictyaml.Entry
@@ -87,6 +87,10 @@ func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 		*target = d.nodeAddresses(path, entries(nodePath))
 	case *Hosts:
 		*target = d.hosts(path, entries(hostPath))
+	case *File:
+		return d.fileList(path, n, target)
+	case *[]SubjectPattern:
+		return d.splitSubject(path, n)
 	default:
 		return false
 	}
@@ -161,6 +165,8 @@ func wanted(target any) string {
 		return "a list of topic names, e.g. [orders, payments]"
 	case *[]SubjectPattern:
 		return wantSubjects
+	case *[]URIPattern:
+		return `a list of URI names, e.g. ["spiffe://example.org/ns/*/sa/billing"]`
 	case *[]KeyPair:
 		return "a list of mappings, e.g. [{cert_file: alice.pem, key_file: alice.key}]"
 	case *[]Listener, *[]NamedCluster:

@@ -124,11 +124,21 @@ func (p *TLSPasswords) PasswordFiles() []File {
 // ReadKeyPair reads a certificate, with its intermediates, and its key. Without keyFile, the key is in
 // certFile. An error in one of the two is a *FileFault.
 func (p *TLSPasswords) ReadKeyPair(certFile, keyFile File) (tls.Certificate, error) {
-	pair, err := p.keyPair(certFile, keyFile)
-	return pair, asFileFault(err)
+	keys, err := p.ReadKeys(KeyPair{CertFile: certFile, KeyFile: keyFile}, nil)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return *keys.First(), nil
 }
 
-func (p *TLSPasswords) keyPair(certFile, keyFile File) (tls.Certificate, error) {
+// ReadKeys is ReadKeyPair for all keys of a store. warn, unless nil, gets a sentence for each one that is skipped.
+func (p *TLSPasswords) ReadKeys(files KeyPair, warn func(string)) (tlsfile.Keys, error) {
+	keys, err := p.keys(files, warn)
+	return keys, asFileFault(err)
+}
+
+func (p *TLSPasswords) keys(files KeyPair, warn func(string)) (tlsfile.Keys, error) {
+	certFile, keyFile := files.CertFile, files.KeyFile
 	cert, certErr := readTLSFile(certFile)
 	key, keyErr := cert, error(nil)
 	if keyFile != "" && keyFile != certFile {
@@ -137,27 +147,19 @@ func (p *TLSPasswords) keyPair(certFile, keyFile File) (tls.Certificate, error) 
 	ofStore, storeErr := p.keystore().forTLS()
 	ofKey, passwordErr := p.key().forTLS()
 	if err := cmp.Or(certErr, keyErr, storeErr, passwordErr); err != nil {
-		return tls.Certificate{}, err
+		return tlsfile.Keys{}, err
 	}
-	return tlsfile.KeyPair(cert, key, ofStore, ofKey)
+	cert.Warn = warn
+	return tlsfile.ReadKeys(cert, key, ofStore, ofKey, tlsfile.Alias{Name: string(files.KeyAlias), Setting: "key_alias"})
 }
 
 // ReadCAs reads the certificates of authorities. An error in the file is a *FileFault.
 func (p *TLSPasswords) ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
-	f, fileErr := readTLSFile(file)
-	ofStore, passwordErr := p.truststore().forTLS()
-	if err := cmp.Or(fileErr, passwordErr); err != nil {
+	list, err := p.ReadAuthorities(file, nil)
+	if err != nil {
 		return nil, nil, err
 	}
-	list, err := tlsfile.Authorities(f, ofStore)
-	if err != nil {
-		return nil, nil, asFileFault(err)
-	}
-	pool := x509.NewCertPool()
-	for _, c := range list {
-		pool.AddCert(c)
-	}
-	return pool, list, nil
+	return tlsfile.Pool(list), list, nil
 }
 
 // ReadKeyPair is TLSPasswords.ReadKeyPair for files without passwords.

@@ -6,7 +6,10 @@ package config
 import (
 	"crypto/tls"
 	"fmt"
+	"net/url"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"tiergate/internal/identity"
 	"tiergate/internal/strictyaml"
@@ -17,7 +20,9 @@ import (
 type ClientIdentity struct {
 	// AllowedSubjects may pass; all other clients are refused.
 	AllowedSubjects []SubjectPattern `yaml:"allowed_subjects"`
-	// Certificates are supplied by the operator, one for each subject.
+	// AllowedURIs, unless empty, are the URI names that may pass. Without AllowedSubjects they are required, with any subject.
+	AllowedURIs []URIPattern `yaml:"allowed_uris"`
+	// Certificates are supplied by the operator, one for each client.
 	Certificates []KeyPair `yaml:"certificates"`
 	// Issuer signs certificates for the other allowed subjects; nil: they are refused.
 	Issuer *Issuer `yaml:"issuer"`
@@ -27,6 +32,7 @@ type ClientIdentity struct {
 type KeyPair struct {
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
+	KeyAlias Text `yaml:"key_alias"`
 }
 
 // Issuer is an authority that the brokers trust.
@@ -36,6 +42,8 @@ type Issuer struct {
 	Lifetime Duration `yaml:"lifetime"`
 	// MaxCached bounds the issued certificates in memory.
 	MaxCached int `yaml:"max_cached"`
+	// CRLURL is the CRL distribution point of issued certificates; empty: none.
+	CRLURL Text `yaml:"crl_url"`
 }
 
 func (i *Issuer) setDefaults() { i.Lifetime, i.MaxCached = Duration(time.Hour), 10_000 }
@@ -57,6 +65,37 @@ func (p *SubjectPattern) parse(text string) error {
 	return err
 }
 
+// splitSubject reports a subject without quotes in a list in brackets: YAML splits it at its commas,
+// and CN=* alone allows much more. Whole subjects of one attribute, as in [CN=a, CN=b], are accepted.
+func (d *decoder) splitSubject(path string, n *strictyaml.Node) bool {
+	for _, pair := range strictyaml.Unquoted(n) {
+		a, b := pair[0], pair[1]
+		first, _, _ := strings.Cut(a.Value, "=")
+		second, _, _ := strings.Cut(b.Value, "=")
+		touching := a.Line == b.Line && b.Column == a.Column+utf8.RuneCountInString(a.Value)+1
+		if first != second || touching && strings.Contains(a.Value+b.Value, "*") {
+			d.Fault(path, "without quotes, the comma makes two subjects of '%s' and '%s', and each would be allowed by itself: want %s", a.Value, b.Value, wantSubjects)
+			return true
+		}
+	}
+	return false
+}
+
+// URIPattern is a URI name of certificates, such as a SPIFFE ID, in which * stands for any text without a slash.
+type URIPattern string
+
+func (*URIPattern) kind() string { return "URI name" }
+
+func (*URIPattern) wanted() string { return `a URI name, e.g. "spiffe://example.org/ns/*/sa/billing"` }
+
+func (p *URIPattern) parse(text string) error {
+	_, err := identity.ParseURIPattern(text)
+	if err == nil {
+		*p = URIPattern(text)
+	}
+	return err
+}
+
 // NewForwarder returns a forwarder that has no certificates yet.
 func (c *ClientIdentity) NewForwarder() *identity.Forwarder {
 	var opts identity.Options
@@ -65,8 +104,13 @@ func (c *ClientIdentity) NewForwarder() *identity.Forwarder {
 			opts.Allowed = append(opts.Allowed, pattern)
 		}
 	}
+	for _, text := range c.AllowedURIs {
+		if pattern, err := identity.ParseURIPattern(string(text)); err == nil {
+			opts.AllowedURIs = append(opts.AllowedURIs, pattern)
+		}
+	}
 	if c.Issuer != nil {
-		opts.Lifetime, opts.MaxCached = time.Duration(c.Issuer.Lifetime), c.Issuer.MaxCached
+		opts.Lifetime, opts.MaxCached, opts.CRLURL = time.Duration(c.Issuer.Lifetime), c.Issuer.MaxCached, string(c.Issuer.CRLURL)
 	}
 	return identity.New(opts)
 }
@@ -92,24 +136,38 @@ func (d *decoder) clientIdentity(c located) {
 			d.Fault(at+".client_auth", "invalid value %q: %s; want require", l.TLS.ClientAuth, why)
 		}
 	}
-	if d.Missing(path+".allowed_subjects") || d.Given(path+".allowed_subjects") && len(t.ClientIdentity.AllowedSubjects) == 0 {
+	if d.Given(path+".allowed_uris") && len(t.ClientIdentity.AllowedURIs) == 0 {
+		d.Fault(path+".allowed_uris", "missing: want %s, or remove the key", wanted(&t.ClientIdentity.AllowedURIs))
+	}
+	if d.Missing(path+".allowed_subjects") && d.Missing(path+".allowed_uris") || d.Given(path+".allowed_subjects") && len(t.ClientIdentity.AllowedSubjects) == 0 {
 		d.Fault(path+".allowed_subjects", "missing: want %s", wantSubjects)
 	}
-	d.identityCertificates(block, t)
+	revocable := d.identityCertificates(block, t) || t.ClientIdentity.Issuer != nil && t.ClientIdentity.Issuer.CRLURL != ""
+	for i, l := range c.Listeners {
+		if revocable && l.TLS != nil && l.TLS.ClientCRLFile == "" {
+			d.Note(fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i), "missing client_crl_file: the certificates of client_identity "+
+				"name a revocation list, but brokers never see a client's own certificate, so a revoked client is served")
+		}
+	}
 }
 
 // identityCertificates checks that each allowed subject has a certificate, and each certificate a use.
-func (d *decoder) identityCertificates(block string, t *UpstreamTLS) {
+// It reports whether a supplied one names a revocation list.
+func (d *decoder) identityCertificates(block string, t *UpstreamTLS) (revocable bool) {
 	path, id := block+".client_identity", t.ClientIdentity
 	if d.Missing(path+".issuer") && !d.Faulty[path+".certificates"] && len(id.Certificates) == 0 {
 		d.Fault(path, "missing certificates for the brokers: want issuer, certificates, or both")
-		return
+		return false
 	}
 	if id.Issuer != nil {
 		d.issuer(path+".issuer", id.Issuer, d.identityPair(block, path+".issuer", t, &id.Issuer.KeyPair))
 	}
 	subject := func(i int) string { return fmt.Sprintf("%s.allowed_subjects[%d]", path, i) }
-	listed := d.Given(path + ".allowed_subjects")
+	uri := func(i int) string { return fmt.Sprintf("%s.allowed_uris[%d]", path, i) }
+	listed := !d.Faulty[path+".allowed_subjects"] && !d.Faulty[path+".allowed_uris"]
+	for i := range id.AllowedURIs {
+		listed = listed && d.Given(uri(i))
+	}
 	for i := range id.AllowedSubjects {
 		listed = listed && d.Given(subject(i))
 	}
@@ -117,6 +175,7 @@ func (d *decoder) identityCertificates(block string, t *UpstreamTLS) {
 	for i := range id.Certificates {
 		at := fmt.Sprintf("%s.certificates[%d]", path, i)
 		if pair := d.identityPair(block, at, t, &id.Certificates[i]); pair != nil && listed {
+			revocable = revocable || len(pair.Leaf.CRLDistributionPoints) > 0
 			if err := forwarder.Supply(i, *pair); err != nil {
 				d.Fault(at+".cert_file", "%q %v", id.Certificates[i].CertFile, err)
 			}
@@ -124,13 +183,19 @@ func (d *decoder) identityCertificates(block string, t *UpstreamTLS) {
 		supplied = supplied && d.Given(at+".cert_file") && !d.Faulty[at+".key_file"]
 	}
 	if !listed || !supplied || d.present(path+".issuer") {
-		return
+		return revocable
 	}
 	for i, text := range id.AllowedSubjects {
 		if pattern, _ := identity.ParsePattern(string(text)); !forwarder.Supplies(pattern) {
 			d.Fault(subject(i), "no certificate has the subject '%s': add one to certificates, or set issuer", text)
 		}
 	}
+	for i, text := range id.AllowedURIs {
+		if pattern, _ := identity.ParseURIPattern(string(text)); !forwarder.SuppliesURI(pattern) {
+			d.Fault(uri(i), "no certificate has the URI name '%s': add one to certificates, or set issuer", text)
+		}
+	}
+	return revocable
 }
 
 // identityPair reads a certificate and its key with the passwords of the tls block. It returns nil after a fault.
@@ -143,7 +208,7 @@ func (d *decoder) identityPair(block, path string, t *UpstreamTLS, files *KeyPai
 	if !d.validPassword(block, t.keystore()) || !d.validPassword(block, t.key()) {
 		return nil
 	}
-	return d.readKeyPair(path, &t.TLSPasswords, files.CertFile, files.KeyFile)
+	return d.firstKey(path, d.readKeys(path, &t.TLSPasswords, *files))
 }
 
 // The bounds of issuer.lifetime. Half of the shortest is left for the dial; a day limits the use of a stolen certificate.
@@ -157,6 +222,9 @@ func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {
 	}
 	if life := time.Duration(i.Lifetime); d.Given(path+".lifetime") && (life < shortestLifetime || life > longestLifetime) {
 		d.Fault(path+".lifetime", "invalid value %q: want from 1m to 24h", d.Texts[path+".lifetime"])
+	}
+	if at, err := url.Parse(string(i.CRLURL)); d.Given(path+".crl_url") && (err != nil || at.Scheme == "" || at.String() != string(i.CRLURL)) {
+		d.Fault(path+".crl_url", "invalid URL %q: want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl", i.CRLURL)
 	}
 	d.positive([]positive{{path + ".max_cached", int64(i.MaxCached), "a positive number of certificates", "every connection costs a signature"}})
 }

@@ -48,8 +48,8 @@ func TestClientIdentity(t *testing.T) {
 	}
 	file := func(name string) File { return File(filepath.Join(dir, name)) }
 	want := &ClientIdentity{
-		AllowedSubjects: []SubjectPattern{"CN=a", `CN=*,O=b\, c`}, Certificates: []KeyPair{{file("a.pem"), file("a.key")}},
-		Issuer: &Issuer{KeyPair{CertFile: file("issuer.pem")}, Duration(time.Hour), 10_000},
+		AllowedSubjects: []SubjectPattern{"CN=a", `CN=*,O=b\, c`}, Certificates: []KeyPair{{CertFile: file("a.pem"), KeyFile: file("a.key")}},
+		Issuer: &Issuer{KeyPair{CertFile: file("issuer.pem")}, Duration(time.Hour), 10_000, ""},
 	}
 	if got := c.Upstream.TLS.ClientIdentity; !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -86,6 +86,19 @@ func TestClientIdentityFaults(t *testing.T) {
 	block("allowed_subjects: [], "+issuer, "allowed_subjects: missing: want "+wantSubjects)
 	block("allowed_subjects: ['CN=a, O=b'], certificates: [{cert_file: both.pem}]",
 		`allowed_subjects[0]: invalid subject "CN=a, O=b": no subject is written like this: want the form 'CN=a,O=b'`)
+	for list, parts := range map[string]string{
+		"CN=*,OU=apps,O=example": "'CN=*' and 'OU=apps'", `"CN=b", CN=a, O=example`: "'CN=a' and 'O=example'", "CN=*,CN=Users": "'CN=*' and 'CN=Users'",
+	} {
+		block("allowed_subjects: ["+list+"], "+issuer,
+			"allowed_subjects: without quotes, the comma makes two subjects of "+parts+", and each would be allowed by itself: want "+wantSubjects)
+	}
+	block("allowed_subjects: [CN=a,CN=b, CN=c*, 'O=d'], "+issuer, "no fault")
+	block("allowed_uris: 'spiffe://a/*', "+issuer, "no fault")
+	block("allowed_uris: [web], "+issuer, `allowed_uris[0]: invalid URI name "web": want a URI with a scheme, e.g. "spiffe://example.org/ns/*/sa/billing"`)
+	block("allowed_subjects: CN=a, allowed_uris: ['a://b'], certificates: [{cert_file: both.pem}]",
+		"allowed_uris[0]: no certificate has the URI name 'a://b': add one to certificates, or set issuer")
+	block("allowed_subjects: CN=a, issuer: {cert_file: issuer.pem, crl_url: a.crl}",
+		`issuer.crl_url: invalid URL "a.crl": want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl`)
 	block("allowed_subjects: [CN=a]", "client_identity: missing certificates for the brokers: want issuer, certificates, or both")
 	block("allowed_subjects: [CN=a], issuer: {cert_file: both.pem, lifetime: 25h, max_cached: 0}",
 		`issuer.cert_file: "both.pem" is not the certificate of an authority; want basicConstraints CA:TRUE`,

@@ -21,8 +21,12 @@ type ListenerTLS struct {
 	// KeyFile contains the private key; empty: CertFile does.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
-	// ClientCAFile contains the authorities of client certificates.
-	ClientCAFile File `yaml:"client_ca_file"`
+	// KeyAlias chooses one key of a key store; empty: the first in alphabetical order.
+	KeyAlias Text `yaml:"key_alias"`
+	// ClientCAFile contains the authorities of client certificates, and ClientCRLFile their
+	// revocation lists; empty: none. Both can be several files or folders: see File.Names.
+	ClientCAFile  File `yaml:"client_ca_file"`
+	ClientCRLFile File `yaml:"client_crl_file"`
 	// ClientAuth says whether clients need a certificate. Parse fills in the default, which
 	// depends on ClientCAFile.
 	ClientAuth ClientAuth `yaml:"client_auth"`
@@ -35,11 +39,14 @@ func (t *ListenerTLS) setDefaults() { t.MinVersion = TLSVersion12 }
 
 // UpstreamTLS is the TLS configuration for connections to brokers.
 type UpstreamTLS struct {
-	// CAFile contains the authorities of broker certificates; empty: the system's.
+	// CAFile contains the authorities of broker certificates; empty: the system's. It can be
+	// several files or folders: see File.Names.
 	CAFile File `yaml:"ca_file"`
 	// CertFile and KeyFile are the client certificate and its key, as in ListenerTLS; empty: none.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
+	// KeyAlias chooses one key of a key store; empty: that whose authority the broker names.
+	KeyAlias Text `yaml:"key_alias"`
 	// ShareIdentity says that clients are meant to get the rights of the client certificate.
 	ShareIdentity bool `yaml:"share_identity"`
 	// ServerName is the name that every broker's certificate must have; empty: the host

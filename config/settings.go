@@ -133,6 +133,9 @@ func (s *settings) joined(path string, list reflect.Value) string {
 	texts := make([]string, list.Len())
 	for i := range texts {
 		texts[i] = s.text(fmt.Sprintf("%s[%d]", path, i), list.Index(i).Interface())
+		if _, hasCommas := list.Interface().([]SubjectPattern); hasCommas && len(texts) > 1 {
+			texts[i] = "'" + texts[i] + "'"
+		}
 	}
 	return strings.Join(slices.Compact(texts), ", ") // one variable can give several items
 }

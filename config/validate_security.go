@@ -49,18 +49,24 @@ func (d *decoder) admin(a *Admin) {
 // resolve makes a relative file name relative to the folder of the configuration instead of
 // the working directory.
 func (d *decoder) resolve(f *File) {
-	*f = File(textfile.Resolve(d.folder, string(*f)))
+	names := f.Names()
+	for i, name := range names {
+		names[i] = File(textfile.Resolve(d.folder, string(name)))
+	}
+	*f = joinFiles(names)
 }
 
 func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
 	d.resolve(&t.CertFile)
 	d.resolve(&t.KeyFile)
 	d.resolve(&t.ClientCAFile)
+	d.resolve(&t.ClientCRLFile)
 	if d.Missing(path + ".cert_file") {
 		d.Fault(path+".cert_file", "missing: want %s", wantCertFile)
 	}
-	d.keyPair(path, &t.TLSPasswords, t.CertFile, t.KeyFile)
+	d.firstKey(path, d.keyPair(path, &t.TLSPasswords, KeyPair{t.CertFile, t.KeyFile, t.KeyAlias}))
 	d.authorities(path, "client_ca_file", &t.TLSPasswords, t.ClientCAFile)
+	d.revocations(path, t)
 	if d.Faulty[path+".client_auth"] || d.Faulty[path+".client_ca_file"] {
 		return
 	}
@@ -84,7 +90,10 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	if d.present(path+".key_file") && d.Missing(path+".cert_file") {
 		d.Fault(path+".cert_file", "missing, but key_file is set: want %s", wantCertFile)
 	}
-	d.keyPair(path, &t.TLSPasswords, t.CertFile, t.KeyFile)
+	d.keyPair(path, &t.TLSPasswords, KeyPair{t.CertFile, t.KeyFile, t.KeyAlias})
+	if d.Given(path+".key_alias") && d.Missing(path+".cert_file") {
+		d.Fault(path+".key_alias", "has no effect without cert_file: remove it")
+	}
 	if t.ShareIdentity && d.Missing(path+".cert_file") {
 		d.Fault(path+".share_identity", "has no effect without cert_file: remove it")
 	}
@@ -103,26 +112,27 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	}
 }
 
-// keyPair reports an invalid certificate or key at the path that names the file.
-func (d *decoder) keyPair(path string, p *TLSPasswords, cert, key File) {
+// keyPair reports an invalid certificate or key at the path that names the file, and returns nil then.
+func (d *decoder) keyPair(path string, p *TLSPasswords, files KeyPair) *tlsfile.Keys {
 	ofStore, ofKey := d.tlsPassword(path, p.keystore(), "cert_file"), d.tlsPassword(path, p.key(), "cert_file")
-	if ofStore && ofKey {
-		d.readKeyPair(path, p, cert, key)
+	if !ofStore || !ofKey {
+		return nil
 	}
+	return d.readKeys(path, p, files)
 }
 
-// readKeyPair is keyPair with valid passwords. It returns nil after a fault.
-func (d *decoder) readKeyPair(path string, p *TLSPasswords, cert, key File) *tls.Certificate {
+// readKeys is keyPair with valid passwords.
+func (d *decoder) readKeys(path string, p *TLSPasswords, files KeyPair) *tlsfile.Keys {
 	if !d.Given(path+".cert_file") || d.Faulty[path+".key_file"] {
 		return nil
 	}
-	pair, err := p.keyPair(cert, key)
+	keys, err := p.keys(files, d.notes(path+".cert_file"))
 	switch fault, _ := errors.AsType[*FileFault](asFileFault(err)); {
 	case err == nil:
-		return &pair
-	case key == "" && errors.Is(err, tlsfile.ErrNoKey):
+		return &keys
+	case files.KeyFile == "" && errors.Is(err, tlsfile.ErrNoKey):
 		d.Fault(path+".key_file", "missing, and cert_file contains no private key: want %s", wantKeyFile)
-	case fault != nil && fault.File == key && cert != key:
+	case fault != nil && fault.File == files.KeyFile && files.CertFile != files.KeyFile:
 		d.Fault(path+".key_file", "%v", err)
 	default:
 		d.Fault(path+".cert_file", "%v", err)
@@ -130,13 +140,15 @@ func (d *decoder) readKeyPair(path string, p *TLSPasswords, cert, key File) *tls
 	return nil
 }
 
-func (d *decoder) authorities(path, key string, p *TLSPasswords, file File) {
-	if !d.tlsPassword(path, p.truststore(), key) || !d.Given(path+"."+key) {
-		return
+// firstKey returns the key that is used where no peer names an authority; nil without keys.
+func (d *decoder) firstKey(path string, keys *tlsfile.Keys) *tls.Certificate {
+	if keys == nil {
+		return nil
 	}
-	if _, _, err := p.ReadCAs(file); err != nil {
-		d.Fault(path+"."+key, "%v", err)
+	if text := keys.Several(); text != "" {
+		d.Note(path+".cert_file", text)
 	}
+	return keys.First()
 }
 
 // tlsPassword checks the optional password for the file of a key. It returns false after a fault.

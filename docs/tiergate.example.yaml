@@ -19,9 +19,10 @@ upstream:
   # TLS to brokers. tls: {} is enough if a public authority signs their certificates.
   # File names are relative to the folder of this file.
   # tls:
-  #   ca_file: tls/kafka-ca.pem         # default: the system's authorities
+  #   ca_file: tls/kafka-ca.pem         # or a folder, or a list; default: the system's authorities
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
   #   key_file: tls/tiergate.key        # default: the key in cert_file
+  #   key_alias: kafka                  # for a store with several keys
   #   share_identity: false             # true: clients are meant to have the rights of cert_file
   #   server_name: kafka.internal       # default: the host that is dialed
   #   skip_hostname_verification: false # true: verifies the authority only
@@ -29,12 +30,14 @@ upstream:
   #   min_version: "1.2"                # or "1.3"
   #   client_identity:                  # brokers see the subject of each client's certificate
   #     allowed_subjects: ["CN=billing,O=example", "CN=*,OU=apps,O=example"]
+  #     allowed_uris: ["spiffe://example.org/ns/*/sa/billing"]
   #     certificates: [{cert_file: tls/billing.pem, key_file: tls/billing.key}]
   #     issuer:                         # for the other subjects; see security.md
   #       cert_file: tls/issuer.pem
   #       key_file: tls/issuer.key
   #       lifetime: 1h
   #       max_cached: 10000
+  #       crl_url: http://pki.example.com/issuer.crl # for brokers that check revocation
   # In every tls block, the files can be PKCS #12 or JKS, and keys can be encrypted. Of each pair, use one.
   #   keystore_password_file: secrets/keystore
   #   keystore_password_env: KEYSTORE_PASSWORD
@@ -88,6 +91,7 @@ listeners:
     #   cert_file: tls/server.pem       # valid for advertised_host; followed by its intermediates
     #   key_file: tls/server.key
     #   client_ca_file: tls/clients.pem # authorities of client certificates (mTLS)
+    #   client_crl_file: tls/clients.crl # their revocation lists
     #   client_auth: require            # none, request or require
     #   min_version: "1.2"              # or "1.3"
     # Whether connections start with a PROXY protocol header: off, optional or required.

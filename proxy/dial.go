@@ -160,7 +160,7 @@ func (e *endpoint) brokerHandshake(ctx context.Context, c net.Conn, name string,
 	config, presented := identity.Present(e.BrokerTLS(name), certificate)
 	socket, err := handshake(ctx, c, nil, PeerBroker, config)
 	if err != nil {
-		return socket, err
+		return socket, e.explainStandIn(err)
 	}
 	if err = presented(); err != nil {
 		socket.Reset()

@@ -223,6 +223,9 @@ func (f *flow) noteTLS(err error) {
 	case s.ending.tlsErr != nil:
 	case reactor.IsAlert(err):
 		s.ending.tlsErr = ExplainTLS(with, err)
+		if with == PeerBroker {
+			s.ending.tlsErr = s.endpoint.explainStandIn(s.ending.tlsErr)
+		}
 		if with == PeerBroker && !f.begun && s.brokerRefused != nil {
 			s.brokerRefused()
 		}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -54,7 +55,7 @@ func ExplainTLS(with Peer, err error) error {
 	var verify *tls.CertificateVerificationError
 	text := strings.TrimPrefix(err.Error(), "tls: ")
 	switch {
-	case errors.Is(err, identity.ErrDenied): // it quotes the client's subject, which the cases below must not search
+	case errors.Is(err, identity.ErrDenied), strings.HasPrefix(text, "revocation check"): // they quote subjects, which the cases below must not search
 	case errors.As(err, &verify):
 		text = explainCertificate(with, verify)
 	case errors.As(err, &header):
@@ -69,6 +70,10 @@ func ExplainTLS(with Peer, err error) error {
 			// A Kafka port without TLS reads the first bytes as a frame of 369 MB.
 			text += ", as one does that speaks no TLS on this port"
 		}
+	case strings.Contains(text, "unsupported public key"), strings.Contains(text, "unsupported type of public key"):
+		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS, DSA or Ed448; want %s", with, wantKeys)
+	case strings.Contains(text, "invalid PrintableString"):
+		text = fmt.Sprintf("the %s sent a certificate with an invalid PrintableString in a name, such as one with _ or @; want it as UTF8String", with)
 	case strings.Contains(text, "client didn't provide a certificate"):
 		text = "the client sent no certificate, and this listener wants one (client_auth: require)"
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"),
@@ -76,6 +81,21 @@ func ExplainTLS(with Peer, err error) error {
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
 	}
 	return &explainedError{text, err}
+}
+
+const wantKeys = "RSA, Ed25519, or EC with P-256, P-384 or P-521"
+
+// ownRefused begins the explanation of a broker's alert about a certificate.
+const ownRefused = "the broker does not accept the certificate of upstream.tls, or wants one and there is none"
+
+// explainStandIn corrects that explanation where the certificate was one of client_identity.
+func (e *endpoint) explainStandIn(err error) error {
+	if e.Identities == nil {
+		return err
+	}
+	const causes = "the broker does not accept the certificate of client_identity: it does not trust its authority, that authority may not " +
+		"give these names, or its revocation check fails; tiergate check says which"
+	return &explainedError{strings.Replace(err.Error(), ownRefused, causes, 1), err}
 }
 
 // explainNotTLS says what a peer that does not speak TLS probably speaks.
@@ -100,7 +120,7 @@ func explainAlert(with Peer, alert string) string {
 		if with == PeerClient {
 			return fmt.Sprintf("the client does not accept this listener's certificate (alert: %s)", alert)
 		}
-		return fmt.Sprintf("the broker does not accept the certificate of upstream.tls, or wants one and there is none (alert: %s)", alert)
+		return fmt.Sprintf("%s (alert: %s)", ownRefused, alert)
 	}
 	return fmt.Sprintf("the %s ended TLS with an alert: %s", with, alert)
 }
@@ -125,12 +145,36 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 		return fmt.Sprintf("%s is for %s and not for %s; replace it, or set upstream.tls.skip_hostname_verification", whose, certificateNames(leaf), host.Host)
 	case errors.As(err, &host):
 		return fmt.Sprintf("%s is for %s and not for %s", whose, certificateNames(leaf), host.Host)
+	case errors.As(err, new(x509.UnhandledCriticalExtension)), errors.As(err, &unknown) && strings.Contains(unknown.Error(), "unhandled critical"):
+		return fmt.Sprintf("%s cannot be used: %s", whose, explainCritical(err.UnverifiedCertificates, with))
+	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "insecure algorithm"):
+		return fmt.Sprintf("%s cannot be used: it or an intermediate is signed with %s; want SHA-256 or better", whose, weakAlgorithm.FindString(unknown.Error()))
+	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "possibly because"): // an authority of that name was found
+		_, cause, _ := strings.Cut(unknown.Error(), "possibly because of ")
+		return fmt.Sprintf("%s cannot be verified with the authority of its name (%s): %s", whose, leaf.Issuer, strings.TrimSuffix(cause, ")"))
 	case errors.As(err, &unknown) && string(leaf.RawSubject) == string(leaf.RawIssuer):
 		return fmt.Sprintf("%s is self-signed and not in %s", whose, trusted(with))
 	case errors.As(err, &unknown):
 		return fmt.Sprintf("%s comes from an authority (%s) that is not in %s", whose, leaf.Issuer, trusted(with))
 	}
 	return fmt.Sprintf("%s cannot be used: %s", whose, strings.TrimPrefix(err.Err.Error(), "x509: "))
+}
+
+var weakAlgorithm = regexp.MustCompile(`[\w-]*(SHA1|MD5|MD2)[\w-]*`)
+
+// explainCritical names a critical extension that crypto/x509 cannot check.
+func explainCritical(sent []*x509.Certificate, with Peer) string {
+	const constraints = "critical name constraints of a kind that is not supported, such as directoryName; want them not critical"
+	for _, c := range sent {
+		if len(c.UnhandledCriticalExtensions) == 0 {
+			continue
+		}
+		if id := c.UnhandledCriticalExtensions[0].String(); id != "2.5.29.30" {
+			return fmt.Sprintf("'%s' has the unsupported critical extension %s", c.Subject, id)
+		}
+		return fmt.Sprintf("'%s' has %s", c.Subject, constraints)
+	}
+	return fmt.Sprintf("its authority in %s has an unsupported critical extension, or %s", trusted(with), constraints)
 }
 
 // trusted names where the authorities of a peer's certificate are looked for.

@@ -171,7 +171,7 @@ class ConfigurationsTest(ShellTest):
             openssl req -x509 -nodes -subj /CN=a -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout tls.key -out tls.crt 2>&1
             cp tls.crt ca.crt
             cp tls.crt ca.pem""")
-        (self.shell.folder / "tiergate.yaml").write_text(re.sub(r"/secrets/[^/]+/", "", config))
+        (self.shell.folder / "tiergate.yaml").write_text(re.sub(r"/secrets/[\w.-]+", ".", config))
         tiergate = ROOT / os.environ["IMAGE_ROOT"] / "usr/bin/tiergate"
         self.shell.run(f"{shlex.quote(str(tiergate))} serve --config tiergate.yaml --dry-run")
 

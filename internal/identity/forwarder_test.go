@@ -249,7 +249,9 @@ func TestSupplied(t *testing.T) {
 		}
 	}
 	unavailable(named(t, "axel"), "certificates[1] has expired")
-	unavailable(must(parseSubject(der(t, text("CN", "alice"))))(t), "other ASN.1 string types")
+	if got := must(f.Certificate(must(parseSubject(der(t, text("CN", "alice"))))(t)))(t).Leaf.Issuer.CommonName; got != "ca" {
+		t.Errorf("alice as UTF8String gets a certificate from %s, want the supplied one", got)
+	}
 	if got := fmt.Sprint(f.Examples()); got != "[CN=alice CN=atiergate-check CN=axel CN=bob]" {
 		t.Errorf("examples %s", got)
 	}

@@ -9,6 +9,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"sync"
@@ -20,9 +21,8 @@ const clockSkew = 5 * time.Minute
 
 // issuer issues certificates and caches them. A new issuer has an empty cache.
 type issuer struct {
-	pair      tls.Certificate
-	lifetime  time.Duration
-	maxCached int
+	pair tls.Certificate
+	opts Options
 
 	mu     sync.Mutex
 	cached map[Subject]issued
@@ -64,7 +64,7 @@ func (i *issuer) certificate(s Subject, now time.Time) (*tls.Certificate, error)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	delete(i.cached, s)
-	if len(i.cached) >= i.maxCached {
+	if len(i.cached) >= i.opts.MaxCached {
 		for other := range i.cached { // any one: a miss costs one signature
 			delete(i.cached, other)
 			break
@@ -75,15 +75,21 @@ func (i *issuer) certificate(s Subject, now time.Time) (*tls.Certificate, error)
 }
 
 // issue returns a certificate for client authentication only, with a key of its own. It has
-// nothing of the client's certificate but the subject.
+// nothing of the client's certificate but the names.
 func (i *issuer) issue(s Subject, now time.Time) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		RawSubject: []byte(s.der), NotBefore: now.Add(-clockSkew), NotAfter: now.Add(i.lifetime), BasicConstraintsValid: true,
+		RawSubject: []byte(s.der), NotBefore: now.Add(-clockSkew), NotAfter: now.Add(i.opts.Lifetime), BasicConstraintsValid: true,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	if s.alternative != "" {
+		template.ExtraExtensions = []pkix.Extension{{Id: oidAlternativeNames, Critical: s.text == "", Value: []byte(s.alternative)}}
+	}
+	if i.opts.CRLURL != "" {
+		template.CRLDistributionPoints = []string{i.opts.CRLURL}
 	}
 	if template.NotAfter.After(i.pair.Leaf.NotAfter) {
 		template.NotAfter = i.pair.Leaf.NotAfter

@@ -15,10 +15,12 @@ import (
 )
 
 // Pattern is a subject as Subject.String writes it, in which * stands for any text within one
-// value, and \* for a star. The pattern * alone matches every subject.
+// value, and \* for a star. The pattern * alone matches every subject. It may begin with User:, as in ACLs.
 type Pattern struct {
 	// example is a subject that matches. It is the only one unless there is a wildcard.
-	example  Subject
+	example Subject
+	// literal is the text to match, unless there is a wildcard.
+	literal  string
 	wildcard *regexp.Regexp
 }
 
@@ -34,12 +36,12 @@ var (
 	exampleHex = fmt.Sprintf("#%02x%02x%x", asn1.TagUTF8String, len(exampleText), exampleText)
 
 	attributeForm = regexp.MustCompile(`^([^=,+]*)=(` + anyText + `)([,+]|$)`)
-	escapeOrStar  = regexp.MustCompile(`\\.|\*`)
+	escapeOrStar  = regexp.MustCompile(`\\00|\\.|\*`)
 )
 
 // ParsePattern checks and compiles a pattern. It refuses one that no subject can match.
 func ParsePattern(text string) (Pattern, error) {
-	if text == "*" {
+	if text = strings.TrimPrefix(text, "User:"); text == "*" {
 		p, err := ParsePattern("CN=*")
 		p.wildcard = regexp.MustCompile(`.`)
 		return p, err
@@ -52,9 +54,10 @@ func ParsePattern(text string) (Pattern, error) {
 	if p.example, err = parseSubject(der); err != nil {
 		return Pattern{}, err
 	}
-	literals, written := splitAtStars(text), strings.ReplaceAll(p.example.text, exampleHex, exampleText)
-	if strings.Join(literals, exampleText) != written {
-		return Pattern{}, fmt.Errorf("no subject is written like this: want the form '%s'", strings.ReplaceAll(written, exampleText, "*"))
+	literals, written := splitAtStars(text), strings.NewReplacer(exampleHex, exampleText).Replace
+	p.literal = strings.Join(literals, exampleText)
+	if p.literal != written(p.example.text) && p.literal != written(p.example.printed[0]) {
+		return Pattern{}, fmt.Errorf("no subject is written like this: want the form '%s'", strings.ReplaceAll(written(p.example.text), exampleText, "*"))
 	}
 	if len(literals) > 1 {
 		for i := range literals {
@@ -67,10 +70,11 @@ func ParsePattern(text string) (Pattern, error) {
 
 // Matches reports whether the whole subject matches.
 func (p Pattern) Matches(s Subject) bool {
+	texts := []string{s.text, s.printed[0], s.printed[1]}
 	if p.wildcard != nil {
-		return p.wildcard.MatchString(s.text)
+		return slices.ContainsFunc(texts, p.wildcard.MatchString)
 	}
-	return s.text == p.example.text
+	return slices.Contains(texts, p.literal)
 }
 
 // splitAtStars returns the texts between the wildcards, with \* as a star.
@@ -107,7 +111,7 @@ func encodeSubject(pattern string) ([]byte, error) {
 		name[0] = append(name[0], a)
 		switch pattern = pattern[len(found[0]):]; found[3] {
 		case "":
-			return asn1.Marshal(name)
+			return marshalName(name)
 		case ",":
 			name = slices.Insert(name, 0, nil) // the text has the last one first
 		}
@@ -137,8 +141,11 @@ func encodeAttribute(name, value string) (attribute, error) {
 		a.Value.Tag = asn1.TagIA5String // name constraints compare this type by its encoding
 	}
 	a.Value.Bytes = []byte(escapeOrStar.ReplaceAllStringFunc(value, func(found string) string {
-		if found == "*" {
+		switch found {
+		case "*":
 			return exampleText
+		case `\00`:
+			return "\x00"
 		}
 		return found[1:]
 	}))

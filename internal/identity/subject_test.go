@@ -4,6 +4,7 @@
 package identity
 
 import (
+	"crypto/x509"
 	"encoding/asn1"
 	"strings"
 	"testing"
@@ -20,7 +21,7 @@ func tagged(oid asn1.ObjectIdentifier, tag int, value string) rdnSET {
 // der encodes a subject in the order of certificates: the most general name first.
 func der(tb testing.TB, name ...rdnSET) []byte {
 	tb.Helper()
-	return must(asn1.Marshal(name))(tb)
+	return must(marshalName(name))(tb)
 }
 
 func must[T any](value T, err error) func(testing.TB) T {
@@ -67,7 +68,7 @@ func TestUnusableSubjects(t *testing.T) {
 		"want at most 1024":    der(t, text("CN", strings.Repeat("a", maxSubjectBytes))),
 		"invalid subject":      {0x30, 0x05},
 	} {
-		if _, err := parseSubject(raw); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := SubjectOf(&x509.Certificate{RawSubject: raw}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
@@ -89,6 +90,11 @@ func TestPatterns(t *testing.T) {
 		{"CN=*,O=example", []rdnSET{text("CN", "a,O=example")}, false},
 		{"CN=*,O=example", []rdnSET{org, text("CN", `a\`)}, true},
 		{"CN=*,O=example", []rdnSET{text("C", "DE"), org, text("CN", "a")}, false},
+		{"User:CN=alice", []rdnSET{text("CN", "alice")}, true},
+		{"CN=app,OU=long test+OU=test", []rdnSET{append(text("OU", "long test"), text("OU", "test")...), text("CN", "app")}, true},
+		{`CN=\00a`, []rdnSET{tagged(keywords["CN"], asn1.TagBMPString, "\x00a")}, true},
+		{"CN=ë", []rdnSET{tagged(keywords["CN"], asn1.TagT61String, "\xeb")}, true},
+		{"CN=a\tb", []rdnSET{text("CN", "a\tb")}, true},
 		{"CN=a.*", []rdnSET{text("CN", "ab")}, false},
 		{"CN=alice", []rdnSET{text("CN", "Alice")}, false},
 		{"CN=alice", []rdnSET{text("CN", "alice"), text("CN", "admin")}, false},
@@ -110,7 +116,6 @@ func TestInvalidPatterns(t *testing.T) {
 		"alice":            "want TYPE=value",
 		"CN=alice,":        "want TYPE=value",
 		`CN=alice\`:        "want TYPE=value",
-		"User:CN=alice":    `unknown attribute type "User:CN"`,
 		"emailAddress=a@b": `unknown attribute type "emailAddress"`,
 		"CN=*, O=example":  "want the form 'CN=*,O=example'",
 		"cn=alice":         "want the form 'CN=alice'",

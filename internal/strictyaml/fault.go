@@ -81,6 +81,9 @@ func (d *Decoder) Notes() []string {
 	return lines
 }
 
+// Note adds a remark on the value at a path.
+func (d *Decoder) Note(path, text string) { d.note(d.Places[path], path, text) }
+
 func (d *Decoder) note(at Place, path, text string) {
 	if len(d.notes) < maxFaults {
 		d.notes = append(d.notes, Fault{Line: at.Line, Column: at.Column, Field: path, Problem: text})

@@ -38,7 +38,7 @@ type Schema struct {
 	Empty string
 	// Scalar returns how a target is read from text; nil if its kind says so.
 	Scalar func(target any) *Scalar
-	// Custom reads a mapping whose keys the user chooses, and reports whether target is one.
+	// Custom reads a value of a special form, such as a mapping whose keys the user chooses, and reports whether it did.
 	Custom func(path string, n *Node, target any) bool
 	// Wanted returns the accepted form of a list or a mapping; "" if its kind says so.
 	Wanted func(target any) string

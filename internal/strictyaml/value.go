@@ -32,9 +32,9 @@ func (d *Decoder) Value(path string, n *Node, target any) {
 		if text, ok := d.expand(path, n); ok {
 			d.set(path, text, scalar)
 		}
+	case d.schema.Custom != nil && d.schema.Custom(path, n, target):
 	case scalar != nil:
 		d.Mismatch(path, n, target)
-	case d.schema.Custom != nil && d.schema.Custom(path, n, target):
 	case into.Kind() == reflect.Slice:
 		d.list(path, n, into)
 	case n.Kind != yaml.MappingNode:

@@ -5,8 +5,11 @@ package tlsfile
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -42,28 +45,46 @@ func kinds(list []*pem.Block) string {
 	return strings.Join(slices.Compact(types), ", ")
 }
 
+func errDamaged(read, begun int) error {
+	return fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", read, begun)
+}
+
 // certificates returns those of a PEM or DER file, at least one.
-func certificates(f File) ([]*x509.Certificate, error) {
-	if list, err := x509.ParseCertificates(f.Content); err == nil && len(list) > 0 {
+func certificates(f File) (list [][]byte, err error) {
+	if parsed, err := x509.ParseCertificates(f.Content); err == nil && len(parsed) > 0 {
+		for _, c := range parsed {
+			list = append(list, c.Raw)
+		}
 		return list, nil
 	}
-	var list []*x509.Certificate
 	all, begun := blocks(f.Content)
 	for _, block := range all {
-		if block.Type != "CERTIFICATE" {
-			continue
+		switch block.Type {
+		case "CERTIFICATE", "X509 CERTIFICATE":
+			list = append(list, block.Bytes)
+		case "TRUSTED CERTIFICATE": // OpenSSL's: the uses follow
+			var certificate asn1.RawValue
+			var uses struct {
+				Trusted  []asn1.ObjectIdentifier `asn1:"optional"`
+				Rejected []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
+			}
+			if rest, _ := asn1.Unmarshal(block.Bytes, &certificate); unmarshal(rest, &uses) && len(uses.Rejected) > 0 {
+				f.warn("contains a certificate that is marked as rejected; it is skipped")
+			} else {
+				list = append(list, certificate.FullBytes)
+			}
 		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("contains an invalid certificate, number %d: %s", len(list)+1, strings.TrimPrefix(err.Error(), "x509: "))
-		}
-		list = append(list, c)
 	}
+	var signed contentInfo
 	switch {
 	case len(all) < begun && (!f.SkipDamaged || len(list) == 0): // pem.Decode skips what it cannot read
-		return nil, fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", len(all), begun)
+		return nil, errDamaged(len(all), begun)
 	case len(list) > 0:
 		return list, nil
+	case kinds(all) == "PKCS7":
+		return nil, errors.New("is in PKCS #7; want PEM (openssl pkcs7 -print_certs -in OLD -out NEW.pem)")
+	case unmarshalBER(f.Content, &signed):
+		return nil, errors.New("is in PKCS #7; want PEM (openssl pkcs7 -print_certs -inform DER -in OLD -out NEW.pem)")
 	case len(all) > 0:
 		return nil, fmt.Errorf("contains only %s; want a CERTIFICATE block", kinds(all))
 	case bytes.IndexByte(f.Content, 0) >= 0:
@@ -80,6 +101,8 @@ func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
 	all, begun := blocks(content)
 	for _, block := range all {
 		switch {
+		case block.Type == "ENCRYPTED PRIVATE KEY" && password.Text == "":
+			return nil, password.refused()
 		case block.Type == "ENCRYPTED PRIVATE KEY":
 			return decryptPKCS8(block.Bytes, password)
 		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
@@ -91,10 +114,10 @@ func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
 		}
 	}
 	switch _, notDER := x509.ParseCertificate(content); {
-	case isJKS(content) || isPKCS12(content):
+	case isStore(content):
 		return nil, errors.New("is a key store; want it as the file of the certificate, and no other file")
 	case len(all) < begun:
-		return nil, fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", len(all), begun)
+		return nil, errDamaged(len(all), begun)
 	case len(all) > 0:
 		return nil, fmt.Errorf("%w, only %s; want a PRIVATE KEY block", ErrNoKey, kinds(all))
 	case notDER == nil:
@@ -114,14 +137,29 @@ func parseKey(der []byte) (crypto.PrivateKey, error) {
 	if key, err := x509.ParseECPrivateKey(der); err == nil {
 		return key, nil
 	}
-	return nil, errors.New("contains an invalid key: failed to parse private key")
+	var info struct {
+		Version   int
+		Algorithm pkix.AlgorithmIdentifier
+		Key       []byte
+	}
+	if !unmarshal(der, &info) {
+		return nil, errInvalidKey
+	}
+	kind := cmp.Or(map[string]string{
+		"1.2.840.113549.1.1.10": "RSA-PSS", "1.2.840.10040.4.1": "DSA", "1.3.101.113": "Ed448", "1.2.840.10045.2.1": "EC with another curve",
+		"1.2.840.113549.1.1.1": "RSA, damaged or too short",
+	}[info.Algorithm.Algorithm.String()], info.Algorithm.Algorithm.String())
+	return nil, fmt.Errorf("contains a key of an unsupported type (%s); want RSA, Ed25519, or EC with P-256, P-384 or P-521: "+
+		"get a certificate for a new key (openssl req -new -newkey rsa:3072 -keyout NEW.key -out NEW.csr)", kind)
 }
+
+var errInvalidKey = errors.New("contains an invalid key: failed to parse private key")
 
 // parseDecrypted is parseKey for a key that was encrypted. Only this tells that a password is wrong.
 func parseDecrypted(der []byte, password Password) (crypto.PrivateKey, error) {
 	key, err := parseKey(der)
-	if err != nil {
+	if errors.Is(err, errInvalidKey) {
 		return nil, password.refused()
 	}
-	return key, nil
+	return key, err
 }

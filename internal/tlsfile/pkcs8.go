@@ -9,10 +9,12 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/des"
+	"crypto/md5"
 	"crypto/pbkdf2"
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
+	"crypto/subtle"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/binary"
@@ -26,15 +28,10 @@ import (
 const maxIterations = 10_000_000
 
 var errEncryption = errors.New("contains a key with a damaged or unsupported encryption; want AES or 3DES with PBKDF2 " +
-	"(openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW)")
+	"(PEM: openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW; a store: " + convertStore + ")")
 
 // decryptPKCS8 decrypts an EncryptedPrivateKeyInfo (RFC 5958), which the standard library does not.
-// It has two schemes: PBES2, the default of OpenSSL, and the one that older Java versions need.
-// SHA-1 and 3DES are weak, and only decrypt the keys that users have.
 func decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
-	if password.Text == "" {
-		return nil, password.refused()
-	}
 	var info struct {
 		Scheme pkix.AlgorithmIdentifier
 		Data   []byte
@@ -42,21 +39,11 @@ func decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
 	if !unmarshal(der, &info) {
 		return nil, errEncryption
 	}
-	var block cipher.Block
-	var iv []byte
-	switch info.Scheme.Algorithm.String() {
-	case "1.2.840.113549.1.5.13":
-		block, iv = pbes2(info.Scheme.Parameters.FullBytes, password.Text)
-	case "1.2.840.113549.1.12.1.3":
-		block, iv = pbeSHA1TripleDES(info.Scheme.Parameters.FullBytes, password.Text)
-	}
-	if block == nil || len(iv) != block.BlockSize() || len(info.Data) == 0 || len(info.Data)%len(iv) != 0 {
+	plain, supported := decrypt(info.Scheme, info.Data, password.Text)
+	if !supported {
 		return nil, errEncryption
 	}
-	plain := make([]byte, len(info.Data))
-	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, info.Data)
-	padding := min(int(plain[len(plain)-1]), len(plain))
-	return parseDecrypted(plain[:len(plain)-padding], password)
+	return parseDecrypted(plain, password)
 }
 
 func unmarshal(der []byte, into any) bool {
@@ -64,23 +51,73 @@ func unmarshal(der []byte, into any) bool {
 	return err == nil
 }
 
-// pbes2 returns the cipher of RFC 8018, appendix A.4; nil if it is not supported.
-func pbes2(parameters []byte, password string) (block cipher.Block, iv []byte) {
-	var scheme struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
-	var derivation struct {
+// decrypter is the half of a cipher.Block that is needed here.
+type decrypter interface {
+	BlockSize() int
+	Decrypt(dst, src []byte)
+}
+
+// decrypt has the schemes of OpenSSL, keytool and Bouncy Castle. Most are weak, and only decrypt the
+// files that users have. plain is nil or garbage if the password is wrong.
+func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) (plain []byte, supported bool) {
+	secrets := [][]byte{bmpPassword(password)}
+	if password == "" {
+		secrets = append(secrets, nil) // tools disagree on the empty password
+	}
+	for _, secret := range secrets {
+		block, iv := pbes1(scheme, password, secret)
+		if scheme.Algorithm.String() == "1.2.840.113549.1.5.13" {
+			block, iv = pbes2(scheme.Parameters.FullBytes, password)
+		}
+		if block == nil || len(iv) != block.BlockSize() || len(data) == 0 || len(data)%len(iv) != 0 {
+			return nil, false
+		}
+		plain = make([]byte, len(data))
+		for i := 0; i < len(data); i += len(iv) { // CBC
+			block.Decrypt(plain[i:], data[i:])
+			subtle.XORBytes(plain[i:], plain[i:], iv)
+			iv = data[i : i+len(iv)]
+		}
+		if n := int(plain[len(plain)-1]); n > 0 && n <= len(iv) && bytes.Count(plain[len(plain)-n:], plain[len(plain)-1:]) == n && plain[0] == 0x30 {
+			return plain[:len(plain)-n], true
+		}
+	}
+	return nil, true
+}
+
+func hmacDigest(id pkix.AlgorithmIdentifier) func() hash.Hash {
+	return map[string]func() hash.Hash{
+		"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.8": sha256.New224, "1.2.840.113549.2.9": sha256.New,
+		"1.2.840.113549.2.10": sha512.New384, "1.2.840.113549.2.11": sha512.New,
+		"1.2.840.113549.2.12": sha512.New512_224, "1.2.840.113549.2.13": sha512.New512_256,
+	}[id.Algorithm.String()]
+}
+
+// pbkdf2Key derives a key (RFC 8018, appendix A.2); nil if that is not supported. Without a length, the parameters have it.
+func pbkdf2Key(id pkix.AlgorithmIdentifier, password string, length int) []byte {
+	var p struct {
 		Salt       []byte
 		Iterations int
 		KeyLength  int                      `asn1:"optional"`
 		HMAC       pkix.AlgorithmIdentifier `asn1:"optional"`
 	}
-	if !unmarshal(parameters, &scheme) || scheme.Derivation.Algorithm.String() != "1.2.840.113549.1.5.12" ||
-		!unmarshal(scheme.Derivation.Parameters.FullBytes, &derivation) || derivation.Iterations > maxIterations {
+	if id.Algorithm.String() != "1.2.840.113549.1.5.12" || !unmarshal(id.Parameters.FullBytes, &p) || p.Iterations > maxIterations ||
+		p.KeyLength > sha512.Size || hmacDigest(p.HMAC) == nil {
+		return nil
+	}
+	if length == 0 {
+		length = p.KeyLength
+	}
+	key, _ := pbkdf2.Key(hmacDigest(p.HMAC), password, p.Salt, p.Iterations, length) // nil after an error
+	return key
+}
+
+// pbes2 returns the cipher of RFC 8018, appendix A.4; nil if it is not supported.
+func pbes2(parameters []byte, password string) (block decrypter, iv []byte) {
+	var scheme struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
+	if !unmarshal(parameters, &scheme) {
 		return nil, nil
 	}
-	digest := map[string]func() hash.Hash{
-		"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.8": sha256.New224,
-		"1.2.840.113549.2.9": sha256.New, "1.2.840.113549.2.10": sha512.New384, "1.2.840.113549.2.11": sha512.New,
-	}[derivation.HMAC.Algorithm.String()]
 	of, known := map[string]struct {
 		keyLength int
 		new       func(key []byte) (cipher.Block, error)
@@ -90,46 +127,71 @@ func pbes2(parameters []byte, password string) (block cipher.Block, iv []byte) {
 		"2.16.840.1.101.3.4.1.42": {32, aes.NewCipher},
 		"1.2.840.113549.3.7":      {24, des.NewTripleDESCipher},
 	}[scheme.Cipher.Algorithm.String()]
-	if digest == nil || !known {
-		return nil, nil
-	}
-	key, err := pbkdf2.Key(digest, password, derivation.Salt, derivation.Iterations, of.keyLength)
-	if err == nil {
-		block, _ = of.new(key) // nil after an error
+	if known {
+		block, _ = of.new(pbkdf2Key(scheme.Derivation, password, of.keyLength)) // nil without a key
 	}
 	return block, scheme.Cipher.Parameters.Bytes
 }
 
-// pbeSHA1TripleDES returns the cipher of RFC 7292, appendix C; nil for invalid parameters.
-func pbeSHA1TripleDES(parameters []byte, password string) (block cipher.Block, iv []byte) {
+// pbes1 returns a cipher of RFC 7292, appendix C, or OpenSSL's former default; nil for others.
+func pbes1(scheme pkix.AlgorithmIdentifier, password string, bmp []byte) (block decrypter, iv []byte) {
 	var p struct {
 		Salt       []byte
 		Iterations int
 	}
-	if !unmarshal(parameters, &p) || p.Iterations > maxIterations {
+	if !unmarshal(scheme.Parameters.FullBytes, &p) || p.Iterations > maxIterations {
 		return nil, nil
 	}
-	var secret []byte
-	for _, unit := range utf16.Encode([]rune(password + "\x00")) {
-		secret = binary.BigEndian.AppendUint16(secret, unit)
+	key := func(length int) []byte { return pkcs12Key(sha1.New, forKey, p.Salt, bmp, p.Iterations, length) }
+	switch scheme.Algorithm.String() {
+	case "1.2.840.113549.1.12.1.3":
+		block, _ = des.NewTripleDESCipher(key(24))
+	case "1.2.840.113549.1.12.1.5":
+		block = newRC2(key(16))
+	case "1.2.840.113549.1.12.1.6":
+		block = newRC2(key(5))
+	case "1.2.840.113549.1.5.3": // RFC 8018, section 6.1
+		sum := iterate(md5.New, append([]byte(password), p.Salt...), p.Iterations)
+		block, _ = des.NewCipher(sum[:des.BlockSize])
+		return block, sum[des.BlockSize:]
+	default:
+		return nil, nil
 	}
-	const forKey, forIV = 1, 2
-	block, _ = des.NewTripleDESCipher(pkcs12Key(forKey, p.Salt, secret, p.Iterations, 24))
-	return block, pkcs12Key(forIV, p.Salt, secret, p.Iterations, des.BlockSize)
+	return block, pkcs12Key(sha1.New, forIV, p.Salt, bmp, p.Iterations, des.BlockSize)
 }
 
-// pkcs12Key is the key derivation of RFC 7292, appendix B.2, with SHA-1.
-func pkcs12Key(purpose byte, salt, password []byte, iterations, length int) []byte {
-	const v = sha1.BlockSize
-	fill := func(b []byte) []byte { return bytes.Repeat(b, v)[:(len(b)+v-1)/v*v] }
+func bmpPassword(password string) (bmp []byte) {
+	for _, unit := range utf16.Encode([]rune(password + "\x00")) {
+		bmp = binary.BigEndian.AppendUint16(bmp, unit)
+	}
+	return bmp
+}
+
+// iterate returns the digest of the digest, and so on. It overwrites input.
+func iterate(digest func() hash.Hash, input []byte, iterations int) []byte {
+	h := digest()
+	for range max(iterations, 1) {
+		h.Reset()
+		h.Write(input)
+		input = h.Sum(input[:0])
+	}
+	return input
+}
+
+// The purposes of pkcs12Key.
+const forKey, forIV, forMAC = 1, 2, 3
+
+// pkcs12Key is the key derivation of RFC 7292, appendix B.2.
+func pkcs12Key(digest func() hash.Hash, purpose byte, salt, password []byte, iterations, length int) []byte {
+	v := digest().BlockSize()
+	fill := func(b []byte) []byte {
+		size := (len(b) + v - 1) / v * v
+		return bytes.Repeat(b, size/max(len(b), 1)+1)[:size]
+	}
 	input := slices.Concat(fill(salt), fill(password))
 	var key []byte
 	for len(key) < length {
-		sum := slices.Concat(fill([]byte{purpose}), input)
-		for range max(iterations, 1) {
-			next := sha1.Sum(sum)
-			sum = next[:]
-		}
+		sum := iterate(digest, slices.Concat(fill([]byte{purpose}), input), iterations)
 		key = append(key, sum...)
 		for part := range slices.Chunk(input, v) { // part += fill(sum) + 1
 			for i, carry := v-1, 1; i >= 0; i-- {

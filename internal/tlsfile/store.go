@@ -6,121 +6,137 @@ package tlsfile
 import (
 	"bytes"
 	"crypto"
-	"crypto/sha1"
-	"crypto/x509"
-	"encoding/asn1"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
 )
 
-func isJKS(content []byte) bool { return bytes.HasPrefix(content, []byte{0xfe, 0xed, 0xfe, 0xed}) }
-
-// isPKCS12 reports whether content is a sequence that begins with the version 3 (RFC 7292, section 4).
-func isPKCS12(content []byte) bool {
-	var pfx struct {
-		Version  int
-		AuthSafe asn1.RawValue
-	}
-	return unmarshal(content, &pfx) && pfx.Version == 3
+// store is the entries of a PKCS #12 or JKS file. Certificates are in DER.
+type store struct {
+	trusted [][]byte
+	keys    []storedKey
+	// locked is why parts were skipped, which only happens without a password.
+	locked error
 }
 
-// pkcs12Authorities returns all certificates of a trust store, or of a store that also has a key.
-func pkcs12Authorities(content []byte, password Password) ([]*x509.Certificate, error) {
-	list, err := pkcs12.DecodeTrustStore(content, password.Text)
-	if err == nil {
-		return list, nil
-	}
-	if list, _, err = pkcs12KeyPair(content, password); errors.Is(err, ErrNoKey) {
-		return nil, errors.New("has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM")
-	}
-	return list, err
+type storedKey struct {
+	alias string
+	// own is the key's certificate; nil if the store does not say which that is.
+	own []byte
+	// chain is the whole chain in JKS. In PKCS #12 it is nil, and found among pool.
+	chain, pool [][]byte
+	open        func(Password) (crypto.PrivateKey, error)
 }
 
-func pkcs12KeyPair(content []byte, password Password) ([]*x509.Certificate, crypto.PrivateKey, error) {
-	key, first, others, err := pkcs12.DecodeChain(content, password.Text)
+// maxKeys bounds the keys of a store, and the encrypted parts: each costs a key derivation.
+const maxKeys = 100
+
+func isJCEKS(content []byte) bool { return bytes.HasPrefix(content, []byte{0xce, 0xce, 0xce, 0xce}) }
+
+func isStore(content []byte) bool { return isJKS(content) || isPKCS12(content) || isJCEKS(content) }
+
+func openStore(content []byte, password Password) (store, error) {
 	switch {
-	case err == nil:
-		return append([]*x509.Certificate{first}, others...), key, nil
-	case errors.Is(err, pkcs12.ErrIncorrectPassword):
-		return nil, nil, password.refused()
-	case strings.Contains(err.Error(), "private key missing"): // the library has no type for it
-		return nil, nil, ErrNoKey
+	case isJKS(content):
+		return openJKS(content, password)
+	case isJCEKS(content):
+		return store{}, errors.New("is a JCEKS store; want PKCS #12 or JKS (keytool -importkeystore -srcstoretype JCEKS -srckeystore OLD -destkeystore NEW.p12)")
 	}
-	return nil, nil, fmt.Errorf("cannot be read as PKCS #12: %s", strings.TrimPrefix(err.Error(), "pkcs12: "))
+	return openPKCS12(content, password)
 }
 
-func openJKS(content []byte, password Password) (keystore.KeyStore, error) {
-	store := keystore.New(keystore.WithOrderedAliases())
-	if store.Load(bytes.NewReader(content), []byte(password.Text)) != nil {
-		return store, password.refused()
-	}
-	return store, nil
-}
-
-// jksAuthorities returns the trusted certificates of a store, or if there are none, those of its keys.
-func jksAuthorities(content []byte, password Password) ([]*x509.Certificate, error) {
-	if password.Text == "" && len(content) > sha1.Size {
-		// Java then does not verify the digest at the end. The library always does.
-		body := content[:len(content)-sha1.Size]
-		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...))
-		content = append(slices.Clone(body), digest[:]...)
-	}
-	store, err := openJKS(content, password)
+// trustedOf returns what Java trusts of a store: the trusted entries, and of each key its own certificate.
+func trustedOf(f File, password Password) ([][]byte, error) {
+	s, err := openStore(f.Content, password)
 	if err != nil {
 		return nil, err
 	}
-	var trusted, ofKeys []keystore.Certificate
-	for _, alias := range store.Aliases() {
-		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			trusted = append(trusted, entry.Certificate)
-		} else if chain, err := store.GetPrivateKeyEntryCertificateChain(alias); err == nil {
-			ofKeys = append(ofKeys, chain...)
+	all := s.trusted
+	for _, key := range s.keys {
+		if key.own != nil {
+			all = append(all, key.own)
 		}
 	}
-	if len(trusted) == 0 {
-		trusted = ofKeys
-	}
-	return parseJKSCertificates(trusted)
-}
-
-// jksKeyPair returns the key with the first alias in alphabetical order, and its chain.
-func jksKeyPair(content []byte, storePassword, keyPassword Password) ([]*x509.Certificate, crypto.PrivateKey, error) {
-	store, err := openJKS(content, storePassword)
-	if err != nil {
-		return nil, nil, err
-	}
-	aliases := store.Aliases()
-	i := slices.IndexFunc(aliases, store.IsPrivateKeyEntry)
-	if i < 0 {
-		return nil, nil, ErrNoKey
-	}
-	entry, err := store.GetPrivateKeyEntry(aliases[i], []byte(keyPassword.Text))
 	switch {
-	case err != nil && keyPassword == storePassword:
-		return nil, nil, errors.New("contains a key whose password is not that of the store; want both passwords")
-	case err != nil:
-		return nil, nil, keyPassword.refused()
+	case len(all) == 0 && s.locked != nil:
+		return nil, s.locked
+	case len(all) == 0 && isPKCS12(f.Content):
+		return nil, errors.New("has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM " +
+			"(openssl pkcs12 -nokeys -in OLD -out NEW.pem)")
+	case len(s.trusted) == 0 && slices.ContainsFunc(s.keys, func(key storedKey) bool { return len(key.chain)+len(key.pool) > 1 }):
+		f.warn("has no trusted entry: as in Java, the certificate of a key is trusted, but not the authorities of its chain " +
+			"(keytool -importcert -alias ca -file CA.pem -keystore STORE)")
 	}
-	list, err := parseJKSCertificates(entry.CertificateChain)
-	if err != nil {
-		return nil, nil, err
-	}
-	key, err := parseKey(entry.PrivateKey)
-	return list, key, err
+	return all, nil
 }
 
-func parseJKSCertificates(entries []keystore.Certificate) ([]*x509.Certificate, error) {
-	list := make([]*x509.Certificate, len(entries))
-	for i, entry := range entries {
-		var err error
-		if list[i], err = x509.ParseCertificate(entry.Content); err != nil {
-			return nil, fmt.Errorf("contains an invalid certificate, number %d: %s", i+1, strings.TrimPrefix(err.Error(), "x509: "))
+// keysOf returns the keys of a store that can be used, at least one.
+func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKey, error) {
+	s, err := openStore(f.Content, storePassword)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.locked != nil:
+		return nil, s.locked
+	case len(s.keys) == 0:
+		return nil, ErrNoKey
+	case len(s.keys) > maxKeys:
+		return nil, fmt.Errorf("has %d keys; want at most %d", len(s.keys), maxKeys)
+	}
+	slices.SortStableFunc(s.keys, func(a, b storedKey) int { return strings.Compare(a.alias, b.alias) })
+	var list []namedKey
+	var aliases []string
+	var faults []error
+	for _, key := range s.keys {
+		if aliases = append(aliases, key.alias); alias.Name != "" && !strings.EqualFold(alias.Name, key.alias) {
+			continue
 		}
+		if pair, err := key.pair(storePassword, keyPassword); err != nil {
+			faults = append(faults, err)
+			if len(s.keys) > 1 {
+				f.warn("%v; the key %q is skipped", err, key.alias)
+			}
+		} else {
+			list = append(list, namedKey{key.alias, pair})
+		}
+	}
+	if len(list) == 0 {
+		return nil, append(faults, fmt.Errorf("has no key %q; want one of %q in %s", alias.Name, aliases, alias.Setting))[0]
 	}
 	return list, nil
+}
+
+func (k storedKey) pair(storePassword, keyPassword Password) (*tls.Certificate, error) {
+	private, err := k.open(keyPassword)
+	switch {
+	case isRefused(err) && storePassword.Text == "":
+		return nil, storePassword.refused()
+	case isRefused(err) && keyPassword == storePassword:
+		return nil, errors.New("contains a key whose password is not that of the store; want both passwords")
+	case isRefused(err) && k.chain == nil: // keytool ignores the password of a key in PKCS #12
+		if private, _ = k.open(storePassword); private == nil {
+			return nil, err
+		}
+	case err != nil:
+		return nil, err
+	}
+	all := k.chain
+	if all == nil && k.own != nil {
+		all = [][]byte{k.own}
+	}
+	list, faults := parseCertificates(all)
+	if len(faults) > 0 {
+		return nil, faults[0]
+	}
+	pool, _ := parseCertificates(k.pool) // which can have unrelated ones
+	list = append(list, pool...)
+	switch leaf := leafOf(private, list); {
+	case leaf < 0:
+		return nil, errors.New("contains a key without its certificate")
+	case leaf > 0 || k.chain == nil:
+		list = chainOf(list[leaf], list)
+	}
+	return pairOf(private, list), nil
 }

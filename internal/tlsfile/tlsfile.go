@@ -1,8 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tlsfile parses certificates and private keys in the forms that Kafka's users have: PEM
-// with a plain or an encrypted key, DER, PKCS #12 and JKS. The content of a file tells its form.
+// Package tlsfile parses certificates, private keys and revocation lists in the forms that Kafka's users
+// have: PEM with a plain or an encrypted key, DER, PKCS #12 and JKS. The content of a file tells its
+// form. A store means what it means to Java.
 package tlsfile
 
 import (
@@ -13,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"tiergate/internal/textfile"
 )
@@ -26,6 +28,14 @@ type File struct {
 	Content []byte
 	// SkipDamaged ignores PEM blocks that cannot be read, if others can.
 	SkipDamaged bool
+	// Warn, unless nil, gets a sentence for each entry that is not used.
+	Warn func(text string)
+}
+
+func (f File) warn(format string, args ...any) {
+	if f.Warn != nil {
+		f.Warn(fmt.Sprintf("%q ", f.Name) + fmt.Sprintf(format, args...))
+	}
 }
 
 // Password is a password, which can be empty, and the setting that users give it in.
@@ -40,12 +50,21 @@ func (p Password) or(other Password) Password {
 }
 
 // refused is the error of a file that the password does not open.
-func (p Password) refused() error {
-	if p.Text == "" {
-		return fmt.Errorf("needs a password; want it in %s", p.Setting)
-	}
-	return fmt.Errorf("is damaged, or the password in %s is wrong", p.Setting)
+func (p Password) refused() error { return passwordError{p.Setting, p.Text != ""} }
+
+type passwordError struct {
+	setting string
+	given   bool
 }
+
+func (e passwordError) Error() string {
+	if !e.given {
+		return "needs a password; want it in " + e.setting
+	}
+	return fmt.Sprintf("is damaged, or the password in %s is wrong", e.setting)
+}
+
+func isRefused(err error) bool { return errors.As(err, new(passwordError)) }
 
 // Error is a problem of one file.
 type Error struct {
@@ -61,65 +80,111 @@ func (e *Error) Unwrap() error { return e.Problem }
 // ErrNoKey is the problem of a file that has certificates, and is expected to have a key.
 var ErrNoKey = errors.New("contains no private key")
 
-// Authorities returns the certificates of a file, at least one: without any, crypto/tls would trust
-// those of the system. The error is an *Error.
+// Authorities returns the trusted certificates of a file, at least one: without any, crypto/tls would trust
+// those of the system. A certificate that cannot be parsed is skipped with a warning. The error is an *Error.
 func Authorities(f File, password Password) ([]*x509.Certificate, error) {
-	var list []*x509.Certificate
-	var err error
-	switch {
-	case isJKS(f.Content):
-		list, err = jksAuthorities(f.Content, password)
-	case isPKCS12(f.Content):
-		list, err = pkcs12Authorities(f.Content, password)
-	default:
-		list, err = certificates(f)
+	read := certificates
+	if isStore(f.Content) {
+		read = func(f File) ([][]byte, error) { return trustedOf(f, password) }
 	}
-	if err == nil && len(list) == 0 {
-		err = errors.New("contains no certificate")
-	}
+	all, err := read(f)
 	if err != nil {
 		return nil, &Error{f.Name, err}
+	}
+	list, faults := parseCertificates(all)
+	if len(list) == 0 {
+		return nil, &Error{f.Name, append(faults, errors.New("contains no certificate"))[0]}
+	}
+	for _, fault := range faults {
+		f.warn("%v; it is skipped", fault)
 	}
 	return list, nil
 }
 
-// KeyPair returns a certificate with its intermediates and its key. cert and key can be one file,
-// as they are for a key store. Each password stands in for the other. The error is an *Error.
-func KeyPair(cert, key File, storePassword, keyPassword Password) (tls.Certificate, error) {
-	storePassword, keyPassword = storePassword.or(keyPassword), keyPassword.or(storePassword)
-	var list []*x509.Certificate
-	var private crypto.PrivateKey
-	var err error
-	switch isStore := isJKS(cert.Content) || isPKCS12(cert.Content); {
-	case isStore && !bytes.Equal(cert.Content, key.Content):
-		err = fmt.Errorf("is a key store, which has its own key; remove %q", key.Name)
-	case isJKS(cert.Content):
-		list, private, err = jksKeyPair(cert.Content, storePassword, keyPassword)
-	case isStore:
-		list, private, err = pkcs12KeyPair(cert.Content, storePassword)
-	default:
-		list, err = certificates(cert)
+// Pool returns a pool of authorities.
+func Pool(list []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, c := range list {
+		pool.AddCert(c)
 	}
-	if err != nil {
-		return tls.Certificate{}, &Error{cert.Name, err}
-	}
-	if private == nil {
-		if private, err = privateKey(key.Content, keyPassword); err != nil {
-			return tls.Certificate{}, &Error{key.Name, err}
+	return pool
+}
+
+// parseCertificates returns those that can be parsed, and an error for each of the others.
+func parseCertificates(all [][]byte) (list []*x509.Certificate, faults []error) {
+	for i, der := range all {
+		if c, err := x509.ParseCertificate(der); err != nil {
+			faults = append(faults, fmt.Errorf("contains an invalid certificate, number %d: %s", i+1, strings.TrimPrefix(err.Error(), "x509: ")))
+		} else {
+			list = append(list, c)
 		}
 	}
-	leaf := leafOf(private, list)
-	if leaf < 0 {
-		return tls.Certificate{}, &Error{key.Name, fmt.Errorf("is not the key of the certificate in %q; want the matching key", cert.Name)}
+	return list, faults
+}
+
+// KeyPair is ReadKeys for a single certificate: that of Keys.First.
+func KeyPair(cert, key File, storePassword, keyPassword Password) (tls.Certificate, error) {
+	keys, err := ReadKeys(cert, key, storePassword, keyPassword, Alias{})
+	if err != nil {
+		return tls.Certificate{}, err
 	}
-	if leaf > 0 || isPKCS12(cert.Content) { // these are in any order, and can include unrelated authorities
+	return *keys.First(), nil
+}
+
+// ReadKeys returns the keys of a store, or the key of another file, each with its certificate and
+// intermediates. cert and key can be one file, as they are for a store. Each password stands in for
+// the other. The error is an *Error.
+func ReadKeys(cert, key File, storePassword, keyPassword Password, alias Alias) (Keys, error) {
+	storePassword, keyPassword = storePassword.or(keyPassword), keyPassword.or(storePassword)
+	keys := Keys{file: cert.Name, setting: alias.Setting}
+	var err error
+	switch {
+	case isStore(cert.Content) && !bytes.Equal(cert.Content, key.Content):
+		err = fmt.Errorf("is a key store, which has its own key; remove %q", key.Name)
+	case isStore(cert.Content):
+		keys.list, err = keysOf(cert, storePassword, keyPassword, alias)
+	case alias.Name != "":
+		err = fmt.Errorf("is not a key store, so it has no aliases; remove %s", alias.Setting)
+	default:
+		pair, err := plainPair(cert, key, keyPassword)
+		keys.list = []namedKey{{pair: pair}}
+		return keys, err
+	}
+	if err != nil {
+		return Keys{}, &Error{cert.Name, err}
+	}
+	return keys, nil
+}
+
+// plainPair reads files in PEM or DER.
+func plainPair(cert, key File, password Password) (*tls.Certificate, error) {
+	all, err := certificates(cert)
+	if err != nil {
+		return nil, &Error{cert.Name, err}
+	}
+	list, faults := parseCertificates(all)
+	if len(faults) > 0 {
+		return nil, &Error{cert.Name, faults[0]}
+	}
+	private, err := privateKey(key.Content, password)
+	if err != nil {
+		return nil, &Error{key.Name, err}
+	}
+	switch leaf := leafOf(private, list); {
+	case leaf < 0:
+		return nil, &Error{key.Name, fmt.Errorf("is not the key of the certificate in %q; want the matching key", cert.Name)}
+	case leaf > 0: // in any order, and perhaps with unrelated authorities
 		list = chainOf(list[leaf], list)
 	}
-	pair := tls.Certificate{PrivateKey: private, Leaf: list[0]}
-	for _, c := range list {
+	return pairOf(private, list), nil
+}
+
+func pairOf(private crypto.PrivateKey, chain []*x509.Certificate) *tls.Certificate {
+	pair := &tls.Certificate{PrivateKey: private, Leaf: chain[0]}
+	for _, c := range chain {
 		pair.Certificate = append(pair.Certificate, c.Raw)
 	}
-	return pair, nil
+	return pair
 }
 
 // leafOf returns the index of the certificate of a key, or -1.
@@ -132,12 +197,16 @@ func leafOf(private crypto.PrivateKey, list []*x509.Certificate) int {
 	return slices.IndexFunc(list, func(c *x509.Certificate) bool { return ok && public.Equal(c.PublicKey) })
 }
 
+// maxChain bounds the search for a chain. Java accepts 10 certificates.
+const maxChain = 32
+
 // chainOf returns leaf, followed by those of the list that have issued it, directly or not.
 func chainOf(leaf *x509.Certificate, list []*x509.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{leaf}
 	for i := 0; i < len(chain); i++ {
 		for _, c := range list {
-			if bytes.Equal(c.RawSubject, chain[i].RawIssuer) && !slices.ContainsFunc(chain, c.Equal) {
+			otherKey := len(c.SubjectKeyId) > 0 && len(chain[i].AuthorityKeyId) > 0 && !bytes.Equal(c.SubjectKeyId, chain[i].AuthorityKeyId)
+			if bytes.Equal(c.RawSubject, chain[i].RawIssuer) && !otherKey && len(chain) < maxChain && !slices.ContainsFunc(chain, c.Equal) {
 				chain = append(chain, c)
 			}
 		}

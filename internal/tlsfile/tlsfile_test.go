@@ -79,11 +79,12 @@ func TestAuthorities(t *testing.T) {
 		{"trust.p12", "changeit", "ca"},
 		{"trust.jks", "changeit", "ca"},
 		{"trust.jks", "", "ca"},
-		{"ca-first.jks", "", "ca"},
-		{"openssl.p12", "changeit", "client ca"},
+		{"ca-first.jks", "", "ca client"},
+		{"ca-first.p12", "changeit", "ca client"},
+		{"openssl.p12", "changeit", "client"},
 		{"trust.p12", "", `"trust.p12" needs a password; want it in trust`},
 		{"trust.jks", "wrong", `"trust.jks" is damaged, or the password in trust is wrong`},
-		{"unmarked.p12", "changeit", `"unmarked.p12" has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM`},
+		{"unmarked.p12", "changeit", `"unmarked.p12" has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM (openssl pkcs12 -nokeys -in OLD -out NEW.pem)`},
 		{"plain.key", "", `"plain.key" contains only PRIVATE KEY; want a CERTIFICATE block`},
 	} {
 		if got := names(Authorities(file(t, c.name), Password{c.password, "trust"})); got != c.want {
@@ -117,7 +118,7 @@ func TestFormsOfPEM(t *testing.T) {
 		t.Errorf("DER: %s", got)
 	}
 	for skip, want := range map[bool]string{true: "ca", false: `"f" is damaged or incomplete: only 1 of its 2 PEM blocks can be read`} {
-		if got := names(Authorities(File{"f", []byte(ca + client[:100]), skip}, Password{})); got != want {
+		if got := names(Authorities(File{Name: "f", Content: []byte(ca + client[:100]), SkipDamaged: skip}, Password{})); got != want {
 			t.Errorf("cut off: got %s, want %s", got, want)
 		}
 	}

@@ -17,9 +17,10 @@ import (
 type Flags struct {
 	CommandConfig     string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. Instead of the flags below."`
 	TLS               bool      `name:"tls" help:"Connect with TLS. Implied by the other --tls flags."`
-	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"Authorities of the brokers' certificates: PEM, PKCS #12 or JKS. Default: the system's."`
+	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"Authorities of the brokers' certificates: PEM, PKCS #12, JKS or a folder. Default: the system's."`
 	TLSCert           string    `name:"tls-cert" placeholder:"FILE" help:"Client certificate with its chain: PEM, PKCS #12 or JKS."`
 	TLSKey            string    `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert, PEM. Default: the key in that file."`
+	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use, if --tls-cert is a store with several. Default: that whose authority the broker names."`
 	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"Contains the password of --tls-cert or --tls-key."`
 	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"Contains the password of --tls-ca."`
 	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM."`
@@ -41,6 +42,13 @@ func (f Flags) Names() Names {
 
 // Login returns the login that the flags describe. note says what was ignored, or is empty.
 func (f Flags) Login() (l Login, note string, err error) {
+	if l, note, err = f.login(); err == nil && l.TLS != nil {
+		note = strings.TrimPrefix(strings.Join(append([]string{note}, l.TLS.Warnings...), "; "), "; ")
+	}
+	return l, note, err
+}
+
+func (f Flags) login() (l Login, note string, err error) {
 	if f.CommandConfig != "" {
 		if f != (Flags{CommandConfig: f.CommandConfig}) {
 			return l, "", errors.New("--command-config conflicts with the --tls and --sasl flags: use either")
@@ -62,7 +70,7 @@ func (f Flags) Login() (l Login, note string, err error) {
 
 func (f Flags) tls() (*TLS, error) {
 	switch {
-	case f.TLSCert == "" && cmp.Or(f.TLSKey, f.TLSPasswordFile) != "":
+	case f.TLSCert == "" && cmp.Or(f.TLSKey, f.TLSKeyAlias, f.TLSPasswordFile) != "":
 		return nil, errors.New("--tls-cert is missing")
 	case f.TLSCA == "" && f.TLSCAPasswordFile != "":
 		return nil, errors.New("--tls-ca is missing")
@@ -77,12 +85,12 @@ func (f Flags) tls() (*TLS, error) {
 	}
 	var t TLS
 	if f.TLSCA != "" {
-		if t.CAs, err = readCAs(f.TLSCA, ofCAs); err != nil {
+		if err = t.readCAs(f.TLSCA, ofCAs); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 	}
 	if f.TLSCert != "" {
-		t.Certificate, err = readKeyPair(f.TLSCert, f.TLSKey, ofKey, ofKey)
+		err = t.readKeys(f.TLSCert, f.TLSKey, keyOptions{ofKey, ofKey, tlsfile.Alias{Name: f.TLSKeyAlias, Setting: "--tls-key-alias"}})
 	}
 	switch {
 	case err == nil:

@@ -182,7 +182,7 @@ func (p javaProperties) tls() (*TLS, error) {
 	}
 	var err error
 	inline := func(key string) tlsfile.File {
-		return tlsfile.File{Name: key, Content: pemBegin.ReplaceAll([]byte(p.take(key)), []byte("\n$0")), SkipDamaged: true}
+		return t.file(key, pemBegin.ReplaceAll([]byte(p.take(key)), []byte("\n$0")))
 	}
 	ofCAs, ofStore, ofKey := p.password("ssl.truststore.password"), p.password("ssl.keystore.password"), p.password("ssl.key.password")
 	for _, password := range []tlsfile.Password{ofCAs, ofStore, ofKey} {
@@ -191,31 +191,36 @@ func (p javaProperties) tls() (*TLS, error) {
 		}
 	}
 	if t.CAFile = p.take("ssl.truststore.location"); t.CAFile != "" {
-		t.CAs, err = readCAs(t.CAFile, ofCAs)
-		note("ssl.truststore.location", err)
+		note("ssl.truststore.location", t.readCAs(t.CAFile, ofCAs))
 	}
 	if text := inline("ssl.truststore.certificates"); len(text.Content) > 0 {
 		t.CAs, err = tlsfile.Authorities(text, ofCAs)
 		t.CAFile, faults = "", append(faults, err)
 	}
+	const alias = "ssl.keystore.alias" // proposed in KIP-1117; Kafka's clients ignore it
+	opening := keyOptions{ofStore, ofKey, tlsfile.Alias{Name: p.take(alias), Setting: alias}}
 	if t.CertFile = p.take("ssl.keystore.location"); t.CertFile != "" {
-		t.Certificate, err = readKeyPair(t.CertFile, "", ofStore, ofKey)
-		note("ssl.keystore.location", err)
+		note("ssl.keystore.location", t.readKeys(t.CertFile, "", opening))
 	}
 	if chain, key := inline("ssl.keystore.certificate.chain"), inline("ssl.keystore.key"); len(chain.Content)+len(key.Content) > 0 {
-		pair, err := tlsfile.KeyPair(chain, key, ofStore, ofKey)
-		t.Certificate, t.CertFile, faults = &pair, "", append(faults, err)
+		t.CertFile, faults = "", append(faults, t.setKeys(chain, key, opening))
 	}
 	// The keys of librdkafka. For it, probe is the system's authorities.
 	if t.CAs == nil && p["ssl.ca.location"] != "" && p["ssl.ca.location"] != "probe" {
 		t.CAFile = p.take("ssl.ca.location")
-		t.CAs, err = readCAs(t.CAFile, ofCAs)
-		note("ssl.ca.location", err)
+		note("ssl.ca.location", t.readCAs(t.CAFile, ofCAs))
 	}
+	if t.CAs == nil && p["ssl.ca.pem"] != "" {
+		t.CAs, err = tlsfile.Authorities(inline("ssl.ca.pem"), ofCAs)
+		faults = append(faults, err)
+	}
+	if t.Certificate == nil && p["ssl.certificate.pem"] != "" {
+		faults = append(faults, t.setKeys(inline("ssl.certificate.pem"), inline("ssl.key.pem"), opening))
+	}
+	t.Insecure = slices.Contains([]string{"false", "f", "0"}, strings.ToLower(p.take("enable.ssl.certificate.verification")))
 	if t.Certificate == nil && p["ssl.certificate.location"] != "" {
 		t.CertFile, t.KeyFile = p.take("ssl.certificate.location"), p.take("ssl.key.location")
-		t.Certificate, err = readKeyPair(t.CertFile, t.KeyFile, ofStore, ofKey)
-		note("ssl.certificate.location", err)
+		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, given := p[identification]

@@ -4,8 +4,11 @@
 package login
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"regexp"
+	"slices"
 
 	"tiergate/internal/textfile"
 	"tiergate/internal/tlsfile"
@@ -15,7 +18,7 @@ import (
 type TLS struct {
 	// CAs are the authorities of broker certificates; empty: the system's.
 	CAs []*x509.Certificate
-	// Certificate is the client's own; nil: none.
+	// Certificate is the client's own; nil: none. Of several in a key store it is the first, and Config chooses.
 	Certificate *tls.Certificate
 	// AnyHost accepts a valid certificate of any host.
 	AnyHost bool
@@ -24,21 +27,29 @@ type TLS struct {
 	CAFile, CertFile, KeyFile string
 	// Passwords are the keys of the passwords that were given, such as ssl.keystore.password.
 	Passwords []string
+	// KeyAlias is the one key of the key store that is used; empty: any.
+	KeyAlias string
+	// Insecure accepts every certificate.
+	Insecure bool
+	// Warnings say which entries of the files are not used.
+	Warnings []string
+
+	// keys are all of a key store that has several.
+	keys *tlsfile.Keys
 }
 
 // Config returns a new configuration for handshakes with brokers. The dialer sets ServerName.
 func (t *TLS) Config() *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(t.CAs) > 0 {
-		c.RootCAs = x509.NewCertPool()
-		for _, ca := range t.CAs {
-			c.RootCAs.AddCert(ca)
-		}
+		c.RootCAs = tlsfile.Pool(t.CAs)
 	}
-	if t.Certificate != nil {
+	if t.keys != nil {
+		c.GetClientCertificate = t.keys.Choose
+	} else if t.Certificate != nil {
 		c.Certificates = []tls.Certificate{*t.Certificate}
 	}
-	if t.AnyHost {
+	if c.InsecureSkipVerify = t.Insecure; t.AnyHost && !t.Insecure {
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = func(state tls.ConnectionState) error { return verifyChain(state, c.RootCAs) }
 	}
@@ -55,31 +66,60 @@ func verifyChain(state tls.ConnectionState, roots *x509.CertPool) error {
 	return err
 }
 
-// readTLSFile reads a file of certificates or keys.
-func readTLSFile(name string) (tlsfile.File, error) {
-	content, err := textfile.Read(name, tlsfile.MaxSize)
-	return tlsfile.File{Name: name, Content: content, SkipDamaged: true}, err
+// file returns content whose damaged parts are skipped, as Kafka does.
+func (t *TLS) file(name string, content []byte) tlsfile.File {
+	return tlsfile.File{Name: name, Content: content, SkipDamaged: true, Warn: func(text string) { t.Warnings = append(t.Warnings, text) }}
 }
 
-// readCAs reads authorities from a file.
-func readCAs(name string, password tlsfile.Password) ([]*x509.Certificate, error) {
-	f, err := readTLSFile(name)
-	if err != nil {
-		return nil, err
+// hashedName is the name of a file that OpenSSL uses in a folder of authorities.
+var hashedName = regexp.MustCompile(`/[0-9a-f]{8}\.\d+$`)
+
+// readCAs reads authorities from a file or a folder. If a folder is prepared for OpenSSL, only the files that it uses count.
+func (t *TLS) readCAs(name string, password tlsfile.Password) error {
+	if tlsfile.IsFolder(name) {
+		files, err := tlsfile.ReadFolder(name)
+		if err != nil {
+			return err
+		}
+		if hashed := slices.DeleteFunc(slices.Clone(files), func(f tlsfile.File) bool { return !hashedName.MatchString(f.Name) }); len(hashed) > 0 {
+			files = hashed
+		}
+		t.CAs, err = tlsfile.FolderAuthorities(t.file(name, nil), files)
+		return err
 	}
-	return tlsfile.Authorities(f, password)
+	content, err := textfile.Read(name, tlsfile.MaxSize)
+	if err == nil {
+		t.CAs, err = tlsfile.Authorities(t.file(name, content), password)
+	}
+	return err
 }
 
-// readKeyPair reads a certificate and its key. Without keyName, the key is in the certificate's file.
-func readKeyPair(certName, keyName string, ofStore, ofKey tlsfile.Password) (*tls.Certificate, error) {
-	cert, err := readTLSFile(certName)
+// keyOptions open a key.
+type keyOptions struct {
+	ofStore, ofKey tlsfile.Password
+	alias          tlsfile.Alias
+}
+
+// readKeys reads a certificate and its key. Without keyName, the key is in the certificate's file.
+func (t *TLS) readKeys(certName, keyName string, o keyOptions) error {
+	cert, err := textfile.Read(certName, tlsfile.MaxSize)
 	key := cert
 	if err == nil && keyName != "" && keyName != certName {
-		key, err = readTLSFile(keyName)
+		key, err = textfile.Read(keyName, tlsfile.MaxSize)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	pair, err := tlsfile.KeyPair(cert, key, ofStore, ofKey)
-	return &pair, err
+	return t.setKeys(t.file(certName, cert), t.file(cmp.Or(keyName, certName), key), o)
+}
+
+func (t *TLS) setKeys(cert, key tlsfile.File, o keyOptions) error {
+	keys, err := tlsfile.ReadKeys(cert, key, o.ofStore, o.ofKey, o.alias)
+	if err != nil {
+		return err
+	}
+	if t.Certificate, t.KeyAlias, t.keys = keys.First(), o.alias.Name, nil; len(keys.All()) > 1 {
+		t.keys = &keys
+	}
+	return nil
 }

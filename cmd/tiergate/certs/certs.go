@@ -24,6 +24,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/identity"
+	"tiergate/internal/tlsfile"
 )
 
 // pollEvery is the time between two reads of the files, which have a few KB.
@@ -70,6 +71,18 @@ type material struct {
 	config *tls.Config
 	leaf   *x509.Certificate // nil: no certificate is sent
 	lives  []Life
+	// warnings are logged after a reload. At the start they are among the notes of the configuration.
+	warnings []string
+}
+
+func (m *material) warn(text string) { m.warnings = append(m.warnings, text) }
+
+// first returns the key that is used where no peer names an authority.
+func (m *material) first(keys tlsfile.Keys) tls.Certificate {
+	if text := keys.Several(); text != "" {
+		m.warn(text)
+	}
+	return *keys.First()
 }
 
 // Life is the validity of the certificates of a file.
@@ -136,15 +149,13 @@ func (s *Store) addCluster(of config.NamedCluster) {
 
 // addServer adds the tls block of a server.
 func (s *Store) addServer(name string, labels []string, t *config.ListenerTLS) *source {
-	return s.add(name, labels, append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile), func() (*material, error) { return loadListener(name, t) })
+	return s.add(name, labels, append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile, t.ClientCRLFile), func() (*material, error) { return loadListener(name, t) })
 }
 
 func (s *Store) add(name string, labels []string, files []config.File, load func() (*material, error)) *source {
 	src := &source{name: name, labels: labels, load: load, expired: map[string]bool{}}
 	for _, f := range files {
-		if f != "" {
-			src.files = append(src.files, f)
-		}
+		src.files = append(src.files, f.Names()...)
 	}
 	s.all = append(s.all, src)
 	return src
@@ -253,6 +264,9 @@ func (s *Store) reload(src *source) {
 		attrs = append(attrs, l.Key, l.Subject, l.Key+"_expires", l.NotAfter.Format(time.RFC3339))
 	}
 	s.log.Info("TLS files were reloaded; new connections use them", attrs...)
+	for _, text := range m.warnings {
+		s.log.Warn("a part of a TLS file is not used", "for", src.name, "error", text)
+	}
 }
 
 func (s *Store) warnFailed(src *source) {
@@ -290,10 +304,18 @@ func (s *Store) warnExpired() {
 	}
 }
 
-// fingerprint is a digest of the contents of files, or of the errors in reading them.
+// fingerprint is a digest of the contents of files and folders, or of the errors in reading them.
 func fingerprint(files []config.File) [sha256.Size]byte {
 	all := sha256.New()
 	for _, f := range files {
+		if tlsfile.IsFolder(string(f)) {
+			content, err := tlsfile.ReadFolder(string(f))
+			for _, file := range content {
+				_, _ = fmt.Fprintf(all, "%x\n", sha256.Sum256(file.Content))
+			}
+			_, _ = fmt.Fprintln(all, err)
+			continue
+		}
 		text, err := config.ReadFile(f)
 		sum := sha256.Sum256(text)
 		_, _ = fmt.Fprintf(all, "%x %v\n", sum, err)

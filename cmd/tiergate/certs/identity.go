@@ -25,16 +25,19 @@ func (s *Store) addIdentities(name string, cluster config.Name, t *config.Upstre
 	s.identities[cluster] = forwarder
 	add := func(key string, files config.KeyPair, use func(tls.Certificate) error) {
 		s.add(name, []string{"upstream", "", string(cluster)}, append(t.PasswordFiles(), files.CertFile, files.KeyFile), func() (*material, error) {
-			pair, err := t.ReadKeyPair(files.CertFile, files.KeyFile)
+			m := &material{}
+			keys, err := t.ReadKeys(files, m.warn)
 			if err != nil {
 				return nil, err
 			}
+			pair := m.first(keys)
 			if err := use(pair); err != nil {
 				return nil, &config.FileFault{File: files.CertFile, Problem: err.Error()}
 			}
 			life := chainLife(name, pair)
 			life.Key = "client_identity." + key + ".cert_file"
-			return &material{lives: []Life{life}}, nil
+			m.lives = []Life{life}
+			return m, nil
 		})
 	}
 	if issuer := t.ClientIdentity.Issuer; issuer != nil {

@@ -6,8 +6,11 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"slices"
+	"time"
 
 	"tiergate/config"
+	"tiergate/internal/tlsfile"
 	"tiergate/upstream/login"
 )
 
@@ -26,20 +29,30 @@ func base(oldest config.TLSVersion) *tls.Config {
 // loadListener returns the configuration of a listener. Each one has new session ticket keys,
 // so no older session is resumed after a change of authorities.
 func loadListener(name string, t *config.ListenerTLS) (*material, error) {
-	pair, err := t.ReadKeyPair(t.CertFile, t.KeyFile)
+	c := base(t.MinVersion)
+	m := &material{config: c}
+	keys, err := t.ReadKeys(config.KeyPair{CertFile: t.CertFile, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias}, m.warn)
 	if err != nil {
 		return nil, err
 	}
-	c := base(t.MinVersion)
+	pair := m.first(keys)
 	c.Certificates = []tls.Certificate{pair}
-	m := &material{config: c, leaf: pair.Leaf, lives: []Life{chainLife(name, pair)}}
+	m.leaf, m.lives = pair.Leaf, []Life{chainLife(name, pair)}
 	if t.ClientCAFile != "" {
-		pool, list, err := t.ReadCAs(t.ClientCAFile)
+		list, err := t.ReadAuthorities(t.ClientCAFile, m.warn)
 		if err != nil {
 			return nil, err
 		}
-		c.ClientCAs = pool
+		c.ClientCAs = tlsfile.Pool(list)
 		m.lives = append(m.lives, authoritiesLife(name, "client_ca_file", list))
+	}
+	if t.ClientCRLFile != "" {
+		lists, err := config.ReadRevocations(t.ClientCRLFile)
+		if err != nil {
+			return nil, err
+		}
+		m.warnings = append(m.warnings, lists.Outdated(time.Now())...)
+		c.VerifyConnection = func(state tls.ConnectionState) error { return lists.Check(state.VerifiedChains, time.Now()) }
 	}
 	switch t.ClientAuth {
 	case config.ClientAuthRequire:
@@ -59,11 +72,11 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
 	m := &material{config: c}
 	if t.CAFile != "" {
-		pool, list, err := t.ReadCAs(t.CAFile)
+		list, err := t.ReadAuthorities(t.CAFile, m.warn)
 		if err != nil {
 			return nil, err
 		}
-		c.RootCAs = pool
+		c.RootCAs = tlsfile.Pool(list)
 		if t.SkipHostnameVerification {
 			anyHost := (&login.TLS{CAs: list, AnyHost: true}).Config()
 			c.InsecureSkipVerify, c.VerifyConnection = anyHost.InsecureSkipVerify, anyHost.VerifyConnection
@@ -71,15 +84,17 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		m.lives = append(m.lives, authoritiesLife(name, "ca_file", list))
 	}
 	if t.CertFile != "" {
-		pair, err := t.ReadKeyPair(t.CertFile, t.KeyFile)
+		keys, err := t.ReadKeys(config.KeyPair{CertFile: t.CertFile, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias}, m.warn)
 		if err != nil {
 			return nil, err
 		}
 		// Not Certificates: crypto/tls would silently send no certificate if its issuer is
 		// not in the broker's list of authorities.
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
-		m.leaf = pair.Leaf
-		m.lives = append(m.lives, chainLife(name, pair))
+		c.GetClientCertificate = keys.Choose
+		m.leaf = keys.First().Leaf
+		// Of several keys, an expired one may be unused.
+		last := slices.MaxFunc(keys.All(), func(a, b *tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) })
+		m.lives = append(m.lives, chainLife(name, *last))
 	}
 	return m, nil
 }

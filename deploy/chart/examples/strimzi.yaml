@@ -4,7 +4,7 @@ image: registry.example.com/tiergate:0.1.0
 config:
   upstream:
     bootstrap_servers: ["my-cluster-kafka-bootstrap:9093"]
-    tls: {ca_file: /secrets/my-cluster-cluster-ca-cert/ca.crt}
+    tls: {ca_file: /secrets/my-cluster-cluster-ca-cert} # the folder: while Strimzi replaces the key, it has both authorities
     sasl: {mechanism: SCRAM-SHA-512, username: tiergate, password_file: /secrets/tiergate/password}
   listeners:
     - name: clients

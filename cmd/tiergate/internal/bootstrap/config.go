@@ -59,7 +59,7 @@ func (l Loaded) Insecure() []string {
 		return nil
 	}
 	if as.TLS != nil {
-		of.Upstream.TLS = &config.UpstreamTLS{}
+		of.Upstream.TLS = &config.UpstreamTLS{InsecureSkipVerify: as.TLS.Insecure}
 		if as.TLS.Certificate != nil {
 			of.Upstream.TLS.CertFile = "--command-config"
 		}

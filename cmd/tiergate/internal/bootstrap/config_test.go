@@ -50,7 +50,7 @@ func TestLoginOfProperties(t *testing.T) {
 	}}
 	text, err := c.Init(Ports{})
 	for _, want := range []string{
-		"set server_name", "ca_file: ca.pem # write the authorities", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
+		"skip_hostname_verification: true", "ca_file: ca.pem # write the authorities", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
 		" password_env: TIERGATE_PASSWORD #", `idp/token"`, `scopes: ["a"]`, `extensions: ["c=d"]`,
 	} {
 		if err != nil || !strings.Contains(text, want) || strings.Contains(text, "u:secret") {

@@ -13,6 +13,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/textfile"
+	"tiergate/upstream/login"
 )
 
 // block is a mapping below upstream.
@@ -45,9 +46,14 @@ func (c *Cluster) tls() string {
 	}
 	var b block
 	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
+	if t.Insecure {
+		b.WriteString("    insecure_skip_verify: true\n")
+		t, ca = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}, ""
+	}
 	b.file("ca_file", ca)
 	b.file("cert_file", cert)
 	b.file("key_file", cmp.Or(f.TLSKey, t.KeyFile))
+	b.set("key_alias", t.KeyAlias)
 	b.file("truststore_password_file", f.TLSCAPasswordFile)
 	b.file("keystore_password_file", f.TLSPasswordFile)
 	b.file("key_password_file", f.TLSPasswordFile)
@@ -66,12 +72,15 @@ func (c *Cluster) tls() string {
 			b.variable(key+"_password", property)
 		}
 	}
+	if t.AnyHost && len(t.CAs) > 0 {
+		b.WriteString("    skip_hostname_verification: true\n")
+	}
 	head := "  tls:\n"
 	if b.Len() == 0 {
 		head = "  tls: {}\n"
 	}
-	if t.AnyHost {
-		head = "  # Unlike with the properties, host names are verified: set server_name to a name in the brokers' certificates.\n" + head
+	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate of the system's authorities
+		head = "  # Unlike with the properties, host names are verified: set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
 	}
 	return head + b.String()
 }

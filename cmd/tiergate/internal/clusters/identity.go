@@ -46,7 +46,7 @@ func (s *Set) CheckIdentities(ctx context.Context, c *Cluster, brokers []upstrea
 			authorities, at = append(authorities, string(pair.Leaf.RawIssuer)), brokers
 		}
 		for _, broker := range at {
-			checks, pairs = append(checks, IdentityCheck{subject.String(), broker, err}), append(pairs, pair)
+			checks, pairs = append(checks, IdentityCheck{subject.Label(), broker, err}), append(pairs, pair)
 		}
 	}
 	var connections errgroup.Group
@@ -77,6 +77,12 @@ func (s *Set) connectAs(ctx context.Context, c *Cluster, address string, pair *t
 		return err
 	}
 	config, presented := identity.Present(s.TLS.Broker(c.Name)(conn.(upstream.Conn).ServerName()), pair)
+	var trusted [][]byte
+	present := config.GetClientCertificate
+	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		trusted = request.AcceptableCAs
+		return present(request)
+	}
 	secured := tls.Client(conn, config)
 	if err = secured.HandshakeContext(ctx); err == nil {
 		// In TLS 1.3 only a read shows that the broker refuses the certificate. A failed write would hide its alert.
@@ -86,8 +92,11 @@ func (s *Set) connectAs(ctx context.Context, c *Cluster, address string, pair *t
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("no response: %w", ctx.Err())
 	}
+	if err != nil && presented() != nil { // before the certificate was sent
+		return fmt.Errorf("TLS handshake: %w", ExplainTLS(err))
+	}
 	if err != nil {
-		return fmt.Errorf("the broker refuses the certificate from '%s' (%w); check its ssl.truststore, and the constraints of that authority", pair.Leaf.Issuer, err)
+		return fmt.Errorf("the broker refuses the certificate from '%s' (%w): %s", pair.Leaf.Issuer, err, identity.WhyRefused(pair, trusted))
 	}
 	return presented()
 }

@@ -1,0 +1,83 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package tlsfile
+
+import (
+	"bytes"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"tiergate/internal/textfile"
+)
+
+// maxFolder bounds the entries of a folder. That of the system has 300.
+const maxFolder = 2000
+
+// IsFolder reports whether a name is that of a folder, or of a link to one.
+func IsFolder(name string) bool {
+	stat, err := os.Stat(textfile.Resolve("", name))
+	return err == nil && stat.IsDir()
+}
+
+// ReadFolder returns the regular files of a folder, sorted, with MaxSize together. It follows links, and
+// skips names that begin with a dot: a mounted Kubernetes secret has both. Its error is an *fs.PathError.
+func ReadFolder(name string) ([]File, error) {
+	folder := textfile.Resolve("", name)
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		return nil, err
+	}
+	if len(entries) > maxFolder {
+		return nil, &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("has %d entries; want at most %d", len(entries), maxFolder)}
+	}
+	var files []File
+	var size int64
+	for _, entry := range entries {
+		path := filepath.Join(folder, entry.Name())
+		if stat, err := os.Stat(path); err != nil || !stat.Mode().IsRegular() || strings.HasPrefix(entry.Name(), ".") {
+			continue
+		}
+		content, err := textfile.ReadRegular(path, MaxSize)
+		if err != nil {
+			return nil, err
+		}
+		if size += int64(len(content)); MaxSize.Check(size) != nil {
+			return nil, &fs.PathError{Op: "read", Path: name, Err: MaxSize.Check(size)}
+		}
+		files = append(files, File{Name: path, Content: content})
+	}
+	return files, nil
+}
+
+// FolderAuthorities returns the certificates of the PEM and DER files of a folder, each once, and at least
+// one. Other files, such as stores and passwords, are ignored. folder has the name and the options. The error is an *Error.
+func FolderAuthorities(folder File, files []File) ([]*x509.Certificate, error) {
+	var all []*x509.Certificate
+	seen := map[string]bool{}
+	for _, f := range files {
+		if _, notDER := x509.ParseCertificate(f.Content); notDER != nil && !bytes.Contains(f.Content, []byte("CERTIFICATE-----")) {
+			continue
+		}
+		f.SkipDamaged, f.Warn = folder.SkipDamaged, folder.Warn
+		list, err := Authorities(f, Password{})
+		if fault, ok := errors.AsType[*Error](err); ok {
+			f.warn("%v; it is skipped", fault.Problem)
+		}
+		all = append(all, slices.DeleteFunc(list, func(c *x509.Certificate) bool {
+			duplicate := seen[string(c.Raw)]
+			seen[string(c.Raw)] = true
+			return duplicate
+		})...)
+	}
+	if len(all) == 0 {
+		return nil, &Error{folder.Name, errors.New("is a folder without a valid certificate in PEM or DER")}
+	}
+	return all, nil
+}

@@ -1,0 +1,83 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package tlsfile
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Alias is the name of one key of a store, or empty for all, and the setting that users give it in.
+type Alias struct{ Name, Setting string }
+
+// Keys are those of one file, at least one, sorted by alias.
+type Keys struct {
+	file, setting string
+	list          []namedKey
+}
+
+type namedKey struct {
+	alias string
+	pair  *tls.Certificate
+}
+
+// First returns the key with the first alias.
+func (k Keys) First() *tls.Certificate { return k.list[0].pair }
+
+// All returns all keys.
+func (k Keys) All() (all []*tls.Certificate) {
+	for _, key := range k.list {
+		all = append(all, key.pair)
+	}
+	return all
+}
+
+// Several returns a warning for a user of First, or "" if there is only one key.
+func (k Keys) Several() string {
+	if len(k.list) == 1 {
+		return ""
+	}
+	return fmt.Sprintf("%q has the keys %s, and the first is used; set %s to choose one", k.file, describe(k.list), k.setting)
+}
+
+// Choose is tls.Config.GetClientCertificate. Of several keys it returns the one whose authority the
+// server names, or none, as Java does. Java's choice among several such keys is arbitrary, so that
+// is an error unless they have the same names. A single key is always sent: the server's log then says what is wrong with it.
+func (k Keys) Choose(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	if len(k.list) == 1 {
+		return k.First(), nil
+	}
+	fitting := slices.DeleteFunc(slices.Clone(k.list), func(key namedKey) bool { return request.SupportsCertificate(key.pair) != nil })
+	if len(fitting) == 0 {
+		return &tls.Certificate{}, nil
+	}
+	chosen := fitting[0].pair
+	for _, key := range fitting[1:] {
+		if !sameNames(chosen.Leaf, key.pair.Leaf) {
+			return nil, fmt.Errorf("%q has several keys of authorities that the broker trusts: %s; set %s to choose one", k.file, describe(fitting), k.setting)
+		}
+		if now := time.Now(); now.Before(chosen.Leaf.NotBefore) || now.After(chosen.Leaf.NotAfter) {
+			chosen = key.pair
+		}
+	}
+	return chosen, nil
+}
+
+func sameNames(a, b *x509.Certificate) bool {
+	names := func(c *x509.Certificate) string { return fmt.Sprint(c.URIs, c.DNSNames, c.EmailAddresses) }
+	return bytes.Equal(a.RawSubject, b.RawSubject) && names(a) == names(b)
+}
+
+func describe(list []namedKey) string {
+	texts := make([]string, len(list))
+	for i, key := range list {
+		texts[i] = fmt.Sprintf("%q (%s)", key.alias, key.pair.Leaf.Subject)
+	}
+	return strings.Join(texts, ", ")
+}
