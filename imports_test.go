@@ -57,7 +57,7 @@ func rules() []rule {
 			folder: "upstream/login", ours: []string{"internal/parse", "internal/textfile", "internal/tlsfile"},
 			others: []string{
 				franz + "kgo", franz + "kmsg", franz + "kerr", franz + "sasl", "golang.org/x/oauth2", "github.com/aws/aws-sdk-go-v2/config",
-				"github.com/magiconair/properties",
+				"github.com/magiconair/properties", "github.com/jcmturner/gokrb5/v8",
 			},
 		},
 		{
@@ -65,16 +65,24 @@ func rules() []rule {
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "golang.org/x/sync"},
 		},
 		{
-			folder: "proxy", ours: []string{"codec", "rewrite", "internal/identity", "internal/limits"},
+			folder: "proxy", ours: []string{"codec", "rewrite", "internal/identity", "internal/limits", "internal/replica"},
 			others: []string{prometheus, model, franz + "kerr", "github.com/pires/go-proxyproto", "golang.org/x/sys", "golang.org/x/time"},
 		},
 		{folder: "proxy/reactor", others: []string{gnet + "/pkg", "golang.org/x/sys"}},
 		{
-			folder: "upstream/monitor", ours: []string{"codec", "rewrite", "internal/upload"},
+			folder: "upstream/monitor", ours: []string{"codec", "rewrite", "internal/upload", "internal/survey"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", prometheus, "golang.org/x/sync"},
 			tests:  []string{"internal/sim"},
 		},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
+		{folder: "internal/replica", ours: []string{"codec", "rewrite"}, others: []string{franz + "kmsg", franz + "kerr"}},
+		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/sim"}},
+		{folder: "internal/redirect", others: []string{"github.com/google/nftables", "github.com/mdlayher/netlink", "golang.org/x/sys"}},
+		{folder: "internal/netns", others: []string{"golang.org/x/sys"}},
+		{
+			folder: "internal/rebuildlab", ours: []string{"codec", "internal/netns", "internal/replication", "internal/authority", "loadtest/kafka"},
+			others: []string{franz, "golang.org/x/sync"},
+		},
 		{folder: "internal/identity"},
 		{folder: "internal/limits"},
 		{folder: "internal/number"},
@@ -101,9 +109,15 @@ func rules() []rule {
 		command("internal/bootstrap", inner+"clusters"),
 		command("internal/check", inner+"bootstrap", inner+"clusters", inner+"listeners", inner+"terminal"),
 		command("internal/offsets", inner+"bootstrap", inner+"check", inner+"clusters", inner+"terminal"),
+		command("internal/replicas", inner+"bootstrap", inner+"offsets", inner+"terminal"),
+		command("internal/rebuild", inner+"clusters", inner+"terminal"),
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
-			folder: "internal/e2e", ours: []string{"codec", "rewrite", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit"}, // rewrite's list of addresses beside Kafka's definitions
+			folder: "internal/e2e", ours: []string{
+				"codec", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit",
+				"internal/netns", "internal/rebuildlab", "internal/redirect",
+				"rewrite", // its list of addresses beside Kafka's definitions
+			},
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
@@ -128,6 +142,7 @@ func rules() []rule {
 		{
 			folder: "loadtest", ours: append([]string{
 				"codec", "upstream/login", "loadtest", "internal/replication", "internal/number", "internal/sim", "internal/tierlog", "internal/authority",
+				"internal/netns", "internal/rebuildlab",
 			}, input()...),
 			others: []string{
 				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", procfs,
@@ -148,7 +163,8 @@ func command(folder string, application ...string) rule {
 		folder: path.Join("cmd/tiergate", folder),
 		ours: slices.Concat(application, input(), []string{
 			"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate/certs", "cmd/tiergate/output", "cmd/tiergate/status",
-			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload",
+			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload", "internal/replica",
+			"internal/survey", "internal/redirect",
 		}),
 		others: []string{
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",

@@ -13,7 +13,7 @@ import (
 
 // Frequent exchanges make no garbage, also if tiergate changes them.
 func TestExchangesDoNotAllocate(t *testing.T) {
-	listOffsets := &kmsg.ListOffsetsRequest{Version: 11, Topics: []kmsg.ListOffsetsRequestTopic{{
+	listOffsets := &kmsg.ListOffsetsRequest{Version: 11, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
 		Topic: "topic", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}},
 	}}}
 	for _, tt := range []struct {

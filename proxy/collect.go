@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 
+	"tiergate/internal/replica"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
-	"tiergate/rewrite/pendingupload"
 )
 
 // How many times its size a collected frame takes in memory until it has been dealt with: a
@@ -138,7 +138,7 @@ func (f *flow) collect(piece []byte) (int, error) {
 // skim takes the next piece of a frame of which only the first bytes are kept: less than one read.
 func (f *flow) skim(piece []byte) error {
 	f.frame.left -= int64(len(piece))
-	f.frame.partial = append(f.frame.partial, piece[:min(len(piece), pendingupload.GuardFront-len(f.frame.partial))]...)
+	f.frame.partial = append(f.frame.partial, piece[:min(len(piece), replica.FetchFront-len(f.frame.partial))]...)
 	if f.frame.left > 0 {
 		return nil
 	}

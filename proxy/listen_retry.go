@@ -51,6 +51,9 @@ func listenTCP(address string) (net.Listener, error) {
 // listen returns a listener at the address of e. It is a lateListener where only connections
 // hold the port; a port that somebody listens on is an error.
 func (s *Server) listen(e Endpoint) (net.Listener, error) {
+	if e.Listen != nil {
+		return e.Listen()
+	}
 	ln, err := listenTCP(e.Address)
 	if err == nil || !errors.Is(err, syscall.EADDRINUSE) || !heldByConnections(e.Address) {
 		return ln, err

@@ -16,12 +16,14 @@ import (
 	"tiergate/rewrite/pendingupload"
 )
 
-// lookup is a ListOffsets request that was taken out of the flow of requests.
+// lookup is a ListOffsets request, or a follower's Fetch, that was taken out of the flow of requests.
 type lookup struct {
 	// waiting is the client's request while the broker's versions are looked up.
 	waiting []byte
 	// machine makes the response once they are known.
 	machine *pendingupload.Machine
+	// follower takes the place of both for a replica.
+	follower *followerWork
 	// version is that of the client's request.
 	version int16
 	// size is what the lookup takes in the account of memory.
@@ -57,6 +59,9 @@ const apiVersionsKey = 18
 // listOffsets deals with a ListOffsets request that was collected. What it
 // returns goes to the broker. frame is the caller's again afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
+	if s.servesReplica(frame) {
+		return nil, nil
+	}
 	if len(frame) <= largeFrame {
 		// Closures passed to s.work escape to the heap. Most requests are small and need none.
 		var r listOffsetsRequest
@@ -69,7 +74,7 @@ func (s *session) listOffsets(frame []byte) ([]byte, error) {
 	return s.work(&s.requests, len(frame), func() error { return r.parse(s, frame) }, func() ([]byte, error) { return r.start(s) })
 }
 
-// listOffsetsRequest is the result of Conversation.ListOffsets, with the version that the client used.
+// listOffsetsRequest is the result of Conversation.ClientListOffsets, with the version that the client used.
 type listOffsetsRequest struct {
 	step    rewrite.Step
 	frame   []byte
@@ -80,7 +85,7 @@ type listOffsetsRequest struct {
 // parse decides what becomes of the request. It may run off the loop.
 func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
 	r.version = codec.RequestVersion(frame)
-	if r.step, r.frame, r.machine, err = s.conversation.ListOffsets(frame); err != nil {
+	if r.step, r.frame, r.machine, err = s.conversation.ClientListOffsets(frame); err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
 	return nil
@@ -197,6 +202,10 @@ func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
 		return nil, nil
 	}
 	s.lookup.heard = s.loop.now
+	if w := s.lookup.follower; w != nil {
+		w.respond(frame)
+		return nil, nil
+	}
 	if machine := s.lookup.machine; machine != nil {
 		return s.work(&s.responses, len(frame), func() error {
 			if err := machine.Step(frame); err != nil {
@@ -325,22 +334,19 @@ func (s *session) resume(err error, proceed func() ([]byte, error)) {
 
 // report counts a request whose response is complete, and passes on what it proved.
 func (s *session) report(m *pendingupload.Machine) {
-	s.loop.count.responses[keyPlace(codec.KeyListOffsets)]++
-	if s.names.traced {
-		s.trace(func(line []byte) []byte {
-			return codec.AppendResponseTrace(line, codec.KeyListOffsets, s.lookup.version, m.Response())
-		})
-	}
-	if replicaID, decisions, ok := m.Decisions(); ok {
-		for _, d := range decisions {
-			s.loop.server.metrics.replicas.observe(s, replicaID, d)
-		}
-		return
-	}
+	s.countResponse(s.lookup.version, m.Response())
 	r := m.Report()
 	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.input.at)
 	s.conversation.PendingUploadDone(r)
 	s.observeTiered(m)
+}
+
+// countResponse counts and traces a ListOffsets response that lookups have made.
+func (s *session) countResponse(version int16, frame []byte) {
+	s.loop.count.responses[keyPlace(codec.KeyListOffsets)]++
+	if s.names.traced {
+		s.trace(func(line []byte) []byte { return codec.AppendResponseTrace(line, codec.KeyListOffsets, version, frame) })
+	}
 }
 
 // observeTiered passes on which topics the lookups so far proved tiered.

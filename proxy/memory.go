@@ -248,7 +248,7 @@ type usage struct {
 
 // account keeps the session's part of the account right.
 func (s *session) account() {
-	now := int64(s.client.Memory()+s.broker.Memory()) + s.exchanges.memory() + s.memory.working
+	now := int64(s.client.Memory()+s.broker.Memory()) + s.exchanges.memory() + s.memory.working + s.replica.size
 	for _, f := range []*flow{&s.requests, &s.responses} {
 		now += int64(cap(f.carry)) + int64(cap(f.frame.partial))*f.cost()
 	}

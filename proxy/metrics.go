@@ -111,7 +111,7 @@ type metrics struct {
 	lag                                  prometheus.Histogram
 	latencies                            *latencies
 	lookups                              lookupMetrics
-	replicas                             *replicaDecisions
+	replicas                             *replicaMetrics
 }
 
 // track adds a metric to those that are registered.
@@ -124,9 +124,9 @@ func track[C prometheus.Collector](m *metrics, c C) C {
 func newMetrics(s *Server) (*metrics, error) {
 	m := &metrics{
 		registerer: s.opts.Load().Registerer, listeners: map[string]*listenerCounts{},
-		latencies: newLatencies(), lookups: newLookupMetrics(), replicas: newReplicaDecisions(),
+		latencies: newLatencies(), lookups: newLookupMetrics(), replicas: newReplicaMetrics(),
 	}
-	m.all = []prometheus.Collector{m.latencies, m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.replicas.partitions}
+	m.all = []prometheus.Collector{m.latencies, m.lookups.seconds, m.lookups.lookups, m.lookups.epochRounds, m.lookups.partitions, m.replicas}
 	gauge := func(name, help string) prometheus.GaugeOpts {
 		return prometheus.GaugeOpts{Namespace: "tiergate", Name: name, Help: help}
 	}

@@ -17,6 +17,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/identity"
 	"tiergate/internal/limits"
+	"tiergate/internal/replica"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
@@ -53,6 +54,9 @@ type Endpoint struct {
 	Listener string
 	// Address is host:port to listen on.
 	Address string
+	// Listen, where it is set, opens the socket instead of the server. The listener's Addr must be Address, and its
+	// connections must be a *net.TCPConn or embed one. The server closes it.
+	Listen func() (net.Listener, error)
 	// Broker says in words which broker is behind: "bootstrap", "node 3",
 	// "kafka-0:9092". For logs only.
 	Broker string
@@ -87,6 +91,11 @@ type Endpoint struct {
 	RemoteStorage RemoteStorage
 	// Uploads are those of the endpoint's cluster; nil leaves brokers without -5 alone.
 	Uploads Uploads
+	// Brokers is the own client of the endpoint's cluster. Without it, a replica does not skip while
+	// another one is out of sync.
+	Brokers replica.Brokers
+	// Mover, unless nil, chooses the replicas that skip, also in the middle of a copy.
+	Mover replica.Mover
 }
 
 // Options configure a Server. A limit that is zero has the default of docs/configuration.md,

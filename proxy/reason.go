@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"tiergate/codec"
+	"tiergate/internal/replica"
 	"tiergate/rewrite"
 )
 
@@ -35,6 +36,7 @@ const (
 	reasonOrder
 	reasonUnrewritable
 	reasonRevoked
+	reasonThrottled
 	reasonPanic
 	reasonCount
 )
@@ -53,7 +55,7 @@ func (r reason) isError() bool { return r >= reasonDial }
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // all others are no refusals
 	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout,
-		reasonRevoked:
+		reasonRevoked, reasonThrottled:
 		return true
 	default:
 		return false
@@ -82,6 +84,7 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonOrder:         {"out_of_order", "the broker responded out of order"},
 	reasonUnrewritable:  {"unrewritable", "the client used an API version that was not advertised; its response would expose broker addresses"},
 	reasonRevoked:       {"identity_revoked", "after a reload, the client's identity may not pass"},
+	reasonThrottled:     {"lookup_throttled", "the broker has muted the connection of a follower, which now opens another"},
 	reasonPanic:         {"panic", "a defect of the proxy; please report it"},
 }
 
@@ -98,6 +101,8 @@ func reasonOf(err error) reason {
 		return reasonHeldTooLarge
 	case errors.Is(err, rewrite.ErrUnrewritable):
 		return reasonUnrewritable
+	case errors.Is(err, replica.ErrMuted):
+		return reasonThrottled
 	case errors.Is(err, errPanic):
 		return reasonPanic
 	case errors.Is(err, errOrder):

@@ -4,86 +4,211 @@
 package proxy
 
 import (
-	"sync/atomic"
+	"bytes"
+	"context"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/time/rate"
-
+	"tiergate/codec"
+	"tiergate/internal/replica"
+	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
 
-// replicaTimeout is how long a replica's request may wait for the lookups that only save it work.
-// It is far below the 30 s after which a follower closes its connection.
+// replicaTimeout is how long a follower's request may wait for lookups. It is far below the 30 s after which a
+// follower closes its connection.
 const replicaTimeout = 5 * time.Second
 
-// The lines of decisions have room for all partitions of a large broker at once. A follower repeats
-// its request every second while it waits for remote storage, and any client can claim to be one.
-const (
-	decisionBurst      = 10_000
-	decisionsPerSecond = 100
-	// maxTopicName is the longest name of a topic that Kafka allows.
-	maxTopicName = 249
-)
-
-// replicaDecisions counts and logs where replicas start. Safe for any goroutine.
-type replicaDecisions struct {
-	partitions *prometheus.CounterVec
-	lines      *rate.Limiter
-	suppressed atomic.Int64
+// replicaState is what a session knows of its client as a replica.
+type replicaState struct {
+	// follower is nil until the client has claimed to be one. size is what it takes in the account of memory.
+	follower *replica.Follower
+	size     int64
+	// edits are for the response with the correlation id edited.
+	edits  *replica.Edits
+	edited int32
+	// consumer: its first Fetch was not a follower's. unwatched: a Fetch could not be looked into.
+	consumer, unwatched bool
 }
 
-func newReplicaDecisions() *replicaDecisions {
-	r := &replicaDecisions{
-		partitions: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: "tiergate", Name: "replica_bootstrap_partitions_total",
-			Help: "Decisions on where a replica of a partition starts: skipped (at the earliest pending upload offset), " +
-				"or why it got the broker's own earliest local offset. A follower may repeat its request.",
-		}, []string{"outcome"}),
-		lines: rate.NewLimiter(decisionsPerSecond, decisionBurst),
+// watches reports whether a Fetch or ListOffsets request is collected, since it may be a follower's. The replica
+// id of a Fetch is at its end, so the first one of every session is.
+func (s *session) watches(e exchange, head []byte) (bool, error) {
+	size := codec.SizeLen + int64(codec.Size(head))
+	switch {
+	case s.advertised.Rules.Replicas() == rewrite.ReplicaBootstrapOff:
+		return false, nil
+	case e.key == codec.KeyFetch && (s.replica.consumer || e.version < replica.FirstFetch):
+		return false, nil
+	case e.key == codec.KeyFetch:
+		watched := e.version <= replica.LastFetch && s.requests.mayCollect(size) == nil
+		s.replica.unwatched = s.replica.unwatched || !watched
+		return watched, nil
+	case e.version < codec.ListOffsetsLocal || e.version > codec.ListOffsetsPendingUpload || size > replica.MaxListOffsets:
+		return false, nil
 	}
-	for outcome := range pendingupload.Bootstraps {
-		r.partitions.WithLabelValues(outcome.String())
+	fromReplica, err := rewrite.FromReplica(head)
+	if err != nil {
+		return false, errNeedMore
 	}
-	return r
+	return fromReplica, nil
 }
 
-// observe counts and logs one decision.
-func (r *replicaDecisions) observe(s *session, replicaID int32, d pendingupload.Decision) {
-	r.partitions.WithLabelValues(d.Outcome.String()).Inc()
-	if !r.lines.AllowN(s.loop.now, 1) {
-		r.suppressed.Add(1)
-		return
+// follower returns the state of the client as a replica.
+func (s *session) follower() *replica.Follower {
+	if s.replica.follower == nil {
+		server, e := s.loop.server, s.endpoint
+		s.replica.follower = replica.NewFollower(replica.Options{
+			Listener: e.Listener, Brokers: e.Brokers, Mover: e.Mover, Board: &server.metrics.replicas.board, Now: server.sys.now,
+			Report: func(event replica.Event) { server.metrics.replicas.observe(server, e.Listener, event) },
+		})
 	}
-	fields := []any{
-		"listener", s.endpoint.Listener, "topic", d.Topic[:min(len(d.Topic), maxTopicName)], "partition", d.Partition,
-		"replica", replicaID, "outcome", d.Outcome.String(),
-	}
-	if d.Start >= 0 {
-		fields = append(fields, "start", d.Start, "skipped_records", d.Start-d.Local)
-	}
-	if d.ErrorCode != 0 {
-		fields = append(fields, "error", errorName(d.ErrorCode))
-	}
-	if n := r.suppressed.Swap(0); n > 0 {
-		fields = append(fields, "suppressed", n)
-	}
-	s.loop.server.log.Info("replica bootstrap", fields...)
+	return s.replica.follower
 }
 
-// expireReplica gives a replica the broker's own response when the other lookups take too long.
-// It is called at each tick.
+// fetch takes a Fetch request that was collected. What it returns goes to the broker.
+func (s *session) fetch(frame []byte) []byte {
+	if s.replica.follower == nil && !replica.FromReplica(frame) {
+		s.replica.consumer = true
+	}
+	if s.replica.consumer || s.follower().Passes(frame) {
+		s.forwardFetch(frame, nil)
+		return frame
+	}
+	s.checkFetch(bytes.Clone(frame))
+	return nil
+}
+
+// checkFetch has the follower's Fetch looked into, and then sends it.
+func (s *session) checkFetch(frame []byte) {
+	f := s.replica.follower
+	var edits *replica.Edits
+	s.workForFollower(len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
+		edits, err = f.Fetch(ctx, send, frame)
+		return err
+	}, func() ([]byte, error) {
+		s.forwardFetch(frame, edits)
+		s.broker.WriteOwned(frame)
+		return nil, nil
+	})
+}
+
+// forwardFetch enters a Fetch in the exchanges. Followers wait for each response, so one has edits at a time.
+func (s *session) forwardFetch(frame []byte, edits *replica.Edits) {
+	e := exchangeOf(frame)
+	if _, response, _ := s.conversation.Request(e.key, e.version); response == rewrite.Walk {
+		e.handling = handleWalk
+	}
+	if edits != nil && s.replica.edits == nil {
+		e.handling, s.replica.edits, s.replica.edited = handleWalk, edits, e.correlationID
+	}
+	s.forward(e)
+}
+
+// servesReplica takes a ListOffsets request that was collected, and reports whether it is served as a replica's.
+func (s *session) servesReplica(frame []byte) bool {
+	if watched, _ := s.watches(exchangeOf(frame), frame); !watched { // a whole frame is never short
+		return false
+	}
+	if s.replica.unwatched {
+		s.endpoint.warnUnwatched()
+		return false
+	}
+	request := s.follower().Take(frame, s.advertised.Rules.Replicas())
+	if request != nil {
+		s.serveReplica(request, bytes.Clone(frame))
+	}
+	return request != nil
+}
+
+// serveReplica makes the response to a follower's ListOffsets request.
+func (s *session) serveReplica(request *replica.ListOffsets, frame []byte) {
+	f := s.replica.follower
+	var response []byte
+	s.workForFollower(len(frame), func(ctx context.Context, send replica.RoundTrip) (err error) {
+		response, err = f.Serve(ctx, send, request)
+		return err
+	}, func() ([]byte, error) {
+		if response == nil {
+			out, err := s.listOffsets(frame)
+			s.broker.WriteOwned(out)
+			return nil, err
+		}
+		s.countResponse(codec.RequestVersion(frame), response)
+		s.serve()
+		return response, nil
+	})
+}
+
+// followerWork is a call of the session's Follower that sends lookups. It runs off the loop.
+type followerWork struct {
+	// expire ends the lookups that can be done without.
+	expire context.CancelFunc
+	// waiting has a channel for each lookup without a response, the oldest first.
+	waiting []chan []byte
+}
+
+// respond takes the response to the oldest lookup.
+func (w *followerWork) respond(frame []byte) {
+	w.waiting[0] <- bytes.Clone(frame)
+	w.waiting = w.waiting[1:]
+}
+
+// workForFollower stalls the requests, runs work, and then finish on the loop. What finish returns goes to the
+// client. size is that of the follower's request.
+func (s *session) workForFollower(size int, work func(context.Context, replica.RoundTrip) error, finish func() ([]byte, error)) {
+	ctx, expire := context.WithCancel(s.ctx)
+	w, l := &followerWork{expire: expire}, s.loop
+	current := &lookup{follower: w, size: int64(size) * requestCost, began: l.now, heard: l.now}
+	s.lookup, s.requests.stall = current, stallLookup
+
+	send := func(ctx context.Context, frame []byte) ([]byte, error) {
+		response := make(chan []byte, 1)
+		l.post(func() {
+			l.guard(s, func() {
+				if s.state == stateOpen && s.lookup == current {
+					w.waiting = append(w.waiting, response)
+					s.sendLookup(pendingupload.Lookup{Key: codec.RequestKey(frame), Version: codec.RequestVersion(frame), Frame: frame})
+				}
+			})
+		})
+		select {
+		case frame := <-response:
+			return frame, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-s.ctx.Done():
+			return nil, s.ctx.Err()
+		}
+	}
+	var failed error
+	s.offLoop(0, func(context.Context) error {
+		defer expire()
+		failed = work(ctx, send)
+		return nil
+	}, func(err error) {
+		s.resume(err, func() ([]byte, error) {
+			s.lookups.abandoned += len(w.waiting)
+			s.lookup, s.replica.size = nil, s.replica.follower.Size()
+			if failed != nil || s.state != stateOpen {
+				return nil, failed
+			}
+			return finish()
+		})
+	})
+}
+
+// expireReplica ends the lookups for a follower when they take too long. It is called at each tick.
 func (s *session) expireReplica() {
-	l := s.lookup
-	if l == nil || l.machine == nil || s.memory.working > 0 || s.state != stateOpen {
-		return
-	}
 	// Half of LookupTimeout, since that one closes the session.
-	if s.loop.now.Sub(l.began) < min(replicaTimeout, s.opts().LookupTimeout/2) {
-		return
+	if l := s.lookup; l != nil && l.follower != nil && s.loop.now.Sub(l.began) >= min(replicaTimeout, s.opts().LookupTimeout/2) {
+		l.follower.expire()
 	}
-	if unanswered, ok := l.machine.Expire(); ok {
-		s.lookups.abandoned += unanswered
-		s.resume(nil, s.proceed)
+}
+
+// warnUnwatched logs, now and then, that a follower's Fetch cannot be looked into.
+func (e *endpoint) warnUnwatched() {
+	if n, ok := e.warnings.allow(); ok {
+		e.server.log.Warn("a follower is not watched, and does not skip: its Fetch is of a newer Kafka, or above the limits of buffered requests",
+			"listener", e.Listener, "broker", e.Broker, "suppressed", n)
 	}
 }

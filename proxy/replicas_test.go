@@ -6,14 +6,18 @@ package proxy
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/replica"
 	"tiergate/internal/tierlog"
 	"tiergate/rewrite"
 )
@@ -22,7 +26,8 @@ import (
 // the response to a Fetch.
 type leader struct {
 	oldBroker
-	fetched func(c *net.TCPConn, frame []byte)
+	fetched  func(c *net.TCPConn, frame []byte)
+	follower atomic.Int32
 }
 
 func newLeader(t *testing.T, highest int16, batch int) (*leader, *broker) {
@@ -36,10 +41,15 @@ func newLeader(t *testing.T, highest int16, batch int) (*leader, *broker) {
 		oldBroker: oldBroker{max: highest, logs: map[string][]*tierlog.Log{"t": {log}}},
 		fetched:   func(c *net.TCPConn, frame []byte) { _, _ = c.Write(frame) },
 	}
+	l.follower.Store(2)
+	t.Cleanup(func() {
+		if seen := strings.Join(l.requested(), "\n"); strings.Contains(seen, "impossible") {
+			t.Errorf("the broker got a request that it does not support:\n%s", seen)
+		}
+	})
 	return l, newBroker(t, func(c *net.TCPConn) {
 		for frame, err := readFrame(c); err == nil; frame, err = readFrame(c) {
-			if codec.RequestKey(frame) != codec.KeyFetch {
-				resp, _ := l.respond(frame)
+			if resp := l.respondUnlessGuard(frame); resp != nil {
 				_, _ = c.Write(resp)
 				continue
 			}
@@ -52,6 +62,145 @@ func newLeader(t *testing.T, highest int16, batch int) (*leader, *broker) {
 			}))
 		}
 	})
+}
+
+// respondUnlessGuard returns the response to any request but a Fetch lookup. The follower is out of the ISR.
+func (l *leader) respondUnlessGuard(frame []byte) []byte {
+	id, version := codec.RequestCorrelationID(frame), codec.RequestVersion(frame)
+	switch kmsg.Key(codec.RequestKey(frame)) {
+	case kmsg.Metadata:
+		return responseFrame(id, &kmsg.MetadataResponse{Version: version, Topics: []kmsg.MetadataResponseTopic{{
+			Topic: new("t"), TopicID: [16]byte{'t'},
+			Partitions: []kmsg.MetadataResponseTopicPartition{{LeaderEpoch: 3, Replicas: []int32{1, l.follower.Load()}, ISR: []int32{1}}},
+		}}})
+	case kmsg.DescribeConfigs:
+		return responseFrame(id, &kmsg.DescribeConfigsResponse{Version: version, Resources: []kmsg.DescribeConfigsResponseResource{{}}})
+	case kmsg.Fetch:
+		if version == codec.FetchGuard {
+			return nil
+		}
+		return responseFrame(id, l.fetch(frame))
+	}
+	resp, _ := l.respond(frame)
+	return resp
+}
+
+// fetch responds to a Fetch of t-0, after a partition of another topic with many records.
+func (l *leader) fetch(frame []byte) kmsg.Response {
+	req := kmsg.FetchRequest{Version: codec.RequestVersion(frame)}
+	_, body, err := codec.RequestBody(frame, codec.Flexible)
+	if err != nil || req.ReadFrom(frame[body:]) != nil || len(req.Topics) == 0 || len(req.Topics[0].Partitions) == 0 {
+		l.note("impossible fetch %x", frame)
+		return req.ResponseKind()
+	}
+	own := kmsg.NewFetchResponseTopicPartition()
+	if from := req.Topics[0].Partitions[0]; from.CurrentLeaderEpoch > 3 {
+		own.ErrorCode = kerr.UnknownLeaderEpoch.Code
+	} else {
+		l.note("counted %d", from.FetchOffset)
+	}
+	other := kmsg.NewFetchResponseTopicPartition()
+	other.ErrorCode, other.RecordBatches = kerr.UnknownLeaderEpoch.Code, make([]byte, 300_000)
+	return &kmsg.FetchResponse{Version: req.Version, Topics: []kmsg.FetchResponseTopic{
+		{Topic: "u", TopicID: [16]byte{'u'}, Partitions: []kmsg.FetchResponseTopicPartition{other}},
+		{Topic: "t", TopicID: [16]byte{'t'}, Partitions: []kmsg.FetchResponseTopicPartition{own}},
+	}}
+}
+
+// fetchOf returns a Fetch of t-0 by a replica id without epochs.
+func fetchOf(replicaID int32, version int16, offset int64) []byte {
+	from := kmsg.NewFetchRequestTopicPartition()
+	from.CurrentLeaderEpoch, from.FetchOffset = 3, offset
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.ReplicaID, req.ReplicaState.ID = version, replicaID, replicaID
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: [16]byte{'t'}, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
+	return frameOfRequest(req, 6)
+}
+
+// errorsIn returns the error codes of a Fetch response.
+func errorsIn(t *testing.T, version int16, frame []byte) string {
+	t.Helper()
+	resp := kmsg.FetchResponse{Version: version}
+	if err := resp.ReadFrom(frame[codec.ResponseFixedLen+1:]); err != nil || codec.ResponseCorrelationID(frame) != 6 {
+		t.Fatalf("response of %d bytes: %v", len(frame), err)
+	}
+	return fmt.Sprint(resp.Topics[0].Partitions[0].ErrorCode, resp.Topics[1].Partitions[0].ErrorCode)
+}
+
+// The leader never sees the Fetch of a replica without epochs, in any version and with or without address rewriting.
+func TestReplicaWithoutEpochsIsRewound(t *testing.T) {
+	for version := int16(replica.FirstFetch); version <= replica.LastFetch; version++ {
+		for _, rules := range []rewrite.Rules{{}, {Addresses: proxied}} {
+			l, b := newLeader(t, 8+version%4, 100)
+			var log journal
+			s := newServer(t, b.dial, rules, loggingTo(&log))
+			c := connect(t, s)
+			mustWrite(t, c, fetchOf(2, version, 400))
+			if got := errorsIn(t, version, mustRead(t, c)); got != "75 1" || slices.Contains(l.requested(), "counted 400") {
+				t.Errorf("v%d: errors %s, want 75 1, after %q", version, got, l.requested())
+			}
+			end := l.offsetsRequest(8, codec.LatestTimestamp)
+			end.ReplicaID, end.Topics[0].Partitions[0].CurrentLeaderEpoch = 2, 3
+			mustWrite(t, c, frameOfRequest(end, 7), fetchOf(2, version, 0), frameOfRequest(end, 7))
+			if got := startIn(t, mustRead(t, c)) + " " + errorsIn(t, version, mustRead(t, c)) + " " + startIn(t, mustRead(t, c)); got != "0 75 0 500" {
+				t.Errorf("v%d: got %s, want the end 0, a Fetch that passes, and the end 500", version, got)
+			}
+			log.awaitLine(t, "replica held back", "topic=t", "partition=0", "replica=2", "reason=no_epochs")
+			if n, all := testutil.CollectAndCount(s.metrics.replicas, "tiergate_replicas_held_back"), s.Replicas(); n != 1 || len(all) != 1 {
+				t.Errorf("v%d: %d series and the list %v, want one replica", version, n, all)
+			}
+		}
+	}
+}
+
+// Nothing but the Fetch itself reaches the leader.
+func TestOtherFetchesPass(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode      rewrite.ReplicaBootstrap
+		replicaID int32
+		offset    int64
+	}{
+		"a consumer":       {rewrite.ReplicaBootstrapAlways, -1, 400},
+		"an empty replica": {rewrite.ReplicaBootstrapAlways, 2, 0},
+		"off":              {rewrite.ReplicaBootstrapOff, 2, 400},
+	} {
+		l, b := newLeader(t, 10, 100)
+		conn := connect(t, newServer(t, b.dial, rewrite.Rules{ReplicaBootstrap: c.mode}))
+		mustWrite(t, conn, fetchOf(c.replicaID, 17, c.offset))
+		if got, want := errorsIn(t, 17, mustRead(t, conn)), []string{fmt.Sprint("counted ", c.offset)}; got != "75 0" || !slices.Equal(l.requested(), want) {
+			t.Errorf("%s: errors %s after %q", name, got, l.requested())
+		}
+	}
+}
+
+// A follower whose Fetch cannot be read does not skip, since nothing would watch it.
+func TestUnwatchedFollowerDoesNotSkip(t *testing.T) {
+	l, b := newLeader(t, 10, 100)
+	var log journal
+	c := connect(t, newServer(t, b.dial, rewrite.Rules{ReplicaBootstrap: rewrite.ReplicaBootstrapAlways}, loggingTo(&log)))
+	mustWrite(t, c, fetchOf(2, replica.LastFetch+1, 0), l.requestOf(2, 10, -4))
+	mustRead(t, c)
+	if got := startIn(t, mustRead(t, c)); got != "100" {
+		t.Errorf("got %s, want 100", got)
+	}
+	log.awaitLine(t, "a follower is not watched")
+}
+
+// A muted connection is closed, and the next one gets no Fetch lookup.
+func TestThrottledGuardClosesTheConnection(t *testing.T) {
+	l, b := newLeader(t, 10, 100)
+	l.fetched = func(c *net.TCPConn, frame []byte) {
+		_, _ = c.Write(responseFrame(codec.ResponseCorrelationID(frame), &kmsg.FetchResponse{Version: codec.FetchGuard, ThrottleMillis: 20_000}))
+	}
+	var log journal
+	s := newServer(t, b.dial, rewrite.Rules{}, loggingTo(&log))
+	mustWrite(t, connect(t, s), l.requestOf(2, 10, -6))
+	log.awaitLine(t, "session closed", "reason=lookup_throttled")
+	c := connect(t, s)
+	mustWrite(t, c, l.requestOf(2, 10, -6))
+	if got, seen := startIn(t, mustRead(t, c)), strings.Join(l.requested(), "\n"); got != "100" || strings.Count(seen, "fetch") != 1 {
+		t.Errorf("got %s, want 100 and one Fetch, after\n%s", got, seen)
+	}
 }
 
 // requestOf returns a request of a replica id for t-0.
@@ -100,6 +249,7 @@ func TestReplicaBootstrapModes(t *testing.T) {
 		{always, 11, 11, 2, -6, "400", true},
 		{always, 10, 10, 2, -2, "0", false},
 		{always, 10, 10, -1, -4, "100", false},
+		{always, 10, 11, -1, -4, "100", false},
 		{always, 8, 8, 2, -4, "100", false},
 		{off, 10, 10, 2, -6, "error 35", false},
 		{rewrite.Rules{PendingUpload: rewrite.PendingUploadOff}, 10, 10, 2, -6, "error 35", false},
@@ -107,6 +257,7 @@ func TestReplicaBootstrapModes(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			l, b := newLeader(t, c.broker, 100)
+			l.follower.Store(c.replicaID)
 			conn := connect(t, newServer(t, b.dial, c.rules))
 			for _, one := range l.requestOf(c.replicaID, c.version, c.timestamp) {
 				mustWrite(t, conn, []byte{one})
@@ -198,8 +349,9 @@ func TestSlowGuardGivesTheBrokersOwnResponse(t *testing.T) {
 		mustWrite(t, c, l.requestOf(2, 10, -6))
 		awaitSession(t, s, "the next request waits behind it", func(se *session) bool { return se.lookup != nil })
 		close(late)
-		if got := startIn(t, mustRead(t, c)); got != "400" {
-			t.Errorf("after %d bytes, the second time: got %s, want 400", early, got)
+		// For a while, no other partition waits as long.
+		if got, seen := startIn(t, mustRead(t, c)), strings.Join(l.requested(), "\n"); got != "100" || strings.Count(seen, "fetch") != 1 {
+			t.Errorf("after %d bytes, the second time: got %s, want 100 without a Fetch, after\n%s", early, got, seen)
 		}
 	}
 }

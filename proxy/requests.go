@@ -117,20 +117,18 @@ func (s requestHandler) passOneWay(e exchange, head []byte) {
 // treatment says how a request and its response are treated.
 func (s requestHandler) treatment(e exchange, head []byte) (request, response rewrite.Treatment, err error) {
 	request, response, err = s.conversation.Request(e.key, e.version)
-	if e.key != codec.KeyListOffsets {
+	if err != nil || e.key != codec.KeyListOffsets && e.key != codec.KeyFetch {
 		return request, response, err
 	}
 	s.follow() // a follower's connection lasts for days
 	if request == rewrite.Hold {
 		return request, response, nil
 	}
-	switch replica, err := s.conversation.HoldsForReplica(head); {
-	case err != nil:
-		return request, response, errNeedMore
-	case replica:
+	watched, err := s.watches(e, head)
+	if watched {
 		request = rewrite.Hold
 	}
-	return request, response, nil
+	return request, response, err
 }
 
 // forward enters a request of the client that is sent to the broker in this piece of work.
@@ -166,8 +164,11 @@ func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err er
 // requests without one the guess has shown to be right.
 const maxSilent = 1024
 
-// collected takes a ListOffsets request: the only one that is ever collected.
+// collected takes a ListOffsets request, or a Fetch that may be a follower's.
 func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
+	if codec.RequestKey(frame) == codec.KeyFetch {
+		return s.fetch(frame), nil
+	}
 	return s.listOffsets(frame)
 }
 

@@ -66,6 +66,10 @@ func (s responseHandler) open(head []byte) (part, error) {
 	}
 	s.follow()
 	switch {
+	case e.handling == handleWalk && s.replica.edits != nil && s.replica.edited == e.correlationID:
+		s.passes(e.key)
+		s.responses.frame.stream, s.replica.edits = s.conversation.EditFetch(e.version, s.replica.edits), nil
+		return partWalk, nil
 	case e.handling == handleWalk && codec.SizeLen+int(codec.Size(head)) > len(head):
 		s.passes(e.key)
 		s.responses.frame.stream = s.conversation.Stream(e.key, e.version)

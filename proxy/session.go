@@ -56,6 +56,7 @@ type session struct {
 	// lookup is the -6 response that is being made, or nil.
 	lookup  *lookup
 	lookups lookupRequests
+	replica replicaState
 	// offLoops is how many calls of offLoop are not done.
 	offLoops int
 	// pastCost is the part of cost that is not recent.

@@ -132,28 +132,21 @@ func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 	}
 }
 
-// ListOffsets decides about a whole ListOffsets request that Request or HoldsForReplica said to
+// ClientListOffsets decides about a whole ListOffsets request that Request said to
 // hold. It may change frame in place; for Forward the returned slice, of the same array, is
 // what the broker gets. For NeedVersions it is frame, unchanged.
-// For LookUp the machine is returned and keeps its own copy.
-func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
+// For LookUp the machine is returned and keeps its own copy. Replicas are treated as other clients.
+func (v *Conversation) ClientListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
 	version := codec.RequestVersion(frame)
+	if v.listOffsetsTreatment(version) == Opaque {
+		return Forward, frame, nil, nil
+	}
 	if v.broker.support == SupportUnknown {
 		return NeedVersions, frame, nil, nil
-	}
-	opaque := v.listOffsetsTreatment(version) == Opaque
-	if replica, _ := v.HoldsForReplica(frame); opaque && !replica { // a whole frame is never short
-		return Forward, frame, nil, nil
 	}
 	r, err := pendingupload.ParseRequest(frame)
 	if err != nil {
 		return Forward, frame, nil, err
-	}
-	if m := v.replicaMachine(r); m != nil {
-		return LookUp, nil, m, nil
-	}
-	if opaque {
-		return Forward, frame, nil, nil
 	}
 	if v.broker.support == SupportMetadataTopic && r.WantsTiered() || r.PendingUpload > 0 && version >= codec.ListOffsetsPendingUpload {
 		m, err := pendingupload.New(r, min(v.broker.listOffsets, codec.ListOffsetsTimeout), v.plan)

@@ -14,15 +14,14 @@ var fetchLayout = streamLayout{
 	head: func(_ int16, c *codec.Cursor) {
 		c.Skip(4 + 2 + 4) // throttle time, error, session id
 	},
-	topic: func(version int16, c *codec.Cursor) {
+	topic: func(version int16, c *codec.Cursor) []byte {
 		if version >= fetchTopicID {
-			c.Skip(16)
-		} else {
-			_ = c.String()
+			return c.Skip(16)
 		}
+		return c.String()
 	},
-	partition: func(_ int16, c *codec.Cursor) {
-		c.Skip(4 + 2 + 8 + 8 + 8) // index, error, high watermark, last stable, log start
+	partition: func(_ int16, c *codec.Cursor) []byte {
+		return c.Skip(4 + 2 + 8 + 8 + 8) // index, error, high watermark, last stable, log start
 	},
 	beforeSize:    8 + 8, // aborted transactions: producer id, first offset
 	beforeRecords: 4,     // preferred read replica
@@ -31,4 +30,13 @@ var fetchLayout = streamLayout{
 		tagsWithEndpoints(c, a)
 		return tagsOff
 	},
+}
+
+// EditFetch returns what passes one Fetch response of version 12 or later through an editor. It
+// rewrites the endpoints too, where Request said to walk the response.
+func (v *Conversation) EditFetch(version int16, editor PartitionEditor) *Stream {
+	s := v.Stream(codec.KeyFetch, version)
+	_, response, _ := v.Request(codec.KeyFetch, version)
+	s.editor, s.keepsTail = editor, response != Walk
+	return s
 }

@@ -7,11 +7,10 @@ import (
 	"encoding/binary"
 
 	"tiergate/codec"
-	"tiergate/rewrite/pendingupload"
 )
 
 // ReplicaBootstrap says which ListOffsets requests of replicas the proxy serves, so that they do
-// not copy what is in remote storage.
+// not copy what is in remote storage. With all but ReplicaBootstrapOff it also watches their Fetch.
 type ReplicaBootstrap uint8
 
 const (
@@ -41,29 +40,9 @@ func (r *Rules) Replicas() ReplicaBootstrap {
 	return r.ReplicaBootstrap
 }
 
-// servesReplicas says whether a replica's ListOffsets request of this version may be served.
-func (v *Conversation) servesReplicas(version int16) bool {
-	if v.broker.support != SupportUnknown && !v.broker.guards {
-		return false
-	}
-	switch v.latest.Replicas() {
-	case ReplicaBootstrapRequested:
-		return version == codec.ListOffsetsTiered || version == codec.ListOffsetsTimeout
-	case ReplicaBootstrapAlways:
-		return version >= codec.ListOffsetsLocal && version <= codec.ListOffsetsPendingUpload
-	case ReplicaBootstrapOff:
-	}
-	return false
-}
-
-// HoldsForReplica says whether a ListOffsets request is wanted whole because a replica sent it,
-// whatever Request said. head holds its first bytes, at least RequestFixedLen. The error is
-// codec.ErrShort, which wants more of them. A request without a readable replica id is the
-// broker's to refuse.
-func (v *Conversation) HoldsForReplica(head []byte) (bool, error) {
-	if !v.servesReplicas(codec.RequestVersion(head)) {
-		return false, nil
-	}
+// FromReplica says whether a replica sent a ListOffsets request of version 6 or later. head holds its first
+// bytes, at least RequestFixedLen. The error is codec.ErrShort, which wants more of them.
+func FromReplica(head []byte) (bool, error) {
 	size := codec.SizeLen + int64(codec.Size(head))
 	head = head[:min(int64(len(head)), size)]
 	_, body, err := codec.RequestBody(head, codec.Flexible)
@@ -74,16 +53,4 @@ func (v *Conversation) HoldsForReplica(head []byte) (bool, error) {
 		return false, codec.ErrShort
 	}
 	return false, nil
-}
-
-// replicaMachine returns the machine for a request, or nil if the rule for replicas does not apply.
-func (v *Conversation) replicaMachine(r pendingupload.Request) *pendingupload.Machine {
-	if r.ReplicaID() < 0 || !v.servesReplicas(r.Version) {
-		return nil
-	}
-	served := pendingupload.OnlyPendingUpload
-	if v.latest.ReplicaBootstrap == ReplicaBootstrapAlways {
-		served = pendingupload.AlsoEarliestLocal
-	}
-	return pendingupload.NewReplica(r, v.broker.listOffsets, served)
 }

@@ -17,14 +17,15 @@ var shareFetchLayout = streamLayout{
 			c.Int32() // acquisition lock timeout
 		}
 	},
-	topic: func(_ int16, c *codec.Cursor) { c.Skip(16) },
-	partition: func(_ int16, c *codec.Cursor) {
-		c.Skip(4 + 2)  // index, error
-		_ = c.String() // error message
-		c.Int16()      // acknowledge error
-		_ = c.String() // acknowledge error message
-		c.Skip(4 + 4)  // current leader: id, epoch
+	topic: func(_ int16, c *codec.Cursor) []byte { return c.Skip(16) },
+	partition: func(_ int16, c *codec.Cursor) []byte {
+		fields := c.Skip(4 + 2) // index, error
+		_ = c.String()          // error message
+		c.Int16()               // acknowledge error
+		_ = c.String()          // acknowledge error message
+		c.Skip(4 + 4)           // current leader: id, epoch
 		c.Tags()
+		return fields
 	},
 	afterSize: 8 + 8 + 2, // acquired records: first offset, last offset, delivery count
 	tail: func(c *codec.Cursor, a *addressEdits) int {

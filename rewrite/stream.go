@@ -27,9 +27,20 @@ type Stream struct {
 	version int16
 	rules   *Rules
 	scratch *Scratch
+	// editor may be nil. keepsTail: only the editor changes the response.
+	editor    PartitionEditor
+	keepsTail bool
 	// cursor is Next's own: it lies here so that Next, which is called for every partition,
 	// allocates nothing.
 	cursor codec.Cursor
+}
+
+// PartitionEditor changes the partitions of a response in place, while they pass.
+type PartitionEditor interface {
+	// Topic takes the id of the partitions that follow or, in versions without ids, the name.
+	Topic(topic []byte)
+	// Partition takes the fixed fields of a partition, from its index on. It may get them twice.
+	Partition(fields []byte)
 }
 
 // Use has the stream use another scratch, like Conversation.Use.
@@ -74,9 +85,9 @@ type streamLayout struct {
 	// head reads what is between the response header and the topics.
 	head func(version int16, c *codec.Cursor)
 	// topic reads a topic's name or id.
-	topic func(version int16, c *codec.Cursor)
+	topic func(version int16, c *codec.Cursor) []byte
 	// partition reads a partition's fields before its first array or its records.
-	partition func(version int16, c *codec.Cursor)
+	partition func(version int16, c *codec.Cursor) []byte
 	// beforeSize is the length of an element of the array before the records, without
 	// tags; 0 when there is no such array.
 	beforeSize int
@@ -93,7 +104,12 @@ type streamLayout struct {
 var errNoLastTags = errors.New("the frame ends before the last tag section")
 
 // Growth returns by how many bytes the frame must be announced longer than it came.
-func (s *Stream) Growth() int { return s.rules.Addresses.Growth() + sizeGrowth + minPadding }
+func (s *Stream) Growth() int {
+	if s.keepsTail {
+		return 0
+	}
+	return s.rules.Addresses.Growth() + sizeGrowth + minPadding
+}
 
 // Next walks the structure at the front of p, of which left bytes are still to come in
 // the frame, p included. The first n bytes of p pass as they are; skip bytes of records
@@ -136,11 +152,15 @@ func (s *Stream) walk(c *codec.Cursor) (skip int64) {
 		s.topics = c.ArrayLen(1)
 		s.at = s.afterTopic()
 	case stepTopic:
-		l.topic(s.version, c)
+		if topic := l.topic(s.version, c); s.editor != nil && c.Err() == nil {
+			s.editor.Topic(topic)
+		}
 		s.partitions = c.ArrayLen(1)
 		s.at = s.afterPartition()
 	case stepPartition:
-		l.partition(s.version, c)
+		if fields := l.partition(s.version, c); s.editor != nil && c.Err() == nil {
+			s.editor.Partition(fields)
+		}
 		s.at = stepRecords
 		if l.beforeSize > 0 {
 			if s.items = c.ArrayLen(1); s.items > 0 {
@@ -205,6 +225,9 @@ func (s *Stream) afterTopic() step {
 // than Addresses.Growth allows for, the endpoints are left out: they are a hint, and a
 // client without them requests metadata. unmapped is as in Conversation.Response.
 func (s *Stream) Tail(tail []byte) (out []byte, unmapped []int32, err error) {
+	if s.keepsTail {
+		return tail, nil, nil
+	}
 	a := s.scratch.begin(s.rules)
 	tagsOff, err := s.end(tail, 0, a)
 	if err != nil {

@@ -34,6 +34,14 @@ func (c *Cluster) NewClient() (*Client, error) {
 	return client, nil
 }
 
+// Request sends a request with the service client: to a broker or, with a node id below 0, to any.
+func (c *Cluster) Request(ctx context.Context, nodeID int32, req kmsg.Request) (kmsg.Response, error) {
+	if nodeID < 0 {
+		return c.client.Request(ctx, req)
+	}
+	return c.client.Broker(int(nodeID)).Request(ctx, req)
+}
+
 // Close ends the requests in progress and closes the connections. A Metadata request may open
 // others meanwhile: if one was in progress, close again after it.
 func (c *Client) Close() { c.current.Load().Close() }

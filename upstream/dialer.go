@@ -116,7 +116,7 @@ func (d *dialer) dialResolved(ctx context.Context, host, address string, own Own
 		}
 		return d.dialHost(ctx, host, port, own.withoutRoutes)
 	}
-	tcpDialer := net.Dialer{Timeout: d.opts.DialTimeout, KeepAliveConfig: keepAlive} // TCP_NODELAY is net's default
+	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: keepAlive} // TCP_NODELAY is net's default
 	conn, err := tcpDialer.DialContext(ctx, "tcp", address)
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		return &brokerConn{TCPConn: tcp, serverName: host}, nil

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -29,6 +30,8 @@ type Options struct {
 	// bounds all attempts together. Default 3 s: what a lost SYN and its first repetition
 	// (1 s) take on a slow path, with some to spare.
 	DialTimeout time.Duration
+	// Control is net.Dialer.Control for every connection to a broker. Default: none.
+	Control func(network, address string, c syscall.RawConn) error
 	// RequestTimeout bounds the wait for one response to the service client.
 	RequestTimeout time.Duration
 	// MetadataRefresh is the time between two requests for the broker list, give or

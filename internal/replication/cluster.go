@@ -105,6 +105,12 @@ func Launch(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
+// Without returns brokers that replicate directly, without tiergate. Close closes them too.
+func Without(brokers *kafka.Cluster) (*Cluster, error) {
+	client, err := brokers.Client()
+	return &Cluster{Cluster: brokers, client: client}, err
+}
+
 func (c *Cluster) launch(ctx context.Context) error {
 	o := c.options
 	brokers := cmp.Or(o.Brokers, 2)

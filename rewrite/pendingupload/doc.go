@@ -150,8 +150,7 @@
 //
 // # Replicas
 //
-// A machine of NewReplica decides where a follower starts, by a rule of its own: see replica.go
-// and guard.go.
+// Package internal/replica decides where a follower starts. NewReplica remains for programs that use it.
 //
 // # Brokers without -5
 //

@@ -23,7 +23,7 @@ const (
 	doubtful
 	// outdated partitions wait for newer knowledge of what is uploaded: see older.go.
 	outdated
-	// unguarded partitions wait for their Fetch: see guard.go.
+	// unguarded partitions wait for their Fetch: see deprecated_guard.go.
 	unguarded
 	// withOffset: the partition has an offset.
 	withOffset

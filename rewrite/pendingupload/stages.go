@@ -56,7 +56,7 @@ const (
 	uploadedPartsAgain
 
 	// replicaLookups: -4, -5 and -1 are requested. This stage and the next two are of a machine
-	// that serves a replica: see replica.go.
+	// that serves a replica: see deprecated_replica.go.
 	replicaLookups
 	// replicaEpochs: the end of the last uploaded offset's epoch is requested.
 	replicaEpochs

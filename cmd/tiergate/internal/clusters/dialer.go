@@ -8,6 +8,8 @@ import (
 	"context"
 	"net"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/proxy"
@@ -43,6 +45,10 @@ func (d *dialer) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 
 func (d *dialer) DialAddress(ctx context.Context, address string) (net.Conn, error) {
 	return d.brokers().DialAddress(ctx, address)
+}
+
+func (d *dialer) Request(ctx context.Context, nodeID int32, req kmsg.Request) (kmsg.Response, error) {
+	return d.brokers().Request(ctx, nodeID, req)
 }
 
 func (d *dialer) ObserveNodes(named ...codec.Node) { d.brokers().ObserveNodes(named...) }

@@ -12,6 +12,7 @@ import (
 
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/config"
+	"tiergate/internal/replica"
 	"tiergate/proxy"
 	"tiergate/rewrite"
 )
@@ -23,6 +24,7 @@ type Dialer interface {
 	DialAddress(ctx context.Context, address string) (net.Conn, error)
 	rewrite.Nodes
 	proxy.RemoteStorage
+	replica.Brokers
 	// Uploads is nil unless -6 is computed from __remote_log_metadata in this mode.
 	Uploads(mode rewrite.PendingUpload) proxy.Uploads
 }
@@ -46,7 +48,7 @@ func Endpoints(c *config.Config, of config.NamedCluster, to Dialer, tls *certs.S
 			e := proxy.Endpoint{
 				Listener: string(l.Name), Address: s.bind.String(), TLS: tls.Listener(l.Name), BrokerTLS: tls.Broker(of.Name), Identities: tls.Identities(of.Name),
 				ProxyProtocol: acceptProxy[l.ProxyProtocol], SendProxy: sendProxy[of.Upstream.SendProxyProtocol],
-				Rules: rules, RemoteStorage: to, Uploads: uploads,
+				Rules: rules, RemoteStorage: to, Uploads: uploads, Brokers: to,
 			}
 			switch {
 			case l.Kind() == config.KindSNI:

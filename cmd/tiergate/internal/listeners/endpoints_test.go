@@ -20,6 +20,7 @@ import (
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/replica"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/proxy"
 	"tiergate/rewrite"
@@ -37,6 +38,7 @@ func certificates(t *testing.T, c *config.Config) *certs.Store {
 
 // dialed records what endpoints dial.
 type dialed struct {
+	replica.Brokers
 	last string
 }
 

@@ -10,7 +10,7 @@ import (
 	"tiergate/codec"
 )
 
-// Where a replica starts.
+// Where a replica starts, for programs that use NewReplica. The proxy has its own rule, in internal/replica.
 //
 // A follower that starts anew requests -4, or with KIP-1023 -6. It takes the leader epochs from
 // the remote segment with the offset before the response, and fetches from that segment's end.
@@ -21,7 +21,7 @@ import (
 //  2. X has the leader epoch of the offset before it. After an unclean election -5 is cut to the
 //     end of its epoch, while the remote segment goes on with records that the log has lost. A
 //     replica would start after these.
-//  3. No aborted transaction begins below X and reaches it: see guard.go.
+//  3. No aborted transaction begins below X and reaches it: see deprecated_guard.go.
 //  4. A segment of the leader begins at X. Otherwise its next upload overlaps the segment before X,
 //     and a replica that finds that upload starts at its end, where nothing was checked. It holds
 //     if the last upload is of the leader's own epoch; else the guard's Fetch must show it.
@@ -107,6 +107,9 @@ func (r *Request) ReplicaID() int32 { return int32At(r.frame, r.body) }
 // NewReplica returns a machine that decides where a replica starts, or nil if the request has
 // none of the timestamps. highest is the broker's highest version of ListOffsets, 9 or more. The
 // machine keeps no part of the request's frame, and waits only for responses.
+//
+// It is not safe alone: nothing keeps a replica out of the ISR that loses its leader epochs after the skip.
+// Use package proxy, which also watches the replica's Fetch.
 func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	replicas := func(timestamp int64) (partition, int64, bool) {
 		local := served == AlsoEarliestLocal && timestamp == codec.EarliestLocalTimestamp

@@ -1,0 +1,52 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package replica decides where a follower starts, and keeps a follower without leader epochs out of the ISR.
+// It has no socket, goroutine or clock of its own. This comment is the whole argument for its safety.
+//
+// S is the leader's log start, L its local start, and X the offset after its last upload.
+//
+// # What a follower does
+//
+// On OFFSET_MOVED_TO_TIERED_STORAGE it requests -4, or -6 with KIP-1023. It looks for the remote segment with
+// the offset before the response, drops its log, and downloads that segment's leader epochs. Then it fetches
+// from the segment's end. After any error it fetches at its old offset again, whatever became of its log.
+//
+// On OFFSET_OUT_OF_RANGE it reads its real log end, requests -1, and truncates if that is lower.
+//
+// # No ISR without epochs (watch.go)
+//
+// A leader deletes the remote segments that are older than its first epoch. A follower loses its epochs if the
+// download fails, and if it truncates below its first segment. Either way its log is empty, and its next Fetch
+// has no LastFetchedEpoch and an offset above S. A leader adds a replica to the ISR only for a Fetch, so it is
+// enough that the leader never gets this one:
+//
+//   - The request gets a leader epoch that no leader has. The leader neither counts it nor sends records.
+//   - The response gets OFFSET_OUT_OF_RANGE, and the follower's next -1 gets 0. So it is rewound, and starts
+//     like a new replica: from remote storage if L is above S, and else with a copy.
+//
+// That depends on the Fetch alone, so it holds after a restart. If tiergate stops halfway, the follower gets
+// UNKNOWN_LEADER_EPOCH and sends the same Fetch again. Only a log that is empty and not in the ISR is rewound.
+//
+// # Where a replica starts (rule.go, start.go)
+//
+// A follower gets X if Decide finds no harm in it, and otherwise the leader's own L. Decide checks one offset,
+// but the follower starts at the end of whichever segment it finds. So its first Fetch after the build is checked
+// too, and it is rewound if it began elsewhere.
+//
+// # Followers get in sync
+//
+// A follower may not see the segment before X for a while, or ever. So it gets the same X at each retry, which
+// also saves the lookups, and L once whenever its time is up. With KIP-1023 it cannot start at L if that is S;
+// it is rewound then, since a follower does not use KIP-1023 with a leader whose log ends at 0.
+//
+// # Moving (move.go)
+//
+// With a Mover, a follower below X gets OFFSET_MOVED_TO_TIERED_STORAGE although the leader has its offset. The
+// high watermark is at least X, so such a replica is not in sync. Until its Fetch shows the new start, its offset
+// may be that of a log which it has dropped, and records would fail the partition. So it gets the error again,
+// or OFFSET_OUT_OF_RANGE to take the move back.
+//
+// Sources: AbstractFetcherThread, TierStateMachine, Partition.fetchRecords, UnifiedLog.truncateTo,
+// RemoteLogManager.cleanupExpiredRemoteLogSegments.
+package replica

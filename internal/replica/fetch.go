@@ -1,0 +1,127 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replica
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/codec"
+)
+
+// Versions of Fetch. Source: FetchRequest.json.
+const (
+	// FirstFetch is the first one with LastFetchedEpoch, and LastFetch the last that is known.
+	FirstFetch, LastFetch = 12, 18
+	fetchTopicIDs         = 13
+	fetchReplicaState     = 15 // the replica id is in tag 1
+)
+
+// The fields of a partition in a Fetch request, by their offsets.
+const (
+	rowLeaderEpoch = 4
+	rowOffset      = 8
+	rowLastEpoch   = 16
+	rowLen         = 32
+)
+
+// row is a partition of a Fetch request. It points into the frame.
+type row struct {
+	// topic is an id from version 13 on, and a name before.
+	topic  []byte
+	fields []byte
+}
+
+func (r row) index() int32       { return int32(binary.BigEndian.Uint32(r.fields)) }
+func (r row) leaderEpoch() int32 { return int32(binary.BigEndian.Uint32(r.fields[rowLeaderEpoch:])) }
+func (r row) offset() int64      { return int64(binary.BigEndian.Uint64(r.fields[rowOffset:])) }
+func (r row) hasEpochs() bool    { return int32(binary.BigEndian.Uint32(r.fields[rowLastEpoch:])) >= 0 }
+
+// hide has the leader respond with UNKNOWN_LEADER_EPOCH. The leader's fetch session keeps the epoch, but after that
+// error a follower waits and names the partition again, with or without tiergate.
+func (r row) hide() { binary.BigEndian.PutUint32(r.fields[rowLeaderEpoch:], math.MaxInt32) }
+
+// metadataTopicID is that of __cluster_metadata, whose Fetch is Raft's.
+var metadataTopicID = [16]byte{15: 1}
+
+// eachRow calls f with every partition of a Fetch request, and returns the replica id: below 0 for a consumer,
+// and for a request that cannot be read, which is the broker's to refuse.
+func eachRow(frame []byte, f func(row)) (replicaID int32) {
+	version := codec.RequestVersion(frame)
+	_, body, err := codec.RequestBody(frame, codec.Flexible)
+	if err != nil {
+		return -1
+	}
+	c := codec.NewCursor(frame, codec.Flexible)
+	c.Skip(body)
+	topic := func() []byte {
+		if version >= fetchTopicIDs {
+			return c.Skip(16)
+		}
+		return c.String()
+	}
+	if replicaID = -1; version < fetchReplicaState {
+		replicaID = c.Int32()
+	}
+	c.Skip(4 + 4 + 4 + 1 + 4 + 4) // wait, least and most bytes, isolation level, session id and epoch
+	for topics := c.ArrayLen(3); topics > 0 && c.Err() == nil; topics-- {
+		name := topic()
+		if string(name) == string(metadataTopicID[:]) || string(name) == "__cluster_metadata" {
+			return -1
+		}
+		for partitions := c.ArrayLen(rowLen + 1); partitions > 0; partitions-- {
+			fields := c.Skip(rowLen)
+			if c.Tags(); c.Err() != nil {
+				return -1
+			}
+			f(row{name, fields})
+		}
+		c.Tags()
+	}
+	for forgotten := c.ArrayLen(3); forgotten > 0 && c.Err() == nil; forgotten-- {
+		topic()
+		c.Skip(4 * max(0, c.ArrayLen(4)))
+		c.Tags()
+	}
+	_ = c.String() // rack
+	c.EachTag(func(t codec.Tag) {
+		if t.Number == 1 && version >= fetchReplicaState && len(t.Content) >= 4 {
+			replicaID = int32(binary.BigEndian.Uint32(t.Content))
+		}
+	})
+	if c.Err() != nil {
+		return -1
+	}
+	return replicaID
+}
+
+// FromReplica reports whether a whole Fetch request of a known version is a follower's.
+func FromReplica(frame []byte) bool { return eachRow(frame, func(row) {}) >= 0 }
+
+// Edits are the errors that hidden partitions get in one Fetch response. They implement rewrite.PartitionEditor.
+type Edits struct {
+	errors map[key]edit
+	topic  string
+}
+
+type edit struct {
+	code int16
+	// logStart is the leader's, or -1. Up to Kafka 4.1, a follower that is moved deletes what is below it.
+	logStart int64
+}
+
+// Topic takes the id or name of the partitions that follow.
+func (e *Edits) Topic(topic []byte) { e.topic = string(topic) }
+
+// Partition changes the fixed fields of a partition in place. Any other error of the leader stays.
+func (e *Edits) Partition(fields []byte) {
+	const errorAt, logStartAt = 4, 22
+	to, ok := e.errors[key{e.topic, int32(binary.BigEndian.Uint32(fields))}]
+	if ok && int16(binary.BigEndian.Uint16(fields[errorAt:])) == kerr.UnknownLeaderEpoch.Code {
+		binary.BigEndian.PutUint16(fields[errorAt:], uint16(to.code))
+		binary.BigEndian.PutUint64(fields[logStartAt:], uint64(to.logStart))
+	}
+}

@@ -1,0 +1,174 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replica
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Options are those of a Follower. Brokers and Mover may be nil.
+type Options struct {
+	// Listener names the cluster on the Board.
+	Listener string
+	Brokers  Brokers
+	Mover    Mover
+	Board    *Board
+	Now      func() time.Time
+	// Report gets every event, and must not block.
+	Report func(Event)
+}
+
+const (
+	// maxPartitions bounds what one connection remembers. Further partitions are checked at each request.
+	maxPartitions = 1 << 16
+	// partitionSize is about what one of them takes, in bytes.
+	partitionSize = 400
+	// maxTopicName is the longest name that Kafka allows.
+	maxTopicName = 249
+	// forgetAfter is how long a partition is remembered that no request names.
+	forgetAfter = 5 * time.Minute
+	// topicTTL is how long the metadata and config of a topic serve further decisions.
+	topicTTL = time.Second
+	// timeoutPause is how long no decision is tried after one took too long.
+	timeoutPause = 10 * time.Second
+)
+
+// Follower is what is known of one connection of a replica. Its state is not shared, so a client that claims
+// a replica's id cannot change what that replica gets. It is not safe for concurrent use.
+type Follower struct {
+	opts Options
+	// highest is the leader's highest version of ListOffsets, or -1 while that is unknown.
+	highest int16
+	// fetched: the connection has sent a Fetch, so it is a real follower's.
+	fetched bool
+	// Both maps have a partition once the leader has told its topic's name and id.
+	byID, byName map[key]*partition
+	// rewinds are the partitions whose -1 is 0, until the next Fetch.
+	rewinds map[partitionAt]bool
+
+	topics             map[string]*topic
+	described, trimmed time.Time
+}
+
+// key is a partition by the id or the name of its topic.
+type key struct {
+	topic string
+	index int32
+}
+
+// partition is a replica in one leader epoch. A follower renews its own state with each.
+type partition struct {
+	partitionAt
+	replica int32
+	seen    time.Time
+	watch
+	start
+	move
+}
+
+// NewFollower returns the state of a new connection.
+func NewFollower(opts Options) *Follower {
+	return &Follower{opts: opts, highest: -1, byID: map[key]*partition{}, byName: map[key]*partition{}}
+}
+
+// Size returns about how many bytes the Follower holds.
+func (f *Follower) Size() int64 { return int64(max(len(f.byID), len(f.byName))) * partitionSize }
+
+// partition returns the state of a partition in a leader epoch.
+func (f *Follower) partition(in map[key]*partition, k key, replica, leaderEpoch int32) *partition {
+	p := in[k]
+	switch {
+	case p == nil:
+		p = &partition{partitionAt: partitionAt{index: k.index, leaderEpoch: leaderEpoch}, replica: replica}
+		if len(in) < maxPartitions && len(k.topic) <= maxTopicName {
+			in[k] = p
+		}
+	case p.leaderEpoch != leaderEpoch || p.replica != replica:
+		// What is on the board stays there until a Fetch shows that it is over.
+		*p = partition{partitionAt: partitionAt{p.topic, p.index, leaderEpoch}, replica: replica, watch: watch{reason: p.reason}}
+	}
+	p.seen = f.opts.Now()
+	return p
+}
+
+// identify enters a partition by both the name and the id of its topic, and takes over what an earlier connection
+// has left on the board.
+func (f *Follower) identify(p *partition, t *topic) {
+	if t.err != nil {
+		return
+	}
+	if p.topic == "" {
+		p.topic = t.name
+		p.reason = f.opts.Board.reason(f.statusKey(p), f.opts.Now())
+		p.stale = p.reason == Moving
+	}
+	if len(f.byID) < maxPartitions && len(f.byName) < maxPartitions {
+		f.byID[key{string(t.id[:]), p.index}], f.byName[key{t.name, p.index}] = p, p
+	}
+}
+
+// trim forgets what is old.
+func (f *Follower) trim() {
+	now := f.opts.Now()
+	if now.Sub(f.described) >= topicTTL {
+		f.topics, f.described = map[string]*topic{}, now
+	}
+	if now.Sub(f.trimmed) >= forgetAfter {
+		f.trimmed = now
+		old := func(_ key, p *partition) bool { return now.Sub(p.seen) >= forgetAfter }
+		maps.DeleteFunc(f.byID, old)
+		maps.DeleteFunc(f.byName, old)
+	}
+}
+
+// topic returns a topic whose metadata has the partition's leader epoch, if the leader's does.
+func (f *Follower) topic(ctx context.Context, leader *conn, p partitionAt) *topic {
+	if t := f.topics[p.topic]; t != nil {
+		if _, err := t.partition(p.index, p.leaderEpoch); err == nil {
+			return t
+		}
+	}
+	topics, err := describe(ctx, leader, []kmsg.MetadataRequestTopic{{Topic: &p.topic}})
+	if err != nil {
+		return &topic{err: err}
+	}
+	if topics[0].err == nil {
+		f.topics[p.topic] = topics[0]
+	}
+	return topics[0]
+}
+
+func (f *Follower) statusKey(p *partition) statusKey {
+	return statusKey{f.opts.Listener, p.topic, p.index, p.replica}
+}
+
+func (f *Follower) pause(o Outcome) pauseKey { return pauseKey{f.opts.Listener, o} }
+
+// post puts a replica on the board, keeps it there, or without a reason takes it off.
+func (f *Follower) post(p *partition, reason Reason) {
+	if p.topic == "" || reason == 0 && p.reason == 0 {
+		return
+	}
+	f.opts.Board.post(f.statusKey(p), reason, f.opts.Now())
+	switch {
+	case reason == p.reason:
+	case reason.HeldBack():
+		f.report(p, Event{Kind: HeldBack, Reason: reason})
+	case p.reason.HeldBack():
+		f.report(p, Event{Kind: Released, Reason: p.reason})
+	}
+	p.reason = reason
+}
+
+func (f *Follower) report(p *partition, e Event) {
+	e.Topic, e.Partition, e.Replica = p.topic[:min(len(p.topic), maxTopicName)], p.index, p.replica
+	f.opts.Report(e)
+	if f.opts.Mover != nil {
+		f.opts.Mover.Observe(e)
+	}
+}

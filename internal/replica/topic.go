@@ -1,0 +1,127 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+)
+
+// topic is what a leader's metadata says of a topic. Its methods look more up once, for all partitions.
+type topic struct {
+	name       string
+	id         [16]byte
+	partitions map[int32]kmsg.MetadataResponseTopicPartition
+	// brokers are those that are not fenced.
+	brokers []int32
+	err     error
+
+	copyDisable *bool
+	removed     map[int32][]int32
+}
+
+// describe returns the topics in the order of wanted, which has names or ids.
+func describe(ctx context.Context, leader kmsg.Requestor, wanted []kmsg.MetadataRequestTopic) ([]*topic, error) {
+	req := &kmsg.MetadataRequest{Version: codec.MetadataTopicIDs, Topics: wanted}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return nil, err
+	}
+	var brokers []int32
+	for _, b := range resp.Brokers {
+		brokers = append(brokers, b.NodeID)
+	}
+	byName, byID := map[string]*topic{}, map[[16]byte]*topic{}
+	for _, got := range resp.Topics {
+		t := &topic{id: got.TopicID, partitions: map[int32]kmsg.MetadataResponseTopicPartition{}, brokers: brokers, err: kerr.ErrorForCode(got.ErrorCode)}
+		if got.Topic != nil {
+			t.name = *got.Topic
+		}
+		for _, p := range got.Partitions {
+			t.partitions[p.Partition] = p
+		}
+		byName[t.name], byID[t.id] = t, t
+	}
+	topics := make([]*topic, len(wanted))
+	for i, w := range wanted {
+		if topics[i] = byID[w.TopicID]; w.Topic != nil {
+			topics[i] = byName[*w.Topic]
+		}
+		if topics[i] == nil {
+			topics[i] = &topic{err: errOmitted}
+		}
+	}
+	return topics, nil
+}
+
+// partition returns the metadata of a partition, if it is of that leader epoch. -1 accepts any.
+func (t *topic) partition(index, leaderEpoch int32) (kmsg.MetadataResponseTopicPartition, error) {
+	p, ok := t.partitions[index]
+	switch {
+	case t.err != nil:
+		return p, t.err
+	case !ok:
+		return p, kerr.UnknownTopicOrPartition
+	case leaderEpoch >= 0 && p.LeaderEpoch != leaderEpoch:
+		return p, kerr.UnknownLeaderEpoch
+	}
+	return p, nil
+}
+
+// copyDisabled returns remote.log.copy.disable. Either the follower or tiergate must have the right to read it.
+func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers Brokers) (bool, error) {
+	if t.copyDisable != nil {
+		return *t.copyDisable, nil
+	}
+	disabled, err := t.lookUpCopyDisable(ctx, leader)
+	if denied(err) && brokers != nil {
+		disabled, err = t.lookUpCopyDisable(ctx, node{brokers, -1})
+	}
+	if err == nil {
+		t.copyDisable = &disabled
+	}
+	return disabled, err
+}
+
+func (t *topic) lookUpCopyDisable(ctx context.Context, broker kmsg.Requestor) (bool, error) {
+	const name, version = "remote.log.copy.disable", 4
+	req := &kmsg.DescribeConfigsRequest{Version: version, Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name, ConfigNames: []string{name}},
+	}}
+	resp, err := req.RequestWith(ctx, broker)
+	if err != nil {
+		return false, err
+	}
+	if len(resp.Resources) != 1 {
+		return false, errOmitted
+	}
+	return slices.ContainsFunc(resp.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return c.Name == name && c.Value != nil && *c.Value == "true"
+	}), kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+}
+
+// removing returns the replicas of a partition that a reassignment is known to remove.
+func (t *topic) removing(ctx context.Context, brokers Brokers, index int32) []int32 {
+	if t.removed != nil {
+		return t.removed[index]
+	}
+	t.removed = map[int32][]int32{}
+	wanted := kmsg.ListPartitionReassignmentsRequestTopic{Topic: t.name}
+	for index := range t.partitions {
+		wanted.Partitions = append(wanted.Partitions, index)
+	}
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.Topics = append(req.Topics, wanted)
+	if resp, err := req.RequestWith(ctx, node{brokers, -1}); err == nil && len(resp.Topics) == 1 {
+		for _, p := range resp.Topics[0].Partitions {
+			t.removed[p.Partition] = p.RemovingReplicas
+		}
+	}
+	return t.removed[index]
+}
