@@ -84,9 +84,12 @@ func TestMonitorSeriesHaveNoGap(t *testing.T) {
 	if got := stalled(); got != before {
 		t.Errorf("the upload is stalled for %s s after the reload, want %s", got, before)
 	}
-	f("other bootstrap servers", reload(brokers[0], brokers[1]))
 	f("an upgrade", func() {
 		s.upgrade(t)
 		s.awaitEnd(t)
 	})
+	if got := stalled(); got != before {
+		t.Errorf("the upload is stalled for %s s after the upgrade, want %s", got, before)
+	}
+	f("other bootstrap servers", reload(brokers[0], brokers[1]))
 }

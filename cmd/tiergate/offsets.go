@@ -25,7 +25,8 @@ A narrow terminal gets fewer columns. --watch shows the largest backlog first, a
 
 With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
 		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
-		`The key errors has the errors, by the key of the offset. If the pending records are unknown, records_pending is null, and errors has the reason.
+		`The key errors has the errors, by the key of the offset. If the pending records are unknown, records_pending is null, and errors has the reason. ` +
+		`--watch adds oldest_pending, bytes_pending (an estimate) and local_bytes, where they are known.
 
 Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address for these.
 

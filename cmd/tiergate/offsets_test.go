@@ -35,7 +35,7 @@ func TestOffsetsThatAreUnknown(t *testing.T) {
 		}
 	}
 	const note = "note: the pending records of orders-0 are unknown: the leader does not know what is uploaded\n"
-	f("5200          unknown\n", note)
+	f("5200          unknown\n", "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"+note)
 	f(`"end":5200,"records_pending":null,"errors":{"records_pending":"the leader does not know what is uploaded"}}`, note, "--json")
 	f(`"end":900,"records_pending":0}`, "", "--json", "--topic", "sessions")
 	cluster.SetDescribeConfigs(sim.DescribeConfigsDenied)

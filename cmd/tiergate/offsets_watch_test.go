@@ -63,10 +63,11 @@ func TestWatchOffsets(t *testing.T) {
 	}
 	want := regexp.MustCompile(`(?m)^[-0-9]+ [:0-9]+, every 100ms, until Ctrl-C
 
-TOPIC     PARTITION  LEADER  LOG START  LOCAL START  LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING  OLDEST PENDING
-payments          1       \d       1700         1700           1299            1700  2100              400 +(\d+m)?\d+s
-payments          0       \d          0         2000           1999               -  2000                0               -
-$`)
+TOPIC     PARTITION  LEADER  LOG START  LOCAL START  LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING  OLDEST PENDING  BYTES PENDING  LOCAL BYTES
+payments          1       \d       1700         1700           1299            1700  2100              400 +(\d+m)?\d+s +[.\d]+ KiB +[.\d]+ KiB
+payments          0       \d          0         2000           1999               -  2000                0               -            0 B +[.\d]+ KiB
+note: the columns from LOG START to END are offsets.*
+`)
 	if n := len(want.FindAllString(out.String(), -1)); n < 2 {
 		t.Errorf("%d tables as wanted, want at least 2:\n%s", n, out)
 	}

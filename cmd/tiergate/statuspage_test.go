@@ -105,7 +105,11 @@ func TestStatusPage(t *testing.T) {
 	if _, first, _ := strings.Cut(page, `<nav aria-label="Sections"><ul><li>`); !strings.HasPrefix(first, `<a href="#uploads">`) {
 		t.Errorf("the uploads are not the first section of\n%s", page)
 	}
-	wantRows(t, page, "uploads", `clicks-0\|0\|400\|\|\d+s\|-\|0\|400`)
+	wantRows(t, page, "uploads", `clicks-0\|0\|400\|\|\d+s\|-\|0\|400\|0s\|[.\d]+ KiB\|[.\d]+ KiB`)
+	wantRows(t, page, "disks", `0\|/mem/kfake\|32.0 GiB\|[.\d]+ KiB`)
+	if !strings.Contains(page, "Pending upload <small>(offset)</small>") {
+		t.Errorf("no unit in\n%s", page)
+	}
 	wantRows(t, page, "certificates", `listener &#34;names&#34;\|cert_file\|CN=gate\|.*\|valid for \d+h \d+m`)
 	wantRows(t, page, "log", `.*\|warn\|session closed: .*\|.*reason=not_kafka.*`)
 	sessions := tableRows(page, "sessions")
@@ -143,7 +147,7 @@ func TestStatusOfALeaderThatHasRestarted(t *testing.T) {
 		rows = tableRows(p.get(t, "/status"), "uploads")
 		return len(rows) == 3
 	})
-	if want := regexp.MustCompile(`^orders-0\|\d\|unknown\|.*200\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
+	if want := regexp.MustCompile(`^orders-0\|\d\|unknown\|.*200\|unknown\|unknown\|[.\d]+ KiB\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
 		t.Errorf("the first row is %q, want %s", rows[0], want)
 	}
 }

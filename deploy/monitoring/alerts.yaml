@@ -168,6 +168,28 @@ groups:
         annotations:
           summary: "A closed segment of {{ $labels.topic }} has been due for upload for {{ $value | humanizeDuration }}"
           runbook: docs/monitor.md#tiergateuploadsstuck
+      - alert: TiergateUploadsBehind
+        expr: tiergate_monitor_topic_upload_overdue_seconds > 2 * 60 and deriv(tiergate_monitor_topic_upload_overdue_seconds[30m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploads of {{ $labels.topic }} are {{ $value | humanizeDuration }} behind, and do not catch up"
+          runbook: docs/monitor.md#tiergateuploadsbehind
+      - alert: TiergateDiskFilling
+        expr: tiergate_monitor_log_dir_usable_bytes and predict_linear(tiergate_monitor_log_dir_usable_bytes[30m], 240 * 60) <= 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.dir }} of node {{ $labels.node }} has {{ $value | humanize1024 }}B left, and will be full within 4 hours"
+          runbook: docs/monitor.md#tiergatediskfilling
+      # Brokers check the retention every 5 minutes.
+      - alert: TiergateLocalRetentionOverdue
+        expr: tiergate_monitor_topic_local_retention_overdue_seconds > 30 * 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploaded segments of {{ $labels.topic }} have stayed on the disk for {{ $value | humanizeDuration }} beyond the local retention"
+          runbook: docs/monitor.md#tiergatelocalretentionoverdue
       - alert: TiergateUploadsOverLimit
         expr: tiergate_monitor_partitions_over_limit > 0
         for: 10m

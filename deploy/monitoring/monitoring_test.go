@@ -131,6 +131,11 @@ func TestExpressions(t *testing.T) {
 // Each state of uploads has its own alert, or none.
 func TestUploadAlerts(t *testing.T) {
 	const without, unknown = "tiergate_monitor_partitions_without_offsets", "tiergate_monitor_partitions_unknown"
+	const (
+		overdue = `tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`
+		kept    = `tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`
+		usable  = `tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`
+	)
 	for name, c := range map[string]struct{ series, want []string }{
 		"quiet, or a backfill": {series: []string{
 			`tiergate_monitor_topic_oldest_pending_age_seconds{topic="t"} 259200+60x60`, `tiergate_monitor_topic_upload_overdue_seconds{topic="t"} 0x60`,
@@ -142,7 +147,14 @@ func TestUploadAlerts(t *testing.T) {
 		"and a leader is down": {
 			[]string{without + " 5x60", unknown + `{reason="leader_unaware"} 3x60`}, []string{"TiergateUploadsUnread", "TiergateUploadsUnknown"},
 		},
-		"stuck": {[]string{`tiergate_monitor_topic_upload_overdue_seconds{topic="t"} 0+60x60`}, []string{"TiergateUploadsStuck"}},
+		"stuck":                   {[]string{overdue + " 0+60x60"}, []string{"TiergateUploadsStuck", "TiergateUploadsBehind"}},
+		"a tenth too slow":        {[]string{overdue + " 0+6x60"}, []string{"TiergateUploadsBehind"}},
+		"catching up":             {series: []string{overdue + " 600-10x60"}},
+		"a busy topic":            {series: []string{overdue + strings.Repeat(" 0 30 60", 20), usable + strings.Repeat(" 50e9 49e9 48e9 47e9 46e9", 12)}},
+		"a disk that lasts a day": {series: []string{usable + " 1440e6-1e6x60"}},
+		"a disk that fills":       {[]string{usable + " 240e6-1e6x60"}, []string{"TiergateDiskFilling"}},
+		"a lowered retention":     {series: []string{kept + " 0x20 86400x5 0x35"}},
+		"future timestamps":       {[]string{kept + " 0+60x60"}, []string{"TiergateLocalRetentionOverdue"}},
 	} {
 		at := newDatabase(t, "load 1m\n  "+strings.Join(c.series, "\n  ")+"\n")
 		var fired []string
@@ -243,31 +255,34 @@ func TestAlerts(t *testing.T) {
 	const growing, still = "0x60 0+1x60", "0x121"
 	type fault struct{ series, well, ill string }
 	faults := map[string]fault{
-		"TiergateNoBrokers":            {`tiergate_upstream_nodes`, "3x121", "3x60 0x60"},
-		"TiergateBrokerMissing":        {`tiergate_upstream_missing_nodes`, still, "0x60 1x60"},
-		"TiergateBrokerUnreachable":    {`tiergate_upstream_node_dial_failures_total{node="3"}`, still, growing},
-		"TiergateSessionFaults":        {`tiergate_sessions_ended_total{reason="malformed"}`, still, growing},
-		"TiergatePanic":                {`tiergate_sessions_ended_total{reason="panic"}`, still, "0x110 1x10"},
-		"TiergateSessionsStalled":      {`tiergate_long_stalled_sessions{side="client"}`, still, "0x60 1x60"},
-		"TiergateSessionsNearLimit":    {`tiergate_sessions{listener="clients"}`, "800x121", "800x60 801x60"},
-		"TiergateConnectionsRefused":   {`tiergate_connections_refused_total{reason="sessions"}`, still, growing},
-		"TiergateMemoryFull":           {`tiergate_memory_waits_total`, still, growing},
-		"TiergateSlow":                 {`tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="0.05"}`, "0+100x121", "0+100x60 6000+98x60"},
-		"TiergateNoCPU":                {`tiergate_loop_lag_seconds_bucket{le="0.1"}`, "0+100x121", "0+100x60 6000+89x60"},
-		"TiergateUnboundPorts":         {`tiergate_unbound_ports`, still, "0x60 1x60"},
-		"TiergateUnmappedNodes":        {`tiergate_unmapped_nodes_total{listener="clients"}`, still, growing},
-		"TiergatePendingUploadUnknown": {`tiergate_pending_upload_partitions_total{outcome="none_unknown_remote_storage"}`, still, growing},
-		"TiergateMetadataTopicUnread":  {`tiergate_upstream_tiered_ready`, "1x121", "1x60 0x60"},
-		"TiergateReloadFailed":         {`tiergate_config_last_reload_successful`, "1x121", "1x60 0x60"},
-		"TiergateCertificateExpires":   {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "9999999x121", "9999999x60 1213200x60"},
-		"TiergateCertificateExpired":   {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "1213200x121", "1213200x60 3600x60"},
-		"TiergateTLSReloadFailed":      {`tiergate_tls_reloads_total{result="failed"}`, still, growing},
-		"TiergateLogLinesDropped":      {`tiergate_log_lines_dropped_total`, still, growing},
-		"TiergateUploadsUnread":        {`tiergate_monitor_partitions_without_offsets`, still, "0x60 1x60"},
-		"TiergateUploadsUnknown":       {`tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, still, "0x60 1x60"},
-		"TiergateUploadsStuck":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
-		"TiergateReplicaDamaged":       {`tiergate_monitor_replicas{state="damaged"}`, still, "0x60 1x60"},
-		"TiergateUploadsOverLimit":     {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
+		"TiergateNoBrokers":             {`tiergate_upstream_nodes`, "3x121", "3x60 0x60"},
+		"TiergateBrokerMissing":         {`tiergate_upstream_missing_nodes`, still, "0x60 1x60"},
+		"TiergateBrokerUnreachable":     {`tiergate_upstream_node_dial_failures_total{node="3"}`, still, growing},
+		"TiergateSessionFaults":         {`tiergate_sessions_ended_total{reason="malformed"}`, still, growing},
+		"TiergatePanic":                 {`tiergate_sessions_ended_total{reason="panic"}`, still, "0x110 1x10"},
+		"TiergateSessionsStalled":       {`tiergate_long_stalled_sessions{side="client"}`, still, "0x60 1x60"},
+		"TiergateSessionsNearLimit":     {`tiergate_sessions{listener="clients"}`, "800x121", "800x60 801x60"},
+		"TiergateConnectionsRefused":    {`tiergate_connections_refused_total{reason="sessions"}`, still, growing},
+		"TiergateMemoryFull":            {`tiergate_memory_waits_total`, still, growing},
+		"TiergateSlow":                  {`tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="0.05"}`, "0+100x121", "0+100x60 6000+98x60"},
+		"TiergateNoCPU":                 {`tiergate_loop_lag_seconds_bucket{le="0.1"}`, "0+100x121", "0+100x60 6000+89x60"},
+		"TiergateUnboundPorts":          {`tiergate_unbound_ports`, still, "0x60 1x60"},
+		"TiergateUnmappedNodes":         {`tiergate_unmapped_nodes_total{listener="clients"}`, still, growing},
+		"TiergatePendingUploadUnknown":  {`tiergate_pending_upload_partitions_total{outcome="none_unknown_remote_storage"}`, still, growing},
+		"TiergateMetadataTopicUnread":   {`tiergate_upstream_tiered_ready`, "1x121", "1x60 0x60"},
+		"TiergateReloadFailed":          {`tiergate_config_last_reload_successful`, "1x121", "1x60 0x60"},
+		"TiergateCertificateExpires":    {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "9999999x121", "9999999x60 1213200x60"},
+		"TiergateCertificateExpired":    {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "1213200x121", "1213200x60 3600x60"},
+		"TiergateTLSReloadFailed":       {`tiergate_tls_reloads_total{result="failed"}`, still, growing},
+		"TiergateLogLinesDropped":       {`tiergate_log_lines_dropped_total`, still, growing},
+		"TiergateUploadsUnread":         {`tiergate_monitor_partitions_without_offsets`, still, "0x60 1x60"},
+		"TiergateUploadsUnknown":        {`tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, still, "0x60 1x60"},
+		"TiergateUploadsStuck":          {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
+		"TiergateUploadsBehind":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, "60x121", "0x60 0+10x60"},
+		"TiergateDiskFilling":           {`tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`, "200x121", "200x60 200-1x60"},
+		"TiergateLocalRetentionOverdue": {`tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
+		"TiergateReplicaDamaged":        {`tiergate_monitor_replicas{state="damaged"}`, still, "0x60 1x60"},
+		"TiergateUploadsOverLimit":      {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}
 	const others = `  tiergate_sessions_limit 1000x121
   tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="0.1"} 0+100x121

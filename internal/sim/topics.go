@@ -38,6 +38,8 @@ type partition struct {
 	// transaction is set while a client's open transaction, not a test, holds the
 	// model's last stable offset.
 	transaction bool
+	// activeFrom is the first offset of the active segment, unless more is uploaded.
+	activeFrom int64
 	// replicas are the logs of brokers that differ from log, by node id.
 	replicas map[int32]*tierlog.Log
 }

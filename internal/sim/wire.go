@@ -112,6 +112,8 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 		if acks, err := codec.ProduceAcks(frame); err == nil && acks == 0 {
 			return frame, nil
 		}
+	case kmsg.Fetch.Int16():
+		c.cluster.delayFetch(kreq.(*kmsg.FetchRequest), frame[body:])
 	case kmsg.ListOffsets.Int16():
 		if v := c.cluster.versionOf(c.nodeID); version < v.minListOffsets() || version > v.maxListOffsets() {
 			return nil, fmt.Errorf("ListOffsets version %d", version)

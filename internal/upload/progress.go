@@ -86,6 +86,19 @@ func (p Progress) Pending() (records int64, known bool) { return p.pending, p.kn
 // First returns the offset of the first pending record, if there is one.
 func (p Progress) First() (offset int64, ok bool) { return p.first, p.pending > 0 }
 
+// PendingBytes estimates the bytes that are not uploaded yet from the size of the local log, as if
+// all its records had one size.
+func (p Progress) PendingBytes(localBytes, localStart int64) int64 {
+	local := p.first + p.pending - localStart
+	switch {
+	case p.pending == 0:
+		return 0
+	case p.pending >= local:
+		return localBytes
+	}
+	return int64(float64(localBytes) * float64(p.pending) / float64(local))
+}
+
 // Unknown returns why the progress is unknown, or "".
 func (p Progress) Unknown() Reason {
 	if !p.known && p.why == "" {

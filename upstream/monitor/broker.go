@@ -24,7 +24,10 @@ var errUnsupported = errors.New("the broker has no tiered offsets (-5), and they
 // broker requests offsets from one broker, as a session does for a client, but waits for each
 // response. One goroutine at a time may use it.
 type broker struct {
-	node     *kgo.Broker
+	id   int32
+	node *kgo.Broker
+	// segments is the broker itself, except in tests.
+	segments segments
 	talk     rewrite.Conversation
 	storage  RemoteStorage
 	uploads  Uploads
@@ -38,6 +41,13 @@ type broker struct {
 	// sizesDenied: the last DescribeLogDirs was denied, and the next is not sent before sizesAfter.
 	sizesDenied bool
 	sizesAfter  time.Time
+	// dirs are the log folders of the last round.
+	dirs []LogDir
+	// latency is how long the offsets took in the last round.
+	latency time.Duration
+	// swept is when the last sweep began, and sweptBelow where the next one begins.
+	swept      time.Time
+	sweptBelow topicPartition
 	// failed: the last round got no offsets from the broker.
 	failed bool
 }

@@ -28,7 +28,7 @@ func TestByTopic(t *testing.T) {
 		"topic_oldest_pending_age_seconds orders": b.clock.Sub(b.timeOf("orders", 0, 4200)).Seconds(), "topic_oldest_pending_age_seconds sensors": 0,
 	})
 	for name := range b.series() {
-		if strings.Count(name, " ") > 1 {
+		if strings.Count(name, " ") > 1 && !strings.HasPrefix(name, "log_dir_") {
 			t.Errorf("%s is a series of a partition", name)
 		}
 	}
@@ -66,9 +66,18 @@ func BenchmarkByTopic(b *testing.B) {
 				return float64(stats.HeapAlloc) / 1e6
 			}
 			before := heap()
-			of.rounds(1)
-			for b.Loop() {
+			of.segments = nil
+			round := func() { // with a sweep and a survey, as at the default interval
 				of.rounds(1)
+				of.surveyReplicas(b.Context())
+				of.surveyed = time.Time{}
+				for _, leader := range of.brokers {
+					leader.swept = time.Time{}
+				}
+			}
+			round()
+			for b.Loop() {
+				round()
 			}
 			b.ReportMetric(heap()-before, "heap-MB")
 			page := httptest.NewRecorder()

@@ -11,9 +11,9 @@
 //	from each leader, one request after the other:
 //	  ListOffsets -4, -5, -6, -1   for all of its partitions
 //	  ListOffsets -2               where -6 has no offset although -5 is not at the end
-//	  DescribeLogDirs              for partitions with pending records (see stall.go)
-//	  Fetch                        one batch, for each partition whose -6 has changed, or whose
-//	                               segment may have been closed by segment.ms
+//	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
+//	  Fetch                        one batch, for each partition whose -6 has changed
+//	  Fetch, ListOffsets           which pending segments are closed, and since when (see backlog.go)
 //
 // A survey of replicas follows, of some topics at a time (replicas.go).
 //

@@ -26,6 +26,8 @@ type metrics struct {
 
 	localStart, stalled, overdue, unknown, copyDisabled, replicas *prometheus.Desc
 
+	localBytes, pendingBytes, kept, topicLocalBytes, topicPendingBytes, topicKept, usableBytes, totalBytes *prometheus.Desc
+
 	topicPartitions, topicUnknown, topicPending, topicAge, topicStalled, topicOverdue *prometheus.Desc
 }
 
@@ -56,10 +58,19 @@ func newMetrics(m *Monitor) *metrics {
 
 		localStart:   desc("local_log_start_offset", "First offset on the disk of the leader (-4).", one...),
 		stalled:      desc("upload_stalled_seconds", "Time for which records were appended while the first pending record stayed the same.", one...),
-		overdue:      desc("upload_overdue_seconds", "Time for which a closed segment has been due for upload; 0 if none is known to be.", one...),
+		overdue:      desc("upload_overdue_seconds", "Time for which the oldest closed segment has been due for upload; 0 if none is known to be.", one...),
 		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
 		replicas:     desc("replicas", "Replicas of the monitored topics, by state; damaged: as leader it would delete remote data.", "state"),
+
+		localBytes:        desc("local_bytes", "Size of the log on the disk of the leader.", one...),
+		pendingBytes:      desc("pending_bytes", "Estimate of the bytes that are not in remote storage yet.", one...),
+		kept:              desc("local_retention_overdue_seconds", "Time for which an uploaded segment has stayed on the disk of the leader beyond local.retention.ms.", one...),
+		topicLocalBytes:   desc("topic_local_bytes", "Size of the topic's logs on the disks of their leaders. Absent unless all partitions are known.", "topic"),
+		topicPendingBytes: desc("topic_pending_bytes", "Estimate of the topic's bytes that are not in remote storage yet. Absent unless all partitions are known.", "topic"),
+		topicKept:         desc("topic_local_retention_overdue_seconds", "Highest known local_retention_overdue_seconds of the topic's partitions.", "topic"),
+		usableBytes:       desc("log_dir_usable_bytes", "Free space of the file system of a broker's log folder.", "node", "dir"),
+		totalBytes:        desc("log_dir_total_bytes", "Size of the file system of a broker's log folder.", "node", "dir"),
 
 		topicPartitions: desc("topic_partitions", "Monitored partitions of the topic.", "topic"),
 		topicUnknown:    desc("topic_partitions_unknown", "Monitored partitions of the topic whose pending records are unknown.", "topic"),
@@ -86,6 +97,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
 		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas,
+		m.localBytes, m.pendingBytes, m.kept, m.topicLocalBytes, m.topicPendingBytes, m.topicKept, m.usableBytes, m.totalBytes,
 		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
 	} {
 		out <- d
@@ -126,6 +138,14 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		to.setKnown(m.topicAge, sum.age, topic)
 		to.setKnown(m.topicStalled, sum.stalled, topic)
 		to.setKnown(m.topicOverdue, sum.overdue, topic)
+		to.setKnown(m.topicLocalBytes, sum.localBytes, topic)
+		to.setKnown(m.topicPendingBytes, sum.pendingBytes, topic)
+		to.setKnown(m.topicKept, sum.kept, topic)
+	}
+	for _, dir := range m.of.LogDirs() {
+		node := strconv.Itoa(int(dir.Node))
+		to.set(m.usableBytes, float64(dir.UsableBytes), node, dir.Path)
+		to.set(m.totalBytes, float64(dir.TotalBytes), node, dir.Path)
 	}
 	for topic, c := range configs {
 		to.setKnown(m.lagSeconds, value{float64(c.lag.milliseconds) / 1000, c.lag.milliseconds >= 0}, topic)
@@ -161,6 +181,9 @@ func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
 	to.setKnown(m.age, of.age, labels...)
 	to.setKnown(m.stalled, of.stalled, labels...)
 	to.setKnown(m.overdue, of.overdue, labels...)
+	to.setKnown(m.localBytes, of.localBytes, labels...)
+	to.setKnown(m.pendingBytes, of.pendingBytes, labels...)
+	to.setKnown(m.kept, of.kept, labels...)
 }
 
 type gauges chan<- prometheus.Metric
@@ -187,25 +210,29 @@ func higher(a, b value) value {
 	return value{number, number > 0 || a.known && b.known}
 }
 
+// plus returns the sum, which is known only if both values are.
+func plus(a, b value) value { return value{a.number + b.number, a.known && b.known} }
+
 // measures say how far a partition or a topic is uploaded.
-type measures struct{ pending, age, stalled, overdue value }
+type measures struct{ pending, age, stalled, overdue, localBytes, pendingBytes, kept value }
 
 func measure(p *Partition, config topicConfig, now time.Time) measures {
+	local := value{float64(p.size), p.sized}
 	pending, known := p.Progress().Pending()
 	if !known {
-		return measures{}
+		return measures{localBytes: local}
 	}
 	age, hasAge := p.Age(now)
-	of := measures{
-		pending: value{float64(pending), true},
-		age:     value{age.Seconds(), hasAge || pending == 0},
-		stalled: value{p.stall.duration().Seconds(), true},
-		overdue: value{0, config.segmentMs > 0 || pending == 0},
+	bytes, hasBytes := p.PendingBytes()
+	return measures{
+		pending:      value{float64(pending), true},
+		age:          value{age.Seconds(), hasAge || pending == 0},
+		stalled:      value{p.stall.Grew.since(p.stall.Since), true},
+		overdue:      p.overdue,
+		localBytes:   local,
+		pendingBytes: value{float64(bytes), hasBytes},
+		kept:         p.retentionOverdue(config),
 	}
-	if due := p.stall.due; !due.IsZero() {
-		of.overdue = value{now.Sub(due).Seconds(), true}
-	}
-	return of
 }
 
 // topicSum combines the measures of partitions. It begins with those of the first one.
@@ -224,6 +251,7 @@ func (t *topicSum) add(of measures) {
 }
 
 func (t *topicSum) merge(of measures) {
-	t.pending = value{t.pending.number + of.pending.number, t.pending.known && of.pending.known}
+	t.pending, t.localBytes, t.pendingBytes = plus(t.pending, of.pending), plus(t.localBytes, of.localBytes), plus(t.pendingBytes, of.pendingBytes)
+	t.kept = higher(t.kept, of.kept)
 	t.age, t.stalled, t.overdue = higher(t.age, of.age), higher(t.stalled, of.stalled), higher(t.overdue, of.overdue)
 }

@@ -4,6 +4,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
 	"tiergate/internal/upload"
@@ -106,10 +106,16 @@ type Partition struct {
 
 	topicID  [16]byte
 	replicas int32
+	// sized: size is that of the local log in this round.
+	sized bool
+	size  int64
 	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
 	logStart int64
 	config   upload.Topic
 	stall    stall
+	backlog  backlog
+	kept     kept
+	overdue  value
 	// refused is since when the topic cannot be described. Zero: it can.
 	refused time.Time
 }
@@ -140,6 +146,11 @@ func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
 	return now.Sub(p.Oldest), true
 }
 
+// Overdue returns for how long the oldest closed segment had been due for upload at the last round.
+func (p *Partition) Overdue() (overdue time.Duration, known bool) {
+	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
+}
+
 // faulty reports whether the progress is unknown for a reason that nobody has chosen.
 func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
 
@@ -155,8 +166,15 @@ type Monitor struct {
 	discovered time.Time
 	absent     error // configured topics that the cluster does not list
 	brokers    map[int32]*broker
-	failing    bool
-	cut        bool // the limit was logged
+	nodes      []int32 // of the last broker list
+	// segments replaces those of the brokers in tests.
+	segments func(*broker) segments
+	// restored is the history of another process, until a round has partitions.
+	restored []*Partition
+	// located is the last round that listed all partitions.
+	located instant
+	failing bool
+	cut     bool // the limit was logged
 	// What was logged, and is not logged again while it lasts.
 	unmatched, unreadable []string
 	withoutSizes          bool
@@ -166,6 +184,7 @@ type Monitor struct {
 
 	mu         sync.Mutex
 	partitions []*Partition             // of the last round; not changed afterwards
+	dirs       []LogDir                 // the same
 	cutTopic   string                   // the first topic with a partition over the limit
 	configs    map[string]topicConfig   // replaced, never changed
 	replicas   map[string]topicReplicas // the same
@@ -316,8 +335,15 @@ func (m *Monitor) round(ctx context.Context) error {
 		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: raise it, name fewer topics in monitor.topics, or set monitor.series: topic", "max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
 	}
 	m.cut = skipped > 0
-	inherit(all, m.Partitions())
-	m.fill(ctx, all)
+	last := m.Partitions()
+	if len(last) == 0 {
+		last = m.restored
+	}
+	inherit(all, last, m.located)
+	if err == nil && !m.discovered.IsZero() {
+		m.located, m.restored = instantOf(began), nil
+	}
+	dirs := m.fill(ctx, all)
 	m.noteRights()
 	if !m.opts.ByTopic {
 		extendTrends(all)
@@ -329,7 +355,7 @@ func (m *Monitor) round(ctx context.Context) error {
 		}
 	}
 	m.mu.Lock()
-	m.partitions, m.cutTopic = all, cutTopic
+	m.partitions, m.cutTopic, m.dirs = all, cutTopic, dirs
 	m.mu.Unlock()
 	m.metrics.skipped.Set(float64(skipped))
 	m.metrics.duration.Set(m.opts.Now().Sub(began).Seconds())
@@ -345,56 +371,93 @@ func (m *Monitor) unlocated(err error) []*Partition {
 	return all
 }
 
-// fill requests the offsets of partitions from their leaders.
-func (m *Monitor) fill(ctx context.Context, all []*Partition) {
+// fill requests the offsets of partitions from their leaders, and returns the log folders of all brokers.
+func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 	byLeader := map[int32][]*Partition{}
+	for _, id := range m.nodes {
+		byLeader[id] = nil
+	}
 	for _, p := range all {
 		if p.Err == nil {
 			byLeader[p.Leader] = append(byLeader[p.Leader], p)
 		}
 	}
-	for id := range m.brokers {
-		if byLeader[id] == nil {
-			delete(m.brokers, id)
-		}
-	}
-	var leaders, failed errgroup.Group
-	leaders.SetLimit(brokersAtOnce)
+	maps.DeleteFunc(m.brokers, func(id int32, _ *broker) bool {
+		_, listed := byLeader[id]
+		return !listed
+	})
+	var brokers sync.WaitGroup
+	slots := make(chan struct{}, brokersAtOnce)
 	for id, partitions := range byLeader {
-		b := m.brokers[id]
-		if b == nil {
-			b = &broker{
-				talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests,
+		b := m.broker(id)
+		brokers.Go(func() {
+			// One that may be silent for the whole round must not keep others waiting, and neither must probes.
+			limited := !b.failed && len(partitions) > 0
+			if limited {
+				slots <- struct{}{}
 			}
-			m.brokers[id] = b
-		}
-		b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
-		b.configs = m.configs
-		group := &leaders
-		if b.failed { // it may be silent for the whole round, and must not keep others waiting
-			group = &failed
-		}
-		group.Go(func() error {
-			err := b.offsets(ctx, partitions)
-			if b.failed = err != nil; b.failed {
-				for _, p := range partitions {
-					p.Err = fmt.Errorf("node %d: %w", id, err)
-				}
-				b.talk = rewrite.NewConversation(&m.rules)
-				return nil
+			now := m.read(ctx, b, partitions)
+			if limited {
+				<-slots
 			}
-			now := m.opts.Now()
-			for _, p := range partitions {
-				if p.Err == nil {
-					p.stall.observe(p, now)
-				}
+			if !b.failed {
+				b.overdue(ctx, partitions, now)
 			}
-			b.sizes(ctx, partitions, now)
-			b.timestamps(ctx, partitions, now)
-			return nil
 		})
 	}
-	_, _ = leaders.Wait(), failed.Wait() // errors are in the partitions
+	brokers.Wait()
+	for _, b := range m.brokers {
+		dirs = append(dirs, b.dirs...)
+	}
+	slices.SortFunc(dirs, func(a, b LogDir) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Path, b.Path)) })
+	return dirs
+}
+
+// broker returns a broker that is ready for a round.
+func (m *Monitor) broker(id int32) *broker {
+	b := m.brokers[id]
+	if b == nil {
+		b = &broker{id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
+		if b.segments = b; m.segments != nil {
+			b.segments = m.segments(b)
+		}
+		m.brokers[id] = b
+	}
+	b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
+	b.configs, b.dirs = m.configs, nil
+	return b
+}
+
+// read requests the offsets, sizes and ages of a broker's partitions, and returns the time of the offsets.
+func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) time.Time {
+	var err error
+	began := time.Now()
+	if len(partitions) > 0 {
+		err = b.offsets(ctx, partitions)
+	}
+	now := m.opts.Now()
+	if b.latency, b.failed = time.Since(began), err != nil; b.failed {
+		for _, p := range partitions {
+			p.Err = fmt.Errorf("node %d: %w", b.id, err)
+		}
+		b.talk = rewrite.NewConversation(&m.rules)
+		return now
+	}
+	for _, p := range partitions {
+		if p.Err == nil {
+			p.observe(instantOf(now))
+		}
+	}
+	b.sizes(ctx, partitions, now)
+	b.timestamps(ctx, partitions, now)
+	return now
+}
+
+// observe adds the offsets of a round to the history.
+func (p *Partition) observe(now instant) {
+	p.stall.observe(p, now)
+	p.backlog.observe(p, now)
+	p.kept.observe(p, now)
 }
 
 // noteRights logs the rights that leaders have newly denied.
@@ -409,7 +472,7 @@ func (m *Monitor) noteRights() {
 		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client", "topics", len(added), "first", added[0])
 	}
 	if withoutSizes && !m.withoutSizes {
-		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it finds overdue uploads only after segment.ms: grant DESCRIBE on the cluster to the service client")
+		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it exports no bytes: grant DESCRIBE on the cluster to the service client")
 	}
 	m.unreadable, m.withoutSizes = topics, withoutSizes
 }

@@ -97,6 +97,7 @@ func newBed(t testing.TB, cluster sim.Options, opts Options) *bed {
 	if b.Monitor, err = New(opts); err != nil {
 		t.Fatal(err)
 	}
+	b.segments = func(of *broker) segments { return instantly{of} }
 	t.Cleanup(b.Close)
 	return b
 }

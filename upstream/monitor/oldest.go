@@ -22,12 +22,19 @@ var errNoRecord = errors.New("the broker returned no record at the offset")
 // timestamp.
 func TimeOfRecord(ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64) (time.Time, error) {
 	times, err := timesOfBatch(ctx, leader, topic, topicID, partition, offset)
-	return times.first, err
+	return times.first(), err
 }
 
 // batchTimes are the timestamps of a record, and the highest from there to the end of its batch.
-// Zero: there is none.
-type batchTimes struct{ first, highest time.Time }
+// 0: there is none.
+type batchTimes struct{ First, Highest instant }
+
+func (t batchTimes) first() time.Time {
+	if t.First == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(t.First))
+}
 
 func timesOf(records []*kgo.Record) (times batchTimes) {
 	for i, r := range records {
@@ -35,11 +42,9 @@ func timesOf(records []*kgo.Record) (times batchTimes) {
 			continue
 		}
 		if i == 0 {
-			times.first = r.Timestamp
+			times.First = instantOf(r.Timestamp)
 		}
-		if r.Timestamp.After(times.highest) {
-			times.highest = r.Timestamp
-		}
+		times.Highest = max(times.Highest, instantOf(r.Timestamp))
 	}
 	return times
 }
@@ -76,7 +81,7 @@ func timesOfBatch(ctx context.Context, leader *kgo.Broker, topic string, topicID
 	return batchTimes{}, errNoRecord
 }
 
-// timestamps fetches those that the stalls of partitions lack, and then decides about each stall.
+// timestamps fetches those that the stalls of partitions lack.
 func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now time.Time) {
 	fetches := 0
 	denied := map[string]time.Time{} // without topics that are gone
@@ -89,8 +94,7 @@ func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now ti
 		}
 		fetches++
 		b.lastFetched = topicPartition{p.Topic, p.Partition}
-		b.requests.Inc()
-		times, err := timesOfBatch(ctx, b.node, p.Topic, p.topicID, p.Partition, offset)
+		times, err := b.segments.batchAt(ctx, p, offset)
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
 			denied[p.Topic] = now
 		} else if err == nil {
@@ -104,16 +108,11 @@ func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now ti
 		if p.Pending() == 0 {
 			continue
 		}
-		s, config := &p.stall, b.configs[p.Topic]
-		if !s.fetched {
-			s.firstBatch, s.fetched = fetch(p, s.first)
-		} else if s.wantsLast(config, now) {
-			if last, ok := fetch(p, s.end-1); ok {
-				s.observeLast(last, config, now)
-			}
+		s := &p.stall
+		if !s.Fetched {
+			s.FirstBatch, s.Fetched = fetch(p, s.First)
 		}
-		s.decide(config, now)
-		p.Oldest = s.firstBatch.first
+		p.Oldest = s.FirstBatch.first()
 	}
 	b.denied = denied
 }

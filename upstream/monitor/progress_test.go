@@ -6,7 +6,6 @@ package monitor
 import (
 	"context"
 	"crypto/rand"
-	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -158,48 +157,6 @@ func TestAgeNeedsATimestampInThePast(t *testing.T) {
 	}
 }
 
-// Each case has a round every 10 minutes for 3 hours, and no upload. segment.ms is 55 minutes.
-func TestOverdue(t *testing.T) {
-	live := func(b *bed, _ int) { b.produce(b.clock) }
-	past := time.Now().Add(-72 * time.Hour)
-	for name, c := range map[string]struct {
-		configs map[string]string
-		write   func(b *bed, round int)
-		minutes float64
-	}{
-		"closed by time":     {nil, live, 120},
-		"without timestamps": {nil, func(b *bed, _ int) { b.produce(time.UnixMilli(-1)) }, 120},
-		"closed by size":     {map[string]string{"segment.bytes": "400"}, live, 150}, // a batch has 170 bytes
-		"quiet": {nil, func(b *bed, round int) {
-			if round == 0 {
-				b.produce(past, b.clock) // one batch is in one segment
-			}
-		}, 0},
-		"backfill":         {nil, func(b *bed, round int) { b.produce(past.Add(time.Duration(round) * time.Second)) }, 0},
-		"copying disabled": {map[string]string{"remote.log.copy.disable": "true"}, live, 0},
-		"delayed by time":  {map[string]string{copyLagTime: "3300000", copyLagBytes: "-1"}, live, 60},
-		"delayed by size":  {map[string]string{copyLagTime: "-1", retentionTime: "-1", copyLagBytes: "1000000"}, live, 0},
-		"size reached":     {map[string]string{copyLagTime: "-1", retentionTime: "-1", copyLagBytes: "400", "segment.bytes": "400"}, live, 130},
-		"not delayed":      {map[string]string{copyLagTime: "3300000", copyLagBytes: "0"}, live, 120},
-	} {
-		t.Run(name, func(t *testing.T) {
-			configs := map[string]string{"segment.ms": "3300000"}
-			maps.Copy(configs, c.configs)
-			b := emptyBed(t, configs)
-			for round := range 19 {
-				b.clock = b.clock.Add(10 * time.Minute)
-				c.write(b, round)
-				b.rounds(1)
-			}
-			b.wantSeries(map[string]float64{"upload_overdue_seconds 0 t": 60 * c.minutes, "topic_upload_overdue_seconds t": 60 * c.minutes})
-			b.update("t", func(l *tierlog.Log) { l.Upload(l.LogEnd() - 1) })
-			b.produce(b.clock)
-			b.rounds(1)
-			b.wantSeries(map[string]float64{"upload_overdue_seconds 0 t": 0, "upload_stalled_seconds 0 t": 0})
-		})
-	}
-}
-
 func TestOneCopyLagOfZero(t *testing.T) {
 	for _, configs := range []map[string]string{{copyLagTime: "3600000", copyLagBytes: "0"}, {copyLagTime: "0", copyLagBytes: "4096"}} {
 		b := emptyBed(t, configs)
@@ -251,6 +208,7 @@ func TestSizesAreDenied(t *testing.T) {
 	if n, log := b.cluster.RequestsOf(kmsg.DescribeLogDirs), b.log.String(); n != 1 || strings.Count(log, "grant DESCRIBE on the cluster") != 1 {
 		t.Errorf("%d requests, want 1; log:\n%s", n, log)
 	}
+	b.wantSeries(map[string]float64{"local_bytes 0 t": absent, "pending_bytes 0 t": absent, "topic_pending_bytes t": absent})
 }
 
 func TestPatternThatSelectsNothing(t *testing.T) {

@@ -17,14 +17,14 @@ func (m *Monitor) Inherit(old *Monitor) {
 	}
 	old.mu.Lock()
 	partitions, cutTopic, configs := slices.Clone(old.partitions), old.cutTopic, maps.Clone(old.configs)
-	replicas := maps.Clone(old.replicas)
+	replicas, dirs := maps.Clone(old.replicas), old.dirs
 	old.mu.Unlock()
 	maps.DeleteFunc(replicas, func(topic string, _ topicReplicas) bool { return !m.matches(topic) })
 	partitions = slices.DeleteFunc(partitions, func(p *Partition) bool { return !m.matches(p.Topic) })
 	maps.DeleteFunc(configs, func(topic string, _ topicConfig) bool { return !m.matches(topic) })
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.partitions, m.cutTopic, m.configs, m.replicas = partitions, cutTopic, configs, replicas
+	m.partitions, m.cutTopic, m.configs, m.replicas, m.dirs = partitions, cutTopic, configs, replicas, dirs
 }
 
 // Measured reports whether the monitor can replace another one without a gap in its series: a round

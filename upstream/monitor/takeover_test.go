@@ -29,6 +29,7 @@ func (b *bed) replace(change func(*Options)) {
 	if b.Monitor, err = New(opts); err != nil {
 		b.t.Fatal(err)
 	}
+	b.segments = old.segments
 	b.t.Cleanup(b.Close)
 	b.Inherit(old)
 }

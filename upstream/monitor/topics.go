@@ -50,7 +50,11 @@ type lag struct{ milliseconds, bytes int64 }
 // topicConfig is what decides when a broker uploads. The zero value is a config that was not read.
 type topicConfig struct {
 	segmentMs, segmentBytes int64
-	copyDisabled            bool
+	// since is when those two were first read with these values.
+	since instant
+	// localRetentionMs is -1 without a limit.
+	localRetentionMs int64
+	copyDisabled     bool
 	// canDelay: the broker has the configs of lag.
 	canDelay bool
 	lag      lag
@@ -170,7 +174,11 @@ func (m *Monitor) readConfigs(ctx context.Context, topics []string, into map[str
 	}
 	for _, r := range resp.Resources {
 		if r.ErrorCode == 0 {
-			into[r.ResourceName] = configOf(r.Configs)
+			config, last := configOf(r.Configs), m.configs[r.ResourceName]
+			if config.since = last.since; config.segmentMs != last.segmentMs || config.segmentBytes != last.segmentBytes {
+				config.since = instantOf(m.opts.Now())
+			}
+			into[r.ResourceName] = config
 		}
 	}
 }
@@ -187,6 +195,7 @@ func configOf(all []kmsg.DescribeConfigsResponseResourceConfig) (config topicCon
 		config.copyDisabled = config.copyDisabled || c.Name == copyDisable && *c.Value == "true"
 	}
 	config.segmentMs, config.segmentBytes = numbers[segmentTime], numbers[segmentBytes]
+	config.localRetentionMs = localRetention(numbers, localRetentionTime, retentionTime)
 	_, config.canDelay = numbers[copyLagTime]
 	config.lag = lag{
 		effective(numbers, copyLagTime, localRetentionTime, retentionTime),
@@ -206,9 +215,16 @@ func effective(configs map[string]int64, lag, local, whole string) int64 {
 		return -1
 	}
 	if v == -1 {
-		if v, ok = configs[local]; v == -2 {
-			v, ok = configs[whole]
-		}
+		return localRetention(configs, local, whole)
+	}
+	return max(v, -1)
+}
+
+// localRetention returns a local retention, or -1 if there is none.
+func localRetention(configs map[string]int64, local, whole string) int64 {
+	v, ok := configs[local]
+	if v == -2 {
+		v, ok = configs[whole]
 	}
 	if !ok || v < 0 {
 		return -1
@@ -222,12 +238,16 @@ var errNoLeader = errors.New("the partition has no leader")
 // locate returns the monitored partitions, sorted. Those of a topic that cannot be described are
 // those of the last round, without offsets, for refusedFor.
 func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
+	m.nodes = nil
 	if len(m.topics) == 0 {
 		return nil, nil // a request without topics would be one for all
 	}
 	resp, err := m.metadata(ctx, m.topics)
 	if err != nil {
 		return nil, fmt.Errorf("leaders of partitions: %w", err)
+	}
+	for _, b := range resp.Brokers {
+		m.nodes = append(m.nodes, b.NodeID)
 	}
 	var all []*Partition
 	refused := map[string]error{}

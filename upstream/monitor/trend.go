@@ -16,14 +16,17 @@ type identity struct {
 }
 
 // inherit gives partitions the history of the last round. So a round without offsets forgets nothing.
-func inherit(all, last []*Partition) {
+// Others had no remote storage at notDue, or did not exist.
+func inherit(all, last []*Partition, notDue instant) {
 	before := make(map[identity]*Partition, len(last))
 	for _, p := range last {
 		before[identity{p.Topic, p.topicID, p.Partition}] = p
 	}
 	for _, p := range all {
 		if old := before[identity{p.Topic, p.topicID, p.Partition}]; old != nil {
-			p.Trend, p.stall = old.Trend, old.stall
+			p.Trend, p.stall, p.backlog, p.kept = old.Trend, old.stall, old.backlog, old.kept
+		} else {
+			p.backlog.NotDue = notDue
 		}
 	}
 }

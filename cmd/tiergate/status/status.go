@@ -63,7 +63,9 @@ type Table struct {
 // Column is a column of a Table.
 type Column struct {
 	Title string
-	Kind  Kind
+	// Unit is shown with the title, where a reader could mistake one kind of number for another.
+	Unit string
+	Kind Kind
 	// Sort is the value of the parameter sort that sorts by this column; empty: none.
 	Sort string
 	// Order is "ascending" or "descending" if the table is sorted by the column.

@@ -64,3 +64,18 @@ func (d disk) fill() error {
 }
 
 func (d disk) free() error { return os.Remove(d.path("filler")) }
+
+// ownDisk returns a file system in memory whose free space a broker sees, which it does not through
+// /proc. For that the test runs again in a name space of its own; the first run gets "", and ends.
+func ownDisk(t *testing.T, size string) string {
+	t.Helper()
+	const env = "TIERGATE_SOAK_DISK"
+	if mount := os.Getenv(env); mount != "" {
+		return mount
+	}
+	again := exec.CommandContext(t.Context(), "unshare", "--user", "--map-root-user", "--mount",
+		"sh", "-c", `mount -t tmpfs -o size="$0" soak "$`+env+`" && exec "$@"`, size, os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	again.Env, again.Stdout, again.Stderr = append(os.Environ(), env+"="+t.TempDir()), t.Output(), t.Output()
+	must(t, again.Run())
+	return ""
+}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/testkit/stand"
@@ -24,22 +25,32 @@ import (
 
 const (
 	stuck, unknown, overLimit = "TiergateUploadsStuck", "TiergateUploadsUnknown", "TiergateUploadsOverLimit"
-	// silent is longer than any of the three needs to fire: 17 minutes for the rules.
+	behind, filling, kept     = "TiergateUploadsBehind", "TiergateDiskFilling", "TiergateLocalRetentionOverdue"
+	// silent is longer than the alerts need to fire, and twice that for kept: 20 minutes for the rules.
 	silent = 2 * time.Minute
 )
 
 // Each alert of the monitor fires for its fault on a real broker, and ends with it. None fires for
-// a quiet partition, disabled copying, a backfill or a restart: the server reports such a surprise.
+// a busy topic, a quiet partition, disabled copying, a backfill or a restart: the server reports such a surprise.
 func TestUploadAlerts(t *testing.T) {
+	logs := ownDisk(t, "512m")
+	if logs == "" {
+		return
+	}
 	ctx := t.Context()
-	cluster := stand.Brokers(t, kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn})
+	cluster := stand.Brokers(t, kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Properties: map[string]string{
+		"log.dirs": logs, "log.segment.delete.delay.ms": "0",
+	}})
 	node := cluster.Node(1)
 	tiered := map[string]string{"remote.storage.enable": "true", "segment.ms": "3000", "local.retention.ms": "1000", "retention.ms": "-1"}
 	must(t, cluster.CreateTopics(ctx, []string{"backfill", "disabled", "moving", "quiet"}, 1, 1, tiered))
 	defer flow(t, cluster, map[string]time.Duration{"backfill": 30 * 24 * time.Hour, "disabled": 0, "moving": 0})()
+	large := map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "local.retention.ms": "1000", "retention.ms": "-1"}
+	must(t, cluster.CreateTopics(ctx, []string{"busy", "future"}, 1, 1, large))
+	defer pour(t, cluster, "busy", 0)()
 	endQuiet := flow(t, cluster, map[string]time.Duration{"quiet": 0})
 	s := startServer(t, startMonitor(t, node))
-	until(t, "uploads of all topics", func() bool { return s.value(ctx, "count(tiergate_monitor_local_log_start_offset > 0)") == "4" })
+	until(t, "uploads of all topics", func() bool { return s.value(ctx, "count(tiergate_monitor_local_log_start_offset > 0)") == "5" })
 	longLocal := map[string]string{"local.retention.ms": "-2"} // or the broker closes the active segment
 	must(t, cluster.AlterTopicConfigs(ctx, "quiet", longLocal))
 	must(t, cluster.AlterTopicConfigs(ctx, "backfill", longLocal))
@@ -50,15 +61,33 @@ func TestUploadAlerts(t *testing.T) {
 
 	step(t, "no fault for %v", silent)
 	pause(ctx, silent)
-	if age := s.value(ctx, `max_over_time(tiergate_monitor_oldest_pending_age_seconds{topic!="moving"}[30s]) > 90`); len(strings.Fields(age)) != 3 {
+	if age := s.value(ctx, `max_over_time(tiergate_monitor_oldest_pending_age_seconds{topic!~"moving|busy"}[30s]) > 90`); len(strings.Fields(age)) != 3 {
 		t.Errorf("ages above 90 s: %s; want those of the three harmless topics", age)
 	}
 	step(t, "a restart, and no fault for %v", silent)
 	must(t, cluster.Restart(ctx))
-	pause(ctx, silent)
+	pause(ctx, silent+silent/2)
+
+	step(t, "timestamps in the future, and a copy quota of a fifth of the writes")
+	over := s.expect(kept, behind, stuck, filling)
+	endFuture := pour(t, cluster, "future", -50*time.Minute)
+	until(t, "uploads of the future", func() bool {
+		return s.value(ctx, `count(tiergate_monitor_latest_tiered_offset{topic="future"} > 300)`) == "1"
+	})
+	endFuture()
+	quota := kadm.AlterConfig{Name: "remote.log.manager.copy.max.bytes.per.second", Value: new("200000")}
+	_, err := cluster.Admin().AlterBrokerConfigs(ctx, []kadm.AlterConfig{quota})
+	must(t, err)
+	s.until(true, behind, stuck, filling, kept)
+	quota.Op = kadm.DeleteConfig
+	_, err = cluster.Admin().AlterBrokerConfigs(ctx, []kadm.AlterConfig{quota})
+	must(t, err)
+	must(t, cluster.AlterTopicConfigs(ctx, "future", map[string]string{"local.retention.bytes": "1"}))
+	s.until(false, behind, stuck, filling, kept)
+	over()
 
 	step(t, "the remote storage refuses one topic, and a topic is over the limit")
-	over := s.expect(stuck, overLimit)
+	over = s.expect(stuck, behind, overLimit)
 	folders, err := filepath.Glob(filepath.Join(cluster.RemoteDir(), "*", "moving-*"))
 	if len(folders) != 1 {
 		t.Fatalf("remote folders of the topic: %q (%v)", folders, err)
@@ -72,11 +101,11 @@ func TestUploadAlerts(t *testing.T) {
 	must(t, os.Rename(aside, folders[0]))
 	_, err = cluster.Admin().DeleteTopic(ctx, "wide")
 	must(t, err)
-	s.until(false, stuck, overLimit)
+	s.until(false, stuck, behind, overLimit)
 	over()
 
 	step(t, "the metadata manager cannot start")
-	defer s.expect(unknown, stuck, "TiergateUploadsUnread")()
+	defer s.expect(unknown, stuck, behind, filling, "TiergateUploadsUnread")()
 	stand.RestartUnaware(t, node, func() { s.until(true, unknown) })
 	node.Kill()
 	must(t, node.SetProperty(stand.MetadataServers, node.Address()))
@@ -109,6 +138,17 @@ monitor: {interval: %[2]v, max_partitions: 8}
 // flow produces two records a second to each topic, with timestamps of that age, until end is called.
 func flow(t *testing.T, cluster *kafka.Cluster, ages map[string]time.Duration) (end func()) {
 	t.Helper()
+	return produce(t, cluster, time.Second/2, nil, ages)
+}
+
+// pour is flow with 1 MB a second.
+func pour(t *testing.T, cluster *kafka.Cluster, topic string, age time.Duration) (end func()) {
+	t.Helper()
+	return produce(t, cluster, time.Second/100, make([]byte, 10_000), map[string]time.Duration{topic: age})
+}
+
+func produce(t *testing.T, cluster *kafka.Cluster, every time.Duration, value []byte, ages map[string]time.Duration) (end func()) {
+	t.Helper()
 	client, err := cluster.Client()
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -116,9 +156,9 @@ func flow(t *testing.T, cluster *kafka.Cluster, ages map[string]time.Duration) (
 	go func() {
 		defer close(done)
 		defer client.Close()
-		for ; ctx.Err() == nil; pause(ctx, time.Second/2) {
+		for ; ctx.Err() == nil; pause(ctx, every) {
 			for topic, age := range ages {
-				client.Produce(ctx, &kgo.Record{Topic: topic, Timestamp: time.Now().Add(-age)}, nil)
+				client.Produce(ctx, &kgo.Record{Topic: topic, Value: value, Timestamp: time.Now().Add(-age)}, nil)
 			}
 		}
 	}()

@@ -51,6 +51,7 @@ type fleet struct {
 func TestUploadsOfRealBrokers(t *testing.T) {
 	f := newFleet(t)
 	t.Run("one broker is silent", f.testSilentBroker)
+	t.Run("backlog", f.testBacklog)
 	t.Run("healthy replicas", f.testHealthyReplicas)
 	t.Run("a leader does not know what is uploaded", f.testUnawareLeader)
 }

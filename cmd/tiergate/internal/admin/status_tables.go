@@ -6,17 +6,14 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/certs"
 	"tiergate/cmd/tiergate/internal/check"
-	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/cmd/tiergate/status"
@@ -24,12 +21,7 @@ import (
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"
-	"tiergate/internal/upload"
-	"tiergate/upstream/monitor"
 )
-
-// maxWorst is the number of partitions of the upload monitor that the page shows.
-const maxWorst = 20
 
 // collect returns the page. sort is the column that sessions are sorted by.
 func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, error) {
@@ -67,7 +59,7 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		p.Problems = append(p.Problems, "the last reload or upgrade failed, and the previous state stays in use: "+fault)
 	}
 	if uploads, on := uploadTable(of.Clusters, now); on {
-		p.Tables = append(p.Tables, uploads)
+		p.Tables = append(p.Tables, uploads, diskTable(of.Clusters))
 	}
 	p.Tables = append(p.Tables, brokerTable(found, at), pendingUploadTable(of.Totals))
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
@@ -131,90 +123,6 @@ func addressTable(rows []listeners.Row) status.Table {
 		t.Rows = append(t.Rows, status.Texts(r.Listener, r.Cluster, r.Serves, r.Advertised, r.Listens, r.Broker))
 	}
 	return t
-}
-
-// uploadTable shows the partitions whose uploads are the furthest behind. on is false without an
-// upload monitor.
-func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
-	t = status.Table{
-		ID: "uploads", Title: "Uploads",
-		Caption: "Partitions with the oldest records that are not in remote storage yet. Pending upload is the offset of the first of them (-6), and Oldest its age.",
-		Empty:   "The upload monitor has no partitions yet.",
-		Columns: []status.Column{
-			{Title: "Partition"},
-			{Title: "Cluster"},
-			{Title: "Leader", Kind: status.Number},
-			{Title: "Records pending", Kind: status.Number},
-			{Title: "Trend"},
-			{Title: "Oldest", Kind: status.Number},
-			{Title: "Latest tiered", Kind: status.Number},
-			{Title: "Pending upload", Kind: status.Number},
-			{Title: "End", Kind: status.Number},
-			{Title: "Fault", Kind: status.Long},
-		},
-	}
-	type partition struct {
-		*monitor.Partition
-		cluster string
-	}
-	var all []partition
-	for _, one := range to {
-		on = on || one.Monitor != nil
-		for _, p := range one.Monitor.Partitions() {
-			all = append(all, partition{p, string(one.Name)})
-		}
-	}
-	age := func(p partition) time.Duration {
-		age, _ := p.Age(now)
-		return age
-	}
-	// Faults come first. Partitions with disabled copying come last: they would hide those that are behind.
-	rank := func(p partition) int {
-		switch {
-		case p.Err == nil:
-			return 1
-		case errors.Is(p.Err, upload.CopyDisabled):
-			return 2
-		}
-		return 0
-	}
-	slices.SortStableFunc(all, func(a, b partition) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(age(b), age(a)), cmp.Compare(b.Pending(), a.Pending()))
-	})
-	t.Total = len(all)
-	for _, p := range all[:min(len(all), maxWorst)] {
-		leader := "-"
-		if p.Leader >= 0 {
-			leader = strconv.Itoa(int(p.Leader))
-		}
-		row := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader, number.Grouped(p.Pending()), "", "-",
-			offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End), errorText(p.Err))
-		if len(p.Trend) > 1 {
-			row[4] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
-				len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
-		}
-		if age(p) > 0 {
-			row[5].Text = number.Duration(age(p))
-		}
-		switch p.Progress().Unknown() {
-		case upload.NoOffsets:
-			row[3].Text, row[6].Text, row[7].Text, row[8].Text, row[9].Mark = "-", "-", "-", "-", status.Bad
-		case upload.NoConfig, upload.LeaderUnaware:
-			row[3].Text, row[9].Mark = "unknown", status.Bad
-		case upload.CopyDisabled:
-			row[3].Text = "unknown"
-		}
-		t.Rows = append(t.Rows, row)
-	}
-	return t, on
-}
-
-// offsetText returns an offset; -1 is none.
-func offsetText(offset int64) string {
-	if offset < 0 {
-		return "-"
-	}
-	return number.Grouped(offset)
 }
 
 func errorText(err error) string {

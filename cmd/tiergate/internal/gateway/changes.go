@@ -220,7 +220,7 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 	for i, err := range s.List(ctx, func(*clusters.Cluster) bool { return true }) {
 		known = append(known, handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].UploadsKnown()})
 	}
-	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known, append([]net.Listener{admin}, g.server.Listeners()...))
+	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known, append([]net.Listener{admin}, g.server.Listeners()...), saveMonitors(s))
 	if err != nil {
 		return g.failed("the upgrade failed: no new process has taken over; this one continues to serve clients", err)
 	}

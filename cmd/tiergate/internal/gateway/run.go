@@ -94,6 +94,7 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 func (g *Gateway) listen(stop program.Stop) error {
 	g.log.Info("tiergate is starting", "version", g.opts.Build.String())
 	if first, from := g.Current(), g.opts.From; from.There() {
+		g.restoreMonitors(first)
 		first.Start(stop.Now)
 		listed := func(c *clusters.Cluster) bool { return from.Cluster(string(c.Name)).Listed }
 		if err := errors.Join(first.List(stop.Soon, listed)...); err != nil {

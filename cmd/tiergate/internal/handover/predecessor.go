@@ -7,6 +7,7 @@
 //	3        a pipe: the successor writes Ready, or why it cannot serve
 //	4        the socket of the admin port
 //	5, 6, …  the sockets of the listeners
+//	then     a pipe with the State, if there is any
 //
 // Both processes accept from the same queues, until the old one closes its descriptors. So no
 // connection is refused, and none is lost in a queue.
@@ -33,10 +34,12 @@ const (
 	// env has fields: the number of sockets, admin port included; admin.address;
 	// listPrefix and its name for each cluster whose broker list the old process can read;
 	// uploadsPrefix and its name for each one whose __remote_log_metadata it has read; and true if
-	// it can read the broker lists of all its clusters, else false. Older versions know no names.
+	// it can read the broker lists of all its clusters, else false. statePrefix and a descriptor are
+	// last, if there is a State. Older versions know no names, and ignore fields that they do not know.
 	env           = "TIERGATE_HANDOVER"
 	listPrefix    = "list/"
 	uploadsPrefix = "uploads/"
+	statePrefix   = "state/"
 	pipeFD        = 3
 	Ready         = "ready"
 	// Timeout is how long a successor may take until it serves.
@@ -74,6 +77,7 @@ type Predecessor struct {
 	Listeners []net.Listener
 	// clusters are the fields of env about clusters.
 	clusters []string
+	stateFD  int
 }
 
 // Inherit returns the process that hands its sockets over to this one, if there is one.
@@ -90,6 +94,7 @@ func Inherit() (p Predecessor, err error) {
 		return p, fmt.Errorf("invalid %s %q: want the number of inherited sockets and the admin address", env, text)
 	}
 	p.clusters = strings.Fields(text)[2:]
+	p.stateFD = pipeFD + 1 + count
 	p.pipe = os.NewFile(pipeFD, "handover")
 	for fd := range count {
 		file := os.NewFile(uintptr(pipeFD+1+fd), "socket")

@@ -65,7 +65,7 @@ func supervisor() string {
 
 // StartSuccessor starts this command again, with the sockets, and waits until it serves. It
 // returns its process id. If there is an error, the successor has ended.
-func StartSuccessor(ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener) (pid int, err error) {
+func StartSuccessor(ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener, state State) (pid int, err error) {
 	_, noSystemd := os.Stat("/run/systemd/system") // see sd_booted(3)
 	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"), os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
 	if err := this.ends(); err != nil {
@@ -79,7 +79,7 @@ func StartSuccessor(ctx context.Context, adminAddress string, clusters []Cluster
 		return 0, err
 	}
 	defer func() { _ = read.Close() }()
-	cmd, err := start(write, adminAddress, clusters, sockets)
+	cmd, err := start(write, adminAddress, clusters, sockets, state)
 	_ = write.Close()
 	if err != nil {
 		return 0, err
@@ -136,7 +136,7 @@ func successorPath() (string, error) {
 }
 
 // start starts a successor.
-func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net.Listener) (*exec.Cmd, error) {
+func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net.Listener, state State) (*exec.Cmd, error) {
 	path, err := successorPath()
 	if err != nil {
 		return nil, err
@@ -153,9 +153,19 @@ func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net
 		defer func() { _ = file.Close() }()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
 	}
+	fields := encode(clusters)
+	if len(state) > 0 {
+		file, err := sendState(state)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = file.Close() }()
+		fields += " " + statePrefix + strconv.Itoa(pipeFD+len(cmd.ExtraFiles))
+		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
+	}
 	// The watchdog's process id is that of this process. Without it the variables are for any.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WATCHDOG_PID=") })
-	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d %s %s", env, len(sockets), adminAddress, encode(clusters)))
+	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d %s %s", env, len(sockets), adminAddress, fields))
 	return cmd, cmd.Start()
 }
 

@@ -17,6 +17,9 @@ import (
 	"tiergate/cmd/tiergate/internal/terminal"
 )
 
+// legend tells offsets from counts. The headings cannot: scripts read them.
+const legend = "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"
+
 // print writes the table, without the columns that are too much for a terminal.
 func (t *offsetTable) print(w io.Writer) error {
 	_, err := io.WriteString(w, t.text(t.rows, terminal.SizeOf(w)))
@@ -31,11 +34,11 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	}
 	header = append(header, "RECORDS PENDING")
 	if t.watched {
-		header = append(header, "OLDEST PENDING")
+		header = append(header, "OLDEST PENDING", "BYTES PENDING", "LOCAL BYTES")
 	}
 	table := terminal.Table{Lines: [][]string{header}, Numbers: 1}
 	for _, r := range rows {
-		table.Lines = append(table.Lines, append(r.line(), r.age())[:len(header)])
+		table.Lines = append(table.Lines, append(r.line(), r.age(), bytesText(r.pendingBytes()), bytesText(r.localBytes))[:len(header)])
 	}
 	if text, _ := (terminal.Size{}).Fit(table); size.Fits(text) {
 		return text
@@ -49,6 +52,9 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	const leader, offsets = 2, 3 // the places of the columns
 	table.Lines = append([][]string{upper, lower}, table.Lines[1:]...)
 	table.Spare = []int{offsets + columnLogStart, offsets + columnLocalLogStart, leader, offsets + columnLatestTiered, offsets + columnEnd}
+	if t.watched {
+		table.Spare = append(table.Spare, len(header)-1)
+	}
 	text, omitted := size.Fit(table)
 	var names []string
 	for _, i := range omitted {
@@ -124,6 +130,8 @@ type partitionJSON struct {
 	End            *int64            `json:"end"`
 	RecordsPending *int64            `json:"records_pending"`
 	OldestPending  *time.Time        `json:"oldest_pending,omitempty"`
+	BytesPending   *int64            `json:"bytes_pending,omitempty"`
+	LocalBytes     *int64            `json:"local_bytes,omitempty"`
 	Errors         map[string]string `json:"errors,omitempty"`
 }
 
@@ -138,7 +146,8 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 			LatestTiered:  r.cells[columnLatestTiered].nullable(),
 			PendingUpload: r.cells[columnPendingUpload].nullable(),
 			End:           r.cells[columnEnd].nullable(),
-			Errors:        map[string]string{},
+			BytesPending:  r.pendingBytes(), LocalBytes: r.localBytes,
+			Errors: map[string]string{},
 		}
 		if n, known := r.progress().Pending(); known {
 			line.RecordsPending = &n

@@ -89,6 +89,8 @@ type partitionRow struct {
 	config upload.Topic
 	// oldest is the timestamp of the first record that is not uploaded yet, with --watch.
 	oldest time.Time
+	// localBytes is the size of the leader's log, with --watch; nil: unknown.
+	localBytes *int64
 }
 
 // leaderVersions is what one broker supports.
@@ -103,7 +105,7 @@ type leaderVersions struct {
 type offsetTable struct {
 	rows    []*partitionRow
 	leaders map[int32]*leaderVersions
-	// watched: the table has the column for oldest.
+	// watched: the table has the columns for oldest and the bytes.
 	watched bool
 }
 

@@ -35,6 +35,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			return nil
 		}
 		if err == nil {
+			c.findSizes(ctx, client, table)
 			known = c.findOldest(ctx, client, table, known)
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)
@@ -96,7 +97,7 @@ func (t *offsetTable) screen(head string, size terminal.Size) string {
 		return 0.5 // before those that have none
 	}
 	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int { return cmp.Compare(backlog(b), backlog(a)) })
-	notes := size.Wrap(t.notes())
+	notes := size.Wrap(legend + t.notes())
 	for shown := min(len(rows), max(size.Room(head), 1)); ; shown-- {
 		text := head + t.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + notes
 		if shown <= 1 || size.Room(text) >= 0 {

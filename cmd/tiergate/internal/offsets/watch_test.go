@@ -23,12 +23,12 @@ func TestWatchFitsATerminal(t *testing.T) {
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
 	size := terminal.Size{Columns: 80, Rows: 24}
 	got := table.screen("now\n\n", size)
-	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +-\n[^\n]* 98 .*` +
-		`Too narrow for LOG START, .*\nand 83 more partitions, with 3,403 records pending; unknown for 1\n$`)
+	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST +BYTES\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +- +unknown\n[^\n]* 98 .*` +
+		`Too narrow for LOG START, .*\nand 84 more partitions, with 3,486 records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
-	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 101 || !strings.Contains(got, "LOG START") {
+	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 102 || !strings.Contains(got, "LOG START") {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }

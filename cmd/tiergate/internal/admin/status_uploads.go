@@ -1,0 +1,147 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/status"
+	"tiergate/internal/number"
+	"tiergate/internal/upload"
+	"tiergate/upstream/monitor"
+)
+
+// maxWorst is the number of partitions of the upload monitor that the page shows.
+const maxWorst = 20
+
+// monitored is a partition of an upload monitor.
+type monitored struct {
+	*monitor.Partition
+	cluster string
+}
+
+// uploadTable shows the partitions whose uploads are the furthest behind. on is false without an
+// upload monitor.
+func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
+	t = status.Table{
+		ID: "uploads", Title: "Uploads",
+		Caption: "Partitions that are furthest behind remote storage. Oldest is the age of the first pending record, and Overdue how long a closed segment has been due for upload.",
+		Empty:   "The upload monitor has no partitions yet.",
+		Columns: []status.Column{
+			{Title: "Partition"},
+			{Title: "Cluster"},
+			{Title: "Leader", Kind: status.Number},
+			{Title: "Records pending", Unit: "count", Kind: status.Number},
+			{Title: "Trend"},
+			{Title: "Oldest", Kind: status.Number},
+			{Title: "Latest tiered", Unit: "offset", Kind: status.Number},
+			{Title: "Pending upload", Unit: "offset", Kind: status.Number},
+			{Title: "End", Unit: "offset", Kind: status.Number},
+			{Title: "Overdue", Kind: status.Number},
+			{Title: "Bytes pending", Unit: "estimate", Kind: status.Number},
+			{Title: "Local bytes", Kind: status.Number},
+			{Title: "Fault", Kind: status.Long},
+		},
+	}
+	var all []monitored
+	for _, one := range to {
+		on = on || one.Monitor != nil
+		for _, p := range one.Monitor.Partitions() {
+			all = append(all, monitored{p, string(one.Name)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b monitored) int {
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(orZero(b.Overdue()), orZero(a.Overdue())),
+			cmp.Compare(orZero(b.Age(now)), orZero(a.Age(now))), cmp.Compare(b.Pending(), a.Pending()))
+	})
+	t.Total = len(all)
+	for _, p := range all[:min(len(all), maxWorst)] {
+		t.Rows = append(t.Rows, p.row(now))
+	}
+	return t, on
+}
+
+func orZero(d time.Duration, _ bool) time.Duration { return d }
+
+// rank puts faults first. Partitions with disabled copying come last: they would hide those that are behind.
+func (p monitored) rank() int {
+	switch {
+	case p.Err == nil:
+		return 1
+	case errors.Is(p.Err, upload.CopyDisabled):
+		return 2
+	}
+	return 0
+}
+
+func (p monitored) row(now time.Time) []status.Cell {
+	const pending, trend, oldest, offsets, fault = 3, 4, 5, 6, 12 // the places of the columns
+	leader := "-"
+	if p.Leader >= 0 {
+		leader = strconv.Itoa(int(p.Leader))
+	}
+	overdue, hasOverdue := p.Overdue()
+	pendingBytes, hasPendingBytes := p.PendingBytes()
+	localBytes, hasLocalBytes := p.LocalBytes()
+	known := func(text string, known bool) string { return map[bool]string{true: text, false: "unknown"}[known] }
+	row := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader, number.Grouped(p.Pending()), "", "-",
+		offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End), known(number.Duration(overdue), hasOverdue),
+		known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes), errorText(p.Err))
+	if len(p.Trend) > 1 {
+		row[trend] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
+			len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
+	}
+	if age, ok := p.Age(now); ok {
+		row[oldest].Text = number.Duration(age)
+	}
+	switch p.Progress().Unknown() {
+	case upload.NoOffsets:
+		row[pending].Text, row[offsets].Text, row[offsets+1].Text, row[offsets+2].Text, row[fault].Mark = "-", "-", "-", "-", status.Bad
+	case upload.NoConfig, upload.LeaderUnaware:
+		row[pending].Text, row[fault].Mark = "unknown", status.Bad
+	case upload.CopyDisabled:
+		row[pending].Text = "unknown"
+	}
+	return row
+}
+
+// offsetText returns an offset; -1 is none.
+func offsetText(offset int64) string {
+	if offset < 0 {
+		return "-"
+	}
+	return number.Grouped(offset)
+}
+
+// diskTable shows the log folders of brokers, the one with the least space first.
+func diskTable(to []*clusters.Cluster) status.Table {
+	t := status.Table{
+		ID: "disks", Title: "Disks", Caption: "Log folders of the brokers, and the space of their file systems.",
+		Empty: "No broker has reported its space. The upload monitor needs DESCRIBE on the cluster for that.",
+		Columns: []status.Column{
+			{Title: "Node", Kind: status.Number}, {Title: "Cluster"}, {Title: "Folder", Kind: status.Long}, {Title: "Usable", Kind: status.Number}, {Title: "Total", Kind: status.Number},
+		},
+	}
+	type disk struct {
+		monitor.LogDir
+		cluster string
+	}
+	var all []disk
+	for _, one := range to {
+		for _, dir := range one.Monitor.LogDirs() {
+			all = append(all, disk{dir, string(one.Name)})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b disk) int { return cmp.Compare(a.UsableBytes, b.UsableBytes) })
+	for _, d := range all {
+		t.Rows = append(t.Rows, status.Texts(strconv.Itoa(int(d.Node)), d.cluster, d.Path, number.Bytes(d.UsableBytes), number.Bytes(d.TotalBytes)))
+	}
+	return t
+}

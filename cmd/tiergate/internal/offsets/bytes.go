@@ -1,0 +1,72 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"context"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/internal/number"
+)
+
+// findSizes fills in the sizes of the leaders' logs. They stay unknown without DESCRIBE on the cluster.
+func (c *Options) findSizes(ctx context.Context, client *bootstrap.Client, t *offsetTable) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	byLeader := map[int32][]*partitionRow{}
+	for _, r := range t.rows {
+		if r.cells[columnEnd].state == cellReturned { // a silent leader is not waited for again
+			byLeader[r.leader] = append(byLeader[r.leader], r)
+		}
+	}
+	var leaders sync.WaitGroup
+	for id, rows := range byLeader {
+		leaders.Go(func() { requestSizes(ctx, client.Broker(int(id)), rows) })
+	}
+	leaders.Wait()
+}
+
+func requestSizes(ctx context.Context, leader kmsg.Requestor, rows []*partitionRow) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	byID := make(map[partitionID]*partitionRow, len(rows))
+	for i, r := range rows {
+		if byID[r.partitionID] = r; i == 0 || rows[i-1].topic != r.topic {
+			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: r.topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, r.partition)
+	}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return
+	}
+	for _, dir := range resp.Dirs {
+		for _, t := range dir.Topics {
+			for _, log := range t.Partitions {
+				if r := byID[partitionID{t.Topic, log.Partition}]; r != nil && !log.IsFuture {
+					r.localBytes = nullBelowZero(log.Size)
+				}
+			}
+		}
+	}
+}
+
+// pendingBytes returns an estimate of the bytes that are not uploaded yet, or nil.
+func (r *partitionRow) pendingBytes() *int64 {
+	start := r.cells[columnLocalLogStart].nullable()
+	if _, known := r.progress().Pending(); !known || r.localBytes == nil || start == nil {
+		return nil
+	}
+	return new(r.progress().PendingBytes(*r.localBytes, *start))
+}
+
+func bytesText(bytes *int64) string {
+	if bytes == nil {
+		return "unknown"
+	}
+	return number.Bytes(*bytes)
+}

@@ -1,0 +1,62 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package sim
+
+import (
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Roll closes the active segment of a partition. Until then, all that is not uploaded is in that segment.
+func (c *Cluster) Roll(topic string, partition int32) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, p, err := c.partition(topic, partition)
+	if err != nil {
+		return err
+	}
+	c.catchUp(t)
+	p.activeFrom = p.log.LogEnd()
+	return nil
+}
+
+// delayFetch treats a Fetch for more bytes than any response has as a broker does: it waits, unless
+// an offset is in a closed segment (DelayedFetch.tryComplete). kfake then responds at once.
+func (c *Cluster) delayFetch(req *kmsg.FetchRequest, body []byte) {
+	limits := body
+	if req.Version < 15 && len(body) >= 4 { // the replica id is first
+		limits = body[4:]
+	}
+	if len(limits) < 8 || binary.BigEndian.Uint32(limits[4:]) != math.MaxInt32 || req.ReadFrom(body) != nil {
+		return
+	}
+	clear(limits[:4]) // MaxWaitMillis
+	if !c.readsClosedSegment(req) {
+		select {
+		case <-time.After(time.Duration(req.MaxWaitMillis) * time.Millisecond):
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+func (c *Cluster) readsClosedSegment(req *kmsg.FetchRequest) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range req.Topics {
+		if t.Topic == "" && !c.closed {
+			if info := c.kfake.TopicIDInfo(t.TopicID); info != nil {
+				t.Topic = info.Topic
+			}
+		}
+		for _, wanted := range t.Partitions {
+			if _, p, err := c.partition(t.Topic, wanted.Partition); err == nil && wanted.FetchOffset < max(p.activeFrom, p.log.HighestRemote()+1) {
+				return true
+			}
+		}
+	}
+	return false
+}

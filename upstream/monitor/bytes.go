@@ -1,0 +1,105 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.
+const sizesTime = 5 * time.Second
+
+// LogDir is a log folder of a broker.
+type LogDir struct {
+	Node int32
+	// Path is text of the broker.
+	Path string
+	// UsableBytes and TotalBytes are those of its file system.
+	UsableBytes, TotalBytes int64
+}
+
+// LogDirs returns the log folders whose brokers reported their space in the last round, sorted by
+// node and path. Callers must not change them.
+func (m *Monitor) LogDirs() []LogDir {
+	if m == nil {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.dirs
+}
+
+// LocalBytes returns the size of the log on the leader's disk.
+func (p *Partition) LocalBytes() (bytes int64, known bool) { return p.size, p.sized }
+
+// PendingBytes returns an estimate of the bytes that are not uploaded yet.
+func (p *Partition) PendingBytes() (bytes int64, known bool) {
+	if records, ok := p.Progress().Pending(); !ok || records == 0 || !p.sized {
+		return 0, ok && records == 0
+	}
+	return p.Progress().PendingBytes(p.size, p.LocalLogStart), true
+}
+
+// recordBytes returns the mean size of a local record, or 0.
+func (p *Partition) recordBytes() float64 {
+	if p.End <= p.LocalLogStart {
+		return 0
+	}
+	return float64(p.size) / float64(p.End-p.LocalLogStart)
+}
+
+// sizes requests the space of the broker's log folders, and the sizes of partitions. That needs
+// DESCRIBE on the cluster.
+func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Time) {
+	if now.Before(b.sizesAfter) {
+		return
+	}
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would request all
+	wanted := make(map[topicPartition]*Partition, len(partitions))
+	for _, p := range partitions {
+		wanted[topicPartition{p.Topic, p.Partition}] = p
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: p.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, p.Partition)
+	}
+	ctx, cancel := context.WithTimeout(ctx, sizesTime)
+	defer cancel()
+	b.requests.Inc()
+	resp, err := req.RequestWith(ctx, b.node)
+	if err != nil {
+		return
+	}
+	// Before version 3 a denial has no error code.
+	if b.sizesDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code || resp.Version < 3 && len(resp.Dirs) == 0; b.sizesDenied {
+		b.sizesAfter = now.Add(sizesDeniedFor)
+	}
+	for _, dir := range resp.Dirs {
+		b.addDir(dir)
+		for _, t := range dir.Topics {
+			for _, log := range t.Partitions {
+				if p := wanted[topicPartition{t.Topic, log.Partition}]; p != nil && !log.IsFuture && log.Size >= 0 {
+					p.size, p.sized = log.Size, true
+					p.stall.observeSize(p.Leader, log.Size)
+				}
+			}
+		}
+	}
+}
+
+// addDir adds a folder whose space is known. Its path becomes a label, so it must be UTF-8 and unique.
+func (b *broker) addDir(dir kmsg.DescribeLogDirsResponseDir) {
+	path := strings.ToValidUTF8(dir.Dir, "\uFFFD")
+	if dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes >= 0 && !slices.ContainsFunc(b.dirs, func(d LogDir) bool { return d.Path == path }) {
+		b.dirs = append(b.dirs, LogDir{Node: b.id, Path: path, UsableBytes: dir.UsableBytes, TotalBytes: dir.TotalBytes})
+	}
+}

@@ -1,0 +1,82 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/sim"
+	"tiergate/internal/tierlog"
+)
+
+// instantly is a leader with only active segments, whose probes take no time.
+type instantly struct{ *broker }
+
+func (instantly) anyClosed(context.Context, []*Partition, int) (bool, []*Partition, error) {
+	return false, nil, nil
+}
+
+// The probe of closed segments, over the wire.
+func TestProbe(t *testing.T) {
+	t.Parallel()
+	b := emptyBed(t, map[string]string{"segment.bytes": "100"})
+	b.segments = nil
+	for range 3 {
+		b.produce(b.clock.Add(-time.Hour))
+	}
+	b.rounds(1)
+	b.wantSeries(map[string]float64{"upload_overdue_seconds 0 t": 0})
+	if err := b.cluster.Roll("t", 0); err != nil {
+		t.Fatal(err)
+	}
+	for round := 0; b.series()["upload_overdue_seconds 0 t"] == 0; round++ { // a slow response looks like an active segment
+		if round == 100 {
+			t.Fatal("the closed segment is not found")
+		}
+		b.clock = b.clock.Add(sweepEvery)
+		b.rounds(1)
+	}
+	beyond := *b.Partitions()[0]
+	beyond.backlog.First = 1000
+	if _, failed, err := b.brokers[0].anyClosed(t.Context(), []*Partition{&beyond}, 1); err != nil || len(failed) != 1 {
+		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(failed), err)
+	}
+}
+
+func TestBytes(t *testing.T) {
+	b := newBed(t, sim.Options{Topics: sim.SampleTopics()}, Options{Topics: []string{"clicks"}})
+	b.update("clicks", func(l *tierlog.Log) { l.Upload(299); l.DeleteLocal(200) })
+	b.cluster.Kfake().ControlKey(int16(kmsg.DescribeLogDirs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		b.cluster.Kfake().KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
+		size := func(log kmsg.DescribeLogDirsResponseDirTopicPartition) []kmsg.DescribeLogDirsResponseDirTopic {
+			return []kmsg.DescribeLogDirsResponseDirTopic{{Topic: "clicks", Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{log}}}
+		}
+		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{
+			{Dir: "/a", UsableBytes: 700, TotalBytes: 9000, Topics: size(kmsg.DescribeLogDirsResponseDirTopicPartition{Size: 2000})},
+			{Dir: "/old", UsableBytes: -1, TotalBytes: -1, Topics: size(kmsg.DescribeLogDirsResponseDirTopicPartition{Size: 5, IsFuture: true})},
+			{Dir: "/failed", ErrorCode: kerr.KafkaStorageError.Code},
+			{Dir: "/\xff", UsableBytes: 1},
+			{Dir: "/\xfe", UsableBytes: 2},
+		}
+		return resp, nil, true
+	})
+	b.rounds(1)
+	b.wantSeries(map[string]float64{
+		"local_bytes 0 clicks": 2000, "pending_bytes 0 clicks": 1000, "topic_local_bytes clicks": 2000, "topic_pending_bytes clicks": 1000,
+		"log_dir_usable_bytes /a 0": 700, "log_dir_usable_bytes /a 1": 700, "log_dir_total_bytes /a 2": 9000, // two of them lead nothing
+		"log_dir_usable_bytes /old 0": absent, "log_dir_usable_bytes /failed 0": absent, "log_dir_usable_bytes /\uFFFD 0": 1,
+	})
+}
+
+func TestInvalidHistory(t *testing.T) {
+	if err := (&Monitor{}).Restore([]byte("text")); err == nil {
+		t.Error("no error")
+	}
+}
