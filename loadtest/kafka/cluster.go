@@ -49,6 +49,8 @@ type Options struct {
 	// Dir is where Launch creates a folder for the files of the cluster, which Close removes.
 	// Default: the system's folder for temporary files.
 	Dir string
+	// Dial connects the cluster's own clients to the nodes. Default: that of package net.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Logger gets the progress. Default: none.
 	Logger *slog.Logger
 }
@@ -82,6 +84,10 @@ type NodeOptions struct {
 	// Version of Kafka that this node runs, as in a rolling upgrade: Options.Version formats it, and
 	// so decides metadata.version. Default: Options.Version.
 	Version string
+	// Host is the IP address at which the node listens. Default: 127.0.0.1.
+	Host string
+	// Prefix is a command that the node's Java is started with, such as nsenter. It must exec Java.
+	Prefix []string
 }
 
 // Listener is one more listener of a node.
@@ -91,7 +97,7 @@ type Listener struct {
 	// Protocol is PLAINTEXT (the default), SSL, SASL_PLAINTEXT or SASL_SSL. What the
 	// last three need besides goes into NodeOptions.Properties.
 	Protocol string
-	// Port on 127.0.0.1. Default: a free one.
+	// Port on the node's Host. Default: a free one.
 	Port int
 	// Advertised is the host:port that is advertised to clients of this listener. Default: its
 	// own address.
@@ -102,14 +108,14 @@ type Listener struct {
 }
 
 // advertised returns the advertised address.
-func (l Listener) advertised() string {
+func (n *Node) advertised(l Listener) string {
 	switch {
 	case l.Advertised != "":
 		return l.Advertised
 	case l.AdvertisedHost != "":
 		return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(l.Port))
 	}
-	return Loopback(l.Port)
+	return n.at(l.Port)
 }
 
 // Cluster is a set of running brokers. Methods are safe for concurrent use, except that
@@ -333,6 +339,9 @@ func (c *Cluster) Client(opts ...kgo.Opt) (*kgo.Client, error) {
 		kgo.RequestRetries(50),
 		kgo.UnknownTopicRetries(-1), // a broker learns of a new topic some time after the controller's response
 	}, opts...)
+	if c.options.Dial != nil {
+		all = append([]kgo.Opt{kgo.Dialer(c.options.Dial)}, all...)
+	}
 	return kgo.NewClient(all...)
 }
 

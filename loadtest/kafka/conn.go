@@ -46,9 +46,16 @@ func Dial(ctx context.Context, addr, clientID string) (*Conn, error) {
 
 // DialTLS is Dial with TLS, unless config is nil.
 func DialTLS(ctx context.Context, addr, clientID string, config *tls.Config) (*Conn, error) {
-	dial := new(net.Dialer).DialContext
-	if config != nil {
-		dial = (&tls.Dialer{Config: config}).DialContext
+	if config == nil {
+		return dialWith(ctx, nil, addr, clientID)
+	}
+	return dialWith(ctx, (&tls.Dialer{Config: config}).DialContext, addr, clientID)
+}
+
+// dialWith connects with dial, or with the dialer of package net if that is nil.
+func dialWith(ctx context.Context, dial func(context.Context, string, string) (net.Conn, error), addr, clientID string) (*Conn, error) {
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
 	}
 	conn, err := dial(ctx, "tcp", addr)
 	if err != nil {

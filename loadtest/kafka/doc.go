@@ -15,6 +15,6 @@
 //   - Jars.Run runs a Java command line tool of any version by class name.
 //   - Conn is a raw client: any request at any version, pipelined, bytes in and out.
 //
-// Everything listens on loopback. Every process belongs to its own process group and,
+// Everything listens on loopback, unless a node has a Host. Every process belongs to its own process group and,
 // on Linux, dies with the process that started it.
 package kafka

@@ -5,11 +5,13 @@ package kafka
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,12 +41,17 @@ func (n *Node) NodeID() int32 { return n.options.NodeID }
 func (n *Node) isBroker() bool     { return n.options.Role != RoleController }
 func (n *Node) isController() bool { return n.options.Role != RoleBroker }
 
+// at returns the address of one of the node's ports.
+func (n *Node) at(port int) string {
+	return net.JoinHostPort(cmp.Or(n.options.Host, "127.0.0.1"), strconv.Itoa(port))
+}
+
 // Address returns the address of the PLAINTEXT listener, which every broker has.
-func (n *Node) Address() string { return Loopback(n.listeners[0].Port) }
+func (n *Node) Address() string { return n.at(n.listeners[0].Port) }
 
 // ControllerAddress returns where the node's controller listens, which brokers register
 // with (KIP-631); no client needs it.
-func (n *Node) ControllerAddress() string { return Loopback(n.controllerPort) }
+func (n *Node) ControllerAddress() string { return n.at(n.controllerPort) }
 
 // ListenerAddress returns the address at which the broker itself listens under that
 // name, whatever it advertises; it panics for a name that the node does not have.
@@ -53,7 +60,7 @@ func (n *Node) ListenerAddress(name string) string {
 	if i < 0 {
 		panic(fmt.Sprintf("node %d has no listener %s", n.options.NodeID, name))
 	}
-	return Loopback(n.listeners[i].Port)
+	return n.at(n.listeners[i].Port)
 }
 
 // MoveListener gives a listener of a node that is down another port, which the node has
@@ -112,7 +119,8 @@ func (n *Node) LogPath() string { return filepath.Join(n.dir, "broker.log") }
 // LogTail returns the errors and the last lines of that file.
 func (n *Node) LogTail() string { return logTail(n.LogPath()) }
 
-func (n *Node) propertiesPath() string { return filepath.Join(n.dir, "server.properties") }
+// PropertiesPath is the node's server.properties.
+func (n *Node) PropertiesPath() string { return filepath.Join(n.dir, "server.properties") }
 
 // PID returns the process id of the running broker, 0 when it is down.
 func (n *Node) PID() int {
@@ -170,7 +178,7 @@ func (n *Node) Wipe(ctx context.Context) error {
 
 // format writes the metadata that a KRaft node wants to find before its first start.
 func (n *Node) format(ctx context.Context) error {
-	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", clusterID, "-c", n.propertiesPath()}})
+	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", clusterID, "-c", n.PropertiesPath()}})
 	if err == nil && r.ExitCode != 0 {
 		err = errors.New(r.String())
 	}
@@ -204,7 +212,8 @@ func (n *Node) launch() error {
 		"-Dorg.slf4j.simpleLogger.logFile=System.out",
 		"-cp", n.jars.ClassPath(),
 	}, slices.Concat(n.cluster.options.JVM, n.options.JVM)...)
-	cmd := exec.Command("java", append(args, "kafka.Kafka", n.propertiesPath())...)
+	words := slices.Concat(n.options.Prefix, []string{"java"}, args, []string{"kafka.Kafka", n.PropertiesPath()})
+	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, log, log
 	p, err := StartProcess(cmd)
 	if err != nil {
@@ -244,7 +253,7 @@ func (n *Node) ready(ctx context.Context) error {
 	if !n.isBroker() {
 		return n.started()
 	}
-	c, err := Dial(ctx, n.Address(), "launcher")
+	c, err := dialWith(ctx, n.cluster.options.Dial, n.Address(), "launcher")
 	if err != nil {
 		return err
 	}

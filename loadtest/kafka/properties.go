@@ -22,16 +22,16 @@ func (n *Node) baseProperties() map[string]string {
 	protocols := []string{"CONTROLLER:PLAINTEXT"}
 	for _, m := range n.cluster.nodes {
 		if m.isController() {
-			voters = append(voters, fmt.Sprintf("%d@%s", m.options.NodeID, Loopback(m.controllerPort)))
+			voters = append(voters, fmt.Sprintf("%d@%s", m.options.NodeID, m.at(m.controllerPort)))
 		}
 	}
 	for _, l := range n.listeners {
-		listeners = append(listeners, l.Name+"://"+Loopback(l.Port))
+		listeners = append(listeners, l.Name+"://"+n.at(l.Port))
 		protocols = append(protocols, l.Name+":"+l.Protocol)
-		advertised = append(advertised, l.Name+"://"+l.advertised())
+		advertised = append(advertised, l.Name+"://"+n.advertised(l))
 	}
 	if n.isController() {
-		listeners = append(listeners, "CONTROLLER://"+Loopback(n.controllerPort))
+		listeners = append(listeners, "CONTROLLER://"+n.at(n.controllerPort))
 	}
 	replicas := strconv.Itoa(min(len(n.cluster.Brokers()), 3))
 	p := map[string]string{
@@ -131,7 +131,7 @@ func (n *Node) writeProperties() error {
 	for _, key := range keys {
 		fmt.Fprintf(&b, "%s=%s\n", key, strings.ReplaceAll(p[key], `\`, `\\`))
 	}
-	if err := os.WriteFile(n.propertiesPath(), []byte(b.String()), 0o644); err != nil {
+	if err := os.WriteFile(n.PropertiesPath(), []byte(b.String()), 0o644); err != nil {
 		return fmt.Errorf("properties of node %d: %w", n.options.NodeID, err)
 	}
 	return nil
