@@ -28,6 +28,7 @@ type Streams struct {
 
 type cli struct {
 	Serve      ServeCmd      `cmd:"" help:"Run the proxy."`
+	Rebuild    RebuildCmd    `cmd:"" help:"Rebuild the broker of this machine without copying what is in remote storage."`
 	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
 	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
 	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`

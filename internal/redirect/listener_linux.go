@@ -103,10 +103,10 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial connects to the destination directly.
-func (l *Listener) Dial(ctx context.Context) (*net.TCPConn, error) {
+// Dial connects to a destination directly.
+func Dial(ctx context.Context, to netip.AddrPort) (*net.TCPConn, error) {
 	dialer := net.Dialer{Timeout: dialTimeout, Control: Exempt}
-	return dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, l.to)
+	return dialer.DialTCP(ctx, "tcp", netip.AddrPort{}, to)
 }
 
 // Close also resets the connections that are relayed.
@@ -116,7 +116,7 @@ func (l *Listener) Close() error {
 }
 
 func (l *Listener) relay(client *net.TCPConn) {
-	server, err := l.Dial(l.open)
+	server, err := Dial(l.open, l.to)
 	if err != nil {
 		reset(client)
 		return

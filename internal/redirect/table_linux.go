@@ -136,11 +136,6 @@ func (t *Table) Renew(uid uint32, lease time.Duration) error {
 	return t.replace(map[*nftables.Set][]nftables.SetElement{t.user: {{Key: binary.NativeEndian.AppendUint32(nil, uid), Timeout: lease}}})
 }
 
-// Expire ends the time of Renew now.
-func (t *Table) Expire() error {
-	return t.replace(map[*nftables.Set][]nftables.SetElement{t.user: nil})
-}
-
 // Reset resets those of the sockets that are connected directly, each at its next packet. They
 // replace the sockets of the previous call.
 func (t *Table) Reset(sockets []Socket) error {

@@ -20,7 +20,7 @@ import (
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
 	Kafka            []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
-	Only             string   `help:"all: everything; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate." enum:"all,table,headline,cost" default:"all"`
+	Only             string   `help:"all: the next three; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate; rebuild: tiergate rebuild beside Kafka's own ways, as root." enum:"all,table,headline,cost,rebuild" default:"all"`
 	BinaryFlag       `embed:""`
 	Out              string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
 	OldFollowerFlags `embed:""`
@@ -33,11 +33,15 @@ func (c *FollowerCmd) Help() string {
 		`It also measures what tiergate on the replication path costs a producer with acks=all. ` +
 		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk. docs/follower.md explains the tables.
 
+--only rebuild compares "tiergate rebuild" with no proxy and with Kafka's own KIP-1023, on Kafka 4.4 by default. ` +
+		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/rebuild.md explains its table.
+
 Examples:
 
     tiergate-loadtest follower
     tiergate-loadtest follower --only headline --kafka 4.1.1
     tiergate-loadtest follower --only cost --kafka 4.1.1
+    sudo tiergate-loadtest follower --only rebuild
 
 Exit codes:
 
@@ -51,7 +55,9 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 	if note := c.note(); note != "" {
 		fmt.Fprintln(env.Err, "note:", note)
 	}
-	if len(c.Kafka) == 0 {
+	if len(c.Kafka) == 0 && c.Only == "rebuild" {
+		c.Kafka = []string{kafka.Kafka44}
+	} else if len(c.Kafka) == 0 {
 		c.Kafka = []string{kafka.Kafka41, kafka.Kafka43}
 	}
 	if err := kafka.Check(stop.Soon, c.Kafka...); err != nil {
@@ -80,6 +86,9 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 
 // measure returns the tables that --only selects; after an error, those that it has so far.
 func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary string, log *slog.Logger) ([]report.Table, error) {
+	if c.Only == "rebuild" {
+		return c.measureRebuild(ctx, binary, log)
+	}
 	selected := func(part string) bool { return c.Only == "all" || c.Only == part }
 	options := follower.Options{Versions: c.Kafka, Binary: binary, Logger: log}
 	if selected("headline") {
@@ -108,4 +117,16 @@ func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary strin
 		costs = append(costs, paths...)
 	}
 	return append(results, follower.CostTable(costs)), nil
+}
+
+func (c *FollowerCmd) measureRebuild(ctx context.Context, binary string, log *slog.Logger) (_ []report.Table, err error) {
+	var all []follower.Rebuilt
+	for _, version := range c.Kafka {
+		var rows []follower.Rebuilt
+		rows, err = follower.MeasureRebuild(ctx, follower.RebuildOptions{Version: version, Binary: binary, Logger: log})
+		if all = append(all, rows...); err != nil {
+			break
+		}
+	}
+	return []report.Table{follower.RebuildTable(all)}, err
 }

@@ -249,7 +249,7 @@ func TestOwnSocketsAreExempt(t *testing.T) {
 	must(t, table.Route([]*redirect.Listener{l}))
 	must(t, table.Renew(self.UID, time.Hour))
 	for want, dial := range map[string]func() (net.Conn, error){
-		"server\n":   func() (net.Conn, error) { return l.Dial(t.Context()) },
+		"server\n":   func() (net.Conn, error) { return redirect.Dial(t.Context(), netip.MustParseAddrPort(server.Addr().String())) },
 		"listener\n": func() (net.Conn, error) { return net.Dial("tcp", server.Addr().String()) },
 	} {
 		c, err := dial()

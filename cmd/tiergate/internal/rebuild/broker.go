@@ -1,0 +1,206 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package rebuild
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"tiergate/internal/parse"
+	"tiergate/upstream/login"
+)
+
+// broker is the broker that is rebuilt.
+type broker struct {
+	id      int32
+	logDirs []string
+	// clusterID is that of its log folder; empty if that is not formatted, or cannot be read.
+	clusterID string
+	// listener is the name of the inter-broker listener, and address where it is advertised; both are empty without a file.
+	listener, address string
+	// tls is how the broker connects to leaders; nil: plaintext.
+	tls *login.TLS
+	// client is how tiergate's own client connects.
+	client login.Login
+}
+
+// properties are those of a broker. Source of keys and defaults: KafkaConfig, and the classes that it merges.
+type properties map[string]string
+
+func (p properties) get(key string) string { return strings.TrimSpace(p[key]) }
+
+// readBroker reads the broker's file. flags is the login of the command line. jaasFile returns the
+// JAAS file of the broker that runs on the log folders, or "".
+func readBroker(o *Options, flags login.Login, jaasFile func(logDirs []string) string) (*broker, error) {
+	b := &broker{id: -1, logDirs: o.LogDir, tls: flags.TLS, client: flags}
+	if o.NodeID != nil {
+		b.id = *o.NodeID
+	}
+	if o.File == "" {
+		return b, b.readLogDirs()
+	}
+	p, err := login.ReadProperties(o.File)
+	if err != nil {
+		return nil, err
+	}
+	if err = b.take(p); err == nil {
+		err = b.readLogDirs()
+	}
+	if err == nil && b.id < 0 {
+		err = errors.New("node.id is missing: is this the file of a broker? Otherwise give --node-id")
+	}
+	if err == nil {
+		err = b.takeLogin(p, o, func() string { return cmp.Or(o.JAASFile, jaasFile(b.logDirs)) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", o.File, err)
+	}
+	return b, nil
+}
+
+func (b *broker) take(p properties) error {
+	if id := cmp.Or(p.get("node.id"), p.get("broker.id"), "-1"); b.id < 0 {
+		n, err := strconv.ParseInt(id, 10, 32)
+		if err != nil {
+			return fmt.Errorf("invalid node.id %q: want a number, or give --node-id", id)
+		}
+		b.id = int32(n)
+	}
+	if roles := p.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
+		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
+	}
+	if !strings.EqualFold(p.get("remote.log.storage.system.enable"), "true") {
+		return errors.New("remote.log.storage.system.enable is not true: want the file of a broker with tiered storage, since no other can skip anything")
+	}
+	if len(b.logDirs) == 0 {
+		b.logDirs = parse.List(cmp.Or(p.get("log.dirs"), p.get("log.dir"), "/tmp/kafka-logs"))
+	}
+	b.listener = strings.ToUpper(cmp.Or(p.get("inter.broker.listener.name"), p.get("security.inter.broker.protocol"), "PLAINTEXT"))
+	b.address = p.addressOf(b.listener)
+	return nil
+}
+
+// addressOf returns where a listener is advertised, or "".
+func (p properties) addressOf(listener string) string {
+	for _, entry := range parse.List(cmp.Or(p.get("advertised.listeners"), p.get("listeners"), "PLAINTEXT://:9092")) {
+		name, address, _ := strings.Cut(entry, "://")
+		host, port, err := net.SplitHostPort(address)
+		if err != nil || !strings.EqualFold(name, listener) {
+			continue
+		}
+		if host == "" {
+			host, _ = os.Hostname() // as the broker does
+		}
+		return net.JoinHostPort(cmp.Or(host, "localhost"), port)
+	}
+	return ""
+}
+
+// readLogDirs compares the broker with what its formatted log folders say.
+func (b *broker) readLogDirs() error {
+	for _, dir := range b.logDirs {
+		file := filepath.Join(dir, "meta.properties")
+		meta, err := login.ReadProperties(file)
+		if err != nil {
+			continue // wiped, or for another user
+		}
+		b.clusterID = cmp.Or(b.clusterID, meta["cluster.id"])
+		id, err := strconv.ParseInt(cmp.Or(meta["node.id"], meta["broker.id"]), 10, 32)
+		switch {
+		case err != nil:
+		case b.id < 0:
+			b.id = int32(id) // with ZooKeeper, a broker can generate its id
+		case b.id != int32(id):
+			return fmt.Errorf("the node id is %d, but %s belongs to node %d", b.id, file, id)
+		}
+	}
+	return nil
+}
+
+// takeLogin fills in the TLS and SASL that the flags do not give.
+func (b *broker) takeLogin(p properties, o *Options, jaasFile func() string) error {
+	protocol, err := p.protocolOf(b.listener)
+	if err != nil {
+		return err
+	}
+	client := p.forListener(b.listener)
+	if strings.HasSuffix(protocol, "SSL") {
+		client["security.protocol"] = "SSL"
+		// The broker's sessions keep its own key, also if tiergate's client has another.
+		switch own, err := login.FromMap(client.without("sasl.")); {
+		case err == nil:
+			b.tls, b.client.TLS = own.TLS, cmp.Or(b.client.TLS, own.TLS)
+		case b.tls == nil:
+			return fmt.Errorf("listener %s: %w\nThe --tls flags can replace these settings", b.listener, err)
+		}
+	}
+	if !strings.HasPrefix(protocol, "SASL") || b.client.SASL != nil || o.CommandConfig != "" {
+		return nil
+	}
+	mechanism := cmp.Or(p.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
+	maps.Copy(client, client.below(strings.ToLower(mechanism)+"."))
+	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
+	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
+	key := "listener.name." + strings.ToLower(b.listener+"."+mechanism) + ".sasl.jaas.config"
+	if client["sasl.jaas.config"] = p.get(key); p.get(key) == "" {
+		file := jaasFile()
+		if file == "" {
+			return fmt.Errorf("%s is missing, so the broker has a JAAS file: give it with --jaas-file, or use the --sasl flags or --command-config", key)
+		}
+		if client["sasl.jaas.config"], err = readJAAS(file, b.listener, mechanism); err != nil {
+			return err
+		}
+	}
+	own, err := login.FromMap(client.without("ssl."))
+	if err != nil {
+		return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.listener, err)
+	}
+	b.client.SASL = own.SASL
+	return nil
+}
+
+func (p properties) protocolOf(listener string) (string, error) {
+	protocol := listener
+	for _, entry := range parse.List(p.get("listener.security.protocol.map")) {
+		if name, value, _ := strings.Cut(entry, ":"); strings.EqualFold(strings.TrimSpace(name), listener) {
+			protocol = strings.ToUpper(strings.TrimSpace(value))
+		}
+	}
+	if !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+		return "", fmt.Errorf("listener.security.protocol.map has no protocol for the inter-broker listener %q", listener)
+	}
+	return protocol, nil
+}
+
+// forListener returns the properties, of which those with a listener's prefix replace the others.
+func (p properties) forListener(name string) properties {
+	all := maps.Clone(p)
+	maps.Copy(all, p.below("listener.name."+strings.ToLower(name)+"."))
+	return all
+}
+
+// below returns the properties with a prefix, without it.
+func (p properties) below(prefix string) properties {
+	found := properties{}
+	for key, value := range p {
+		if rest, ok := strings.CutPrefix(key, prefix); ok {
+			found[rest] = value
+		}
+	}
+	return found
+}
+
+func (p properties) without(prefix string) properties {
+	rest := maps.Clone(p)
+	maps.DeleteFunc(rest, func(key, _ string) bool { return strings.HasPrefix(key, prefix) })
+	return rest
+}

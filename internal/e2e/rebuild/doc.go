@@ -1,0 +1,9 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package rebuild tests `tiergate rebuild` beside real brokers, each in a network namespace of its
+// own. It needs Linux, root, iproute2 and nft.
+//
+// One cluster runs by default. With -all, it also runs the other versions and protocols, 20 faults at
+// random moments, and 1,000 partitions.
+package rebuild

@@ -1,0 +1,168 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"tiergate/internal/rebuildlab"
+	"tiergate/loadtest/kafka"
+)
+
+var faults = flag.Int("faults", 21, "the number of faults of TestFaults")
+
+func TestFaults(t *testing.T) {
+	onlyWithAll(t)
+	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41})
+	signals := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGINT}
+	for i := range *faults {
+		// The skips take about three seconds. Half of the faults come just when the broker builds a replica.
+		after := rand.N(3 * time.Second).Round(time.Millisecond)
+		if i%2 == 1 {
+			after = -rand.N(30 * time.Millisecond).Round(time.Millisecond)
+		}
+		signal := signals[i%len(signals)]
+		l.run(fmt.Sprint(signal, " ", after), func(l *lab) { fault(l, fmt.Sprint("fault", i), signal, after) })
+	}
+	l.run("Ctrl-C while remote storage is unreadable", stoppedUnreadable)
+}
+
+// fault sends a signal some time after tiergate has stepped in or, if that time is not positive,
+// after the broker has dropped its first log.
+func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
+	moved := topics(name, 1, 2)
+	stop := l.fill(moved...)
+	pending := l.pending(moved...)
+	l.add(moved...)
+	p := l.rebuild("--json", "--keep-waiting")
+	l.must(p.Await(l.ctx, "Stepped in"))
+	if after <= 0 {
+		l.awaitDrop(pending)
+	}
+	<-time.After(after.Abs())
+	p.Signal(signal)
+	began := time.Now()
+	switch signal {
+	case syscall.SIGKILL:
+		l.ends(p, -1)
+	case syscall.SIGINT:
+		l.ends(p, 0, 2, 3)
+		l.t.Logf("in doubt: %+v", l.result(p).InDoubt)
+	default: // it stays frozen until the broker is in sync
+	}
+	l.await("direct connections to both leaders", func() bool { return l.direct(1) && l.direct(2) })
+	l.t.Logf("direct after %s", time.Since(began).Round(100*time.Millisecond))
+
+	l.limit(0)
+	if failed := l.awaitSyncOrFailure(moved); len(failed) > 0 {
+		l.t.Logf("the broker has stopped fetching %v", failed)
+		if signal == syscall.SIGINT {
+			l.t.Error("that must not happen after Ctrl-C")
+		}
+		report := l.started(l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json"))
+		report.Wait(l.ctx)
+		for _, f := range failed {
+			if !slices.ContainsFunc(strings.Split(report.Output(), "\n"), func(line string) bool {
+				return strings.Contains(line, fmt.Sprintf(`"topic":%q,"partition":%d,`, f.Topic, f.Partition)) && strings.Contains(line, `"in_sync":false`)
+			}) {
+				l.t.Errorf("tiergate replicas does not list %+v as out of sync", f)
+			}
+		}
+		// A new leader epoch restarts the fetch.
+		for _, leader := range []int32{1, 2} {
+			l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...))
+		}
+	}
+	if signal == syscall.SIGSTOP {
+		l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(moved...)...))
+		p.Signal(syscall.SIGCONT)
+		l.must(p.Await(l.ctx, "Stepped in again"))
+		p.Signal(syscall.SIGINT)
+		l.ends(p, 0)
+	}
+	l.finish(stop, moved...)
+}
+
+// awaitDrop returns as soon as a replica begins where the upload ends.
+func (l *lab) awaitDrop(pending map[string][]int64) {
+	for deadline := time.Now().Add(kafka.WaitTimeout); time.Now().Before(deadline); <-time.After(time.Millisecond) {
+		for topic, offsets := range pending {
+			for p, first := range offsets {
+				if log, _ := l.LocalLog(l.node, topic, int32(p)); log.Start >= first {
+					return
+				}
+			}
+		}
+	}
+	l.t.Fatal("no replica skips")
+}
+
+// direct reports whether a leader sees a connection from a socket of the broker's process.
+func (l *lab) direct(leader int32) bool {
+	address := l.ReplicationAddress(leader)
+	port := address[strings.LastIndexByte(address, ':'):]
+	own, err := l.Host(l.node).Run("ss -Htnp state established dport = " + port)
+	l.must(err)
+	seen, err := l.Host(leader).Run("ss -Htn state established sport = " + port)
+	l.must(err)
+	for line := range strings.Lines(own) {
+		if fields := strings.Fields(line); strings.Contains(line, fmt.Sprintf("pid=%d,", l.Node(l.node).PID())) && strings.Contains(seen, fields[2]) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitSyncOrFailure waits until each replica is in sync, or the broker has logged that it no longer fetches it.
+func (l *lab) awaitSyncOrFailure(topics []rebuildlab.Topic) (failed []rebuildlab.Partition) {
+	l.await("replicas that are in sync, or have failed", func() bool {
+		failed = nil
+		log, err := os.ReadFile(l.Node(l.node).LogPath())
+		l.must(err)
+		described, err := l.Admin().Metadata(l.ctx, rebuildlab.Names(topics...)...)
+		l.must(err)
+		for _, t := range described.Topics {
+			for _, p := range t.Partitions {
+				switch {
+				case slices.Contains(p.ISR, l.node):
+				case strings.Contains(string(log), fmt.Sprintf("Partition %s-%d marked as failed", t.Topic, p.Partition)):
+					failed = append(failed, rebuildlab.Partition{Topic: t.Topic, Partition: p.Partition})
+				default:
+					return false
+				}
+			}
+		}
+		return true
+	})
+	return failed
+}
+
+// stoppedUnreadable leaves replicas behind that cannot be built with or without tiergate.
+func stoppedUnreadable(l *lab) {
+	remote := topics("stopped", 1, 2)[1]
+	stop := l.fill(remote)
+	l.must(l.DisconnectRemote(l.node))
+	p := l.rebuild("--json", "--keep-waiting")
+	l.must(p.Await(l.ctx, "Stepped in"))
+	l.await("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	l.must(l.Reassign(l.ctx, []int32{l.node}, remote))
+	l.must(p.Await(l.ctx, "could not read the leader epochs"))
+	p.Signal(syscall.SIGINT)
+	l.ends(p, 2)
+	if r := l.result(p); len(r.InDoubt) == 0 || len(r.Skipped) > 0 {
+		l.t.Errorf("want replicas in doubt, and no skip, in %+v", r)
+	}
+	l.must(l.ConnectRemote(l.node))
+	l.finish(stop, remote)
+}

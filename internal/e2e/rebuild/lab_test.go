@@ -1,0 +1,229 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"tiergate/internal/rebuildlab"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+var all = flag.Bool("all", false, "also run the tests that take long")
+
+const (
+	mib = 1 << 20
+	// slow is a rate at which the copy of a test's topics is still under way when tiergate steps in.
+	slow = mib
+)
+
+func TestMain(m *testing.M) {
+	if err := rebuildlab.Check(); err != nil {
+		fmt.Println("the tests of tiergate rebuild are left out:", err)
+		if os.Getenv("CI") == "true" {
+			os.Exit(1)
+		}
+		return
+	}
+	os.Exit(stand.Main(m, []string{kafka.Kafka41}))
+}
+
+func onlyWithAll(t *testing.T) {
+	t.Helper()
+	if !*all {
+		t.Skip("takes long: run with -args -all")
+	}
+}
+
+// lab is a cluster in which one node is rebuilt. Methods without an error result fail the test.
+type lab struct {
+	*rebuildlab.Lab
+	t    *testing.T
+	ctx  context.Context
+	node int32
+}
+
+func launch(t *testing.T, o rebuildlab.Options) *lab {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+	t.Cleanup(cancel)
+	l := &lab{t: t, ctx: ctx}
+	o.Binary = stand.Binary()
+	var err error
+	l.Lab, err = rebuildlab.Launch(ctx, o)
+	l.must(err)
+	t.Cleanup(l.Close)
+	l.node = int32(len(l.Brokers()))
+	return l
+}
+
+// run runs a subtest, unless an earlier one has left the cluster in an unknown state.
+func (l *lab) run(name string, test func(*lab)) {
+	if l.t.Failed() {
+		return
+	}
+	l.t.Run(name, func(t *testing.T) {
+		t.Cleanup(func() {
+			if t.Failed() {
+				t.Log(l.Node(l.node).LogTail())
+			}
+		})
+		test(&lab{l.Lab, t, l.ctx, l.node})
+	})
+}
+
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// topics returns one topic that is wholly local, and one whose first segments are only remote.
+func topics(name string, replicas ...int32) []rebuildlab.Topic {
+	return []rebuildlab.Topic{
+		{Name: name + "-local", Partitions: 3, Replicas: replicas, Bytes: 8*mib + mib/4},
+		{Name: name + "-remote", Partitions: 3, Replicas: replicas, Bytes: 10*mib + mib/4, LocalBytes: 8 * mib},
+	}
+}
+
+// fill fills topics, and produces to them until the result is called.
+func (l *lab) fill(topics ...rebuildlab.Topic) (stop func()) {
+	l.t.Helper()
+	l.must(l.Fill(l.ctx, topics...))
+	stopProducer := l.Produce(l.ctx, topics...)
+	l.t.Cleanup(func() { stopProducer() })
+	return func() { l.t.Helper(); l.must(stopProducer()) }
+}
+
+// limit limits what the rebuilt node receives; 0: no limit.
+func (l *lab) limit(rate int) { l.t.Helper(); l.must(l.Host(l.node).Limit(rate)) }
+
+// add begins a slow reassignment to the rebuilt node, and waits until it has copied some records.
+func (l *lab) add(topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	l.limit(slow)
+	l.must(l.Reassign(l.ctx, []int32{l.node}, topics...))
+	l.await("the first records", func() bool {
+		return slices.ContainsFunc(topics, func(t rebuildlab.Topic) bool {
+			for p := range int32(t.Partitions) {
+				if log, _ := l.LocalLog(l.node, t.Name, p); log.Bytes > 0 {
+					return true
+				}
+			}
+			return false
+		})
+	})
+}
+
+func (l *lab) await(what string, done func() bool) {
+	l.t.Helper()
+	ctx, cancel := context.WithTimeout(l.ctx, kafka.WaitTimeout)
+	defer cancel()
+	l.must(kafka.Poll(ctx, what, func(context.Context) error {
+		if !done() {
+			return fmt.Errorf("not yet")
+		}
+		return nil
+	}))
+}
+
+func (l *lab) started(p *rebuildlab.Process, err error) *rebuildlab.Process {
+	l.t.Helper()
+	l.must(err)
+	t := l.t
+	t.Cleanup(func() {
+		if p.Kill(); t.Failed() || testing.Verbose() {
+			t.Log("tiergate printed:\n" + p.Output())
+		}
+	})
+	return p
+}
+
+func (l *lab) rebuild(flags ...string) *rebuildlab.Process {
+	l.t.Helper()
+	return l.started(l.Rebuild(l.node, flags...))
+}
+
+// ends waits for an exit code, and checks that no rule is left.
+func (l *lab) ends(p *rebuildlab.Process, codes ...int) {
+	l.t.Helper()
+	code, err := p.Wait(l.ctx)
+	if l.must(err); !slices.Contains(codes, code) {
+		l.t.Fatalf("exit code %d, want %v", code, codes)
+	}
+	if rules := l.rules(); rules != "" {
+		l.t.Fatalf("rules are left:\n%s", rules)
+	}
+}
+
+func (l *lab) rules() string {
+	l.t.Helper()
+	rules, err := l.Rules(l.node)
+	l.must(err)
+	return rules
+}
+
+func (l *lab) result(p *rebuildlab.Process) rebuildlab.Result {
+	l.t.Helper()
+	r, err := p.Result()
+	l.must(err)
+	return r
+}
+
+// pending returns the first offsets that are not uploaded, by topic.
+func (l *lab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
+	l.t.Helper()
+	all := map[string][]int64{}
+	for _, t := range topics {
+		first, err := l.Pending(l.ctx, t)
+		l.must(err)
+		all[t.Name] = first
+	}
+	return all
+}
+
+// skipped checks that the result lists every partition, and that the broker's first segment begins
+// at the listed offset, which is not below what was uploaded before.
+func (l *lab) skipped(r rebuildlab.Result, pending map[string][]int64) {
+	l.t.Helper()
+	for topic, offsets := range pending {
+		for p, first := range offsets {
+			i := slices.IndexFunc(r.Skipped, func(s rebuildlab.Partition) bool { return s.Topic == topic && int(s.Partition) == p })
+			log, err := l.LocalLog(l.node, topic, int32(p))
+			if l.must(err); i < 0 || log.Start < first || log.Start != r.Skipped[i].Start {
+				l.t.Errorf("%s-%d begins at %d, want %d or more, and that in %+v", topic, p, log.Start, first, r.Skipped)
+			}
+		}
+	}
+}
+
+// finish waits until the rebuilt node is in sync, verifies it as leader, and deletes the topics.
+func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	l.limit(0)
+	names := rebuildlab.Names(topics...)
+	l.must(l.AwaitISR(l.ctx, l.node, names...))
+	stop()
+	survey, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address())
+	l.must(err)
+	if code, err := survey.Wait(l.ctx); code != 0 {
+		l.t.Errorf("tiergate replicas has the exit code %d (%v):\n%s", code, err, survey.Output())
+	}
+	l.must(l.Verify(l.ctx, l.node, topics...))
+	_, err = l.Admin().DeleteTopics(l.ctx, names...)
+	l.must(err)
+}

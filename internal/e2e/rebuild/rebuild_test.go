@@ -1,0 +1,179 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"tiergate/internal/rebuildlab"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+func TestRebuild(t *testing.T) {
+	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, Security: rebuildlab.MutualTLS})
+	l.run("what is missing", missing)
+	l.run("wiped", wiped)
+	l.run("reassignment", reassignment)
+	l.run("freeze", func(l *lab) { fault(l, "freeze", syscall.SIGSTOP, 0) })
+	l.run("unreadable remote storage", unreadable)
+}
+
+func TestVersionsAndProtocols(t *testing.T) {
+	onlyWithAll(t)
+	for _, o := range []rebuildlab.Options{
+		{Version: kafka.Kafka39, Security: rebuildlab.SASLSSL},
+		{Version: kafka.Kafka41, IPv6: true},
+		{Version: kafka.Kafka44, Security: rebuildlab.MutualTLS},
+	} {
+		t.Run(fmt.Sprintf("%s %s IPv6=%t", o.Version, o.Security, o.IPv6), func(t *testing.T) {
+			l := launch(t, o)
+			l.run("wiped", wiped)
+			l.run("reassignment", reassignment)
+			if o.Security == rebuildlab.SASLSSL {
+				l.run("rights", rights)
+			}
+		})
+	}
+}
+
+// refuses checks that a command changes nothing, and says why.
+func (l *lab) refuses(want string, p *rebuildlab.Process, err error) {
+	l.t.Helper()
+	if l.ends(l.started(p, err), 1); !strings.Contains(p.Output(), want) {
+		l.t.Errorf("want %q in the output", want)
+	}
+}
+
+func missing(l *lab) {
+	file := l.Node(l.node).PropertiesPath()
+	p, err := l.Tiergate(l.node, "rebuild", file)
+	l.refuses("Give one with --leader-cert, or an authority", p, err)
+	p, err = l.Start(l.node, "setpriv", "--bounding-set=-net_admin", stand.Binary(), "rebuild", file)
+	l.refuses("run it with sudo", p, err)
+	p, err = l.Tiergate(1, "rebuild", file)
+	l.refuses("is in another network namespace", p, err)
+	p, err = l.Tiergate(l.node, "rebuild", "--node-id", "3", "--log-dir", l.Node(l.node).DataDir(), "-b", l.Node(1).Address())
+	l.refuses("is not the inter-broker listener REPLICATION", p, err)
+}
+
+func rights(l *lab) {
+	password := l.t.TempDir() + "/password"
+	l.must(os.WriteFile(password, []byte("of the lab"), 0o600))
+	p, err := l.Rebuild(l.node, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", password)
+	l.refuses("needs DESCRIBE_CONFIGS on the cluster", p, err)
+}
+
+// wiped starts tiergate before a broker that has lost its disk, and that led a third of the partitions.
+func wiped(l *lab) {
+	skipping := topics("wiped", 1, 2, 3)
+	copied := topics("copied", 1, 2, 3)
+	copied[0].Configs = map[string]string{"unclean.leader.election.enable": "true"}
+	copied[0].Partitions, copied[1].Partitions = 1, 1
+	every := slices.Concat(skipping, copied)
+	stop := l.fill(every...)
+	l.must(l.WipeDisk(l.ctx, l.node, rebuildlab.Names(every...)...))
+	pending := l.pending(skipping...)
+	flags := []string{"--json", "-b", l.ReplicationAddress(1), "--exclude-topic", "copied-r*"}
+	want := map[string]string{"wiped-local": "", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
+
+	plan := l.started(l.Start(l.node, slices.Concat(
+		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, flags)...))
+	l.ends(plan, 0)
+	lines := 0
+	for line := range strings.Lines(plan.Output()) {
+		var p rebuildlab.Partition
+		if json.Unmarshal([]byte(line), &p) == nil {
+			if lines++; p.Reason != want[p.Topic] {
+				l.t.Errorf("the plan has %s, want the reason %q", line, want[p.Topic])
+			}
+		}
+	}
+	if lines != 9 {
+		l.t.Errorf("the plan has %d partitions, want 9", lines)
+	}
+
+	p := l.rebuild(flags...)
+	l.must(p.Await(l.ctx, `"broker_runs":false`))
+	l.must(l.Node(l.node).Start(l.ctx))
+	l.ends(p, 0)
+	r := l.result(p)
+	l.skipped(r, pending)
+	for _, c := range r.NotSkipped {
+		if c.Reason != want[c.Topic] {
+			l.t.Errorf("%+v, want the reason %q", c, want[c.Topic])
+		}
+	}
+	if log, err := l.LocalLog(l.node, "copied-local", 0); err != nil || log.Start != 0 || len(r.NotSkipped) != 3 || r.End != "complete" {
+		l.t.Errorf("copied-local-0 begins at %d (%v), want 0, and three partitions that did not skip in %+v", log.Start, err, r)
+	}
+	l.finish(stop, every...)
+}
+
+// reassignment starts tiergate in the middle of a copy, with nothing but the broker's file.
+func reassignment(l *lab) {
+	moved := topics("moved", 1, 2)
+	stop := l.fill(moved...)
+	pending := l.pending(moved...)
+	l.add(moved...)
+	p := l.rebuild("--json", "--keep-waiting")
+	l.must(p.Await(l.ctx, "Stepped in"))
+
+	if len(l.Flags) > 0 {
+		// This process has the broker's user, and must get the leader's certificate, not one of the issuer.
+		conn, err := l.Host(l.node).Dial(l.ctx, "tcp", l.ReplicationAddress(1))
+		l.must(err)
+		other := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+		l.must(other.HandshakeContext(l.ctx))
+		if name := other.ConnectionState().PeerCertificates[0].Subject.CommonName; name != "kafka-1" {
+			l.t.Errorf("another process has reached %q, want kafka-1", name)
+		}
+		other.Close()
+	}
+	second := l.rebuild()
+	if code, err := second.Wait(l.ctx); err != nil || code != 1 || !strings.Contains(second.Output(), "another tiergate rebuild runs") {
+		l.t.Errorf("a second run: exit code %d (%v)", code, err)
+	}
+
+	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(moved...)...))
+	l.must(p.Await(l.ctx, `"replicas":7,"in_sync":7`))
+	if !p.Running() {
+		l.t.Fatal("it has ended despite --keep-waiting")
+	}
+	p.Signal(syscall.SIGINT)
+	l.ends(p, 0)
+	l.skipped(l.result(p), pending)
+	l.finish(stop, moved...)
+}
+
+// unreadable lets the broker find nothing in remote storage. Only one replica tries, and all get in sync.
+func unreadable(l *lab) {
+	local := topics("unreadable", 1, 2)[0]
+	stop := l.fill(local)
+	l.must(l.DisconnectRemote(l.node))
+	l.add(local)
+	p := l.rebuild("--json")
+	l.must(p.Await(l.ctx, "could not read the leader epochs"))
+	l.limit(0)
+	l.ends(p, 0)
+	if r := l.result(p); len(r.Skipped) > 0 || len(r.NotSkipped) != 3 {
+		l.t.Errorf("want three partitions that did not skip in %+v", r)
+	}
+	for partition := range int32(local.Partitions) {
+		if log, err := l.LocalLog(l.node, local.Name, partition); err != nil || log.Start != 0 {
+			l.t.Errorf("partition %d begins at %d (%v), want 0", partition, log.Start, err)
+		}
+	}
+	l.must(l.ConnectRemote(l.node))
+	l.finish(stop, local)
+}

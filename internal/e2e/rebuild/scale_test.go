@@ -1,0 +1,70 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"bytes"
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"tiergate/internal/rebuildlab"
+	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/machine"
+)
+
+// TestThousandPartitions moves them to a broker twice, at 50 MiB/s: without tiergate, and with it.
+func TestThousandPartitions(t *testing.T) {
+	onlyWithAll(t)
+	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, HeapMiB: 1024, Properties: map[string]string{
+		"remote.log.manager.task.interval.ms": "5000", "log.retention.check.interval.ms": "5000",
+	}})
+	many := rebuildlab.Topic{Name: "many", Partitions: 1000, Replicas: []int32{1, 2}, Bytes: 2*mib + mib/8}
+	other := rebuildlab.Topic{Name: "other", Partitions: 6, Replicas: []int32{1, 2, 3}}
+	stop := l.fill(many, other)
+	pending := l.pending(many)
+	l.limit(50 * mib)
+	move := func() time.Duration {
+		began := time.Now()
+		l.must(l.Reassign(l.ctx, []int32{l.node}, many))
+		l.must(l.AwaitISR(l.ctx, l.node, many.Name))
+		return time.Since(began).Round(100 * time.Millisecond)
+	}
+	without := move()
+	l.must(l.Reassign(l.ctx, nil, many))
+	l.must(l.AwaitOutOfISR(l.ctx, l.node, many.Name))
+	l.await("the broker to delete its replicas", func() bool {
+		entries, err := os.ReadDir(l.Node(l.node).DataDir())
+		return err == nil && len(entries) < 50
+	})
+
+	before := l.shrinks()
+	p := l.rebuild("--json", "--keep-waiting")
+	l.must(p.Await(l.ctx, "Stepped in"))
+	with := move()
+	l.must(p.Await(l.ctx, `"replicas":1007,"in_sync":1007`))
+	usage, err := machine.Of(p.PID())
+	l.must(err)
+	p.Signal(syscall.SIGINT)
+	l.ends(p, 0)
+	l.skipped(l.result(p), pending)
+	t.Logf("in sync after %s without tiergate, and after %s with it; its peak memory is %d MiB", without, with, usage.Peak/mib)
+	if shrinks := l.shrinks() - before; shrinks > 0 || usage.Peak >= 100*mib {
+		t.Errorf("%d ISRs have shrunk, want none; and less than 100 MiB", shrinks)
+	}
+	l.finish(stop, many, other)
+}
+
+// shrinks returns how often the leaders have logged that a replica left an ISR.
+func (l *lab) shrinks() (n int) {
+	for _, node := range l.Brokers() {
+		log, err := os.ReadFile(node.LogPath())
+		l.must(err)
+		n += bytes.Count(log, []byte("Shrinking ISR"))
+	}
+	return n
+}

@@ -1,0 +1,181 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package follower
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"tiergate/internal/number"
+	"tiergate/internal/rebuildlab"
+	"tiergate/internal/replication"
+	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/report"
+)
+
+// The cluster of MeasureRebuild.
+const (
+	lostNode     int32 = 3
+	linkRate           = 50 << 20
+	largeSegment       = 4 << 20
+)
+
+// Way is how a wiped broker is rebuilt.
+type Way string
+
+// The ways of MeasureRebuild.
+const (
+	NoProxy Way = "no proxy"
+	KIP1023 Way = "Kafka's KIP-1023"
+	Beside  Way = "tiergate rebuild"
+)
+
+// RebuildOptions are the options of MeasureRebuild.
+type RebuildOptions struct {
+	// Version of Kafka. Before 4.3 there is no row for KIP-1023.
+	Version string
+	// Binary is the path of tiergate.
+	Binary string
+	// Segments are uploaded of each of the 60 partitions, 4 MiB each. Half a segment follows. Default: 24.
+	Segments int
+	// Logger gets the progress.
+	Logger *slog.Logger
+}
+
+// Rebuilt is one rebuild of the wiped broker.
+type Rebuilt struct {
+	Kafka string
+	Way   Way
+	// SentBytes are all that the broker's interface has received until it was in sync. PendingBytes
+	// are the values of the records that were not uploaded, including those written meanwhile.
+	SentBytes, PendingBytes int64
+	// InSync starts with the broker's process. BrokerStart is the part of it until the broker and its
+	// tiered storage were ready.
+	InSync, BrokerStart time.Duration
+}
+
+// MeasureRebuild kills and wipes one of three real brokers, and rebuilds it in each Way over a link
+// of 50 MiB/s, while a producer runs. Afterwards it must deliver what the other leaders did. Each
+// broker has a network namespace, which needs Linux and root.
+func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err error) {
+	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if err := rebuildlab.Check(); err != nil {
+		return nil, err
+	}
+	l, err := rebuildlab.Launch(ctx, rebuildlab.Options{Version: o.Version, Binary: o.Binary, Logger: log})
+	if err != nil {
+		return nil, err
+	}
+	defer l.Close()
+	size, replicas := cmp.Or(o.Segments, 24)*largeSegment+largeSegment/2, []int32{1, 2, lostNode}
+	topics := []rebuildlab.Topic{
+		{Name: "local", Partitions: 15, Replicas: replicas, Bytes: size, SegmentBytes: largeSegment},
+		{Name: "tiered", Partitions: 45, Replicas: replicas, Bytes: size, SegmentBytes: largeSegment, LocalBytes: size - 2*largeSegment},
+	}
+	log.Info("filling topics", "kafka", o.Version, "size", number.Bytes(60*size))
+	if err := errors.Join(l.Fill(ctx, topics...), l.Host(lostNode).Limit(linkRate)); err != nil {
+		return nil, err
+	}
+	stop := l.Produce(ctx, topics...)
+	for _, way := range []Way{NoProxy, KIP1023, Beside} {
+		if way == KIP1023 && !kafka.AtLeast(o.Version, 4, 3) {
+			continue
+		}
+		row := Rebuilt{Kafka: o.Version, Way: way}
+		if err := row.measure(ctx, l, topics, log); err != nil {
+			return rows, errors.Join(fmt.Errorf("%s: %w\n%s", way, err, l.Node(lostNode).LogTail()), stop())
+		}
+		log.Info("in sync", "way", string(way), "sent", number.Bytes(row.SentBytes), "took", row.InSync.Round(time.Millisecond).String())
+		rows = append(rows, row)
+	}
+	if err := errors.Join(stop(), l.Host(lostNode).Limit(0)); err != nil {
+		return rows, err
+	}
+	log.Info("comparing what the leaders deliver")
+	return rows, l.Verify(ctx, lostNode, topics...)
+}
+
+// lose kills the broker while it leads a third of the partitions, and wipes it.
+func lose(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic) error {
+	if err := l.ElectPreferred(ctx, topics...); err != nil {
+		return err
+	}
+	l.Node(lostNode).Kill()
+	return l.WipeDisk(ctx, lostNode, rebuildlab.Names(topics...)...)
+}
+
+func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic, log *slog.Logger) error {
+	node, host := l.Node(lostNode), l.Host(lostNode)
+	if err := lose(ctx, l, topics); err != nil {
+		return err
+	}
+	if err := node.SetProperty(replication.LastTieredOffset, strconv.FormatBool(row.Way == KIP1023)); err != nil {
+		return err
+	}
+	pending := map[string][]int64{}
+	for _, t := range topics {
+		var err error
+		if pending[t.Name], err = l.Pending(ctx, t); err != nil {
+			return err
+		}
+	}
+	before, err := host.Received()
+	if err != nil {
+		return err
+	}
+	var tiergate *rebuildlab.Process
+	if row.Way == Beside {
+		if tiergate, err = l.Rebuild(lostNode, "-b", l.ReplicationAddress(1)); err != nil {
+			return err
+		}
+		defer tiergate.Kill()
+		if err := tiergate.Await(ctx, "waiting for the broker"); err != nil {
+			return err
+		}
+	}
+	began := time.Now()
+	if err := node.Start(ctx); err != nil {
+		return err
+	}
+	row.BrokerStart = time.Since(began)
+	if err := l.AwaitISR(ctx, lostNode, rebuildlab.Names(topics...)...); err != nil {
+		return err
+	}
+	row.InSync = time.Since(began)
+	for topic, offsets := range pending {
+		row.PendingBytes += l.BytesFrom(topic, offsets)
+	}
+	after, err := host.Received()
+	if row.SentBytes = after - before; err != nil || tiergate == nil {
+		return err
+	}
+	if code, err := tiergate.Wait(ctx); err != nil || code != 0 {
+		return errors.Join(err, fmt.Errorf("tiergate has the exit code %d:\n%s", code, tiergate.Output()))
+	}
+	log.Info("tiergate has ended", "output", tiergate.Output())
+	return nil
+}
+
+// RebuildTable returns the results of MeasureRebuild.
+func RebuildTable(rows []Rebuilt) report.Table {
+	t := report.Table{
+		Title: "A wiped broker behind a link of 50 MiB/s",
+		Text: "60 partitions with three replicas, a quarter wholly local, a third led by the lost broker. Sent is all that the broker's " +
+			"interface received. The time starts with the broker's process, and when the broker was ready.",
+		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s"},
+	}
+	for _, r := range rows {
+		t.Rows = append(t.Rows, []string{
+			r.Kafka, string(r.Way), number.Grouped(r.SentBytes >> 20), number.Grouped(r.PendingBytes >> 20),
+			fmt.Sprintf("%.2f", float64(r.SentBytes)/float64(r.PendingBytes)),
+			fmt.Sprintf("%.1f", r.InSync.Seconds()), fmt.Sprintf("%.1f", (r.InSync - r.BrokerStart).Seconds()),
+		})
+	}
+	return t
+}
