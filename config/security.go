@@ -82,6 +82,12 @@ type SASL struct {
 	Scopes []Text `yaml:"scopes"`
 	// Extensions are sent beside each token for OAUTHBEARER.
 	Extensions []Extension `yaml:"extensions"`
+	// KeytabFile has the keys of the principal in Username, for GSSAPI.
+	KeytabFile File `yaml:"keytab_file"`
+	// ServiceName is the first part of the brokers' principals; empty: kafka.
+	ServiceName Text `yaml:"service_name"`
+	// Krb5ConfFile names the KDCs; empty: the files of KRB5_CONFIG, or /etc/krb5.conf.
+	Krb5ConfFile File `yaml:"krb5_conf_file"`
 }
 
 // Password reads the password at each call, so that a changed one is used from the next
@@ -248,11 +254,12 @@ const (
 	SASLScramSHA512 SASLMechanism = "SCRAM-SHA-512"
 	SASLOAuthBearer SASLMechanism = "OAUTHBEARER"
 	SASLAWSMSKIAM   SASLMechanism = "AWS_MSK_IAM"
+	SASLGSSAPI      SASLMechanism = "GSSAPI"
 )
 
 // UnmarshalText accepts the constants.
 func (m *SASLMechanism) UnmarshalText(text []byte) error {
-	return codec.ParseName(m, text, SASLPlain, SASLScramSHA256, SASLScramSHA512, SASLOAuthBearer, SASLAWSMSKIAM)
+	return codec.ParseName(m, text, SASLPlain, SASLScramSHA256, SASLScramSHA512, SASLOAuthBearer, SASLGSSAPI, SASLAWSMSKIAM)
 }
 
 // ProxyProtocol says whether clients' connections begin with a PROXY protocol header.

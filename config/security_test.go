@@ -198,11 +198,11 @@ func TestSecurityFaults(t *testing.T) {
 		`f:3:46: upstream.tls.ca_file: has no effect with insecure_skip_verify, which accepts every certificate: remove one of them`,
 		`f:3:67: upstream.tls.server_name: invalid host "*": want the name in the certificates of the brokers`)
 	upstream("send_proxy_protocol: v3", `f:3:24: upstream.send_proxy_protocol: invalid value "v3": want off, v1 or v2`)
-	upstream("sasl: {}", "f:3:9: upstream.sasl.mechanism: missing: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM",
+	upstream("sasl: {}", "f:3:9: upstream.sasl.mechanism: missing: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM",
 		"f:3:9: upstream.sasl.username: missing: want text that is not empty",
 		"f:3:9: upstream.sasl: missing password: want password_file, or password_env with the name of an environment variable")
-	upstream("sasl: {mechanism: GSSAPI, username: \"\", password_file: newline}",
-		`f:3:21: upstream.sasl.mechanism: invalid value "GSSAPI": want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM`,
+	upstream("sasl: {mechanism: DIGEST, username: \"\", password_file: newline}",
+		`f:3:21: upstream.sasl.mechanism: invalid value "DIGEST": want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM`,
 		`f:3:39: upstream.sasl.username: invalid text "": want text that is not empty`,
 		"f:3:58: upstream.sasl.password_file: the file is empty: "+fileWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_env: TIERGATE_TEST_NONE}",
@@ -213,7 +213,7 @@ func TestSecurityFaults(t *testing.T) {
 		`f:3:80: upstream.sasl.password_env: conflicts with password_file: remove one of them`)
 	upstream("sasl: {mechanism: PLAIN, username: u, password: secret}",
 		"f:3:9: upstream.sasl: missing password: want password_file, or password_env with the name of an environment variable",
-		`f:3:41: upstream.sasl.password: unknown key: want one of mechanism, username, password_file, password_env, token_file, token_endpoint, scopes, extensions`)
+		`f:3:41: upstream.sasl.password: unknown key: want one of mechanism, username, password_file, password_env, token_file, token_endpoint, scopes, extensions, keytab_file, service_name, krb5_conf_file`)
 	upstream("sasl: {mechanism: OAUTHBEARER}",
 		"f:3:9: upstream.sasl: missing token: want token_file, or token_endpoint with username (the client id) and the client secret")
 	upstream("sasl: {mechanism: OAUTHBEARER, token_file: password, username: u}",

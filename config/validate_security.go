@@ -199,7 +199,13 @@ func (d *decoder) sasl(path string, s *SASL) {
 	if d.Missing(path + ".mechanism") {
 		d.Fault(path+".mechanism", "missing: want %s", option{&s.Mechanism}.wanted())
 	}
+	if s.Mechanism != SASLGSSAPI {
+		d.without(path, s, "keytab_file", "service_name", "krb5_conf_file")
+	}
 	switch {
+	case s.Mechanism == SASLGSSAPI:
+		d.without(path, s, "password_file", "password_env", "token_file", "token_endpoint", "scopes", "extensions")
+		d.kerberos(path, s)
 	case s.Mechanism == SASLAWSMSKIAM:
 		d.without(path, s, "username", "password_file", "password_env", "token_file", "token_endpoint", "scopes", "extensions")
 	case s.Mechanism != SASLOAuthBearer:
@@ -216,6 +222,23 @@ func (d *decoder) sasl(path string, s *SASL) {
 		if d.Given(path + ".token_file") {
 			_, err := readSecret(s.TokenFile)
 			d.secret(path+".token_file", err)
+		}
+	}
+}
+
+// kerberos checks that the files can be read. The service client checks their content when it is made.
+func (d *decoder) kerberos(path string, s *SASL) {
+	if d.Missing(path + ".username") {
+		d.Fault(path+".username", "missing: want a principal of the keytab, e.g. tiergate@EXAMPLE.COM")
+	}
+	if d.Missing(path + ".keytab_file") {
+		d.Fault(path+".keytab_file", "missing: want a keytab with the keys of username")
+	}
+	for key, file := range map[string]*File{".keytab_file": &s.KeytabFile, ".krb5_conf_file": &s.Krb5ConfFile} {
+		if d.resolve(file); d.Given(path + key) {
+			if _, err := ReadFile(*file); err != nil {
+				d.Fault(path+key, "%v", err)
+			}
 		}
 	}
 }

@@ -47,7 +47,7 @@ upstream:
   #   truststore_password_env: TRUSTSTORE_PASSWORD
   # Credentials of tiergate's own client. SASL of other clients passes through unchanged.
   # sasl:
-  #   mechanism: SCRAM-SHA-512          # or PLAIN, SCRAM-SHA-256, OAUTHBEARER, AWS_MSK_IAM
+  #   mechanism: SCRAM-SHA-512          # or PLAIN, SCRAM-SHA-256, OAUTHBEARER, GSSAPI, AWS_MSK_IAM
   #   username: tiergate
   #   password_file: secrets/password   # or password_env: NAME_OF_A_VARIABLE
   #   password_env: KAFKA_PASSWORD
@@ -57,6 +57,10 @@ upstream:
   #   token_endpoint: https://idp.example.com/oauth2/token
   #   scopes: [kafka]
   #   extensions: [logicalCluster=lkc-1234]
+  # For GSSAPI (Kerberos), with the principal in username:
+  #   keytab_file: secrets/tiergate.keytab
+  #   service_name: kafka
+  #   krb5_conf_file: /etc/krb5.conf
   # PROXY protocol header for a load balancer in front of the brokers: off, v1 or v2.
   # send_proxy_protocol: off
 

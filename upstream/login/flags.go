@@ -23,10 +23,12 @@ type Flags struct {
 	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use, if --tls-cert is a store with several. Default: that whose authority the broker names."`
 	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"Contains the password of --tls-cert or --tls-key."`
 	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"Contains the password of --tls-ca."`
-	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM."`
-	SASLUsername      string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM."`
+	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM."`
+	SASLUsername      string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM; the principal for GSSAPI."`
 	SASLPasswordFile  string    `name:"sasl-password-file" placeholder:"FILE" help:"Contains the password for PLAIN and SCRAM."`
 	SASLTokenFile     string    `name:"sasl-token-file" placeholder:"FILE" help:"Contains the token for OAUTHBEARER."`
+	SASLKeytabFile    string    `name:"sasl-keytab-file" placeholder:"FILE" help:"Keytab for GSSAPI. KRB5_CONFIG names another file than /etc/krb5.conf."`
+	SASLServiceName   string    `name:"sasl-service-name" placeholder:"NAME" help:"First part of the brokers' principals, for GSSAPI. Default: kafka."`
 }
 
 // FlagNames are the settings of Flags, for Explainer.
@@ -130,7 +132,7 @@ func (f Flags) sasl() (*SASL, error) {
 	s := &SASL{Mechanism: mechanismOf(string(f.SASLMechanism)), Username: f.SASLUsername}
 	switch s.Mechanism {
 	case "":
-		if f.SASLUsername != "" || f.SASLPasswordFile != "" || f.SASLTokenFile != "" {
+		if cmp.Or(f.SASLUsername, f.SASLPasswordFile, f.SASLTokenFile, f.SASLKeytabFile, f.SASLServiceName) != "" {
 			return nil, errors.New("--sasl-mechanism is missing")
 		}
 		return nil, nil // no authentication
@@ -144,6 +146,11 @@ func (f Flags) sasl() (*SASL, error) {
 			return nil, errors.New("--sasl-mechanism OAUTHBEARER needs --sasl-token-file; for client credentials, use --command-config")
 		}
 		s.TokenFile = f.SASLTokenFile
+	case GSSAPI:
+		if f.SASLUsername == "" || f.SASLKeytabFile == "" {
+			return nil, errors.New("--sasl-mechanism GSSAPI needs --sasl-username and --sasl-keytab-file; for the tickets of kinit, use --command-config")
+		}
+		s.Password, s.Kerberos = noPassword, &Kerberos{Keytab: f.SASLKeytabFile, Service: f.SASLServiceName}
 	case AWSMSKIAM:
 	}
 	_, err := s.Authenticator()

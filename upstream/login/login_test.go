@@ -155,8 +155,12 @@ func TestPropertiesFaults(t *testing.T) {
 		},
 		{"security.protocol=TLS", `invalid security.protocol "TLS": want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL`},
 		{
-			"security.protocol=SASL_SSL\nsasl.kerberos.service.name=kafka",
-			"sasl.mechanism is GSSAPI (Kerberos), which is also Kafka's default: it is not supported; want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM",
+			"security.protocol=SASL_SSL\nsasl.jaas.config=M required username=a password=b;",
+			"sasl.mechanism is missing, and Kafka's default GSSAPI (Kerberos) has no user name: want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512",
+		},
+		{
+			"security.protocol=SASL_SSL\nsasl.jaas.config=M required principal=a;",
+			"sasl.jaas.config has neither useKeyTab=true nor useTicketCache=true; GSSAPI needs one of them",
 		},
 		{
 			"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=Module required username=a password=hunter2",
@@ -200,7 +204,7 @@ func TestFlags(t *testing.T) {
 		{Flags{SASLMechanism: OAuthBearer, SASLTokenFile: in("password")}, "plaintext OAUTHBEARER token=secret"},
 		{Flags{SASLMechanism: Plain}, "--sasl-mechanism PLAIN needs --sasl-username and --sasl-password-file"},
 		{Flags{SASLUsername: "a"}, "--sasl-mechanism is missing"},
-		{Flags{SASLMechanism: "GSSAPI"}, `SASL mechanism "GSSAPI" is not supported: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM`},
+		{Flags{SASLMechanism: "NTLM"}, `SASL mechanism "NTLM" is not supported: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM`},
 		{Flags{CommandConfig: "f", TLS: true}, "--command-config conflicts with the --tls and --sasl flags: use either"},
 	} {
 		l, note, err := c.flags.Login()

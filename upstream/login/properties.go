@@ -21,9 +21,6 @@ import (
 // maxFileSize bounds a properties file, a password and a token.
 const maxFileSize textfile.MiB = 4
 
-// kerberos is Kafka's default mechanism (SaslConfigs.DEFAULT_SASL_MECHANISM).
-const kerberos = "GSSAPI"
-
 // unsupported are properties that change how a client connects, and are not supported.
 func unsupported() map[string]string {
 	return map[string]string{ //nolint:gosec // G101: names of properties, no credentials
@@ -91,9 +88,9 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 			ignored = append(ignored, key)
 		}
 	}
-	switch others := len(p) - len(ignored); {
-	case others == 0:
-	case others == keys:
+	switch others := len(p) - len(ignored); others {
+	case 0:
+	case keys:
 		return Login{}, nil, fmt.Errorf("%s: %w", file, errNotProperties)
 	default:
 		ignored = append(ignored, fmt.Sprintf("%d more (not shown)", others))
@@ -231,14 +228,24 @@ func (p javaProperties) tls() (*TLS, error) {
 
 // sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.
 func (p javaProperties) sasl() (*SASL, error) {
-	s := &SASL{Mechanism: mechanismOf(cmp.Or(p.takeAny("sasl.mechanism", "sasl.mechanisms"), kerberos))}
+	named := p.takeAny("sasl.mechanism", "sasl.mechanisms")
+	s := &SASL{Mechanism: mechanismOf(cmp.Or(named, string(GSSAPI)))} // Kafka's default
 	jaas, username, password := p.take("sasl.jaas.config"), p.take("sasl.username"), p.take("sasl.password")
+	var staticErr error
+	if jaas == "" && username == "" && p["sasl.kerberos.keytab"] == "" {
+		jaas, staticErr = staticJAAS()
+	}
 	options, err := parseJAAS(jaas)
-	oauthErr := p.oauth(s, options) // with any mechanism, so that these keys are not reported
+	// With any mechanism, so that these keys are not reported.
+	oauthErr := p.oauth(s, options)
+	ticketed, kerberosErr := p.kerberos(options)
 	switch {
-	case s.Mechanism == kerberos:
-		return nil, errors.New("sasl.mechanism is GSSAPI (Kerberos), which is also Kafka's default: it is not supported; " +
-			"want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM")
+	case staticErr != nil && s.Mechanism != AWSMSKIAM && s.Mechanism != OAuthBearer:
+		return nil, staticErr
+	case named == "" && cmp.Or(username, options["username"]) != "":
+		return nil, errors.New("sasl.mechanism is missing, and Kafka's default GSSAPI (Kerberos) has no user name: want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+	case s.Mechanism == GSSAPI && (err == nil || jaas == ""):
+		return ticketed, kerberosErr
 	case s.Mechanism == AWSMSKIAM:
 		for _, key := range []string{"awsProfileName", "awsRoleArn"} {
 			if options[key] != "" {
@@ -262,6 +269,29 @@ func (p javaProperties) sasl() (*SASL, error) {
 	s.DelegationToken = s.Mechanism != Plain && strings.EqualFold(options["tokenauth"], "true")
 	_, err = s.Authenticator()
 	return s, err
+}
+
+// kerberos takes the keys of GSSAPI. options are those of Krb5LoginModule; nil for a file of librdkafka.
+func (p javaProperties) kerberos(options map[string]string) (*SASL, error) {
+	k := &Kerberos{
+		Service: cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"]), Keytab: p.take("sasl.kerberos.keytab"),
+		Config: systemProperty("java.security.krb5.conf"),
+	}
+	s := &SASL{Mechanism: GSSAPI, Username: cmp.Or(options["principal"], p.take("sasl.kerberos.principal")), Password: noPassword, Kerberos: k}
+	switch {
+	case strings.EqualFold(options["useKeyTab"], "true"):
+		if k.Keytab = options["keyTab"]; k.Keytab == "" {
+			return nil, errors.New("sasl.jaas.config has useKeyTab, but no keyTab")
+		}
+	case strings.EqualFold(options["useTicketCache"], "true"):
+		k.Cache = options["ticketCache"]
+	case options != nil:
+		return nil, errors.New("sasl.jaas.config has neither useKeyTab=true nor useTicketCache=true; GSSAPI needs one of them")
+	}
+	if k.Keytab != "" && s.Username == "" {
+		return nil, errors.New("the principal of the keytab is missing: want principal in sasl.jaas.config, or sasl.kerberos.principal")
+	}
+	return s, nil
 }
 
 // oauth takes the keys of OAUTHBEARER. options are those of the login module.

@@ -27,18 +27,19 @@ import (
 // Mechanism is a SASL mechanism, by the name that brokers have for it.
 type Mechanism string
 
-// The supported mechanisms. GSSAPI (Kerberos) is not among them.
+// The supported mechanisms.
 const (
 	Plain       Mechanism = "PLAIN"
 	ScramSHA256 Mechanism = "SCRAM-SHA-256"
 	ScramSHA512 Mechanism = "SCRAM-SHA-512"
 	OAuthBearer Mechanism = "OAUTHBEARER"
 	AWSMSKIAM   Mechanism = "AWS_MSK_IAM"
+	GSSAPI      Mechanism = "GSSAPI"
 )
 
 // mechanismOf returns the mechanism that a name stands for, or else that name.
 func mechanismOf(name string) Mechanism {
-	if m, ok := parse.Option(name, Plain, ScramSHA256, ScramSHA512, OAuthBearer, AWSMSKIAM, kerberos); ok {
+	if m, ok := parse.Option(name, Plain, ScramSHA256, ScramSHA512, OAuthBearer, AWSMSKIAM, GSSAPI); ok {
 		return m
 	}
 	return Mechanism(name)
@@ -56,7 +57,7 @@ const (
 // repeated ones of KIP-368 included, from any goroutine.
 type SASL struct {
 	Mechanism Mechanism
-	// Username is for PLAIN and SCRAM. With a TokenEndpoint it is the client id.
+	// Username is for PLAIN and SCRAM. With a TokenEndpoint it is the client id, with GSSAPI the principal.
 	Username string
 	// Password returns the password of Username, or the client secret.
 	Password func() (string, error)
@@ -72,6 +73,8 @@ type SASL struct {
 	// DelegationToken says that Username and Password are the id and the HMAC of a delegation token
 	// (KIP-48), for SCRAM.
 	DelegationToken bool
+	// Kerberos is for GSSAPI; nil: its defaults.
+	Kerberos *Kerberos
 }
 
 // String names who authenticates, for messages: `user "alice" (PLAIN)`.
@@ -81,6 +84,8 @@ func (s *SASL) String() string {
 		return string(s.Mechanism)
 	case s.DelegationToken:
 		return fmt.Sprintf("delegation token %q (%s)", s.Username, s.Mechanism)
+	case s.Mechanism == GSSAPI:
+		return fmt.Sprintf("principal %q (%s)", s.Username, s.Mechanism)
 	case s.Mechanism == OAuthBearer:
 		return fmt.Sprintf("client id %q (%s)", s.Username, s.Mechanism)
 	}
@@ -115,8 +120,10 @@ func (s *SASL) Authenticator() (sasl.Mechanism, error) {
 		}), nil
 	case AWSMSKIAM:
 		return mskIAM()
+	case GSSAPI:
+		return newGSSAPI(s.Username, s.Kerberos)
 	}
-	return nil, fmt.Errorf("SASL mechanism %q is not supported: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", s.Mechanism)
+	return nil, fmt.Errorf("SASL mechanism %q is not supported: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM", s.Mechanism)
 }
 
 func (s *SASL) password() (string, error) {

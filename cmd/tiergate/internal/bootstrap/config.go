@@ -35,6 +35,9 @@ func (c *Cluster) Init(at Ports) (string, error) {
 	if c.login.SASL != nil && c.login.SASL.DelegationToken {
 		return "", errors.New("a configuration cannot have a delegation token, which expires: use the credentials of a user")
 	}
+	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.Keytab == "" {
+		return "", errors.New("a configuration cannot have the tickets of kinit, which expire: use a keytab")
+	}
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err
 	}

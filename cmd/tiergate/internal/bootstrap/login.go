@@ -95,6 +95,10 @@ func (c *Cluster) sasl() string {
 	b.set("mechanism", string(s.Mechanism))
 	b.set("username", s.Username)
 	switch {
+	case s.Kerberos != nil:
+		b.file("keytab_file", strings.TrimPrefix(s.Kerberos.Keytab, "FILE:"))
+		b.set("service_name", s.Kerberos.Service)
+		b.file("krb5_conf_file", s.Kerberos.Config)
 	case s.Username == "":
 	case c.flags.CommandConfig != "":
 		b.variable("password", "the password or client secret")

@@ -38,6 +38,9 @@ func authentication(of *config.SASL) *login.SASL {
 		Mechanism: login.Mechanism(of.Mechanism), Username: string(of.Username), Password: of.Password,
 		TokenFile: string(of.TokenFile), TokenEndpoint: string(of.TokenEndpoint), Scopes: texts(of.Scopes), Extensions: map[string]string{},
 	}
+	if of.Mechanism == config.SASLGSSAPI {
+		s.Kerberos = &login.Kerberos{Keytab: string(of.KeytabFile), Service: string(of.ServiceName), Config: string(of.Krb5ConfFile)}
+	}
 	for _, e := range of.Extensions {
 		name, value := e.Split()
 		s.Extensions[name] = value
