@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -67,13 +68,18 @@ func (p *SubjectPattern) parse(text string) error {
 
 // splitSubject reports a subject without quotes in a list in brackets: YAML splits it at its commas,
 // and CN=* alone allows much more. Whole subjects of one attribute, as in [CN=a, CN=b], are accepted.
+// Helm writes such a list again with one item on each line, where only the type of an item shows the mistake.
 func (d *decoder) splitSubject(path string, n *strictyaml.Node) bool {
 	for _, pair := range strictyaml.Unquoted(n) {
 		a, b := pair[0], pair[1]
 		first, _, _ := strings.Cut(a.Value, "=")
 		second, _, _ := strings.Cut(b.Value, "=")
 		touching := a.Line == b.Line && b.Column == a.Column+utf8.RuneCountInString(a.Value)+1
-		if first != second || touching && strings.Contains(a.Value+b.Value, "*") {
+		split := first != second || touching && strings.Contains(a.Value+b.Value, "*")
+		if !strictyaml.InBrackets(n) {
+			split = split && !strings.Contains(a.Value+b.Value, ",") && slices.Contains([]string{"OU", "O", "L", "ST", "C", "DC"}, second)
+		}
+		if split {
 			d.Fault(path, "without quotes, the comma makes two subjects of '%s' and '%s', and each would be allowed by itself: want %s", a.Value, b.Value, wantSubjects)
 			return true
 		}

@@ -93,6 +93,13 @@ func TestClientIdentityFaults(t *testing.T) {
 			"allowed_subjects: without quotes, the comma makes two subjects of "+parts+", and each would be allowed by itself: want "+wantSubjects)
 	}
 	block("allowed_subjects: [CN=a,CN=b, CN=c*, 'O=d'], "+issuer, "no fault")
+	for lines, want := range map[string]bool{"CN=*|OU=apps|O=example": true, "CN=a|UID=b|CN=*,OU=apps|O=SPIRE,C=US": false, "CN=a|'O=b'": false} { // as Helm writes lists
+		_, err := Parse(filepath.Join(dir, "f"), []byte(secured("  tls:\n    client_identity:\n      "+issuer+"\n      allowed_subjects:\n      - "+
+			strings.ReplaceAll(lines, "|", "\n      - ")+"\n", verifyingListener)))
+		if (err != nil) != want || want && !strings.Contains(err.Error(), "without quotes") {
+			t.Errorf("%s: %v", lines, err)
+		}
+	}
 	block("allowed_uris: 'spiffe://a/*', "+issuer, "no fault")
 	block("allowed_uris: [web], "+issuer, `allowed_uris[0]: invalid URI name "web": want a URI with a scheme, e.g. "spiffe://example.org/ns/*/sa/billing"`)
 	block("allowed_subjects: CN=a, allowed_uris: ['a://b'], certificates: [{cert_file: both.pem}]",

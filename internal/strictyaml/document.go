@@ -143,14 +143,17 @@ func IsMapping(n *Node) bool { return resolve(n).Kind == yaml.MappingNode }
 // IsList reports whether a node is a list.
 func IsList(n *Node) bool { return resolve(n).Kind == yaml.SequenceNode }
 
-// Unquoted returns the neighbours of a list in brackets that both lack quotes. They may be meant as one text with a comma.
+// Unquoted returns the neighbours of a list that both lack quotes. They may be meant as one text with a comma.
 func Unquoted(n *Node) (pairs [][2]*Node) {
 	n = resolve(n)
 	isPlain := func(item *Node) bool { return item.Kind == yaml.ScalarNode && item.Style == 0 }
-	for i := 1; IsList(n) && n.Style&yaml.FlowStyle != 0 && i < len(n.Content); i++ {
+	for i := 1; IsList(n) && i < len(n.Content); i++ {
 		if isPlain(n.Content[i-1]) && isPlain(n.Content[i]) {
 			pairs = append(pairs, [2]*Node{n.Content[i-1], n.Content[i]})
 		}
 	}
 	return pairs
 }
+
+// InBrackets reports whether a list is written as [a, b].
+func InBrackets(n *Node) bool { return resolve(n).Style&yaml.FlowStyle != 0 }
