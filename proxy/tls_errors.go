@@ -71,19 +71,18 @@ func ExplainTLS(with Peer, err error) error {
 			text += ", as one does that speaks no TLS on this port"
 		}
 	case strings.Contains(text, "unsupported public key"), strings.Contains(text, "unsupported type of public key"):
-		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS, DSA or Ed448; want %s", with, wantKeys)
+		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS; want RSA, Ed25519, or EC with P-256, P-384 or P-521", with)
 	case strings.Contains(text, "invalid PrintableString"):
 		text = fmt.Sprintf("the %s sent a certificate with an invalid PrintableString in a name, such as one with _ or @; want it as UTF8String", with)
 	case strings.Contains(text, "client didn't provide a certificate"):
-		text = "the client sent no certificate, and this listener wants one (client_auth: require)"
+		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
+			"a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file"
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"),
 		strings.Contains(text, "older than TLS 1.3"):
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
 	}
 	return &explainedError{text, err}
 }
-
-const wantKeys = "RSA, Ed25519, or EC with P-256, P-384 or P-521"
 
 // ownRefused begins the explanation of a broker's alert about a certificate.
 const ownRefused = "the broker does not accept the certificate of upstream.tls, or wants one and there is none"

@@ -142,7 +142,7 @@ func TestTLSWords(t *testing.T) {
 		},
 		{
 			"client without a certificate", client, mutual,
-			unwanted("certificate required"), "the client sent no certificate, and this listener wants one (client_auth: require)",
+			unwanted("certificate required"), "the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file",
 		},
 		{
 			"client of another authority", with(issued(t, other, authority.Leaf{Name: "app"})), mutual,

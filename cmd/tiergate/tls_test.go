@@ -284,7 +284,7 @@ func TestClientSideTLSFaults(t *testing.T) {
 		},
 		{
 			"no certificate", mutual, with(ca.Pool()),
-			refused + `the client sent no certificate, and this listener wants one (client_auth: require)" suppressed=0`,
+			refused + `the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file" suppressed=0`,
 		},
 		{
 			"certificate of an unknown authority", mutual, with(ca.Pool(), stranger),

@@ -37,6 +37,9 @@ func checkAsBroker(sent []*x509.Certificate, chains [][]*x509.Certificate) (err 
 	if len(sent) > maxSent || size > maxSentBytes {
 		return fmt.Errorf("the client sent %d certificates with %d bytes; want at most %d with %d", len(sent), size, maxSent, maxSentBytes)
 	}
+	if len(chains[0]) == 1 && selfIssued(sent[0]) {
+		return nil // Java accepts a trusted certificate for any use
+	}
 	if err := checkClient(sent[0]); err != nil {
 		return err
 	}

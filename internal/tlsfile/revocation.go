@@ -22,7 +22,7 @@ type Revocations []*revocationList
 
 type revocationList struct {
 	// x509.RevocationList has no lists of version 1, which "openssl ca" writes by default.
-	signed  *pkix.CertificateList //nolint:staticcheck // SA1019: see above
+	signed  *pkix.CertificateList
 	issuer  string
 	revoked map[string]time.Time // by serial number
 	// delta lists have only the changes since another one.
