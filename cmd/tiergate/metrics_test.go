@@ -13,7 +13,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/codec"
+	"tiergate/internal/replica"
 	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 )
@@ -31,21 +35,49 @@ const (
 func scrapeAll(t *testing.T) string {
 	t.Helper()
 	cluster := startSim(t, sim.Options{Version: sim.Kafka41, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-	p, _ := startTwoListeners(t, cluster, "names.test", `earliest_pending_upload: metadata_topic
+	p, at := startTwoListeners(t, cluster, "names.test", `earliest_pending_upload: metadata_topic
 monitor: {interval: 1s}`)
 	page := ""
 	fixture.Await(t, "offsets of the monitor", func() bool {
-		page = strings.TrimPrefix(p.get(t, "/metrics"), "200 ")
-		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{")
+		return strings.Contains(p.get(t, "/metrics"), "\ntiergate_monitor_oldest_pending_age_seconds{")
 	})
+	holdBack(t, cluster, at(0))
+	fixture.Await(t, "a replica that is held back", func() bool {
+		page = strings.TrimPrefix(p.get(t, "/metrics"), "200 ")
+		return strings.Contains(page, "\ntiergate_replicas_held_back{")
+	})
+	wantRows(t, p.get(t, "/status"), "held-back", `orders-0\|\d\|clients\|[ \dms]+\|no_epochs\|It has no leader epochs.*`)
 	return page
+}
+
+// holdBack sends the Fetch of a follower that has lost its leader epochs.
+func holdBack(t *testing.T, cluster *sim.Cluster, bootstrap string) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	info := cluster.Kfake().PartitionInfo("orders", 0)
+	follower := (info.Leader + 1) % 3
+	if err := cluster.SetOutOfSync("orders", 0, follower); err != nil {
+		t.Fatal(err)
+	}
+	from := kmsg.NewFetchRequestTopicPartition()
+	from.CurrentLeaderEpoch, from.FetchOffset = info.Epoch, 4200
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.ReplicaState.ID = follower, follower
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "orders", TopicID: cluster.Kfake().TopicInfo("orders").TopicID, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
+	if _, err := req.RequestWith(within(t), client.Broker(int(info.Leader))); err != nil {
+		t.Fatal(err)
+	}
 }
 
 var labelPair = regexp.MustCompile(`([a-z_]+)="([^"]*)"`)
 
 // openLabels have values that depend on the configuration, the traffic or the build. The series
 // of all other labels exist from the start, so a page has all their values.
-var openLabels = []string{"api", "error", "file", "goversion", "listener", "node", "revision", "use", "version"}
+var openLabels = []string{"api", "error", "file", "goversion", "listener", "node", "partition", "replica", "revision", "topic", "use", "version"}
 
 // labelsCell lists labels, with the values of those that are not open.
 func labelsCell(labels map[string]map[string]bool) string {
@@ -94,6 +126,11 @@ func metricsTable(page string) string {
 			continue
 		}
 		m := all[name]
+		if name == "tiergate_replicas_held_back" { // it has series only for replicas that are held back
+			for reason := replica.NoEpochs; reason.HeldBack(); reason++ {
+				m.labels["reason"][reason.String()] = true
+			}
+		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", name, m.kind, labelsCell(m.labels), m.help)
 	}
 	return table.String()

@@ -5,6 +5,8 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"strings"
 	"testing"
 
@@ -57,6 +59,11 @@ orders          0        0    leader      yes   intact          0         3000  
 	wantReplicas(t, cluster, []string{"--json"}, program.ExitIncomplete,
 		`{"topic":"orders","partition":0,"replica":1,"leader":0,"in_sync":true,"log_start":0,"local_log_start":4200,"end":5100,"lag":100,`+
 			`"state":"damaged","damaged":true,"reason":"no_epochs","repair":{"without":[0,2],"restored":[0,2,1]}}`+"\n", `"state":"intact","damaged":false}`)
+
+	if err := cluster.SetOutOfSync("orders", 0, 0, 2); err != nil {
+		t.Fatal(err)
+	}
+	wantReplicas(t, cluster, []string{"-t", "orders"}, program.ExitIncomplete, "No intact replica is in sync, so do not remove it yet.", "when that one is in sync.\n\nTOPIC", "2 not in sync")
 }
 
 func TestReplicasOfASilentBroker(t *testing.T) {
@@ -70,4 +77,16 @@ func TestReplicasOfASilentBroker(t *testing.T) {
 	}})
 	wantReplicas(t, cluster, []string{"-t", "orders", "--timeout", "18s"}, program.ExitIncomplete,
 		"PROBLEM: unknown state of 3 replicas on node 1: the broker does not respond", "unknown      unknown  unknown", "9 replicas: 3 unknown, 6 intact")
+}
+
+func TestWatchReplicas(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics()})
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	out := &tables{most: 2, word: "3 replicas: 3 intact; 0 not in sync.\n\nTOPIC", stop: stop}
+	args := []string{"replicas", "-b", cluster.Addresses()[0], "-t", "clicks", "--watch", "--every", "100ms"}
+	if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK || strings.Count(out.String(), "\nclicks ") != 6 {
+		t.Errorf("exit code %d, want 0 and two tables\n%s", code, out)
+	}
 }

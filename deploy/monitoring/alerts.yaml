@@ -32,7 +32,7 @@ groups:
           runbook: docs/operations.md#tiergatebrokerunreachable
       - alert: TiergateSessionFaults
         expr: >-
-          sum by (instance, reason) (rate(tiergate_sessions_ended_total{reason=~"local_shortage|frame_too_large|held_too_large|buffer_full|displaced|no_progress|lookup_timeout|malformed|out_of_order|unrewritable"}[5m])) > 0
+          sum by (instance, reason) (rate(tiergate_sessions_ended_total{reason=~"local_shortage|frame_too_large|held_too_large|buffer_full|displaced|no_progress|lookup_timeout|lookup_throttled|malformed|out_of_order|unrewritable"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -205,3 +205,11 @@ groups:
         annotations:
           summary: "{{ $value }} replicas would delete remote data as leaders, according to {{ $labels.instance }}"
           runbook: docs/monitor.md#tiergatereplicadamaged
+      # The reason can change, and a series can be absent between two attempts of the follower.
+      - alert: TiergateReplicaHeldBack
+        expr: max without (reason) (max_over_time(tiergate_replicas_held_back[1m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps the replica of {{ $labels.topic }}-{{ $labels.partition }} on node {{ $labels.replica }} out of the ISR"
+          runbook: docs/operations.md#tiergatereplicaheldback

@@ -281,6 +281,7 @@ func TestAlerts(t *testing.T) {
 		"TiergateUploadsBehind":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, "60x121", "0x60 0+10x60"},
 		"TiergateDiskFilling":           {`tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`, "200x121", "200x60 200-1x60"},
 		"TiergateLocalRetentionOverdue": {`tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
+		"TiergateReplicaHeldBack":       {`tiergate_replicas_held_back{topic="t",reason="no_epochs"}`, "1x5", "_x60 1x60"},
 		"TiergateReplicaDamaged":        {`tiergate_monitor_replicas{state="damaged"}`, still, "0x60 1x60"},
 		"TiergateUploadsOverLimit":      {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}

@@ -36,6 +36,8 @@ func (c *Cluster) fill(nodeID int32, request kmsg.Request, response kmsg.Respons
 		return errClosed
 	}
 	switch request := request.(type) {
+	case *kmsg.MetadataRequest:
+		c.fillMetadata(response.(*kmsg.MetadataResponse))
 	case *kmsg.ListOffsetsRequest:
 		c.fillListOffsets(nodeID, request, response.(*kmsg.ListOffsetsResponse))
 	case *kmsg.OffsetForLeaderEpochRequest:

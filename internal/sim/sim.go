@@ -12,6 +12,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -87,6 +88,8 @@ type Cluster struct {
 	cancel    context.CancelFunc
 
 	counts counts
+	// editsISR: SetOutOfSync was called. Until then, Metadata responses pass unread.
+	editsISR atomic.Bool
 
 	// mu guards the models and everything that says how they respond. It is locked
 	// while kfake returns the state of its logs, and while records are produced,

@@ -42,6 +42,8 @@ type partition struct {
 	activeFrom int64
 	// replicas are the logs of brokers that differ from log, by node id.
 	replicas map[int32]*tierlog.Log
+	// outOfSync are the nodes that are not in the ISR.
+	outOfSync []int32
 }
 
 // AddTopics creates topics, with the records that their models speak of.

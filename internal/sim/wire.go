@@ -112,6 +112,10 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 		if acks, err := codec.ProduceAcks(frame); err == nil && acks == 0 {
 			return frame, nil
 		}
+	case kmsg.Metadata.Int16():
+		if c.cluster.editsISR.Load() && string(clientID) != ownClientID {
+			o.request = kreq
+		}
 	case kmsg.Fetch.Int16():
 		c.cluster.delayFetch(kreq.(*kmsg.FetchRequest), frame[body:])
 	case kmsg.ListOffsets.Int16():

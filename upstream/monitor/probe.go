@@ -26,8 +26,8 @@ func (b *broker) anyClosed(ctx context.Context, partitions []*Partition, waits i
 	wait := time.Duration(waits) * min(minWait+b.latency, maxWait)
 	req := kmsg.NewPtrFetchRequest()
 	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = math.MaxInt32, math.MaxInt32, int32(wait.Milliseconds()) //nolint:gosec // some seconds
-	for i, p := range partitions {
-		if i == 0 || partitions[i-1].Topic != p.Topic {
+	for _, p := range partitions {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
 		}
 		one := kmsg.NewFetchRequestTopicPartition()

@@ -102,8 +102,11 @@ func (b *backlog) testKept(t *testing.T) {
 	b.await(t, "segments that stay", func(ctx context.Context) error {
 		got, err := b.values(ctx, "future")
 		files, size := b.files("future", 0)
-		if err != nil || got["local_retention_overdue_seconds"] < 3 || got["local_bytes"] != size || got["pending_bytes"] > 1.2*segmentBytes {
-			return fmt.Errorf("%v (%v), and files of %v bytes", got, err, size)
+		if err != nil {
+			return err
+		}
+		if got["local_retention_overdue_seconds"] < 3 || got["local_bytes"] != size || got["pending_bytes"] > 1.2*segmentBytes {
+			return fmt.Errorf("%v, and files of %v bytes", got, size)
 		}
 		t.Logf("%d segments of %.0f bytes: %v", len(files), size, got)
 		return nil
@@ -122,10 +125,13 @@ func (b *backlog) testKept(t *testing.T) {
 // segment files show. A file is last written just before its segment is closed.
 func (b *backlog) compare(ctx context.Context, t *testing.T, uploads int) error {
 	got, err := b.values(ctx, "slow")
+	if err != nil {
+		return err
+	}
 	first := got["earliest_pending_upload_offset"]
 	pending, size := b.files("slow", first)
-	if all, _ := b.files("slow", 0); err != nil || len(pending) < 10 || len(all)-len(pending) < uploads {
-		return fmt.Errorf("%d of %d segments are pending (%v)", len(pending), len(all), err)
+	if all, _ := b.files("slow", 0); len(pending) < 10 || len(all)-len(pending) < uploads {
+		return fmt.Errorf("%d of %d segments are pending", len(pending), len(all))
 	}
 	age := time.Since(pending[0].ModTime()).Seconds()
 	text := fmt.Sprintf("%d closed segments, the oldest for %.1f s, and %.0f pending bytes; the monitor has %.1f s and %.0f bytes",
@@ -166,10 +172,10 @@ func (b *backlog) testLowered(t *testing.T) {
 	}
 	b.await(t, "a known overdue time", func(ctx context.Context) error {
 		got, err := b.values(ctx, "lowered")
-		if overdue, known := got["upload_overdue_seconds"]; !known || overdue != 0 {
-			return fmt.Errorf("%v (%v)", got, err)
+		if overdue, known := got["upload_overdue_seconds"]; err == nil && (!known || overdue != 0) {
+			return fmt.Errorf("series %v", got)
 		}
-		return nil
+		return err
 	})
 }
 

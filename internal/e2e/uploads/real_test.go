@@ -28,6 +28,8 @@ import (
 
 var silence = flag.Duration("silence", 30*time.Second, "how long one broker responds to nothing")
 
+var version = flag.String("kafka", kafka.Kafka41, "the version of the brokers, 3.9 or later")
+
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
 
 // Each topic has one partition on each broker.
@@ -61,7 +63,7 @@ func newFleet(t *testing.T) *fleet {
 	properties := kafka.Undisturbed()
 	properties["broker.session.timeout.ms"] = "600000" // the silent broker stays in the broker list
 	f := &fleet{leads: map[string]map[int32]int32{}, cluster: stand.Brokers(t, kafka.Options{
-		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, HeapMiB: 256, Properties: properties,
+		Version: *version, TieredStorage: kafka.TieredStorageOn, HeapMiB: 256, Properties: properties,
 		Nodes: []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2, Role: kafka.RoleBroker}, {NodeID: 3, Role: kafka.RoleBroker}},
 	})}
 	f.fill(t)

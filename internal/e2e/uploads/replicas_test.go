@@ -42,7 +42,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 			began := time.Now()
 			out, err := run(address)
 			if want := fmt.Sprintf("%[1]d replicas: %[1]d intact; 0 not in sync.\n", brokers**replicated); err != nil || !bytes.HasSuffix(out, []byte(want)) {
-				return fmt.Errorf("%v\n%.2000s", err, out)
+				return fmt.Errorf("output: %.2000s", out)
 			}
 			t.Logf("%d replicas in %v", brokers**replicated, time.Since(began))
 			return nil

@@ -7,11 +7,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/status"
 	"tiergate/internal/number"
+	"tiergate/internal/replica"
 	"tiergate/proxy"
 )
 
@@ -53,11 +55,15 @@ var replicaMeanings = map[string]string{
 	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
 	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
 	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
-	"segment_overlap":     "A new leader's next upload may overlap the last one, so the replica copies all local records.",
+	"segment_overlap":     "The replica twice started above the offset that was checked, so it copies all local records.",
 	"denied":              "The brokers' principal needs READ on the topic.",
-	"failed":              "A lookup failed, so the replica copies all local records.",
+	"failed":              "A lookup failed or was throttled, so the replica copies all local records.",
 	"timeout":             "The leader was too slow, so the replica copies all local records.",
 	"broker_error":        "The leader refused the request itself; the replica repeats it.",
+	"copy_disabled":       "The topic has remote.log.copy.disable, so the replica copies all local records.",
+	"lagging_replica":     "Another replica ends below the pending records, or its end is unknown, so the replica copies all local records.",
+	"no_safe_start":       "An aborted transaction also spans the leader's local start. As leader, the replica can deliver aborted records, as with Kafka alone.",
+	"not_built":           "The replica did not manage to start at the pending records in time, so it copies all local records.",
 }
 
 // replicaTables returns the table of the decisions for replicas, once there is one.
@@ -69,6 +75,39 @@ func replicaTables(all []proxy.Outcome) []status.Table {
 	for _, o := range all {
 		if o.Count > 0 {
 			t.Rows = append(t.Rows, status.Texts(o.Name, number.Grouped(int64(o.Count)), replicaMeanings[o.Name])) //nolint:gosec // a count
+		}
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	return []status.Table{t}
+}
+
+// heldBackMeanings explain the reasons of tiergate_replicas_held_back.
+var heldBackMeanings = map[replica.Reason]string{
+	replica.NoEpochs:       "It has no leader epochs, and must build them. Check that its broker can read remote storage.",
+	replica.UncheckedStart: "It began at another offset than the one that was checked, and is built again.",
+	replica.Unknown:        "It may lack its leader epochs, and the lookups at the leader fail. The log has the error.",
+}
+
+// heldBackTables returns the table of the replicas that are kept out of the ISR, the longest first, once there is one.
+func heldBackTables(all []replica.Status, now time.Time) []status.Table {
+	t := status.Table{
+		ID: "held-back", Title: "Replicas held back", Caption: "Replicas that tiergate keeps out of the ISR, because they could delete remote data as leaders.",
+		Columns: []status.Column{
+			{Title: "Partition"},
+			{Title: "Replica", Kind: status.Number},
+			{Title: "Listener"},
+			{Title: "For", Kind: status.Number},
+			{Title: "Reason"},
+			{Title: "Meaning", Kind: status.Long},
+		},
+	}
+	for _, r := range slices.SortedStableFunc(slices.Values(all), func(a, b replica.Status) int { return a.Since.Compare(b.Since) }) {
+		if r.Reason.HeldBack() {
+			row := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition), strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)), r.Reason.String(), heldBackMeanings[r.Reason])
+			row[4].Mark = status.Warn
+			t.Rows = append(t.Rows, row)
 		}
 	}
 	if len(t.Rows) == 0 {

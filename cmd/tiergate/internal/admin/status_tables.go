@@ -58,6 +58,7 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 	if fault := s.gateway.Process().Error; fault != "" {
 		p.Problems = append(p.Problems, "the last reload or upgrade failed, and the previous state stays in use: "+fault)
 	}
+	p.Tables = heldBackTables(of.Replicas, now)
 	if uploads, on := uploadTable(of.Clusters, now); on {
 		p.Tables = append(p.Tables, uploads, diskTable(of.Clusters))
 	}

@@ -19,9 +19,9 @@ import (
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/codec"
+	"tiergate/internal/replica"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/proxy"
-	"tiergate/rewrite/pendingupload"
 )
 
 // A second request waits for the first one, for a limited time.
@@ -90,10 +90,19 @@ func TestStatusExplainsEveryDecisionForReplicas(t *testing.T) {
 	if tables := replicaTables([]proxy.Outcome{{Name: "skipped"}}); tables != nil {
 		t.Errorf("a table without a decision: %v", tables)
 	}
-	for outcome := range pendingupload.Bootstraps {
+	for outcome := range replica.Outcomes {
 		row := replicaTables([]proxy.Outcome{{Name: outcome.String(), Count: 1200}})[0].Rows[0]
 		if row[0].Text != outcome.String() || row[1].Text != "1,200" || row[2].Text == "" {
 			t.Errorf("%v: row %v", outcome, row)
+		}
+	}
+}
+
+func TestStatusExplainsEveryReplicaThatIsHeldBack(t *testing.T) {
+	for reason := replica.NoEpochs; reason <= replica.Moving; reason++ {
+		tables := heldBackTables([]replica.Status{{Reason: reason}}, time.Time{})
+		if reason.HeldBack() != (len(tables) == 1 && tables[0].Rows[0][5].Text != "") {
+			t.Errorf("%v: %v", reason, tables)
 		}
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/replica"
 	"tiergate/proxy"
 	"tiergate/upstream/login"
 )
@@ -139,6 +140,8 @@ type Snapshot struct {
 	// NotReady is why some clients cannot be served, or nil.
 	NotReady error
 	Totals   proxy.Totals
+	// Replicas are those that are held back or being moved.
+	Replicas []replica.Status
 	// Warnings are the last ones of the log, the newest first.
 	Warnings []Warning
 	// LogGap is what the log lacks now, and LogErr why, if writing has failed.
@@ -149,6 +152,7 @@ type Snapshot struct {
 // Snapshot returns the state.
 func (g *Gateway) Snapshot() Snapshot {
 	s := Snapshot{Set: g.Current(), Version: g.opts.Build.Version, Totals: g.server.Totals(), Warnings: g.warnings.newestFirst()}
+	s.Replicas = g.server.Replicas()
 	s.NotReady = g.readiness(s.Ready())
 	s.LogGap, s.LogErr = g.opts.Err.Unreported()
 	return s

@@ -45,7 +45,7 @@ func (p *Predecessor) ReadState() (state State, err error) {
 		if number != strconv.Itoa(p.stateFD) {
 			return nil, fmt.Errorf("invalid %s in %s: want the descriptor after the sockets", field, env)
 		}
-		pipe := os.NewFile(uintptr(p.stateFD), "state") //nolint:gosec // a small number
+		pipe := os.NewFile(uintptr(p.stateFD), "state")
 		err = gob.NewDecoder(io.LimitReader(pipe, maxState)).Decode(&state)
 		return state, errors.Join(err, pipe.Close())
 	}
