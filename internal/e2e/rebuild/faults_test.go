@@ -70,7 +70,8 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 		if signal == syscall.SIGINT {
 			l.t.Error("that must not happen after Ctrl-C")
 		}
-		report := l.started(l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json"))
+		report, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json")
+		l.must(err)
 		report.Wait(l.ctx)
 		for _, f := range failed {
 			if !slices.ContainsFunc(strings.Split(report.Output(), "\n"), func(line string) bool {

@@ -9,13 +9,17 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"tiergate/internal/rebuildlab"
+	"tiergate/internal/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -38,10 +42,14 @@ func TestVersionsAndProtocols(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%s %s IPv6=%t", o.Version, o.Security, o.IPv6), func(t *testing.T) {
 			l := launch(t, o)
-			l.run("wiped", wiped)
 			l.run("reassignment", reassignment)
 			if o.Security == rebuildlab.SASLSSL {
 				l.run("rights", rights)
+			}
+			if o.IPv6 {
+				l.run("new broker", newBroker)
+			} else {
+				l.run("wiped", wiped)
 			}
 		})
 	}
@@ -126,7 +134,12 @@ func reassignment(l *lab) {
 	stop := l.fill(moved...)
 	pending := l.pending(moved...)
 	l.add(moved...)
-	p := l.rebuild("--json", "--keep-waiting")
+	var p *rebuildlab.Process
+	if len(l.Flags) > 0 {
+		p = l.rebuild("--json", "--keep-waiting")
+	} else {
+		p = l.fromContainer("--json", "--keep-waiting")
+	}
 	l.must(p.Await(l.ctx, "Stepped in"))
 
 	if len(l.Flags) > 0 {
@@ -153,6 +166,42 @@ func reassignment(l *lab) {
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 0)
 	l.skipped(l.result(p), pending)
+	l.finish(stop, moved...)
+}
+
+// fromContainer starts tiergate in a mount namespace that has none of the broker's files.
+func (l *lab) fromContainer(flags ...string) *rebuildlab.Process {
+	n := l.Node(l.node)
+	files := filepath.Join(n.DataDir(), "../../..")
+	return l.started(l.Start(l.node, append([]string{
+		"unshare", "--mount", "sh", "-c", `mount -t tmpfs none "$0" && exec "$@"`, files,
+		stand.Binary(), "rebuild", n.PropertiesPath(), "--broker-pid", strconv.Itoa(n.PID()),
+	}, flags...)...))
+}
+
+// newBroker starts tiergate beside a broker without replicas. A leader moves to another port before the reassignment.
+func newBroker(l *lab) {
+	metadata := rebuildlab.Topic{Name: "__remote_log_metadata", Partitions: 1, Replicas: []int32{1, 2}}
+	moved := topics("new", 1, 2)
+	stop := l.fill(moved...)
+	l.must(l.Reassign(l.ctx, nil, metadata))
+	l.must(l.WipeDisk(l.ctx, l.node, metadata.Name))
+	p := l.rebuild("-b", l.ReplicationAddress(1))
+	l.must(l.Node(l.node).Start(l.ctx))
+	l.must(p.Await(l.ctx, "waiting for a reassignment"))
+
+	l.must(l.Node(2).Stop(l.ctx))
+	l.must(l.Node(2).MoveListener(replication.Listener))
+	l.must(l.Node(2).Start(l.ctx))
+	l.must(l.ElectPreferred(l.ctx, moved...))
+	_, port, _ := net.SplitHostPort(l.ReplicationAddress(2))
+	l.await("a redirect of the new port", func() bool { return strings.Contains(l.rules(), " . "+port) })
+	l.must(l.AwaitISR(l.ctx, 2, rebuildlab.Names(moved...)...))
+	l.pending(moved...)
+	l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+	if l.ends(p, 0); !strings.Contains(p.Output(), "6 partitions skipped") {
+		l.t.Error("want 6 partitions that have skipped")
+	}
 	l.finish(stop, moved...)
 }
 
