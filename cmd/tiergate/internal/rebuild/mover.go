@@ -4,6 +4,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -131,10 +132,10 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			// At a retry the replica may have dropped its log already.
 			fate.expected = saving{f.saved(), max(f.dropped(), fate.expected.dropped)}
 			choices[i], fate.chosen, m.moved = replica.Move, true, m.now()
-		case m.now().Before(m.waitEnd):
-			choices[i] = replica.Wait
-		case fate.why == "":
-			fate.why = unproven
+		default:
+			if fate.why = cmp.Or(fate.why, unproven); m.now().Before(m.waitEnd) {
+				choices[i] = replica.Wait
+			}
 		}
 	}
 	return choices
