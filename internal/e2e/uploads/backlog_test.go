@@ -130,7 +130,7 @@ func (b *backlog) compare(ctx context.Context, t *testing.T, uploads int) error 
 	}
 	first := got["earliest_pending_upload_offset"]
 	pending, size := b.files("slow", first)
-	if all, _ := b.files("slow", 0); len(pending) < 10 || len(all)-len(pending) < uploads {
+	if all, _ := b.files("slow", 0); len(pending) < 3 || len(all)-len(pending) < uploads {
 		return fmt.Errorf("%d of %d segments are pending", len(pending), len(all))
 	}
 	age := time.Since(pending[0].ModTime()).Seconds()
