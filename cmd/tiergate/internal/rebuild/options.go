@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"time"
 
 	"tiergate/internal/parse"
@@ -63,7 +64,7 @@ func (s *Size) UnmarshalText(text []byte) error {
 }
 
 func (o *Options) check() (err error) {
-	for _, pattern := range append(o.Topic[:len(o.Topic):len(o.Topic)], o.ExcludeTopic...) {
+	for _, pattern := range slices.Concat(o.Topic, o.ExcludeTopic) {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
 			return fmt.Errorf("invalid topic %q: want a name, in which * stands for any text and ? for any character", pattern)
 		}

@@ -84,6 +84,10 @@ func (p *redirection) check(ctx context.Context, v *view) error {
 	if err := p.findBroker(); err != nil {
 		return err
 	}
+	if v.lists(p.broker.id) && !p.brokerRuns() { // not an error: a broker that was killed stays listed for some seconds
+		p.display.note(fmt.Sprintf("Node %d is in the broker list, but no process here has locked %s. "+
+			"If it is running, run tiergate on its machine, or give --log-dir or --broker-pid.", p.broker.id, listed(p.broker.logDirs)))
+	}
 	for _, err := range p.route(ctx, v.brokers) {
 		if !errors.Is(err, errUnreachable) || len(p.leaders) == 0 {
 			return err
