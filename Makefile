@@ -19,7 +19,7 @@ PREFIX    ?= /usr/local
 
 .PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade cross \
-	fuzz microbench bench load profile storm instances endurance day abuse \
+	fuzz microbench bench load profile storm instances endurance day abuse replica-faults replica-cost \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -97,7 +97,7 @@ real-paired: build test-tools
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/sim -e /loadtest/fault)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@CGO_ENABLED=1 $(GOTEST) -race -timeout 20m $(RACE)
@@ -184,6 +184,12 @@ day: build ## the faults of a day in 45 minutes on three brokers
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
 	bin/tiergate-loadtest abuse --tiergate bin/tiergate --doc docs/abuse.md
+
+replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories; 40 minutes
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$' ./internal/e2e/replicas -args -all
+
+replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
 	@$(GOTEST) -timeout 40m ./internal/e2e/matrix

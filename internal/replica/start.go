@@ -211,7 +211,7 @@ func (f *Follower) serve(ctx context.Context, leader *conn, at partitionAt, repl
 	fresh := false
 	switch {
 	case p.moving, current && f.opts.Now().Before(p.until) && (skips || p.decision.Outcome != Skipped):
-	case current && skips && !p.whollyLocal:
+	case current && skips && (!p.whollyLocal || p.expired >= maxDoublings-1): // a copy from S would succeed at once
 		p.expired, p.until, p.decision = p.expired+1, time.Time{}, Decision{Outcome: NotBuilt}
 	default:
 		if current && skips {

@@ -24,15 +24,12 @@ func TestMain(m *testing.M) {
 // requested the follower sends -6 itself. A segment has 100 records, and a batch 10.
 type caseStarts struct{ off, always, requested, end int64 }
 
-// caseThatWaits is the one case in which a follower that requests -6 stays out of the ISR.
-const caseThatWaits = "nothing uploaded, log start above 0"
-
 func expectedStarts() map[string]caseStarts {
 	return map[string]caseStarts{
 		"nothing uploaded": {0, 0, 0, 50},
-		// After -6 a follower always reads the remote segment before the result, and there is none.
-		caseThatWaits:               {20, 20, 50, 50},
-		"uploaded, all still local": {0, 0, 0, 550},
+		// After -6 a follower always reads the remote segment before the result. There is none, so it is rewound.
+		"nothing uploaded, log start above 0": {20, 20, 20, 50},
+		"uploaded, all still local":           {0, 0, 0, 550},
 		// The log start is local, so the follower does not request -4.
 		"uploaded, all still local, log start above 0":                   {150, 150, 500, 550},
 		"uploaded, part gone locally":                                    {200, 500, 500, 550},
@@ -96,21 +93,16 @@ func checkRebuild(t *testing.T, r follower.Row) {
 		t.Errorf("case %q has no expected offsets", r.Case)
 		return
 	}
-	start, end, waitsFor := want.always, want.end, ""
+	start, end := want.always, want.end
 	switch {
 	case r.Policy == follower.EarliestLocal:
 		start = want.off
-	case r.Follower != "" && r.Case == caseThatWaits:
-		start, end, waitsFor = want.requested, 100, "an upload" // which takes a second segment
 	case r.Follower != "":
 		start = want.requested
 	}
-	if bytes := (end - start) / 10 * caseBatchBytes; r.Start != start || r.End != end || r.CopiedBytes != bytes || r.WaitsFor != waitsFor {
-		t.Errorf("%q, policy %s, follower %q: copied [%d, %d), %d bytes, waited for %q; want [%d, %d), %d bytes, %q; decisions: %q",
-			r.Case, r.Policy, r.Follower, r.Start, r.End, r.CopiedBytes, r.WaitsFor, start, end, bytes, waitsFor, r.Steps)
-	}
-	if waitsFor != "" {
-		return // the upload may come between the response and its use, so either decision leads to that start
+	if bytes := (end - start) / 10 * caseBatchBytes; r.Start != start || r.End != end || r.CopiedBytes != bytes || r.WaitsFor != "" {
+		t.Errorf("%q, policy %s, follower %q: copied [%d, %d), %d bytes, waited for %q; want [%d, %d), %d bytes; decisions: %q",
+			r.Case, r.Policy, r.Follower, r.Start, r.End, r.CopiedBytes, r.WaitsFor, start, end, bytes, r.Steps)
 	}
 	skipped := slices.ContainsFunc(r.Steps, func(step string) bool { return strings.Contains(step, "outcome=skipped") })
 	if skipped != (start > want.off) {

@@ -4,6 +4,8 @@
 package replicas
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -40,6 +42,42 @@ func TestAbortedTransaction(t *testing.T) {
 		c.elect([]*partition{p}, 2)
 		c.wantRecords(p)
 	})
+	for _, mode := range []replication.Mode{replication.Always, replication.Off} {
+		c.run("no remote segment before the local start/"+string(mode), func(c *cluster) {
+			c.must(c.SetMode(c.ctx, mode))
+			c.mode = mode
+			whollyLocalAboveZero(c)
+		})
+	}
+}
+
+// whollyLocalAboveZero has a follower with KIP-1023 that must not start at X. It would look for a remote
+// segment at any other offset too, and the leader's local start has none before it.
+func whollyLocalAboveZero(c *cluster) {
+	p := c.createTopic("local-"+string(c.mode), 1, smallSegment, 1)[0]
+	c.fill(p, 9, smallBatch, smallRecord)
+	w, err := c.transactionalProducer(p)
+	c.must(err)
+	c.must(w.write(3, 10))
+	c.fill(p, 1, smallBatch, smallRecord)
+	c.must(w.abort())
+	pending := c.awaitUploads(p)
+	p.start = 30
+	c.must(c.DeleteRecords(c.ctx, p.topic, p.start))
+	c.await("the first remote segment to be deleted", func(context.Context) error {
+		if first := c.remoteSegments(p)[0]; first != p.start {
+			return fmt.Errorf("it begins at %d", first)
+		}
+		return nil
+	})
+	c.addFollower(p)
+	if c.mode == replication.Off {
+		c.wantStart(2, p, pending)
+		return
+	}
+	c.wantDecision(p, 2, "aborted_transaction", p.start)
+	c.elect([]*partition{p}, 2)
+	c.wantRecords(p)
 }
 
 // rebuildAcrossAbort writes 3,000 records, and a transaction of 3 that begins in the last uploaded

@@ -8,10 +8,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,12 +29,15 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafka.Kafka44})) }
 
-// cluster is the brokers 1 and 2, each behind its tiergate. Methods without an error result fail the test.
+// cluster is brokers from 1 on, each behind its tiergate. Methods without an error result fail the test.
 type cluster struct {
 	*replication.Cluster
 	t      *testing.T
 	ctx    context.Context
 	client *kgo.Client
+	mode   replication.Mode
+	// remote is the folder of remote storage, if it is not the launcher's.
+	remote string
 }
 
 func launch(t *testing.T, o replication.Options) *cluster {
@@ -39,7 +45,7 @@ func launch(t *testing.T, o replication.Options) *cluster {
 	if testing.Short() {
 		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	t.Cleanup(cancel)
 	properties := map[string]string{
 		"remote.log.manager.copier.thread.pool.size": "16", // an upload mostly waits for its metadata
@@ -49,7 +55,7 @@ func launch(t *testing.T, o replication.Options) *cluster {
 	}
 	maps.Copy(properties, o.Properties)
 	o.Binary, o.Properties, o.YAML = stand.Binary(), properties, "log: {format: json}"
-	c := &cluster{t: t, ctx: ctx}
+	c := &cluster{t: t, ctx: ctx, mode: o.Mode}
 	var err error
 	c.Cluster, err = replication.Launch(ctx, o)
 	c.must(err)
@@ -88,8 +94,10 @@ func (c *cluster) must(err error) {
 	}
 }
 
+var waitFlag = flag.Duration("wait", kafka.WaitTimeout, "the longest wait for a condition")
+
 func (c *cluster) poll(what string, condition func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(c.ctx, kafka.WaitTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, *waitFlag)
 	defer cancel()
 	return kafka.Poll(ctx, what, condition)
 }
@@ -142,13 +150,55 @@ func (c *cluster) wantDecision(p *partition, follower int32, outcome string, sta
 	if d := c.decisions(p.leader, p.topic)[p.index]; d.Outcome != outcome || d.Start != start || d.Replica != follower {
 		c.t.Errorf("%v: decision %+v, want %s with start %d for replica %d", p, d, outcome, start, follower)
 	}
-	if got := c.segments(follower, p)[0]; got != start {
-		c.t.Errorf("%v: the follower's log starts at %d, want %d", p, got, start)
-	}
+	c.wantStart(follower, p, start)
 	counted, err := c.Gate(p.leader).Metric(c.ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
 	if err != nil || counted == 0 {
 		c.t.Errorf("the metric counts %v with the outcome %s (error %v), want at least 1", counted, outcome, err)
 	}
+}
+
+func (c *cluster) wantStart(id int32, p *partition, start int64) {
+	c.t.Helper()
+	if got := c.segments(id, p)[0]; got != start {
+		c.t.Errorf("%v: the log of broker %d starts at %d, want %d", p, id, got, start)
+	}
+}
+
+// remoteSegments returns the base offsets of a partition's remote segments in ascending order, each once.
+func (c *cluster) remoteSegments(p *partition) []int64 {
+	c.t.Helper()
+	files, err := filepath.Glob(filepath.Join(cmp.Or(c.remote, c.RemoteDir()), "*", p.String()+"-*", "*.log"))
+	c.must(err)
+	bases := make([]int64, len(files))
+	for i, file := range files {
+		_, err := fmt.Sscanf(filepath.Base(file), "%d-", &bases[i])
+		c.must(err)
+	}
+	return slices.Compact(bases)
+}
+
+// logged counts the lines of a broker's tiergate about a partition that have all the texts.
+func (c *cluster) logged(id int32, p *partition, texts ...string) int {
+	c.t.Helper()
+	log, err := os.ReadFile(c.Gate(id).LogPath())
+	c.must(err)
+	texts, n := append(texts, fmt.Sprintf(`"topic":%q,"partition":%d,`, p.topic, p.index)), 0
+	for line := range strings.Lines(string(log)) {
+		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
+			n++
+		}
+	}
+	return n
+}
+
+func (c *cluster) wantLogged(id int32, p *partition, texts ...string) {
+	c.t.Helper()
+	c.await(fmt.Sprintf("%q in the log of tiergate %d", texts, id), func(context.Context) error {
+		if c.logged(id, p, texts...) == 0 {
+			return fmt.Errorf("no such line for %v", p)
+		}
+		return nil
+	})
 }
 
 // segments returns the base offsets of a replica's local segments in ascending order.

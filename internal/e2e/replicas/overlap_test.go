@@ -4,16 +4,8 @@
 package replicas
 
 import (
-	"encoding/binary"
-	"io"
-	"net"
-	"sync"
-	"sync/atomic"
-	"testing"
-
 	"tiergate/codec"
 	"tiergate/internal/replication"
-	"tiergate/loadtest/kafka"
 )
 
 // unevenSegments returns a partition whose only replica, broker 2, has one segment from offset 40 on.
@@ -65,7 +57,7 @@ func overlappingSegments(c *cluster) {
 
 // uploadAfterDecision has the leader upload an overlapping segment after tiergate's response and
 // before the follower uses it. That segment ends inside an aborted transaction. A follower that was
-// given offset 100 would start at that end, where the guard has not looked.
+// given offset 100 starts at that end, where nothing was checked, and must be rewound.
 func uploadAfterDecision(c *cluster, r *relay) {
 	p := unevenSegments(c, "late-upload")
 	w, err := c.transactionalProducer(p)
@@ -93,88 +85,8 @@ func uploadAfterDecision(c *cluster, r *relay) {
 	release()
 
 	c.awaitISR([]*partition{p}, 1, 2)
-	c.wantDecision(p, 1, "segment_overlap", 40)
+	c.wantDecision(p, 1, "aborted_transaction", 40)
+	c.wantLogged(2, p, "replica held back", `"reason":"unchecked_start"`)
 	c.elect([]*partition{p}, 1)
 	c.wantRecords(p)
-}
-
-// relay forwards connections, and can delay the response to a ListOffsets request.
-type relay struct {
-	next atomic.Pointer[delay]
-}
-
-type delay struct{ began, released chan struct{} }
-
-// startRelay returns a relay to a target, and its address.
-func startRelay(t *testing.T, target string) (*relay, string, error) {
-	ports, err := kafka.FreePorts(1)
-	if err != nil {
-		return nil, "", err
-	}
-	listener, err := net.Listen("tcp", kafka.Loopback(ports[0]))
-	if err != nil {
-		return nil, "", err
-	}
-	t.Cleanup(func() { listener.Close() })
-	r := new(relay)
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go r.serve(client, target)
-		}
-	}()
-	return r, listener.Addr().String(), nil
-}
-
-// delayListOffsets delays the response to the next ListOffsets request until release is called.
-// delayed is closed when the relay has that response.
-func (r *relay) delayListOffsets() (delayed <-chan struct{}, release func()) {
-	d := &delay{make(chan struct{}), make(chan struct{})}
-	r.next.Store(d)
-	return d.began, sync.OnceFunc(func() { close(d.released) })
-}
-
-// serve relies on followers having one request in flight.
-func (r *relay) serve(client net.Conn, target string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", target)
-	if err != nil {
-		return
-	}
-	var pending atomic.Pointer[delay]
-	go func() {
-		defer server.Close()
-		forward(server, client, func(request []byte) {
-			if int16(binary.BigEndian.Uint16(request[codec.SizeLen:])) == int16(codec.KeyListOffsets) {
-				pending.Store(r.next.Swap(nil))
-			}
-		})
-	}()
-	forward(client, server, func([]byte) {
-		if d := pending.Swap(nil); d != nil {
-			close(d.began)
-			<-d.released
-		}
-	})
-}
-
-// forward copies frames until an error, and calls before with each.
-func forward(to io.Writer, from io.Reader, before func(frame []byte)) {
-	for {
-		frame := make([]byte, codec.SizeLen)
-		if _, err := io.ReadFull(from, frame); err != nil {
-			return
-		}
-		frame = append(frame, make([]byte, codec.Size(frame))...)
-		if _, err := io.ReadFull(from, frame[codec.SizeLen:]); err != nil {
-			return
-		}
-		before(frame)
-		if _, err := to.Write(frame); err != nil {
-			return
-		}
-	}
 }

@@ -6,6 +6,7 @@ package replicas
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -67,13 +68,21 @@ func (p *partition) want(level isolation) []record {
 // segmentBytes is the topic config for the size of segments. Unlike segment.bytes, it accepts less than 1 MiB.
 const segmentBytes = "internal.segment.bytes"
 
+// segmentKey returns the topic config for segments below 1 MiB.
+func (c *cluster) segmentKey() string {
+	if kafka.AtLeast(c.Jars().Version, 4, 1) {
+		return segmentBytes
+	}
+	return "segment.bytes"
+}
+
 // createTopic creates a tiered topic that keeps everything locally. The first replica is the
 // leader. The topic is deleted when the test ends.
 func (c *cluster) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
 	c.t.Helper()
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
-	size := segmentBytes
+	size := c.segmentKey()
 	if segment >= 1<<20 {
 		size = "segment.bytes"
 	}
@@ -334,18 +343,18 @@ func fetch(ctx context.Context, conn *kafka.Conn, p *partition, level isolation,
 func (c *cluster) wantRecords(all ...*partition) {
 	c.t.Helper()
 	each(c, all, func(p *partition) error {
-		for _, level := range []isolation{readUncommitted, readCommitted} {
-			got, err := c.read(p, level)
-			if err != nil {
-				return err
-			}
-			if want := p.want(level); !slices.Equal(got, want) {
-				c.t.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",
-					p, level, p.leader, len(got), len(want), without(got, want), without(want, got))
-			}
-		}
-		return nil
+		return errors.Join(c.delivers(p, readUncommitted), c.delivers(p, readCommitted))
 	})
+}
+
+// delivers is wantRecords for one partition and level. The error is that the records cannot be read.
+func (c *cluster) delivers(p *partition, level isolation) error {
+	got, err := c.read(p, level)
+	if want := p.want(level); err == nil && !slices.Equal(got, want) {
+		c.t.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",
+			p, level, p.leader, len(got), len(want), without(got, want), without(want, got))
+	}
+	return err
 }
 
 // without returns the records of a that are not in b.

@@ -1,0 +1,194 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/internal/replication"
+	"tiergate/loadtest/kafka"
+)
+
+// steady is the controller, and the broker with the internal topics. Faults hit the brokers 2 to 4.
+const steady = 1
+
+// faulty is a cluster whose brokers can lose remote storage one by one.
+type faulty struct {
+	*cluster
+	links string
+	// metadata is between broker 4 and __remote_log_metadata.
+	metadata *relay
+}
+
+func launchFaulty(t *testing.T, version string, mode replication.Mode, properties map[string]string) *faulty {
+	f := &faulty{links: t.TempDir()}
+	remote := t.TempDir()
+	f.cluster = launch(t, replication.Options{
+		Version: version, Mode: mode, Brokers: 4, Properties: properties,
+		BeforeLaunch: func(o *kafka.Options) error {
+			ports, err := kafka.FreePorts(len(o.Nodes))
+			for i := 0; i < len(o.Nodes) && err == nil; i++ {
+				n, late := &o.Nodes[i], kafka.Listener{Name: "LATE", Port: ports[i]}
+				n.Properties["rsm.config.dir"] = f.link(n.NodeID)
+				if err = os.Symlink(remote, f.link(n.NodeID)); err == nil && n.NodeID == steady {
+					f.metadata, late.Advertised, err = startRelay(t, kafka.Loopback(late.Port))
+				}
+				n.Listeners = append(n.Listeners, late)
+			}
+			o.Nodes[3].Properties["remote.log.metadata.manager.listener.name"] = "LATE"
+			return err
+		},
+	})
+	f.remote = remote
+	_, err := f.transactionalProducer(&partition{topic: "none"}) // creates __transaction_state
+	f.must(err)
+	for topic, n := range map[string]int32{codec.RemoteLogMetadata: 1, "__transaction_state": 3} {
+		var all []*partition
+		for i := range n {
+			all = append(all, &partition{topic: topic, index: i, leader: steady})
+		}
+		f.reassign(all, steady)
+		f.awaitISR(all, steady)
+	}
+	return f
+}
+
+// run runs a subtest on the same brokers.
+func (f *faulty) run(name string, test func(f *faulty)) {
+	f.cluster.run(name, func(c *cluster) {
+		sub := *f
+		sub.cluster = c
+		test(&sub)
+	})
+}
+
+func (f *faulty) link(id int32) string { return filepath.Join(f.links, strconv.Itoa(int(id))) }
+
+// loseStorage takes remote storage from a broker until restore is called.
+func (f *faulty) loseStorage(id int32) (restore func()) {
+	point := func(to string) {
+		f.must(os.Symlink(to, f.link(id)+".new"))
+		f.must(os.Rename(f.link(id)+".new", f.link(id)))
+	}
+	point(os.DevNull)
+	restore = func() { point(f.remote) }
+	f.t.Cleanup(restore)
+	return restore
+}
+
+// freeze stops a broker's process until thaw is called.
+func (f *faulty) freeze(id int32) (thaw func()) {
+	pid := f.Node(id).PID()
+	f.must(syscall.Kill(pid, syscall.SIGSTOP))
+	return func() { f.must(syscall.Kill(pid, syscall.SIGCONT)) }
+}
+
+// limitConsumers gives the lookups on a follower's connections a consumer quota, until lift is called.
+func (f *faulty) limitConsumers(follower int32, bytesPerSecond float64) (lift func()) {
+	alter := func(op kadm.AlterClientQuotaOp) {
+		altered, err := f.Admin().AlterClientQuotas(f.ctx, []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new(fmt.Sprintf("broker-%d-fetcher-0", follower))}},
+			Ops:    []kadm.AlterClientQuotaOp{op},
+		}})
+		f.must(err)
+		f.must(altered[0].Err)
+	}
+	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Value: bytesPerSecond})
+	return func() { alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Remove: true}) }
+}
+
+// lead makes the first of the replicas the leader. It must be in the ISR.
+func (f *faulty) lead(all []*partition, replicas ...int32) {
+	f.t.Helper()
+	f.reassign(all, replicas...)
+	f.awaitElection(all, replicas[0], kadm.ElectPreferredReplica)
+}
+
+// electUnclean makes the only live replica the leader. Its log is now all that the partitions have. The
+// requests go to the steady broker, since a client's might go to a frozen one.
+func (f *faulty) electUnclean(all []*partition, leader int32) {
+	f.t.Helper()
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.ElectionType = int8(kadm.ElectLiveReplica)
+	for _, p := range all {
+		req.Topics, p.leader = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: p.topic, Partitions: []int32{p.index}}), leader
+	}
+	for i := len(req.Topics) - 1; i > 0; i-- { // a topic may be named once
+		if before := &req.Topics[i-1]; before.Topic == req.Topics[i].Topic {
+			before.Partitions, req.Topics = append(before.Partitions, req.Topics[i].Partitions...), slices.Delete(req.Topics, i, i+1)
+		}
+	}
+	for _, p := range all {
+		f.await(fmt.Sprintf("broker %d to lead %v", leader, p), func(ctx context.Context) error {
+			if _, err := f.request(ctx, steady, req, 2); err != nil {
+				return err
+			}
+			end, err := f.offset(ctx, leader, p, codec.LatestTimestamp)
+			if err == nil {
+				p.end, p.records = end, slices.DeleteFunc(p.records, func(w written) bool { return w.offset >= end })
+			}
+			return err
+		})
+	}
+}
+
+// settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
+func (f *faulty) settle(p *partition) (logStart int64) {
+	f.t.Helper()
+	f.fill(p, 4, smallBatch, smallRecord)
+	f.awaitUploads(p)
+	f.await("the log start", func(ctx context.Context) (err error) {
+		logStart, err = f.offset(ctx, p.leader, p, codec.EarliestTimestamp)
+		return err
+	})
+	return logStart
+}
+
+// failedBuilds counts how often a broker has logged that it cannot build a partition from remote storage.
+func (f *faulty) failedBuilds(id int32, p *partition) int {
+	log, err := os.ReadFile(f.Node(id).LogPath())
+	f.must(err)
+	return strings.Count(string(log), "remote log auxiliary state for "+p.String()+"\n")
+}
+
+// slowestWrite writes with acks=all to a partition until stop is called, which returns the longest wait.
+func (f *faulty) slowestWrite(p *partition, pause time.Duration, records int) (stop func() time.Duration) {
+	stopped, done := make(chan struct{}), make(chan error, 1)
+	var slowest time.Duration
+	go func() {
+		for {
+			began := time.Now()
+			err := f.plainProducer(p).write(records, smallRecord)
+			slowest = max(slowest, time.Since(began))
+			select {
+			case <-time.After(pause):
+				if err == nil {
+					continue
+				}
+			case <-stopped:
+			}
+			done <- err
+			return
+		}
+	}()
+	return func() time.Duration {
+		close(stopped)
+		f.must(cmp.Or(<-done, f.ctx.Err()))
+		return slowest
+	}
+}
