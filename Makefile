@@ -19,7 +19,7 @@ PREFIX    ?= /usr/local
 
 .PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade cross \
-	fuzz microbench bench load profile storm instances endurance day abuse replica-faults replica-cost \
+	fuzz microbench bench load profile storm instances endurance day abuse rebuild replica-faults replica-cost \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -184,6 +184,9 @@ day: build ## the faults of a day in 45 minutes on three brokers
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
 	bin/tiergate-loadtest abuse --tiergate bin/tiergate --doc docs/abuse.md
+
+rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
 
 replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories; 40 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$' ./internal/e2e/replicas -args -all

@@ -28,8 +28,8 @@ func TestHistoriesWithFaults(t *testing.T) {
 		t.Skip("runs with -all: make replica-faults. TestFaults has a sample")
 	}
 	f := launchFaulty(t, kafka.Kafka41, replication.Always, nil)
-	for round := range 5 {
-		f.run(fmt.Sprint(round), func(f *faulty) { historiesWithFaults(f, fmt.Sprint("faults-", round), 42, len(faults)) })
+	for round := range 2 {
+		f.run(fmt.Sprint(round), func(f *faulty) { historiesWithFaults(f, fmt.Sprint("faults-", round), 105, len(faults)) })
 	}
 }
 

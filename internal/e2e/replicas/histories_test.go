@@ -36,6 +36,7 @@ func (h *history) addProducers(c *cluster) error {
 	h.producers = append(h.producers, w)
 	for n := 1 + h.random.IntN(3); n > 0 && err == nil; n-- {
 		w, err = c.transactionalProducer(h.partition)
+		w.restarts = true
 		h.producers = append(h.producers, w)
 	}
 	return err

@@ -4,8 +4,10 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -37,6 +39,8 @@ type producer struct {
 	epoch           int16
 	sequence        int32
 	open            *transaction
+	// restarts: it begins at sequence number 0 again if the leader knows only its marker.
+	restarts bool
 }
 
 func (c *cluster) plainProducer(p *partition) *producer {
@@ -75,6 +79,10 @@ func (w *producer) write(records, size int) error {
 	}
 	first := len(w.p.records)
 	base, err := w.send(w.batch(first, records, size))
+	if w.restarts && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+		w.sequence = 0
+		base, err = w.send(w.batch(first, records, size))
+	}
 	if err != nil {
 		return err
 	}
@@ -115,6 +123,7 @@ func (w *producer) batch(firstKey, records, size int) []byte {
 
 // send returns the base offset that the leader gives a batch.
 func (w *producer) send(batch []byte) (base int64, err error) {
+	var refused error
 	err = w.c.poll(fmt.Sprintf("a write to %v", w.p), func(ctx context.Context) error {
 		req := kmsg.NewPtrProduceRequest()
 		req.TransactionID, req.Acks, req.TimeoutMillis = w.transactionalID, -1, 120_000
@@ -124,10 +133,13 @@ func (w *producer) send(batch []byte) (base int64, err error) {
 			return err
 		}
 		got := resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-		base = got.BaseOffset
+		if base = got.BaseOffset; w.restarts && got.ErrorCode == kerr.OutOfOrderSequenceNumber.Code {
+			refused = kerr.OutOfOrderSequenceNumber
+			return nil
+		}
 		return kerr.ErrorForCode(got.ErrorCode)
 	})
-	return base, err
+	return base, cmp.Or(err, refused)
 }
 
 func (w *producer) begin() error {
