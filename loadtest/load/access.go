@@ -4,6 +4,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -69,7 +70,14 @@ func upstreamLogin(l login.Login, folder string) (yaml string, env []string, err
 		return b.String(), nil, nil
 	}
 	fmt.Fprintf(&b, "  sasl:\n    mechanism: %s\n", s.Mechanism)
-	if s.Username != "" {
+	if k := s.Kerberos; k != nil {
+		fmt.Fprintf(&b, "    username: %q\n    service_name: %q\n", s.Username, cmp.Or(k.Service, "kafka"))
+		for _, file := range [][2]string{{"keytab_file", k.Keytab}, {"krb5_conf_file", k.Config}} {
+			if path, err := filepath.Abs(file[1]); file[1] != "" && err == nil {
+				fmt.Fprintf(&b, "    %s: %q\n", file[0], path)
+			}
+		}
+	} else if s.Username != "" {
 		secret, err := s.Password()
 		if err != nil {
 			return "", nil, err
