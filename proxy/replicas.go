@@ -40,7 +40,7 @@ func (s *session) watches(e exchange, head []byte) (bool, error) {
 	case e.key == codec.KeyFetch && (s.replica.consumer || e.version < replica.FirstFetch):
 		return false, nil
 	case e.key == codec.KeyFetch:
-		watched := e.version <= replica.LastFetch && s.requests.mayCollect(size) == nil
+		watched := e.version <= replica.LastFetch && size <= replica.MaxFetch && s.requests.mayCollect(size) == nil
 		s.replica.unwatched = s.replica.unwatched || !watched
 		return watched, nil
 	case e.version < codec.ListOffsetsLocal || e.version > codec.ListOffsetsPendingUpload || size > replica.MaxListOffsets:

@@ -219,6 +219,26 @@ func TestRandomFaults(t *testing.T) {
 	})
 }
 
+// Any client can claim to be a replica with any number of partitions. Those beyond the limit do not pass unchecked.
+func TestOneFetchCostsBoundedMemory(t *testing.T) {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.ReplicaState.ID, req.Topics = 17, self, []kmsg.FetchRequestTopic{{TopicID: [16]byte{'u'}}}
+	for i := range int32(3 * maxChecks) {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.FetchRequestTopicPartition{Partition: i, FetchOffset: 400, LastFetchedEpoch: -1})
+	}
+	w, frame := newWorld(usualLeader(), everyone, nil), kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)
+	_, _ = w.follower.Fetch(t.Context(), w.roundTrip, frame)
+	passed := 0
+	eachRow(frame, func(r row) {
+		if r.leaderEpoch() == 0 {
+			passed++
+		}
+	})
+	if size := w.follower.Size(); passed > 0 || size != maxChecks*partitionSize {
+		t.Errorf("%d partitions pass, and the state has %d bytes", passed, size)
+	}
+}
+
 func TestFollowerInSyncCostsNoAllocation(t *testing.T) {
 	w := newWorld(usualLeader(), everyone, nil)
 	w.run(10)

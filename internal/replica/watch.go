@@ -17,6 +17,10 @@ import (
 )
 
 const (
+	// MaxFetch is the largest Fetch request that is watched, in bytes: some 80,000 partitions.
+	MaxFetch = 4 << 20
+	// maxChecks is how many partitions of one Fetch are looked into. Further ones wait if they are in doubt.
+	maxChecks = 2048
 	// rewindEvery is the least time between two rewinds of a replica. It waits meanwhile.
 	rewindEvery = 5 * time.Second
 	// harmlessFor is how long an offset without epochs is not looked into again.
@@ -100,8 +104,12 @@ func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Ed
 	known, now := f.partitions(frame), f.opts.Now()
 	var open []row
 	replica := eachRow(frame, func(one row) {
-		if !f.settled(known[key{string(one.topic), one.index()}], one, now) {
+		switch p := known[key{string(one.topic), one.index()}]; {
+		case f.settled(p, one, now):
+		case len(open) < maxChecks:
 			open = append(open, one)
+		case !one.hasEpochs() && one.offset() > 0, p != nil && p.underWay():
+			one.hide()
 		}
 	})
 
