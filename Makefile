@@ -235,7 +235,7 @@ deploytest: .cache/deploy/installed image-root ## the chart, the manifests, the 
 alerttest: ## alerts and dashboard, with Prometheus' own packages
 	cd deploy/monitoring && $(GO) test -count 1 ./... && $(GO) test -tags soak -run '^$$' ./soak # it compiles
 
-soak: ## 30 minutes with faults on real brokers, and whether operators see each of them
+soak: ## 40 minutes with faults on real brokers, and whether operators see each of them
 	cd deploy/monitoring && $(GO) test -tags soak -count 1 -timeout 1h -v ./soak
 
 manifests: .cache/deploy/installed ## renders deploy/kubernetes from the chart

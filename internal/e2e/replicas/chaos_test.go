@@ -42,6 +42,14 @@ type chaos struct {
 	replicas  [][]int32
 	// remote has the remote segments that each partition ever had, and starts the offsets at which its replicas began.
 	remote, starts [][]int64
+	// cuts are where an unclean election has cut logs.
+	cuts map[*partition]cut
+}
+
+// cut is the offsets that a partition has lost, and its remote segments at that time.
+type cut struct {
+	from, to int64
+	remote   []int64
 }
 
 // faults each hit a broker while replicas are added.
@@ -264,8 +272,14 @@ func (c *chaos) unclean(id int32) {
 		c.must(c.Node(other).Stop(c.ctx))
 	}
 	c.must(c.Node(id).Start(c.ctx))
-	if len(lagging) > 0 {
-		c.electUnclean(lagging, id)
+	c.cuts = map[*partition]cut{}
+	for _, p := range lagging {
+		c.cuts[p] = cut{to: p.end, remote: c.remoteSegments(p)}
+	}
+	c.electUnclean(lagging, id)
+	for p, lost := range c.cuts {
+		lost.from = p.end
+		c.cuts[p] = lost
 	}
 	c.must(c.StartNodes(c.ctx))
 	c.observe()
@@ -314,6 +328,9 @@ func (c *chaos) verify() {
 			if start, err := c.offset(c.ctx, id, p, codec.EarliestTimestamp); err != nil || start != 0 {
 				return fmt.Errorf("%v: broker %d has the log start %d: %w", p, id, start, err)
 			}
+			if c.overruns(p) {
+				return c.deliversAround(p, c.cuts[p])
+			}
 			if excused[p] {
 				return c.delivers(p, readUncommitted)
 			}
@@ -321,5 +338,24 @@ func (c *chaos) verify() {
 		})
 	}
 	c.observe()
-	c.t.Logf("%d histories; last outcomes %v; %d times held back; %d with Kafka's own start inside an aborted transaction", len(c.all), outcomes, held, len(excused))
+	overrun := slices.DeleteFunc(slices.Clone(c.all), func(p *partition) bool { return !c.overruns(p) })
+	c.t.Logf("%d histories; last outcomes %v; %d times held back; %d with Kafka's own start inside an aborted transaction; %d with a remote segment that overruns",
+		len(c.all), outcomes, held, len(excused), len(overrun))
+}
+
+// overruns reports whether a remote segment of the old leader reaches beyond a cut, and no upload of the new leader
+// replaces it. Every broker that reads it then delivers the lost records: see uncleanElections.
+func (c *chaos) overruns(p *partition) bool {
+	lost, ok := c.cuts[p]
+	return ok && slices.ContainsFunc(c.remoteSegments(p), func(base int64) bool { return base <= lost.from && !slices.Contains(lost.remote, base) })
+}
+
+// deliversAround is delivers for the offsets that were not lost.
+func (c *chaos) deliversAround(p *partition, lost cut) error {
+	inside := func(r record) bool { return lost.from <= r.offset && r.offset < lost.to }
+	got, err := c.read(p, readUncommitted)
+	if got, want := slices.DeleteFunc(got, inside), slices.DeleteFunc(p.want(readUncommitted), inside); err == nil && !slices.Equal(got, want) {
+		c.t.Errorf("%v: broker %d delivers unexpected %v, missing %v", p, p.leader, without(got, want), without(want, got))
+	}
+	return err
 }

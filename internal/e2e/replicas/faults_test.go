@@ -242,10 +242,11 @@ func (f *faulty) damaged(topic string) (found []surveyed) {
 //   - low: the leader's local start is below the end of broker 3, so only a skip puts broker 4 above it.
 //   - high: the local start is above it too.
 //   - stale: the old leader truncates and leads again. Its -5 then names an upload of records that are lost.
+//   - overrun: the new leader begins a segment inside a remote segment of the old one.
 func uncleanElections(f *faulty, native bool) {
 	low, high, stale := f.usual("low", 1), f.usual("high", 2), f.usual("stale", 1)
-	added := slices.Concat(low, high)
-	all := slices.Concat(added, stale)
+	added, overrun := slices.Concat(low, high), f.usual("overrun", 1)
+	all := slices.Concat(added, stale, overrun)
 	f.must(f.Node(3).Stop(f.ctx))
 	for _, p := range all {
 		f.fill(p, 6, smallBatch, smallRecord)
@@ -266,11 +267,17 @@ func uncleanElections(f *faulty, native bool) {
 	f.must(f.Node(3).Start(f.ctx))
 	f.electUnclean(all, 3)
 	thaw()
+	f.fill(overrun[0], 1, 1, smallSegment-500)
 	for _, p := range all {
 		f.fill(p, 1, smallBatch, smallRecord)
 	}
 	f.must(f.Node(4).Start(f.ctx))
 	f.awaitAllInSync()
+
+	f.deleteLocally(overrun, 3)
+	if got, err := f.read(overrun[0], readUncommitted); err != nil || got[140].size != smallRecord {
+		f.t.Errorf("remote storage does not deliver the lost record at 140 (error %v): has Kafka fixed this?", err)
+	}
 
 	if f.alone() { // the old leader of high has lost its epochs too
 		f.reassign(high, 3, 4)
