@@ -37,7 +37,8 @@
 // # Followers get in sync
 //
 // A follower may not see the segment before X for a while, or ever. So it gets the same X at each retry, which
-// also saves the lookups, and L once whenever its time is up. With KIP-1023 it cannot start at L if that is S;
+// also saves the lookups, and L once whenever its time is up. If it succeeds at L, it is rewound while its log is
+// still empty, and tries X for the last time. With KIP-1023 it cannot start at L if that is S;
 // it is rewound then, since a follower does not use KIP-1023 with a leader whose log ends at 0.
 //
 // # Moving (move.go)

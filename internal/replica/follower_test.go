@@ -67,7 +67,12 @@ func TestStories(t *testing.T) {
 			w.steps(5)
 			w.tiered, w.end, w.blind = 499, 550, false
 		}, 400, "skipped 400, built 400"},
-		"X is in no segment": {everyone, nil, func(w *world) { w.remote = w.remote[:2] }, 100, "skipped 400, not_built 100"},
+		"X is in no segment": {everyone, nil, func(w *world) { w.remote = w.remote[:2] }, 100, "skipped 400, not_built 100, skipped 400, not_built 100"},
+		"ready just when it gets L": {everyone, nil, func(w *world) {
+			w.blind = true
+			w.steps(10)
+			w.blind = false
+		}, 400, "skipped 400, not_built 100, skipped 400, built 400"},
 		"a long start": {everyone, nil, func(w *world) {
 			w.blind = true
 			w.steps(25)

@@ -16,9 +16,10 @@ import (
 
 const (
 	// patience is how long a follower gets the same X. It doubles maxDoublings times, since a broker that has just
-	// started can build from no offset, and L would cost it the saving.
+	// started can build from no offset. lastPatience is for a follower that has shown that it can.
 	patience     = 10 * time.Second
 	maxDoublings = 3
+	lastPatience = 3 * time.Second
 	// refusalTTL is how long a decision against a skip serves the follower's retries.
 	refusalTTL = 5 * time.Second
 	// maxMisses is how often a follower may start at another offset than X before it gets L.
@@ -43,13 +44,15 @@ type start struct {
 	// offered is the X that the follower was given last, until a Fetch shows what became of it. 0 is none.
 	offered         int64
 	expired, misses int
+	// probing: it was given L since it failed at X. able: it has succeeded at L. again: its Fetch has just shown that.
+	probing, able, again bool
 	// fromLogStart: a follower with KIP-1023 has no remote segment to start from.
 	fromLogStart bool
 }
 
 // underWay reports whether the next Fetch of the replica matters.
 func (p *partition) underWay() bool {
-	return !p.until.IsZero() || p.offered > 0 || p.fromLogStart || p.stale
+	return !p.until.IsZero() || p.offered > 0 || p.probing || p.fromLogStart || p.stale
 }
 
 // missed reports whether a Fetch shows that the follower was built at another offset than it was given.
@@ -58,7 +61,7 @@ func (s *start) missed(r row) bool { return s.offered > 0 && r.hasEpochs() && r.
 // follow takes what a Fetch says of the replica's start.
 func (f *Follower) follow(c *check) {
 	p := c.p
-	p.retried = true
+	p.retried, p.again = true, false
 	switch {
 	case p.missed(c.row):
 		if !p.until.IsZero() {
@@ -67,10 +70,13 @@ func (f *Follower) follow(c *check) {
 	case p.offered > 0 && c.hasEpochs() && c.offset() == p.offered:
 		f.report(p, Event{Kind: Built, Decision: p.decision})
 		p.start, p.move = start{}, move{nextLook: p.nextLook}
-	case c.hasEpochs() && !p.until.IsZero() && c.offset() >= p.decision.Start:
+	case c.hasEpochs() && p.probing && !p.able && c.offset() >= p.decision.Start:
+		// It may have become ready just when it got L, so it tries X once more.
+		p.probing, p.able, p.again = false, true, true
+	case c.hasEpochs() && (p.probing || !p.until.IsZero()) && c.offset() >= p.decision.Start:
 		p.start = start{} // it copies from L
 	case !p.stale:
-		p.offered = 0 // the build has failed
+		p.offered, p.probing = 0, false // the build has failed
 	}
 }
 
@@ -91,6 +97,9 @@ func (f *Follower) decide(ctx context.Context, leader *conn, p *partition, t *to
 	if d.Outcome == Skipped {
 		p.epoch = log.tiered.epoch
 		p.until = f.opts.Now().Add(patience << min(p.expired, maxDoublings))
+		if p.able {
+			p.until = f.opts.Now().Add(lastPatience)
+		}
 	}
 }
 
@@ -212,7 +221,7 @@ func (f *Follower) serve(ctx context.Context, leader *conn, at partitionAt, repl
 	switch {
 	case p.moving, current && f.opts.Now().Before(p.until) && (skips || p.decision.Outcome != Skipped):
 	case current && skips && (!p.whollyLocal || p.expired >= maxDoublings-1): // a copy from S would succeed at once
-		p.expired, p.until, p.decision = p.expired+1, time.Time{}, Decision{Outcome: NotBuilt}
+		p.expired, p.until, p.decision, p.probing = p.expired+1, time.Time{}, Decision{Outcome: NotBuilt}, !p.whollyLocal
 	default:
 		if current && skips {
 			p.expired++

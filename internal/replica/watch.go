@@ -197,7 +197,7 @@ func (r *round) proceed(c *check) {
 		p.moving = false
 		r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
 		r.post(p, Moving)
-	case p.fromLogStart && c.offset() == 0:
+	case p.again, p.fromLogStart && c.offset() == 0:
 		p.fromLogStart = false
 		r.rewind(c)
 	case c.hasEpochs(), p.reason == Moving:
