@@ -253,6 +253,9 @@ func uncleanElections(f *faulty, native bool) {
 		f.awaitUploads(p)
 	}
 	f.deleteLocally(high, 2)
+	for _, p := range high {
+		f.fill(p, 1, smallBatch, smallRecord) // Kafka's own KIP-1023 waits while no record is pending
+	}
 	f.reassign(added, 2, 3, 4)
 	f.awaitISR(low, 2, 4)
 	f.awaitISR(high, 2, 4)
@@ -280,6 +283,9 @@ func uncleanElections(f *faulty, native bool) {
 	}
 
 	if f.alone() { // the old leader of high has lost its epochs too
+		for _, p := range high {
+			f.settle(p) // until the next upload, Kafka's own KIP-1023 damages every new replica
+		}
 		f.reassign(high, 3, 4)
 		for _, p := range high {
 			f.awaitRemoved(2, p)
