@@ -45,7 +45,7 @@ func elsewhere(f func() error) error {
 	defer home.Close()
 	defer func() {
 		// Without the privilege, the thread has not left.
-		if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil && err != unix.EPERM { //nolint:errorlint // an errno
+		if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil && err != unix.EPERM {
 			panic(err)
 		}
 	}()

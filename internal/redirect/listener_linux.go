@@ -57,7 +57,7 @@ func Listen(to netip.AddrPort, process func() *Process) (*Listener, error) {
 func keepAlive(_, _ string, c syscall.RawConn) error {
 	var err error
 	return errors.Join(c.Control(func(descriptor uintptr) {
-		fd := int(descriptor) //nolint:gosec // a descriptor fits
+		fd := int(descriptor)
 		err = errors.Join(
 			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
 			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1),

@@ -128,7 +128,7 @@ func (p *Process) sockets() (map[uint32]bool, error) {
 	names, err := folder.Readdirnames(0)
 	open, link := map[uint32]bool{}, make([]byte, 32)
 	for _, name := range names {
-		n, err := unix.Readlinkat(int(folder.Fd()), name, link) //nolint:gosec // a descriptor fits
+		n, err := unix.Readlinkat(int(folder.Fd()), name, link)
 		if errors.Is(err, unix.ENOENT) {
 			continue // closed meanwhile
 		}

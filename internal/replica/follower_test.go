@@ -83,8 +83,10 @@ func TestStories(t *testing.T) {
 			w.step()
 			w.remote, w.tiered, w.blind = append(w.remote, span{350, 419}), 419, false
 		}, 420, "skipped 400, held unchecked_start, skipped 420, built 420, released"},
-		"an overlapping upload that the leader does not know": {everyone, nil, func(w *world) { w.remote = append(w.remote, span{350, 419}) }, 100,
-			"skipped 400, held unchecked_start, skipped 400, segment_overlap 100, released"},
+		"an overlapping upload that the leader does not know": {
+			everyone, nil, func(w *world) { w.remote = append(w.remote, span{350, 419}) }, 100,
+			"skipped 400, held unchecked_start, skipped 400, segment_overlap 100, released",
+		},
 		"KIP-1023 without a safe segment": {requested, nil, func(w *world) {
 			w.lastTiered, w.start, w.aborted = true, 100, []span{{390, 410}}
 		}, 100, "aborted_transaction 100"},

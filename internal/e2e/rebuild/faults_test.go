@@ -53,7 +53,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	<-time.After(after.Abs())
 	p.Signal(signal)
 	began := time.Now()
-	switch signal {
+	switch signal { //nolint:exhaustive // the test sends three
 	case syscall.SIGKILL:
 		l.ends(p, -1)
 	case syscall.SIGINT:

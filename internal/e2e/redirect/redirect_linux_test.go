@@ -21,8 +21,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/redirect"
 	"tiergate/internal/netns"
+	"tiergate/internal/redirect"
 )
 
 const (
@@ -249,7 +249,9 @@ func TestOwnSocketsAreExempt(t *testing.T) {
 	must(t, table.Route([]*redirect.Listener{l}))
 	must(t, table.Renew(self.UID, time.Hour))
 	for want, dial := range map[string]func() (net.Conn, error){
-		"server\n":   func() (net.Conn, error) { return redirect.Dial(t.Context(), netip.MustParseAddrPort(server.Addr().String())) },
+		"server\n": func() (net.Conn, error) {
+			return redirect.Dial(t.Context(), netip.MustParseAddrPort(server.Addr().String()))
+		},
 		"listener\n": func() (net.Conn, error) { return net.Dial("tcp", server.Addr().String()) },
 	} {
 		c, err := dial()

@@ -57,7 +57,8 @@ inner.KafkaServer { a.PlainLoginModule required username="inner" password="i"; }
 		{sasl + "SCRAM-SHA-512", "3 SASL_PLAINTEXT h:1 scram z"},
 		{"node.id=3\nlisteners=INNER://h:1\ninter.broker.listener.name=inner\nlistener.security.protocol.map=INNER:SASL_PLAINTEXT\n" +
 			"sasl.mechanism.inter.broker.protocol=PLAIN", "3 INNER h:1 inner i"},
-		{`node.id = 3
+		{
+			`node.id = 3
 config.providers=env
 config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
 listeners=OUTER://:9092,REPLICATION-9091://:9091
@@ -70,7 +71,8 @@ listener.name.replication-9091.ssl.keystore.location=KEYS
 listener.name.replication-9091.ssl.endpoint.identification.algorithm=
 sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256
 listener.name.replication-9091.scram-sha-256.sasl.jaas.config=a.ScramLoginModule required username="u" password="${env:REBUILD_TEST_PASSWORD}";`,
-			"3 REPLICATION-9091 inner:9091 kafka-3 true u from the environment"},
+			"3 REPLICATION-9091 inner:9091 kafka-3 true u from the environment",
+		},
 		{"", "node.id is missing"},
 		{"node.id=three", `invalid node.id "three"`},
 		{"node.id=3\nlog.dir=FORMATTED", "belongs to node 1004"},

@@ -95,7 +95,7 @@ func newCluster(b *broker, servers []string, software string, control func(strin
 		return nil, err
 	}
 	if c.client, err = c.NewClient(); err != nil {
-		c.Cluster.Close()
+		c.Close()
 		return nil, err
 	}
 	return c, nil

@@ -42,7 +42,7 @@ func readJAAS(file, listener, mechanism string) (string, error) {
 		modules = sections["KafkaServer"]
 	}
 	family, _, _ := strings.Cut(mechanism, "-")
-	class := map[string]string{"PLAIN": "PlainLoginModule", "SCRAM": "ScramLoginModule", "GSSAPI": "Krb5LoginModule", "OAUTHBEARER": "OAuthBearerLoginModule"}[family]
+	class := map[string]string{"PLAIN": "PlainLoginModule", "SCRAM": "ScramLoginModule", "GSSAPI": "Krb5LoginModule", "OAUTHBEARER": "OAuthBearerLoginModule"}[family] //nolint:gosec // names of classes
 	for _, module := range modules {
 		if name, _, _ := strings.Cut(module, " "); strings.HasSuffix(name, class) || len(modules) == 1 {
 			return module, nil

@@ -61,10 +61,10 @@ keytool -genseckey -alias secret -keyalg AES -keysize 128 -keystore keytool.p12 
 cp consumer.p12 all.p12
 trust all.p12
 for type in jks pkcs12; do
-	copy producer "two.$type" $type
+	copy producer "two.$type" "$type"
 	cp "two.$type" "foreign.$type"
-	copy consumer "two.$type" $type
-	copy api "foreign.$type" $type
+	copy consumer "two.$type" "$type"
+	copy api "foreign.$type" "$type"
 done
 trust trust.p12
 trust trust.jks -storetype jks
