@@ -137,7 +137,7 @@ func (l *lab) awaitSyncOrFailure(topics []rebuildlab.Topic) (failed []rebuildlab
 			for _, p := range t.Partitions {
 				switch {
 				case slices.Contains(p.ISR, l.node):
-				case strings.Contains(string(log), fmt.Sprintf("Partition %s-%d marked as failed", t.Topic, p.Partition)):
+				case strings.Contains(string(log), fmt.Sprintf("Offset mismatch for partition %s-%d:", t.Topic, p.Partition)):
 					failed = append(failed, rebuildlab.Partition{Topic: t.Topic, Partition: p.Partition})
 				default:
 					return false

@@ -279,7 +279,7 @@ func (r *run) look(ctx context.Context) progress {
 	if len(stalled) > 0 && time.Since(r.stallNoted) > stallNoteEvery {
 		r.stallNoted = time.Now()
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
-			"If the broker has logged \"marked as failed\" for them, restart it while tiergate runs.", listed(stalled)))
+			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", listed(stalled)))
 	}
 	for _, f := range r.mover.snapshot() {
 		if p.SavedBytes += f.total.saved; f.start > 0 {
