@@ -192,7 +192,7 @@ replica-faults: build ## replicas with faults on three versions beside Kafka alo
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$' ./internal/e2e/replicas -args -all
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 7 -baseline '$(BASELINE)'
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
 	@$(GOTEST) -timeout 40m ./internal/e2e/matrix
