@@ -49,7 +49,8 @@ Begin with "tiergate-loadtest demo", or with a cluster of yours:
 
     tiergate check -b kafka:9092                  # what do its brokers support?
     tiergate serve -b kafka:9092                  # serve it on 127.0.0.1:9192
-    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that`
+    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that
+    tiergate rebuild server.properties --dry-run  # what would a rebuild save?`
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {

@@ -79,7 +79,8 @@ func (b *broker) take(p properties) error {
 		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
 	}
 	if !strings.EqualFold(p.get("remote.log.storage.system.enable"), "true") {
-		return errors.New("remote.log.storage.system.enable is not true: want the file of a broker with tiered storage, since no other can skip anything")
+		return errors.New("remote.log.storage.system.enable is not true: want the file of a broker with tiered storage. " +
+			"If it gets that with --override, give --node-id, --log-dir and -b in place of the file")
 	}
 	if len(b.logDirs) == 0 {
 		b.logDirs = parse.List(cmp.Or(p.get("log.dirs"), p.get("log.dir"), "/tmp/kafka-logs"))
@@ -140,7 +141,7 @@ func (b *broker) takeLogin(p properties, o *Options, jaasFile func() string) err
 		case err == nil:
 			b.tls, b.client.TLS = own.TLS, cmp.Or(b.client.TLS, own.TLS)
 		case b.tls == nil:
-			return fmt.Errorf("listener %s: %w\nThe --tls flags can replace these settings", b.listener, err)
+			return fmt.Errorf("listener %s: %w\nIf the path is in the broker's container, add --broker-pid PID. The --tls flags can replace these settings", b.listener, err)
 		}
 	}
 	if !strings.HasPrefix(protocol, "SASL") || b.client.SASL != nil || o.CommandConfig != "" {

@@ -133,7 +133,7 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 		}
 		control = exempt
 	}
-	servers, hint := o.BootstrapServers, ""
+	servers, hint := o.BootstrapServers, "\nCheck that -b names the inter-broker listener of a broker that is running"
 	if len(servers) == 0 {
 		servers, hint = []string{b.address}, fmt.Sprintf("\nIf the broker is down or starting, name the listener %s of another one with -b HOST:PORT", b.listener)
 		if b.address == "" {
