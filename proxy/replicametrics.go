@@ -28,6 +28,7 @@ type replicaMetrics struct {
 	board      replica.Board
 	lines      *rate.Limiter
 	suppressed atomic.Int64
+	denials    logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -92,6 +93,11 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 			fields = append(fields, "error", errorName(d.ErrorCode))
 		}
 		s.log.Info("replica bootstrap", fields...)
+		if d.ConfigDenied {
+			if _, ok := r.denials.allow(); ok {
+				s.log.Warn("a replica skips although copying may be disabled for its topic; grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
+			}
+		}
 		if d.Outcome == replica.NoSafeStart {
 			s.log.Warn("a replica starts inside an aborted transaction, as it does without tiergate; rebuild it after the next uploads, "+
 				"or as leader it can deliver aborted records", fields...)

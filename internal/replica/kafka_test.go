@@ -136,7 +136,9 @@ func (c ownClient) Request(_ context.Context, _ int32, request kmsg.Request) (km
 			Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{{RemovingReplicas: c.removing}},
 		}}}, nil
 	}
-	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{}}}, nil
+	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{
+		Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(c.copyDisabled))}},
+	}}}, nil
 }
 
 func (l *leader) roundTrip(ctx context.Context, frame []byte) ([]byte, error) {

@@ -60,6 +60,8 @@ type Decision struct {
 	Start, Local int64
 	// ErrorCode is that of the lookup that failed; 0 if none had one.
 	ErrorCode int16
+	// ConfigDenied: it skips although the topic's config may not be read, so copying may be disabled.
+	ConfigDenied bool
 }
 
 // failure returns the decision after a lookup that failed.

@@ -60,7 +60,7 @@ func (q Question) decideFor(ctx context.Context, t *topic, log leaderLog) Decisi
 	case err != nil:
 		return failure(log.local.offset, err)
 	case outcome == Skipped:
-		return Decision{Outcome: Skipped, Start: log.pending(), Local: log.local.offset}
+		return Decision{Outcome: Skipped, Start: log.pending(), Local: log.local.offset, ConfigDenied: t.configDenied}
 	}
 	return Decision{Outcome: outcome, Start: log.local.offset, Local: log.local.offset}
 }

@@ -29,6 +29,21 @@ func fetched(change func(*kmsg.FetchResponseTopicPartition)) func(*leader) {
 	return changes(func(r *kmsg.FetchResponse) { change(&r.Topics[0].Partitions[0]) })
 }
 
+// Where the follower may not read the config, tiergate's own client does. Without either, the decision says so.
+func TestDeniedConfig(t *testing.T) {
+	l := usualLeader()
+	l.copyDisabled = true
+	changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].ErrorCode = kerr.TopicAuthorizationFailed.Code })(l)
+	q := Question{Leader: l, Brokers: ownClient{l}, Topic: "t", Replica: self, LeaderEpoch: 1}
+	if d := Decide(t.Context(), q); d.Outcome != CopyDisabled {
+		t.Errorf("with the own client: %+v", d)
+	}
+	q.Brokers = nil
+	if d := Decide(t.Context(), q); d.Outcome != Skipped || !d.ConfigDenied {
+		t.Errorf("without it: %+v", d)
+	}
+}
+
 func TestRule(t *testing.T) {
 	type row = kmsg.FetchResponseTopicPartition
 	lags := func(log *span, removing ...int32) func(*leader) {

@@ -211,7 +211,7 @@ func (f *Follower) Serve(ctx context.Context, send RoundTrip, l *ListOffsets) ([
 // serve changes the leader's response to -4 for one partition.
 func (f *Follower) serve(ctx context.Context, leader *conn, at partitionAt, replica int32, timestamp int64, got *kmsg.ListOffsetsResponseTopicPartition) {
 	if got.ErrorCode != 0 || got.Offset < 0 {
-		f.report(&partition{partitionAt: at, replica: replica}, Event{Decision: Decision{BrokerError, -1, -1, got.ErrorCode}})
+		f.report(&partition{partitionAt: at, replica: replica}, Event{Decision: Decision{Outcome: BrokerError, Start: -1, Local: -1, ErrorCode: got.ErrorCode}})
 		return
 	}
 	p := f.partition(f.byName, key{at.topic, at.index}, replica, at.leaderEpoch)

@@ -22,8 +22,9 @@ type topic struct {
 	brokers []int32
 	err     error
 
-	copyDisable *bool
-	removed     map[int32][]int32
+	copyDisable  *bool
+	configDenied bool
+	removed      map[int32][]int32
 }
 
 // describe returns the topics in the order of wanted, which has names or ids.
@@ -74,7 +75,8 @@ func (t *topic) partition(index, leaderEpoch int32) (kmsg.MetadataResponseTopicP
 	return p, nil
 }
 
-// copyDisabled returns remote.log.copy.disable. Either the follower or tiergate must have the right to read it.
+// copyDisabled returns remote.log.copy.disable. If neither the follower nor tiergate may read it, the result is
+// false and configDenied is set: the rights that were enough for a skip stay enough.
 func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers Brokers) (bool, error) {
 	if t.copyDisable != nil {
 		return *t.copyDisable, nil
@@ -82,6 +84,9 @@ func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers
 	disabled, err := t.lookUpCopyDisable(ctx, leader)
 	if denied(err) && brokers != nil {
 		disabled, err = t.lookUpCopyDisable(ctx, node{brokers, -1})
+	}
+	if t.configDenied = denied(err); t.configDenied {
+		disabled, err = false, nil
 	}
 	if err == nil {
 		t.copyDisable = &disabled

@@ -59,6 +59,7 @@ func TestSASLOverTLS(t *testing.T) {
 	}
 	c.rebuild(2, []*partition{readable})
 	c.wantDecision(readable, 2, "skipped", 130)
+	c.wantLogged(1, readable, "copying may be disabled")
 	c.wantDecision(unreadable, 2, "denied", 40)
 	for _, p := range []*partition{readable, unreadable} {
 		c.elect([]*partition{p}, 2)

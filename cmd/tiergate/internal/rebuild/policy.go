@@ -51,7 +51,7 @@ var sentences = map[reason]string{
 	reason(replica.CopyDisabled.String()):       "the topic has remote.log.copy.disable",
 	reason(replica.LaggingReplica.String()):     "another replica is down or ends below the upload, and could destroy the remote log as leader",
 	reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
-	reason(replica.Denied.String()):             "the broker's principal lacks READ or DESCRIBE_CONFIGS on the topic",
+	reason(replica.Denied.String()):             "the broker's principal lacks READ on the topic",
 	reason(replica.Failed.String()):             "a lookup at the leader failed",
 	reason(replica.Timeout.String()):            "the lookups at the leader took too long",
 	reason(replica.BrokerError.String()):        "the leader returned an error",
