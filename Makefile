@@ -97,7 +97,7 @@ real-paired: build test-tools
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/lab/sim -e /loadtest/fault)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@CGO_ENABLED=1 $(GOTEST) -race -timeout 20m $(RACE)

@@ -260,7 +260,7 @@ func requiredModules(t *testing.T) map[string]string {
 // nothing of the load test.
 func TestReleasedBinariesLinkNoTestCode(t *testing.T) {
 	for binary, without := range map[string][]string{
-		"tiergate": {"testing", franz + "kfake", module + "/loadtest", module + "/internal/sim", module + "/internal/testkit", module + "/internal/e2e"},
+		"tiergate": {"testing", franz + "kfake", module + "/loadtest", module + "/internal/lab/sim", module + "/internal/testkit", module + "/internal/e2e"},
 		"loadtest": {"testing"},
 	} {
 		out, err := exec.Command("go", "list", "-deps", "./cmd/"+binary).Output()

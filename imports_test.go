@@ -54,7 +54,7 @@ func rules() []rule {
 		{folder: "cache", ours: []string{"codec"}, others: []string{"github.com/hashicorp/golang-lru/v2"}},
 		{folder: "cache/tiered", ours: []string{"codec"}, core: true},
 		{
-			folder: "upstream/login", ours: []string{"internal/parse", "internal/textfile", "internal/tlsfile"},
+			folder: "upstream/login", ours: []string{"internal/input/parse", "internal/input/textfile", "internal/input/tlsfile"},
 			others: []string{
 				franz + "kgo", franz + "kmsg", franz + "kerr", franz + "sasl", "golang.org/x/oauth2", "github.com/aws/aws-sdk-go-v2/config",
 				"github.com/magiconair/properties", "github.com/jcmturner/gokrb5/v8",
@@ -72,28 +72,28 @@ func rules() []rule {
 		{
 			folder: "upstream/monitor", ours: []string{"codec", "rewrite", "internal/upload", "internal/survey"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", prometheus, "golang.org/x/sync"},
-			tests:  []string{"internal/sim"},
+			tests:  []string{"internal/lab/sim"},
 		},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/replica", ours: []string{"codec", "rewrite"}, others: []string{franz + "kmsg", franz + "kerr"}},
-		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/sim"}},
+		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"}},
 		{folder: "internal/redirect", others: []string{"github.com/google/nftables", "github.com/mdlayher/netlink", "golang.org/x/sys"}},
 		{folder: "internal/netns", others: []string{"golang.org/x/sys"}},
 		{
-			folder: "internal/rebuildlab", ours: []string{"codec", "internal/netns", "internal/replication", "internal/authority", "loadtest/kafka"},
+			folder: "internal/lab/rebuildlab", ours: []string{"codec", "internal/netns", "internal/lab/replication", "internal/lab/authority", "loadtest/kafka"},
 			others: []string{franz, "golang.org/x/sync"},
 		},
 		{folder: "internal/identity"},
 		{folder: "internal/limits"},
 		{folder: "internal/number"},
-		{folder: "internal/parse"},
-		{folder: "internal/textfile"},
+		{folder: "internal/input/parse"},
+		{folder: "internal/input/textfile"},
 		{
-			folder: "internal/tlsfile", ours: []string{"internal/textfile"},
+			folder: "internal/input/tlsfile", ours: []string{"internal/input/textfile"},
 			others: []string{"github.com/pavlo-v-chernykh/keystore-go", "software.sslmate.com/src/go-pkcs12"},
 		},
-		{folder: "internal/strictyaml", ours: []string{"internal/parse", "internal/textfile"}, others: []string{"go.yaml.in/yaml/v4"}},
-		{folder: "internal/program", ours: []string{"internal/parse", "internal/strictyaml"}, others: []string{"github.com/alecthomas/kong"}},
+		{folder: "internal/input/strictyaml", ours: []string{"internal/input/parse", "internal/input/textfile"}, others: []string{"go.yaml.in/yaml/v4"}},
+		{folder: "internal/program", ours: []string{"internal/input/parse", "internal/input/strictyaml"}, others: []string{"github.com/alecthomas/kong"}},
 		{folder: "config", ours: append([]string{"codec", "rewrite", "internal/identity", "internal/limits"}, input()...)},
 		command("", "cmd/tiergate"),
 		command("certs"),
@@ -114,14 +114,14 @@ func rules() []rule {
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{
-				"codec", "loadtest", "internal/replication", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit",
-				"internal/netns", "internal/rebuildlab", "internal/redirect",
+				"codec", "loadtest", "internal/lab/replication", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority", "internal/testkit",
+				"internal/netns", "internal/lab/rebuildlab", "internal/redirect",
 				"rewrite", // its list of addresses beside Kafka's definitions
 			},
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
-			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/tierlog", "internal/testkit"}, // the reader beside the broker's memory
+			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/lab/tierlog", "internal/testkit"}, // the reader beside the broker's memory
 			others: []string{franz},
 		},
 		{folder: "cmd/loadtest", ours: []string{"cmd/internal/loadtest"}},
@@ -130,19 +130,19 @@ func rules() []rule {
 			// The harness is a client of the product, as users are.
 			folder: "cmd/internal/loadtest", ours: append([]string{"loadtest", "upstream/login", "internal/program"}, input()...),
 		},
-		{folder: "internal/authority"},
-		{folder: "internal/tierlog", ours: []string{"codec"}, others: []string{franz}},
-		{folder: "internal/sim", ours: []string{"codec", "internal/tierlog"}, others: []string{franz}},
-		{folder: "internal/replication", ours: []string{"codec", "loadtest/gate", "loadtest/kafka"}, others: []string{franz}},
+		{folder: "internal/lab/authority"},
+		{folder: "internal/lab/tierlog", ours: []string{"codec"}, others: []string{franz}},
+		{folder: "internal/lab/sim", ours: []string{"codec", "internal/lab/tierlog"}, others: []string{franz}},
+		{folder: "internal/lab/replication", ours: []string{"codec", "loadtest/gate", "loadtest/kafka"}, others: []string{franz}},
 		{
-			folder: "internal/testkit", ours: []string{"codec", "internal/sim", "internal/tierlog", "internal/authority", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
+			folder: "internal/testkit", ours: []string{"codec", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 			others: []string{franz},
 		},
-		{folder: "internal/testkit/fixture", ours: []string{"config", "internal/authority"}},
+		{folder: "internal/testkit/fixture", ours: []string{"config", "internal/lab/authority"}},
 		{
 			folder: "loadtest", ours: append([]string{
-				"codec", "upstream/login", "loadtest", "internal/replication", "internal/number", "internal/sim", "internal/tierlog", "internal/authority",
-				"internal/netns", "internal/rebuildlab",
+				"codec", "upstream/login", "loadtest", "internal/lab/replication", "internal/number", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority",
+				"internal/netns", "internal/lab/rebuildlab",
 			}, input()...),
 			others: []string{
 				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", procfs,
@@ -154,7 +154,7 @@ func rules() []rule {
 
 // input is what reads files and flags.
 func input() []string {
-	return []string{"internal/parse", "internal/strictyaml", "internal/textfile", "internal/tlsfile"}
+	return []string{"internal/input/parse", "internal/input/strictyaml", "internal/input/textfile", "internal/input/tlsfile"}
 }
 
 // command is the rule of a folder in cmd/tiergate. Of the application's packages it may import those named.
@@ -170,7 +170,7 @@ func command(folder string, application ...string) rule {
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",
 			"github.com/KimMachineGun/automemlimit", "github.com/pires/go-proxyproto", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/term",
 		},
-		tests: []string{"cmd/tiergate", "internal/sim", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
+		tests: []string{"cmd/tiergate", "internal/lab/sim", "internal/testkit", "loadtest/gate", "loadtest/kafka"},
 	}
 }
 
@@ -208,7 +208,7 @@ func may(folder, name string, test bool) (why string) {
 		return "gnet is imported by proxy/reactor only"
 	case ours && (below(own, r.ours) || below(own, []string{folder})):
 		return "" // also: a test of package x_test imports x, and packages those below them
-	case ours && test && (own == "internal/tierlog" || own == "internal/authority" || below(own, r.tests)):
+	case ours && test && (own == "internal/lab/tierlog" || own == "internal/lab/authority" || below(own, r.tests)):
 		return ""
 	case ours:
 		return "the package imports of ours " + only(r.ours)
@@ -311,11 +311,11 @@ func TestImportRules(t *testing.T) {
 		{"codec", "tiergate/rewrite", false, false},
 		{"codec", "tiergate/rewrite", true, false},
 		{"codec", "tiergate/codec", true, true},
-		{"codec", "tiergate/internal/tierlog", true, true},
-		{"codec", "tiergate/internal/tierlog", false, false},
-		{"upstream", "tiergate/internal/authority", true, true},
-		{"upstream", "tiergate/internal/authority", false, false},
-		{"codec", "tiergate/internal/sim", true, false},
+		{"codec", "tiergate/internal/lab/tierlog", true, true},
+		{"codec", "tiergate/internal/lab/tierlog", false, false},
+		{"upstream", "tiergate/internal/lab/authority", true, true},
+		{"upstream", "tiergate/internal/lab/authority", false, false},
+		{"codec", "tiergate/internal/lab/sim", true, false},
 		{"codec", "encoding/binary", false, true},
 		{"codec", "time", false, false},
 		{"codec", "time", true, true},
@@ -350,21 +350,21 @@ func TestImportRules(t *testing.T) {
 		{"config", "tiergate/codec", false, true},
 		{"config", "tiergate/rewrite", false, true},
 		{"config", "tiergate/proxy", false, false},
-		{"config", "tiergate/internal/strictyaml", false, true},
-		{"config", "tiergate/internal/sim", false, false},
+		{"config", "tiergate/internal/input/strictyaml", false, true},
+		{"config", "tiergate/internal/lab/sim", false, false},
 		{"cmd/tiergate", "tiergate/config", false, true},
-		{"cmd/tiergate", "tiergate/internal/sim", false, false},
-		{"cmd/tiergate", "tiergate/internal/sim", true, true},
+		{"cmd/tiergate", "tiergate/internal/lab/sim", false, false},
+		{"cmd/tiergate", "tiergate/internal/lab/sim", true, true},
 		{"cmd/tiergate", "tiergate/loadtest/kafka", false, false},
 		{"cmd/tiergate", "tiergate/loadtest/load", true, false},
 		{"cmd/tiergate", franz + "kfake", false, false},
 		{"cmd/tiergate/internal/gateway", "tiergate/cmd/tiergate/internal/admin", false, false},
 		{"cmd/loadtest", "tiergate/proxy", false, false},
 		{"cmd/tiergate", gnet, false, false},
-		{"internal/sim", "tiergate/internal/tierlog", false, true},
-		{"internal/sim", "tiergate/proxy", false, false},
-		{"internal/sim", "tiergate/loadtest/load", false, false},
-		{"loadtest/load", "tiergate/internal/sim", false, true},
+		{"internal/lab/sim", "tiergate/internal/lab/tierlog", false, true},
+		{"internal/lab/sim", "tiergate/proxy", false, false},
+		{"internal/lab/sim", "tiergate/loadtest/load", false, false},
+		{"loadtest/load", "tiergate/internal/lab/sim", false, true},
 		{"loadtest/load", "tiergate/internal/testkit/stand", true, false},
 		{"loadtest/load", "tiergate/internal/e2e", true, false},
 		{"loadtest/raw", "tiergate/proxy", false, false},

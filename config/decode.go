@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strconv"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // decoder adds the types of Config to the YAML decoder, and checks the result.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/rewrite"
 )
 

@@ -3,7 +3,7 @@
 
 package config
 
-import "tiergate/internal/strictyaml"
+import "tiergate/internal/input/strictyaml"
 
 // Fault is one error in a configuration file.
 type Fault = strictyaml.Fault

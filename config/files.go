@@ -14,8 +14,8 @@ import (
 	"os"
 	"slices"
 
-	"tiergate/internal/textfile"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // FileFault is an error in a file that the configuration names.

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
 )
 
 // HostEntry gives one host name its addresses.

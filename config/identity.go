@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"tiergate/internal/identity"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // ClientIdentity says which subjects of client certificates reach the brokers, and with which

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 	"tiergate/rewrite"
 )
 

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"tiergate/internal/strictyaml"
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
 )
 
 // Load reads and checks the file at path. Its error is an *Error if the file can be read but

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"tiergate/codec"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // ListenerTLS is the TLS configuration for the clients of a listener.

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // files writes files into a new folder and returns it.

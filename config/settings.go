@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // Setting is a key of a configuration and its value, for people.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/strictyaml"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/tlsfile"
 )
 
 // Names returns the files or folders of a key that can have a list of them. They are on one line each.

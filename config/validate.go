@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // validate checks rules that concern several values. It skips values that are reported

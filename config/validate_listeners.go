@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 func (d *decoder) listeners(path string, listeners []Listener, names map[Name]string) {

@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/strictyaml"
-	"tiergate/internal/textfile"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // security checks the blocks tls and sasl, and the files that they name, so that an error is

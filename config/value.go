@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"tiergate/codec"
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 )
 
 // scalar is a value that a file gives as one piece of text. Implementations are pointers to

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )

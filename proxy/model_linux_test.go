@@ -24,7 +24,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )

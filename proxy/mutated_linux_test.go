@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/rewrite"
 )
 

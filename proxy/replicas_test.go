@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/replica"
-	"tiergate/internal/tierlog"
 	"tiergate/rewrite"
 )
 

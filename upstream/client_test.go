@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 )
 
 // balancer is a bootstrap server that leads to a broker of the test's choice.

@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/upstream/login"
 )
 

@@ -22,7 +22,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 )
 
 const metadataPartitions = 3

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 )
 
 // sources is the number of metadata partitions in these tests.

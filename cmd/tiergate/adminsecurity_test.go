@@ -15,9 +15,9 @@ import (
 	"testing"
 
 	"tiergate/cmd/tiergate/internal/admin"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tiergate/codec"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 )
 
 // runCommand runs a command in the test's process.

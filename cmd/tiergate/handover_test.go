@@ -23,7 +23,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 )
 
 // ledger is the topic of these tests, with partitions that are empty at first.

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/replica"
-	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

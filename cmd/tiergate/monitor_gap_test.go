@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/tierlog"
 	"tiergate/loadtest/gate"
 )
 

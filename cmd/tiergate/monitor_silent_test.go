@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

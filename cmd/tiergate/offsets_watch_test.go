@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 )
 
 // tables stops a command when it has printed a word, such as one of a table, that often.

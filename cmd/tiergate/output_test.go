@@ -20,7 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

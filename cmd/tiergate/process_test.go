@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/authority"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 )
 
 // refusedCall is a system call that a seccomp filter refuses. With arguments, only calls that have

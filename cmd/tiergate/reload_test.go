@@ -19,7 +19,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/admin"
 	"tiergate/cmd/tiergate/internal/gateway"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
 )
 
 func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode int, want ...string) {

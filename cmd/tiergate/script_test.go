@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/kafka"
 )
 

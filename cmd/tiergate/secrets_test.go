@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tiergate/config"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

@@ -17,8 +17,8 @@ import (
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/proxy"
 )

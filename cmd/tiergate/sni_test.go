@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 )
 
 // The count of fallbacks stays over a reload, and is removed with its listener.

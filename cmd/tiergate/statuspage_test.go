@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/fixture"
-	"tiergate/internal/tierlog"
 )
 
 // tagged are the tags of a page, and tables its rows: the texts of their cells, separated by |.

@@ -29,9 +29,9 @@ import (
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/codec"
 	"tiergate/config"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 )
 

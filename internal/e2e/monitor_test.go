@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
 	gates "tiergate/internal/testkit/stand"

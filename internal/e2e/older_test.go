@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/logstates"
-	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 )
 

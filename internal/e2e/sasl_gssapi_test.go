@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/loadtest/kafka"
 )
 

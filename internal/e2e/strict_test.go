@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
 	gates "tiergate/internal/testkit/stand"

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 var versions = []uint16{tls.VersionTLS12, tls.VersionTLS13}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // workload has a subject unless name is empty, and alternative names.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 )
 
 // flagTypes makes flags take durations in the forms that files do.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 )
 
 // Exit codes; each command's --help says which of them it uses for what.

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )

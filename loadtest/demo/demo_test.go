@@ -19,8 +19,8 @@ import (
 	"go.uber.org/goleak"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/gate"
 )
 

@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"time"
 
+	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/number"
-	"tiergate/internal/rebuildlab"
-	"tiergate/internal/replication"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/report"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 

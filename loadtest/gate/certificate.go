@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // Certificate writes a self-signed certificate for 127.0.0.1 and its key (ECDSA on P-256) into one

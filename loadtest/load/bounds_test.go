@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/report"
 )

@@ -11,9 +11,9 @@ import (
 	"path"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/strictyaml"
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
 )
 
 //go:embed scenarios/*.yaml

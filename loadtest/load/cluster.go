@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"

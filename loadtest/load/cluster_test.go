@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 )

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/strictyaml"
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
 	"tiergate/loadtest/report"
 )
 

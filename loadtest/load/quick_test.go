@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/authority"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 )

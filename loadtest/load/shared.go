@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/kafka"
 )
 

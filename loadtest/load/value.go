@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
 )
 
 const (
@@ -110,7 +110,7 @@ type ClusterKind string
 // The kinds of clusters.
 const (
 	ClusterReal     ClusterKind = "real"     // started by the launcher, loadtest/kafka
-	ClusterSim      ClusterKind = "sim"      // in this process, internal/sim
+	ClusterSim      ClusterKind = "sim"      // in this process, internal/lab/sim
 	ClusterExisting ClusterKind = "existing" // at addresses that the user gives
 	ClusterFrames   ClusterKind = "frames"   // a server for workloads of frames, loadtest/raw
 )

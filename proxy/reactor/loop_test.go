@@ -16,7 +16,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // patience bounds every wait of these tests; none depends on how long it takes.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 )
 
 // TestVectors composes the response in every log state of docs/earliest-pending-upload.md.

@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // Flags are the command line of a Login, for kong.

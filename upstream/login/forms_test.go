@@ -22,7 +22,7 @@ func outcome(t *testing.T, flags Flags) string {
 }
 
 // stores are files that OpenSSL and keytool have made.
-const stores = "../../internal/tlsfile/testdata/"
+const stores = "../../internal/input/tlsfile/testdata/"
 
 // Properties files as editors save them, and as vendors offer them.
 func TestFormsOfProperties(t *testing.T) {

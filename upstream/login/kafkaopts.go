@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // systemProperty returns the value that KAFKA_OPTS gives to Kafka's tools, or "".

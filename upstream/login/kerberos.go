@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/kerberos"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // Kerberos is where GSSAPI gets its tickets.

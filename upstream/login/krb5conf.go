@@ -16,7 +16,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // maxIncludes bounds the files of a Kerberos configuration, which can include each other.

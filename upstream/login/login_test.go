@@ -17,8 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"tiergate/internal/authority"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/lab/authority"
 )
 
 // files writes certificates, secrets and client.properties, and returns their folder.

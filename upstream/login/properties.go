@@ -13,9 +13,9 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/textfile"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // maxFileSize bounds a properties file, a password and a token.

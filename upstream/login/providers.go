@@ -14,8 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/parse"
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/textfile"
 )
 
 // variable is ${provider:path:key}, in which the path is optional. Source: ConfigTransformer (KIP-297, KIP-421).

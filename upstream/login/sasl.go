@@ -21,7 +21,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 )
 
 // Mechanism is a SASL mechanism, by the name that brokers have for it.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/magiconair/properties"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // ReadProperties returns the properties of a file as Kafka's brokers and Java clients read it, with

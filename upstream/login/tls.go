@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"slices"
 
-	"tiergate/internal/textfile"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // TLS is how a client verifies brokers, and how it identifies itself.

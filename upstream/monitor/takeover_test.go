@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 )
 
 // replace is a reload: a new monitor with other options inherits from that of the bed.

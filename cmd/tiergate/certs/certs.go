@@ -24,7 +24,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/identity"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/tlsfile"
 )
 
 // pollEvery is the time between two reads of the files, which have a few KB.

@@ -21,7 +21,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"tiergate/config"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // day returns a fixed time for the certificates of a test.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/authority"
 	"tiergate/internal/identity"
+	"tiergate/internal/lab/authority"
 )
 
 func issueLeaf(t *testing.T, ca *authority.Authority, leaf authority.Leaf) authority.Pair {

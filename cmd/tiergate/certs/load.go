@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"tiergate/config"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/tlsfile"
 	"tiergate/upstream/login"
 )
 

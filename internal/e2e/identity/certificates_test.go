@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // The principals of the brokers' ACLs, and tiergate's allowed_subjects.

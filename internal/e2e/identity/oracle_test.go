@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
@@ -292,7 +292,7 @@ func (o *oracle) newAuthority(t *testing.T) {
 	_, rest, _ := strings.Cut(recipe, "ca_file: /")
 	mount := func(version string, files map[string][]byte) { // as the kubelet does
 		const secret = "secrets/my-cluster-cluster-ca-cert/"
-		files["ca.password"], files["ca.p12"] = []byte("changeit"), value(os.ReadFile("../../tlsfile/testdata/trust.p12"))(t)
+		files["ca.password"], files["ca.p12"] = []byte("changeit"), value(os.ReadFile("../../input/tlsfile/testdata/trust.p12"))(t)
 		for name, content := range files {
 			o.write(t, secret+version+"/"+name, content)
 		}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/clients"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/logstates"
-	"tiergate/internal/tierlog"
 	"tiergate/loadtest/kafka"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/rebuildlab"
+	"tiergate/internal/lab/rebuildlab"
 	"tiergate/loadtest/kafka"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/rebuildlab"
+	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"testing"
 
-	"tiergate/internal/rebuildlab"
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/rebuildlab"
+	"tiergate/internal/lab/rebuildlab"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/machine"
 )

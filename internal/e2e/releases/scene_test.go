@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/authority"
-	"tiergate/internal/sim"
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )

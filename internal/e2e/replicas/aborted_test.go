@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 

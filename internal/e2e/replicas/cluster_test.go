@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"tiergate/codec"
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

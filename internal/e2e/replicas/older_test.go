@@ -6,7 +6,7 @@ package replicas
 import (
 	"testing"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 

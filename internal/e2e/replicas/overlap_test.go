@@ -5,7 +5,7 @@ package replicas
 
 import (
 	"tiergate/codec"
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 )
 
 // unevenSegments returns a partition whose only replica, broker 2, has one segment from offset 40 on.

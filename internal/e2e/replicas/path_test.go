@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

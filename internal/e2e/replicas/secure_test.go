@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tiergate/internal/authority"
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/security"
 	"tiergate/loadtest/kafka"
 )

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/sim"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/stand"
-	"tiergate/internal/tierlog"
 )
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, nil)) }

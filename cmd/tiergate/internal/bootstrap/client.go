@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/cmd/tiergate/internal/clusters"
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )

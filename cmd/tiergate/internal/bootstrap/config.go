@@ -13,7 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/config"
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )

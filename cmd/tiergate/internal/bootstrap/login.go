@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"tiergate/config"
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 	"tiergate/upstream/login"
 )
 

@@ -13,7 +13,7 @@ import (
 	"slices"
 
 	"tiergate/config"
-	"tiergate/internal/strictyaml"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/upstream/login"
 )
 

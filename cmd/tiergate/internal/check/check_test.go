@@ -19,7 +19,7 @@ import (
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/codec"
 	"tiergate/config"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/rewrite"
 	"tiergate/upstream"

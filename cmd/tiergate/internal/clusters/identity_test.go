@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"tiergate/config"
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/upstream"
 )
 

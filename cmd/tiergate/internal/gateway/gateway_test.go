@@ -22,8 +22,8 @@ import (
 
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
-	"tiergate/internal/sim"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/loadtest/kafka"
 	"tiergate/proxy"

@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 	"tiergate/upstream/login"
 )
 

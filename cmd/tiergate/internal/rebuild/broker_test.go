@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"tiergate/internal/authority"
 	"tiergate/internal/identity"
+	"tiergate/internal/lab/authority"
 	"tiergate/upstream/login"
 )
 

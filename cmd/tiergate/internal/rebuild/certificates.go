@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"tiergate/internal/identity"
-	"tiergate/internal/textfile"
-	"tiergate/internal/tlsfile"
+	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/tlsfile"
 	"tiergate/upstream/login"
 )
 

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 const maxJAASFile textfile.MiB = 4

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )

@@ -19,8 +19,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/netns"
-	"tiergate/internal/replication"
 	"tiergate/loadtest/kafka"
 )
 

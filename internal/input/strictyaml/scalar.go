@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 )
 
 // Scalar is how a value is read from one piece of text.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 	"tiergate/loadtest/kafka"
 )
 

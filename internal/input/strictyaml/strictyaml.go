@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // MaxSize bounds the bytes of a file. Like the limits below, it also applies to what aliases stand for.

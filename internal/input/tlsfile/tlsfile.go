@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // MaxSize bounds a file of certificates: the system's own bundles have 250 KB.

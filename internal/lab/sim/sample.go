@@ -4,7 +4,7 @@
 package sim
 
 import (
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 
 	"tiergate/codec"
 )

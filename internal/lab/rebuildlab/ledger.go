@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/replication"
+	"tiergate/internal/lab/replication"
 )
 
 const (

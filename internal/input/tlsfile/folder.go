@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 // maxFolder bounds the entries of a folder. That of the system has 300.

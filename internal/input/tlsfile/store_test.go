@@ -15,7 +15,7 @@ import (
 
 	"software.sslmate.com/src/go-pkcs12"
 
-	"tiergate/internal/authority"
+	"tiergate/internal/lab/authority"
 )
 
 // internal/e2e/identity compares many more stores with Java.

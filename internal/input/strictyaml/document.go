@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v4"
 	"go.yaml.in/yaml/v4/plugin/loaderlimits"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 var errTooDeep = fmt.Errorf("nested more than %d levels deep", maxDepth)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/tierlog"
+	"tiergate/internal/lab/tierlog"
 )
 
 // Topic is a topic with the models of its partitions.

@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/textfile"
+	"tiergate/internal/input/textfile"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"tiergate/internal/parse"
+	"tiergate/internal/input/parse"
 )
 
 // Value reads a node into what target points to.
