@@ -170,8 +170,8 @@ profile: build ## records anew what the compiler optimises tiergate for, in 3 mi
 	gzip -dc bin/profile/all.gz >bin/profile/all
 	LC_ALL=C sed "s|$(CURDIR)|$$(printf %s '$(CURDIR)' | tr -c '' .)|g" bin/profile/all | gzip -n >$(PROFILE)
 
-storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers
-	bin/tiergate-loadtest run pending-upload-storm --out bin/storm
+storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes docs/performance-detail.md
+	bin/tiergate-loadtest run pending-upload-storm --out bin/storm --doc $(DETAIL)
 
 instances: build ## three tiergates behind HAProxy are killed, added and restarted; 3 minutes
 	bin/tiergate-loadtest run instances --out bin/instances

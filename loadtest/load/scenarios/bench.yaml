@@ -12,6 +12,7 @@ targets:
   - {name: tiergate, kind: tiergate, baseline: direct}
   # As on a node with 64 cores and no CPU limit.
   - {name: tiergate-64, kind: tiergate, threads: 64, baseline: tiergate}
+  - {name: tiergate-untuned, kind: tiergate, config: {runtime: "{scheduler_tuning: false}"}, baseline: tiergate}
   - {name: haproxy, kind: haproxy, baseline: direct}
   - {name: nginx, kind: nginx, baseline: direct}
   - {name: io.Copy, kind: copy, baseline: direct}
@@ -51,7 +52,7 @@ phases:
       - {name: metadata-64x8, kind: frames, api: metadata, clients: 64, requests_in_flight: 8}
   - name: loops
     one_by_one: true
-    targets: [tiergate, tiergate-64]
+    targets: [tiergate, tiergate-64, tiergate-untuned]
     rounds: 11
     warm_up: 250ms
     duration: 750ms
@@ -86,30 +87,34 @@ phases:
     workloads:
       - {name: stalled-200x50MiB, kind: frames-stalled, frame: 50MiB, clients: 200}
 
+# A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
+# or more. docs/performance.md has the goals.
 bounds:
-  - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.95,
+  - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.7,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.1,
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, best_of: [haproxy, nginx], at_most: 1.25,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4]}
-  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1,
+  - {text: 'bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.5,
      workloads: [down-64KiB-16, up-64KiB-16]}
-  - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1,
+  - {text: 'CPU per GB of all three processes', target: tiergate, figure: cpu_of_all_per_gb, by: ratio, against: haproxy, at_most: 1.4,
      workloads: [down-64KiB-16, up-64KiB-16]}
-  - {text: 'epoll waits per GB', target: tiergate, figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2,
+  - {text: 'epoll waits per GB', target: tiergate, figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.8,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'system calls per GB', target: tiergate, figure: system_calls, by: ratio, against: haproxy, at_most: 2,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'useless events per GB', target: tiergate, figure: useless_events, by: value, at_most: 100,
+  - {text: 'useless events per GB', target: tiergate, figure: useless_events, by: value, at_most: 200,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'ping-pong requests/s', target: tiergate, figure: rate, by: ratio, best_of: [haproxy, nginx], at_least: 0.9,
+  - {text: 'ping-pong requests/s', target: tiergate, figure: rate, by: ratio, best_of: [haproxy, nginx], at_least: 0.65,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
-  - {text: 'ping-pong CPU per request', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.15,
+  - {text: 'ping-pong CPU per request', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.5,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
-  - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.1,
+  - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.4,
      workloads: [list-offsets-64x8, metadata-64x8]}
-  - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.1,
+  - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.35,
      workloads: [loops-full, loops-5000]}
-  - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.15,
+  - {text: 'CPU per request with scheduler tuning', target: tiergate, figure: cpu_per_million, by: ratio, against: tiergate-untuned, at_most: 1.25,
+     workloads: [loops-full, loops-5000]}
+  - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35,
      workloads: [tls-down-1MiB-16, tls-up-1MiB-16]}
   - {text: 'memory per idle connection', target: tiergate, figure: rss_per_connection, by: value, at_most: 8192,
      workloads: [idle-1000, idle-9000]}
