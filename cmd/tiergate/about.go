@@ -26,6 +26,7 @@ type VersionCmd struct{}
 // Help returns the text for --help.
 func (c *VersionCmd) Help() string {
 	return `Prints one line: the version, the commit it was built from, the Go release and the platform.
+A note on standard error says if this build needs more CPU time, because of cgo or an untested Go.
 
 Example:
 
@@ -35,8 +36,8 @@ Example:
 
 // Run prints the version.
 func (c *VersionCmd) Run(streams *Streams) error {
-	if build().Cgo {
-		fmt.Fprintln(streams.Err, "note: this binary was built with cgo, so it needs up to a fifth more CPU time: build it with CGO_ENABLED=0")
+	for _, note := range build().Notes() {
+		fmt.Fprintln(streams.Err, "note:", note)
 	}
 	_, err := fmt.Fprintln(streams.Out, "tiergate", build())
 	return err

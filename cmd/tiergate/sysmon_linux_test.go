@@ -31,11 +31,11 @@ var schedulerCases = []struct {
 	loops      int
 	tuned      bool
 }{
-	{2, "", 2, true},
+	{2, "", 2, build().Tuned()},
 	{2, "scheduler_tuning: false", 2, false},
-	{2, "event_loops: 3", 3, true},
-	{64, "event_loops: 2", 2, true},
-	{64, "", 64, true},
+	{2, "event_loops: 3", 3, build().Tuned()},
+	{64, "event_loops: 2", 2, build().Tuned()},
+	{64, "", 64, build().Tuned()},
 }
 
 func startWithRuntime(t *testing.T, processors int, keys string) *serving {
@@ -47,7 +47,7 @@ func startWithRuntime(t *testing.T, processors int, keys string) *serving {
 	return s
 }
 
-// The log and the metrics say how many loops there are, and which measures are in effect.
+// The log and the metrics say how many loops there are, and which tuning is in effect.
 func TestSchedulerIsReported(t *testing.T) {
 	for _, c := range schedulerCases {
 		t.Run(fmt.Sprint(c.processors, " ", c.keys), func(t *testing.T) {

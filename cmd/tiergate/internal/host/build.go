@@ -59,6 +59,21 @@ func buildOf(linked string, info *debug.BuildInfo) Build {
 	return b
 }
 
+// Tuned reports whether the scheduler tuning is tested with the build's Go. If not, it is off.
+func (b Build) Tuned() bool { return checkGo(b.Go) == nil }
+
+// Notes returns why the build needs more CPU time than a release does, if so.
+func (b Build) Notes() (notes []string) {
+	if b.Cgo {
+		notes = append(notes, "this binary was built with cgo, so it needs up to a fifth more CPU time: build it with CGO_ENABLED=0")
+	}
+	if !b.Tuned() {
+		notes = append(notes, "the scheduler tuning is off, since it is not tested with "+b.Go+
+			". This binary works the same, with more CPU time: build it with "+strings.Join(testedGo, " or "))
+	}
+	return notes
+}
+
 // String returns "v0.1.0 (commit 1a2b3c4d5e6f, 2026-01-02T03:04:05Z) go1.26.0 linux/amd64".
 func (b Build) String() string {
 	text := b.Version

@@ -12,10 +12,10 @@ import (
 	"strings"
 )
 
-// testedGo are the versions of Go on which the tests of the measures of docs/gnet.md ran. The measures
-// rely on internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of
+// testedGo are the versions of Go on which the tests of the tuning of docs/gnet.md ran. It
+// relies on internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of
 // proxy/reactor pass with it.
-var testedGo = []string{"go1.26"}
+var testedGo = []string{"go1.26", "go1.27"}
 
 // checkGo returns an error unless a result of runtime.Version is of testedGo.
 func checkGo(running string) error {

@@ -4,6 +4,7 @@
 package host
 
 import (
+	"os"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,9 @@ import (
 func TestThreadsForMoreProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	if SlowSysmon(); sysmon.off != nil {
+		if b := ReadBuild(""); os.Getenv("CI") == "true" && b.Tuned() && !b.Cgo {
+			t.Fatal(sysmon.off)
+		}
 		t.Skipf("sysmon cannot be slowed here: %v", sysmon.off)
 	}
 	defer SetScheduler(Runtime{})
