@@ -214,8 +214,10 @@ func (a *Admin) Password() (string, error) { return readSecret(a.PasswordFile) }
 type Runtime struct {
 	// EventLoops bounds the event loops, and Go's processors; 0: GOMAXPROCS.
 	EventLoops int `yaml:"event_loops"`
-	// SchedulerTuning allows the measures on Go's scheduler of docs/gnet.md.
+	// SchedulerTuning allows the tuning of Go's scheduler in docs/gnet.md.
 	SchedulerTuning bool `yaml:"scheduler_tuning"`
+	// CycleLoops has sessions move between the loops all the time, for load tests.
+	CycleLoops bool `yaml:"cycle_loops"`
 }
 
 // Defaults returns the default of every key. Upstream.BootstrapServers and Listeners have

@@ -131,7 +131,7 @@ limits:
   linger_timeout: 3s
   drain_timeout: 4s
 log: {level: debug, format: json}
-runtime: {event_loops: 3, scheduler_tuning: false}
+runtime: {event_loops: 3, scheduler_tuning: false, cycle_loops: true}
 admin: {address: "0.0.0.0:9644"}
 `))
 	if err != nil {
@@ -172,7 +172,7 @@ admin: {address: "0.0.0.0:9644"}
 		},
 		Log:     Log{Level: LogLevelDebug, Format: LogFormatJSON},
 		Admin:   Admin{Address: HostPort{"0.0.0.0", 9644}},
-		Runtime: Runtime{EventLoops: 3},
+		Runtime: Runtime{EventLoops: 3, CycleLoops: true},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -213,5 +213,7 @@ admin:
 runtime:
   # The most event loops, and so the most cores in use. 0: one for each processor (GOMAXPROCS).
   # event_loops: 0
-  # false switches off the three measures on Go's scheduler (gnet.md).
+  # false switches off the tuning of Go's scheduler (gnet.md).
   # scheduler_tuning: true
+  # For load tests only: sessions move between the event loops every second.
+  # cycle_loops: false

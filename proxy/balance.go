@@ -62,8 +62,8 @@ func (n *need) observe(cores float64) {
 	}
 }
 
-// balance has the loops follow the need until the server closes.
-func (s *Server) balance(setProcessors func(int)) {
+// balance has the loops follow the need until the server closes. With cycle they follow the clock.
+func (s *Server) balance(setProcessors func(int), cycle bool) {
 	ticker := time.NewTicker(balanceEvery)
 	defer ticker.Stop()
 	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops), ofLoops: true}
@@ -71,6 +71,9 @@ func (s *Server) balance(setProcessors func(int)) {
 	for look := 0; ; look++ {
 		// Every loop that is awake needs a processor: it keeps one while it waits for events.
 		active := loops.count
+		if cycle {
+			active = 1 + look/evenLooks%len(s.loops)
+		}
 		leaving := len(awake(s.loops[active:]))
 		if now := max(process.count, active+leaving); now != processors {
 			processors = now

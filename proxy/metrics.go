@@ -105,7 +105,7 @@ type metrics struct {
 	frames, bytes, unknown, unmapped     *prometheus.CounterVec
 	stalls, events, calls                *prometheus.CounterVec
 	sessions, stalled, long              *prometheus.GaugeVec
-	delayed, unspliced, waits            prometheus.Counter
+	delayed, unspliced, waits, moves     prometheus.Counter
 	buffered, handshakes, pending, limit prometheus.GaugeFunc
 	pipes                                prometheus.Gauge
 	lag                                  prometheus.Histogram
@@ -168,6 +168,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		func() float64 { return float64(s.admission.limit()) }))
 	track(m, prometheus.NewGaugeFunc(gauge("active_loops", "Event loops that get sessions now. Their number follows the CPU time, up to runtime.event_loops."),
 		func() float64 { return float64(s.active.Load()) }))
+	m.moves = counters("session_moves_total", "Times that a session moved to another event loop.").WithLabelValues()
 	m.unspliced = counters("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left.").WithLabelValues()
 	m.events = counters("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done.", "outcome")
 	m.calls = counters("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted.", "call")

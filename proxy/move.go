@@ -31,6 +31,7 @@ func (s *Server) moveSessions(from *loop, moves []move) {
 					se.joinLoop(to)
 				}
 			})
+			s.metrics.moves.Add(float64(len(sessions)))
 		}
 		s.moving.Unlock()
 	}

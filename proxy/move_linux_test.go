@@ -78,6 +78,26 @@ func TestLoopsFollowTheNeed(t *testing.T) {
 	}
 }
 
+// With CycleLoops sessions move although nothing is busy, and are counted.
+func TestCycleLoops(t *testing.T) {
+	t.Parallel()
+	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) {
+		o.Loops, o.SetProcessors, o.CycleLoops = 2, func(int) {}, true
+	})
+	s.sys.cpuTime = func() time.Duration { return 0 }
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	clients := []net.Conn{connect(t, s), connect(t, s), connect(t, s), connect(t, s)}
+	await(t, "sessions leave and come back", func() bool {
+		for _, c := range clients {
+			_ = c.SetDeadline(time.Now().Add(patience))
+			served(t, c)
+		}
+		return testutil.ToFloat64(s.metrics.moves) >= 4
+	})
+}
+
 // The work of a loop is timed.
 func TestWorkIsTimed(t *testing.T) {
 	s := newServer(t, newEcho(t).dial, rewrite.Rules{})

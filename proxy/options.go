@@ -112,6 +112,9 @@ type Options struct {
 	// the process requires, on Linux. It is given how many processors Go needs for that, and must set
 	// GOMAXPROCS. With nil, new sessions go to all loops in turn. Only Start reads it.
 	SetProcessors func(n int)
+	// CycleLoops is for tests: with SetProcessors, the number of active loops changes every second,
+	// whatever the need, so that sessions move all the time. Only Start reads it.
+	CycleLoops bool
 	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
 	NoYield bool
 	// MaxRequestBytes bounds the size field of a request.

@@ -165,7 +165,7 @@ func (s *Server) startBalance() {
 	s.follows.Store(true)
 	s.active.Store(1)
 	if len(s.loops) > 1 {
-		s.background(func() { s.balance(setProcessors) })
+		s.background(func() { s.balance(setProcessors, s.opts.Load().CycleLoops) })
 	}
 }
 

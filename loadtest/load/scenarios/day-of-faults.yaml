@@ -23,7 +23,8 @@ topics:
     flow: 20
 
 targets:
-  - {name: tiergate, kind: tiergate}
+  # This load would stay on one event loop.
+  - {name: tiergate, kind: tiergate, config: {runtime: "{event_loops: 3, cycle_loops: true}"}}
 
 phases:
   - name: day

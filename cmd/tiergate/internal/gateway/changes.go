@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -208,8 +209,9 @@ func fixedKeys(old, next *config.Config) []string {
 	changed := map[string]bool{
 		"admin": !reflect.DeepEqual(old.Admin, next.Admin), "log.format": old.Log.Format != next.Log.Format, "limits.max_pipes": old.Limits.MaxPipes != next.Limits.MaxPipes,
 		"runtime.event_loops": old.Runtime.EventLoops != next.Runtime.EventLoops, "runtime.scheduler_tuning": old.Runtime.SchedulerTuning != next.Runtime.SchedulerTuning,
+		"runtime.cycle_loops": old.Runtime.CycleLoops != next.Runtime.CycleLoops,
 	}
-	return slices.DeleteFunc([]string{"admin", "log.format", "limits.max_pipes", "runtime.event_loops", "runtime.scheduler_tuning"}, func(key string) bool { return !changed[key] })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(changed)), func(key string) bool { return !changed[key] })
 }
 
 func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {

@@ -69,7 +69,7 @@ type Gateway struct {
 func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	opts.From = cmp.Or(opts.From, &handover.Predecessor{})
 	g := &Gateway{opts: opts, metrics: newRegistry(opts.Build, opts.Err)}
-	g.scheduler = host.SetScheduler(host.Runtime(cfg.Runtime))
+	g.scheduler = host.SetScheduler(host.Runtime{EventLoops: cfg.Runtime.EventLoops, SchedulerTuning: cfg.Runtime.SchedulerTuning})
 	g.level.Set(logLevels[cfg.Log.Level])
 	g.log = g.warnings.keep(newQueuedLogger(cfg.Log.Format, &g.level, opts.Err))
 	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)
@@ -84,7 +84,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	first := g.options(g.Current())
 	first.Inherited = opts.From.Listeners
 	first.Loops, first.NoYield = cfg.Runtime.EventLoops, g.scheduler.NoTuning != nil
-	first.SetProcessors = g.scheduler.SetProcessors
+	first.SetProcessors, first.CycleLoops = g.scheduler.SetProcessors, cfg.Runtime.CycleLoops
 	if g.server, err = proxy.New(first); err != nil {
 		g.current.Close()
 		return nil, err

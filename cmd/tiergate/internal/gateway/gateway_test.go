@@ -148,7 +148,7 @@ func TestReload(t *testing.T) {
 	}
 	f(file(at(2), ""), "", at(2))
 	f(file(at(3), "log: {level: debug}"), "is in use by another tiergate", at(2))
-	f(file(at(1), "log: {format: json}\nlimits: {max_pipes: 1}"), "cannot change log.format, limits.max_pipes", at(2))
+	f(file(at(1), "log: {format: json}\nlimits: {max_pipes: 1}"), "cannot change limits.max_pipes, log.format", at(2))
 	f(file(at(1), "runtime: {event_loops: 3, scheduler_tuning: false}"), "cannot change runtime.event_loops, runtime.scheduler_tuning", at(2))
 	if got := g.level.Level(); got != slog.LevelInfo {
 		t.Errorf("a failed reload has set the log level %v", got)
