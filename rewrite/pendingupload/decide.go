@@ -9,15 +9,26 @@ import (
 	"tiergate/codec"
 )
 
-// apply takes what a lookup says of an undecided partition. The last lookup decides, if none
-// before it left the partition out.
-func (m *Machine) apply(k kind, i int, at point) {
+// plain is the machine that serves -6. The package documentation has its rules, and epochs.go its search.
+type plain struct{ *Machine }
+
+func (m plain) read(k kind, response []byte) error { return m.take(k, response) }
+
+// overwrites leaves what the broker refused as the broker said it.
+func (plain) overwrites(_ *partition, code int16) bool { return code == 0 }
+
+func (m plain) complete() {
+	m.addMissing()
+	m.count()
+	m.dropPartitions()
+}
+
+func (plain) extraSize() int64 { return 0 }
+
+// apply lets the last lookup decide, if none before it left the partition out.
+func (m plain) apply(k kind, i int, at point) {
 	complete := m.parts[i].flags&seenLookups == m.stage.seen()
 	switch {
-	case m.replica != nil:
-		m.applyReplica(k, i, at)
-	case m.older != nil:
-		m.older.parts[i].apply(k, at)
 	case k == localStart, m.stage == twoLookups && k == highestRemote:
 		m.result.put(i, at)
 	case k == logStart:
@@ -33,7 +44,7 @@ func (m *Machine) apply(k kind, i int, at point) {
 
 // place combines the highest remote offset with the log start and the local log start that
 // are known before it to the offset that is the result if it can be read.
-func (m *Machine) place(i int, tier point) {
+func (m plain) place(i int, tier point) {
 	p, local, start := &m.parts[i], m.result.at(i), m.spare.at(i)
 	m.spare.put(i, tier)
 	if tier.offset < 0 {
@@ -75,7 +86,7 @@ func settles(tier, last point) bool {
 }
 
 // applyTwo decides a partition from -5 and -1, or leaves it undecided.
-func (m *Machine) applyTwo(i int, last point) {
+func (m plain) applyTwo(i int, last point) {
 	p, tier := &m.parts[i], m.result.at(i)
 	switch {
 	case tier.offset < 0:
@@ -93,7 +104,7 @@ func (m *Machine) applyTwo(i int, last point) {
 }
 
 // applyFour decides a partition from all four lookups.
-func (m *Machine) applyFour(i int, last point) {
+func (m plain) applyFour(i int, last point) {
 	p, x, tier := &m.parts[i], m.result.at(i), m.spare.at(i)
 	if !settles(tier, last) {
 		p.flags |= open
@@ -112,10 +123,13 @@ func (m *Machine) applyFour(i int, last point) {
 	}
 }
 
-// decide takes the topics that an offset of -5 proves tiered. It does so for
+// endStage takes the topics that an offset of -5 proves tiered. It does so for
 // the partitions of the same stage only: before the next stage the topic may have been deleted and
 // created again, or its remote storage switched off.
-func (m *Machine) decide() {
+func (m plain) endStage() {
+	if m.stage == epochSearch {
+		return
+	}
 	for i := range m.topics.list {
 		t := &m.topics.list[i]
 		if !t.proven {

@@ -41,9 +41,9 @@ const (
 )
 
 // guardLookup returns the Fetch for the next partition that needs one.
-func (m *Machine) guardLookup() Lookup {
+func (m *replica) guardLookup() Lookup {
 	i := slices.IndexFunc(m.parts, func(p partition) bool { return p.outcome == unguarded })
-	m.replica.guarded = i
+	m.guarded = i
 	const consumer, readCommitted, noSession, finalEpoch, noLogStart = -1, 1, 0, -1, -1
 	maxBytes := int32(segmentProbe)
 	if m.parts[i].flags&exact != 0 {
@@ -62,7 +62,7 @@ func (m *Machine) guardLookup() Lookup {
 	int32s(consumer, 0, 0, maxBytes) // ReplicaId, MaxWaitMs, MinBytes, MaxBytes
 	b = append(b, readCommitted)
 	int32s(noSession, finalEpoch, 1) // one topic
-	b = codec.AppendString(b, codec.Classic, m.replica.decisions[i].Topic)
+	b = codec.AppendString(b, codec.Classic, m.decisions[i].Topic)
 	int32s(1, m.parts[i].index, m.parts[i].currentEpoch) // one partition
 	for _, offset := range []int64{m.result.offsets[i] - 1, noLogStart} {
 		b = binary.BigEndian.AppendUint64(b, uint64(offset))
@@ -73,8 +73,8 @@ func (m *Machine) guardLookup() Lookup {
 }
 
 // takeGuard decides a partition from the front of the response to its Fetch.
-func (m *Machine) takeGuard(front []byte) {
-	i := m.replica.guarded
+func (m *replica) takeGuard(front []byte) {
+	i := m.guarded
 	p := &m.parts[i]
 	c := codec.NewCursor(front[:min(len(front), GuardFront)], codec.Classic)
 	c.Skip(codec.ResponseFixedLen + 4) // ThrottleTimeMs
@@ -84,7 +84,7 @@ func (m *Machine) takeGuard(front []byte) {
 	}
 	c.Int32() // SessionId
 	// A response that a quota throttles has no topic.
-	if c.Int32() != 1 || string(c.String()) != m.replica.decisions[i].Topic || c.Int32() != 1 || c.Int32() != p.index {
+	if c.Int32() != 1 || string(c.String()) != m.decisions[i].Topic || c.Int32() != 1 || c.Int32() != p.index {
 		m.fallBack(i, BootstrapFailed)
 		return
 	}
@@ -100,7 +100,7 @@ func (m *Machine) takeGuard(front []byte) {
 }
 
 // guard reads a partition of a Fetch response, from its high watermark on.
-func (m *Machine) guard(i int, c *codec.Cursor) Bootstrap {
+func (m *replica) guard(i int, c *codec.Cursor) Bootstrap {
 	x := m.result.offsets[i]
 	_, lastStable, _ := c.Int64(), c.Int64(), c.Int64()
 	aborted := c.Int32()

@@ -91,8 +91,9 @@ type Decision struct {
 	ErrorCode int16
 }
 
-// replica is what a machine needs besides that serves a replica.
+// replica is the machine that serves a replica.
 type replica struct {
+	*Machine
 	// decisions are those of the first partitions of the machine.
 	decisions []Decision
 	// nameBytes is the length of their topics' names, each once.
@@ -124,30 +125,29 @@ func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	r.parseTopics(&c, codec.EarliestLocalTimestamp)
 
 	version := max(codec.ListOffsetsTiered, min(r.Version, highest, codec.ListOffsetsTimeout))
-	m := machineFor(r, version, localStart, replicas)
-	m.stage, m.replica = replicaLookups, &replica{}
+	m := &replica{Machine: machineFor(r, version, localStart, replicas)}
+	m.stage, m.variant = replicaLookups, m
 	for _, t := range m.topics.list {
 		var name string // one copy for all its partitions: it may be as long as the request
 		if t.first < MaxReplicaPartitions {
 			name = string(m.topics.name(&t))
-			m.replica.nameBytes += int64(len(name))
+			m.nameBytes += int64(len(name))
 		}
 		for i := t.first; i < t.end; i++ {
 			if i >= MaxReplicaPartitions {
 				m.parts[i].outcome = empty
 				continue
 			}
-			m.replica.decisions = append(m.replica.decisions, Decision{
+			m.decisions = append(m.decisions, Decision{
 				Topic: name, Partition: m.parts[i].index, Outcome: BootstrapFailed, Start: -1, Local: -1,
 			})
 		}
 	}
-	return m
+	return m.Machine
 }
 
-// applyReplica takes what a ListOffsets lookup says of a replica's partition.
-func (m *Machine) applyReplica(k kind, i int, at point) {
-	p, d := &m.parts[i], &m.replica.decisions[i]
+func (m *replica) apply(k kind, i int, at point) {
+	p, d := &m.parts[i], &m.decisions[i]
 	switch {
 	case k == localStart:
 		d.Local = max(at.offset, -1)
@@ -168,18 +168,27 @@ func (m *Machine) applyReplica(k kind, i int, at point) {
 	}
 }
 
-// takeReplicaEnd takes where the epoch of the last uploaded offset ends.
-func (m *Machine) takeReplicaEnd(i int, end epochEnd) {
-	if x := m.result.at(i); end.epoch == x.epoch && end.endOffset > x.offset {
-		m.parts[i].outcome = unguarded
-		return
+func (*replica) endStage() {}
+
+func (*replica) epochs(int) int { return 1 }
+
+// epoch is that of the last uploaded offset.
+func (m *replica) epoch(i, _ int) int32 { return m.result.epochs[i] }
+
+func (m *replica) takeEnd(r round, end epochEnd) findings {
+	if x := m.result.at(r.i); end.epoch == x.epoch && end.endOffset > x.offset {
+		m.parts[r.i].outcome = unguarded
+	} else {
+		m.fallBack(r.i, BootstrapEpochBoundary)
 	}
-	m.fallBack(i, BootstrapEpochBoundary)
+	return findings{}
 }
 
+func (*replica) endRows(int, findings) {}
+
 // fallBack leaves a partition the broker's own response.
-func (m *Machine) fallBack(i int, why Bootstrap) {
-	m.parts[i].outcome, m.replica.decisions[i].Outcome = empty, why
+func (m *replica) fallBack(i int, why Bootstrap) {
+	m.parts[i].outcome, m.decisions[i].Outcome = empty, why
 }
 
 // Expire ends the wait of a replica's machine: the partitions that are not decided get the
@@ -187,26 +196,31 @@ func (m *Machine) fallBack(i int, why Bootstrap) {
 // the caller must drop. ok is false, and nothing changes, for other machines and as long as the
 // broker has not responded to the request itself.
 func (m *Machine) Expire() (unanswered int, ok bool) {
-	if m.replica == nil || m.response == nil || m.stage == finished || m.broken != nil {
+	r, ok := m.variant.(*replica)
+	if !ok || m.response == nil || m.stage == finished || m.broken != nil {
 		return 0, false
 	}
 	unanswered = m.sent - m.received
-	m.abandon(BootstrapTimeout)
+	r.abandon(BootstrapTimeout)
 	m.finish()
 	return unanswered, true
 }
 
 // abandon leaves every partition that is not decided the broker's own response.
-func (m *Machine) abandon(why Bootstrap) {
-	for i := range m.replica.decisions {
+func (m *replica) abandon(why Bootstrap) {
+	for i := range m.decisions {
 		if o := m.parts[i].outcome; o == undecided || o == searching || o == unguarded {
 			m.fallBack(i, why)
 		}
 	}
 }
 
-// takeForReplica reads one response. Only that to the request itself must be readable.
-func (m *Machine) takeForReplica(k kind, response []byte) error {
+// read fails only for the response to the request itself.
+func (m *replica) read(k kind, response []byte) error {
+	if k == abortedTransactions {
+		m.takeGuard(response)
+		return nil
+	}
 	own := m.response == nil
 	err := m.take(k, response)
 	if err != nil && own {
@@ -218,10 +232,13 @@ func (m *Machine) takeForReplica(k kind, response []byte) error {
 	return nil
 }
 
-// concludeReplica completes the decisions.
-func (m *Machine) concludeReplica() {
-	for i := range m.replica.decisions {
-		p, d := &m.parts[i], &m.replica.decisions[i]
+func (*replica) overwrites(p *partition, code int16) bool {
+	return p.outcome == withOffset && code == 0
+}
+
+func (m *replica) complete() {
+	for i := range m.decisions {
+		p, d := &m.parts[i], &m.decisions[i]
 		d.Start, d.ErrorCode = d.Local, p.errorCode
 		switch {
 		case p.outcome == withOffset:
@@ -232,22 +249,23 @@ func (m *Machine) concludeReplica() {
 			d.Outcome = BootstrapDenied
 		}
 	}
+	m.dropPartitions()
 }
 
 // Decisions returns the replica id and, in Done, where that replica starts, for at most
 // MaxReplicaPartitions. ok is false for a machine that NewReplica did not make.
 func (m *Machine) Decisions() (replicaID int32, decisions []Decision, ok bool) {
-	if m.replica == nil {
+	r, ok := m.variant.(*replica)
+	if !ok {
 		return 0, nil, false
 	}
 	if m.stage == finished {
-		decisions = m.replica.decisions
+		decisions = r.decisions
 	}
 	return int32At(m.header.replicaAndIsolation[:], 0), decisions, true
 }
 
-// size is the number of bytes that the decisions hold.
-func (r *replica) size() int64 {
+func (m *replica) extraSize() int64 {
 	const decisionSize = 48
-	return int64(cap(r.decisions))*decisionSize + r.nameBytes
+	return int64(cap(m.decisions))*decisionSize + m.nameBytes
 }

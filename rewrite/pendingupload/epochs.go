@@ -48,10 +48,10 @@ const (
 // for it. Epochs start at 0.
 type bounds struct{ lo, hi int32 }
 
-func (m *Machine) boundsOf(i int) bounds { return bounds{m.result.epochs[i], m.spare.epochs[i]} }
+func (m plain) boundsOf(i int) bounds { return bounds{m.result.epochs[i], m.spare.epochs[i]} }
 
 // setBounds takes new bounds and ends a search that has nothing left to look up.
-func (m *Machine) setBounds(i int, s bounds) {
+func (m plain) setBounds(i int, s bounds) {
 	m.result.epochs[i], m.spare.epochs[i] = s.lo, s.hi
 	switch p := &m.parts[i]; {
 	case s.lowest() > s.hi:
@@ -89,137 +89,47 @@ func (s bounds) candidate(k, width int) int32 {
 	}
 }
 
-// epochs returns how many epochs of a partition are requested in this round.
-func (m *Machine) epochs(i int) int {
-	switch {
-	case m.parts[i].outcome != stages[m.stage].of:
-		return 0
-	case m.replica != nil:
-		return 1
-	case m.older != nil:
-		return m.older.parts[i].epochs(m.stage)
-	}
-	return m.boundsOf(i).candidates(m.width)
-}
+func (m plain) epochs(i int) int { return m.boundsOf(i).candidates(m.width) }
 
-// epoch returns one of them.
-func (m *Machine) epoch(i, k int) int32 {
-	switch {
-	case m.replica != nil:
-		return m.result.epochs[i]
-	case m.older != nil:
-		return m.older.parts[i].epoch(m.stage, k)
-	}
-	return m.boundsOf(i).candidate(k, m.width)
-}
+func (m plain) epoch(i, k int) int32 { return m.boundsOf(i).candidate(k, m.width) }
 
-// takeEpochs reads the response to a round. The rows of a partition follow each other, in the
-// order of the epochs in the request.
-func (m *Machine) takeEpochs(frame []byte) error {
-	r := round{m: m, i: -1}
-	if _, err := m.eachRow(frame, epochEndLayout(), func(_ *topic, i, off int) { r.take(i, frame[off:]) }); err != nil {
-		return err
-	}
-	r.end()
-	for i := range m.parts {
-		if p := &m.parts[i]; p.outcome == stages[m.stage].of && p.flags&seenEnds == 0 {
-			p.fail(unknownServerError)
-		}
-	}
-	return nil
-}
-
-// epochEnd is what a broker says of an epoch.
-type epochEnd struct {
-	epoch     int32
-	endOffset int64
-}
-
-// undefined says that the broker knows no such epoch.
-func (e epochEnd) undefined() bool { return e.epoch < 0 || e.endOffset < 0 }
-
-// round follows the rows of one partition in the response to a round.
-type round struct {
-	m *Machine
-	// i is the partition, -1 before the first.
-	i int
-	// requested is the number of its epochs in the request, taken that of its rows.
-	requested, taken int
-	// last is the last row.
-	last epochEnd
-
-	// known are the bounds that the rows lead to.
+// findings are what the rows of one partition have shown.
+type findings struct {
 	known bounds
 	// passed: the log start has passed the offset. contradicted: a row cannot be.
 	passed, contradicted bool
 }
 
-// take takes one row: the response to the partition's next epoch.
-func (r *round) take(i int, row []byte) {
-	m := r.m
-	if i != r.i {
-		r.end()
-		*r = round{m: m, i: i, requested: m.epochs(i)}
-		if m.stage == epochSearch {
-			r.known = m.boundsOf(i)
-		}
-	}
-	p, code := &m.parts[i], int16At(row, endError)
-	switch {
-	case p.outcome != stages[m.stage].of: // not requested, or decided by a row before
-	case code != 0:
-		p.fail(code)
-	case p.flags&seenEnds != 0 || r.taken == r.requested:
-		p.fail(unknownServerError)
-	default:
-		e := epochEnd{int32At(row, endEpoch), int64At(row, endEndOffset)}
-		switch {
-		case m.replica != nil:
-			m.takeReplicaEnd(i, e)
-		case m.older != nil:
-			m.takeEnd(i, r.taken, r.last, e)
-		default:
-			r.narrow(e)
-		}
-		r.taken++
-		r.last = e
-	}
-}
-
-// narrow draws the conclusions of one row. Every row of a candidate between the bounds moves
+// takeEnd draws the conclusions of one row. Every row of a candidate between the bounds moves
 // one of them past it, so a search ends.
-func (r *round) narrow(e epochEnd) {
-	requested, x := r.m.epoch(r.i, r.taken), r.m.result.offsets[r.i]
+func (m plain) takeEnd(r round, e epochEnd) findings {
+	f := r.found
+	if r.taken == 0 {
+		f.known = m.boundsOf(r.i)
+	}
+	requested, x := m.epoch(r.i, r.taken), m.result.offsets[r.i]
 	switch {
 	case requested == beforeEpochs:
-		r.passed = r.known.lo >= 0 && e.endOffset > x
+		f.passed = f.known.lo >= 0 && e.endOffset > x
 	case e.undefined():
-		r.known.hi = min(r.known.hi, requested-1)
+		f.known.hi = min(f.known.hi, requested-1)
 	case e.endOffset <= x:
-		r.known.lo = max(r.known.lo, requested+1)
+		f.known.lo = max(f.known.lo, requested+1)
 	case e.epoch > requested:
-		r.contradicted = true
+		f.contradicted = true
 	default:
-		r.known.hi = min(r.known.hi, e.epoch)
+		f.known.hi = min(f.known.hi, e.epoch)
 	}
+	return f
 }
 
-// end closes the rows of a partition.
-func (r *round) end() {
-	if r.i < 0 || r.m.parts[r.i].outcome != stages[r.m.stage].of || r.m.parts[r.i].flags&seenEnds != 0 {
-		return
-	}
-	p := &r.m.parts[r.i]
-	p.flags |= seenEnds
+func (m plain) endRows(i int, found findings) {
 	switch {
-	case r.taken != r.requested:
-		p.fail(unknownServerError)
-	case r.m.older != nil:
-	case r.passed:
-		p.fail(offsetNotAvailable)
-	case r.contradicted:
-		p.fail(unknownServerError)
+	case found.passed:
+		m.parts[i].fail(offsetNotAvailable)
+	case found.contradicted:
+		m.parts[i].fail(unknownServerError)
 	default:
-		r.m.setBounds(r.i, r.known)
+		m.setBounds(i, found.known)
 	}
 }

@@ -6,34 +6,22 @@ package pendingupload
 import "tiergate/codec"
 
 // finish makes the response: the broker's response to the client's own request with the
-// partitions of the table patched. What the machine knows of them is dropped, unless another one needs it.
+// partitions of the table patched.
 func (m *Machine) finish() {
 	m.patch()
-	if m.replica != nil {
-		m.concludeReplica()
-	} else {
-		m.addMissing()
-		m.count()
-	}
+	m.variant.complete()
 	m.stage, m.sent, m.received = finished, 0, 0
-	if m.older != nil && m.older.inner {
-		return
-	}
+}
+
+func (m *Machine) dropPartitions() {
 	m.parts, m.topics, m.result, m.spare = nil, topics{}, column{}, column{}
-	if m.older != nil {
-		m.older.parts, m.older.ids = nil, nil
-	}
 }
 
 // patch writes what was found into the broker's response.
 func (m *Machine) patch() {
 	frame := m.response
 	_, err := m.eachRow(frame, listOffsetsLayout(), func(_ *topic, i, off int) {
-		if m.replica != nil && m.parts[i].outcome != withOffset {
-			return
-		}
-		// What the broker refused stays as the broker said it.
-		if code := int16At(frame, off+rowError); code == 0 || m.older != nil && m.parts[i].precedes(code) {
+		if m.variant.overwrites(&m.parts[i], int16At(frame, off+rowError)) {
 			m.put(i, frame[off:])
 		}
 	})

@@ -77,7 +77,7 @@ func (m *Machine) lookup(timestamp int64) Lookup {
 // replica id is -1, so that DESCRIBE on the topic suffices.
 func (m *Machine) epochLookup() Lookup {
 	// Each topic once: the broker keeps topics of this request in a set.
-	topics, size := m.countRows(epochCandidateLen, func(_ *partition, i int) int { return m.epochs(i) })
+	topics, size := m.countRows(epochCandidateLen, func(_ *partition, i int) int { return m.epochsInRound(i) })
 	b := m.beginLookup(codec.KeyOffsetForLeaderEpoch, codec.OffsetForLeaderEpochLookup, size)
 	b = binary.BigEndian.AppendUint32(b, ^uint32(0))
 	b = codec.AppendArrayLen(b, codec.Flexible, topics)
@@ -87,8 +87,8 @@ func (m *Machine) epochLookup() Lookup {
 		for i := int(t.first); i < int(t.end); i++ {
 			putInt32At(row[:], candidateIndex, m.parts[i].index)
 			putInt32At(row[:], candidateCurrentEpoch, m.parts[i].currentEpoch)
-			for k := range m.epochs(i) {
-				putInt32At(row[:], candidateEpoch, m.epoch(i, k))
+			for k := range m.epochsInRound(i) {
+				putInt32At(row[:], candidateEpoch, m.variant.epoch(i, k))
 				b = append(b, row[:]...)
 			}
 		}

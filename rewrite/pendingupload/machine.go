@@ -142,13 +142,10 @@ type Machine struct {
 	width  int
 	report Report
 
-	// older is what a machine needs besides that makes -5; nil in others.
-	older *older
+	variant variant
 	// latestTiered makes the -5 that this machine looks up, while it does so and if the broker
 	// has none.
-	latestTiered *Machine
-	// replica is nil unless NewReplica made the machine.
-	replica *replica
+	latestTiered *older
 }
 
 // New returns a machine for a client's ListOffsets request. version is the highest one of the
@@ -165,10 +162,10 @@ func New(r Request, version int16, plan Plan) (*Machine, error) {
 	}
 	r.frame = slices.Clone(r.frame)
 	if !pending {
-		return newLatestTiered(r), nil
+		return newLatestTiered(r).Machine, nil
 	}
 	m := machineFor(r, version, highestRemote, pendingUploads)
-	m.stage = twoLookups
+	m.stage, m.variant = twoLookups, plain{m}
 	if plan == AllFour || version == codec.ListOffsetsLocal || int32At(m.header.replicaAndIsolation[:], 0) == debuggingReplicaID {
 		m.stage = fourLookups
 	}
@@ -179,7 +176,7 @@ func New(r Request, version int16, plan Plan) (*Machine, error) {
 }
 
 // machineFor returns a machine for the partitions of r that of chooses. It keeps r, which
-// becomes the lookup ownKind.
+// becomes the lookup ownKind. The caller sets the stage and the variant.
 func machineFor(r Request, version int16, ownKind kind, of choice) *Machine {
 	m := &Machine{version: version, header: headerOf(&r), own: r, ownKind: ownKind}
 	m.own.clientID = m.header.clientID
@@ -203,7 +200,7 @@ func (m *Machine) Ready() (a Lookup, ok bool) {
 	m.sent++
 	if k == highestRemote && m.version == codec.ListOffsetsLocal {
 		m.latestTiered, m.own = newLatestTiered(m.own), Request{}
-		m.latestTiered.older.inner = true
+		m.latestTiered.inner = true
 		return m.latestTiered.Ready()
 	}
 	m.report.Lookups++
@@ -214,7 +211,7 @@ func (m *Machine) Ready() (a Lookup, ok bool) {
 	case k == topicIDs:
 		return m.topicIDLookup(), true
 	case k == abortedTransactions:
-		return m.guardLookup(), true
+		return m.variant.(*replica).guardLookup(), true
 	case k == m.ownKind && m.own.frame != nil:
 		return m.ownLookup(), true
 	default:
@@ -249,11 +246,7 @@ func (m *Machine) Step(response []byte) error {
 	kinds := stages[m.stage].lookups
 	k := kinds[m.received]
 	m.received++
-	take := m.take
-	if m.replica != nil {
-		take = m.takeForReplica
-	}
-	if m.broken = take(k, response); m.broken != nil {
+	if m.broken = m.variant.read(k, response); m.broken != nil {
 		return m.broken
 	}
 	if m.received == len(kinds) {
@@ -263,16 +256,11 @@ func (m *Machine) Step(response []byte) error {
 	return nil
 }
 
-// take reads one response.
+// take reads a response to ListOffsets or OffsetForLeaderEpoch.
 func (m *Machine) take(k kind, response []byte) error {
 	switch {
 	case k == epochEnds:
 		return m.takeEpochs(response)
-	case k == topicIDs:
-		return m.takeTopicIDs(response)
-	case k == abortedTransactions:
-		m.takeGuard(response)
-		return nil
 	case k == m.ownKind && m.response == nil:
 		// The first one is the response to the client's own request.
 		m.response = slices.Clone(response)
@@ -338,7 +326,7 @@ func (m *Machine) look(k kind, t *topic, i int, row []byte) {
 		p.fail(code)
 	case p.flags&seen == 0:
 		p.flags |= seen
-		m.apply(k, i, at)
+		m.variant.apply(k, i, at)
 	}
 }
 
@@ -397,12 +385,7 @@ func (m *Machine) Size() int64 {
 	for _, name := range m.report.Tiered {
 		size += int64(len(name))
 	}
-	if m.older != nil {
-		size += m.older.size()
-	}
-	if m.replica != nil {
-		size += m.replica.size()
-	}
+	size += m.variant.extraSize()
 	if m.latestTiered != nil {
 		size += m.latestTiered.Size()
 	}

@@ -66,9 +66,10 @@ type Partition struct {
 	Partition int32
 }
 
-// older is what a machine that makes -5 has besides.
+// older is the machine that makes -5.
 type older struct {
-	parts       []olderPart // as Machine.parts
+	*Machine
+	more        []olderPart // as Machine.parts
 	ids         [][16]byte  // by topic; zero where the broker gave none
 	floorRounds int
 	name        string // of the topic that was named last
@@ -96,15 +97,6 @@ const (
 	epochOffsetSize = 16
 )
 
-// size is the number of bytes that it holds.
-func (o *older) size() int64 {
-	size := int64(cap(o.parts))*olderPartSize + int64(cap(o.ids))*topicIDSize
-	for i := range o.parts {
-		size += int64(cap(o.parts[i].uploaded.Epochs)) * epochOffsetSize
-	}
-	return size
-}
-
 // latestTiered chooses the partitions that request -5, and those that request what no
 // version below 11 knows. The broker would mistake these for times.
 func latestTiered(timestamp int64) (partition, int64, bool) {
@@ -114,18 +106,62 @@ func latestTiered(timestamp int64) (partition, int64, bool) {
 	return partition{outcome: failed, errorCode: unsupportedVersion}, codec.EarliestTimestamp, true
 }
 
-// precedes reports whether the partition's error takes the place of the broker's: brokers that
-// have UNSUPPORTED_VERSION look for that fault first (ReplicaManager.fetchOffset of Kafka 3.9).
-func (p *partition) precedes(code int16) bool {
-	return p.errorCode == unsupportedVersion && code != topicDenied && code != namedTwice
+// newLatestTiered returns a machine that makes -5 for the partitions of r, which it keeps.
+func newLatestTiered(r Request) *older {
+	m := &older{Machine: machineFor(r, codec.ListOffsetsLocal, logStart, latestTiered)}
+	m.stage, m.variant = olderLookups, m
+	m.more, m.ids = make([]olderPart, len(m.parts)), make([][16]byte, len(m.topics.list))
+	return m
 }
 
-// newLatestTiered returns a machine that makes -5 for the partitions of r, which it keeps.
-func newLatestTiered(r Request) *Machine {
-	m := machineFor(r, codec.ListOffsetsLocal, logStart, latestTiered)
-	m.stage = olderLookups
-	m.older = &older{parts: make([]olderPart, len(m.parts)), ids: make([][16]byte, len(m.topics.list))}
-	return m
+func (m *older) read(k kind, response []byte) error {
+	if k == topicIDs {
+		return m.takeTopicIDs(response)
+	}
+	return m.take(k, response)
+}
+
+func (m *older) apply(k kind, i int, at point) {
+	switch q := &m.more[i]; k { //nolint:exhaustive // the only other lookup of this stage is that of the last fetchable offset
+	case localStart:
+		q.local, q.localEpoch = at.offset, at.epoch
+	case logStart:
+		q.start, q.startEpoch = at.offset, at.epoch
+	default:
+		q.current = at.epoch
+	}
+}
+
+func (m *older) endStage() {
+	switch m.stage { //nolint:exhaustive // only rounds leave something to conclude
+	case lineage:
+		m.endLineage()
+	case floors:
+		m.endFloors()
+	}
+}
+
+// overwrites also puts UNSUPPORTED_VERSION in the place of most errors: brokers that have it
+// look for that fault first (ReplicaManager.fetchOffset of Kafka 3.9).
+func (*older) overwrites(p *partition, code int16) bool {
+	return code == 0 || p.errorCode == unsupportedVersion && code != topicDenied && code != namedTwice
+}
+
+func (m *older) complete() {
+	m.addMissing()
+	m.count()
+	if !m.inner {
+		m.dropPartitions()
+		m.more, m.ids = nil, nil
+	}
+}
+
+func (m *older) extraSize() int64 {
+	size := int64(cap(m.more))*olderPartSize + int64(cap(m.ids))*topicIDSize
+	for i := range m.more {
+		size += int64(cap(m.more[i].uploaded.Epochs)) * epochOffsetSize
+	}
+	return size
 }
 
 // takeLatestTiered takes the response of the machine that makes -5, once that is done.
@@ -139,7 +175,7 @@ func (m *Machine) takeLatestTiered() error {
 	m.report.EpochRounds += made.report.EpochRounds
 	m.report.UnknownUploads = made.report.UnknownUploads
 	made.each(empty, func(k, topic int) {
-		m.takeNoUploads(made.topics.name(&made.topics.list[topic]), made.parts[k].index, &made.older.parts[k])
+		m.takeNoUploads(made.topics.name(&made.topics.list[topic]), made.parts[k].index, &made.more[k])
 	})
 	return m.Step(made.response)
 }
@@ -162,18 +198,6 @@ func (m *Machine) takeNoUploads(topic []byte, index int32, q *olderPart) {
 	}
 }
 
-// apply takes what a lookup says of a partition.
-func (q *olderPart) apply(k kind, at point) {
-	switch k { //nolint:exhaustive // the only other lookup of this stage is that of the last fetchable offset
-	case localStart:
-		q.local, q.localEpoch = at.offset, at.epoch
-	case logStart:
-		q.start, q.startEpoch = at.offset, at.epoch
-	default:
-		q.current = at.epoch
-	}
-}
-
 // Wanted returns, in AwaitUploaded, the partitions whose uploaded part is to be found out.
 // again says that what Take was given before cannot be, since the broker has deleted
 // segments locally that were not uploaded by it: what is found out must hold all that was
@@ -185,7 +209,8 @@ func (m *Machine) Wanted() (wanted []Partition, again bool) {
 	if m.State() != AwaitUploaded {
 		return nil, false
 	}
-	m.each(stages[m.stage].of, func(i, topic int) { wanted = append(wanted, m.named(i, topic)) })
+	o := m.variant.(*older)
+	m.each(stages[m.stage].of, func(i, topic int) { wanted = append(wanted, o.named(i, topic)) })
 	return wanted, m.stage == uploadedPartsAgain
 }
 
@@ -197,12 +222,16 @@ func (m *Machine) Take(uploaded []Uploaded) error {
 		}
 		return m.takeLatestTiered()
 	}
-	if m.State() != AwaitUploaded {
-		return nil
+	if m.State() == AwaitUploaded {
+		m.variant.(*older).takeUploaded(uploaded)
 	}
+	return nil
+}
+
+func (m *older) takeUploaded(uploaded []Uploaded) {
 	n := 0
 	m.each(stages[m.stage].of, func(i, topic int) {
-		p, q := &m.parts[i], &m.older.parts[i]
+		p, q := &m.parts[i], &m.more[i]
 		p.outcome, q.uploaded, q.again = undecided, Uploaded{}, m.stage == uploadedPartsAgain
 		if n < len(uploaded) {
 			q.uploaded = uploaded[n]
@@ -211,13 +240,12 @@ func (m *Machine) Take(uploaded []Uploaded) error {
 		switch {
 		case q.uploaded.Unavailable:
 			p.fail(offsetNotAvailable)
-		case !q.uploaded.Known, m.older.ids[topic] == [16]byte{}:
+		case !q.uploaded.Known, m.ids[topic] == [16]byte{}:
 			m.unknown(i)
 		}
 	})
 	m.endUploaders()
 	m.advance()
-	return nil
 }
 
 // each calls f with the place of each partition that has an outcome, and of its topic.
@@ -233,30 +261,30 @@ func (m *Machine) each(of outcome, f func(i, topic int)) {
 }
 
 // named names a partition. The partitions of a topic that follow each other share one string.
-func (m *Machine) named(i, topic int) Partition {
-	if name := m.topics.name(&m.topics.list[topic]); m.older.name != string(name) {
-		m.older.name = string(name)
+func (m *older) named(i, topic int) Partition {
+	if name := m.topics.name(&m.topics.list[topic]); m.name != string(name) {
+		m.name = string(name)
 	}
-	return Partition{Topic: m.older.name, TopicID: m.older.ids[topic], Partition: m.parts[i].index}
+	return Partition{Topic: m.name, TopicID: m.ids[topic], Partition: m.parts[i].index}
 }
 
 // unknown ends a partition of which nothing can be said: none, never a guess.
-func (m *Machine) unknown(i int) {
-	m.parts[i].outcome, m.older.parts[i].unknown = empty, true
+func (m *older) unknown(i int) {
+	m.parts[i].outcome, m.more[i].unknown = empty, true
 	m.report.UnknownUploads++
 }
 
-// epochs returns how many epochs are requested of a partition that waits for a round.
-func (q *olderPart) epochs(s stage) int {
-	if s == floors {
+func (m *older) epochs(i int) int {
+	if m.stage == floors {
 		return 1
 	}
-	return 2 * min(lineageEpochs, len(q.uploaded.Epochs))
+	return 2 * min(lineageEpochs, len(m.more[i].uploaded.Epochs))
 }
 
-// epoch returns one of them: in a round of uploaders, each one and then the one below it.
-func (q *olderPart) epoch(s stage, k int) int32 {
-	if s == floors {
+// epoch gives, in a round of uploaders, each one and then the one below it.
+func (m *older) epoch(i, k int) int32 {
+	q := &m.more[i]
+	if m.stage == floors {
 		return epochBelow(q.floor)
 	}
 	if k%2 == 1 {
@@ -273,20 +301,22 @@ func epochBelow(epoch int32) int32 {
 	return epoch - 1
 }
 
-// takeEnd takes the end of an epoch; last is that of the one before it in the request.
-func (m *Machine) takeEnd(i, k int, last, e epochEnd) {
+func (m *older) takeEnd(r round, e epochEnd) findings {
 	switch {
 	case m.stage == floors:
-		m.takeFloor(i, e)
-	case k%2 == 1:
-		m.takeUploader(i, m.older.parts[i].uploaded.Epochs[k/2], last, e)
+		m.takeFloor(r.i, e)
+	case r.taken%2 == 1:
+		m.takeUploader(r.i, m.more[r.i].uploaded.Epochs[r.taken/2], r.last, e)
 	}
+	return findings{}
 }
+
+func (*older) endRows(int, findings) {}
 
 // takeUploader decides whether an epoch that uploaded is in the lineage of the log, and if so the
 // partition; e is the reply for the epoch, below that for the one below it.
-func (m *Machine) takeUploader(i int, up EpochOffset, e, below epochEnd) {
-	p, q := &m.parts[i], &m.older.parts[i]
+func (m *older) takeUploader(i int, up EpochOffset, e, below epochEnd) {
+	p, q := &m.parts[i], &m.more[i]
 	if e.undefined() || e.epoch != up.Epoch || e.endOffset <= q.start && e.epoch != q.current {
 		return
 	}
@@ -314,8 +344,8 @@ func (m *Machine) takeUploader(i int, up EpochOffset, e, below epochEnd) {
 func (q *olderPart) disproves(offset int64) bool { return q.local > q.start && after(offset) < q.local }
 
 // takeFloor takes the reply for the epoch below q.floor, which the offset's epoch is, or is above.
-func (m *Machine) takeFloor(i int, e epochEnd) {
-	switch p, q := &m.parts[i], &m.older.parts[i]; {
+func (m *older) takeFloor(i int, e epochEnd) {
+	switch p, q := &m.parts[i], &m.more[i]; {
 	case e.endOffset <= m.result.offsets[i] || e.epoch >= q.floor:
 		p.outcome, m.result.epochs[i] = withOffset, q.floor
 	case e.epoch < 0: // the cache starts above the offset, which so has no epoch
@@ -326,18 +356,18 @@ func (m *Machine) takeFloor(i int, e epochEnd) {
 }
 
 // endLineage ends a round of epochs that uploaded.
-func (m *Machine) endLineage() {
+func (m *older) endLineage() {
 	m.each(undecided, func(i, _ int) {
-		up := &m.older.parts[i].uploaded
+		up := &m.more[i].uploaded
 		up.Epochs = up.Epochs[min(lineageEpochs, len(up.Epochs)):]
 	})
 	m.endUploaders()
 }
 
 // endUploaders decides the partitions of which no epoch is left to be requested.
-func (m *Machine) endUploaders() {
+func (m *older) endUploaders() {
 	m.each(undecided, func(i, _ int) {
-		switch q := &m.older.parts[i]; {
+		switch q := &m.more[i]; {
 		case len(q.uploaded.Epochs) > 0:
 		case q.uploaded.Cut:
 			m.unknown(i)
@@ -348,16 +378,16 @@ func (m *Machine) endUploaders() {
 		}
 	})
 	m.each(outdated, func(i, _ int) {
-		if m.older.parts[i].again {
+		if m.more[i].again {
 			m.unknown(i)
 		}
 	})
 }
 
 // endFloors ends a round of floors.
-func (m *Machine) endFloors() {
-	m.older.floorRounds++
-	if m.older.floorRounds >= maxFloorRounds {
+func (m *older) endFloors() {
+	m.floorRounds++
+	if m.floorRounds >= maxFloorRounds {
 		m.each(searching, func(i, _ int) { m.parts[i].outcome = withOffset }) // without an epoch
 	}
 }

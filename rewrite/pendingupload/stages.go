@@ -143,13 +143,5 @@ func (m *Machine) conclude() {
 			}
 		}
 	}
-	switch m.stage {
-	case twoLookups, fourLookups:
-		m.decide()
-	case lineage:
-		m.endLineage()
-	case floors:
-		m.endFloors()
-	case epochSearch, olderLookups, twoStatuses, fourStatuses, uploadedParts, uploadedPartsAgain, replicaLookups, replicaEpochs, replicaGuard, finished:
-	}
+	m.variant.endStage()
 }

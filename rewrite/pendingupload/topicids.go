@@ -29,7 +29,7 @@ func (m *Machine) topicIDLookup() Lookup {
 }
 
 // takeTopicIDs takes the ids of topics; the second time it compares them.
-func (m *Machine) takeTopicIDs(frame []byte) error {
+func (m *older) takeTopicIDs(frame []byte) error {
 	ids := make([][16]byte, len(m.topics.list))
 	err := parseTopicIDs(frame, func(name, id []byte) {
 		if m.topics.named(name) != nil {
@@ -37,14 +37,14 @@ func (m *Machine) takeTopicIDs(frame []byte) error {
 		}
 	})
 	if err != nil || m.stage == olderLookups {
-		m.older.ids = ids
+		m.ids = ids
 		return err
 	}
 	// Partitions are unknown whose topic is another one by now.
 	for n := range ids {
 		t := &m.topics.list[n]
 		for i := int(t.first); i < int(t.end); i++ {
-			if ids[n] != m.older.ids[n] && m.parts[i].outcome != failed {
+			if ids[n] != m.ids[n] && m.parts[i].outcome != failed {
 				m.unknown(i)
 			}
 		}
