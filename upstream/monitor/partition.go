@@ -1,0 +1,85 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"errors"
+	"time"
+
+	"tiergate/internal/upload"
+)
+
+// Partition is what the last round found out about a partition.
+type Partition struct {
+	Topic     string
+	Partition int32
+	Leader    int32 // node id; -1: none
+	// LatestTiered, PendingUpload and End are the offsets for -5, -6 and -1; -1: there is none.
+	LatestTiered, PendingUpload, End int64
+	// LocalLogStart is the offset for -4.
+	LocalLogStart int64
+	// Oldest is the timestamp of the first pending record. It is zero if there is none, if the
+	// record has no timestamp, or if it is not known (yet).
+	Oldest time.Time
+	// Trend has Pending of the last rounds with offsets, at most 60, the newest last.
+	Trend []int64
+	// Err is why the offsets are not known, or why they do not show how far the partition is uploaded.
+	Err error
+
+	topicID  [16]byte
+	replicas int32
+	// sized: size is that of the local log in this round.
+	sized bool
+	size  int64
+	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
+	logStart int64
+	config   upload.Topic
+	stall    stall
+	backlog  backlog
+	kept     kept
+	overdue  value
+	// refused is since when the topic cannot be described. Zero: it can.
+	refused time.Time
+}
+
+func (p *Partition) offsets() upload.Offsets {
+	return upload.Offsets{LogStart: p.logStart, LatestTiered: p.LatestTiered, PendingUpload: p.PendingUpload, End: p.End}
+}
+
+// Progress returns how far the partition is uploaded, or why that is unknown.
+func (p *Partition) Progress() upload.Progress {
+	if _, hasOffsets := errors.AsType[upload.Reason](p.Err); p.Err != nil && !hasOffsets {
+		return upload.Progress{}
+	}
+	return upload.Of(p.offsets(), p.config)
+}
+
+// Pending returns the number of records that are not uploaded yet. It means nothing if Err is set.
+func (p *Partition) Pending() int64 {
+	records, _ := p.Progress().Pending()
+	return records
+}
+
+// Age returns the time since Oldest. ok is false without Oldest, or if the producer's clock is ahead.
+func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
+	if p.Oldest.IsZero() || !now.After(p.Oldest) {
+		return 0, false
+	}
+	return now.Sub(p.Oldest), true
+}
+
+// Overdue returns for how long the oldest closed segment had been due for upload at the last round.
+func (p *Partition) Overdue() (overdue time.Duration, known bool) {
+	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
+}
+
+// faulty reports whether the progress is unknown for a reason that nobody has chosen.
+func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
+
+// observe adds the offsets of a round to the history.
+func (p *Partition) observe(now instant) {
+	p.stall.observe(p, now)
+	p.backlog.observe(p, now)
+	p.kept.observe(p, now)
+}

@@ -1,0 +1,182 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tiergate/rewrite"
+)
+
+// round requests everything once. The error is the first of its faults.
+func (m *Monitor) round(ctx context.Context) error {
+	began := m.opts.Now()
+	var fault error
+	if m.discovered.IsZero() || began.Sub(m.discovered) >= discoverEvery {
+		fault = m.discover(ctx)
+	}
+	fault = errors.Join(fault, m.absent)
+	all, err := m.locate(ctx)
+	if err != nil {
+		all = m.unlocated(err)
+	}
+	fault = errors.Join(fault, err)
+	skipped, cutTopic := 0, ""
+	if limit := m.opts.MaxPartitions; len(all) > limit && !m.opts.ByTopic {
+		skipped, cutTopic = len(all)-limit, all[limit].Topic
+		all = slices.Clone(all[:limit]) // lets the rest be collected
+	}
+	if skipped > 0 && !m.cut {
+		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: raise it, name fewer topics in monitor.topics, or set monitor.series: topic", "max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
+	}
+	m.cut = skipped > 0
+	last := m.Partitions()
+	if len(last) == 0 {
+		last = m.restored
+	}
+	inherit(all, last, m.located)
+	if err == nil && !m.discovered.IsZero() {
+		m.located, m.restored = instantOf(began), nil
+	}
+	dirs := m.fill(ctx, all)
+	m.noteRights()
+	if !m.opts.ByTopic {
+		extendTrends(all)
+	}
+	for _, p := range all {
+		if p.faulty() {
+			fault = errors.Join(fault, fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, p.Err))
+			break
+		}
+	}
+	m.mu.Lock()
+	m.partitions, m.cutTopic, m.dirs = all, cutTopic, dirs
+	m.mu.Unlock()
+	m.metrics.skipped.Set(float64(skipped))
+	m.metrics.duration.Set(m.opts.Now().Sub(began).Seconds())
+	return fault
+}
+
+// unlocated returns the partitions of the last round, without offsets.
+func (m *Monitor) unlocated(err error) []*Partition {
+	var all []*Partition
+	for _, p := range m.Partitions() {
+		all = append(all, &Partition{Topic: p.Topic, Partition: p.Partition, Leader: -1, Err: err, topicID: p.topicID, replicas: p.replicas, refused: p.refused})
+	}
+	return all
+}
+
+// fill requests the offsets of partitions from their leaders, and returns the log folders of all brokers.
+func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
+	byLeader := map[int32][]*Partition{}
+	for _, id := range m.nodes {
+		byLeader[id] = nil
+	}
+	for _, p := range all {
+		if p.Err == nil {
+			byLeader[p.Leader] = append(byLeader[p.Leader], p)
+		}
+	}
+	maps.DeleteFunc(m.brokers, func(id int32, _ *broker) bool {
+		_, listed := byLeader[id]
+		return !listed
+	})
+	var brokers sync.WaitGroup
+	slots := make(chan struct{}, brokersAtOnce)
+	for id, partitions := range byLeader {
+		b := m.broker(id)
+		brokers.Go(func() {
+			// One that may be silent for the whole round must not keep others waiting, and neither must probes.
+			limited := !b.failed && len(partitions) > 0
+			if limited {
+				slots <- struct{}{}
+			}
+			now := m.read(ctx, b, partitions)
+			if limited {
+				<-slots
+			}
+			if !b.failed {
+				b.overdue(ctx, partitions, now)
+			}
+		})
+	}
+	brokers.Wait()
+	for _, b := range m.brokers {
+		dirs = append(dirs, b.dirs...)
+	}
+	slices.SortFunc(dirs, func(a, b LogDir) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Path, b.Path)) })
+	return dirs
+}
+
+// broker returns a broker that is ready for a round.
+func (m *Monitor) broker(id int32) *broker {
+	b := m.brokers[id]
+	if b == nil {
+		b = &broker{id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
+		if b.segments = b; m.segments != nil {
+			b.segments = m.segments(b)
+		}
+		m.brokers[id] = b
+	}
+	b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
+	b.configs, b.dirs = m.configs, nil
+	return b
+}
+
+// read requests the offsets, sizes and ages of a broker's partitions, and returns the time of the offsets.
+func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) time.Time {
+	var err error
+	began := time.Now()
+	if len(partitions) > 0 {
+		err = b.offsets(ctx, partitions)
+	}
+	now := m.opts.Now()
+	if b.latency, b.failed = time.Since(began), err != nil; b.failed {
+		for _, p := range partitions {
+			p.Err = fmt.Errorf("node %d: %w", b.id, err)
+		}
+		b.talk = rewrite.NewConversation(&m.rules)
+		return now
+	}
+	for _, p := range partitions {
+		if p.Err == nil {
+			p.observe(instantOf(now))
+		}
+	}
+	b.sizes(ctx, partitions, now)
+	b.timestamps(ctx, partitions, now)
+	return now
+}
+
+// noteRights logs the rights that leaders have newly denied.
+func (m *Monitor) noteRights() {
+	denied, withoutSizes := map[string]time.Time{}, false
+	for _, b := range m.brokers {
+		maps.Copy(denied, b.denied)
+		withoutSizes = withoutSizes || b.sizesDenied
+	}
+	topics := slices.Sorted(maps.Keys(denied))
+	if added := without(topics, m.unreadable); len(added) > 0 {
+		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client", "topics", len(added), "first", added[0])
+	}
+	if withoutSizes && !m.withoutSizes {
+		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it exports no bytes: grant DESCRIBE on the cluster to the service client")
+	}
+	m.unreadable, m.withoutSizes = topics, withoutSizes
+}
+
+// without returns the names that are not in sorted.
+func without(names, sorted []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, found := slices.BinarySearch(sorted, name)
+		return found
+	})
+}
