@@ -61,11 +61,11 @@ func rules() []rule {
 			},
 		},
 		{
-			folder: "upstream", ours: []string{"cache", "codec", "upstream/login", "internal/limits"},
+			folder: "upstream", ours: []string{"cache", "codec", "upstream/login", "internal/limits", "internal/tcp"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "golang.org/x/sync"},
 		},
 		{
-			folder: "proxy", ours: []string{"codec", "rewrite", "internal/identity", "internal/limits", "internal/replica"},
+			folder: "proxy", ours: []string{"codec", "rewrite", "internal/identity", "internal/limits", "internal/replica", "internal/tcp"},
 			others: []string{prometheus, model, franz + "kerr", "github.com/pires/go-proxyproto", "golang.org/x/sys", "golang.org/x/time"},
 		},
 		{folder: "proxy/reactor", others: []string{gnet + "/pkg", "golang.org/x/sys"}},
@@ -86,6 +86,7 @@ func rules() []rule {
 		{folder: "internal/identity"},
 		{folder: "internal/limits"},
 		{folder: "internal/number"},
+		{folder: "internal/tcp"},
 		{folder: "internal/input/parse"},
 		{folder: "internal/input/textfile"},
 		{

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"tiergate/internal/identity"
+	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
 )
 
@@ -59,10 +60,6 @@ type arrival struct {
 	certificate *tls.Certificate
 }
 
-// keepAlive finds peers that are gone without sending any data, and keeps address translation
-// and load balancers (which forget a silent connection after minutes) awake.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}
-
 // admit gives an accepted connection to a loop, after its PROXY protocol header and its
 // TLS handshake where the endpoint has those.
 func (e *endpoint) admit(a *arrival) {
@@ -73,10 +70,10 @@ func (e *endpoint) admit(a *arrival) {
 			return
 		}
 	}
-	if tcp, ok := a.conn.(*net.TCPConn); ok {
+	if conn, ok := a.conn.(*net.TCPConn); ok {
 		// NoDelay is Go's default. A peer that left already makes this fail; its session
 		// will find out.
-		_ = tcp.SetKeepAliveConfig(keepAlive)
+		_ = conn.SetKeepAliveConfig(tcp.KeepAlive())
 	}
 	if e.TLS == nil && e.ProxyProtocol == ProxyProtocolOff {
 		var err error
@@ -262,8 +259,8 @@ func resetConn(c net.Conn) {
 
 // resetOn lets the close of a connection reset it.
 func resetOn(c net.Conn) {
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
+	if conn, ok := c.(*net.TCPConn); ok {
+		_ = conn.SetLinger(0)
 	}
 }
 
@@ -282,7 +279,7 @@ func (e *endpoint) refuse(a *arrival, err error) {
 		why = refusalClient
 	case errors.Is(err, errManyPending), errors.Is(err, errLargePending):
 		why = refusalPending
-	case localShortage(err):
+	case tcp.LocalShortage(err):
 		why = refusalShortage
 	case errors.Is(err, identity.ErrDenied):
 		why = refusalIdentityDenied

@@ -10,9 +10,8 @@ import (
 	"fmt"
 	"net"
 
-	"golang.org/x/sys/unix"
-
 	"tiergate/internal/identity"
+	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
 )
 
@@ -87,7 +86,7 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 	case errors.Is(err, errPanic):
 		s.end(reasonPanic, err)
 		return
-	case localShortage(err):
+	case dialShortage(err):
 		s.end(reasonShortage, err)
 		return
 	case err != nil:
@@ -168,14 +167,13 @@ func (e *endpoint) brokerHandshake(ctx context.Context, c net.Conn, name string,
 	return socket, err
 }
 
-// localShortage reports whether this machine lacked something for one more connection.
-func localShortage(err error) bool {
+// dialShortage reports whether this machine is why a dial failed. An error of several attempts knows that itself.
+func dialShortage(err error) bool {
 	var shortage ShortageError
 	if errors.As(err, &shortage) {
 		return shortage.LocalShortage()
 	}
-	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.EADDRNOTAVAIL) ||
-		errors.Is(err, unix.ENOBUFS) || errors.Is(err, unix.ENOMEM)
+	return tcp.LocalShortage(err)
 }
 
 // reported reports whether the cause of a failed dial is in the log already.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/internal/tcp"
 	"tiergate/rewrite"
 )
 
@@ -81,7 +82,7 @@ func (k *socket) accept(s *Server) {
 // acceptFailed counts a failed accept and says why, once in a while.
 func (e *endpoint) acceptFailed(err error) {
 	why, sentence := "other", "cannot accept connections, trying again"
-	if localShortage(err) {
+	if tcp.LocalShortage(err) {
 		why = "local_shortage"
 		sentence = "cannot accept connections, trying again: no file descriptor or memory is left; raise ulimit -n (LimitNOFILE in systemd), or set limits.max_sessions. New clients wait until then"
 	}

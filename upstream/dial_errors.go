@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
+
+	"tiergate/internal/tcp"
 )
 
 // Own says whether this process listens on an address itself. A connection to such an
@@ -109,7 +110,7 @@ func (l *errorList) Unwrap() []error { return l.errs }
 // LocalShortage reports whether this machine, and not the broker, is why every attempt
 // failed.
 func (e *dialError) LocalShortage() bool {
-	return !slices.ContainsFunc(e.tried, func(a attempt) bool { return !localShortage(a.err) })
+	return !slices.ContainsFunc(e.tried, func(a attempt) bool { return !tcp.LocalShortage(a.err) })
 }
 
 // Reported reports whether the log has said already that tiergate's own address is not
@@ -136,19 +137,6 @@ func isShortage(err error) bool {
 func isReported(err error) bool {
 	var says DialError
 	return errors.As(err, &says) && says.Reported()
-}
-
-// shortages are what the kernel says when this machine lacks something for one more
-// connection: a descriptor of the process or of the machine, a local port towards the
-// broker's address (connect(2), EADDRNOTAVAIL), memory.
-var shortages = []error{syscall.EMFILE, syscall.ENFILE, syscall.EADDRNOTAVAIL, syscall.ENOBUFS, syscall.ENOMEM}
-
-func localShortage(err error) bool {
-	var resolving *net.DNSError // keeps only the text of what went wrong with its sockets
-	text := errors.As(err, &resolving)
-	return slices.ContainsFunc(shortages, func(s error) bool {
-		return errors.Is(err, s) || text && strings.Contains(resolving.Err, s.Error())
-	})
 }
 
 // maxNoted bounds the addresses in memory that a line was logged for: brokers may

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"tiergate/internal/tcp"
 )
 
 const (
@@ -27,11 +29,6 @@ const (
 	// maxAddresses of one name are tried; more in a DNS response are a mistake or a trick.
 	maxAddresses = 16
 )
-
-// keepAlive notices a broker that is gone without an error after a minute, and keeps
-// what is between (cloud balancers drop silently after 4 minutes) from forgetting
-// the connection. See librdkafka#2845, #3109.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}
 
 // dialer opens connections to addresses, and remembers which ones fail. It knows nothing of
 // node ids. Safe for concurrent use.
@@ -116,10 +113,10 @@ func (d *dialer) dialResolved(ctx context.Context, host, address string, own Own
 		}
 		return d.dialHost(ctx, host, port, own.withoutRoutes)
 	}
-	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: keepAlive} // TCP_NODELAY is net's default
+	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()} // TCP_NODELAY is net's default
 	conn, err := tcpDialer.DialContext(ctx, "tcp", address)
-	if tcp, ok := conn.(*net.TCPConn); ok {
-		return &brokerConn{TCPConn: tcp, serverName: host}, nil
+	if socket, ok := conn.(*net.TCPConn); ok {
+		return &brokerConn{TCPConn: socket, serverName: host}, nil
 	}
 	return conn, err
 }
