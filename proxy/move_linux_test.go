@@ -98,6 +98,36 @@ func TestCycleLoops(t *testing.T) {
 	})
 }
 
+// The work is evened out also while the number of loops stays the same.
+func TestBusySessionsOfOneLoopPart(t *testing.T) {
+	t.Parallel()
+	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.Loops, o.SetProcessors = 2, func(int) {} })
+	var spread atomic.Bool // the look that added the second loop is over
+	began := time.Now()
+	s.sys.cpuTime = func() time.Duration {
+		spread.Store(s.active.Load() == 2)
+		s.loops[0].workTime.Add(int64(time.Hour))
+		return 100 * time.Since(began)
+	}
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "two loops are active", spread.Load)
+	var clients []net.Conn
+	for range 2 {
+		s.next.Store(1) // the first loop is next
+		clients = append(clients, connect(t, s))
+		served(t, clients[len(clients)-1])
+	}
+	await(t, "each loop has a session", func() bool {
+		for _, c := range clients {
+			_ = c.SetDeadline(time.Now().Add(patience))
+			served(t, c)
+		}
+		return slices.Equal(sessionsOfLoops(t, s), []int{1, 1})
+	})
+}
+
 // The work of a loop is timed.
 func TestWorkIsTimed(t *testing.T) {
 	s := newServer(t, newEcho(t).dial, rewrite.Rules{})
@@ -239,6 +269,21 @@ func TestDrainDuringAMove(t *testing.T) {
 	}
 	onLoop(t, s.loops[0], func() { se.joinLoop(s.loops[0]) })
 	_ = ending(t, c)
+}
+
+// A reload reaches only the sessions that are on a loop, so one that moves just then checks its identity itself.
+func TestRevocationDuringAMove(t *testing.T) {
+	for allowed, want := range map[string]string{"CN=alice": "alice", "CN=bob": ""} {
+		m := newMutualTLS(t, tls.RequireAndVerifyClientCert)
+		m.allow("CN=alice", "CN=bob")
+		alice, l := m.connect(m.client("alice")), m.loops[0]
+		m.wantName(alice, "alice")
+		var se *session
+		awaitSession(t, m.Server, "the session leaves its loop", func(found *session) bool { se = found; return se.leaveLoop() })
+		m.allow(allowed)
+		onLoop(t, l, func() { se.joinLoop(l) })
+		m.wantName(alice, want)
+	}
 }
 
 // A frame that waits for room is as long overdue after a move as before, or moves would keep it

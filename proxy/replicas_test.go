@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -23,9 +24,10 @@ import (
 )
 
 // leader is an oldBroker whose topic t is local from 100 on and uploaded up to 399. fetched writes
-// the response to a Fetch.
+// the response to a Fetch. arrived, unless nil, may delay any request.
 type leader struct {
 	oldBroker
+	arrived  func(frame []byte)
 	fetched  func(c *net.TCPConn, frame []byte)
 	follower atomic.Int32
 }
@@ -49,6 +51,9 @@ func newLeader(t *testing.T, highest int16, batch int) (*leader, *broker) {
 	})
 	return l, newBroker(t, func(c *net.TCPConn) {
 		for frame, err := readFrame(c); err == nil; frame, err = readFrame(c) {
+			if l.arrived != nil {
+				l.arrived(frame)
+			}
 			if resp := l.respondUnlessGuard(frame); resp != nil {
 				_, _ = c.Write(resp)
 				continue
@@ -104,17 +109,21 @@ func (l *leader) fetch(frame []byte) kmsg.Response {
 	return &kmsg.FetchResponse{Version: req.Version, Topics: []kmsg.FetchResponseTopic{
 		{Topic: "u", TopicID: [16]byte{'u'}, Partitions: []kmsg.FetchResponseTopicPartition{other}},
 		{Topic: "t", TopicID: [16]byte{'t'}, Partitions: []kmsg.FetchResponseTopicPartition{own}},
-	}}
+	}, Brokers: []kmsg.FetchResponseBroker{{NodeID: 1, Host: "broker-1.internal", Port: 9092}}}
 }
 
 // fetchOf returns a Fetch of t-0 by a replica id without epochs.
 func fetchOf(replicaID int32, version int16, offset int64) []byte {
+	return frameOfRequest(fetchRequest(replicaID, version, offset), 6)
+}
+
+func fetchRequest(replicaID int32, version int16, offset int64) *kmsg.FetchRequest {
 	from := kmsg.NewFetchRequestTopicPartition()
 	from.CurrentLeaderEpoch, from.FetchOffset = 3, offset
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.ReplicaState.ID = version, replicaID, replicaID
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: [16]byte{'t'}, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
-	return frameOfRequest(req, 6)
+	return req
 }
 
 // errorsIn returns the error codes of a Fetch response.
@@ -149,6 +158,70 @@ func TestReplicaWithoutEpochsIsRewound(t *testing.T) {
 			if n, all := testutil.CollectAndCount(s.metrics.replicas, "tiergate_replicas_held_back"), s.Replicas(); n != 1 || len(all) != 1 {
 				t.Errorf("v%d: %d series and the list %v, want one replica", version, n, all)
 			}
+		}
+	}
+}
+
+// The response that rewinds a replica has the listener's addresses, like any other.
+func TestRewoundReplicaGetsRewrittenEndpoints(t *testing.T) {
+	_, b := newLeader(t, 10, 100)
+	c := connect(t, newServer(t, b.dial, rewrite.Rules{Addresses: proxied}))
+	mustWrite(t, c, fetchOf(2, 17, 400))
+	frame, resp := mustRead(t, c), kmsg.FetchResponse{Version: 17}
+	if err := resp.ReadFrom(frame[codec.ResponseFixedLen+1:]); err != nil || len(resp.Brokers) != 1 {
+		t.Fatalf("endpoints %+v, %v", resp.Brokers, err)
+	}
+	if got, want := fmt.Sprintf("%s %s:%d", errorsIn(t, 17, frame), resp.Brokers[0].Host, resp.Brokers[0].Port), "75 1 proxy.example.com:9201"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// holdFirst makes the leader wait with the first request of a key until release is called.
+func (l *leader) holdFirst(t *testing.T, key int16) (held func() bool, release func()) {
+	var arrived atomic.Bool
+	ctx, release := context.WithCancel(t.Context())
+	l.arrived = func(frame []byte) {
+		if codec.RequestKey(frame) == key && !arrived.Swap(true) {
+			<-ctx.Done()
+		}
+	}
+	return arrived.Load, release
+}
+
+// While the follower's state is worked on off the loop, neither the tick nor the next request touches it.
+// When the time is up, the Fetch in doubt is hidden, and the late response to its lookup is dropped.
+func TestExpiredFetchOfAFollowerIsHidden(t *testing.T) {
+	for _, padding := range []int{0, 2 * largeFrame} {
+		l, b := newLeader(t, 10, 100)
+		held, release := l.holdFirst(t, codec.KeyMetadata)
+		s := newServerWithoutTicks(t, b.dial, rewrite.Rules{})
+		c, req := connect(t, s), fetchRequest(2, 17, 400)
+		req.Rack = strings.Repeat("r", padding)
+		mustWrite(t, c, append(frameOfRequest(req, 6), fetchOf(2, 17, 0)...))
+		await(t, "the lookup has arrived", held)
+		tickAfter(t, s, replicaTimeout+time.Second)
+		awaitSession(t, s, "the lookups are over", func(se *session) bool { return se.lookup == nil })
+		release()
+		got := errorsIn(t, 17, mustRead(t, c)) + ", " + errorsIn(t, 17, mustRead(t, c))
+		if want := "75 75, 75 0"; got != want || slices.Contains(l.requested(), "counted 400") {
+			t.Errorf("padding %d: errors %s, want %s, after %q", padding, got, want, l.requested())
+		}
+	}
+}
+
+// The leader's own response is the fallback, so it is waited for also when the time is up.
+func TestExpiredListOffsetsOfAFollowerWaitsForTheLeader(t *testing.T) {
+	for _, key := range []int16{codec.KeyApiVersions, codec.KeyListOffsets} {
+		l, b := newLeader(t, 10, 100)
+		held, release := l.holdFirst(t, key)
+		s := newServerWithoutTicks(t, b.dial, rewrite.Rules{})
+		c := connect(t, s)
+		mustWrite(t, c, l.requestOf(2, 10, -6))
+		await(t, "the request has arrived", held)
+		tickAfter(t, s, replicaTimeout+time.Second)
+		release()
+		if got := startIn(t, mustRead(t, c)); got != "100" {
+			t.Errorf("slow %s: got %s, want 100, after %q", codec.KeyName(key), got, l.requested())
 		}
 	}
 }

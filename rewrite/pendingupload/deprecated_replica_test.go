@@ -239,6 +239,28 @@ func TestGuardDoubts(t *testing.T) {
 	}
 }
 
+// After an upload of an earlier epoch, a single batch shows the end of a segment only if the Fetch had room for more.
+func TestGuardDoubtsABatchThatFillsTheFetch(t *testing.T) {
+	for size, want := range map[int]Bootstrap{segmentProbe - 1: BootstrapSkipped, segmentProbe: BootstrapSegmentOverlap} {
+		b, m := uploadedTo399(t, 1), replicaMachine(t, listOffsetsRequest(0, 2, pending("t", 0)), 10)
+		b.logs["t"][0].NewLeaderEpoch(4)
+		for a, ok := m.Ready(); ok; a, ok = m.Ready() {
+			resp := b.reply(a)
+			if a.Key == codec.KeyFetch {
+				r := fetchResponse("t", 0, 500)
+				r.Topics[0].Partitions[0].RecordBatches = batchOf(size)
+				resp = encodeFetch(r)
+			}
+			if err := m.Step(resp); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, d, _ := m.Decisions(); d[0].Outcome != want {
+			t.Errorf("a batch of %d bytes: %+v, want %v", size, d[0], want)
+		}
+	}
+}
+
 func TestReplicaPartitionsBeyondTheLimitGetEarliestLocal(t *testing.T) {
 	const n = MaxReplicaPartitions + 6
 	var wanted []partitionRequest

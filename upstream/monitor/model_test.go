@@ -293,6 +293,8 @@ func TestOverdue(t *testing.T) {
 		"a slow response":            {func(l *leader, round int) { live(l, round); l.slow = 1 }, 49.5},
 		"lowered configs":            {lowered, 0},
 		"copying disabled":           {with(func(c *topicConfig) { c.copyDisabled = true }), 0},
+		"the same, small segments":   {with(func(c *topicConfig) { c.copyDisabled, c.segmentBytes = true, 400 }), 0},
+		"copying disabled later":     {func(l *leader, round int) { live(l, round); l.config.copyDisabled = round >= 100 }, 0},
 		"copying enabled again":      {func(l *leader, round int) { live(l, round); l.config.copyDisabled = round < 100 }, 10},
 		"delayed by time":            {delay(lag{1_200_000, -1}), 29.5},
 		"delayed by size":            {delay(lag{-1, 1_000_000}), 0},
