@@ -53,6 +53,12 @@ func TestStories(t *testing.T) {
 		}, 0, "held no_epochs, released"},
 		"empty at the log start": {requested, nil, func(w *world) { w.start = 100 }, 100, ""},
 		"records without epochs": {everyone, nil, func(w *world) { w.local, w.tiered, w.oldFormat = 0, -1, true }, 0, ""},
+		"empty at the log start, and soon above it": {requested, nil, func(w *world) {
+			w.start = 100
+			w.steps(2)
+			w.dropLog(220)
+			w.reread()
+		}, 100, "held no_epochs, released"},
 		"the lookups fail": {requested, nil, func(w *world) {
 			w.dropLog(400)
 			w.reread()
@@ -94,6 +100,10 @@ func TestStories(t *testing.T) {
 			w.local, w.logEnd, w.epochsFrom = 0, 150, 0
 			w.reread()
 		}, 400, "skipped 400, built 400"},
+		"chosen, but at X already": {requested, &always{Move}, func(w *world) {
+			w.local, w.logEnd, w.epochsFrom = 0, 400, 0
+			w.reread()
+		}, 0, ""},
 		"not chosen": {requested, &always{Copy}, func(*world) {}, 100, ""},
 		"moved without remote storage": {requested, &always{Move}, func(w *world) {
 			w.local, w.noStorage = 0, true
@@ -138,6 +148,19 @@ func TestEmptyReplicaInTheISRStays(t *testing.T) {
 	w.reread()
 	if w.steps(5); w.logEnd != 450 || w.sent[kmsg.Metadata] != 1 {
 		t.Errorf("its log ends at %d after the lookups %v, want 450 after one round", w.logEnd, w.sent)
+	}
+}
+
+// A log start without an epoch means old message formats only where nothing is tiered.
+func TestLeaderWithoutEpochsExcusesNoTieredReplica(t *testing.T) {
+	for _, c := range []struct{ local, tiered, wantEnd int64 }{{0, -1, 270}, {100, -1, 0}, {0, 399, 0}} {
+		w := newWorld(usualLeader(), requested, nil)
+		w.local, w.tiered, w.oldFormat = c.local, c.tiered, true
+		w.dropLog(220)
+		w.reread()
+		if w.step(); w.logEnd != c.wantEnd {
+			t.Errorf("%+v: its log ends at %d", c, w.logEnd)
+		}
 	}
 }
 

@@ -53,13 +53,17 @@ func TestRule(t *testing.T) {
 		change func(*leader)
 		want   Outcome
 	}{
-		"no doubt":                        {func(*leader) {}, Skipped},
-		"no upload is known":              {func(l *leader) { l.tiered = -1 }, NothingToSkip},
-		"nothing uploaded is local":       {func(l *leader) { l.local = 400 }, NothingToSkip},
-		"nothing is pending":              {func(l *leader) { l.end = 400 }, NothingToSkip},
-		"an earlier epoch goes on":        {func(l *leader) { l.epochStart = 401 }, Skipped},
-		"an epoch begins at X":            {func(l *leader) { l.epochStart = 400 }, EpochBoundary},
-		"the upload has no epoch":         {func(l *leader) { l.oldFormat = true }, EpochBoundary},
+		"no doubt":                  {func(*leader) {}, Skipped},
+		"no upload is known":        {func(l *leader) { l.tiered = -1 }, NothingToSkip},
+		"nothing uploaded is local": {func(l *leader) { l.local = 400 }, NothingToSkip},
+		"nothing is pending":        {func(l *leader) { l.end = 400 }, NothingToSkip},
+		"an earlier epoch goes on":  {func(l *leader) { l.epochStart = 401 }, Skipped},
+		"an epoch begins at X":      {func(l *leader) { l.epochStart = 400 }, EpochBoundary},
+		"the upload has no epoch":   {func(l *leader) { l.oldFormat = true }, EpochBoundary},
+		"the log lacks the upload's epoch": {func(l *leader) {
+			l.epochStart = 401
+			changes(func(r *kmsg.OffsetForLeaderEpochResponse) { r.Topics[0].Partitions[0].LeaderEpoch = -1 })(l)
+		}, EpochBoundary},
 		"copying is disabled":             {func(l *leader) { l.copyDisabled = true }, CopyDisabled},
 		"only tiergate reads the config":  {changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].ErrorCode = 29 }), Skipped},
 		"the config is not known":         {changes(func(r *kmsg.DescribeConfigsResponse) { r.Resources[0].ErrorCode = -1 }), Failed},

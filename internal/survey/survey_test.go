@@ -30,6 +30,9 @@ type cluster struct {
 	down, silent  int32
 	// firstKept is the first record that is neither deleted nor expired.
 	firstKept int64
+	// Records below firstNew are two hours old, the others new. retention is retention.ms.
+	firstNew  int64
+	retention string
 	// before runs before each ListOffsets, with their number so far.
 	before   func(n int)
 	requests int
@@ -94,6 +97,10 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 			resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsResponseTopicPartition{
 				c.listOffset(id, req.(*kmsg.ListOffsetsRequest)),
 			}}}
+		case *kmsg.DescribeConfigsResponse:
+			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+				{Name: "retention.ms", Value: &c.retention},
+			}}}
 		case *kmsg.OffsetForLeaderEpochResponse:
 			end := c.logs[id].EpochEndOffset(req.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Partitions[0].LeaderEpoch, -1)
 			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: end.EndOffset}}}}
@@ -107,7 +114,9 @@ func (c *cluster) listOffset(id int32, req *kmsg.ListOffsetsRequest) kmsg.ListOf
 	if wanted.CurrentLeaderEpoch != c.epoch {
 		return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: tierlog.FencedLeaderEpoch, Offset: -1}
 	}
-	if wanted.Timestamp >= 0 {
+	if wanted.Timestamp > time.Now().Add(-2*time.Hour).UnixMilli() {
+		wanted.Timestamp = max(c.firstKept, c.firstNew)
+	} else if wanted.Timestamp >= 0 {
 		wanted.Timestamp = c.firstKept
 	}
 	got := c.logs[id].ListOffset(wanted.Timestamp, 0, req.ReplicaID, -1)
@@ -117,6 +126,9 @@ func (c *cluster) listOffset(id int32, req *kmsg.ListOffsetsRequest) kmsg.ListOf
 // Each case changes three healthy replicas, of which node 1 leads.
 func TestStates(t *testing.T) {
 	const healthy = "intact, intact, intact"
+	withoutOldRecords := func(retention string) func(*cluster) {
+		return func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstNew, c.retention = 2200, retention }
+	}
 	for name, c := range map[string]struct {
 		change func(c *cluster)
 		want   string
@@ -144,10 +156,13 @@ func TestStates(t *testing.T) {
 				l.DeleteRecords(3000)
 			}
 		}, healthy},
-		"truncated":                {func(c *cluster) { c.logs[3].DeleteRecords(2200) }, "intact, intact, damaged start_above_leader"},
-		"a log start that lags":    {func(c *cluster) { c.logs[1].DeleteRecords(400) }, healthy},
-		"a leader that lags":       {func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstKept = 2200 }, healthy},
-		"above, for another cause": {func(c *cluster) { c.logs[3].DeleteRecords(400) }, "intact, intact, suspect start_above_leader"},
+		"truncated":                  {func(c *cluster) { c.logs[3].DeleteRecords(2200) }, "intact, intact, damaged start_above_leader"},
+		"a log start that lags":      {func(c *cluster) { c.logs[1].DeleteRecords(400) }, healthy},
+		"a leader that lags":         {func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstKept = 2200 }, healthy},
+		"expired records":            {withoutOldRecords("3600000"), healthy},
+		"old ones that are retained": {withoutOldRecords("10800000"), "intact, intact, damaged start_above_leader"},
+		"retained for ever":          {withoutOldRecords("-1"), "intact, intact, damaged start_above_leader"},
+		"above, for another cause":   {func(c *cluster) { c.logs[3].DeleteRecords(400) }, "intact, intact, suspect start_above_leader"},
 		"records are deleted all the time": {func(c *cluster) {
 			c.before = func(n int) {
 				for _, l := range c.logs {
