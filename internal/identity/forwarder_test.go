@@ -107,6 +107,20 @@ func TestGuardWantsAVerifiedCertificate(t *testing.T) {
 	}
 }
 
+// The listener's own check is that of revocation lists. It stays, also for a resumed session.
+func TestGuardKeepsTheListenersCheck(t *testing.T) {
+	ca, revoked := must(authority.New("ca"))(t), errors.New("revoked")
+	for _, version := range versions {
+		server, client := serverOf(t, ca, version), clientOf(ca, issue(t, ca, authority.Leaf{Name: "alice"}))
+		for i, want := range []error{revoked, nil, revoked} {
+			server.VerifyConnection = func(tls.ConnectionState) error { return want }
+			if state, err := shake(t, client, newForwarder(t, "*").Guard(server, new(Subject))); !errors.Is(err, want) || state.DidResume != (i == 2) {
+				t.Errorf("%s, handshake %d: error %v, want %v; resumed %t", tls.VersionName(version), i, err, want, state.DidResume)
+			}
+		}
+	}
+}
+
 // A resumed session has the subject of its first handshake, and is checked like a new one.
 func TestResumedClientSessions(t *testing.T) {
 	ca := must(authority.New("ca"))(t)
