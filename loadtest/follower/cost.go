@@ -105,7 +105,7 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 		}
 	}
 	// tiergate updates the metric about once a second.
-	return costs, poll(ctx, "the records in tiergate's metrics", func(ctx context.Context) error {
+	return costs, replication.Poll(ctx, "the records in tiergate's metrics", func(ctx context.Context) error {
 		for i, p := range paths {
 			received, err := cluster.Gate(p.replicas[0]).Metric(ctx, "tiergate_received_bytes_total")
 			if err != nil {

@@ -53,7 +53,7 @@ func (t *topic) catchUp(ctx context.Context, r round, launched time.Time) error 
 
 // changeLeader elects the spare node when the follower has copied a part of the log.
 func (t *topic) changeLeader(ctx context.Context) error {
-	err := poll(ctx, "the follower's first records", func(context.Context) error {
+	err := replication.Poll(ctx, "the follower's first records", func(context.Context) error {
 		log, err := t.cluster.LocalLog(wipedNode, t.name, 0)
 		if err == nil && log.Bytes == 0 {
 			err = errors.New("its log is empty")
@@ -82,7 +82,7 @@ const failuresOfAWait = 3
 func (t *topic) endWait(ctx context.Context) error {
 	var inSync bool
 	var failures int
-	err := poll(ctx, "a follower that is in sync or waits", func(ctx context.Context) error {
+	err := replication.Poll(ctx, "a follower that is in sync or waits", func(ctx context.Context) error {
 		log, err := os.ReadFile(t.cluster.Node(wipedNode).LogPath())
 		if err != nil {
 			return err

@@ -49,13 +49,6 @@ func newTopic(cluster *replication.Cluster, client *kgo.Client, name string, c C
 	return &topic{Case: c, name: name, cluster: cluster, client: client, leader: leaderNode, now: time.Now().Add(-24 * time.Hour)}
 }
 
-// poll is kafka.Poll with the usual time limit.
-func poll(ctx context.Context, what string, cond func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	return kafka.Poll(ctx, what, cond)
-}
-
 func create(ctx context.Context, t *topic) error {
 	configs := map[string]string{"segment.ms": strconv.Itoa(segmentMillis), "retention.ms": "-1", "min.insync.replicas": "1"}
 	maps.Copy(configs, t.configs)
@@ -76,7 +69,7 @@ func (t *topic) append(ctx context.Context, batches int) error {
 		for p := range t.shape.partitions {
 			pending = append(pending, kmsg.ProduceRequestTopicPartition{Partition: p, Records: t.nextBatch()})
 		}
-		err := poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) (err error) {
+		err := replication.Poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) (err error) {
 			pending, err = t.produce(ctx, pending)
 			return err
 		})
@@ -142,7 +135,7 @@ func deleteBefore(offset int64) step {
 		req.TimeoutMillis = 5000
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: t.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 		// The leader waits for the followers, and on a busy machine that can time out. A repetition is harmless.
-		return poll(ctx, fmt.Sprintf("log start %d of %s", offset, t.name), func(ctx context.Context) error {
+		return replication.Poll(ctx, fmt.Sprintf("log start %d of %s", offset, t.name), func(ctx context.Context) error {
 			resp, err := req.RequestWith(ctx, t.client.Broker(int(t.leader)))
 			if err != nil {
 				return err
@@ -168,7 +161,7 @@ func alter(configs map[string]string) step {
 func uploaded(local int64) step {
 	return func(ctx context.Context, t *topic) error {
 		want := [...]int64{t.start, local, t.rolled - 1, t.end}
-		return poll(ctx, fmt.Sprintf("%s: offsets %v at -2, -4, -5 and -1", t.name, want), func(ctx context.Context) error {
+		return replication.Poll(ctx, fmt.Sprintf("%s: offsets %v at -2, -4, -5 and -1", t.name, want), func(ctx context.Context) error {
 			all, err := kafka.LookUp(ctx, t.client, t.name, int(t.shape.partitions))
 			for p, got := range all {
 				if [...]int64{got.Start.Offset, got.Local.Offset, got.Tiered.Offset, got.Last.Offset} != want {

@@ -177,10 +177,3 @@ func (l *Lab) link(node int32, folder string) error {
 	}
 	return os.Rename(next, l.remoteOf(node))
 }
-
-// poll is kafka.Poll with the usual time limit.
-func poll(ctx context.Context, what string, cond func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	return kafka.Poll(ctx, what, cond)
-}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 
@@ -80,7 +81,7 @@ func (p *Process) Signal(signal os.Signal) { _ = p.cmd.Process.Signal(signal) }
 // Await waits until the process has printed a text.
 func (p *Process) Await(ctx context.Context, text string) error {
 	ended := false
-	err := poll(ctx, fmt.Sprintf("tiergate to print %q", text), func(context.Context) error {
+	err := replication.Poll(ctx, fmt.Sprintf("tiergate to print %q", text), func(context.Context) error {
 		if ended = !p.Running(); !ended && !strings.Contains(p.Output(), text) {
 			return errors.New(p.Output())
 		}
@@ -94,7 +95,7 @@ func (p *Process) Await(ctx context.Context, text string) error {
 
 // Wait returns the exit code; -1 after a signal that ends it.
 func (p *Process) Wait(ctx context.Context) (int, error) {
-	err := poll(ctx, "tiergate to end", func(context.Context) error {
+	err := replication.Poll(ctx, "tiergate to end", func(context.Context) error {
 		if p.Running() {
 			return errors.New(p.Output())
 		}

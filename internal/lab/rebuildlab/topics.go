@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 
@@ -110,7 +111,7 @@ func (l *Lab) awaitUploads(ctx context.Context, t Topic) error {
 	if t.Bytes == 0 {
 		return nil
 	}
-	return poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
+	return replication.Poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, l.client, t.Name, t.Partitions)
 		for p, at := range all {
 			pending, local := int(at.Last.Offset-at.Tiered.Offset-1)*RecordBytes, int(at.Last.Offset-at.Local.Offset)*RecordBytes
@@ -125,7 +126,7 @@ func (l *Lab) awaitUploads(ctx context.Context, t Topic) error {
 // Pending returns for each partition of a topic the first offset that is not uploaded. It waits
 // until the leaders know it.
 func (l *Lab) Pending(ctx context.Context, t Topic) (first []int64, err error) {
-	err = poll(ctx, "what is uploaded of "+t.Name, func(ctx context.Context) error {
+	err = replication.Poll(ctx, "what is uploaded of "+t.Name, func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, l.client, t.Name, t.Partitions)
 		first = nil
 		for p, at := range all {
@@ -152,7 +153,7 @@ func (l *Lab) Reassign(ctx context.Context, added []int32, topics ...Topic) erro
 
 // ElectPreferred returns the topics to the leaders that they were created with.
 func (l *Lab) ElectPreferred(ctx context.Context, topics ...Topic) error {
-	return poll(ctx, "the preferred leaders", func(ctx context.Context) error {
+	return replication.Poll(ctx, "the preferred leaders", func(ctx context.Context) error {
 		var wrong kadm.TopicsSet
 		for _, t := range topics {
 			described, err := kafka.TopicMetadata(ctx, l.client, t.Name)

@@ -50,7 +50,7 @@ func (c *Cluster) ReadBoth(ctx context.Context, topic string, partition int32) (
 func (c *Cluster) Read(ctx context.Context, topic string, partition int32, level Isolation) ([]Record, error) {
 	r := reader{cluster: c, topic: topic, partition: partition, level: level, next: -1}
 	// A new leader responds with errors until it has read the metadata of the remote segments.
-	err := poll(ctx, fmt.Sprintf("the records of %s-%d", topic, partition), r.resume)
+	err := Poll(ctx, fmt.Sprintf("the records of %s-%d", topic, partition), r.resume)
 	return r.records, err
 }
 

@@ -21,8 +21,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// poll is kafka.Poll with the usual time limit.
-func poll(ctx context.Context, what string, cond func(context.Context) error) error {
+// Poll is kafka.Poll with the usual time limit.
+func Poll(ctx context.Context, what string, cond func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
 	defer cancel()
 	return kafka.Poll(ctx, what, cond)
@@ -78,7 +78,7 @@ func (c *Cluster) partitions(ctx context.Context, topics []string) (map[string][
 
 // await waits until ok is true for every partition of the topics.
 func (c *Cluster) await(ctx context.Context, what string, topics []string, ok func(kmsg.MetadataResponseTopicPartition) bool) error {
-	return poll(ctx, what, func(ctx context.Context) error {
+	return Poll(ctx, what, func(ctx context.Context) error {
 		all, err := c.partitions(ctx, topics)
 		for topic, partitions := range all {
 			for _, p := range partitions {
@@ -120,7 +120,7 @@ func (c *Cluster) AwaitOutOfISR(ctx context.Context, node int32, topics ...strin
 // The node must be in their ISRs.
 func (c *Cluster) Elect(ctx context.Context, node int32, topics ...string) error {
 	var all map[string][]kmsg.MetadataResponseTopicPartition
-	err := poll(ctx, fmt.Sprintf("node %d as the leader", node), func(ctx context.Context) (err error) {
+	err := Poll(ctx, fmt.Sprintf("node %d as the leader", node), func(ctx context.Context) (err error) {
 		if all, err = c.partitions(ctx, topics); err != nil {
 			return err
 		}
