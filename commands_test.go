@@ -13,6 +13,30 @@ import (
 	"testing"
 )
 
+// withoutCode empties the lines of fenced blocks, and keeps the number of lines.
+func withoutCode(page string) string {
+	lines, fenced := strings.Split(page, "\n"), false
+	for i, line := range lines {
+		fence := strings.HasPrefix(strings.TrimSpace(line), "```")
+		if fenced || fence {
+			lines[i] = ""
+		}
+		fenced = fenced != fence
+	}
+	return strings.Join(lines, "\n")
+}
+
+// pages returns the paths of what is written for people.
+func pages(t *testing.T) []string {
+	t.Helper()
+	all, err := filepath.Glob("*.md")
+	more, err2 := filepath.Glob("docs/*.md")
+	if all = append(all, more...); len(all) < 5 {
+		t.Fatalf("pages %q (%v, %v): this test runs in the root of the module", all, err, err2)
+	}
+	return all
+}
+
 // A command in a page's code: a line of a fenced block, or between backquotes.
 var (
 	programs = "(?:bin/)?((?:make|tiergate|tiergate-loadtest) [^`#]+)"

@@ -356,6 +356,7 @@ func tableRows(text string) [][]string {
 // Every package with product code has a row in ARCHITECTURE.md, or a package above it has.
 func TestArchitecturePackages(t *testing.T) {
 	var listed []string
+	codeSpan := regexp.MustCompile("`[^`]*`")
 	for _, row := range architectureTable(t, "Packages") {
 		for _, name := range codeSpan.FindAllString(row[0], -1) {
 			folder := strings.Trim(name, "`")

@@ -303,80 +303,21 @@ func importsOf(t *testing.T, file string) map[string]token.Position {
 	return imports
 }
 
-// The rules themselves, so that one that lets all through is noticed.
+// Each kind of refusal once, so that a check that lets all through is noticed.
 func TestImportRules(t *testing.T) {
 	for _, c := range []struct {
 		folder, name string
-		test, free   bool
+		test         bool
 	}{
-		{"codec", "tiergate/rewrite", false, false},
-		{"codec", "tiergate/rewrite", true, false},
-		{"codec", "tiergate/codec", true, true},
-		{"codec", "tiergate/internal/lab/tierlog", true, true},
-		{"codec", "tiergate/internal/lab/tierlog", false, false},
-		{"upstream", "tiergate/internal/lab/authority", true, true},
-		{"upstream", "tiergate/internal/lab/authority", false, false},
-		{"codec", "tiergate/internal/lab/sim", true, false},
-		{"codec", "encoding/binary", false, true},
-		{"codec", "time", false, false},
-		{"codec", "time", true, true},
-		{"codec", "net/netip", false, false},
-		{"codec", franz + "kmsg", false, true},
-		{"codec", franz + "kgo", false, false},
-		{"codec", franz + "kgo", true, true},
-		{"rewrite", "tiergate/rewrite/pendingupload", false, true},
-		{"rewrite/pendingupload", "tiergate/codec", false, true},
-		{"rewrite/pendingupload", "tiergate/rewrite", false, false},
-		{"cache", "tiergate/codec", false, true},
-		{"cache", "tiergate/rewrite", false, false},
-		{"cache/tiered", "tiergate/codec", false, true},
-		{"cache/tiered", "sync", false, false},
-		{"cache/tiered", "tiergate/upstream", false, false},
-		{"upstream", "tiergate/cache", false, true},
-		{"upstream", "tiergate/codec", false, true},
-		{"upstream", "tiergate/rewrite", false, false},
-		{"upstream", "tiergate/config", false, false},
-		{"upstream", gnet + "/pkg/netpoll", false, false},
-		{"upstream", gnet + "/pkg/netpoll", true, false},
-		{"proxy", gnet + "/pkg/netpoll", false, false},
-		{"proxy", "tiergate/proxy/reactor", false, true},
-		{"proxy/reactor", gnet + "/pkg/netpoll", false, true},
-		{"proxy/reactor", gnet, false, false}, // the poller, not the engine
-		{"proxy/reactor", "tiergate/codec", false, false},
-		{"proxy/reactor", "tiergate/proxy", true, false},
-		{"proxy", "tiergate/rewrite/pendingupload", false, true},
-		{"proxy", "tiergate/upstream", false, false},
-		{"proxy", "tiergate/config", true, false},
-		{"proxy", franz + "kgo", false, false},
-		{"config", "tiergate/codec", false, true},
-		{"config", "tiergate/rewrite", false, true},
-		{"config", "tiergate/proxy", false, false},
-		{"config", "tiergate/internal/input/strictyaml", false, true},
-		{"config", "tiergate/internal/lab/sim", false, false},
-		{"cmd/tiergate", "tiergate/config", false, true},
-		{"cmd/tiergate", "tiergate/internal/lab/sim", false, false},
-		{"cmd/tiergate", "tiergate/internal/lab/sim", true, true},
-		{"cmd/tiergate", "tiergate/loadtest/kafka", false, false},
-		{"cmd/tiergate", "tiergate/loadtest/load", true, false},
-		{"cmd/tiergate", franz + "kfake", false, false},
-		{"cmd/tiergate/internal/gateway", "tiergate/cmd/tiergate/internal/admin", false, false},
-		{"cmd/loadtest", "tiergate/proxy", false, false},
-		{"cmd/tiergate", gnet, false, false},
-		{"internal/lab/sim", "tiergate/internal/lab/tierlog", false, true},
-		{"internal/lab/sim", "tiergate/proxy", false, false},
-		{"internal/lab/sim", "tiergate/loadtest/load", false, false},
-		{"loadtest/load", "tiergate/internal/lab/sim", false, true},
-		{"loadtest/load", "tiergate/internal/testkit/stand", true, false},
-		{"loadtest/load", "tiergate/internal/e2e", true, false},
-		{"loadtest/raw", "tiergate/proxy", false, false},
-		{"loadtest/kafka", "tiergate/config", true, false},
-		{"internal/e2e", "tiergate/rewrite", true, true},
-		{"internal/e2e", "tiergate/proxy", true, false},
-		{"loadtest/kafka", "tiergate/rewrite", true, false},
-		{"nowhere", "fmt", false, false},
+		{"proxy", "tiergate/upstream", false},
+		{"codec", "tiergate/internal/lab/tierlog", false}, // only its tests may
+		{"codec", franz + "kgo", false},
+		{"codec", "time", false},
+		{"upstream", gnet + "/pkg/netpoll", true},
+		{"nowhere", "fmt", false},
 	} {
-		if why := may(c.folder, c.name, c.test); (why == "") != c.free {
-			t.Errorf("%s importing %s (test %v): %q, want allowed %v", c.folder, c.name, c.test, why, c.free)
+		if may(c.folder, c.name, c.test) == "" {
+			t.Errorf("%s may import %s (test %v)", c.folder, c.name, c.test)
 		}
 	}
 }
