@@ -14,13 +14,15 @@ import (
 // haproxy returns the command that runs HAProxy in the foreground, at its best for each kind of
 // work, found by trying: splice in both directions more than halves the CPU time of bulk and is
 // worse than none, also as splice-auto, for small frames. Pipes of 1 MiB save no more than those of
-// 512 KiB.
+// 512 KiB. Producers of large batches cost it a few percent less if it copies their small responses.
 func (r Relay) haproxy() (*exec.Cmd, error) {
 	splice, bufsize, bind := "", 16<<10, ""
 	switch {
 	case r.Work.Small:
 	case r.Work.Buffered, r.Work.Certificate != "":
 		bufsize = 256 << 10
+	case r.Work.Requests:
+		splice, bufsize = "option splice-request", 64<<10
 	default:
 		splice = "option splice-request\n    option splice-response"
 	}

@@ -47,6 +47,8 @@ type Work struct {
 	Small bool
 	// Buffered: frames that cost HAProxy least if it copies them through large buffers.
 	Buffered bool
+	// Requests: only the requests are large.
+	Requests bool
 	// Certificate is a file with certificate and key, if clients use TLS.
 	Certificate string
 }

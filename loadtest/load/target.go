@@ -172,7 +172,7 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 	case TargetHAProxy, TargetNginx, TargetCopy:
 		t.bootstrap, t.launch = t.advertised(), t.startRelays
 		t.text = fmt.Sprintf(map[TargetKind]string{
-			TargetHAProxy: "TCP mode, splice in both directions, %d threads", TargetNginx: "stream, buffers of 128 KiB, %d workers",
+			TargetHAProxy: "TCP mode, with splice or buffers as suits each phase, %d threads", TargetNginx: "stream, buffers of 128 KiB, %d workers",
 			TargetCopy: "a pair of io.Copy in Go for each connection, %d threads",
 		}[t.spec.Kind], t.threads())
 	}

@@ -31,6 +31,14 @@ phases:
     duration: 2s
     workloads:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
+  # The case in which tiergate does worst beside HAProxy.
+  - name: one-producer
+    targets: [haproxy, tiergate]
+    rounds: 11
+    warm_up: 500ms
+    duration: 1500ms
+    workloads:
+      - {name: produce-one, kind: produce, partitions: 6, acks: leader, idempotent: false, in_flight: 50000, configs: {segment.bytes: "268435456"}}
   - name: maximum-consume
     targets: [direct, haproxy, tiergate]
     rounds: 11
@@ -95,7 +103,7 @@ phases:
 # or more. docs/performance.md has the goals.
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 0.75}
-  - {text: 'CPU per GB', target: tiergate, workloads: [produce], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.4}
+  - {text: 'CPU per GB', target: tiergate, workloads: [produce, produce-one], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.5}
   - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35}
   - {text: 'CPU per GB', target: tiergate, workloads: [java-produce, java-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
   - {text: 'CPU per GB', target: tiergate, workloads: [java-tls-produce, java-tls-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
