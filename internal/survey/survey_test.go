@@ -227,6 +227,22 @@ func TestFindingThatIsNotConfirmed(t *testing.T) {
 	})
 }
 
+// The leader's log start is read last, so deletions make no follower suspect, and one reading is enough.
+func TestDeletionsNeedNoSecondReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		c.before = func(n int) {
+			for _, l := range c.logs {
+				l.DeleteRecords(int64(n) * 100)
+			}
+		}
+		const oneReading = 3 * 3 // timestamps, replicas
+		if got, want := c.states(t, t.Context()), "intact, intact, intact"; got != want || c.requests != oneReading {
+			t.Errorf("got %s after %d requests, want %s after %d", got, c.requests, want, oneReading)
+		}
+	})
+}
+
 func TestRepair(t *testing.T) {
 	f := func(want Repair, replicas ...*Replica) {
 		t.Helper()
