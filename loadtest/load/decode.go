@@ -26,7 +26,7 @@ type decoder struct{ *strictyaml.Decoder }
 func Parse(file string, source []byte) (*Scenario, error) {
 	d := &decoder{}
 	d.Decoder = strictyaml.NewDecoder(file, strictyaml.Schema{
-		Empty: "the keys name, targets and phases", Scalar: scalarOf, Defaults: setDefaults, Check: d.block,
+		Empty: "the keys name, targets and phases", Scalar: scalarOf, Custom: d.targetConfig, Defaults: setDefaults, Check: d.block,
 	})
 	s := &Scenario{}
 	if d.Decode(source, s) {
@@ -39,6 +39,25 @@ func Parse(file string, source []byte) (*Scenario, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// targetConfig reads Target.Config, whose values are YAML: a block becomes its text.
+func (d *decoder) targetConfig(path string, n *strictyaml.Node, target any) bool {
+	config, ok := target.(*map[string]string)
+	if !ok || !strings.HasSuffix(path, "].config") || !strictyaml.IsMapping(n) {
+		return false
+	}
+	*config = map[string]string{}
+	for _, e := range d.Entries(path, n, strictyaml.Join) {
+		var text string
+		if key := strictyaml.Join(path, e.Key); strictyaml.IsMapping(e.Value) || strictyaml.IsList(e.Value) {
+			text = d.Flow(key, e.Value)
+		} else {
+			d.Value(key, e.Value, &text)
+		}
+		(*config)[e.Key] = text
+	}
+	return true
 }
 
 // defaults returns a value with the defaults of its keys.

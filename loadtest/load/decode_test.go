@@ -63,3 +63,29 @@ func TestOversizeScenarios(t *testing.T) {
 		t.Errorf("deep: %v", err)
 	}
 }
+
+// A target's config takes what tiergate's configuration does, and YAML in quotes.
+func TestConfigOfATarget(t *testing.T) {
+	t.Setenv("TOPIC", "a, b")
+	for config, want := range map[string]string{
+		`{earliest_pending_upload: "off"}`:                         "earliest_pending_upload: off\n",
+		`{runtime: "{scheduler_tuning: false}"}`:                   "runtime: {scheduler_tuning: false}\n",
+		`{runtime: {scheduler_tuning: false}}`:                     `runtime: {"scheduler_tuning": "false"}` + "\n",
+		"\n      limits:\n        max_pipes: 0\n        a: {b: c}": `limits: {"max_pipes": "0", "a": {"b": "c"}}` + "\n",
+		`{monitor: {}}`: "monitor: {}\n",
+		`{monitor: {topics: ["*", "${TOPIC}", "$${TOPIC}"]}}`: `monitor: {"topics": ["*", "a, b", "$${TOPIC}"]}` + "\n",
+		`{monitor: {<<: *both, exclude_topics: *list}}`:       `monitor: {"exclude_topics": ["a"], "topics": ["a"]}` + "\n",
+		`{log: {level: }}`: "s.yaml:6:27: targets[0].config.log.level: missing value: want text, or remove the key",
+		`[a]`:              "s.yaml:6:13: targets[0].config: invalid value (a list): want a mapping",
+	} {
+		s, err := Parse("s.yaml", []byte("name: a\nx-a: &both {topics: &list [a]}\nphases: [{name: p, workloads: [{kind: produce}]}]\n"+
+			"targets:\n  - kind: tiergate\n    config: "+config))
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = s.Targets[0].moreConfig()
+		}
+		if got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", config, got, want)
+		}
+	}
+}
