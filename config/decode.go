@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
 )
 
@@ -24,7 +25,7 @@ func newDecoder(file, folder string) *decoder {
 	d := &decoder{folder: folder}
 	d.Decoder = strictyaml.NewDecoder(file, strictyaml.Schema{
 		Empty:  "at least upstream.bootstrap_servers and listeners; start from docs/tiergate.example.yaml",
-		Scalar: yamlScalar, Custom: d.custom, Wanted: wanted, Defaults: setDefaults,
+		Scalar: yamlScalar, Synonym: synonym, Custom: d.custom, Wanted: wanted, Defaults: setDefaults,
 		Secret: mayHaveSecret, Renamed: renamed, Keys: Keys,
 	})
 	return d
@@ -52,6 +53,22 @@ func yamlScalar(target any) *strictyaml.Scalar {
 		return &strictyaml.Scalar{Parse: s.parse, Kind: s.kind(), Want: s.wanted(), Commas: commas}
 	}
 	return nil
+}
+
+// synonym returns 0 for a word for "no limit", at the keys where 0 means that.
+func synonym(path, text string) string {
+	switch path {
+	case "limits.idle_timeout", "limits.max_sessions", "limits.max_sessions_per_client", "limits.accept_rate":
+		if meansNoLimit(text) {
+			return "0"
+		}
+	}
+	return text
+}
+
+func meansNoLimit(text string) bool {
+	_, ok := parse.Option(text, "never", "none", "off", "disabled", "unlimited", "infinite", "forever")
+	return ok
 }
 
 var leadingZero = regexp.MustCompile(`^\s*[-+]?0\d`)

@@ -144,7 +144,7 @@ func TestSecurityFaults(t *testing.T) {
 	listener := func(block string, want ...string) { t.Helper(); check(secured("", "    tls: "+block+"\n"), want...) }
 	keys := "a mapping with the keys cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, " + passwords
 	listener("", "f:6:9: listeners[0].tls: missing keys: want "+keys+", {} for all defaults, or remove the key")
-	listener("true", `f:6:10: listeners[0].tls: invalid value "true": want `+keys)
+	listener("cert.pem", `f:6:10: listeners[0].tls: invalid value "cert.pem": want `+keys)
 	listener("{}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted)
 	listener("{cert_file: a.pem}", "f:6:10: listeners[0].tls.key_file: "+noKey+keyWanted)
 	listener("{cert_file: a.pem, key_file: none.key}", `f:6:39: listeners[0].tls.key_file: "none.key" cannot be read: no such file or directory`)

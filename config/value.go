@@ -5,6 +5,7 @@ package config
 
 import (
 	"encoding"
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -201,6 +202,8 @@ func (d *Duration) parse(text string) error {
 	parsed, err := parse.Duration(text)
 	if err == nil {
 		*d = Duration(parsed)
+	} else if meansNoLimit(text) {
+		err = errors.New("this time cannot be turned off")
 	}
 	return parse.Explain(err, wantDuration)
 }

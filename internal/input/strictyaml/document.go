@@ -29,7 +29,7 @@ func (d *Decoder) document(content []byte) *Node {
 		d.Fault("", "the file %v", err)
 		return nil
 	}
-	if d.source = string(textfile.Lines(content)); strings.ContainsRune(d.source, 0) {
+	if d.source, d.guessed = textfile.GuessWindows1252(textfile.Lines(content)); strings.ContainsRune(d.source, 0) {
 		d.Fault("", "the file is not text: want YAML")
 		return nil
 	}
@@ -56,7 +56,6 @@ func (d *Decoder) document(content []byte) *Node {
 }
 
 // printable replaces what the library would refuse, or mistake for a line end, even in a comment.
-// strings.Map does the same for bytes that are not UTF-8.
 func printable(r rune) rune {
 	if r != '\n' && r != '\t' && unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == 0xFFFE || r == 0xFFFF {
 		return utf8.RuneError

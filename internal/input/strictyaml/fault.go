@@ -60,7 +60,7 @@ func (d *Decoder) Err() error {
 	if len(d.faults) == 0 {
 		return nil
 	}
-	if cause, ok := invisibleSpace(d.source, d.faults); ok {
+	if cause, ok := lookalike(d.source, d.faults); ok {
 		return &Error{File: d.file, Faults: []Fault{cause}}
 	}
 	faults := slices.SortedStableFunc(slices.Values(d.faults), func(a, b Fault) int {

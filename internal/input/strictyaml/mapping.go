@@ -103,6 +103,12 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 		d.dropped++
 		return
 	}
+	if strings.ContainsAny(e.Key, " =") && d.mistyped(e.Key) != "" { // the key includes its value
+		meant := Join(path, keyAndRest.FindStringSubmatch(e.Key)[3])
+		d.Faulty[meant] = true
+		d.FaultAt(e.At, meant, "%s", d.mistyped(e.Key))
+		return
+	}
 	if meant := Nearest(e.Key, known); meant != "" {
 		if d.Missing(Join(path, meant)) {
 			d.Faulty[Join(path, meant)] = true
@@ -111,6 +117,11 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 		return
 	}
 	switch elsewhere := d.elsewhere(e.Key); {
+	case d.switches[path] && (e.Key == "enabled" || e.Key == "enable"):
+		d.FaultAt(e.At, key, "unknown key: the block itself turns this on; remove the key, and to turn it off the whole block")
+	case strings.Contains(e.Key, ".") && slices.Contains(elsewhere, strconv.Quote(key)):
+		d.FaultAt(e.At, key, "a key has no dots: want a block for each part, %s: ...%s",
+			strings.ReplaceAll(e.Key, ".", ": {"), strings.Repeat("}", strings.Count(e.Key, ".")))
 	case len(elsewhere) > 0:
 		d.FaultAt(e.At, key, "unknown key here: did you mean %s?", strings.Join(elsewhere, " or "))
 	case path == "" && e.Value.Anchor != "":

@@ -78,6 +78,9 @@ func (d *Decoder) scalarOf(target any) *Scalar {
 // set parses a text whose variables are replaced.
 func (d *Decoder) set(path, text string, into *Scalar) {
 	d.Texts[path] = text
+	if d.schema.Synonym != nil {
+		text = d.schema.Synonym(path, text)
+	}
 	err := into.Parse(text)
 	if err == nil {
 		return

@@ -38,6 +38,8 @@ type Schema struct {
 	Empty string
 	// Scalar returns how a target is read from text; nil if its kind says so.
 	Scalar func(target any) *Scalar
+	// Synonym returns the text that a word stands for at a path, or else that word.
+	Synonym func(path, text string) string
 	// Custom reads a value of a special form, such as a mapping whose keys the user chooses, and reports whether it did.
 	Custom func(path string, n *Node, target any) bool
 	// Wanted returns the accepted form of a list or a mapping; "" if its kind says so.
@@ -67,6 +69,12 @@ type Decoder struct {
 	schema Schema
 	file   string
 	source string
+	// guessed are the characters of the source that are not UTF-8 in the file.
+	guessed string
+	// root is the type of the whole file.
+	root reflect.Type
+	// switches are the paths of the blocks that are on if the file has them.
+	switches map[string]bool
 	// literal is set while a field without variables is read.
 	literal bool
 	// expanded are the values that have variables, by path, and expandedBytes their size.
@@ -81,7 +89,7 @@ type Decoder struct {
 func NewDecoder(file string, schema Schema) *Decoder {
 	return &Decoder{
 		Places: map[string]Place{}, Faulty: map[string]bool{}, Texts: map[string]string{},
-		schema: schema, file: file, expanded: map[string]expansion{},
+		schema: schema, file: file, expanded: map[string]expansion{}, switches: map[string]bool{},
 	}
 }
 
@@ -91,6 +99,7 @@ func (d *Decoder) Source() string { return d.source }
 // Decode fills the struct that into points to. It returns false if the file as a whole is invalid,
 // so that further checks make no sense. Err has the faults.
 func (d *Decoder) Decode(content []byte, into any) bool {
+	d.root = reflect.TypeOf(into)
 	if root := d.document(content); root != nil {
 		d.Value("", root, into)
 		return !d.Faulty[""]

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -22,8 +21,6 @@ var (
 	wrongIndentation = regexp.MustCompile(`not allowed in this context|expected key|expected '-'|expected ':'|<document start>|tab character`)
 	// unfinished matches messages that the library has only at the end of what they are about.
 	unfinished = regexp.MustCompile(`end of stream|document indicator|expected ':'`)
-	// invisible is a character that looks like a space, or like nothing, where YAML needs a space.
-	invisible = regexp.MustCompile(`^(?:[ \t-]*|[^#]*?:[ \t]*)([\x{A0}\x{2000}-\x{200D}\x{202F}\x{2060}\x{3000}\x{FEFF}])`)
 )
 
 // syntax reports an error of the library. The library stops at the first one, so this is the only
@@ -38,12 +35,19 @@ func (d *Decoder) syntax(text string, err error) {
 	if unfinished.MatchString(message) && syntax.ContextMark.Line > 0 {
 		at = Place{syntax.ContextMark.Line, syntax.ContextMark.Column}
 	}
+	if wrongIndentation.MatchString(message) && d.mistypedAt(text, at.Line) {
+		return
+	}
 	_, above := lineAt(text, at.Line-1)
 	_, line := lineAt(text, at.Line)
 	switch indentation := line[:len(line)-len(strings.TrimLeft(line, " \t"))]; {
 	case strings.Contains(message, errTooDeep.Error()):
 		d.FaultAt(at, "", "%v", errTooDeep)
 		return
+	case strings.Contains(syntax.ContextMsg, "scanning an alias"):
+		message = `text that begins with * needs quotes, as in "*"`
+	case strings.Contains(syntax.ContextMsg, "scanning an anchor"):
+		message = "text that begins with & needs quotes"
 	case strings.Contains(message, "unknown anchor"): // its name can be a secret that begins with *
 		message = "an alias has no anchor above it; text that begins with * needs quotes"
 	case strings.HasPrefix(line, "```"):
@@ -62,25 +66,4 @@ func (d *Decoder) syntax(text string, err error) {
 		message += fmt.Sprintf(" %s that begins on line %d", syntax.ContextMsg, syntax.ContextMark.Line)
 	}
 	d.FaultAt(at, "", "invalid YAML: %s", message)
-}
-
-// invisibleSpace returns the cause of faults that follow from a no-break space or the like, which
-// comes with text that is copied from a web page. YAML has it as a part of the key or value.
-func invisibleSpace(source string, faults []Fault) (cause Fault, ok bool) {
-	faulty := map[int]bool{}
-	for _, f := range faults {
-		faulty[f.Line] = true
-	}
-	number := 0
-	for line := range strings.Lines(source) {
-		if number++; !faulty[number] && !faulty[number+1] {
-			continue
-		}
-		if m := invisible.FindStringSubmatch(line); m != nil {
-			r, _ := utf8.DecodeRuneInString(m[1])
-			problem := fmt.Sprintf("found %U, a no-break or invisible space: want plain spaces, here and in the lines below", r)
-			return Fault{Line: number, Column: utf8.RuneCountInString(m[0]), Problem: problem}, true
-		}
-	}
-	return Fault{}, false
 }

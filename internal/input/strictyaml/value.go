@@ -47,12 +47,24 @@ func (d *Decoder) Value(path string, n *Node, target any) {
 }
 
 // optional reads a value whose presence has a meaning, even if it is empty ({}). A block whose
-// keys are all commented out is a fault: "tls:" must not result in plaintext.
+// keys are all commented out is a fault: "tls:" must not result in plaintext. A block can also
+// be true, which is {}, or false, which is no block.
 func (d *Decoder) optional(path string, n *Node, into reflect.Value) {
 	target := d.newValue(into.Type().Elem())
-	if isNull(n) && target.Elem().Kind() == reflect.Struct {
-		d.Fault(path, "missing keys: want %s, {} for all defaults, or remove the key", d.wanted(target.Interface()))
-		return
+	if target.Elem().Kind() == reflect.Struct {
+		d.switches[path] = true
+		if isNull(n) {
+			d.Fault(path, "missing keys: want %s, {} for all defaults, or remove the key", d.wanted(target.Interface()))
+			return
+		}
+		// 0 and 1 may be meant as numbers.
+		if on, err := parse.Bool(n.Value); err == nil && len(strings.TrimSpace(n.Value)) > 1 {
+			if !on {
+				delete(d.Places, path)
+				return
+			}
+			n = &Node{Kind: yaml.MappingNode, Line: n.Line, Column: n.Column}
+		}
 	}
 	d.Value(path, n, target.Interface())
 	if !d.Faulty[path] {
@@ -141,6 +153,9 @@ func (d *Decoder) properties(path string, n *Node, into reflect.Value) {
 func (d *Decoder) Mismatch(path string, n *Node, target any) {
 	found := " (a mapping)"
 	switch n = resolve(n); {
+	case n.Kind == yaml.ScalarNode && n.Style == 0 && strings.ContainsAny(n.Value, ":=") && d.mistyped(n.Value) != "":
+		d.Fault(path, "%s", d.mistyped(n.Value))
+		return
 	case n.Kind == yaml.ScalarNode && path == "": // a file of another kind, such as a key
 		found = " (text)"
 	case n.Kind == yaml.ScalarNode:

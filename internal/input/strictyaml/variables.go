@@ -42,7 +42,13 @@ type expansion struct {
 // a variable stays text: it is neither parsed as YAML nor expanded again.
 func (d *Decoder) expand(path string, n *Node) (string, bool) {
 	e := expansion{spelling: textOf(n)}
-	if d.literal || !strings.Contains(e.spelling, "${") {
+	if d.literal {
+		return e.spelling, true
+	}
+	if !d.checkCharacters(path, n) {
+		return "", false
+	}
+	if !strings.Contains(e.spelling, "${") {
 		return e.spelling, true
 	}
 	if foreignVariable.MatchString(e.spelling) {

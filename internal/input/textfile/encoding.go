@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -51,4 +52,27 @@ func wideEncoding(content []byte) (order binary.ByteOrder, width int) {
 		}
 	}
 	return nil, 0
+}
+
+// windows1252 are the characters of the bytes 0x80 to 0x9F. The others are those of Unicode.
+var windows1252 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
+
+// GuessWindows1252 reads each byte that is not UTF-8 as Windows-1252, which includes ISO 8859-1.
+// guessed has these characters, each once: another encoding may have been meant.
+func GuessWindows1252(content []byte) (text, guessed string) {
+	var b strings.Builder
+	for len(content) > 0 {
+		r, size := utf8.DecodeRune(content)
+		if r == utf8.RuneError && size == 1 {
+			if r = rune(content[0]); r < 0xA0 {
+				r = windows1252[r-0x80]
+			}
+			if !strings.ContainsRune(guessed, r) {
+				guessed += string(r)
+			}
+		}
+		b.WriteRune(r)
+		content = content[size:]
+	}
+	return b.String(), guessed
 }
