@@ -11,9 +11,20 @@ import (
 	"syscall"
 )
 
-// DemoCmd is `tiergate demo`, which the first release had built in.
+// DemoCmd is `tiergate demo`. The simulated cluster is in the load test, so that the proxy does not link it.
 type DemoCmd struct {
-	Flags []string `arg:"" optional:"" help:"Those of \"tiergate-loadtest demo\"."`
+	Flags []string `arg:"" optional:"" help:"\"tiergate demo --help\" lists them."`
+}
+
+// Help returns the text for `tiergate help demo`. The load test prints that for --help.
+func (c *DemoCmd) Help() string {
+	return `Simulates a Kafka 4.1 cluster with tiered storage, runs tiergate in front of it, and requests -6 from both. ` +
+		`It needs the program tiergate-loadtest, in the same folder or in PATH.
+
+Examples:
+
+    tiergate demo
+    tiergate demo --keep --port 9192`
 }
 
 // Run replaces the process by the load test: the one beside this program, or else that of PATH.

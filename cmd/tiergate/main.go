@@ -35,7 +35,7 @@ type cli struct {
 	Replicas   ReplicasCmd   `cmd:"" help:"List the replicas of tiered partitions, and find those that would delete remote data as leader."`
 	Reload     ReloadCmd     `cmd:"" help:"Let a running tiergate read its configuration again."`
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running tiergate by a new process, without an outage."`
-	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster: runs \"tiergate-loadtest demo\"."`
+	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster, without Kafka."`
 	Version    VersionCmd    `cmd:"" help:"Print the version."`
 	Completion CompletionCmd `cmd:"" help:"Print the completion script of a shell."`
 	Help       HelpCmd       `cmd:"" help:"Print the help of a command."`
@@ -45,7 +45,7 @@ type cli struct {
 const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of ` +
 	`Kafka 3.6 to 4.1, which do not support it. Everything else passes through.
 
-Begin with "tiergate-loadtest demo", or with a cluster of yours:
+Begin with "tiergate demo", or with a cluster of yours:
 
     tiergate check -b kafka:9092                  # what do its brokers support?
     tiergate serve -b kafka:9092                  # serve it on 127.0.0.1:9192

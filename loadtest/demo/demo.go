@@ -121,15 +121,18 @@ log:
 // keep lets the logs move at the given pace until ctx ends.
 func (d *demo) keep(ctx context.Context, pace time.Duration) error {
 	if _, err := fmt.Fprintf(d.out, `
-tiergate listens on %[1]s until Ctrl-C, and the logs change: send the request twice.
+tiergate listens on %[1]s until Ctrl-C. The logs change, so send
+a request twice. The second command needs the tools of Kafka 4.2 or later.
 
-  tiergate offsets --bootstrap-servers %[1]s
-  kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload    (Kafka 4.2 or later)
-  kafka-console-consumer.sh --bootstrap-server %[1]s --topic orders --from-beginning
+  tiergate offsets -b %[1]s
+  kafka-get-offsets.sh --bootstrap-server %[1]s \
+      --time earliest-pending-upload
+  kafka-console-consumer.sh --bootstrap-server %[1]s \
+      --topic orders --from-beginning
 
-The brokers themselves are at %[2]s:
-the same kafka-get-offsets.sh is refused there.
-`, d.through, strings.Join(d.cluster.Addresses(), ",")); err != nil {
+The brokers themselves are at these addresses, and -6 is refused there:
+  %[2]s
+`, d.through, strings.Join(d.cluster.Addresses(), "\n  ")); err != nil {
 		return err
 	}
 	ticker := time.NewTicker(pace)

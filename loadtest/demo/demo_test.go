@@ -25,7 +25,7 @@ import (
 )
 
 // terminalWidth is what a terminal must have for the demo.
-const terminalWidth = 110
+const terminalWidth = 80
 
 // binary is the tiergate that TestMain has built.
 var binary string
@@ -68,7 +68,7 @@ func TestDemoFindsAWrongOffset(t *testing.T) {
 		t.Fatalf("got %v, want ErrDiffers\n%s", err, out)
 	}
 	for _, want := range []string{
-		"orders    2  partly uploaded, all on disk      0      0     999  1800   refused      1101      699  WRONG\n",
+		"orders-2    partly uploaded        999  1800   refused      1101      699  WRONG\n",
 		"CHECK: 8 of 9 responses",
 		"WRONG: orders-2: a Kafka 4.2+ broker returns 1000 (leader epoch 0), tiergate returns 1101 (leader epoch 0)\n",
 	} {
@@ -150,7 +150,7 @@ func TestDemoLogsMove(t *testing.T) {
 				t.Errorf("%d columns, want at most %d: %s", n, terminalWidth, line)
 			}
 			if strings.HasPrefix(line, "sensors") {
-				ends = append(ends, strings.Join(strings.Fields(line)[2:], " "))
+				ends = append(ends, strings.Join(strings.Fields(line)[1:], " "))
 			}
 		}
 		if err := d.move(step); err != nil {
@@ -159,15 +159,15 @@ func TestDemoLogsMove(t *testing.T) {
 	}
 	// The seventh partition: 29 records a step, and an upload every fourth.
 	want := []string{
-		"tiered, still empty 0 0 none 0 refused none 0 ok",
-		"nothing uploaded yet 0 0 none 29 refused 0 29 ok",
-		"partly uploaded, all on disk 0 0 37 58 refused 38 20 ok",
-		"partly uploaded, all on disk 0 0 37 87 refused 38 49 ok",
+		"tiered, but empty none 0 refused none 0 ok",
+		"nothing uploaded none 29 refused 0 29 ok",
+		"partly uploaded 37 58 refused 38 20 ok",
+		"partly uploaded 37 87 refused 38 49 ok",
 	}
 	if !slices.Equal(ends[:len(want)], want) {
 		t.Errorf("sensors-0 went through\n%s\nwant\n%s", strings.Join(ends[:len(want)], "\n"), strings.Join(want, "\n"))
 	}
-	if last, want := ends[len(ends)-1], "partly uploaded, all on disk 0 0 269 319 refused 270 49 ok"; last != want {
+	if last, want := ends[len(ends)-1], "partly uploaded 269 319 refused 270 49 ok"; last != want {
 		t.Errorf("at last: %s, want %s", last, want)
 	}
 	for r := range d.cluster.Requests() {
@@ -199,6 +199,11 @@ func keepDemo(t *testing.T, pace time.Duration) (bootstrap string, end func() er
 		out.Write(buf[:n])
 		if err != nil {
 			t.Fatalf("ended: %v\n%s", end(), out.String())
+		}
+	}
+	for line := range strings.Lines(out.String() + next) {
+		if len(line) > terminalWidth+1 {
+			t.Errorf("more than %d columns: %s", terminalWidth, line)
 		}
 	}
 	_, rest, _ := strings.Cut(out.String(), "tiergate listens on ")

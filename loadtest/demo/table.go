@@ -46,10 +46,10 @@ func (o listed) String() string {
 
 // row is one partition: the offsets that clients receive, and the true ones.
 type row struct {
-	at                       position
-	state                    string
-	start, local, tier, last listed
-	direct, through, truth   listed
+	at                     position
+	state                  string
+	tier, last             listed
+	direct, through, truth listed
 }
 
 // pending is the number of records that wait for upload, as a client of tiergate counts
@@ -128,15 +128,17 @@ func (d *demo) introduce(ctx context.Context, direct, through *kgo.Client) error
 	if n := len(d.cluster.Addresses()); n != 1 {
 		brokers = fmt.Sprintf("%d brokers", n)
 	}
-	_, err = fmt.Fprintf(d.out, `Kafka 4.2 and later return the first offset of a partition that is not uploaded to tiered storage yet
-(ListOffsets timestamp -6, "earliest pending upload"). Older brokers do not support it. This demo simulates
-a Kafka 4.1 cluster of %s in this process, runs tiergate in front of it, and sends requests to both.
+	_, err = fmt.Fprintf(d.out, `Kafka 4.2 and later return the first offset of a partition that is not uploaded
+to tiered storage yet (ListOffsets timestamp -6, "earliest pending upload").
+Older brokers do not support it. This demo simulates a Kafka 4.1 cluster of
+%s, runs tiergate in front of it, and sends requests to both.
 
-Directly          The brokers support ListOffsets up to version %d; -6 needs 11. A Kafka 4.3 client fails:
-                  "%s
-                  %s"
-Through tiergate  It advertises ListOffsets up to version %d. The same client gets a response. The brokers are
-                  not changed.
+Directly: the brokers support ListOffsets up to version %d, and -6 needs 11.
+A Kafka 4.3 client fails:
+  "%s
+  %s"
+Through tiergate: it advertises ListOffsets up to version %d. The same client
+gets a response. The brokers are not changed.
 
 `, brokers, own.MaxVersion, javaRefusal, javaRange(own), offered.MaxVersion)
 	return err
@@ -181,8 +183,6 @@ func (d *demo) rows(ctx context.Context, direct, through *kgo.Client) ([]row, er
 		timestamp int64
 		put       func(*row, listed)
 	}{
-		{direct, codec.EarliestTimestamp, func(r *row, o listed) { r.start = o }},
-		{direct, codec.EarliestLocalTimestamp, func(r *row, o listed) { r.local = o }},
 		{direct, codec.LatestTieredTimestamp, func(r *row, o listed) { r.tier = o }},
 		{direct, codec.LatestTimestamp, func(r *row, o listed) { r.last = o }},
 		{direct, codec.EarliestPendingUploadTimestamp, func(r *row, o listed) { r.direct = o }},
@@ -242,42 +242,33 @@ func list(ctx context.Context, client *kgo.Client, timestamp int64, of []row) (m
 	return results, nil
 }
 
-// States of a log in plain words.
-const (
-	notTiered     = "not tiered"
-	empty         = "tiered, still empty"
-	nothing       = "nothing uploaded yet"
-	everything    = "everything uploaded"
-	deletedPast   = "deleted past the upload"
-	partlyOnDisk  = "partly uploaded, all on disk"
-	partlyOffDisk = "partly uploaded, disk freed"
-)
+// notTiered is the state of a log without remote storage.
+const notTiered = "not tiered"
 
+// stateOf describes a log in plain words.
 func stateOf(log *tierlog.Log) string {
 	pending := log.HighestRemote() + 1
 	switch {
 	case log.RemoteStorage() == codec.RemoteStorageDisabled:
 		return notTiered
 	case log.LogEnd() == 0:
-		return empty
+		return "tiered, but empty"
 	case pending == 0:
-		return nothing
+		return "nothing uploaded"
 	case pending >= log.LogEnd():
-		return everything
+		return "all uploaded"
 	case log.LogStart() > pending:
-		return deletedPast
-	case log.LocalLogStart() > log.LogStart():
-		return partlyOffDisk
+		return fmt.Sprintf("deleted below %d", log.LogStart())
 	}
-	return partlyOnDisk
+	return "partly uploaded"
 }
 
-// table prints the rows, at most 110 columns wide while offsets have up to six digits,
+// table prints the rows, at most 80 columns wide while offsets have up to four digits,
 // and what was wrong with them.
 func (d *demo) table(rows []row) error {
 	lines := [][]string{
-		{"", "", "", "LOG", "FIRST", "LAST", "", "SENT", "THROUGH", "RECORDS", ""},
-		{"TOPIC", "P", "STATE", "START", "LOCAL", "TIERED", "END", "DIRECTLY", "TIERGATE", "PENDING", "CHECK"},
+		{"", "", "LAST", "", "SENT", "THROUGH", "RECORDS", ""},
+		{"PARTITION", "STATE", "TIERED", "END", "DIRECTLY", "TIERGATE", "PENDING", "CHECK"},
 	}
 	var wrong []string
 	for _, r := range rows {
@@ -287,13 +278,15 @@ func (d *demo) table(rows []row) error {
 			wrong = append(wrong, fmt.Sprintf("WRONG: %s-%d: %s\n", r.at.topic, r.at.partition, fault))
 		}
 		lines = append(lines, []string{
-			r.at.topic, strconv.Itoa(int(r.at.partition)), r.state, r.start.String(), r.local.String(), r.tier.String(),
+			fmt.Sprintf("%s-%d", r.at.topic, r.at.partition), r.state, r.tier.String(),
 			r.last.String(), r.direct.String(), r.through.String(), r.pending(), check,
 		})
 	}
 	_, err := fmt.Fprintf(d.out, `%s
-THROUGH TIERGATE is the first offset that is not in tiered storage yet; "none": everything is uploaded.
-CHECK: %d of %d responses (offset and leader epoch) equal those of a Kafka 4.2+ broker for the same log.
+THROUGH TIERGATE is the first offset that is not in tiered storage yet;
+"none" there means that nothing waits for upload.
+CHECK: %d of %d responses (offset and leader epoch) equal those of a Kafka 4.2+
+broker for the same log.
 %s`, columns(lines), len(rows)-len(wrong), len(rows), strings.Join(wrong, ""))
 	if err == nil && len(wrong) > 0 {
 		err = ErrDiffers
@@ -301,7 +294,7 @@ CHECK: %d of %d responses (offset and leader epoch) equal those of a Kafka 4.2+ 
 	return err
 }
 
-// columns sets out cells: topic, state and check to the left, all else, being
+// columns sets out cells: partition, state and check to the left, all else, being
 // numbers mostly, to the right.
 func columns(lines [][]string) string {
 	widths := make([]int, len(lines[0]))
@@ -315,7 +308,7 @@ func columns(lines [][]string) string {
 		var out strings.Builder
 		for i, cell := range line {
 			width := widths[i]
-			if i == 0 || i == 2 || i == len(line)-1 {
+			if i < 2 || i == len(line)-1 {
 				width = -width
 			}
 			fmt.Fprintf(&out, "%*s  ", width, cell)
@@ -329,7 +322,7 @@ func columns(lines [][]string) string {
 const next = `
 Next: run tiergate in front of your brokers (Kafka 3.6 to 4.1).
 
-  tiergate check -b your-broker:9092   checks each of your brokers,
-  tiergate serve -b your-broker:9092   serves clients; their bootstrap server is 127.0.0.1:9192.
-  tiergate-loadtest demo --keep        keeps this demo running, so that you can try clients first.
+  tiergate check -b your-broker:9092   checks each of your brokers
+  tiergate serve -b your-broker:9092   serves clients at 127.0.0.1:9192
+  tiergate demo --keep                 keeps this demo running, for your clients
 `

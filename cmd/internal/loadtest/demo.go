@@ -25,7 +25,7 @@ type DemoCmd struct {
 
 // Help returns the text for --help.
 func (c *DemoCmd) Help() string {
-	return `Needs only this program and tiergate: no Kafka, no Java, no network except 127.0.0.1.
+	return `"tiergate demo" runs this command, with the same flags. It needs only the two programs: no Kafka, no Java, no network except 127.0.0.1.
 
 This process simulates a Kafka 4.1 cluster with tiered storage, and runs tiergate in front of it. ` +
 		`It requests the earliest pending upload offset (ListOffsets timestamp -6) of every partition, directly and through ` +
@@ -35,8 +35,8 @@ The simulated topics have records: clients can produce and consume. Only remote 
 
 Examples:
 
-    tiergate-loadtest demo
-    tiergate-loadtest demo --keep --port 9192
+    tiergate demo
+    tiergate demo --keep --port 9192
 
 Exit codes:
 
