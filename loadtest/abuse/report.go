@@ -41,6 +41,7 @@ func tables(text string, rows []row) (t []report.Table, faults []string) {
 		}
 		if r.busy != "" {
 			held += ", machine busy"
+			results.Missing = append(results.Missing, fmt.Sprintf("%s, %s: the machine was busy, so the row is no valid measurement", r.name, r.target))
 		}
 		results.Rows = append(results.Rows, []string{
 			r.name, r.target, fmt.Sprint(r.usage.peak / mib), bound, fmt.Sprintf("%.2f", r.usage.cores), r.clients.served(), held,

@@ -32,7 +32,7 @@
 //
 // Failed means that a record was lost, duplicated although the scenario does not allow it, out
 // of order or corrupt, that an offset was wrong, that an operation failed after retries, or that
-// a bound of the scenario does not hold. Incomplete means that no fault was found, but something
+// a bound of the scenario does not hold. Incomplete means that no check failed, but something
 // was not measured. Only Passed proves anything.
 //
 // # Plots

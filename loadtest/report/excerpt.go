@@ -20,7 +20,7 @@ const mostRatioTables = 2
 // and verification. It has no date.
 func Excerpt(r *Run) string {
 	d := r.document()
-	d.Headline = []string{r.extent() + ".", r.Environment.words() + "."}
+	d.Headline = []string{r.extent() + ".", r.usedEnvironment().words() + "."}
 	d.Result.Reasons = r.reasonsBesideBounds()
 	d.Sections = []section{r.boundsIn(r.shortRows())}
 	if ratios := r.ratioSections(); len(ratios) <= mostRatioTables {

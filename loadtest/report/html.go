@@ -50,6 +50,9 @@ func HTML(w io.Writer, r *Run) error {
 	}
 	for i := range p.Sections {
 		s := &p.Sections[i]
+		if s.Phase { // it may have the name of another section
+			s.Title = "Phase " + s.Title
+		}
 		s.Plots = slices.DeleteFunc(s.Plots, func(name string) bool { return !p.Plots.has(name) })
 	}
 	p.Sections = withContent(p.Sections)

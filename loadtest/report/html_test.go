@@ -91,8 +91,9 @@ func TestLibraryIsTheOneNamed(t *testing.T) {
 func TestPageShowsTheTables(t *testing.T) {
 	page := pageOf(t, handmade())
 	for _, want := range []string{
-		"<h1>Load test: handmade</h1>", `<div class="outcome passed">`, "<h2>throughput</h2>", "<li>produce-1k: 4 producers of records of 1 KiB. Latency is",
-		`<td class="">produce-1k</td><td class="">tiergate</td><td class="number">190</td><td class="number">190,000</td><td class="number">1.10</td>`,
+		"<h1>Load test: handmade</h1>", `<div class="outcome passed">`, "<h2>Phase throughput</h2>", "<li>produce-1k: 4 producers of records of 1 KiB. Latency is",
+		`<td class="" data-head="workload">produce-1k</td><td class="" data-head="target">tiergate</td><td class="number" data-head="MB/s">190</td>`,
+		`">190,000</td><td class="number" data-head="p50 ms">1.10</td>`, `<div class="table wide">`,
 		"<pre>name: handmade\nrounds: 3 # &lt;/script&gt;&lt;b&gt;\n</pre>", `<div class="plots" data-plots=" usage"></div>`,
 	} {
 		if !strings.Contains(page, want) {
@@ -105,8 +106,8 @@ func TestPageShowsTheTables(t *testing.T) {
 		titles = append(titles, match[1])
 	}
 	want := []string{
-		"Bounds", "throughput", "Plots of produce-1k", "produce-1k", "Plots of lookups", "lookups", "CPU and memory", " usage",
-		"Metrics of the proxies", "Plots", " metrics", "Followers", "Verification", "Faults", "Targets", "Scenario", "YAML",
+		"Bounds", "Phase throughput", "Plots of produce-1k", "produce-1k", "Plots of lookups", "lookups", "CPU and memory", " usage",
+		"Metrics of the proxies", "Plots", " metrics", "Followers", "Verification", "Injected faults", "Targets", "Scenario", "YAML",
 	}
 	if !slices.Equal(titles, want) {
 		t.Errorf("headings and plots: %q, want %q", titles, want)
@@ -216,4 +217,19 @@ func TestPlotsOfHostileNames(t *testing.T) {
 		}
 	}
 	t.Error("the target is not there")
+}
+
+// A peer that is only installed is not named.
+func TestOnlyPeersThatRan(t *testing.T) {
+	f := func(r Run, want string) {
+		t.Helper()
+		r.Environment.Software = []Software{{"HAProxy", "2"}, {"nginx", "1"}, {"Kafka", "4"}}
+		for _, text := range []string{pageOf(t, &r), Text(&r), Excerpt(&r)} {
+			equal(t, "software", regexp.MustCompile(`0 cores, [^.]*`).FindString(text), "0 cores, "+want)
+		}
+	}
+	f(Run{Targets: []Target{{Kind: TargetTiergate}}}, "Kafka 4")
+	f(Run{Targets: []Target{{Kind: TargetNginx}}}, "nginx 1, Kafka 4")
+	f(Run{Targets: []Target{{Kind: TargetTiergate, Text: "3 instances behind HAProxy"}}}, "HAProxy 2, Kafka 4")
+	f(Run{Tables: []Table{{Head: []string{"proxy"}, Rows: [][]string{{"haproxy"}}}}}, "HAProxy 2, Kafka 4")
 }

@@ -342,6 +342,8 @@ type Table struct {
 	Detail bool       `json:"detail,omitempty"`
 	Head   []string   `json:"head"`
 	Rows   [][]string `json:"rows"`
+	// Missing names the rows that are no valid measurement, as Run.Missing does.
+	Missing []string `json:"missing,omitempty"`
 }
 
 // Outcome is a Result in one word.
@@ -352,9 +354,9 @@ const (
 	// Failed: a record was lost, duplicated, out of order or corrupt, an offset was wrong, an
 	// operation failed after retries, or a bound does not hold.
 	Failed Outcome = "failed"
-	// Incomplete: no fault was found, but not everything was measured.
+	// Incomplete: no check failed, but not everything was measured.
 	Incomplete Outcome = "incomplete"
-	// Passed: everything was measured, and no fault was found.
+	// Passed: everything was measured, and no check failed.
 	Passed Outcome = "passed"
 )
 

@@ -133,6 +133,9 @@ func Evaluate(r *Run) Result {
 		open = append(open, "nothing was measured")
 	}
 	open = append(open, r.Missing...)
+	for _, t := range r.Tables {
+		open = append(open, t.Missing...)
+	}
 	v := Result{Outcome: Passed, Reasons: append(wrong, open...), Bounds: bounds}
 	if len(wrong) > 0 {
 		v.Outcome = Failed

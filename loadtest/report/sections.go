@@ -26,11 +26,13 @@ type section struct {
 	Plots []string
 	// Folded: the page shows the section on a click.
 	Folded bool
+	// Phase: the title is a name from the scenario.
+	Phase bool
 }
 
 // headline is the text above all sections: one sentence a line, with full stops.
 func (r *Run) headline() []string {
-	lines := []string{r.Started.UTC().Format("2006-01-02 15:04 UTC") + ", " + r.extent() + ".", r.Environment.words() + "."}
+	lines := []string{r.Started.UTC().Format("2006-01-02 15:04 UTC") + ", " + r.extent() + ".", r.usedEnvironment().words() + "."}
 	if len(r.Targets) == 0 {
 		return lines
 	}
@@ -54,6 +56,26 @@ func count(n int, what string) string {
 	return number.Grouped(n) + " " + what + "s"
 }
 
+// usedEnvironment is the environment without the peers that are installed, but did not run.
+func (r *Run) usedEnvironment() Environment {
+	var ran []string
+	for _, t := range r.Targets {
+		ran = append(ran, string(t.Kind))
+		if t.Kind == TargetTiergate && strings.Contains(t.Text, "behind HAProxy") {
+			ran = append(ran, string(TargetHAProxy))
+		}
+	}
+	for _, t := range r.Tables {
+		ran = append(ran, slices.Concat(t.Rows...)...)
+	}
+	e := r.Environment
+	e.Software = slices.DeleteFunc(slices.Clone(e.Software), func(s Software) bool {
+		kind := TargetKind(strings.ToLower(s.Name))
+		return (kind == TargetHAProxy || kind == TargetNginx) && !slices.Contains(ran, string(kind))
+	})
+	return e
+}
+
 // words describes the machine in one line.
 func (e Environment) words() string {
 	parts := []string{cmp.Or(e.CPU, "unknown CPU"), count(e.Cores, "core")}
@@ -75,11 +97,11 @@ func (e Environment) words() string {
 func (o Outcome) Words() string {
 	switch o {
 	case Passed:
-		return "Passed: everything was measured, and no fault was found."
+		return "Passed: everything was measured, and no check failed."
 	case Failed:
 		return "FAILED."
 	case Incomplete:
-		return "Incomplete: no fault was found, but not everything was measured."
+		return "Incomplete: no check failed, but not everything was measured."
 	}
 	return "No result."
 }
@@ -94,7 +116,7 @@ func (r *Run) sections() []section {
 	all = append(all, r.tableSections()...)
 	all = append(all,
 		section{Title: "Verification", Tables: []Table{r.verifiedTable()}},
-		section{Title: "Faults", Text: "The page report.html has each of them, with its time since the start of the run.", Tables: []Table{r.markCounts(), r.marksTable()}},
+		section{Title: "Injected faults", Text: "The page report.html has each of them, with its time since the start of the run.", Tables: []Table{r.markCounts(), r.marksTable()}},
 		section{Title: "Targets", Tables: []Table{r.targetsTable()}},
 	)
 	return withContent(all)
@@ -177,7 +199,7 @@ func (r *Run) phaseTitle(names []string) string {
 
 // phaseSection shows the workloads of a phase.
 func (r *Run) phaseSection(names []string) section {
-	s := section{Title: r.phaseTitle(names), Plots: names}
+	s := section{Title: r.phaseTitle(names), Plots: names, Phase: true}
 	if len(names) == 1 {
 		s.Text = r.sentences(names[0])
 		s.Tables = []Table{r.figuresTable(names, figuresOf(ofWork, ofLatency, ofUse)), r.ratiosTable(names), r.callsTable(names)}

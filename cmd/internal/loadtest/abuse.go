@@ -4,6 +4,7 @@
 package loadtest
 
 import (
+	"errors"
 	"time"
 
 	"tiergate/internal/program"
@@ -26,7 +27,7 @@ type AbuseCmd struct {
 func (c *AbuseCmd) Help() string {
 	return `Attacks a tiergate process while well-behaved clients use it, and prints its peak memory, its CPU time, and how many of these clients ` +
 		`were served in time. If the attack applies to HAProxy in TCP mode, it is attacked too. Needs Linux; all connections use loopback. ` +
-		`docs/abuse.md has the table and explains it.
+		`docs/abuse.md has the table and explains it. If the machine was busy during an attack, the result is "Incomplete"; that does not change the exit code.
 
 Examples:
 
@@ -59,5 +60,9 @@ func (c *AbuseCmd) Run(stop program.Stop, env *Env) error {
 	if err != nil {
 		return err
 	}
-	return write(tables(env, "abuse", began, faults, results), c.Out, c.Doc, env, nil)
+	err = write(tables(env, "abuse", began, faults, results), c.Out, c.Doc, env, nil)
+	if _, ofResult := errors.AsType[*program.Exit](err); ofResult && len(faults) == 0 {
+		return nil // the exit code says only whether tiergate held
+	}
+	return err
 }
