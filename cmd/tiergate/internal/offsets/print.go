@@ -17,7 +17,7 @@ import (
 	"tiergate/cmd/tiergate/internal/terminal"
 )
 
-// legend tells offsets from counts. The headings cannot: scripts read them.
+// legend tells offsets from counts. The headings of a pipe cannot: scripts read them.
 const legend = "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"
 
 // print writes the table, without the columns that are too much for a terminal.
@@ -31,6 +31,10 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	header := []string{"TOPIC", "PARTITION", "LEADER"}
 	for _, c := range columns() {
 		header = append(header, c.name)
+	}
+	const leader, offsets = 2, 3 // the places of the columns
+	if size != (terminal.Size{}) {
+		header[offsets+columnPendingUpload] = "PENDING FROM" // people mistake PENDING UPLOAD for a count
 	}
 	header = append(header, "RECORDS PENDING")
 	if t.watched {
@@ -49,7 +53,6 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 			upper[i], lower[i] = first, second
 		}
 	}
-	const leader, offsets = 2, 3 // the places of the columns
 	table.Lines = append([][]string{upper, lower}, table.Lines[1:]...)
 	table.Spare = []int{offsets + columnLogStart, offsets + columnLocalLogStart, leader, offsets + columnLatestTiered, offsets + columnEnd}
 	if t.watched {

@@ -32,3 +32,16 @@ func TestWatchFitsATerminal(t *testing.T) {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }
+
+// People read the heading of -6 as an offset. Scripts keep theirs.
+func TestHeadingOfPendingUpload(t *testing.T) {
+	table := &offsetTable{rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
+	for size, want := range map[terminal.Size]string{
+		{Columns: 120, Rows: 24}: "LATEST TIERED  PENDING FROM   END  RECORDS PENDING\n",
+		{}:                       "LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING\n",
+	} {
+		if got := table.text(table.rows, size); !strings.Contains(got, want) {
+			t.Errorf("%v: got\n%swant %s", size, got, want)
+		}
+	}
+}
