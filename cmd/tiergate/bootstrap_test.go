@@ -78,7 +78,8 @@ func TestLoginWithoutAConfiguration(t *testing.T) {
 	for key, login := range map[string][]string{"password_file: ": append(sasl, "--tls-ca", ca), "password_env: TIERGATE_PASSWORD": {"--command-config", properties}} {
 		flags := append([]string{"-b", cluster.Addresses()[0]}, login...)
 		f("by tiergate", append([]string{"check"}, flags...)...)
-		f("by tiergate", "check", write("init.yaml", f(key, append([]string{"init"}, flags...)...)))
+		printed, _, _ := strings.Cut(f(key, append([]string{"init"}, flags...)...), "\nnote: ") // of standard error
+		f("by tiergate", "check", write("init.yaml", printed))
 
 		first, err := freePorts(8)
 		if err != nil {

@@ -6,6 +6,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
@@ -20,7 +21,7 @@ type InitCmd struct {
 // Help returns the text for --help.
 func (c *InitCmd) Help() string {
 	return `Reads the broker list, and prints a configuration with a port of 127.0.0.1 for each broker. ` +
-		`It names the files and variables that have secrets, and never a secret itself.
+		`It names the files and variables that have secrets, and never a secret itself. Notes on standard error say which variables to set.
 
 Example:
 
@@ -50,6 +51,9 @@ func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
 	text, err := cluster.Init(c.Ports)
 	if err != nil {
 		return err
+	}
+	for _, note := range cluster.InitNotes() {
+		fmt.Fprintln(streams.Err, "note: before you use the configuration,", note)
 	}
 	_, err = io.WriteString(streams.Out, text)
 	return err

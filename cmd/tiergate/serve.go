@@ -5,6 +5,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -46,7 +48,8 @@ func (c *ServeCmd) Help() string {
 		`If one address cannot be bound, the command fails. The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
-With --bootstrap-server it serves what "tiergate init" prints: on 127.0.0.1, with a port for each broker that it finds at the start.
+With --bootstrap-server it serves what "tiergate init" prints: on 127.0.0.1, with a port for each broker that it finds at the start. ` +
+		`These ports have no TLS, and clients log in with their own SASL. It prints what they need for that.
 
 At the first signal /readyz returns 503, no further client is accepted, and requests in progress have limits.drain_timeout to finish. ` +
 		`A second signal closes all connections at once. SIGHUP reloads the configuration and the files of all tls blocks: see "tiergate reload". SIGUSR2 starts a new process that takes over: see "tiergate upgrade".
@@ -60,7 +63,7 @@ Examples:
 
 Exit codes:
 
-    0   stopped by a signal after all requests finished; or the dry run found no fault
+    0   stopped by a signal after all requests finished; or the dry run found no error
     1   the configuration is invalid, an address cannot be bound, or --bootstrap-server cannot be reached
     3   stopped before all requests finished: drain_timeout expired, or a second signal arrived
     64  invalid command line`
@@ -105,7 +108,11 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 	if source.File == "" {
 		opts.Out = loaded.Announce(opts.Out, opts.Err)
 	}
-	return serve(loaded.Config, stop, opts)
+	err = serve(loaded.Config, stop, opts)
+	if source.File == "" && errors.Is(err, syscall.EADDRINUSE) {
+		return fmt.Errorf("%w\nBeside another tiergate, %s", err, bootstrap.OtherPorts)
+	}
+	return err
 }
 
 // serve runs a gateway with its admin port.

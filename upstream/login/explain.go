@@ -4,11 +4,13 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -16,7 +18,11 @@ import (
 )
 
 // Names are what an operator calls the settings for TLS and SASL.
-type Names struct{ TLS, SASL string }
+type Names struct {
+	TLS, SASL string
+	// Credentials is where mechanism, user and password are set; empty: SASL.
+	Credentials string
+}
 
 // Explainer puts the errors of a client that a broker refuses into plain words.
 type Explainer struct {
@@ -32,11 +38,12 @@ type Explainer struct {
 func (e Explainer) Explain(err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var remote *net.OpError
+	credentials := cmp.Or(e.Names.Credentials, e.Names.SASL)
 	switch {
 	case e.SASL != nil && errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refuses %v of %s: %w", e.SASL, e.Names.SASL, err)
+		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, credentials, e.SASL.oddPassword(), err)
 	case e.SASL != nil && errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, e.Names.SASL, err)
+		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, credentials, err)
 	case e.SASL != nil && errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("the broker's port has no SASL, and %s is set: %w", e.Names.SASL, err)
 	case errors.As(err, &remote) && remote.Op == "remote error" && e.TLS != nil:
@@ -47,6 +54,20 @@ func (e Explainer) Explain(err error) error {
 		return fmt.Errorf("the broker closed the connection at the first request%s: %w", e.Lacking(), eof.Unwrap())
 	}
 	return nil
+}
+
+// oddPassword names a likely cause of a refusal that an editor does not show. It is empty or begins with a comma.
+func (s *SASL) oddPassword() string {
+	if s.Password == nil {
+		return ""
+	}
+	switch password, _ := s.Password(); {
+	case !utf8.ValidString(password):
+		return ", whose password is not UTF-8 (is it Windows-1252?)"
+	case strings.TrimSpace(password) != password:
+		return ", whose password begins or ends with white space"
+	}
+	return ""
 }
 
 // Lacking says what a broker may require that the client does not have. It is empty or begins

@@ -32,14 +32,19 @@ type Flags struct {
 }
 
 // FlagNames are the settings of Flags, for Explainer.
-func FlagNames() Names { return Names{TLS: "--tls", SASL: "--sasl-mechanism"} }
+func FlagNames() Names {
+	return Names{TLS: "--tls", SASL: "--sasl-mechanism", Credentials: "the --sasl flags"}
+}
 
 // Names are FlagNames, or the keys of the properties file if there is one.
 func (f Flags) Names() Names {
 	if f.CommandConfig == "" {
 		return FlagNames()
 	}
-	return Names{TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig}
+	return Names{
+		TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig,
+		Credentials: f.CommandConfig,
+	}
 }
 
 // Login returns the login that the flags describe. note says what was ignored, or is empty.

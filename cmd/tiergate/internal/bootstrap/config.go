@@ -8,12 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
+	"slices"
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/config"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
@@ -30,6 +31,9 @@ const (
 	spareNodes = 5
 )
 
+// OtherPorts is the remedy for a port that is taken.
+const OtherPorts = "choose other ports with both --port and --admin, e.g. --port 9292 --admin 127.0.0.1:9645"
+
 // Init returns the text of a configuration file. It names files and variables, never a secret.
 func (c *Cluster) Init(at Ports) (string, error) {
 	if c.login.SASL != nil && c.login.SASL.DelegationToken {
@@ -41,18 +45,43 @@ func (c *Cluster) Init(at Ports) (string, error) {
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err
 	}
-	return c.text(at, c.tls()+c.sasl())
+	return c.text(at, c.tls().text+c.sasl().text)
 }
 
-// Config returns the configuration of Init. The login of a properties file may have what a
-// configuration cannot say, so it is returned beside it.
-func (c *Cluster) Config(at Ports) (*config.Config, login.Login, error) {
-	if c.flags.CommandConfig != "" {
-		cfg, err := c.parse(at, "")
-		return cfg, c.login, err
+// InitNotes say what the user must do before the file of Init works.
+func (c *Cluster) InitNotes() []string { return slices.Concat(c.tls().todo, c.sasl().todo) }
+
+// Config returns the configuration of Init. The login may have what a configuration cannot say: then
+// it is returned beside it.
+func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err error) {
+	if c.flags.CommandConfig != "" || len(c.InitNotes()) > 0 {
+		beside = c.login
 	}
-	cfg, err := c.parse(at, c.tls()+c.sasl())
-	return cfg, login.Login{}, err
+	cfg, err = c.config(at, beside)
+	return cfg, beside, err
+}
+
+func (c *Cluster) config(at Ports, beside login.Login) (*config.Config, error) {
+	if beside != (login.Login{}) {
+		return c.parse(at, "")
+	}
+	return c.parse(at, c.tls().text+c.sasl().text)
+}
+
+// withoutPorts is Config without listeners and admin port.
+func (c *Cluster) withoutPorts(at Ports) (*config.Config, login.Login, error) {
+	elsewhere := *c
+	elsewhere.servers = []string{"broker.invalid:9092"} // a configuration refuses brokers at its own ports
+	cfg, beside, err := elsewhere.Config(at)
+	if err != nil {
+		return nil, beside, err
+	}
+	cfg.Listeners, cfg.Admin.Address.Port, cfg.Upstream.BootstrapServers = nil, 0, nil
+	for _, server := range c.servers {
+		host, port, _ := parse.Address(server) // NewClient has checked it
+		cfg.Upstream.BootstrapServers = append(cfg.Upstream.BootstrapServers, config.HostPort{Host: host, Port: port})
+	}
+	return cfg, beside, nil
 }
 
 // Insecure describes the insecure settings of Login, which the configuration does not show.
@@ -78,7 +107,11 @@ func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.Parse("the configuration of the flags", []byte(text))
+	cfg, err := config.Parse("the configuration of the flags", []byte(text))
+	if err != nil && strings.Contains(err.Error(), "tiergate itself listens there") {
+		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-server %s: name the brokers, or %s", strings.Join(c.servers, ","), OtherPorts)
+	}
+	return cfg, err
 }
 
 func (c *Cluster) text(at Ports, login string) (string, error) {
@@ -97,13 +130,24 @@ upstream:
   bootstrap_servers: %s
 %slisteners:
   # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
-  - name: clients
+%s  - name: clients
     bootstrap: "127.0.0.1:%d"
-%s`, program.Count(len(c.nodes), "broker"), list(c.servers), login, port, nodes)
+%s`, program.Count(len(c.nodes), "broker"), list(c.servers), login, c.listenerComment(), port, nodes)
 	if c.metadataTopic {
 		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
 	}
-	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n", quote(admin)), nil
+	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n", strictyaml.Quote(admin)), nil
+}
+
+// listenerComment says what clients need, if that is not what they need at the brokers.
+func (c *Cluster) listenerComment() string {
+	switch {
+	case c.login.TLS == nil:
+		return ""
+	case c.login.SASL == nil:
+		return "  # Without a tls block here, clients need security.protocol=PLAINTEXT.\n"
+	}
+	return "  # Without a tls block here, clients need security.protocol=SASL_PLAINTEXT, and their own SASL.\n"
 }
 
 // nodePorts returns the keys that give each node a port from first on, and the last port: a range with
@@ -126,13 +170,10 @@ func (c *Cluster) nodePorts(first, admin int) (keys string, last int) {
 	return keys, last
 }
 
-// quote returns a YAML string in which no variable is expanded.
-func quote(text string) string { return strconv.Quote(strings.ReplaceAll(text, "${", "$${")) }
-
 func list(texts []string) string {
 	quoted := make([]string, len(texts))
 	for i, text := range texts {
-		quoted[i] = quote(text)
+		quoted[i] = strictyaml.Quote(text)
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }

@@ -76,3 +76,15 @@ func TestEndlessStandardInput(t *testing.T) {
 		t.Errorf("got %v, want the limit", err)
 	}
 }
+
+// Text that only resembles a variable stays as it is.
+func TestUserWithDollars(t *testing.T) {
+	for _, user := range []string{"a${B}", "a$${B}", "a${", "${a.b}"} {
+		c := &Cluster{servers: []string{"kafka:9092"}, nodes: []int32{0}, flags: login.Flags{SASLPasswordFile: "config_test.go"}, login: login.Login{
+			SASL: &login.SASL{Mechanism: login.Plain, Username: user},
+		}}
+		if cfg, _, err := c.Config(Ports{}); err != nil || string(cfg.Upstream.SASL.Username) != user {
+			t.Errorf("%s: got %+v, %v", user, cfg.Upstream.SASL, err)
+		}
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -47,7 +49,7 @@ type Cluster struct {
 	metadataTopic bool
 }
 
-// Discover reads the broker list. Notes on the flags are written to notes.
+// Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
 	client, err := NewClient(f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime})
 	if err != nil {
@@ -61,7 +63,9 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // none
+	done := program.Waiting(notes, func() string { return fmt.Sprintf("%s, for up to %v", strings.Join(client.servers, ","), listTime) })
 	resp, err := req.RequestWith(listing, client)
+	done()
 	if err != nil {
 		return nil, UnreachableError{client.Explain(fmt.Errorf("no broker can be reached: %w", err))}
 	}
@@ -74,20 +78,26 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	if c.nodes = slices.Compact(slices.Sorted(slices.Values(c.nodes))); len(c.nodes) == 0 {
 		return nil, UnreachableError{client.Explain(errors.New("the broker list is empty: try again when the brokers have started"))}
 	}
-	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes)
+	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
 	return c, nil
 }
 
 // anyWithoutTieredOffsets reports whether a broker has tiered storage and lacks -5. One that does not
 // respond does not count: check reports it.
-func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32) bool {
+func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32, notes io.Writer) bool {
 	ctx, cancel := context.WithTimeout(ctx, versionsTime)
 	defer cancel()
 	var found atomic.Bool
+	var ended sync.Map
+	defer program.Waiting(notes, func() string {
+		silent := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { _, ok := ended.Load(id); return ok })
+		return fmt.Sprintf("%s, for up to %v: node ids %v", program.Count(len(silent), "broker"), versionsTime, silent)
+	})()
 	var requests errgroup.Group
 	requests.SetLimit(maxProbes)
 	for _, id := range nodes {
 		requests.Go(func() error {
+			defer ended.Store(id, true)
 			versions, err := client.Versions(ctx, id)
 			if err == nil {
 				if highest, _ := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); highest == codec.ListOffsetsLocal {

@@ -7,61 +7,82 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"tiergate/config"
-	"tiergate/internal/input/textfile"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/upstream/login"
 )
 
 // block is a mapping below upstream.
-type block struct{ strings.Builder }
+type block struct {
+	text string
+	// todo is what the user must do before it works.
+	todo []string
+}
 
 // set adds a key unless its value is empty.
 func (b *block) set(key, value string) {
 	if value != "" {
-		fmt.Fprintf(b, "    %s: %s\n", key, quote(value))
+		b.text += fmt.Sprintf("    %s: %s\n", key, strictyaml.Quote(value))
 	}
 }
 
 // file adds a key with an absolute path: a relative one would be that of the configuration's folder.
-func (b *block) file(key, name string) {
-	if abs, err := filepath.Abs(textfile.Resolve("", name)); name != "" && err == nil {
-		b.set(key, abs)
-	}
-}
+func (b *block) file(key, name string) { b.set(key, absolute(name)) }
 
-// variable adds the key of a variable for a secret that a properties file has.
+// variable adds the key of a variable for a secret that no file has in the form of a configuration.
 func (b *block) variable(key, what string) {
-	fmt.Fprintf(b, "    %s_env: TIERGATE_%s # set this variable to %s\n", key, strings.ToUpper(key), what)
+	name := "TIERGATE_" + strings.ToUpper(key)
+	b.text += fmt.Sprintf("    %s_env: %s # set this variable to %s\n", key, name, what)
+	b.todo = append(b.todo, fmt.Sprintf("set the environment variable %s to %s", name, what))
 }
 
-// tls returns upstream.tls, or "".
-func (c *Cluster) tls() string {
+// password adds the key for the file of a flag. Flags ignore white space around a password; a
+// configuration ignores only one line end, and keeps the rest.
+func (b *block) password(key, name string) {
+	if name == "" {
+		return
+	}
+	ofFlag, flagErr := login.SecretFile(name)()
+	ofConfig, err := (&config.SASL{PasswordFile: config.File(name)}).Password()
+	if cmp.Or(flagErr, err) != nil || ofFlag == ofConfig {
+		b.file(key+"_file", name)
+		return
+	}
+	b.variable(key, fmt.Sprintf("the password in %q, without the white space around it, which %s_file would keep", name, key))
+}
+
+// missing adds the key of a file that the user must write.
+func (b *block) missing(key, name, what string) {
+	b.text += fmt.Sprintf("    %s: %s # write %s of the properties to this file\n", key, name, what)
+	b.todo = append(b.todo, fmt.Sprintf("write %s of the properties to %s, beside the configuration", what, name))
+}
+
+// tls returns upstream.tls; it may be empty.
+func (c *Cluster) tls() (b block) {
 	t, f := c.login.TLS, c.flags
 	if t == nil {
-		return ""
+		return b
 	}
-	var b block
 	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
 	if t.Insecure {
-		b.WriteString("    insecure_skip_verify: true\n")
+		b.text += "    insecure_skip_verify: true\n"
 		t, ca = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}, ""
 	}
 	b.file("ca_file", ca)
 	b.file("cert_file", cert)
 	b.file("key_file", cmp.Or(f.TLSKey, t.KeyFile))
 	b.set("key_alias", t.KeyAlias)
-	b.file("truststore_password_file", f.TLSCAPasswordFile)
-	b.file("keystore_password_file", f.TLSPasswordFile)
-	b.file("key_password_file", f.TLSPasswordFile)
+	b.password("truststore_password", f.TLSCAPasswordFile)
+	b.password("keystore_password", f.TLSPasswordFile)
+	b.password("key_password", f.TLSPasswordFile)
 	if len(t.CAs) > 0 && ca == "" {
-		b.WriteString("    ca_file: ca.pem # write the authorities of the properties to this file\n")
+		b.missing("ca_file", "ca.pem", "the authorities")
 	}
 	if t.Certificate != nil && cert == "" {
-		b.WriteString("    cert_file: client.pem # write the certificate and key of the properties to this file\n")
+		b.missing("cert_file", "client.pem", "the certificate and key")
 	}
 	for _, key := range []string{"truststore", "keystore", "key"} {
 		used := t.Certificate != nil
@@ -69,29 +90,29 @@ func (c *Cluster) tls() string {
 			used = len(t.CAs) > 0
 		}
 		if property := "ssl." + key + ".password"; used && slices.Contains(t.Passwords, property) {
-			b.variable(key+"_password", property)
+			b.variable(key+"_password", fmt.Sprintf("the value of %s in %q", property, f.CommandConfig))
 		}
 	}
 	if t.AnyHost && len(t.CAs) > 0 {
-		b.WriteString("    skip_hostname_verification: true\n")
+		b.text += "    skip_hostname_verification: true\n"
 	}
 	head := "  tls:\n"
-	if b.Len() == 0 {
+	if b.text == "" {
 		head = "  tls: {}\n"
 	}
 	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate of the system's authorities
 		head = "  # Unlike with the properties, host names are verified: set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
 	}
-	return head + b.String()
+	b.text = head + b.text
+	return b
 }
 
-// sasl returns upstream.sasl, or "".
-func (c *Cluster) sasl() string {
+// sasl returns upstream.sasl; it may be empty.
+func (c *Cluster) sasl() (b block) {
 	s := c.login.SASL
 	if s == nil {
-		return ""
+		return b
 	}
-	var b block
 	b.set("mechanism", string(s.Mechanism))
 	b.set("username", s.Username)
 	switch {
@@ -101,23 +122,24 @@ func (c *Cluster) sasl() string {
 		b.file("krb5_conf_file", s.Kerberos.Config)
 	case s.Username == "":
 	case c.flags.CommandConfig != "":
-		b.variable("password", "the password or client secret")
+		b.variable("password", fmt.Sprintf("the password or client secret in %q", c.flags.CommandConfig))
 	default:
-		b.file("password_file", c.flags.SASLPasswordFile)
+		b.password("password", c.flags.SASLPasswordFile)
 	}
 	b.file("token_file", s.TokenFile)
 	if s.TokenEndpoint != "" {
 		b.set("token_endpoint", config.TokenEndpoint(s.TokenEndpoint).String()) // without its secrets
 	}
 	if len(s.Scopes) > 0 {
-		fmt.Fprintf(&b, "    scopes: %s\n", list(s.Scopes))
+		b.text += fmt.Sprintf("    scopes: %s\n", list(s.Scopes))
 	}
 	var extensions []string
 	for _, name := range slices.Sorted(maps.Keys(s.Extensions)) {
 		extensions = append(extensions, name+"="+s.Extensions[name])
 	}
 	if len(extensions) > 0 {
-		fmt.Fprintf(&b, "    extensions: %s\n", list(extensions))
+		b.text += fmt.Sprintf("    extensions: %s\n", list(extensions))
 	}
-	return "  sasl:\n" + b.String()
+	b.text = "  sasl:\n" + b.text
+	return b
 }

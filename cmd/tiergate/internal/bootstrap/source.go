@@ -43,12 +43,12 @@ func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
 // Loaded is the configuration of a source.
 type Loaded struct {
 	*config.Config
-	// Login is zero unless it is from a properties file.
+	// Login is zero unless the configuration cannot say it.
 	Login login.Login
 	// Again is for a reload. It does not discover again: ports must not move to other brokers.
 	Again func() (*config.Config, error)
-	// clientFlags reminds of what clients need besides the address.
-	clientFlags string
+	// cluster is nil for a file.
+	cluster *Cluster
 }
 
 // Load reads the file, or discovers the cluster. Notes on the flags are written to notes.
@@ -59,14 +59,9 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 		if err != nil {
 			return l, err
 		}
-		l.Again = func() (*config.Config, error) {
-			cfg, _, err := cluster.Config(s.Ports)
-			return cfg, err
-		}
-		if cluster.login.SASL != nil {
-			l.clientFlags = "   # with SASL, and without TLS"
-		}
+		l.cluster = cluster
 		l.Config, l.Login, err = cluster.Config(s.Ports)
+		l.Again = func() (*config.Config, error) { return cluster.config(s.Ports, l.Login) }
 		return l, err
 	case "-":
 		l.Again = func() (*config.Config, error) { return nil, ErrStdin }
@@ -75,6 +70,20 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 	}
 	l.Again = func() (*config.Config, error) { return config.Load(s.File) }
 	l.Config, err = l.Again()
+	return l, err
+}
+
+// LoadForCheck is Load for a command that opens no port. The configuration of flags then has none, so
+// the brokers may be at any address: that of another tiergate, for one.
+func (s Source) LoadForCheck(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
+	if s.File != "" {
+		return s.Load(ctx, software, notes)
+	}
+	cluster, err := s.Discover(ctx, software, notes)
+	if err != nil {
+		return l, err
+	}
+	l.Config, l.Login, err = cluster.withoutPorts(s.Ports)
 	return l, err
 }
 
@@ -89,14 +98,14 @@ func read(stdin io.Reader) (*config.Config, error) {
 	return config.Parse("standard input", text)
 }
 
-// Announce warns of an insecure Login. It returns a writer for the map of addresses, which adds
+// Announce is for the configuration of flags, and warns of an insecure Login. It returns a writer for the map of addresses, which adds
 // where clients connect.
 func (l Loaded) Announce(out, warnings io.Writer) io.Writer {
 	for _, text := range l.Insecure() {
 		fmt.Fprintln(warnings, "INSECURE:", text)
 	}
-	return footed{out, fmt.Sprintf("\nClients connect to %v, until Ctrl-C.\nStatus: http://%v/status\nTry: tiergate offsets -b %[1]v%[3]s\n",
-		l.Listeners[0].Bootstrap, l.Admin.Address, l.clientFlags)}
+	return footed{out, fmt.Sprintf("\nClients connect to %v, until Ctrl-C.\nStatus: http://%v/status\n%s",
+		l.Listeners[0].Bootstrap, l.Admin.Address, l.cluster.clientHelp(l.Listeners[0].Bootstrap.String()))}
 }
 
 // footed writes a text after each write.

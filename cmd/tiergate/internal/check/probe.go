@@ -19,6 +19,7 @@ import (
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/program"
 	"tiergate/upstream"
 )
 
@@ -60,10 +61,10 @@ type Cluster struct {
 }
 
 // Run checks a configuration and the brokers of its clusters. software is the version that they are
-// told. Notes on the flags are written to notes.
+// told. Notes on the flags and on long waits are written to notes.
 func Run(ctx context.Context, source bootstrap.Source, software string, notes io.Writer) (Report, error) {
 	found := Report{bare: source.File == ""}
-	loaded, err := source.Load(ctx, software, notes)
+	loaded, err := source.LoadForCheck(ctx, software, notes)
 	if _, ok := errors.AsType[bootstrap.UnreachableError](err); ok {
 		found.failed = strings.Split(err.Error(), "\n")
 		return found, nil
@@ -71,9 +72,6 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 		return found, err
 	}
 	cfg := loaded.Config
-	if found.bare { // the brokers may be on these ports: another tiergate, for one
-		cfg.Listeners, cfg.Admin.Address.Port = nil, 0
-	}
 	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login})
 	if err != nil {
 		return found, err
@@ -82,6 +80,7 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	set := current.Load()
 	found.Certificates, found.insecure = set.TLS.Lives(), loaded.Insecure()
 	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
+	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())

@@ -39,7 +39,9 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	if c.Watch {
 		return c.watch(ctx, client, out, stderr)
 	}
+	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.Timeout) })
 	table, err := c.request(ctx, client)
+	done()
 	if err != nil {
 		return err
 	}
