@@ -105,9 +105,9 @@ func heldBackTables(all []replica.Status, now time.Time) []status.Table {
 	}
 	for _, r := range slices.SortedStableFunc(slices.Values(all), func(a, b replica.Status) int { return a.Since.Compare(b.Since) }) {
 		if r.Reason.HeldBack() {
-			row := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition), strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)), r.Reason.String(), heldBackMeanings[r.Reason])
-			row[4].Mark = status.Warn
-			t.Rows = append(t.Rows, row)
+			which := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition), strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)))
+			reason, meaning := status.Cell{Text: r.Reason.String(), Mark: status.Warn}, status.Cell{Text: heldBackMeanings[r.Reason]}
+			t.Rows = append(t.Rows, append(which, reason, meaning))
 		}
 	}
 	if len(t.Rows) == 0 {

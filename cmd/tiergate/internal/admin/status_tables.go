@@ -107,9 +107,9 @@ func brokerTable(found []check.Cluster, at time.Time) status.Table {
 	for _, b := range found {
 		for _, r := range b.Brokers() {
 			mark := map[check.Support]status.Mark{check.Native: status.Good, check.Synthesised: status.Good, check.Unsupported: status.Bad, check.Unreachable: status.Bad}[r.Support]
-			row := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage, string(r.Support), r.Why)
-			row[8].Mark = mark
-			t.Rows = append(t.Rows, row)
+			broker := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage)
+			support, why := status.Cell{Text: string(r.Support), Mark: mark}, status.Cell{Text: r.Why}
+			t.Rows = append(t.Rows, append(broker, support, why))
 		}
 	}
 	return t
@@ -139,16 +139,16 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 		Columns: []status.Column{{Title: "For"}, {Title: "File"}, {Title: "Subject", Kind: status.Long}, {Title: "Expires"}, {Title: "State"}},
 	}
 	for _, l := range lives {
-		row := status.Texts(l.For, l.Key, l.Subject, l.NotAfter.UTC().Format(time.DateTime), "valid for "+number.Duration(l.NotAfter.Sub(now)))
+		state := status.Cell{Text: "valid for " + number.Duration(l.NotAfter.Sub(now))}
 		switch {
 		case now.After(l.NotAfter):
-			row[4] = status.Cell{Text: "expired", Mark: status.Bad}
+			state = status.Cell{Text: "expired", Mark: status.Bad}
 		case now.Before(l.NotBefore):
-			row[4] = status.Cell{Text: "not valid yet", Mark: status.Bad}
+			state = status.Cell{Text: "not valid yet", Mark: status.Bad}
 		case l.NotAfter.Sub(now) < check.ExpiresSoon:
-			row[4].Mark = status.Warn
+			state.Mark = status.Warn
 		}
-		t.Rows = append(t.Rows, row)
+		t.Rows = append(t.Rows, append(status.Texts(l.For, l.Key, l.Subject, l.NotAfter.UTC().Format(time.DateTime)), state))
 	}
 	return t
 }
@@ -174,12 +174,11 @@ func warningTable(lines []gateway.Warning) status.Table {
 		Columns: []status.Column{{Title: "Time"}, {Title: "Level"}, {Title: "Message", Kind: status.Long}, {Title: "Attributes", Kind: status.Long}},
 	}
 	for _, l := range lines {
-		row := status.Texts(l.Time.UTC().Format(time.DateTime), strings.ToLower(l.Level.String()), l.Message, l.Attributes)
-		row[1].Mark = status.Warn
+		at, level := status.Cell{Text: l.Time.UTC().Format(time.DateTime)}, status.Cell{Text: strings.ToLower(l.Level.String()), Mark: status.Warn}
 		if l.Level >= slog.LevelError {
-			row[1].Mark = status.Bad
+			level.Mark = status.Bad
 		}
-		t.Rows = append(t.Rows, row)
+		t.Rows = append(t.Rows, []status.Cell{at, level, {Text: l.Message}, {Text: l.Attributes}})
 	}
 	return t
 }

@@ -82,7 +82,6 @@ func (p monitored) rank() int {
 }
 
 func (p monitored) row(now time.Time) []status.Cell {
-	const pending, trend, oldest, offsets, fault = 3, 4, 5, 6, 12 // the places of the columns
 	leader := "-"
 	if p.Leader >= 0 {
 		leader = strconv.Itoa(int(p.Leader))
@@ -91,25 +90,26 @@ func (p monitored) row(now time.Time) []status.Cell {
 	pendingBytes, hasPendingBytes := p.PendingBytes()
 	localBytes, hasLocalBytes := p.LocalBytes()
 	known := func(text string, known bool) string { return map[bool]string{true: text, false: "unknown"}[known] }
-	row := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader, number.Grouped(p.Pending()), "", "-",
-		offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End), known(number.Duration(overdue), hasOverdue),
-		known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes), errorText(p.Err))
+	pending, trend, oldest, fault := status.Cell{Text: number.Grouped(p.Pending())}, status.Cell{}, status.Cell{Text: "-"}, status.Cell{Text: errorText(p.Err)}
+	offsets := status.Texts(offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End))
 	if len(p.Trend) > 1 {
-		row[trend] = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
+		trend = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
 			len(p.Trend), number.Grouped(p.Trend[0]), number.Grouped(p.Trend[len(p.Trend)-1]), number.Grouped(slices.Max(p.Trend)))}
 	}
 	if age, ok := p.Age(now); ok {
-		row[oldest].Text = number.Duration(age)
+		oldest.Text = number.Duration(age)
 	}
 	switch p.Progress().Unknown() {
 	case upload.NoOffsets:
-		row[pending].Text, row[offsets].Text, row[offsets+1].Text, row[offsets+2].Text, row[fault].Mark = "-", "-", "-", "-", status.Bad
+		pending.Text, offsets, fault.Mark = "-", status.Texts("-", "-", "-"), status.Bad
 	case upload.NoConfig, upload.LeaderUnaware:
-		row[pending].Text, row[fault].Mark = "unknown", status.Bad
+		pending.Text, fault.Mark = "unknown", status.Bad
 	case upload.CopyDisabled:
-		row[pending].Text = "unknown"
+		pending.Text = "unknown"
 	}
-	return row
+	partition := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader)
+	backlog := status.Texts(known(number.Duration(overdue), hasOverdue), known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes))
+	return slices.Concat(partition, []status.Cell{pending, trend, oldest}, offsets, backlog, []status.Cell{fault})
 }
 
 // offsetText returns an offset; -1 is none.
