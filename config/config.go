@@ -205,6 +205,8 @@ type Admin struct {
 	PasswordFile File `yaml:"password_file"`
 	// Control allows POST /reload, POST /drain and /debug/pprof/.
 	Control bool `yaml:"control"`
+	// AllowedHosts are further names by which a browser may reach the port without TLS and a password.
+	AllowedHosts HostPatterns `yaml:"allowed_hosts"`
 }
 
 // Password reads PasswordFile at each call, as SASL.Password does. Safe for any goroutine.

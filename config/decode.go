@@ -106,6 +106,8 @@ func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 		*target = d.hosts(path, entries(hostPath))
 	case *File:
 		return d.fileList(path, n, target)
+	case *HostPatterns:
+		return d.hostPatterns(path, n, target)
 	case *[]SubjectPattern:
 		return d.splitSubject(path, n)
 	default:

@@ -209,6 +209,8 @@ admin:
   #   password_file: admin-password
   # Allows POST /reload, POST /drain and profiles to everyone who reaches the port.
   # control: false
+  # Further names by which browsers reach the port over HTTP, such as that of an ingress.
+  #   allowed_hosts: [tiergate.example.com]
 
 runtime:
   # The most event loops, and so the most cores in use. 0: one for each processor (GOMAXPROCS).

@@ -56,7 +56,7 @@ func TestAdminRefusesWebPages(t *testing.T) {
 	s.start(t)
 	const other = "other.example:9644"
 	for _, path := range []string{"/", "/status", "/metrics", "/process", "/debug/pprof/", "/debug/pprof/goroutine"} {
-		for _, page := range []string{asBrowser, asScript, "Sec-Fetch-Site: same-origin", "Origin: http://" + other} {
+		for _, page := range []string{asBrowser, asScript, "Origin: http://" + other} {
 			s.wantStatus(t, http.StatusForbidden, other, path, page)
 		}
 		s.wantStatus(t, http.StatusForbidden, "localhost.example", path, asBrowser)

@@ -6,14 +6,11 @@ package admin
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"fmt"
 	"net/http"
-	"net/netip"
 	"net/url"
-	"os"
-	"slices"
 	"strings"
 
-	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/config"
 )
 
@@ -48,7 +45,7 @@ func guard(cfg *config.Admin, to http.Handler) http.Handler {
 
 // fromBrowser reports whether a request has headers of a browser. A page can change the values of
 // User-Agent and Accept-Language, but cannot remove the headers. Sec-Fetch-Site is not enough: browsers do not
-// send it to other names over HTTP.
+// send it to other names over HTTP. "Mozilla/" is too much: PowerShell and uptime monitors send it.
 func fromBrowser(r *http.Request) bool {
 	has := func(name string) bool { return len(r.Header.Values(name)) > 0 }
 	if has("Origin") || has("Sec-Fetch-Site") {
@@ -57,39 +54,27 @@ func fromBrowser(r *http.Request) bool {
 	if has("Sec-Fetch-Mode") {
 		return false // fetch of Node.js: a browser sends both Sec- headers or none, and a page can set neither
 	}
-	return has("Accept-Language") || strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	return has("Accept-Language") || strings.Contains(r.UserAgent(), "AppleWebKit/") || strings.Contains(r.UserAgent(), "Gecko/")
 }
 
 // rebound reports whether a request may come from a web page by DNS rebinding. With HTTPS it cannot,
 // here or at a reverse proxy: the certificate is not valid for the page's name.
+// Browsers send Sec-Fetch-Site only with HTTPS or to localhost (Fetch Metadata, "potentially trustworthy URL"), and a
+// page cannot set it. X-Forwarded-For and its like prove nothing, since a page can.
 func (s *server) rebound(r *http.Request) bool {
-	https := r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" && r.Header.Get("Sec-Fetch-Site") != ""
-	return !https && fromBrowser(r) && !ownHost(s.gateway.Current().Config, (&url.URL{Host: r.Host}).Hostname())
+	https := r.TLS != nil || r.Header.Get("Sec-Fetch-Site") != ""
+	return !https && fromBrowser(r) && !s.ownHost(hostOf(r))
 }
 
-// ownHost reports whether a host is an IP address, or a name that the operator controls.
-func ownHost(cfg *config.Config, host string) bool {
-	if _, err := netip.ParseAddr(host); err == nil {
-		return true
-	}
-	machine, _ := os.Hostname()
-	names := []string{"localhost", machine, cfg.Admin.Address.Host}
-	for _, l := range listeners.All(cfg) {
-		for _, h := range listeners.Hosts(l) {
-			names = append(names, h.Name)
-		}
-	}
-	plain := func(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
-	host = plain(host)
-	return strings.HasSuffix(host, ".localhost") || slices.ContainsFunc(names, func(name string) bool { return plain(name) == host })
-}
+func hostOf(r *http.Request) string { return (&url.URL{Host: r.Host}).Hostname() }
 
 // notRebound refuses requests that may come by DNS rebinding.
 func (s *server) notRebound(to http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.rebound(r) {
-			http.Error(w, "a browser cannot use this host name, because any web page could (DNS rebinding): "+
-				"use the IP address or localhost, or set admin.password_file or admin.tls", http.StatusForbidden)
+			http.Error(w, fmt.Sprintf("a browser cannot use this host name, because any web page could (DNS rebinding): "+
+				"use the IP address or localhost. If the name is yours, add %q to admin.allowed_hosts, "+
+				"or set admin.password_file or admin.tls; then upgrade or restart tiergate", hostOf(r)), http.StatusForbidden)
 			return
 		}
 		to.ServeHTTP(w, r)

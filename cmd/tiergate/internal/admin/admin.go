@@ -16,6 +16,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -49,6 +50,8 @@ type server struct {
 	log     *slog.Logger
 	status  *statusPage
 	socket  *limitedListener
+	// machine has the names of this machine.
+	machine []string
 	// closed is closed when no more connections are accepted.
 	closed chan struct{}
 }
@@ -65,6 +68,7 @@ func Serve(g Gateway) gateway.ServeAdmin {
 			ReadTimeout: ReadTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 			ConnState: limited.changed, ErrorLog: slog.NewLogLogger(withoutClientFaults{log.Handler()}, slog.LevelWarn),
 		}}
+		s.machine = machineNames(s.status.host, os.DirFS("/"))
 		cfg := g.Current().Config.Admin // a reload does not change it
 		s.Handler, socket = s.routes(&cfg), limited
 		if cfg.TLS != nil {
