@@ -38,7 +38,7 @@ func (c *UpgradeCmd) Help() string {
 	return `Lets a running tiergate start its program again, which may be a new version by now, with the same command line. The new process takes over the ` +
 		`listening sockets, so that no connection is refused. The old process ends when its requests are finished. ` +
 		`The command is refused where the new process would end or be unsupervised: in a container, under systemd without Type=notify, under runit, s6, daemontools ` +
-		`or OpenRC's supervise-daemon, and under supervisord (SUPERVISOR_ENABLED is set).
+		`or OpenRC's supervise-daemon, and under supervisord.
 
 It asks the admin port for the process, and sends it SIGUSR2. So it must run on the same machine, in the same container, as the same user or root.` + changeExitCodes
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,30 +15,48 @@ import (
 	"tiergate/internal/testkit/fixture"
 )
 
-func TestNoUpgradeUnderSupervisord(t *testing.T) {
-	prepared := newServing(t)
-	prepared.cmd.Env = append(os.Environ(), "SUPERVISOR_ENABLED=1")
-	startReplaceable(t, prepared).wantNoUpgrade(t, "tiergate runs under supervisord, which cannot supervise a new process")
-}
-
-// Other supervisors set no variable. A shell under runit's name plays one.
-func TestNoUpgradeUnderRunit(t *testing.T) {
-	s, runsv := newServing(t), filepath.Join(t.TempDir(), "runsv")
-	self := filepath.Join(filepath.Dir(runsv), "tiergate")
-	for link, to := range map[string]string{runsv: "/bin/sh", self: s.cmd.Path} {
-		if err := os.Symlink(to, link); err != nil {
-			t.Fatal(err)
-		}
+// A shell under a supervisor's name plays it.
+func TestUpgradeUnderSupervisors(t *testing.T) {
+	const serve, variable = `"$0" serve --config "$1"; exit`, "export SUPERVISOR_ENABLED=1; "
+	// A program of supervisord leads a process group. It writes its id, so that the test can end it.
+	program := func(script string) string {
+		return variable + `setsid sh -c 'echo $$ >group; ` + script + `' "$0" "$1" '` + serve + `'; exit`
 	}
-	parent := exec.Command(runsv, "-c", `"$0" serve --config "$1"; exit`, self, s.file())
-	parent.Args[0], parent.SysProcAttr = "sh", &syscall.SysProcAttr{Setpgid: true}
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = syscall.Kill(-parent.Process.Pid, syscall.SIGKILL); _ = parent.Wait() })
-	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
-	out, code := s.command(t, "upgrade")
-	if want := "tiergate runs under runsv, which"; code != 1 || !strings.Contains(out, want) {
-		t.Errorf("exit code %d, %s\nwant 1 and %q", code, out, want)
+	for _, c := range []struct{ name, supervisor, script, want string }{
+		{"runit", "runsv", serve, "tiergate runs under runsv, which cannot supervise a new process"},
+		{"supervisord", "supervisord", variable + serve, "tiergate runs under supervisord, which"},
+		{"a script of supervisord", "supervisord", program(serve), "tiergate runs under supervisord, which"},
+		{"a shell of a program of supervisord", "supervisord", program(`sh -c "$2" "$0" "$1"; exit`), "has taken over"},
+		{"a shell that has only the variable", "sh", variable + serve, "has taken over"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s, dir := newServing(t), t.TempDir()
+			supervisor, self := filepath.Join(dir, c.supervisor), filepath.Join(dir, "tiergate")
+			for link, to := range map[string]string{supervisor: "/bin/sh", self: s.cmd.Path} {
+				if err := os.Symlink(to, link); err != nil {
+					t.Fatal(err)
+				}
+			}
+			parent := exec.Command(supervisor, "-c", c.script, self, s.file())
+			parent.Dir, parent.SysProcAttr = dir, &syscall.SysProcAttr{Setpgid: true}
+			if c.supervisor == "runsv" {
+				parent.Args[0] = "sh" // only the kernel's name of the process counts
+			}
+			if err := parent.Start(); err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() {
+				text, _ := os.ReadFile(filepath.Join(dir, "group"))
+				if group, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
+					_ = syscall.Kill(-group, syscall.SIGKILL)
+				}
+				_ = syscall.Kill(-parent.Process.Pid, syscall.SIGKILL)
+				_ = parent.Wait()
+			})
+			fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
+			if out, code := s.command(t, "upgrade"); (code == 0) != (c.want == "has taken over") || !strings.Contains(out, c.want) {
+				t.Errorf("exit code %d, %s\nwant %q", code, out, c.want)
+			}
+		})
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -44,23 +43,6 @@ func (l launch) ends() error {
 			"so a new process would end with it: replace the container, or restart the service")
 	}
 	return nil
-}
-
-// supervisor returns the name of a supervisor that knows a service only as its own child, or "". It
-// would lose a successor, and start tiergate again beside it.
-func supervisor() string {
-	if os.Getenv("SUPERVISOR_ENABLED") != "" {
-		return "supervisord"
-	}
-	parent, err := procfs.NewProc(os.Getppid())
-	if err != nil {
-		return ""
-	}
-	switch name, _ := parent.Comm(); name { // 15 characters at most
-	case "runsv", "s6-supervise", "supervise", "supervise-daemo": // runit, s6, daemontools, OpenRC
-		return name
-	}
-	return ""
 }
 
 // StartSuccessor starts this command again, with the sockets, and waits until it serves. It
