@@ -41,12 +41,19 @@ func loadMended(text string) (string, []*Node, error) {
 // surrogates are a character beyond U+FFFF, as JSON escapes it.
 var surrogates = regexp.MustCompile(`\\u([dD][89abAB][[:xdigit:]]{2})\\u([dD][c-fC-F][[:xdigit:]]{2})`)
 
+// tabFault matches what the library reports for a tab in an indentation.
+var tabFault = regexp.MustCompile(`cannot start any token|tab character`)
+
 // mend returns a line without the slip at which the library has stopped.
 func mend(message, before, after string) string {
 	switch {
 	case strings.Contains(message, "comment without preceding whitespace"), // "a"# comment
 		strings.Contains(message, "expected ','") && strings.HasSuffix(before, ":") && strings.IndexAny(after, "[{") == 0: // {a:[b]}
 		return before + " " + after
+	case tabFault.MatchString(message) && strings.HasPrefix(before+after, " "): // a tab after the spaces of an indentation
+		line := before + after
+		rest := strings.TrimLeft(line, " \t")
+		return strings.ReplaceAll(strings.TrimSuffix(line, rest), "\t", "") + rest
 	case strings.Contains(message, "incompatible YAML document"): // %YAML 1.2
 		return "#" + before + after
 	case strings.Contains(message, "invalid Unicode character escape"):
