@@ -18,7 +18,7 @@ GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 PREFIX    ?= /usr/local
 
 .PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
-	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade cross \
+	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross \
 	fuzz microbench bench load profile storm instances endurance day abuse rebuild replica-faults replica-cost \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
@@ -131,10 +131,10 @@ lint-scripts: .cache/lint/installed
 vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its database cannot be reached
 	@.ci/vuln
 
-previous: ## the exported Go API and tiergate upgrade, against the last release; needs the git history
-	@.ci/steps previous-api previous-upgrade
+previous: ## the Go API, tiergate upgrade and the admin port, against the releases; needs the git history, HAProxy and nginx
+	@.ci/steps previous-api previous-upgrade previous-admin
 
-previous-api previous-upgrade:
+previous-api previous-upgrade previous-admin:
 	@.ci/previous $(@:previous-%=%)
 
 cross: ## builds everything for the other platforms of a release

@@ -51,6 +51,12 @@ func newScene(t *testing.T, r release) *scene {
 		s.write(t, file, []byte(s.words.Replace(r.read(t, file))))
 	}
 	s.write(t, "secret", []byte("secret\n"))
+	ca, err := authority.SelfSigned(authority.Leaf{Name: "issuer", CA: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.write(t, "issuer.pem", ca.CertPEM)
+	s.write(t, "issuer.key", ca.KeyPEM)
 	for name, notAfter := range map[string]time.Time{"valid": time.Now().AddDate(1, 0, 0), "expired": time.Now().Add(-time.Hour)} {
 		pair, err := authority.SelfSigned(authority.Leaf{
 			Name: name, Hosts: []string{"127.0.0.1", "kafka.test", "*.kafka.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: notAfter,
@@ -69,6 +75,15 @@ func (s *scene) write(t *testing.T, file string, text []byte) {
 	if err := os.WriteFile(filepath.Join(s.folder, file), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func (s *scene) read(t *testing.T, file string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(s.folder, file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
 }
 
 // result is that of a command.
@@ -108,10 +123,7 @@ func (s *scene) output(t *testing.T, line string) []byte {
 // serve starts a binary with tiergate.yaml, and waits until it is ready.
 func (s *scene) serve(t *testing.T, binary string) *gate.Gate {
 	t.Helper()
-	config, err := os.ReadFile(filepath.Join(s.folder, "tiergate.yaml"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	config := s.read(t, "tiergate.yaml")
 	g, err := gate.New(gate.Options{Binary: binary, Folder: s.folder, Admin: s.admin})
 	if err != nil {
 		t.Fatal(err)

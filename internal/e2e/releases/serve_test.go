@@ -47,6 +47,9 @@ func TestServe(t *testing.T) {
 		if process, err := g.Get(t.Context(), "/process"); err == nil { // not in every release; its keys would be missed
 			keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
 		}
+		if check := s.run(t, "tiergate check --config tiergate.yaml --json"); check.code != 64 { // nor is this flag
+			keys = append(keys, jsonKeys(t, "check", check.stdout.Bytes())...)
+		}
 		r.expectRecorded(t, "json.txt", keys)
 
 		requestMetadata(t, s.partial)
