@@ -21,6 +21,9 @@ contents:
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/alerts.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/dashboard.json, file_info: {mode: 0644}}
+  # The alerts link to docs/, and its pages to each other and to these.
+  - {src: "docs/*", dst: /usr/share/doc/tiergate/docs/, file_info: {mode: 0644}}
+  - {src: "*.md", dst: /usr/share/doc/tiergate/, file_info: {mode: 0644}}
   - {src: dist/LICENSES.txt, dst: /usr/share/doc/tiergate/copyright, file_info: {mode: 0644}}
   - {src: dist/tiergate.1.gz, dst: /usr/share/man/man1/tiergate.1.gz, file_info: {mode: 0644}}
   - {src: dist/tiergate.bash, dst: /usr/share/bash-completion/completions/tiergate, file_info: {mode: 0644}}

@@ -90,6 +90,12 @@ class Shell:
         return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(self.run(command)) if o}
 
 
+def releases() -> list[str]:
+    """The commits that were released, the oldest first."""
+    [names] = re.findall(r"^RELEASES=\((.*?)\)", (ROOT / ".ci/previous").read_text(), re.MULTILINE)
+    return str(names).split()
+
+
 def example(name: str) -> str:
     return (CHART / "examples" / f"{name}.yaml").read_text()
 

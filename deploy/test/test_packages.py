@@ -1,0 +1,66 @@
+# SPDX-FileCopyrightText: the tiergate authors
+# SPDX-License-Identifier: Apache-2.0
+
+"""Checks the versions of the .deb and the .rpm with dpkg and rpm, and the pages that the packages contain."""
+
+import itertools
+import posixpath
+import re
+import shlex
+import tempfile
+import unittest
+from pathlib import Path
+
+import yaml
+from tools import ROOT, Shell, releases
+
+VERSION = "deploy/package/version $(git describe --tags --always --dirty)"
+
+
+class VersionTest(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        self.shell = Shell(Path(folder.name))
+
+    def assert_ascending(self, versions: list[str]) -> None:
+        for older, newer in itertools.combinations(versions, 2):
+            with self.subTest(older=older, newer=newer):
+                self.shell.run(f"dpkg --validate-version {newer}; dpkg --compare-versions {older} lt {newer}")
+                self.assertEqual(self.shell.run(f"""rpm --eval '%{{lua:print(rpm.vercmp("{older}", "{newer}"))}}'"""), "-1\n")
+
+    def test_this_checkout_is_above_the_releases(self) -> None:
+        today = self.shell.run(f"""cd {shlex.quote(str(ROOT))}
+            SOURCE_DATE_EPOCH=1800000000 deploy/package/version "$(git describe --tags --always 2>/dev/null || echo unknown)" """)
+        for commit in (*releases(), "9999999", "fffffff"):
+            self.assert_ascending([f"0.0.0+{commit}", today.strip()])
+
+    def test_every_build_is_above_those_before_it(self) -> None:
+        def commit(time: int) -> str:
+            return f"echo >>file; GIT_COMMITTER_DATE='@{time} +0000' git commit -qam change"
+
+        dirty, now = "echo >>file", 1_800_000_000
+        self.shell.run("git init -qb main; git config user.name a; git config user.email a@example.com; touch file; git add file")
+        steps = [commit(now), dirty, *[commit(now)] * 3, commit(now - 3600), commit(now + 1)]
+        for tag in ("v0.0.1-rc1", "v0.0.1", "v0.10.0"):
+            steps += [f"{commit(now)}; git tag {tag}", dirty, commit(now), dirty, commit(now)]
+        versions = [self.shell.run(f"{step}; {VERSION}").strip() for step in steps]
+        self.assert_ascending(versions)
+        self.assertLessEqual({"0.0.1~rc1", "0.0.1", "0.10.0"}, set(versions))
+
+
+class ContentsTest(unittest.TestCase):
+    def test_the_packages_have_the_pages_that_their_alerts_link_to(self) -> None:
+        files = {}
+        for entry in yaml.safe_load((ROOT / "deploy/package/nfpm.yaml").read_text())["contents"]:
+            for source in ROOT.glob(entry["src"]):
+                files[entry["dst"] + (source.name if entry["dst"].endswith("/") else "")] = source
+        links = {"/usr/share/doc/tiergate/alerts.yaml": r"runbook: ([^#\s]+)"}
+        links |= {name: r"\]\(([\w./-]+\.(?:md|png))[#)]" for name in files if name.endswith(".md")}
+        targets = {
+            posixpath.normpath(posixpath.join(posixpath.dirname(name), link))
+            for name, pattern in links.items()
+            for link in re.findall(pattern, files[name].read_text())
+        }
+        self.assertIn("/usr/share/doc/tiergate/docs/operations.md", targets)
+        self.assertEqual(targets - files.keys(), set())
