@@ -37,8 +37,7 @@ sidecarMethod: apply
 # 1 CPU carries about 1 GB/s, or 0.3 with TLS. Memory: limits.max_buffered_bytes (512 MiB)
 # and 128 MiB, 10 KiB for each connection, up to 100 KiB with TLS, and the kernel's buffers. See
 # docs/scale.md. There is no CPU limit, since throttling would delay all clients at once.
-# tiergate then uses as many CPUs as it requests, rounded up: the chart sets GOMAXPROCS, unless env
-# or config.runtime.event_loops has a value.
+# Under load, tiergate uses as many of the node's CPUs as it needs; config.runtime.event_loops bounds them.
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 1Gi}
@@ -53,7 +52,13 @@ serviceMonitor:
 
 # All values below are for a gateway only.
 
-# The pod that runs config.monitor, if maxReplicas is above 1 or config has no listeners.
+# Which pods run config.monitor.
+# separate: one pod of its own, with the label tiergate: RELEASE-monitor.
+# gateway: every pod of the gateway. Each sends the same requests, and exports the same series.
+# auto: separate if maxReplicas is above 1, but `helm upgrade` leaves a monitor in the gateway's pods if it finds it there.
+monitorPlacement: auto
+
+# Of the separate pod.
 monitorResources:
   requests: {cpu: 100m, memory: 1Gi}
   limits: {memory: 1Gi}
@@ -86,7 +91,8 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
-# More keys of the pod's spec. They replace the chart's, but containers and volumes are added.
+# More keys of the pod's spec. They replace the chart's. containers and volumes are added to the chart's,
+# and replace only those of the same name, such as tiergate.
 pod: {}
 
 networkPolicy:

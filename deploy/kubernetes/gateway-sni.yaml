@@ -67,14 +67,8 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: tiergate
-          image: registry.example.com/tiergate:0.1.0
+          image: registry.example.com/tiergate:0.2.0
           args: [serve, --config, /etc/tiergate/tiergate.yaml]
-          env:
-            - name: GOMAXPROCS
-              valueFrom:
-                resourceFieldRef:
-                  divisor: "1"
-                  resource: requests.cpu
           ports:
             - {name: admin, containerPort: 9644}
           livenessProbe:

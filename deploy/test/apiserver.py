@@ -4,15 +4,17 @@
 """A real etcd and kube-apiserver, on loopback. There are no controllers and no nodes."""
 
 import contextlib
+import json
 import secrets
 import socket
 import subprocess
 import tempfile
 import time
+import unittest
 from collections.abc import Iterator
 from pathlib import Path
 
-from tools import PATIENCE, CommandError, Shell
+from tools import PATIENCE, CommandError, Object, Shell
 
 # The namespace enforces the level for pods, and warns of pod templates. The ServiceAccount is what a
 # controller would add. The definition stands in for that of the Prometheus Operator, and accepts any spec.
@@ -125,3 +127,24 @@ def write_credentials(shell: Shell, host: str, port: int) -> None:
         contexts: [{{name: test, context: {{cluster: test, user: test}}}}]
         current-context: test
         """)
+
+
+class ServerTest(unittest.TestCase):
+    """The tests of a class share an API server."""
+
+    shell: Shell
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        stack = contextlib.ExitStack()
+        cls.addClassCleanup(stack.close)
+        cls.shell = stack.enter_context(api_server())
+
+    def tearDown(self) -> None:
+        self.shell.run("""
+            helm list -n kafka --short | xargs -r helm uninstall -n kafka
+            kubectl -n kafka delete statefulsets --all""")
+
+    def get(self, what: str) -> Object:
+        found: Object = json.loads(self.shell.run(f"kubectl -n kafka get {what} -o json"))
+        return found

@@ -3,37 +3,18 @@
 
 """Runs the Kubernetes commands of docs/deployment.md on a real API server."""
 
-import contextlib
 import json
-import unittest
 from pathlib import Path
 
 import yaml
-from apiserver import api_server
-from tools import CommandError, Object, Shell, blocks, example, examples
+from apiserver import ServerTest
+from tools import CommandError, Object, blocks, example, examples
 
 TESTDATA = Path(__file__).parent / "testdata"
 KINDS = "configmaps,services,deployments,poddisruptionbudgets,hpa,networkpolicies,serviceaccounts,servicemonitors"
 
 
-class KubernetesTest(unittest.TestCase):
-    shell: Shell
-
-    @classmethod
-    def setUpClass(cls) -> None:
-        stack = contextlib.ExitStack()
-        cls.addClassCleanup(stack.close)
-        cls.shell = stack.enter_context(api_server())
-
-    def tearDown(self) -> None:
-        self.shell.run("""
-            helm list -n kafka --short | xargs -r helm uninstall -n kafka
-            kubectl -n kafka delete statefulsets --all""")
-
-    def get(self, what: str) -> Object:
-        found: Object = json.loads(self.shell.run(f"kubectl -n kafka get {what} -o json"))
-        return found
-
+class KubernetesTest(ServerTest):
     def assert_nothing_is_left(self) -> None:
         self.assertEqual(self.shell.run(f"kubectl -n kafka get {KINDS} -o name").split(), ["serviceaccount/default"])
 
@@ -71,9 +52,13 @@ class KubernetesTest(unittest.TestCase):
         with self.assertRaisesRegex(CommandError, "forbidden: violates PodSecurity.*hostPID"):
             self.admit(self.get("deployment tiergate"))
 
-    def test_node_ports_that_are_not_advertised_get_a_warning(self) -> None:
-        notes = self.install_gateway(yaml.safe_load(example("gateway")) | {"service": {"type": "NodePort"}})
-        self.assertIn("WARNING: these advertised ports are not the node ports: 9200, 9201,", notes)
+    def test_values_that_may_be_mistakes_get_a_warning(self) -> None:
+        for values, warning in (
+            ("service: {type: NodePort}", "these advertised ports are not the node ports: 9200, 9201,"),
+            ("service: {ports: [{port: 1}]}", "service.ports and service.selector have no effect"),
+            ("config: {listeners: [{bootstrap: 'localhost:9192'}, {bootstrap: 'SSL://[::1]:9193'}]}", "only .* reach localhost:9192, SSL"),
+        ):
+            self.assertRegex(self.install_gateway(yaml.safe_load(example("gateway")) | yaml.safe_load(values)), f"WARNING: {warning}")
 
     def test_manifests_are_applied_without_helm(self) -> None:
         self.shell.run("""for file in deploy/kubernetes/*.yaml; do
@@ -119,7 +104,7 @@ class KubernetesTest(unittest.TestCase):
         pod = second["spec"]["template"]["spec"]
         [tiergate] = pod["initContainers"]
         self.assertEqual((tiergate["image"], tiergate["restartPolicy"]), ("tiergate:new", "Always"))
-        self.assertEqual([variable["name"] for variable in tiergate["env"]], ["GOMAXPROCS"])
+        self.assertNotIn("env", tiergate)
         self.assertCountEqual([v["name"] for v in pod["volumes"]], ["data", "tiergate"])
         self.assertEqual(pod["containers"], broker)
 

@@ -46,7 +46,7 @@ class ValuesTest(ShellTest):
             template = objects["Deployment", name]["spec"]["template"]
             pod = template["spec"]
             [tiergate] = pod["containers"]
-            self.assertEqual(tiergate["env"], [*values["env"], GOMAXPROCS])
+            self.assertEqual(tiergate["env"], values["env"])
             for key in ("envFrom", "imagePullPolicy"):
                 self.assertEqual(tiergate[key], values[key])
             for key in ("imagePullSecrets", "nodeSelector", "tolerations", "affinity", "priorityClassName"):
@@ -63,16 +63,30 @@ class ValuesTest(ShellTest):
         service = objects["Service", "tiergate"]["metadata"]
         self.assertEqual((service["labels"]["exposed"], service["annotations"]["note"]), ("yes", "outside"))
 
-    def test_cpus_follow_the_request_unless_they_are_chosen(self) -> None:
-        for values, env in (
-            ("{}", [GOMAXPROCS]),
-            ("env: [{name: GOMAXPROCS, value: '4'}]", [{"name": "GOMAXPROCS", "value": "4"}]),
-            ("config: {runtime: {event_loops: 4}}", None),
-            ("resources: {limits: {cpu: 4}}", None),
-            ("resources: {requests: {cpu: null}}", None),
+    def test_cpus_are_bounded_by_the_request_only_without_the_tuning(self) -> None:
+        untuned = "config: {runtime: {scheduler_tuning: false}}"
+        for base, values, env in (
+            ("{}", "{}", None),
+            ("{}", "config: {runtime: {scheduler_tuning: true}}", None),
+            ("{}", "config: {runtime: {scheduler_tuning: 'Off'}}", [GOMAXPROCS]),
+            (untuned, "{}", [GOMAXPROCS]),
+            (untuned, "env: [{name: GOMAXPROCS, value: '4'}]", [{"name": "GOMAXPROCS", "value": "4"}]),
+            (untuned, "config: {runtime: {event_loops: 4}}", None),
+            (untuned, "resources: {limits: {cpu: 4}}", None),
+            (untuned, "resources: {requests: {cpu: null}}", None),
         ):
-            [tiergate] = self.shell.render(GATEWAY, values)["Deployment", "tiergate"]["spec"]["template"]["spec"]["containers"]
+            [tiergate] = self.shell.render(GATEWAY, base, values)["Deployment", "tiergate"]["spec"]["template"]["spec"]["containers"]
             self.assertEqual(tiergate.get("env"), env, values)
+
+    def test_the_autoscaler_does_not_depend_on_a_container_without_a_request(self) -> None:
+        for pod, container in (
+            ("containers: [{name: a}]", "tiergate"),
+            ("initContainers: [{name: a, restartPolicy: Always, resources: {limits: {memory: 1Gi}}}]", "tiergate"),
+            ("containers: [{name: a, resources: {requests: {cpu: 1}}}, {name: b, resources: {limits: {cpu: 1}}}]", None),
+            ("initContainers: [{name: a}]", None),
+        ):
+            [metric] = self.shell.render(GATEWAY, f"pod: {{{pod}}}")["HorizontalPodAutoscaler", "tiergate"]["spec"]["metrics"]
+            self.assertEqual(metric.get("containerResource", {}).get("container"), container, pod)
 
     def test_node_ports_are_the_advertised_ones(self) -> None:
         listeners = """config: {listeners: [
@@ -107,6 +121,8 @@ class ValuesTest(ShellTest):
         self.assertEqual(jobs(GATEWAY), {"tiergate": ["listeners"]})
         self.assertEqual(jobs(GATEWAY, monitor), {"tiergate": ["listeners"], "tiergate-monitor": ["monitor"]})
         self.assertEqual(jobs(GATEWAY, monitor, "autoscaling: {minReplicas: 1, maxReplicas: 1}"), {"tiergate": ["listeners", "monitor"]})
+        self.assertEqual(jobs(GATEWAY, monitor, "monitorPlacement: gateway"), {"tiergate": ["listeners", "monitor"]})
+        self.assertEqual(jobs(GATEWAY, monitor, "pod: {volumes: [{name: tiergate}]}"), {"tiergate": ["listeners", "monitor"]})
         self.assertEqual(jobs("image: a", monitor), {"tiergate-monitor": ["monitor"]})
 
         objects = self.shell.render(CLUSTERS, "serviceMonitor: {enabled: true}")
@@ -136,8 +152,6 @@ class ValuesTest(ShellTest):
             (GATEWAY, "config: {admin: {address: '127.0.0.1:9644'}}", "probes cannot reach 127.0.0.1:9644.*want 0.0.0.0:9644"),
             (SIDECAR, "config: {admin: {address: '[::1]:9000'}}", "probes cannot reach.*want 0.0.0.0:9000"),
             (GATEWAY, "config: {admin: {address: '0.0.0.0:${PORT}'}}", "cannot be a variable"),
-            (GATEWAY, "config: {listeners: [{bootstrap: 'localhost:9192'}]}", "cannot reach a listener at localhost:9192"),
-            (GATEWAY, "config: {listeners: [{bootstrap: 'PLAINTEXT://127.0.0.1:9192'}]}", "cannot reach a listener"),
             (GATEWAY, "config: {listeners: [{nodes: '0.0.0.0:${PORTS}'}]}", "invalid port range"),
             (GATEWAY, "config: {listeners: [{bootstrap: '0.0.0.0:9201', nodes: '0.0.0.0:9200-9209'}]}", "duplicate port 9201"),
             (GATEWAY, "config: {limits: {drain_timeout: 30}}", 'drain_timeout: invalid duration "30"'),
@@ -150,7 +164,7 @@ class ValuesTest(ShellTest):
             (GATEWAY, "podLabels: {tiergate: a}", "selects its pods"),
             (GATEWAY, "serviceAccount: {annotations: {a: b}}", "without serviceAccount.create"),
             (GATEWAY, "{networkPolicy: {enabled: true}, serviceMonitor: {enabled: true}}", "Prometheus cannot reach"),
-            (GATEWAY, "service: {ports: [{port: 1}]}", "the chart sets them"),
+            (GATEWAY, "{monitorPlacement: separate, config: {monitor: {}}, pod: {volumes: [{name: tiergate}]}}", "remove the volume"),
             (GATEWAY, "service: {nodePorts: {9092: 30092}}", "want service.type NodePort"),
             (GATEWAY, "service: {type: NodePort, nodePorts: {1: 30001}}", "no port 1"),
             (SIDECAR, "{tolerations: [{key: a}], networkPolicy: {enabled: true}}", "networkPolicy, tolerations: not with sidecarOf"),
@@ -193,6 +207,10 @@ class ConfigurationsTest(ShellTest):
             for config in found.values():
                 with self.subTest(config):
                     self.dry_run(config)
+
+    def test_sidecar_for_replication(self) -> None:
+        [values] = blocks("deployment.md", "Kubernetes: a sidecar for replication", "yaml")
+        self.dry_run(configs(self.shell.render(SIDECAR, values))["tiergate"])
 
     def test_recipes(self) -> None:
         listener, msk, aiven, confluent = blocks("recipes.md", "Managed services", "yaml")

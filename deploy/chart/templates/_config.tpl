@@ -52,9 +52,34 @@ of the Service. advertised is the port in responses to clients, if any.
 {{- toJson $all }}
 {{- end }}
 
+{{- /* Not empty if only the pod itself reaches an address. */ -}}
+{{- define "tiergate.loopback" -}}
+{{- if regexMatch "(^|//)(127\\.[0-9.]+|localhost|\\[::1\\]):" (toString .) }}true{{ end }}
+{{- end }}
+
+{{- /* Not empty if a configuration has a monitor. */ -}}
+{{- define "tiergate.monitors" -}}
+{{- range .clusters | default (list .) }}{{ if hasKey . "monitor" }}true{{ end }}{{ end }}
+{{- end }}
+
+{{- /* The value monitorPlacement, with auto resolved, for a gateway that has listeners. */ -}}
+{{- define "tiergate.monitorPlacement" -}}
+{{- $placement := .Values.monitorPlacement | default "auto" }}
+{{- if eq $placement "auto" }}
+  {{- /* Policies may select the pods by their label, which a separate pod cannot share with those of the Service. */}}
+  {{- $scaler := lookup "autoscaling/v2" "HorizontalPodAutoscaler" .Release.Namespace .Release.Name }}
+  {{- $installed := dig "data" "tiergate.yaml" "{}" (lookup "v1" "ConfigMap" .Release.Namespace .Release.Name) | fromYaml }}
+  {{- $shared := and (gt (dig "spec" "maxReplicas" 0 $scaler | int) 1) (include "tiergate.monitors" $installed) }}
+  {{- /* These may not read the configuration that the chart would make for a separate pod. */}}
+  {{- $own := or (include "tiergate.replaced" (dict "root" . "key" "containers")) (include "tiergate.replaced" (dict "root" . "key" "volumes")) }}
+  {{- $placement = or $shared $own (le (int .Values.autoscaling.maxReplicas) 1) | empty | ternary "separate" "gateway" }}
+{{- end }}
+{{- $placement }}
+{{- end }}
+
 {{- /*
 The sets of pods, as a map with the keys proxy and monitor; one of them may be absent. Each has a
-name and a config. Where several pods of a gateway would run the monitor, it gets one of its own.
+name and a config.
 */ -}}
 {{- define "tiergate.workloads" -}}
 {{- $config := .Values.config }}
@@ -66,7 +91,7 @@ name and a config. Where several pods of a gateway would run the monitor, it get
 {{- end }}
 {{- $proxy := dict "name" .Release.Name "config" $config }}
 {{- $workloads := dict "proxy" $proxy }}
-{{- if and $monitored (not .Values.sidecarOf) (or (not $served) (gt (int .Values.autoscaling.maxReplicas) 1)) }}
+{{- if and $monitored (not .Values.sidecarOf) (or (not $served) (eq (include "tiergate.monitorPlacement" .) "separate")) }}
   {{- $monitor := dict "name" (printf "%s-monitor" .Release.Name) }}
   {{- $_ := set $monitor "config" (empty $config.clusters | ternary (first $monitored) (set (deepCopy $config) "clusters" $monitored)) }}
   {{- $_ := set $proxy "config" (empty $config.clusters | ternary (first $served) (set (deepCopy $config) "clusters" $served)) }}

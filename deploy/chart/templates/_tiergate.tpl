@@ -56,10 +56,11 @@ imagePullPolicy: {{ . }}
 args: [serve, --config, /etc/tiergate/tiergate.yaml]
 {{- $resources := .resources | default $values.resources | default dict }}
 {{- $env := $values.env | default list }}
-{{- /* Without a CPU limit, Go would use all cores of the node. Kubernetes rounds the request up. */}}
+{{- /* Without the tuning, an event loop would be active on each core of the node. Kubernetes rounds the request up. */}}
+{{- $untuned := has (dig "scheduler_tuning" true (.config.runtime | default dict) | toString | lower) (list "false" "no" "off" "0") }}
 {{- $chosen := or ($resources.limits).cpu (.config.runtime).event_loops }}
 {{- range $env }}{{ $chosen = or $chosen (eq .name "GOMAXPROCS") }}{{ end }}
-{{- if and ($resources.requests).cpu (not $chosen) }}
+{{- if and $untuned ($resources.requests).cpu (not $chosen) }}
 {{- $env = append $env (fromYaml "{name: GOMAXPROCS, valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: '1'}}}") }}
 {{- end }}
 {{- with $env }}
@@ -103,23 +104,51 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
+{{- /* The names in a list of the value pod, as a list. The argument has root, and key: containers or volumes. */ -}}
+{{- define "tiergate.podNames" -}}
+{{- $names := list }}
+{{- if not .root.Values.sidecarOf }}
+  {{- range get (.root.Values.pod | default dict) .key | default list }}{{ $names = append $names .name }}{{ end }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
+{{- /* Not empty if the value pod replaces the chart's container or volume tiergate. The argument is that of "tiergate.podNames". */ -}}
+{{- define "tiergate.replaced" -}}
+{{- if has "tiergate" (include "tiergate.podNames" . | fromJsonArray) }}true{{ end }}
+{{- end }}
+
 {{- define "tiergate.volumes" -}}
 {{- $values := .root.Values -}}
+{{- $replaced := include "tiergate.podNames" (dict "root" .root "key" "volumes") | fromJsonArray }}
+{{- if not (has "tiergate" $replaced) }}
 - name: tiergate
   configMap: {name: {{ .name | quote }}}
+{{- end }}
 {{- /* A Secret may have a name that no volume can have, such as one with dots. */ -}}
 {{- range $i, $secret := $values.secrets }}
+{{- if not (has (printf "tiergate-secret-%d" $i) $replaced) }}
 - name: tiergate-secret-{{ $i }}
   secret: {secretName: {{ quote $secret }}}
+{{- end }}
 {{- end }}
 {{- with $values.volumes }}
 {{ toYaml . }}
 {{- end }}
-{{- if not $values.sidecarOf }}
-{{- with ($values.pod).volumes }}
-{{ toYaml . }}
+{{- if $replaced }}
+{{ toYaml $values.pod.volumes }}
 {{- end }}
 {{- end }}
+
+{{- /* The names of those containers of the value pod that keep running and request no CPU, as a list. */ -}}
+{{- define "tiergate.withoutCPU" -}}
+{{- $names := list }}
+{{- $running := (.Values.pod).containers | default list }}
+{{- range (.Values.pod).initContainers }}{{ if eq (toString .restartPolicy) "Always" }}{{ $running = append $running . }}{{ end }}{{ end }}
+{{- range $running }}
+  {{- if not (or ((.resources).requests).cpu ((.resources).limits).cpu) }}{{ $names = append $names .name }}{{ end }}
+{{- end }}
+{{- toJson $names }}
 {{- end }}
 
 {{- /* The keys of a pod's spec that have values of their own, as a map. */ -}}
@@ -167,6 +196,7 @@ spec:
     spec:
       {{- omit $spec "containers" "volumes" | toYaml | nindent 6 }}
       containers:
+        {{- if not (include "tiergate.replaced" (dict "root" .root "key" "containers")) }}
         - {{ include "tiergate.container" . | indent 10 | trim }}
           {{- with .stopDelay }}
           # New connections still arrive until all nodes know that the pod stops.
@@ -174,10 +204,11 @@ spec:
             preStop:
               sleep: {seconds: {{ . }}}
           {{- end }}
+        {{- end }}
         {{- with $spec.containers }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      volumes: {{- include "tiergate.volumes" . | nindent 8 }}
+      volumes: {{- include "tiergate.volumes" . | trim | nindent 8 }}
 {{- end }}
 
 {{- /*

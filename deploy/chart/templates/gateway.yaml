@@ -10,7 +10,7 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "tiergate.metadata" (dict "root" . "name" $proxy.name "labels" $service.labels "annotations" $service.annotations) | nindent 2 }}
 spec:
-  {{- with omit $service "annotations" "labels" "nodePorts" }}
+  {{- with omit $service "annotations" "labels" "nodePorts" "ports" "selector" }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
   selector:
@@ -41,8 +41,15 @@ spec:
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:
+    {{- if include "tiergate.withoutCPU" . | fromJsonArray }}
+    # The share of the whole pod is unknown, since a container requests no CPU.
+    - type: ContainerResource
+      containerResource:
+        container: tiergate
+    {{- else }}
     - type: Resource
       resource:
+    {{- end }}
         name: cpu
         target: {type: Utilization, averageUtilization: {{ .Values.autoscaling.cpuUtilization }}}
   behavior:

@@ -7,6 +7,9 @@
 {{- range concat (include "tiergate.volumes" $proxy | fromYamlArray) (dig "spec" "template" "spec" "volumes" list $brokers) }}
   {{- if regexMatch "^tiergate(-|$)" .name }}{{ $volumes = append $volumes .name | uniq }}{{ end }}
 {{- end }}
+{{- /* A patch would put tiergate first, before an init container that may write its files. */}}
+{{- $order := list }}
+{{- range dig "spec" "template" "spec" "initContainers" list $brokers }}{{ $order = append $order (dict "name" .name) }}{{ end }}
 # Strategic merge patches for the brokers' StatefulSet, for `kubectl patch`.
 apiVersion: v1
 kind: ConfigMap
@@ -18,6 +21,9 @@ data:
       template:
         metadata: {{- include "tiergate.podMetadata" $proxy | nindent 10 }}
         spec:
+          {{- with $order }}
+          $setElementOrder/initContainers: {{ append . (dict "name" "tiergate") | uniq | toJson }}
+          {{- end }}
           initContainers:
             - {name: tiergate, $patch: delete}
             - {{ include "tiergate.container" $proxy | indent 14 | trim }}
@@ -27,7 +33,7 @@ data:
             {{- range $volumes }}
             - {name: {{ . }}, $patch: delete}
             {{- end }}
-            {{- include "tiergate.volumes" $proxy | nindent 12 }}
+            {{- include "tiergate.volumes" $proxy | trim | nindent 12 }}
   remove: |
     spec:
       template:
@@ -57,6 +63,6 @@ spec:
       initContainers:
         - {{ include "tiergate.container" $proxy | indent 10 | trim }}
           restartPolicy: Always
-      volumes: {{- include "tiergate.volumes" $proxy | nindent 8 }}
+      volumes: {{- include "tiergate.volumes" $proxy | trim | nindent 8 }}
 {{- end }}
 {{- end }}

@@ -2,18 +2,19 @@
 {{- $values := .Values }}
 {{- $ports := include "tiergate.ports" . | fromJsonArray }}
 {{- $workloads := include "tiergate.workloads" . | fromJson }}
-{{- $loopback := "(^|//)(127\\.[0-9.]+|localhost|\\[::1\\]):" }}
+{{- /* The probes and mounts of a container of the value pod are not checked. */}}
+{{- $own := include "tiergate.replaced" (dict "root" . "key" "containers") }}
 
 {{- if not (or $ports $workloads.monitor) }}
   {{- fail "config: no listeners: want at least one, or without sidecarOf a monitor; see the chart's examples" }}
 {{- end }}
 
 {{- /* Probes. */}}
-{{- if regexMatch $loopback (include "tiergate.adminAddress" .) }}
+{{- if and (not $own) (include "tiergate.loopback" (include "tiergate.adminAddress" .)) }}
   {{- fail (printf "config.admin.address: Kubernetes' probes cannot reach %s, so pods would be killed: want 0.0.0.0:%s" (include "tiergate.adminAddress" .) (include "tiergate.adminPort" .)) }}
 {{- end }}
 {{- with dig "admin" "tls" "" $values.config }}
-  {{- if and .client_ca_file (ne (toString .client_auth | lower) "request") }}
+  {{- if and (not $own) .client_ca_file (ne (toString .client_auth | lower) "request") }}
     {{- fail "config.admin.tls.client_ca_file: Kubernetes' probes have no client certificate, so pods would be killed: add client_auth: request" }}
   {{- end }}
 {{- end }}
@@ -35,7 +36,7 @@
   {{- $file := trimPrefix "_file\":" . | trimAll "\"" }}
   {{- $mounted := false }}
   {{- range $mounts }}{{ $mounted = or $mounted (hasPrefix (printf "%s/" .) (printf "%s/" $file)) }}{{ end }}
-  {{- if not $mounted }}{{ fail (printf "config: nothing is mounted for %s: add %s to secrets" $file (index (splitList "/" $file) 2)) }}{{ end }}
+  {{- if not (or $mounted $own) }}{{ fail (printf "config: nothing is mounted for %s: add %s to secrets" $file (index (splitList "/" $file) 2)) }}{{ end }}
 {{- end }}
 
 {{- if $values.sidecarOf }}
@@ -73,6 +74,9 @@
   {{- if gt (int $values.autoscaling.minReplicas) (int $values.autoscaling.maxReplicas) }}
     {{- fail "autoscaling.minReplicas is above autoscaling.maxReplicas" }}
   {{- end }}
+  {{- if and $workloads.monitor $workloads.proxy (include "tiergate.replaced" (dict "root" . "key" "volumes")) }}
+    {{- fail "monitorPlacement: a separate pod needs a configuration of its own: remove the volume tiergate from pod.volumes" }}
+  {{- end }}
   {{- range $key, $_ := include "tiergate.podValues" . | fromJson }}
     {{- if hasKey ($values.pod | default dict) $key }}{{ fail (printf "pod.%s: duplicate: another value sets it too" $key) }}{{ end }}
   {{- end }}
@@ -87,12 +91,8 @@
   {{- end }}
 
   {{- /* The Service. */}}
-  {{- if or $values.service.ports $values.service.selector }}
-    {{- fail "service.ports, service.selector: the chart sets them, from config.listeners; node ports are in service.nodePorts" }}
-  {{- end }}
   {{- $published := dict }}
   {{- range $ports }}
-    {{- if regexMatch $loopback .bind }}{{ fail (printf "config: the Service cannot reach a listener at %s: want 0.0.0.0:%s" .bind .target) }}{{ end }}
     {{- if hasKey $published .port }}{{ fail (printf "config: duplicate port %s of the Service" .port) }}{{ end }}
     {{- $_ := set $published .port true }}
   {{- end }}
