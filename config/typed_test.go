@@ -36,7 +36,6 @@ func TestMistypedFiles(t *testing.T) {
 		{"bootstrap_servers: ", "bootstrap_servers=", `f:2:3: upstream: found = after a key: want a colon and a space, "bootstrap_servers: ..."`},
 		{`"127.0.0.1:9192"`, "“127.0.0.1:9192”", "f:5:16: " + straight},
 		{`"127.0.0.1:29092"`, "\x93a:1, b:1\x94", "f:2:23: " + straight},
-		{"upstream:", "upstream:\n  sasl: {mechanism: PLAIN, username: ‘alice’, password_env: PATH}", "f:2:38: " + straight},
 	} {
 		wantFaults(t, with(t, c.from, c.to), c.want)
 	}
@@ -52,7 +51,7 @@ func TestMistypedFiles(t *testing.T) {
 	}
 }
 
-func TestWindows1252(t *testing.T) {
+func TestValuesWithOddCharacters(t *testing.T) {
 	f := func(user, want string, notes ...string) {
 		t.Helper()
 		c, err := Parse("f", []byte(with(t, "upstream:", "upstream: # Gr\xf6\xdfe\n  sasl: {mechanism: PLAIN, password_env: PATH, username: "+user+"}")))
@@ -67,4 +66,6 @@ func TestWindows1252(t *testing.T) {
 	f("m\xfcller", "müller", note)
 	f("\x8aimon\x80\x9f", "Šimon€Ÿ", note)
 	f("müller", "müller")
+	// Releases have read this value, so it stays valid.
+	f("‘alice’", "‘alice’", `f:2:58: upstream.sasl.username: the typographic quotation mark is a part of this value: to quote it, write straight ones, " or '`)
 }

@@ -24,16 +24,14 @@ var (
 	curly = regexp.MustCompile(`^(?:[ \t-]*|[^#]*?[:\[{,][ \t]*)[` + curlyQuotes + `]`)
 )
 
-// checkCharacters reports a value that is not what it looks like. It returns false after a fault.
-func (d *Decoder) checkCharacters(path string, n *Node) bool {
+// noteCharacters remarks on a value that may not be what it looks like. It is valid YAML, and may be meant.
+func (d *Decoder) noteCharacters(path string, n *Node) {
 	if first, _ := utf8.DecodeRuneInString(n.Value); n.Style == 0 && strings.ContainsRune(curlyQuotes, first) {
-		d.Fault(path, "%s", wantStraight)
-		return false
+		d.Note(path, `the typographic quotation mark is a part of this value: to quote it, write straight ones, " or '`)
 	}
 	if strings.ContainsAny(n.Value, d.guessed) {
 		d.Note(path, "this value is not UTF-8, and was read as Windows-1252: save the file as UTF-8")
 	}
-	return true
 }
 
 // lookalike returns the cause of faults that follow from such a character. YAML has it as a part of

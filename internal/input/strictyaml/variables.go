@@ -45,9 +45,7 @@ func (d *Decoder) expand(path string, n *Node) (string, bool) {
 	if d.literal {
 		return e.spelling, true
 	}
-	if !d.checkCharacters(path, n) {
-		return "", false
-	}
+	d.noteCharacters(path, n)
 	if !strings.Contains(e.spelling, "${") {
 		return e.spelling, true
 	}
