@@ -245,19 +245,19 @@ func TestServiceClientRefused(t *testing.T) {
 		},
 		{
 			"wrong password", saslPort, `the broker refuses user "tiergate" (PLAIN) of upstream.sasl: SASL_AUTHENTICATION_FAILED: ` +
-				"SASL Authentication failed.: Authentication failed: Invalid username or password",
+				"Authentication failed: Invalid username or password",
 			Security{SASL: user(login.Plain, "wrong")},
 			"",
 		},
 		{
 			"wrong mechanism", saslPort, "the broker's port does not offer SCRAM-SHA-256, the mechanism of upstream.sasl: " +
-				"UNSUPPORTED_SASL_MECHANISM: The broker does not support the requested SASL mechanism.",
+				"UNSUPPORTED_SASL_MECHANISM",
 			Security{SASL: user(login.ScramSHA256, "secret")},
 			"PLAIN",
 		},
 		{
 			"SASL to a port without", plainPort, "the broker's port has no SASL, and upstream.sasl is set: " +
-				"ILLEGAL_SASL_STATE: Request is not valid given the current SASL state.",
+				"ILLEGAL_SASL_STATE",
 			Security{SASL: user(login.Plain, "secret")},
 			"",
 		},

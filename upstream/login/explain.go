@@ -41,11 +41,11 @@ func (e Explainer) Explain(err error) error {
 	credentials := cmp.Or(e.Names.Credentials, e.Names.SASL)
 	switch {
 	case e.SASL != nil && errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, credentials, e.SASL.oddPassword(), err)
+		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, credentials, e.SASL.oddPassword(), brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, credentials, err)
+		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, credentials, brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.IllegalSaslState):
-		return fmt.Errorf("the broker's port has no SASL, and %s is set: %w", e.Names.SASL, err)
+		return fmt.Errorf("the broker's port has no SASL, and %s is set: %w", e.Names.SASL, brokersWords(err))
 	case errors.As(err, &remote) && remote.Op == "remote error" && e.TLS != nil:
 		return e.TLS(err)
 	case e.Plaintext && strings.Contains(err.Error(), "tls alert record"): // kgo's text; it has no type for it
@@ -54,6 +54,26 @@ func (e Explainer) Explain(err error) error {
 		return fmt.Errorf("the broker closed the connection at the first request%s: %w", e.Lacking(), eof.Unwrap())
 	}
 	return nil
+}
+
+// refusal is an error code with a shorter text.
+type refusal struct {
+	code *kerr.Error
+	text string
+}
+
+func (r refusal) Error() string { return r.text }
+
+func (r refusal) Unwrap() error { return r.code }
+
+// brokersWords reduces an error with a code to the code's name and the broker's message.
+func brokersWords(err error) error {
+	code, ok := errors.AsType[*kerr.Error](err)
+	if !ok {
+		return err
+	}
+	_, message, _ := strings.Cut(err.Error(), code.Error())
+	return refusal{code, code.Message + message}
 }
 
 // oddPassword names a likely cause of a refusal that an editor does not show. It is empty or begins with a comma.

@@ -8,7 +8,6 @@ package bootstrap
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
@@ -80,7 +79,7 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 // try, so those of the other bootstrap servers are added.
 func (c *Client) Explain(err error) error {
 	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil, SASL: c.login.SASL, TLS: clusters.ExplainTLS}
-	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(brokersWords(err)), err))
+	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))
 	for _, server := range c.servers {
 		last, _ := c.refused.Load(server)
 		if refused, ok := last.(error); ok && len(c.servers) > 1 {
@@ -88,26 +87,6 @@ func (c *Client) Explain(err error) error {
 		}
 	}
 	return all
-}
-
-// refusal is an error code with a shorter text.
-type refusal struct {
-	code *kerr.Error
-	text string
-}
-
-func (r refusal) Error() string { return r.text }
-
-func (r refusal) Unwrap() error { return r.code }
-
-// brokersWords reduces an error with a code to the code's name and the broker's message.
-func brokersWords(err error) error {
-	code, ok := errors.AsType[*kerr.Error](err)
-	if !ok {
-		return err
-	}
-	_, message, _ := strings.Cut(err.Error(), code.Error())
-	return refusal{code, code.Message + message}
 }
 
 // Versions returns the API versions of a broker.
