@@ -12,7 +12,7 @@ targets:
   - {name: tiergate, kind: tiergate, baseline: direct}
   # As on a node with 64 cores and no CPU limit.
   - {name: tiergate-64, kind: tiergate, threads: 64, baseline: tiergate}
-  - {name: tiergate-untuned, kind: tiergate, config: {runtime: "{scheduler_tuning: false}"}, baseline: tiergate}
+  - {name: tiergate-untuned, kind: tiergate, config: {runtime: {scheduler_tuning: false}}, baseline: tiergate}
   - {name: haproxy, kind: haproxy, baseline: direct}
   - {name: nginx, kind: nginx, baseline: direct}
   - {name: io.Copy, kind: copy, baseline: direct}

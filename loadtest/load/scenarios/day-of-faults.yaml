@@ -24,7 +24,7 @@ topics:
 
 targets:
   # This load would stay on one event loop.
-  - {name: tiergate, kind: tiergate, config: {runtime: "{event_loops: 3, cycle_loops: true}"}}
+  - {name: tiergate, kind: tiergate, config: {runtime: {event_loops: 3, cycle_loops: true}}}
 
 phases:
   - name: day
