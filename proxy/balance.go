@@ -62,8 +62,8 @@ func (n *need) observe(cores float64) {
 	}
 }
 
-// balance has the loops follow the need until the server closes. With cycle they follow the clock.
-func (s *Server) balance(setProcessors func(int), cycle bool) {
+// balance has the loops follow the need until the server closes.
+func (s *Server) balance(opts *Options) {
 	ticker := time.NewTicker(balanceEvery)
 	defer ticker.Stop()
 	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops), ofLoops: true}
@@ -71,13 +71,13 @@ func (s *Server) balance(setProcessors func(int), cycle bool) {
 	for look := 0; ; look++ {
 		// Every loop that is awake needs a processor: it keeps one while it waits for events.
 		active := loops.count
-		if cycle {
+		if opts.CycleLoops {
 			active = 1 + look/evenLooks%len(s.loops)
 		}
 		leaving := len(awake(s.loops[active:]))
 		if now := max(process.count, active+leaving); now != processors {
 			processors = now
-			setProcessors(now)
+			opts.SetProcessors(now)
 		}
 		if before := s.active.Swap(int32(active)); int(before) != active || active+leaving > 1 && look%evenLooks == 0 {
 			s.rebalance(active)

@@ -155,7 +155,8 @@ func (s *Server) Start() error {
 
 // startBalance has the loops follow the need, where that is wanted and possible.
 func (s *Server) startBalance() {
-	setProcessors := s.opts.Load().SetProcessors
+	opts := s.opts.Load()
+	setProcessors := opts.SetProcessors
 	if setProcessors == nil || !s.loops[0].reactor.CanMove() || s.sys.cpuTime() < 0 {
 		if s.active.Store(int32(len(s.loops))); setProcessors != nil {
 			setProcessors(len(s.loops))
@@ -165,7 +166,7 @@ func (s *Server) startBalance() {
 	s.follows.Store(true)
 	s.active.Store(1)
 	if len(s.loops) > 1 {
-		s.background(func() { s.balance(setProcessors, s.opts.Load().CycleLoops) })
+		s.background(func() { s.balance(opts) })
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 // Names are what an operator calls the settings for TLS and SASL.
 type Names struct {
 	TLS, SASL string
-	// Credentials is where mechanism, user and password are set; empty: SASL.
-	Credentials string
+	// User is where mechanism, user and password are set; empty: SASL.
+	User string
 }
 
 // Explainer puts the errors of a client that a broker refuses into plain words.
@@ -38,12 +38,12 @@ type Explainer struct {
 func (e Explainer) Explain(err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var remote *net.OpError
-	credentials := cmp.Or(e.Names.Credentials, e.Names.SASL)
+	user := cmp.Or(e.Names.User, e.Names.SASL)
 	switch {
 	case e.SASL != nil && errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, credentials, e.SASL.oddPassword(), brokersWords(err))
+		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, user, e.SASL.oddPassword(), brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.UnsupportedSaslMechanism):
-		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, credentials, brokersWords(err))
+		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, user, brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("the broker's port has no SASL, and %s is set: %w", e.Names.SASL, brokersWords(err))
 	case errors.As(err, &remote) && remote.Op == "remote error" && e.TLS != nil:

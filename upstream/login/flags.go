@@ -33,7 +33,7 @@ type Flags struct {
 
 // FlagNames are the settings of Flags, for Explainer.
 func FlagNames() Names {
-	return Names{TLS: "--tls", SASL: "--sasl-mechanism", Credentials: "the --sasl flags"}
+	return Names{TLS: "--tls", SASL: "--sasl-mechanism", User: "the --sasl flags"}
 }
 
 // Names are FlagNames, or the keys of the properties file if there is one.
@@ -43,7 +43,7 @@ func (f Flags) Names() Names {
 	}
 	return Names{
 		TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig,
-		Credentials: f.CommandConfig,
+		User: f.CommandConfig,
 	}
 }
 
