@@ -187,6 +187,9 @@ func (p *producer) runTransactions(ctx context.Context, stop <-chan struct{}, pa
 			aborts--
 			end = kgo.TryAbort
 		}
+		if err := p.begin(ctx, stop); err != nil {
+			return fmt.Errorf("begin a transaction: %w", err)
+		}
 		open, err := p.transaction(ctx, stop, pace, end)
 		if err != nil && ctx.Err() == nil {
 			// The transaction may be committed or not, e.g. if its coordinator restarts.
@@ -199,17 +202,29 @@ func (p *producer) runTransactions(ctx context.Context, stop <-chan struct{}, pa
 	}
 }
 
+// begin begins a transaction. A client whose producer id has a fatal error can begin none, as after a
+// transaction that has timed out. A new client then replaces it, until stop.
+func (p *producer) begin(ctx context.Context, stop <-chan struct{}) error {
+	for {
+		err := p.client.BeginTransaction()
+		if err == nil || !pause(ctx, stop, 100*time.Millisecond) {
+			return err
+		}
+		p.gauge.retry()
+		if err := p.replaceClient(); err != nil {
+			return err
+		}
+	}
+}
+
 // numbered is a record of a transaction.
 type numbered struct {
 	of     *stream
 	number uint64
 }
 
-// transaction runs one transaction. open is whether there is time for another one.
+// transaction runs a transaction that has begun. open is whether there is time for another one.
 func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *pace, end kgo.TransactionEndTry) (open bool, err error) {
-	if err := p.client.BeginTransaction(); err != nil {
-		return true, fmt.Errorf("begin a transaction: %w", err)
-	}
 	var sent []numbered
 	for open = true; open && len(sent) < p.spec.Transaction; {
 		s := p.one(ctx, stop, pace)
@@ -236,7 +251,7 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 	return open, nil
 }
 
-// recover aborts the transaction. If that fails, a new client replaces and fences the old one.
+// recover aborts the transaction. If that fails, the client is replaced.
 func (p *producer) recover(ctx context.Context) error {
 	err := p.client.AbortBufferedRecords(ctx)
 	if err == nil {
@@ -245,6 +260,11 @@ func (p *producer) recover(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
+	return p.replaceClient()
+}
+
+// replaceClient makes a new client, which fences the old one.
+func (p *producer) replaceClient() (err error) {
 	p.client.Close()
 	p.client, err = kgo.NewClient(p.opts...)
 	return err

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/report"
 )
@@ -52,6 +55,37 @@ phases:
 				t.Errorf("%v records/s, want 0", got)
 			}
 		})
+	}
+}
+
+// A transactional producer goes on after a fatal error of its producer id.
+func TestFencedProducerIsReplaced(t *testing.T) {
+	c, err := sim.New(sim.Options{Brokers: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.Kfake().ControlKey(kmsg.InitProducerID.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) { // once
+		resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+		resp.ErrorCode = kerr.ProducerFenced.Code
+		return resp, nil, true
+	})
+	s, err := Parse("fenced.yaml", []byte(`
+name: fenced
+targets: [{kind: direct}]
+phases: [{name: only, duration: 1s, workloads: [{name: w, kind: produce, rate: 20, partitions: 1, transaction: 2}]}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), firstTimeout/2)
+	defer cancel()
+	r, err := Run(ctx, Options{Scenario: s, Tool: "test", Progress: newLogProgress(t, nil), Cluster: c.Addresses()[0]})
+	if err != nil || r.Result.Outcome != report.Passed {
+		t.Fatalf("%v, %+v; want a run that has passed", err, r.Result)
+	}
+	if got := r.Target("direct").Workload("w").Counts(); got.Sent == 0 || got.Received != got.Sent || got.Retriable == 0 {
+		t.Errorf("%+v, want a retry and then all records", got)
 	}
 }
 
