@@ -97,7 +97,11 @@ func (t *offsetTable) screen(head string, size terminal.Size) string {
 		return 0.5 // before those that have none
 	}
 	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int { return cmp.Compare(backlog(b), backlog(a)) })
-	notes := size.Wrap(legend + t.notes())
+	notes := legend + t.notes()
+	if older := t.olderBrokers(); older != "" {
+		notes += "note: " + older + "\n"
+	}
+	notes = size.Wrap(notes)
 	for shown := min(len(rows), max(size.Room(head), 1)); ; shown-- {
 		text := head + t.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + notes
 		if shown <= 1 || size.Room(text) >= 0 {

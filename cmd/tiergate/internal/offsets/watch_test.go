@@ -33,6 +33,15 @@ func TestWatchFitsATerminal(t *testing.T) {
 	}
 }
 
+// A watch does not end, so the remedy for an older broker is on its screen.
+func TestWatchNamesOlderBrokers(t *testing.T) {
+	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}, leaders: map[int32]*leaderVersions{1: {listOffsets: 10}}}
+	table.rows[0].cells[columnPendingUpload] = cell{state: cellUnsupported}
+	if got := table.screen("", terminal.Size{}); !strings.Contains(got, "Run tiergate in front of them") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 // People read the heading of -6 as an offset. Scripts keep theirs.
 func TestHeadingOfPendingUpload(t *testing.T) {
 	table := &offsetTable{rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
