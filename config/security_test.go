@@ -183,7 +183,7 @@ func TestSecurityFaults(t *testing.T) {
 		`f:6:11: listeners[0].tls.cert: unknown key: want one of cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, `+passwords)
 	check(secured("", "    proxy_protocol: true\n"), `f:6:21: listeners[0].proxy_protocol: invalid value "true": want off, optional or required`)
 
-	const envWanted = "want the name of an environment variable, e.g. KAFKA_PASSWORD, not the password itself"
+	const envWanted = "set it for tiergate. This key takes the name of an environment variable, e.g. KAFKA_PASSWORD, not the password itself"
 	const fileWanted = "want the name of a file that contains the password, not the password itself"
 	upstream := func(block string, want ...string) { t.Helper(); check(secured("  "+block+"\n", ""), want...) }
 	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, key_alias, share_identity, server_name, "+

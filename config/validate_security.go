@@ -274,6 +274,6 @@ func (d *decoder) secret(at string, err error) {
 	case errors.As(err, &fault):
 		d.Fault(at, "the file %s: want %s", fault.Problem, wantSecret)
 	case err != nil:
-		d.Fault(at, "%v: want %s", err, wantEnv)
+		d.Fault(at, "%v: set it for tiergate. This key takes %s", err, wantEnv)
 	}
 }

@@ -33,7 +33,7 @@ type Flags struct {
 
 // FlagNames are the settings of Flags, for Explainer.
 func FlagNames() Names {
-	return Names{TLS: "--tls", SASL: "--sasl-mechanism", User: "the --sasl flags"}
+	return Names{TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags"}
 }
 
 // Names are FlagNames, or the keys of the properties file if there is one.
