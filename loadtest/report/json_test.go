@@ -5,13 +5,39 @@ package report
 
 import (
 	"bytes"
+	"compress/zlib"
+	"encoding/base64"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
+
+var compressedHistogram = regexp.MustCompile(`HISTF[A-Za-z0-9+/=]+`)
+
+// inflated replaces the histograms of a text by their content, since releases of Go compress differently.
+func inflated(t *testing.T, text string) string {
+	t.Helper()
+	return compressedHistogram.ReplaceAllStringFunc(text, func(histogram string) string {
+		const head = 8 // cookie and length
+		packed, err := base64.StdEncoding.DecodeString(histogram)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := zlib.NewReader(bytes.NewReader(packed[head:]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		content, err := io.ReadAll(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(content)
+	})
+}
 
 // Other programs read the JSON form, so it must not change by accident.
 func TestJSON(t *testing.T) {

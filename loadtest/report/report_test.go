@@ -32,7 +32,7 @@ func golden(t *testing.T, name, got string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got != string(want) {
+	if inflated(t, got) != inflated(t, string(want)) {
 		t.Errorf("%s differs; -update writes it. Got:\n%s", path, got)
 	}
 }
