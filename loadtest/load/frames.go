@@ -150,6 +150,16 @@ func (j *framesJob) idle(ctx context.Context) error {
 	return nil
 }
 
+// finish waits for the responses that are still on their way.
+func (j *framesJob) finish(ctx context.Context) error {
+	if j.spec.Kind != WorkloadFrames {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
+	defer cancel()
+	return j.generator.Drain(ctx)
+}
+
 // close resets the connections, and waits until the server has lost them.
 func (j *framesJob) close(ctx context.Context) {
 	if j.generator == nil {

@@ -27,6 +27,8 @@ type Generator struct {
 	start  []byte       // of every request
 	// missing is how many requests have no response yet.
 	missing atomic.Int64
+	// draining: no more requests are sent.
+	draining bool
 }
 
 // clientConn is one connection of the generator.
@@ -146,6 +148,24 @@ func (g *Generator) Run(ctx context.Context) error {
 	return nil
 }
 
+// Drain sends no more requests, and waits until those in flight have their responses. Without it, a
+// dropped response would only silence a connection that has one request in flight. With TLS it does nothing.
+func (g *Generator) Drain(ctx context.Context) error {
+	if g.secure != nil {
+		return nil
+	}
+	g.draining = true
+	g.missing.Store(0)
+	for _, c := range g.conns {
+		g.missing.Add(int64(c.sent - c.received))
+	}
+	err := g.Run(ctx)
+	if n := g.Missing(); err == nil && n > 0 {
+		err = fmt.Errorf("requests without a response: %d", n)
+	}
+	return err
+}
+
 // event serves a connection or the ticker.
 func (g *Generator) event(e unix.EpollEvent, now time.Time) error {
 	c := g.conns[e.Fd]
@@ -161,7 +181,7 @@ func (g *Generator) event(e unix.EpollEvent, now time.Time) error {
 
 // request adds the next request, if there may be one.
 func (c *clientConn) request() {
-	if c.quota > 0 {
+	if c.quota > 0 && !c.generator.draining {
 		c.quota--
 		c.out = append(c.out, frame{c.sent, c.generator.Request, c.generator.start})
 		c.sent++

@@ -27,6 +27,9 @@ func (*Generator) Connect(context.Context, string, int, int64) error { return er
 // Run returns an error.
 func (*Generator) Run(context.Context) error { return errLinuxOnly }
 
+// Drain returns an error.
+func (*Generator) Drain(context.Context) error { return errLinuxOnly }
+
 // Missing returns 0.
 func (*Generator) Missing() int64 { return 0 }
 

@@ -236,6 +236,36 @@ func TestCompareFindsFault(t *testing.T) {
 	g.Close() // the relay ends with its client
 }
 
+// Drain ends when all responses are there, and counts those that never come.
+func TestDrain(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	drain := func(address string, limit time.Duration) (responses int, err error) {
+		c := &tally{}
+		g, err := New(Load{Exchange: NewExchange(codec.KeyFetch, 200), Pipeline: 1, Arrived: c.arrived, Done: c.done})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer g.Close()
+		if err = g.Connect(t.Context(), address, 3, 0); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		err = g.Drain(ctx)
+		return c.responses, err
+	}
+	if n, err := drain(startBroker(t).address, patience); n != 3 || err != nil {
+		t.Errorf("%d responses and %v, want 3", n, err)
+	}
+	if _, err := drain(silent.Addr().String(), time.Millisecond); err == nil || err.Error() != "requests without a response: 3" {
+		t.Errorf("got %v from a silent server", err)
+	}
+}
+
 func TestOverTLS(t *testing.T) {
 	b := startBroker(t)
 	pair, err := authority.SelfSigned(authority.Leaf{Name: "localhost", Hosts: []string{"localhost"}})
