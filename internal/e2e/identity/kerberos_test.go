@@ -75,7 +75,8 @@ func (o *oracle) kerberosCommands(t *testing.T, kdc *security.MIT) {
 		wantText(t, strings.Join(c.flags, " "), o.offsets(t, o.address(bySASL), c.flags...), c.want)
 	}
 	for _, login := range [][]string{java, flags("tool", kdc.Keytab())} {
-		o.write(t, "init.yaml", []byte(o.run(t, stand.Binary(), slices.Concat([]string{"init", "-b", o.address(bySASL)}, login)...)))
+		// Notes on standard error are no part of the file.
+		o.run(t, "sh", slices.Concat([]string{"-c", `"$0" "$@" >init.yaml`, stand.Binary(), "init", "-b", o.address(bySASL)}, login)...)
 		await(t, "check with the file of init", func(context.Context) error { // its right may not have arrived
 			out, err := o.try(t, stand.Binary(), "check", "init.yaml")
 			if err != nil {
