@@ -54,7 +54,8 @@ func commands(page string) []string {
 			where = inBlock
 		}
 		for _, match := range where.FindAllStringSubmatch(line, -1) {
-			all = append(all, strings.TrimSpace(match[1]))
+			command, _, _ := strings.Cut(match[1], " > ") // the shell's part
+			all = append(all, strings.TrimSpace(command))
 		}
 	}
 	return all
