@@ -24,6 +24,9 @@ type Totals struct {
 	// PendingUpload counts the partitions of these requests, Replicas the decisions on where a
 	// replica starts. Both are sorted by Error and Name.
 	PendingUpload, Replicas []Outcome
+	// RefusedHandshakes counts the connections that got no session since their TLS handshake failed, or since the
+	// identity in it was not accepted.
+	RefusedHandshakes uint64
 }
 
 // Outcome is how many partitions had one outcome. Error is the name of a Kafka error, or empty.
@@ -36,6 +39,10 @@ type Outcome struct {
 func (s *Server) Totals() Totals {
 	m := s.metrics
 	took := valueOf(m.lookups.seconds).GetHistogram()
+	var refused uint64
+	for _, why := range []string{refusalHandshake, refusalIdentityDenied, refusalIdentityUnavailable} {
+		refused += uint64(valueOf(m.refused.WithLabelValues(why)).GetCounter().GetValue())
+	}
 	return Totals{
 		BufferedBytes:         s.account.total.Load(),
 		RequestBytes:          uint64(valueOf(m.bytes.WithLabelValues(directionRequests)).GetCounter().GetValue()),
@@ -44,6 +51,7 @@ func (s *Server) Totals() Totals {
 		PendingUploadTime:     time.Duration(took.GetSampleSum() * float64(time.Second)),
 		PendingUpload:         outcomes(m.lookups.partitions),
 		Replicas:              outcomes(m.replicas.partitions),
+		RefusedHandshakes:     refused,
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 )
 
 // ListOffsets is ClientListOffsets, but it returns a machine of pendingupload.NewReplica for the requests
-// of replicas that the mode serves. The proxy does not use these, since nothing watches such a replica.
+// of replicas that the mode serves.
+//
+// Deprecated: Nothing watches such a replica, so it can lose records. Use ClientListOffsets, or package proxy.
 func (v *Conversation) ListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
 	if v.broker.support == SupportUnknown {
 		return NeedVersions, frame, nil, nil
@@ -61,5 +63,5 @@ func (v *Conversation) replicaMachine(r pendingupload.Request) *pendingupload.Ma
 	if v.latest.ReplicaBootstrap == ReplicaBootstrapAlways {
 		served = pendingupload.AlsoEarliestLocal
 	}
-	return pendingupload.NewReplica(r, v.broker.listOffsets, served)
+	return pendingupload.NewReplica(r, v.broker.listOffsets, served) //nolint:staticcheck // ListOffsets is deprecated with it
 }

@@ -109,7 +109,7 @@ func (r *Request) ReplicaID() int32 { return int32At(r.frame, r.body) }
 // none of the timestamps. highest is the broker's highest version of ListOffsets, 9 or more. The
 // machine keeps no part of the request's frame, and waits only for responses.
 //
-// It is not safe alone: nothing keeps a replica out of the ISR that loses its leader epochs after the skip.
+// Deprecated: Nothing keeps a replica out of the ISR that loses its leader epochs after the skip.
 // Use package proxy, which also watches the replica's Fetch.
 func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	replicas := func(timestamp int64) (partition, int64, bool) {
