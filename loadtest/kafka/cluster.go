@@ -192,6 +192,9 @@ func (c *Cluster) launch(ctx context.Context) error {
 		return err
 	}
 	began := time.Now()
+	if err := c.jars.classes().prepare(ctx, c.jars.ClassPath(), len(c.nodes)); err != nil {
+		c.log.Info("Kafka starts without a class archive", "error", err)
+	}
 	if err := each(c.nodes, func(n *Node) error { return n.format(ctx) }); err != nil {
 		return err
 	}
@@ -202,6 +205,11 @@ func (c *Cluster) launch(ctx context.Context) error {
 	}
 	if err := c.StartNodes(ctx); err != nil {
 		return err
+	}
+	for _, n := range c.Brokers() {
+		if err := n.jars.classes().keepList(n.loadedClassesPath()); err != nil {
+			c.log.Info("no list of classes for an archive", "error", err)
+		}
 	}
 	c.log.Info("Kafka is up", "version", c.jars.Version, "nodes", len(c.nodes), "took", time.Since(began).Round(time.Second/10).String())
 	return nil

@@ -122,6 +122,11 @@ func (n *Node) LogTail() string { return logTail(n.LogPath()) }
 // PropertiesPath is the node's server.properties.
 func (n *Node) PropertiesPath() string { return filepath.Join(n.dir, "server.properties") }
 
+// loadedClassesPath is where the node lists its classes, until its version has such a list.
+func (n *Node) loadedClassesPath() string {
+	return filepath.Join(n.dir, "classes-"+n.jars.Version+".list")
+}
+
 // PID returns the process id of the running broker, 0 when it is down.
 func (n *Node) PID() int {
 	if !n.Running() {
@@ -211,7 +216,7 @@ func (n *Node) launch() error {
 		"-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
 		"-Dorg.slf4j.simpleLogger.logFile=System.out",
 		"-cp", n.jars.ClassPath(),
-	}, slices.Concat(n.cluster.options.JVM, n.options.JVM)...)
+	}, slices.Concat(n.jars.classes().brokerOptions(n.loadedClassesPath()), n.cluster.options.JVM, n.options.JVM)...)
 	words := slices.Concat(n.options.Prefix, []string{"java"}, args, []string{"kafka.Kafka", n.PropertiesPath()})
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, log, log

@@ -50,6 +50,9 @@ func (j Jars) Command(tool Tool, dir string) *exec.Cmd {
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 		"-cp", strings.Trim(tool.ClassPath+string(os.PathListSeparator)+j.ClassPath(), string(os.PathListSeparator)),
 	}, tool.JVM...)
+	if tool.ClassPath == "" {
+		args = append(j.classes().options(), args...)
+	}
 	cmd := exec.Command("java", append(append(args, tool.Class), tool.Args...)...)
 	cmd.Dir, cmd.Stdin = dir, tool.Stdin
 	cmd.Env = append(os.Environ(), tool.Env...)
