@@ -74,6 +74,7 @@ func rules() []rule {
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", prometheus, "golang.org/x/sync"},
 			tests:  []string{"internal/lab/sim"},
 		},
+		{folder: "internal/lookup", ours: []string{"codec"}, others: []string{franz + "kmsg", franz + "kerr"}}, // for all but cores
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/replica", ours: []string{"codec", "rewrite"}, others: []string{franz + "kmsg", franz + "kerr"}},
 		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"}},
@@ -111,7 +112,11 @@ func rules() []rule {
 		command("internal/check", inner+"bootstrap", inner+"clusters", inner+"listeners", inner+"terminal"),
 		command("internal/offsets", inner+"bootstrap", inner+"check", inner+"clusters", inner+"terminal"),
 		command("internal/replicas", inner+"bootstrap", inner+"offsets", inner+"terminal"),
-		command("internal/rebuild", inner+"clusters", inner+"terminal"),
+		command("internal/brokerfile", inner+"clusters"),
+		command("internal/placement", inner+"terminal"),
+		command("internal/policy", inner+"terminal"),
+		command("internal/rebuild", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
+		command("internal/prepare", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{
@@ -209,6 +214,8 @@ func may(folder, name string, test bool) (why string) {
 		return "gnet is imported by proxy/reactor only"
 	case ours && (below(own, r.ours) || below(own, []string{folder})):
 		return "" // also: a test of package x_test imports x, and packages those below them
+	case ours && own == "internal/lookup" && !r.core:
+		return ""
 	case ours && test && (own == "internal/lab/tierlog" || own == "internal/lab/authority" || below(own, r.tests)):
 		return ""
 	case ours:
