@@ -1,0 +1,104 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package lookup
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// topicsPerRequest bounds one DescribeConfigs.
+	topicsPerRequest = 500
+	// describeConfigsVersion is for a Requestor that does not choose one. Kafka has it since 2.8.
+	describeConfigsVersion = 4
+)
+
+// Config has the values of one topic. A config that the broker does not have is missing.
+type Config struct {
+	Values map[string]string
+	// Err is the topic's error code as a *kerr.Error, ErrOmitted, or the error of the request.
+	Err error
+}
+
+// TopicConfigs returns the named configs of each topic. The error is that of the first request that failed, and
+// the topics that remain have it too.
+func TopicConfigs(ctx context.Context, broker kmsg.Requestor, topics []string, names ...string) (_ map[string]Config, err error) {
+	all := make(map[string]Config, len(topics))
+	for chunk := range slices.Chunk(topics, topicsPerRequest) {
+		req := &kmsg.DescribeConfigsRequest{Version: describeConfigsVersion}
+		for _, topic := range chunk {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: names,
+			})
+		}
+		var resp *kmsg.DescribeConfigsResponse
+		if err == nil {
+			resp, err = req.RequestWith(ctx, broker)
+		}
+		for _, topic := range chunk {
+			all[topic] = Config{Err: cmp.Or(err, ErrOmitted)}
+		}
+		if err != nil {
+			continue
+		}
+		for _, r := range resp.Resources {
+			config := Config{Values: make(map[string]string, len(r.Configs)), Err: kerr.ErrorForCode(r.ErrorCode)}
+			for _, c := range r.Configs {
+				if c.Value != nil {
+					config.Values[c.Name] = *c.Value
+				}
+			}
+			all[r.ResourceName] = config
+		}
+	}
+	return all, err
+}
+
+// LogDirs returns a broker's log folders with the given partitions; nil: with all.
+func LogDirs(ctx context.Context, broker kmsg.Requestor, partitions []Partition) ([]kmsg.DescribeLogDirsResponseDir, error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	if partitions != nil {
+		req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	}
+	for _, topic := range byTopic(Rows(partitions, 0)) {
+		t := kmsg.DescribeLogDirsRequestTopic{Topic: topic[0].Topic}
+		for _, row := range topic {
+			t.Partitions = append(t.Partitions, row.Index)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, broker)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return resp.Dirs, nil
+}
+
+// Sizes returns the bytes that a broker has locally of partitions; nil: of all. A copy that is under way between
+// two of its log folders does not count.
+func Sizes(ctx context.Context, broker kmsg.Requestor, partitions []Partition) (map[Partition]int64, error) {
+	dirs, err := LogDirs(ctx, broker, partitions)
+	if err != nil {
+		return nil, err
+	}
+	sizes := map[Partition]int64{}
+	for _, dir := range dirs {
+		for _, t := range dir.Topics {
+			for _, p := range t.Partitions {
+				if !p.IsFuture {
+					sizes[Partition{t.Topic, p.Partition}] = p.Size
+				}
+			}
+		}
+	}
+	return sizes, nil
+}
