@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/identity"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
@@ -103,7 +104,7 @@ func (c certificates) forHost(own *login.TLS, host string) (*tls.Certificate, er
 		}
 	}
 	return nil, fmt.Errorf("tiergate has no certificate that the broker accepts for %s (%s)\n"+
-		"Give one with --leader-cert, or an authority of the broker's trust store with --issuer-cert and --issuer-key", host, listed(faults))
+		"Give one with --leader-cert, or an authority of the broker's trust store with --issuer-cert and --issuer-key", host, terminal.Listed(faults))
 }
 
 func verify(pair *tls.Certificate, roots *x509.CertPool, name string, usage x509.ExtKeyUsage) error {

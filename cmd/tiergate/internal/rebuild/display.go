@@ -185,7 +185,7 @@ func (p progress) line() string {
 	}
 	text += fmt.Sprintf(", to go: %s, skipped: %d, saved: %s", about(p.BytesToGo), p.Skipped, about(&p.SavedBytes))
 	if p.HeldBack > 0 {
-		text += ", held back: " + program.Printable(listed(p.heldBack))
+		text += ", held back: " + program.Printable(terminal.Listed(p.heldBack))
 	}
 	return text + "\n"
 }
@@ -199,7 +199,7 @@ func (p progress) block() string {
 	text += fmt.Sprintf("  to go      %s\n  skipped    %s, %s saved\n  received   %s\n",
 		about(p.BytesToGo), program.Count(p.Skipped, "partition"), about(&p.SavedBytes), number.Bytes(p.ReceivedBytes))
 	if p.HeldBack > 0 {
-		text += "  held back  " + program.Printable(listed(p.heldBack)) + ": can the broker read remote storage?\n"
+		text += "  held back  " + program.Printable(terminal.Listed(p.heldBack)) + ": can the broker read remote storage?\n"
 	}
 	return text
 }

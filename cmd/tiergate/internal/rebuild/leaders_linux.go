@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/codec"
 	"tiergate/internal/redirect"
 	"tiergate/proxy"
@@ -47,9 +48,9 @@ type leader struct {
 // follow keeps the redirect on the addresses of the other brokers, until ctx ends.
 func (p *redirection) follow(ctx context.Context) {
 	for sleep(ctx, followEvery) {
-		limited, cancel := context.WithTimeout(ctx, requestTimeout)
-		if v, err := p.cluster.describe(limited, p.cluster.client, []string{}); err == nil {
-			for _, err := range p.route(limited, v.brokers) {
+		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
+		if v, err := p.cluster.Describe(limited, p.cluster.Client, []string{}); err == nil {
+			for _, err := range p.route(limited, v.Brokers) {
 				if ctx.Err() == nil {
 					p.display.noteOnce(err.Error())
 				}
@@ -65,7 +66,7 @@ func (p *redirection) route(ctx context.Context, brokers []codec.Node) (faults [
 	maps.DeleteFunc(p.resolved, func(_ codec.Node, at time.Time) bool { return now.Sub(at) >= resolveEvery })
 	var due []codec.Node
 	for _, n := range brokers {
-		if _, fresh := p.resolved[n]; !fresh && n.NodeID != p.broker.id {
+		if _, fresh := p.resolved[n]; !fresh && n.NodeID != p.broker.ID {
 			due, p.resolved[n] = append(due, n), now
 		}
 	}
@@ -149,7 +150,7 @@ func (p *redirection) newLeader(ctx context.Context, n codec.Node, to netip.Addr
 			return namedConn{conn, n.Host}, nil
 		},
 	}}
-	if p.broker.tls != nil {
+	if p.broker.TLS != nil {
 		if err := p.secure(ctx, &l.endpoint, conn, n.Host); err != nil {
 			return nil, err
 		}
@@ -164,7 +165,7 @@ func (p *redirection) newLeader(ctx context.Context, n codec.Node, to netip.Addr
 // secure gives an endpoint its TLS. A handshake over conn shows whether the leader wants the broker's
 // key. If so, a session gets it only after a handshake with that same subject; if not, none does.
 func (p *redirection) secure(ctx context.Context, e *proxy.Endpoint, conn net.Conn, host string) error {
-	own := p.broker.tls
+	own := p.broker.TLS
 	anonymous := func(name string) *tls.Config {
 		c := own.Config()
 		c.ServerName, c.Certificates, c.GetClientCertificate = name, nil, nil

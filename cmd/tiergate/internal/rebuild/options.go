@@ -8,10 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
-	"slices"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/brokerfile"
+	"tiergate/cmd/tiergate/internal/policy"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
@@ -19,27 +19,19 @@ import (
 
 // Options are the flags of `tiergate rebuild`.
 type Options struct {
-	File             string        `arg:"" optional:"" help:"The broker's server.properties."`
-	BootstrapServers []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
-	DryRun           bool          `help:"Print what would be copied, skipped and dropped, and change nothing. Needs no privilege."`
-	Topic            []string      `short:"t" placeholder:"TOPIC" help:"Only these topics skip, by name or with * and ?; may be repeated. Default: all."`
-	ExcludeTopic     []string      `placeholder:"TOPIC" help:"These topics are copied as usual; may be repeated."`
-	MinSaving        Size          `default:"1MiB" placeholder:"SIZE" help:"A partition skips only if that saves so much (${default})."`
-	KeepWaiting      bool          `help:"Stay when all replicas are in sync, for further reassignments, until Ctrl-C."`
-	Timeout          time.Duration `placeholder:"DURATION" help:"Step out after this time, with exit code 2. Default: no limit."`
-	JSON             bool          `name:"json" help:"Print one JSON object per line."`
-	Verbose          bool          `help:"Also print each decision of the proxy."`
-	BrokerFlags      `embed:"" group:"In place of the broker's file"`
+	File             string           `arg:"" optional:"" help:"The broker's server.properties."`
+	BootstrapServers []string         `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
+	DryRun           bool             `help:"Print what would be copied, skipped and dropped, and change nothing. Needs no privilege."`
+	Topic            []string         `short:"t" placeholder:"TOPIC" help:"Only these topics skip, by name or with * and ?; may be repeated. Default: all."`
+	ExcludeTopic     []string         `placeholder:"TOPIC" help:"These topics are copied as usual; may be repeated."`
+	MinSaving        policy.Size      `default:"1MiB" placeholder:"SIZE" help:"A partition skips only if that saves so much (${default})."`
+	KeepWaiting      bool             `help:"Stay when all replicas are in sync, for further reassignments, until Ctrl-C."`
+	Timeout          time.Duration    `placeholder:"DURATION" help:"Step out after this time, with exit code 2. Default: no limit."`
+	JSON             bool             `name:"json" help:"Print one JSON object per line."`
+	Verbose          bool             `help:"Also print each decision of the proxy."`
+	Broker           brokerfile.Flags `embed:"" group:"In place of the broker's file"`
 	CertificateFlags `embed:"" group:"With TLS, if the broker's certificate lacks the names of the other brokers"`
 	login.Flags      `embed:"" group:"TLS and SASL in place of the broker's"`
-}
-
-// BrokerFlags replace what the broker's file says.
-type BrokerFlags struct {
-	NodeID    *int32   `name:"node-id" placeholder:"ID" help:"The broker's node.id."`
-	LogDir    []string `placeholder:"DIR" help:"One of its log.dirs. The process that has locked it is the broker."`
-	JAASFile  string   `name:"jaas-file" placeholder:"FILE" help:"Its JAAS file with the section KafkaServer. Default: that of the running broker."`
-	BrokerPID int      `name:"broker-pid" placeholder:"PID" help:"Read the broker's files and variables as this process sees them, for a broker in another container."`
 }
 
 // CertificateFlags give tiergate certificates with which the broker accepts it as a leader.
@@ -50,30 +42,19 @@ type CertificateFlags struct {
 	LeaderPasswordFile string   `placeholder:"FILE" help:"Contains the password of these files."`
 }
 
-// Size is a number of bytes on the command line.
-type Size int64
-
-// UnmarshalText accepts the sizes of the configuration.
-func (s *Size) UnmarshalText(text []byte) error {
-	n, err := parse.Size(string(text))
-	if err != nil || n < 0 {
-		return fmt.Errorf("invalid size %q: want bytes, or a value such as 64MiB", text)
-	}
-	*s = Size(n)
-	return nil
+func (o *Options) policy() policy.Policy {
+	return policy.Policy{Topics: o.Topic, Excluded: o.ExcludeTopic, MinSaving: int64(o.MinSaving)}
 }
 
 func (o *Options) check() (err error) {
-	for _, pattern := range slices.Concat(o.Topic, o.ExcludeTopic) {
-		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
-			return fmt.Errorf("invalid topic %q: want a name, in which * stands for any text and ? for any character", pattern)
-		}
+	if err := o.policy().Check(); err != nil {
+		return err
 	}
 	switch {
-	case o.File == "" && (o.NodeID == nil || len(o.BootstrapServers) == 0 || len(o.LogDir) == 0 && !o.DryRun):
+	case o.File == "" && (o.Broker.NodeID == nil || len(o.BootstrapServers) == 0 || len(o.Broker.LogDir) == 0 && !o.DryRun):
 		return errors.New("name the broker's file, as in \"tiergate rebuild /etc/kafka/server.properties\", or give --node-id, --log-dir and -b")
-	case o.NodeID != nil && *o.NodeID < 0:
-		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.NodeID)
+	case o.Broker.NodeID != nil && *o.Broker.NodeID < 0:
+		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.Broker.NodeID)
 	case o.Timeout < 0:
 		return fmt.Errorf("invalid --timeout %s: want a positive duration", o.Timeout)
 	case o.IssuerKey != "" && o.IssuerCert == "":

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +17,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tiergate/cmd/tiergate/internal/brokerfile"
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 	"tiergate/internal/redirect"
 	"tiergate/internal/replica"
@@ -41,6 +43,8 @@ const (
 // exempt keeps the sockets of tiergate's own client out of the redirect.
 var exempt = redirect.Exempt
 
+func openProc() (*os.Root, error) { return os.OpenRoot("/proc") }
+
 // redirection is the way of the broker's replication through the proxy.
 type redirection struct {
 	*run
@@ -62,12 +66,12 @@ type redirection struct {
 
 // openPath proves privilege and kernel. It redirects nothing yet.
 func (r *run) openPath() (replicationPath, error) {
-	table, err := redirect.Open(fmt.Sprintf("tiergate_rebuild_%d", r.broker.id))
+	table, err := redirect.Open(fmt.Sprintf("tiergate_rebuild_%d", r.broker.ID))
 	switch {
 	case errors.Is(err, redirect.ErrPrivilege):
 		return nil, fmt.Errorf("%w: run it with sudo, or give it the capability NET_ADMIN. --dry-run needs no privilege", err)
 	case errors.Is(err, redirect.ErrInUse):
-		return nil, fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", r.broker.id)
+		return nil, fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", r.broker.ID)
 	case err != nil:
 		return nil, fmt.Errorf("%w\nIt needs Linux 5.13 or later, with the modules nf_tables, nft_chain_nat, nft_redir and nft_reject_inet", err)
 	}
@@ -77,18 +81,18 @@ func (r *run) openPath() (replicationPath, error) {
 	}, nil
 }
 
-func (p *redirection) check(ctx context.Context, v *view) error {
+func (p *redirection) check(ctx context.Context, v *placement.View) error {
 	if _, err := redirect.SocketsTo(1); err != nil {
 		return fmt.Errorf("%w\nIt needs the kernel modules inet_diag and tcp_diag", err)
 	}
 	if err := p.findBroker(); err != nil {
 		return err
 	}
-	if v.lists(p.broker.id) && !p.brokerRuns() { // not an error: a broker that was killed stays listed for some seconds
+	if v.Lists(p.broker.ID) && !p.brokerRuns() { // not an error: a broker that was killed stays listed for some seconds
 		p.display.note(fmt.Sprintf("Node %d is in the broker list, but no process here has locked %s. "+
-			"If it is running, run tiergate on its machine, or give --log-dir or --broker-pid.", p.broker.id, listed(p.broker.logDirs)))
+			"If it is running, run tiergate on its machine, or give --log-dir or --broker-pid.", p.broker.ID, terminal.Listed(p.broker.LogDirs)))
 	}
-	for _, err := range p.route(ctx, v.brokers) {
+	for _, err := range p.route(ctx, v.Brokers) {
 		if !errors.Is(err, errUnreachable) || len(p.leaders) == 0 {
 			return err
 		}
@@ -100,23 +104,9 @@ func (p *redirection) check(ctx context.Context, v *view) error {
 	return nil
 }
 
-// lockHolder returns the id of the process that runs on the log folders, or 0. Source: LogManager.lockLogDirs.
-func lockHolder(logDirs []string) (pid int, err error) {
-	for _, dir := range logDirs {
-		holder, dirErr := redirect.LockHolder(filepath.Join(dir, ".lock"))
-		if holder > 0 {
-			return holder, nil
-		}
-		if errors.Is(dirErr, fs.ErrPermission) || errors.Is(dirErr, redirect.ErrOtherPIDNamespace) { // not a disk that has failed
-			err = dirErr
-		}
-	}
-	return 0, err
-}
-
 // findBroker updates the broker's process.
 func (p *redirection) findBroker() error {
-	pid, err := lockHolder(p.broker.logDirs)
+	pid, err := brokerfile.LockHolder(p.broker.LogDirs)
 	if known := p.process.Load(); known != nil && known.PID == pid {
 		return nil
 	}
@@ -130,7 +120,7 @@ func (p *redirection) findBroker() error {
 	case errors.Is(err, redirect.ErrOtherPIDNamespace):
 		return errors.New("the broker is in another PID namespace: run tiergate in that one, or on the host")
 	case errors.Is(err, fs.ErrPermission):
-		if again, _ := lockHolder(p.broker.logDirs); again == pid { // else it is just ending
+		if again, _ := brokerfile.LockHolder(p.broker.LogDirs); again == pid { // else it is just ending
 			return fmt.Errorf("cannot tell the broker's sockets from others: %w\nRun it with sudo, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
 		}
 		found = nil

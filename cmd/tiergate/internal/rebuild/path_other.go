@@ -17,8 +17,4 @@ var exempt func(string, string, syscall.RawConn) error
 
 func (*run) openPath() (replicationPath, error) { return nil, errLinux }
 
-func (*run) enter(int) error { return errLinux }
-
-func (*run) jaasFile([]string) string { return "" }
-
 func openProc() (*os.Root, error) { return nil, nil } //nolint:nilnil // nothing here reads it

@@ -12,6 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/internal/replica"
@@ -59,9 +63,9 @@ type skip struct {
 }
 
 type copied struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Reason    reason `json:"reason"`
+	Topic     string        `json:"topic"`
+	Partition int32         `json:"partition"`
+	Reason    policy.Reason `json:"reason"`
 }
 
 // doubt is a replica that is not proven whole. State is a survey.State or a replica.Reason.
@@ -85,53 +89,53 @@ var doubtSentences = map[string]string{
 func (r *run) result(ctx context.Context, found *findings, unfinished []replica.Status) *result {
 	ctx, cancel := context.WithTimeout(ctx, lastLookTimeout)
 	defer cancel()
-	res := &result{Event: "result", Node: r.broker.id, Skipped: []skip{}, Copied: []copied{}, Doubts: []doubt{}, current: found != nil}
+	res := &result{Event: "result", Node: r.broker.ID, Skipped: []skip{}, Copied: []copied{}, Doubts: []doubt{}, current: found != nil}
 	fates := r.mover.snapshot()
 	if found == nil {
-		if v, err := r.cluster.describe(ctx, r.cluster.client, nil); err == nil {
+		if v, err := r.cluster.Describe(ctx, r.cluster.Client, nil); err == nil {
 			r.view, res.current = v, true
 		}
 		// Of a broker that is down, only what tiergate has touched is in doubt.
-		found = r.survey(ctx, slices.DeleteFunc(slices.Clone(r.view.replicas), func(a assigned) bool {
-			return !a.inSync && !r.view.lists(r.broker.id) && !fates[a.partitionID].chosen
+		found = r.survey(ctx, slices.DeleteFunc(slices.Clone(r.view.Replicas), func(a placement.Assigned) bool {
+			return !a.InSync && !r.view.Lists(r.broker.ID) && !fates[a.Partition].chosen
 		}))
 	}
-	res.Replicas, res.InSync = len(r.view.replicas), len(r.view.replicas)-len(r.view.behind())
-	for _, n := range r.view.brokers {
+	res.Replicas, res.InSync = len(r.view.Replicas), len(r.view.Replicas)-len(r.view.Behind())
+	for _, n := range r.view.Brokers {
 		res.bootstrap = cmp.Or(res.bootstrap, n.Address())
 	}
 
-	doubts := map[partitionID]doubt{}
+	doubts := map[lookup.Partition]doubt{}
 	for _, d := range found.open {
-		doubts[partitionID{d.Topic, d.Partition}] = d
+		doubts[lookup.Partition{Topic: d.Topic, Index: d.Partition}] = d
 	}
 	for _, s := range unfinished {
 		// The proxy may have missed how a replica went on. The survey has checked one that is in sync, but not its start.
-		p := partitionID{s.Topic, s.Partition}
-		i, has := slices.BinarySearchFunc(r.view.replicas, p, assigned.compare)
-		if has && (!r.view.replicas[i].inSync || s.Reason == replica.UncheckedStart) {
+		p := lookup.Partition{Topic: s.Topic, Index: s.Partition}
+		i, has := slices.BinarySearchFunc(r.view.Replicas, p, placement.Assigned.Compare)
+		if has && (!r.view.Replicas[i].InSync || s.Reason == replica.UncheckedStart) {
 			doubts[p] = doubt{s.Topic, s.Partition, s.Reason.String()}
 		}
 	}
 	for _, d := range found.damaged {
-		doubts[partitionID{d.Topic, d.Partition}] = d
+		doubts[lookup.Partition{Topic: d.Topic, Index: d.Partition}] = d
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(doubts), partitionID.compare) {
+	for _, p := range slices.SortedFunc(maps.Keys(doubts), lookup.Partition.Compare) {
 		res.Doubts = append(res.Doubts, doubts[p])
 	}
 
-	configs := r.cluster.configs(ctx, topicsOf(r.view.replicas))
-	for _, a := range r.view.replicas {
-		f, config := fates[a.partitionID], configs[a.topic]
+	configs := r.cluster.Configs(ctx, placement.TopicsOf(r.view.Replicas))
+	for _, a := range r.view.Replicas {
+		f, config := fates[a.Partition], configs[a.Topic]
 		res.SavedBytes, res.DroppedBytes = res.SavedBytes+f.total.saved, res.DroppedBytes+f.total.dropped
 		switch {
 		case f.start > 0:
-			res.Skipped = append(res.Skipped, skip{a.topic, a.index, f.start})
-		case r.wasBehind[a.partitionID].since.IsZero():
-		case config.err == nil && !config.tiered:
-			res.Copied = append(res.Copied, copied{a.topic, a.index, notTiered})
+			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, f.start})
+		case r.wasBehind[a.Partition].since.IsZero():
+		case config.Err == nil && !config.Tiered:
+			res.Copied = append(res.Copied, copied{a.Topic, a.Index, policy.NotTiered})
 		default:
-			res.Copied = append(res.Copied, copied{a.topic, a.index, cmp.Or(f.why, notSeen)})
+			res.Copied = append(res.Copied, copied{a.Topic, a.Index, cmp.Or(f.why, policy.NotSeen)})
 		}
 	}
 	return res
@@ -172,39 +176,21 @@ func (res *result) text() string {
 		fmt.Fprintf(&out, "The leaders sent %s through tiergate.\n", number.Bytes(res.ReceivedBytes))
 	}
 	if len(res.Copied) > 0 {
-		var why groups
+		var why terminal.Groups
 		for _, c := range res.Copied {
-			why.add(c.Reason.sentence(), partitionID{c.Topic, c.Partition}.String())
+			why.Add(c.Reason.Sentence(), lookup.Partition{Topic: c.Topic, Index: c.Partition}.String())
 		}
 		fmt.Fprintf(&out, "%s did not skip:\n%s", program.Count(len(res.Copied), "partition"), why)
 	}
 	if len(res.Doubts) > 0 {
-		var why groups
+		var why terminal.Groups
 		for _, d := range res.Doubts {
-			why.add(cmp.Or(doubtSentences[d.State], d.State), partitionID{d.Topic, d.Partition}.String())
+			why.Add(cmp.Or(doubtSentences[d.State], d.State), lookup.Partition{Topic: d.Topic, Index: d.Partition}.String())
 		}
 		fmt.Fprintf(&out, "IN DOUBT, %s:\n%s", program.Count(len(res.Doubts), "partition"), why)
 		fmt.Fprintf(&out, "Do not let node %d lead them yet. \"tiergate replicas -b %s\" shows whether they are damaged, and how to repair them.\n",
 			res.Node, program.Printable(res.bootstrap))
 	}
 	out.WriteString("The broker replicates directly, and no rule is left.\n")
-	return out.String()
-}
-
-// groups are names by the sentence that is true of them.
-type groups map[string][]string
-
-func (g *groups) add(sentence, name string) {
-	if *g == nil {
-		*g = groups{}
-	}
-	(*g)[sentence] = append((*g)[sentence], name)
-}
-
-func (g groups) String() string {
-	var out strings.Builder
-	for _, sentence := range slices.Sorted(maps.Keys(g)) {
-		fmt.Fprintf(&out, "  %s: %s\n", program.Printable(listed(g[sentence])), sentence)
-	}
 	return out.String()
 }

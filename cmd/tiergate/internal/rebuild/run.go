@@ -10,11 +10,14 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path"
-	"slices"
 	"syscall"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/brokerfile"
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/internal/replica"
 )
@@ -37,7 +40,7 @@ var errTimeout = errors.New("--timeout is over")
 // replicationPath leads the broker's replication through the proxy.
 type replicationPath interface {
 	// check proves all that stepIn needs.
-	check(ctx context.Context, v *view) error
+	check(ctx context.Context, v *placement.View) error
 	// stepIn redirects the broker whenever it runs. fail is called if that cannot go on.
 	stepIn(fail func(error))
 	brokerRuns() bool
@@ -55,17 +58,17 @@ type run struct {
 	display *display
 	// proc is /proc from before --broker-pid.
 	proc         *os.Root
-	broker       *broker
+	broker       *brokerfile.Broker
 	certificates certificates
-	cluster      *cluster
-	policy       policy
+	cluster      *placement.Cluster
+	policy       policy.Policy
 	mover        *mover
 	path         replicationPath
 
 	// view is the latest one.
-	view *view
+	view *placement.View
 	// wasBehind are the replicas that were seen out of sync.
-	wasBehind  map[partitionID]standing
+	wasBehind  map[lookup.Partition]standing
 	stallNoted time.Time
 }
 
@@ -80,7 +83,7 @@ func (r *run) close() {
 		r.path.close(context.Background())
 	}
 	if r.cluster != nil {
-		r.cluster.close()
+		r.cluster.Close()
 	}
 	if r.proc != nil {
 		_ = r.proc.Close()
@@ -91,29 +94,14 @@ func (r *run) close() {
 // readFiles reads those of the flags first, since --broker-pid changes what paths mean.
 func (r *run) readFiles() (err error) {
 	o := r.options
-	flags, note, err := o.Login()
-	if err != nil {
-		return err
-	}
-	if note != "" {
-		r.display.note(note)
-	}
 	if r.certificates, err = readCertificates(o.CertificateFlags); err != nil {
 		return err
 	}
 	if r.proc, err = openProc(); err != nil {
 		return err
 	}
-	if o.BrokerPID != 0 {
-		if s := flags.SASL; s != nil && s.Password != nil {
-			password, err := s.Password()
-			s.Password = func() (string, error) { return password, err }
-		}
-		if err := r.enter(o.BrokerPID); err != nil {
-			return err
-		}
-	}
-	r.broker, err = readBroker(o, flags, r.jaasFile)
+	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
+	r.broker, err = source.Read(r.display.note)
 	return err
 }
 
@@ -125,7 +113,7 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 		return err
 	}
 	o, b := r.options, r.broker
-	r.policy = policy{topics: o.Topic, excluded: o.ExcludeTopic, minSaving: int64(o.MinSaving)}
+	r.policy = o.policy()
 	var control func(string, string, syscall.RawConn) error
 	if !o.DryRun {
 		if r.path, err = r.openPath(); err != nil {
@@ -133,45 +121,27 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 		}
 		control = exempt
 	}
-	servers, hint := o.BootstrapServers, "\nCheck that -b names the inter-broker listener of a broker that is running"
-	if len(servers) == 0 {
-		servers, hint = []string{b.address}, fmt.Sprintf("\nIf the broker is down or starting, name the listener %s of another one with -b HOST:PORT", b.listener)
-		if b.address == "" {
-			return fmt.Errorf("%s has no address for the inter-broker listener %s: name that of another broker with -b HOST:PORT", o.File, b.listener)
-		}
-	}
-	if r.cluster, err = newCluster(b, servers, software, control); err != nil {
+	if r.cluster, err = placement.Connect(ctx, b, placement.Options{Servers: o.BootstrapServers, Command: "rebuild", Software: software, Control: control}); err != nil {
 		return err
 	}
 	c := r.cluster
-	if err := c.BrokerList(ctx); err != nil {
-		return fmt.Errorf("%w%s", c.WithMechanisms(ctx, err), hint)
-	}
-	if r.view, err = c.describe(ctx, c.client, nil); err != nil {
+	if r.view, err = c.Describe(ctx, c.Client, nil); err != nil {
 		return err
 	}
-	if err := c.findListener(ctx, b); err != nil {
+	if err := c.CheckListener(ctx, b); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.checkVersions(ctx), c.checkRights(ctx, r.view, r.policy.chosen)); err != nil {
+	if err := cmp.Or(c.CheckVersions(ctx), c.CheckRights(ctx, r.view, r.policy.Chosen)); err != nil {
 		return err
 	}
-	r.notePatterns()
+	for _, note := range r.policy.Unmatched(b.ID, placement.TopicsOf(r.view.Replicas)) {
+		r.display.note(note)
+	}
 	if o.DryRun {
 		return nil
 	}
-	r.mover = &mover{policy: r.policy, self: b.id, lookUp: c.complete, note: r.display.note, now: time.Now, fates: map[partitionID]*fate{}}
+	r.mover = &mover{policy: r.policy, self: b.ID, lookUp: func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) }, note: r.display.note, now: time.Now, fates: map[lookup.Partition]*fate{}}
 	return r.path.check(ctx, r.view)
-}
-
-// notePatterns names the patterns that match nothing. That is not an error: a reassignment may bring the topic.
-func (r *run) notePatterns() {
-	topics := topicsOf(r.view.replicas)
-	for _, pattern := range slices.Concat(r.policy.topics, r.policy.excluded) {
-		if len(topics) > 0 && !slices.ContainsFunc(topics, func(topic string) bool { matched, _ := path.Match(pattern, topic); return matched }) {
-			r.display.note(fmt.Sprintf("%q matches no topic of node %d. In a pattern, * stands for any text and ? for any character.", pattern, r.broker.id))
-		}
-	}
 }
 
 // rebuild steps in, waits, and steps out.
@@ -184,7 +154,7 @@ func (r *run) rebuild(stop program.Stop) error {
 		ctx, done = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer done()
 	}
-	r.wasBehind = map[partitionID]standing{}
+	r.wasBehind = map[lookup.Partition]standing{}
 	var failure error
 	var found *findings
 	if !r.options.KeepWaiting {
@@ -255,23 +225,23 @@ func (r *run) await(ctx context.Context) *findings {
 
 // look updates the view, and returns the progress.
 func (r *run) look(ctx context.Context) progress {
-	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	if v, err := r.cluster.describe(limited, r.cluster.client, nil); err == nil {
+	if v, err := r.cluster.Describe(limited, r.cluster.Client, nil); err == nil {
 		r.view = v
 	} else if ctx.Err() == nil {
 		r.display.noteOnce(err.Error())
 	}
-	behind := r.view.behind()
+	behind := r.view.Behind()
 	p := progress{
-		Node: r.broker.id, Replicas: len(r.view.replicas), InSync: len(r.view.replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
+		Node: r.broker.ID, Replicas: len(r.view.Replicas), InSync: len(r.view.Replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
 	var stalled []string
-	for _, f := range r.cluster.logs(limited, r.view, behind) {
-		p.BytesToGo = plus(p.BytesToGo, f.toGo())
-		if before, ok := r.wasBehind[f.partitionID]; !ok || before.end != f.End || f.End < 0 {
-			r.wasBehind[f.partitionID] = standing{f.End, time.Now()}
+	for _, f := range policy.Gather(limited, r.cluster, r.view, behind) {
+		p.BytesToGo = policy.Plus(p.BytesToGo, f.ToGo())
+		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 {
+			r.wasBehind[f.Partition] = standing{f.End, time.Now()}
 		} else if time.Since(before.since) > stalledAfter {
 			stalled = append(stalled, f.String())
 		}
@@ -279,7 +249,7 @@ func (r *run) look(ctx context.Context) progress {
 	if len(stalled) > 0 && time.Since(r.stallNoted) > stallNoteEvery {
 		r.stallNoted = time.Now()
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
-			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", listed(stalled)))
+			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
 	}
 	for _, f := range r.mover.snapshot() {
 		if p.SavedBytes += f.total.saved; f.start > 0 {
@@ -288,19 +258,11 @@ func (r *run) look(ctx context.Context) progress {
 	}
 	for _, s := range r.path.unfinished() {
 		if s.Reason.HeldBack() {
-			p.heldBack = append(p.heldBack, partitionID{s.Topic, s.Partition}.String())
+			p.heldBack = append(p.heldBack, lookup.Partition{Topic: s.Topic, Index: s.Partition}.String())
 		}
 	}
 	p.HeldBack = len(p.heldBack)
 	return p
-}
-
-// plus adds to a sum, which is nil once a part of it is unknown.
-func plus(sum *int64, n int64) *int64 {
-	if sum == nil || n < 0 {
-		return nil
-	}
-	return new(*sum + n)
 }
 
 // settle takes back the skips that are under way, since nothing watches them afterwards.

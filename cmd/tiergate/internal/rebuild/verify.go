@@ -7,6 +7,8 @@ import (
 	"context"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/internal/lookup"
 	"tiergate/internal/survey"
 )
 
@@ -23,44 +25,46 @@ type findings struct {
 // verified returns the findings if the broker itself reports all its replicas in sync, and else nil.
 // Other brokers still list one in the ISR that was killed and wiped a moment ago.
 func (r *run) verified(ctx context.Context) *findings {
-	ready := func(v *view) bool { return len(v.replicas) > 0 && len(v.behind()) == 0 && v.lists(r.broker.id) }
+	ready := func(v *placement.View) bool {
+		return len(v.Replicas) > 0 && len(v.Behind()) == 0 && v.Lists(r.broker.ID)
+	}
 	if !ready(r.view) || !r.path.brokerRuns() {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	if own, err := r.cluster.describe(limited, r.cluster.client.Broker(int(r.broker.id)), nil); err != nil || !ready(own) {
+	if own, err := r.cluster.Describe(limited, r.cluster.Client.Broker(int(r.broker.ID)), nil); err != nil || !ready(own) {
 		return nil
 	}
-	return r.survey(ctx, r.view.replicas)
+	return r.survey(ctx, r.view.Replicas)
 }
 
 // survey checks that replicas have the leader epochs of their remote logs.
-func (r *run) survey(ctx context.Context, replicas []assigned) *findings {
-	ctx, cancel := context.WithTimeout(ctx, 2*requestTimeout)
+func (r *run) survey(ctx context.Context, replicas []placement.Assigned) *findings {
+	ctx, cancel := context.WithTimeout(ctx, 2*placement.RequestTimeout)
 	defer cancel()
-	topics, err := survey.Tiered(ctx, r.cluster.client, topicsOf(replicas))
+	topics, err := survey.Tiered(ctx, r.cluster.Client, placement.TopicsOf(replicas))
 	if err != nil {
-		topics = topicsOf(replicas)
+		topics = placement.TopicsOf(replicas)
 	}
-	partitions, _ := survey.Take(ctx, r.cluster.client, topics, survey.Options{}) // what is missing is unknown
-	tiered, states := map[string]bool{}, map[partitionID]*survey.Replica{}
+	partitions, _ := survey.Take(ctx, r.cluster.Client, topics, survey.Options{}) // what is missing is unknown
+	tiered, states := map[string]bool{}, map[lookup.Partition]*survey.Replica{}
 	for _, topic := range topics {
 		tiered[topic] = true
 	}
 	for _, p := range partitions {
-		states[partitionID{p.Topic, p.Partition}] = p.Replica(r.broker.id)
+		states[lookup.Partition{Topic: p.Topic, Index: p.Partition}] = p.Replica(r.broker.ID)
 	}
 	found := &findings{}
 	for _, a := range replicas {
-		switch s := states[a.partitionID]; {
-		case !tiered[a.topic] || s != nil && s.State == survey.Intact:
+		switch s := states[a.Partition]; {
+		case !tiered[a.Topic] || s != nil && s.State == survey.Intact:
 		case s == nil:
-			found.open = append(found.open, doubt{a.topic, a.index, string(survey.Unknown)})
+			found.open = append(found.open, doubt{a.Topic, a.Index, string(survey.Unknown)})
 		case s.State == survey.Damaged:
-			found.damaged = append(found.damaged, doubt{a.topic, a.index, string(s.State)})
+			found.damaged = append(found.damaged, doubt{a.Topic, a.Index, string(s.State)})
 		default:
-			found.open = append(found.open, doubt{a.topic, a.index, string(s.State)})
+			found.open = append(found.open, doubt{a.Topic, a.Index, string(s.State)})
 		}
 	}
 	return found

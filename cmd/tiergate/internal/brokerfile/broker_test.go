@@ -1,17 +1,15 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package rebuild
+package brokerfile
 
 import (
-	"crypto/tls"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"tiergate/internal/identity"
 	"tiergate/internal/lab/authority"
 	"tiergate/upstream/login"
 )
@@ -82,7 +80,7 @@ listener.name.replication-9091.scram-sha-256.sasl.jaas.config=a.ScramLoginModule
 		{"node.id=3\ninter.broker.listener.name=SSL\nssl.keystore.location=/none", "The --tls flags can replace"},
 		{sasl + "OAUTHBEARER", "no section KafkaServer with a login module for OAUTHBEARER"},
 	} {
-		o := &Options{File: write(t, "server.properties", "log.dir=/none\nremote.log.storage.system.enable=true\n"+files.Replace(c.file))}
+		o := &Source{File: write(t, "server.properties", "log.dir=/none\nremote.log.storage.system.enable=true\n"+files.Replace(c.file))}
 		b, err := readBroker(o, login.Login{}, func([]string) string { return jaas })
 		if err != nil {
 			if !strings.Contains(err.Error(), c.want) {
@@ -90,76 +88,16 @@ listener.name.replication-9091.scram-sha-256.sasl.jaas.config=a.ScramLoginModule
 			}
 			continue
 		}
-		got := fmt.Sprint(b.id, " ", b.listener, " ", b.address)
-		if b.tls != nil {
-			got += fmt.Sprint(" ", b.tls.Certificate.Leaf.Subject.CommonName, " ", b.tls.AnyHost)
+		got := fmt.Sprint(b.ID, " ", b.Listener, " ", b.Address)
+		if b.TLS != nil {
+			got += fmt.Sprint(" ", b.TLS.Certificate.Leaf.Subject.CommonName, " ", b.TLS.AnyHost)
 		}
-		if s := b.client.SASL; s != nil {
+		if s := b.Client.SASL; s != nil {
 			password, _ := s.Password()
 			got += " " + s.Username + " " + password
 		}
 		if got != c.want {
 			t.Errorf("%s\ngot %q, want %q", c.file, got, c.want)
-		}
-	}
-}
-
-func ownTLS(t *testing.T, ca *authority.Authority, name string) *login.TLS {
-	t.Helper()
-	l, _, err := login.Flags{TLSCA: write(t, "ca.pem", string(ca.PEM())), TLSCert: issued(t, ca, authority.Leaf{Name: name, Hosts: []string{"kafka-3"}})}.Login()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l.TLS
-}
-
-func TestCertificateForALeader(t *testing.T) {
-	ca, _ := authority.New("brokers")
-	stranger, _ := authority.New("stranger")
-	own, leaf := ownTLS(t, ca, "own"), authority.Leaf{Name: "supplied", Hosts: []string{"kafka-1"}}
-	issuer := authority.Leaf{Name: "issuer", CA: true}
-	for _, c := range []struct {
-		host    string
-		anyHost bool
-		flags   CertificateFlags
-		want    string
-	}{
-		{"kafka-3", false, CertificateFlags{}, "own"},
-		{"kafka-1", true, CertificateFlags{}, "own"},
-		{"kafka-1", false, CertificateFlags{LeaderCert: []string{issued(t, stranger, leaf), issued(t, ca, leaf)}}, "supplied"},
-		{"kafka-1", false, CertificateFlags{IssuerCert: issued(t, ca, issuer)}, "tiergate rebuild"},
-		{"2001:db8::1", false, CertificateFlags{IssuerCert: issued(t, ca, issuer)}, "tiergate rebuild"},
-		{"kafka-1", false, CertificateFlags{}, ""},
-		{"kafka-2", false, CertificateFlags{LeaderCert: []string{issued(t, ca, leaf)}}, ""},
-		{"kafka-1", false, CertificateFlags{IssuerCert: issued(t, stranger, issuer)}, ""},
-	} {
-		all, err := readCertificates(c.flags)
-		if err != nil {
-			t.Fatal(err)
-		}
-		own.AnyHost = c.anyHost
-		got := ""
-		if pair, err := all.forHost(own, c.host); err == nil {
-			got = pair.Leaf.Subject.CommonName
-		}
-		if got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
-
-// A star in the broker's subject must not admit the subjects that it would match as a pattern.
-func TestOnlyTheBrokersSubjectGetsItsKey(t *testing.T) {
-	ca, _ := authority.New("brokers")
-	own := ownTLS(t, ca, "*.kafka")
-	identities, err := onlyFor(own.Certificate, ca.Pool())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for want, pair := range map[bool]*tls.Certificate{true: own.Certificate, false: ownTLS(t, ca, "other.kafka").Certificate} {
-		subject, _ := identity.SubjectOf(pair.Leaf)
-		if _, err := identities.Certificate(subject); (err == nil) != want {
-			t.Errorf("%s: %v, want admitted: %t", subject, err, want)
 		}
 	}
 }

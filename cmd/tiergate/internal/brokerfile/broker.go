@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package rebuild
+package brokerfile
 
 import (
 	"cmp"
@@ -19,18 +19,22 @@ import (
 	"tiergate/upstream/login"
 )
 
-// broker is the broker that is rebuilt.
-type broker struct {
-	id      int32
-	logDirs []string
-	// clusterID is that of its log folder; empty if that is not formatted, or cannot be read.
-	clusterID string
-	// listener is the name of the inter-broker listener, and address where it is advertised; both are empty without a file.
-	listener, address string
-	// tls is how the broker connects to leaders; nil: plaintext.
-	tls *login.TLS
-	// client is how tiergate's own client connects.
-	client login.Login
+// Broker is the broker of this machine.
+type Broker struct {
+	ID      int32
+	LogDirs []string
+	// ClusterID is that of its log folders; empty if they are not formatted, or cannot be read.
+	ClusterID string
+	// File is its server.properties. Without one, Listener, Address and Properties are empty.
+	File string
+	// Listener is the name of the inter-broker listener, and Address where it is advertised.
+	Listener, Address string
+	// Properties are the values of the file.
+	Properties map[string]string
+	// TLS is how the broker connects to leaders; nil: plaintext.
+	TLS *login.TLS
+	// Client is how tiergate's own client connects.
+	Client login.Login
 }
 
 // properties are those of a broker. Source of keys and defaults: KafkaConfig, and the classes that it merges.
@@ -40,10 +44,10 @@ func (p properties) get(key string) string { return strings.TrimSpace(p[key]) }
 
 // readBroker reads the broker's file. flags is the login of the command line. jaasFile returns the
 // JAAS file of the broker that runs on the log folders, or "".
-func readBroker(o *Options, flags login.Login, jaasFile func(logDirs []string) string) (*broker, error) {
-	b := &broker{id: -1, logDirs: o.LogDir, tls: flags.TLS, client: flags}
+func readBroker(o *Source, flags login.Login, jaasFile func(logDirs []string) string) (*Broker, error) {
+	b := &Broker{ID: -1, LogDirs: o.LogDir, File: o.File, TLS: flags.TLS, Client: flags}
 	if o.NodeID != nil {
-		b.id = *o.NodeID
+		b.ID = *o.NodeID
 	}
 	if o.File == "" {
 		return b, b.readLogDirs()
@@ -52,14 +56,15 @@ func readBroker(o *Options, flags login.Login, jaasFile func(logDirs []string) s
 	if err != nil {
 		return nil, err
 	}
+	b.Properties = p
 	if err = b.take(p); err == nil {
 		err = b.readLogDirs()
 	}
-	if err == nil && b.id < 0 {
+	if err == nil && b.ID < 0 {
 		err = errors.New("node.id is missing: is this the file of a broker? Otherwise give --node-id")
 	}
 	if err == nil {
-		err = b.takeLogin(p, o, func() string { return cmp.Or(o.JAASFile, jaasFile(b.logDirs)) })
+		err = b.takeLogin(p, o, func() string { return cmp.Or(o.JAASFile, jaasFile(b.LogDirs)) })
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.File, err)
@@ -67,13 +72,13 @@ func readBroker(o *Options, flags login.Login, jaasFile func(logDirs []string) s
 	return b, nil
 }
 
-func (b *broker) take(p properties) error {
-	if id := cmp.Or(p.get("node.id"), p.get("broker.id"), "-1"); b.id < 0 {
+func (b *Broker) take(p properties) error {
+	if id := cmp.Or(p.get("node.id"), p.get("broker.id"), "-1"); b.ID < 0 {
 		n, err := strconv.ParseInt(id, 10, 32)
 		if err != nil {
 			return fmt.Errorf("invalid node.id %q: want a number, or give --node-id", id)
 		}
-		b.id = int32(n)
+		b.ID = int32(n)
 	}
 	if roles := p.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
 		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
@@ -82,11 +87,11 @@ func (b *broker) take(p properties) error {
 		return errors.New("remote.log.storage.system.enable is not true: want the file of a broker with tiered storage. " +
 			"If it gets that with --override, give --node-id, --log-dir and -b in place of the file")
 	}
-	if len(b.logDirs) == 0 {
-		b.logDirs = parse.List(cmp.Or(p.get("log.dirs"), p.get("log.dir"), "/tmp/kafka-logs"))
+	if len(b.LogDirs) == 0 {
+		b.LogDirs = parse.List(cmp.Or(p.get("log.dirs"), p.get("log.dir"), "/tmp/kafka-logs"))
 	}
-	b.listener = strings.ToUpper(cmp.Or(p.get("inter.broker.listener.name"), p.get("security.inter.broker.protocol"), "PLAINTEXT"))
-	b.address = p.addressOf(b.listener)
+	b.Listener = strings.ToUpper(cmp.Or(p.get("inter.broker.listener.name"), p.get("security.inter.broker.protocol"), "PLAINTEXT"))
+	b.Address = p.addressOf(b.Listener)
 	return nil
 }
 
@@ -107,65 +112,65 @@ func (p properties) addressOf(listener string) string {
 }
 
 // readLogDirs compares the broker with what its formatted log folders say.
-func (b *broker) readLogDirs() error {
-	for _, dir := range b.logDirs {
+func (b *Broker) readLogDirs() error {
+	for _, dir := range b.LogDirs {
 		file := filepath.Join(dir, "meta.properties")
 		meta, err := login.ReadProperties(file)
 		if err != nil {
 			continue // wiped, or for another user
 		}
-		b.clusterID = cmp.Or(b.clusterID, meta["cluster.id"])
+		b.ClusterID = cmp.Or(b.ClusterID, meta["cluster.id"])
 		id, err := strconv.ParseInt(cmp.Or(meta["node.id"], meta["broker.id"]), 10, 32)
 		switch {
 		case err != nil:
-		case b.id < 0:
-			b.id = int32(id) // with ZooKeeper, a broker can generate its id
-		case b.id != int32(id):
-			return fmt.Errorf("the node id is %d, but %s belongs to node %d", b.id, file, id)
+		case b.ID < 0:
+			b.ID = int32(id) // with ZooKeeper, a broker can generate its id
+		case b.ID != int32(id):
+			return fmt.Errorf("the node id is %d, but %s belongs to node %d", b.ID, file, id)
 		}
 	}
 	return nil
 }
 
 // takeLogin fills in the TLS and SASL that the flags do not give.
-func (b *broker) takeLogin(p properties, o *Options, jaasFile func() string) error {
-	protocol, err := p.protocolOf(b.listener)
+func (b *Broker) takeLogin(p properties, o *Source, jaasFile func() string) error {
+	protocol, err := p.protocolOf(b.Listener)
 	if err != nil {
 		return err
 	}
-	client := p.forListener(b.listener)
+	client := p.forListener(b.Listener)
 	if strings.HasSuffix(protocol, "SSL") {
 		client["security.protocol"] = "SSL"
 		// The broker's sessions keep its own key, also if tiergate's client has another.
 		switch own, err := login.FromMap(client.without("sasl.")); {
 		case err == nil:
-			b.tls, b.client.TLS = own.TLS, cmp.Or(b.client.TLS, own.TLS)
-		case b.tls == nil:
-			return fmt.Errorf("listener %s: %w\nIf the path is in the broker's container, add --broker-pid PID. The --tls flags can replace these settings", b.listener, err)
+			b.TLS, b.Client.TLS = own.TLS, cmp.Or(b.Client.TLS, own.TLS)
+		case b.TLS == nil:
+			return fmt.Errorf("listener %s: %w\nIf the path is in the broker's container, add --broker-pid PID. The --tls flags can replace these settings", b.Listener, err)
 		}
 	}
-	if !strings.HasPrefix(protocol, "SASL") || b.client.SASL != nil || o.CommandConfig != "" {
+	if !strings.HasPrefix(protocol, "SASL") || b.Client.SASL != nil || o.Login.CommandConfig != "" {
 		return nil
 	}
 	mechanism := cmp.Or(p.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
 	maps.Copy(client, client.below(strings.ToLower(mechanism)+"."))
 	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
 	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
-	key := "listener.name." + strings.ToLower(b.listener+"."+mechanism) + ".sasl.jaas.config"
+	key := "listener.name." + strings.ToLower(b.Listener+"."+mechanism) + ".sasl.jaas.config"
 	if client["sasl.jaas.config"] = p.get(key); p.get(key) == "" {
 		file := jaasFile()
 		if file == "" {
 			return fmt.Errorf("%s is missing, so the broker has a JAAS file: give it with --jaas-file, or use the --sasl flags or --command-config", key)
 		}
-		if client["sasl.jaas.config"], err = readJAAS(file, b.listener, mechanism); err != nil {
+		if client["sasl.jaas.config"], err = readJAAS(file, b.Listener, mechanism); err != nil {
 			return err
 		}
 	}
 	own, err := login.FromMap(client.without("ssl."))
 	if err != nil {
-		return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.listener, err)
+		return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.Listener, err)
 	}
-	b.client.SASL = own.SASL
+	b.Client.SASL = own.SASL
 	return nil
 }
 

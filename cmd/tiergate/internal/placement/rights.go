@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package rebuild
+package placement
 
 import (
 	"context"
@@ -14,40 +14,41 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 )
 
-// checkVersions returns an error if a leader cannot report what is uploaded.
-func (c *cluster) checkVersions(ctx context.Context) error {
+// CheckVersions returns an error if a leader cannot report what is uploaded.
+func (c *Cluster) CheckVersions(ctx context.Context) error {
 	for _, n := range c.Capabilities(ctx) {
-		if n.Err == nil && n.NodeID != c.self && n.Versions.ListOffsets.Highest < codec.ListOffsetsTiered {
+		if n.Err == nil && n.NodeID != c.Self && n.Versions.ListOffsets.Highest < codec.ListOffsetsTiered {
 			return fmt.Errorf("node %d is older than Kafka 3.9, and does not report what is uploaded: upgrade it", n.NodeID)
 		}
 	}
 	return nil
 }
 
-// checkRights returns an error if the client may not do all that a run needs. Metadata omits the
+// CheckRights returns an error if the client may not do all that a run needs. Metadata omits the
 // topics that it may not describe, so their names are taken from the brokers' log folders.
-func (c *cluster) checkRights(ctx context.Context, v *view, chosen func(topic string) bool) error {
+func (c *Cluster) CheckRights(ctx context.Context, v *View, chosen func(topic string) bool) error {
 	stored := map[string]bool{}
-	for _, n := range v.brokers {
-		sizes, err := c.sizes(ctx, n.NodeID, nil)
+	for _, n := range v.Brokers {
+		sizes, err := c.Sizes(ctx, n.NodeID, nil)
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			return lacks("DESCRIBE on the cluster")
 		}
 		for p := range sizes {
-			stored[p.topic] = true
+			stored[p.Topic] = true
 		}
 	}
 	req := metadataRequest(slices.AppendSeq([]string{}, maps.Keys(stored)))
 	req.IncludeTopicAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, c.Client)
 	if err != nil {
 		return fmt.Errorf("no metadata from the cluster: %w", err)
 	}
 	missing := map[string][]string{}
-	configs := c.configs(ctx, slices.DeleteFunc(topicsOf(v.replicas), func(topic string) bool { return codec.NeverTiered(topic) || !chosen(topic) }))
+	configs := c.Configs(ctx, slices.DeleteFunc(TopicsOf(v.Replicas), func(topic string) bool { return codec.NeverTiered(topic) || !chosen(topic) }))
 	for _, t := range resp.Topics {
 		if t.Topic == nil {
 			continue
@@ -55,15 +56,15 @@ func (c *cluster) checkRights(ctx context.Context, v *view, chosen func(topic st
 		switch config := configs[*t.Topic]; {
 		case t.ErrorCode == kerr.TopicAuthorizationFailed.Code:
 			missing["DESCRIBE"] = append(missing["DESCRIBE"], *t.Topic)
-		case errors.Is(config.err, kerr.TopicAuthorizationFailed):
+		case errors.Is(config.Err, kerr.TopicAuthorizationFailed):
 			missing["DESCRIBE_CONFIGS"] = append(missing["DESCRIBE_CONFIGS"], *t.Topic)
-		case config.tiered && t.ErrorCode == 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0:
+		case config.Tiered && t.ErrorCode == 0 && t.AuthorizedOperations&(1<<kmsg.ACLOperationRead) == 0:
 			missing["READ"] = append(missing["READ"], *t.Topic)
 		}
 	}
 	var all []string
 	for _, operation := range slices.Sorted(maps.Keys(missing)) {
-		all = append(all, operation+" on "+listed(slices.Sorted(slices.Values(missing[operation]))))
+		all = append(all, operation+" on "+terminal.Listed(slices.Sorted(slices.Values(missing[operation]))))
 	}
 	if len(all) > 0 {
 		return lacks(strings.Join(all, "; "))
@@ -73,16 +74,4 @@ func (c *cluster) checkRights(ctx context.Context, v *view, chosen func(topic st
 
 func lacks(rights string) error {
 	return fmt.Errorf("the principal lacks %s\nAdd the brokers' principal to super.users, or allow that with kafka-acls.sh", rights)
-}
-
-// maxListed is how many names one line has.
-const maxListed = 4
-
-// listed returns the first names, and the number of the others.
-func listed(names []string) string {
-	text := strings.Join(names[:min(len(names), maxListed)], ", ")
-	if len(names) > maxListed {
-		text += fmt.Sprintf(" and %d more", len(names)-maxListed)
-	}
-	return text
 }

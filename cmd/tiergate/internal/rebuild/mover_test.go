@@ -1,0 +1,117 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package rebuild
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/internal/lookup"
+	"tiergate/internal/replica"
+)
+
+const mib = 1 << 20
+
+// moves is a mover with three partitions, of which number 1 has the least to lose.
+type moves struct {
+	*mover
+	t      *testing.T
+	clock  time.Time
+	fenced bool
+}
+
+func newMoves(t *testing.T) *moves {
+	m := &moves{t: t, clock: time.Unix(1e9, 0)}
+	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, fates: map[lookup.Partition]*fate{}}
+	m.lookUp = func(_ context.Context, all []*policy.Facts) {
+		for _, f := range all {
+			f.Config, f.LeaderBytes, f.OwnBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib, (f.End-f.LocalStart)*mib
+			f.Starting = m.fenced
+		}
+	}
+	return m
+}
+
+// expect has the replicas fetch after some time. want has C, M or W for each, and - for one that does not fetch.
+func (m *moves) expect(after time.Duration, want string) {
+	m.t.Helper()
+	m.clock = m.clock.Add(after)
+	var candidates []replica.Candidate
+	for i, end := range []int64{300, 200, 400} {
+		if c := (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, Pending: 1000, LeaderEnd: 1100}); want[i] != '-' {
+			c.Partition, c.End = int32(i), end
+			candidates = append(candidates, c)
+		}
+	}
+	got := []byte("---")
+	for i, choice := range m.Choose(m.t.Context(), candidates) {
+		got[candidates[i].Partition] = map[replica.Choice]byte{replica.Copy: 'C', replica.Move: 'M', replica.Wait: 'W'}[choice]
+	}
+	if string(got) != want {
+		m.t.Fatalf("got %s, want %s", got, want)
+	}
+}
+
+func (m *moves) event(partition int32, kind replica.EventKind, outcome replica.Outcome) {
+	m.Observe(replica.Event{Kind: kind, Topic: "orders", Partition: partition, Replica: 3, Reason: replica.NoEpochs, Decision: replica.Decision{Outcome: outcome, Start: 1000}})
+}
+
+func TestOneReplicaGoesFirst(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.expect(time.Second, "W-W")
+	m.expect(proofPatience, "CMC")
+	m.event(1, replica.Built, replica.Skipped)
+	m.expect(time.Second, "M-M")
+	if got, want := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].total, (saving{800 * mib, 100 * mib}); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	m.leave()
+	m.expect(time.Second, "C-C")
+}
+
+func TestReplicasWaitForTheBrokersStart(t *testing.T) {
+	m := newMoves(t)
+	m.fenced = true
+	m.expect(0, "WWW")
+	m.expect(proofPatience-time.Second, "WWW")
+	m.expect(time.Second, "WMW")
+}
+
+func TestAnotherReplicaGoesFirst(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Decided, replica.LaggingReplica)
+	m.expect(time.Second, "M-W")
+	m.expect(time.Second, "--W")
+	m.expect(firstLost, "--M")
+	if got := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].why; got != "lagging_replica" {
+		t.Errorf("got the reason %q", got)
+	}
+}
+
+func TestAFailedDownloadPausesAllSkips(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Built, replica.Skipped)
+	m.expect(time.Second, "M-M")
+	for _, pause := range []time.Duration{firstPause, 2 * firstPause} {
+		m.event(0, replica.HeldBack, 0)
+		m.event(2, replica.HeldBack, 0)
+		m.expect(pause-time.Second, "C-C")
+		m.expect(time.Second, "M-C")
+	}
+}
+
+func TestOnlyTheBrokersReplicasMove(t *testing.T) {
+	m, c := newMoves(t), (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, Pending: 1000, LeaderEnd: 1100})
+	c.Replica = 2
+	if got := m.Choose(t.Context(), []replica.Candidate{c}); !slices.Equal(got, []replica.Choice{replica.Copy}) {
+		t.Errorf("got %v", got)
+	}
+}
