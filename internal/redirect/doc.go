@@ -10,6 +10,8 @@
 //  2. The listener of such a port looks up who owns the connecting socket. Accept returns those of
 //     the process. Others are relayed byte for byte (listener_linux.go).
 //
+// Other rules of the machine can defeat both, so a probe goes that way first (probe_linux.go).
+//
 // It fails open:
 //
 //	this process ends    the table has the flag owner, so the kernel removes it

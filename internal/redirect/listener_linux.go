@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -32,6 +33,9 @@ type Listener struct {
 	open    context.Context
 	close   context.CancelFunc
 	relayed chan struct{}
+	// probes has a channel for the inode of each probe that is under way.
+	probes   sync.Map
+	admitted atomic.Int64
 }
 
 // Listen opens a port on loopback for a destination. process returns the process whose connections
@@ -55,15 +59,13 @@ func Listen(to netip.AddrPort, process func() *Process) (*Listener, error) {
 // keepAlive has the kernel probe every connection each second, also one that a frozen process has
 // not accepted. A peer that waits for a response sends no packet otherwise, and cannot be reset.
 func keepAlive(_, _ string, c syscall.RawConn) error {
-	var err error
-	return errors.Join(c.Control(func(descriptor uintptr) {
-		fd := int(descriptor)
-		err = errors.Join(
+	return control(c, func(fd int) error {
+		return errors.Join(
 			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
 			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, 1),
 			unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, 1),
 		)
-	}), err)
+	})
 }
 
 func addrPort(a net.Addr) netip.AddrPort {
@@ -84,13 +86,18 @@ func (l *Listener) Accept() (net.Conn, error) {
 		}
 		c := accepted.(*net.TCPConn)
 		sockets, _ := SocketsTo(l.to.Port()) // without the list, nobody is admitted
-		i := slices.IndexFunc(sockets, func(s Socket) bool { return s.Local == addrPort(c.RemoteAddr()) && s.Remote == l.to })
-		if i < 0 {
+		peer, found := l.dialer(sockets, addrPort(c.RemoteAddr()))
+		if !found {
 			reset(c)
 			continue
 		}
+		if arrived, ok := l.probes.LoadAndDelete(peer.Inode); ok {
+			arrived.(chan *net.TCPConn) <- c
+			continue
+		}
 		if p := l.process(); p != nil {
-			if owned, _ := p.Owned(sockets[i]); len(owned) == 1 {
+			if owned, _ := p.Owned(peer); len(owned) == 1 {
+				l.admitted.Add(1)
 				return admitted{c}, nil
 			}
 		}
@@ -102,6 +109,18 @@ func (l *Listener) Accept() (net.Conn, error) {
 		}
 	}
 }
+
+// dialer returns the socket that has dialed the destination from an address.
+func (l *Listener) dialer(sockets []Socket, from netip.AddrPort) (Socket, bool) {
+	i := slices.IndexFunc(sockets, func(s Socket) bool { return s.Local == from && s.Remote == l.to })
+	if i < 0 {
+		return Socket{}, false
+	}
+	return sockets[i], true
+}
+
+// Admitted returns how many connections Accept has returned.
+func (l *Listener) Admitted() int64 { return l.admitted.Load() }
 
 // Dial connects to a destination directly.
 func Dial(ctx context.Context, to netip.AddrPort) (*net.TCPConn, error) {

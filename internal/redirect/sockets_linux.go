@@ -17,6 +17,8 @@ import (
 type Socket struct {
 	Local, Remote netip.AddrPort
 	UID, Inode    uint32
+	// Connecting: its SYN has no response yet.
+	Connecting bool
 }
 
 // Sizes of inet_diag_req_v2 and inet_diag_msg, and the states of an open socket. Source: sock_diag(7).
@@ -62,5 +64,8 @@ func parseSocket(b []byte) Socket {
 		}
 		return netip.AddrPortFrom(ip, binary.BigEndian.Uint16(b[port:]))
 	}
-	return Socket{Local: at(8, 4), Remote: at(24, 6), UID: binary.NativeEndian.Uint32(b[64:]), Inode: binary.NativeEndian.Uint32(b[68:])}
+	return Socket{
+		Local: at(8, 4), Remote: at(24, 6), UID: binary.NativeEndian.Uint32(b[64:]), Inode: binary.NativeEndian.Uint32(b[68:]),
+		Connecting: b[1] == unix.BPF_TCP_SYN_SENT,
+	}
 }

@@ -7,7 +7,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,9 +38,11 @@ type Table struct {
 	table *nftables.Table
 	// user has the user whose connections are redirected, for a limited time.
 	user *nftables.Set
-	// direct has the source ports of connections that are to be reset.
-	direct   *nftables.Set
-	families []*family
+	// direct has the source ports of connections that are to be reset, and dialed the ports of all destinations.
+	direct, dialed *nftables.Set
+	families       []*family
+	// probe is the SO_PRIORITY of its probes. Another table of this machine must not redirect them.
+	probe uint32
 }
 
 // Open creates a table that redirects nothing yet.
@@ -53,6 +57,7 @@ func Open(name string) (*Table, error) {
 		return nil, fmt.Errorf("%w: %w", ErrKernel, err)
 	}
 	t := &Table{conn: conn, table: &nftables.Table{Name: name, Family: nftables.TableFamilyINet}}
+	t.probe = ownPriority | max(crc32.ChecksumIEEE([]byte(name))&probeBits, 0x10)
 	if err = createOwned(socket, name); err == nil {
 		err = t.addRules()
 	}
@@ -117,7 +122,11 @@ func (t *Table) replace(sets map[*nftables.Set][]nftables.SetElement) error {
 
 // Route replaces the destinations that are redirected by those of the listeners.
 func (t *Table) Route(listeners []*Listener) error {
-	sets := map[*nftables.Set][]nftables.SetElement{}
+	var dialed []uint16
+	for _, l := range listeners {
+		dialed = append(dialed, l.to.Port())
+	}
+	sets := map[*nftables.Set][]nftables.SetElement{t.dialed: portSet(dialed)}
 	for _, f := range t.families {
 		sets[f.destinations], sets[f.routes], sets[f.ports] = nil, nil, nil
 		for _, l := range listeners {
@@ -139,14 +148,19 @@ func (t *Table) Renew(uid uint32, lease time.Duration) error {
 // Reset resets those of the sockets that are connected directly, each at its next packet. They
 // replace the sockets of the previous call.
 func (t *Table) Reset(sockets []Socket) error {
-	var elements []nftables.SetElement
-	seen := map[uint16]bool{}
+	var sources []uint16
 	for _, s := range sockets {
-		if p := s.Local.Port(); !seen[p] {
-			seen[p], elements = true, append(elements, nftables.SetElement{Key: port(p)})
-		}
+		sources = append(sources, s.Local.Port())
 	}
-	return t.replace(map[*nftables.Set][]nftables.SetElement{t.direct: elements})
+	return t.replace(map[*nftables.Set][]nftables.SetElement{t.direct: portSet(sources)})
+}
+
+func portSet(ports []uint16) (elements []nftables.SetElement) {
+	slices.Sort(ports)
+	for _, p := range slices.Compact(ports) {
+		elements = append(elements, nftables.SetElement{Key: port(p)})
+	}
+	return elements
 }
 
 func port(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
