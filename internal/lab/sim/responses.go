@@ -29,6 +29,12 @@ func (c *Cluster) fill(nodeID int32, request kmsg.Request, response kmsg.Respons
 	case *kmsg.DescribeTopicPartitionsResponse:
 		fillDescribeTopicPartitions(response)
 		return nil
+	case *kmsg.SASLHandshakeResponse:
+		c.fillSASLHandshake(response)
+		return nil
+	case *kmsg.DescribeLogDirsResponse:
+		fillDescribeLogDirs(response)
+		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,6 +71,23 @@ func fillDescribeTopicPartitions(response *kmsg.DescribeTopicPartitionsResponse)
 			p := &response.Topics[i].Partitions[j]
 			p.EligibleLeaderReplicas = append([]int32{}, p.EligibleLeaderReplicas...)
 			p.LastKnownELR = append([]int32{}, p.LastKnownELR...)
+		}
+	}
+}
+
+// fillSASLHandshake responds as a listener without SASL does (KafkaApis.handleSaslHandshakeRequest),
+// where kfake offers its mechanisms. kfake's options cannot be read, so any of them may enable SASL.
+func (c *Cluster) fillSASLHandshake(response *kmsg.SASLHandshakeResponse) {
+	if len(c.options.Kfake) == 0 {
+		response.ErrorCode, response.SupportedMechanisms = kerr.IllegalSaslState.Code, nil
+	}
+}
+
+// fillDescribeLogDirs adds the free space to the size of a disk, for which kfake sends the used bytes.
+func fillDescribeLogDirs(response *kmsg.DescribeLogDirsResponse) {
+	for i := range response.Dirs {
+		if dir := &response.Dirs[i]; dir.TotalBytes >= 0 && dir.TotalBytes < dir.UsableBytes {
+			dir.TotalBytes += dir.UsableBytes
 		}
 	}
 }

@@ -129,7 +129,7 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 		}
 		o.request = kreq
 		frame = lowered(frame, body, kreq)
-	case kmsg.ApiVersions.Int16():
+	case kmsg.ApiVersions.Int16(), kmsg.SASLHandshake.Int16(), kmsg.DescribeLogDirs.Int16():
 		o.request = kreq // its body may be of a version that nobody here can read
 	}
 	c.mu.Lock()
