@@ -50,7 +50,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer cluster.Close()
-	d := &demo{cluster: cluster, topics: topics, out: o.Out}
+	d := &demo{cluster: cluster, topics: topics, out: o.Out, monitor: o.Pace > 0}
 	stop, err := d.startProxy(ctx, o.Binary, o.Port)
 	if err != nil {
 		return err
@@ -72,6 +72,7 @@ type demo struct {
 	topics  []sim.Topic // for names and numbers of partitions
 	through string      // bootstrap address of the proxy
 	gate    *gate.Gate  // the proxy
+	monitor bool        // the proxy runs its upload monitor
 	out     io.Writer
 }
 
@@ -88,6 +89,9 @@ func (d *demo) startProxy(ctx context.Context, binary string, port int) (stop fu
 	config, err := proxyConfig(d.cluster.Addresses(), port)
 	if err != nil {
 		return nil, err
+	}
+	if d.monitor {
+		config += "monitor:\n  interval: 2s\n"
 	}
 	folder, err := os.MkdirTemp("", "tiergate-demo-")
 	if err != nil {
@@ -130,9 +134,12 @@ a request twice. The second command needs the tools of Kafka 4.2 or later.
   kafka-console-consumer.sh --bootstrap-server %[1]s \
       --topic orders --from-beginning
 
+The status page shows connections, pending uploads and disks:
+  http://%[3]s/
+
 The brokers themselves are at these addresses, and -6 is refused there:
   %[2]s
-`, d.through, strings.Join(d.cluster.Addresses(), "\n  ")); err != nil {
+`, d.through, strings.Join(d.cluster.Addresses(), "\n  "), d.gate.AdminAddress()); err != nil {
 		return err
 	}
 	ticker := time.NewTicker(pace)

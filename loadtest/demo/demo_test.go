@@ -22,6 +22,7 @@ import (
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/gate"
+	"tiergate/loadtest/kafka"
 )
 
 // terminalWidth is what a terminal must have for the demo.
@@ -178,7 +179,7 @@ func TestDemoLogsMove(t *testing.T) {
 }
 
 // keepDemo runs the demo with Pace until it has said where to ask. end stops it.
-func keepDemo(t *testing.T, pace time.Duration) (bootstrap string, end func() error) {
+func keepDemo(t *testing.T, pace time.Duration) (bootstrap, status string, end func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	r, w := io.Pipe()
@@ -208,7 +209,9 @@ func keepDemo(t *testing.T, pace time.Duration) (bootstrap string, end func() er
 	}
 	_, rest, _ := strings.Cut(out.String(), "tiergate listens on ")
 	bootstrap, _, _ = strings.Cut(rest, " ")
-	return bootstrap, end
+	_, rest, _ = strings.Cut(rest, "http://")
+	status, _, _ = strings.Cut(rest, "\n")
+	return bootstrap, "http://" + status, end
 }
 
 // offsetsOf returns the end and -6 of partition 0 of a topic.
@@ -228,7 +231,7 @@ func offsetsOf(t *testing.T, client *kgo.Client, topic string) (end, pending int
 
 func TestDemoKeep(t *testing.T) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	bootstrap, end := keepDemo(t, 20*time.Millisecond)
+	bootstrap, status, end := keepDemo(t, 20*time.Millisecond)
 	client, err := newClient(bootstrap)
 	if err != nil {
 		t.Fatal(err)
@@ -243,6 +246,16 @@ func TestDemoKeep(t *testing.T) {
 			t.Fatalf("the logs stand still: end %d, pending from %d", lastEnd, lastPending)
 		}
 		lastEnd, lastPending = offsetsOf(t, client, "clicks")
+	}
+	err = kafka.Poll(deadline, "the monitor on the status page", func(ctx context.Context) error {
+		page, err := gate.Get(ctx, status)
+		if err == nil && (!strings.Contains(page, "clicks") || !strings.Contains(page, "Disks")) {
+			err = errors.New(page)
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)

@@ -95,6 +95,9 @@ func Start(ctx context.Context, o Options) (*Gate, error) {
 // ConfigPath is the configuration file.
 func (g *Gate) ConfigPath() string { return filepath.Join(g.options.Folder, "tiergate.yaml") }
 
+// AdminAddress is host:port of the admin server.
+func (g *Gate) AdminAddress() string { return g.options.Admin }
+
 // LogPath is the file that the process logs to, over all its runs.
 func (g *Gate) LogPath() string { return filepath.Join(g.options.Folder, g.options.Log) }
 

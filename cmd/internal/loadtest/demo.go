@@ -16,7 +16,7 @@ import (
 
 // DemoCmd is `tiergate-loadtest demo`.
 type DemoCmd struct {
-	Keep       bool          `help:"Keep the cluster and tiergate running until Ctrl-C, for your own clients. Meanwhile the logs change."`
+	Keep       bool          `help:"Keep the cluster and tiergate running until Ctrl-C, for your own clients. Meanwhile the logs change, and the status page shows the uploads."`
 	Brokers    int           `default:"3" help:"Number of simulated brokers, 1 to 9."`
 	Port       uint16        `default:"0" help:"Port of tiergate's bootstrap address on 127.0.0.1; the next ports are for the brokers. 0: free ports."`
 	Pace       time.Duration `default:"2s" help:"With --keep, time between two changes of the logs."`
