@@ -183,7 +183,7 @@ day: build ## the faults of a day in 45 minutes on three brokers
 	bin/tiergate-loadtest run day-of-faults --out bin/day
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
-	bin/tiergate-loadtest abuse --tiergate bin/tiergate --doc docs/abuse.md
+	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --doc docs/abuse.md
 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all

@@ -18,6 +18,7 @@ type AbuseCmd struct {
 	Duration   time.Duration `help:"How long each attack lasts." default:"10s" placeholder:"TIME"`
 	Within     time.Duration `help:"Time limit for an exchange of a well-behaved client." default:"2s" placeholder:"TIME"`
 	Clients    int           `help:"Number of well-behaved clients." default:"50" placeholder:"N"`
+	Strict     bool          `help:"Exit with 2 also if the result is incomplete."`
 	BinaryFlag `embed:""`
 	Out        string `help:"Folder for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/abuse" placeholder:"DIR"`
 	Doc        string `help:"Also write the table into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
@@ -27,7 +28,7 @@ type AbuseCmd struct {
 func (c *AbuseCmd) Help() string {
 	return `Attacks a tiergate process while well-behaved clients use it, and prints its peak memory, its CPU time, and how many of these clients ` +
 		`were served in time. If the attack applies to HAProxy in TCP mode, it is attacked too. Needs Linux; all connections use loopback. ` +
-		`docs/abuse.md has the table and explains it. If the machine was busy during an attack, the result is "Incomplete"; that does not change the exit code.
+		`docs/abuse.md has the table and explains it. If the machine was busy during an attack, the result is "Incomplete"; that changes the exit code only with --strict.
 
 Examples:
 
@@ -38,7 +39,7 @@ Exit codes:
 
     0   in every attack on tiergate, all clients were served in time and memory stayed within its bound
     1   the run could not start, or failed
-    2   in an attack on tiergate, clients were not served in time or memory exceeded its bound
+    2   in an attack on tiergate, clients were not served in time or memory exceeded its bound; or, with --strict, the result is incomplete
     64  invalid command line`
 }
 
@@ -61,7 +62,7 @@ func (c *AbuseCmd) Run(stop program.Stop, env *Env) error {
 		return err
 	}
 	err = write(tables(env, "abuse", began, faults, results), c.Out, c.Doc, env, nil)
-	if _, ofResult := errors.AsType[*program.Exit](err); ofResult && len(faults) == 0 {
+	if _, ofResult := errors.AsType[*program.Exit](err); ofResult && len(faults) == 0 && !c.Strict {
 		return nil // the exit code says only whether tiergate held
 	}
 	return err
