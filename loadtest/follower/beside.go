@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"time"
 
@@ -31,10 +32,14 @@ type Way string
 
 // The ways of MeasureRebuild.
 const (
-	NoProxy Way = "no proxy"
-	KIP1023 Way = "Kafka's KIP-1023"
-	Beside  Way = "tiergate rebuild"
+	NoProxy  Way = "no proxy"
+	KIP1023  Way = "Kafka's KIP-1023"
+	Beside   Way = "tiergate rebuild"
+	Prepared Way = "tiergate prepare"
 )
+
+// MinSegments is the least number of segments with which a part of a log is only in remote storage.
+const MinSegments = 3
 
 // RebuildOptions are the options of MeasureRebuild.
 type RebuildOptions struct {
@@ -42,7 +47,8 @@ type RebuildOptions struct {
 	Version string
 	// Binary is the path of tiergate.
 	Binary string
-	// Segments are uploaded of each of the 60 partitions, 4 MiB each. Half a segment follows. Default: 24.
+	// Segments are uploaded of each of the 60 partitions, 4 MiB each. Half a segment follows, and each
+	// way adds a segment. At least MinSegments. Default: 24.
 	Segments int
 	// Logger gets the progress.
 	Logger *slog.Logger
@@ -55,16 +61,23 @@ type Rebuilt struct {
 	// SentBytes are all that the broker's interface has received until it was in sync. PendingBytes
 	// are the values of the records that were not uploaded, including those written meanwhile.
 	SentBytes, PendingBytes int64
+	// BacklogBytes are those of PendingBytes that were there before the way began.
+	BacklogBytes int64
 	// InSync starts with the broker's process. BrokerStart is the part of it until the broker and its
 	// tiered storage were ready.
 	InSync, BrokerStart time.Duration
+	// Preparation is the time of tiergate prepare, which ends before the broker's process starts.
+	Preparation time.Duration
 }
 
 // MeasureRebuild kills and wipes one of three real brokers, and rebuilds it in each Way over a link
-// of 50 MiB/s, while a producer runs. Afterwards it must deliver what the other leaders did. Each
-// broker has a network namespace, which needs Linux and root.
+// of 50 MiB/s, from the same backlog and while a producer runs. After the last way it must deliver what
+// the other leaders did. Each broker has a network namespace, which needs Linux and root.
 func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err error) {
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.Segments = cmp.Or(o.Segments, 24); o.Segments < MinSegments {
+		return nil, fmt.Errorf("invalid number of segments %d: want at least %d", o.Segments, MinSegments)
+	}
 	if err := rebuildlab.Check(); err != nil {
 		return nil, err
 	}
@@ -73,29 +86,32 @@ func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err 
 		return nil, err
 	}
 	defer l.Close()
-	size, replicas := cmp.Or(o.Segments, 24)*largeSegment+largeSegment/2, []int32{1, 2, lostNode}
+	size, replicas := o.Segments*largeSegment+largeSegment/2, []int32{1, 2, lostNode}
+	filled := (o.Segments - 1) * largeSegment // LevelBacklog adds the rest
 	topics := []rebuildlab.Topic{
-		{Name: "local", Partitions: 15, Replicas: replicas, Bytes: size, SegmentBytes: largeSegment},
-		{Name: "tiered", Partitions: 45, Replicas: replicas, Bytes: size, SegmentBytes: largeSegment, LocalBytes: size - 2*largeSegment},
+		{Name: "local", Partitions: 15, Replicas: replicas, Bytes: filled, SegmentBytes: largeSegment},
+		{Name: "tiered", Partitions: 45, Replicas: replicas, Bytes: filled, SegmentBytes: largeSegment, LocalBytes: size - 2*largeSegment},
 	}
 	log.Info("filling topics", "kafka", o.Version, "size", number.Bytes(60*size))
-	if err := errors.Join(l.Fill(ctx, topics...), l.Host(lostNode).Limit(linkRate)); err != nil {
+	if err := l.Fill(ctx, topics...); err != nil {
 		return nil, err
 	}
-	stop := l.Produce(ctx, topics...)
-	for _, way := range []Way{NoProxy, KIP1023, Beside} {
+	// Each way makes the wholly local logs a segment longer. Those are nearly all that KIP-1023
+	// copies, so it is first.
+	for _, way := range []Way{KIP1023, NoProxy, Beside, Prepared} {
 		if way == KIP1023 && !kafka.AtLeast(o.Version, 4, 3) {
 			continue
 		}
 		row := Rebuilt{Kafka: o.Version, Way: way}
 		if err := row.measure(ctx, l, topics, log); err != nil {
-			return rows, errors.Join(fmt.Errorf("%s: %w\n%s", way, err, l.Node(lostNode).LogTail()), stop())
+			return rows, fmt.Errorf("%s: %w\n%s", way, err, l.Node(lostNode).LogTail())
 		}
 		log.Info("in sync", "way", string(way), "sent", number.Bytes(row.SentBytes), "took", row.InSync.Round(time.Millisecond).String())
-		rows = append(rows, row)
-	}
-	if err := errors.Join(stop(), l.Host(lostNode).Limit(0)); err != nil {
-		return rows, err
+		if way == NoProxy {
+			rows = slices.Insert(rows, 0, row) // the control
+		} else {
+			rows = append(rows, row)
+		}
 	}
 	log.Info("comparing what the leaders deliver")
 	return rows, l.Verify(ctx, lostNode, topics...)
@@ -103,6 +119,9 @@ func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err 
 
 // lose kills the broker while it leads a third of the partitions, and wipes it.
 func lose(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic) error {
+	if err := l.LevelBacklog(ctx, topics...); err != nil {
+		return err
+	}
 	if err := l.ElectPreferred(ctx, topics...); err != nil {
 		return err
 	}
@@ -110,34 +129,33 @@ func lose(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic) err
 	return l.WipeDisk(ctx, lostNode, rebuildlab.Names(topics...)...)
 }
 
-func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic, log *slog.Logger) error {
+func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []rebuildlab.Topic, log *slog.Logger) (err error) {
 	node, host := l.Node(lostNode), l.Host(lostNode)
 	if err := lose(ctx, l, topics); err != nil {
 		return err
 	}
-	if err := node.SetProperty(replication.LastTieredOffset, strconv.FormatBool(row.Way == KIP1023)); err != nil {
+	if err := errors.Join(node.SetProperty(replication.LastTieredOffset, strconv.FormatBool(row.Way == KIP1023)), host.Limit(linkRate)); err != nil {
 		return err
 	}
 	pending := map[string][]int64{}
 	for _, t := range topics {
-		var err error
 		if pending[t.Name], err = l.Pending(ctx, t); err != nil {
 			return err
 		}
+		row.BacklogBytes += l.BytesFrom(t.Name, pending[t.Name])
 	}
+	stop := l.Produce(ctx, topics...)
+	defer func() { err = errors.Join(err, stop(), host.Limit(0)) }()
 	before, err := host.Received()
 	if err != nil {
 		return err
 	}
-	var tiergate *rebuildlab.Process
-	if row.Way == Beside {
-		if tiergate, err = l.Rebuild(lostNode, "-b", l.ReplicationAddress(1)); err != nil {
-			return err
-		}
+	tiergate, err := row.begin(ctx, l, log)
+	if tiergate != nil {
 		defer tiergate.Kill()
-		if err := tiergate.Await(ctx, "waiting for the broker"); err != nil {
-			return err
-		}
+	}
+	if err != nil {
+		return err
 	}
 	began := time.Now()
 	if err := node.Start(ctx); err != nil {
@@ -155,6 +173,34 @@ func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []reb
 	if row.SentBytes = after - before; err != nil || tiergate == nil {
 		return err
 	}
+	return succeeds(ctx, tiergate, log)
+}
+
+// begin does what the way needs before the broker starts. It returns tiergate if that goes on running.
+func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logger) (*rebuildlab.Process, error) {
+	switch row.Way {
+	case Beside:
+		tiergate, err := l.Rebuild(lostNode, "-b", l.ReplicationAddress(1))
+		if err != nil {
+			return nil, err
+		}
+		return tiergate, tiergate.Await(ctx, "waiting for the broker")
+	case Prepared:
+		began := time.Now()
+		tiergate, err := l.Tiergate(lostNode, "prepare", l.Node(lostNode).PropertiesPath(), "-b", l.ReplicationAddress(1))
+		if err != nil {
+			return nil, err
+		}
+		err = succeeds(ctx, tiergate, log)
+		row.Preparation = time.Since(began)
+		return nil, err
+	case NoProxy, KIP1023:
+	}
+	return nil, nil //nolint:nilnil // Kafka's own ways need no process
+}
+
+// succeeds waits for the end of tiergate, which must exit with 0.
+func succeeds(ctx context.Context, tiergate *rebuildlab.Process, log *slog.Logger) error {
 	if code, err := tiergate.Wait(ctx); err != nil || code != 0 {
 		return errors.Join(err, fmt.Errorf("tiergate has the exit code %d:\n%s", code, tiergate.Output()))
 	}
@@ -167,15 +213,24 @@ func RebuildTable(rows []Rebuilt) report.Table {
 	t := report.Table{
 		Title: "A wiped broker behind a link of 50 MiB/s",
 		Text: "60 partitions with three replicas, a quarter wholly local, a third led by the lost broker. Sent is all that the broker's " +
-			"interface received. The time starts with the broker's process, and when the broker was ready.",
-		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s"},
+			"interface received. Not uploaded is the backlog at the start, and what a producer wrote meanwhile. " +
+			"The time starts with the broker's process, and when the broker was ready. tiergate prepare runs before that.",
+		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s", "backlog, MiB", "preparation, s"},
 	}
 	for _, r := range rows {
 		t.Rows = append(t.Rows, []string{
 			r.Kafka, string(r.Way), number.Grouped(r.SentBytes >> 20), number.Grouped(r.PendingBytes >> 20),
 			fmt.Sprintf("%.2f", float64(r.SentBytes)/float64(r.PendingBytes)),
 			fmt.Sprintf("%.1f", r.InSync.Seconds()), fmt.Sprintf("%.1f", (r.InSync - r.BrokerStart).Seconds()),
+			number.Grouped(r.BacklogBytes >> 20), r.preparation(),
 		})
 	}
 	return t
+}
+
+func (row *Rebuilt) preparation() string {
+	if row.Way != Prepared {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f", row.Preparation.Seconds())
 }

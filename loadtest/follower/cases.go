@@ -37,14 +37,16 @@ type shape struct {
 	activeBatches  int // of the active segment
 }
 
+// headlineBatchBytes is the size of a batch in the topic of Headline.
+const headlineBatchBytes = 262_125
+
 // Headline returns the case whose saving is the headline: most of what the leader has locally is
 // in remote storage too. The segments have 2 MiB, and the active ones are half full.
 func Headline() Case {
-	const batchBytes = 262_125
 	return Case{
 		Name:    "50 partitions, 2250 MiB: 100 uploaded and gone locally, 2100 uploaded and still local, 50 not uploaded",
 		shape:   shape{partitions: 50, valueSize: 16*1024 - 16, batchRecords: 16, segmentBatches: 8, activeBatches: 4},
-		configs: partLocal((21*8 + 4) * batchBytes), build: steps(segments(22), active, uploaded(128)),
+		configs: partLocal((21*8 + 4) * headlineBatchBytes), build: steps(segments(22), active, uploaded(128)),
 	}
 }
 

@@ -8,6 +8,8 @@
 // is in the ISR. Then that broker becomes the leader, and must deliver the same records as the old
 // leader at both isolation levels.
 //
+// MeasureRebuild compares the ways to rebuild a wiped broker, and ShowPrepare shows one of them.
+//
 // MeasureCost compares producers with acks=all whose records are replicated through tiergate and
 // directly.
 //

@@ -17,10 +17,14 @@ import (
 	"tiergate/loadtest/report"
 )
 
+// maxSegments is what Kafka alone copies within the time for which a test waits.
+const maxSegments = 36
+
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
 	Kafka            []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
-	Only             string   `help:"all: the next three; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate; rebuild: tiergate rebuild beside Kafka's own ways, as root." enum:"all,table,headline,cost,rebuild" default:"all"`
+	Only             string   `help:"all: the next three; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate; rebuild: tiergate prepare and rebuild beside Kafka's own ways, as root." enum:"all,table,headline,cost,rebuild" default:"all"`
+	Segments         int      `help:"With --only rebuild, the uploaded segments of 4 MiB in each of the 60 partitions." default:"24" placeholder:"N"`
 	BinaryFlag       `embed:""`
 	Out              string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
 	OldFollowerFlags `embed:""`
@@ -33,8 +37,8 @@ func (c *FollowerCmd) Help() string {
 		`It also measures what tiergate on the replication path costs a producer with acks=all. ` +
 		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk. docs/follower.md explains the tables.
 
---only rebuild compares "tiergate rebuild" with no proxy and with Kafka's own KIP-1023, on Kafka 4.4 by default. ` +
-		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/rebuild.md explains its table.
+--only rebuild compares "tiergate prepare" and "tiergate rebuild" with no proxy and with Kafka's own KIP-1023, on Kafka 4.4 by default. ` +
+		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/prepare.md explains its table.
 
 Examples:
 
@@ -48,6 +52,14 @@ Exit codes:
     0   every replica is in sync and complete, and starts at the same offset in all versions
     1   a replica is not, or the run could not start, or failed
     64  invalid command line`
+}
+
+// Validate is called by kong when the flags are parsed.
+func (c *FollowerCmd) Validate() error {
+	if c.Segments < follower.MinSegments || c.Segments > maxSegments {
+		return fmt.Errorf("invalid --segments=%d: want %d to %d", c.Segments, follower.MinSegments, maxSegments)
+	}
+	return nil
 }
 
 // Run measures the followers and writes the tables.
@@ -123,7 +135,7 @@ func (c *FollowerCmd) measureRebuild(ctx context.Context, binary string, log *sl
 	var all []follower.Rebuilt
 	for _, version := range c.Kafka {
 		var rows []follower.Rebuilt
-		rows, err = follower.MeasureRebuild(ctx, follower.RebuildOptions{Version: version, Binary: binary, Logger: log})
+		rows, err = follower.MeasureRebuild(ctx, follower.RebuildOptions{Version: version, Binary: binary, Segments: c.Segments, Logger: log})
 		if all = append(all, rows...); err != nil {
 			break
 		}

@@ -82,6 +82,8 @@ func TestCommandLine(t *testing.T) {
 	f("run quick --duration fast", 64, "", "--duration")
 	f("run nothing.yaml", 1, "", "no such file")
 	f("run quick --dry-run --target x", 1, "", `scenario quick has no target "x"`)
+	f("prepare --kafka 3.8.1", 64, "", "invalid --kafka=3.8.1: want 3.9.0 or later")
+	f("follower --segments 2", 64, "", "invalid --segments=2: want 3 to 36")
 	f("compare a b", 64, "", "a")
 	f("abuse --attack flood --tiergate /bin/true --out "+t.TempDir(), 1, "", `unknown attack "flood": want one of half frames, `)
 }
