@@ -21,25 +21,28 @@ func (c *ReplicasCmd) Help() string {
 States:
 
     damaged    as leader it deletes remote data
-    suspect    its log start is above the leader's; it is damaged if that lasts for minutes
-    unknown    its broker, or the leader to compare it with, returned no offsets
+    unreadable its broker fails to read its remote segments; only --read finds that
+    suspect    its log start is above the leader's; as leader it deletes the records between
+    unknown    it could not be checked: its broker is down, it is offline, or a right is missing
     building   it is empty and not in sync, and has not downloaded the leader epochs yet
     intact     it has the leader epochs of the whole log
 
 With --json, each line is an object with the keys topic, partition, replica, leader, in_sync, log_start, local_log_start, end, lag, ` +
 		`state and damaged. What is not known is null. A replica that is not intact also has reason, and maybe error. ` +
+		`With --read, one with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
 		`A damaged one has repair, unless no intact replica is in sync: the replicas of two reassignments, without and restored.
 
 Examples:
 
     tiergate replicas -b kafka:9092
+    tiergate replicas -b kafka:9092 --node 4 --read
     tiergate replicas -b kafka:9092 --topic 'orders-*' --json | jq 'select(.damaged)'
 
 Exit codes:
 
     0   no problem; replicas may be building or not in sync
-    1   no broker can be reached, or a topic does not exist
-    2   a replica is damaged, suspect or unknown
+    1   no broker can be reached, or a topic or the node does not exist
+    2   a replica is damaged, unreadable, suspect or unknown; or this user may not describe all topics
     64  invalid command line`
 }
 

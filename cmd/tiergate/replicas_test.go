@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
@@ -64,6 +67,51 @@ orders          0        0    leader      yes   intact          0         3000  
 		t.Fatal(err)
 	}
 	wantReplicas(t, cluster, []string{"-t", "orders"}, program.ExitIncomplete, "No intact replica is in sync, so do not remove it yet.", "when that one is in sync.\n\nTOPIC", "2 not in sync")
+}
+
+func TestReplicasWithoutDescribeConfigs(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), DescribeConfigs: sim.DescribeConfigsDenied})
+	wantReplicas(t, cluster, nil, program.ExitOK, "27 replicas: 27 intact; 0 not in sync.\n")
+}
+
+func TestReplicasReadThroughOneNode(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	for topic, partitions := range map[string]int32{"orders": 3, "payments": 2} {
+		for p := range partitions {
+			cluster.Kfake().SetFollowers(topic, p, []int32{0, 1, 2})
+		}
+	}
+	wantReplicas(t, cluster, []string{"--node", "1", "--read", "--sample", "2"}, program.ExitOK,
+		"READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
+		"7 replicas on node 1: 7 intact; 0 not in sync. Reads of remote storage: 2 ok, 0 failed, 1 skipped.\n")
+	wantReplicas(t, cluster, []string{"-t", "clicks", "--read"}, program.ExitOK, "Remote storage was not read")
+	wantReplicas(t, cluster, []string{"--node", "7"}, program.ExitFault, "node 7 is not in the broker list")
+	wantReplicas(t, cluster, []string{"--sample", "0"}, program.ExitUsage, "invalid --sample 0")
+
+	cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.Kfake().KeepControl()
+		resp, of := req.ResponseKind().(*kmsg.FetchResponse), req.(*kmsg.FetchRequest).Topics[0]
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: of.Topic, TopicID: of.TopicID, Partitions: []kmsg.FetchResponseTopicPartition{
+			{Partition: of.Partitions[0].Partition, ErrorCode: kerr.UnknownServerError.Code},
+		}}}
+		return resp, nil, cluster.Kfake().CurrentNode() == 1
+	})
+	wantReplicas(t, cluster, []string{"-t", "orders", "--read"}, program.ExitIncomplete,
+		"PROBLEM: node 1 cannot read remote storage for 2 replicas, such as orders-0 at offset 0: UNKNOWN_SERVER_ERROR",
+		"9 replicas: 2 unreadable, 7 intact; 0 not in sync. Reads of remote storage: 4 ok, 2 failed, 0 skipped.\n")
+	wantReplicas(t, cluster, []string{"-t", "payments", "--read", "--json"}, program.ExitIncomplete,
+		`"state":"unreadable","damaged":false,"reason":"read_fails","read":"failed","error":"offset 0: `, `"state":"intact","damaged":false,"read":"ok"}`)
+}
+
+func TestReplicasWarnsOfTheMetadataTopic(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Brokers: 1, Topics: append(sim.SampleTopics(), sim.Topic{
+		Name: codec.RemoteLogMetadata, Partitions: []*tierlog.Log{tierlog.New(0)}, Configs: map[string]string{"retention.ms": "1000"},
+	})})
+	wantReplicas(t, cluster, nil, program.ExitOK,
+		"WARNING: __remote_log_metadata has a single replica in 1 of 1 partitions.", "WARNING: __remote_log_metadata has retention.ms=1000.", "7 intact")
 }
 
 func TestReplicasOfASilentBroker(t *testing.T) {

@@ -9,20 +9,24 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
-
-// debuggingReplicaID makes followers respond to ListOffsets. Source: ListOffsetsRequest.java.
-const debuggingReplicaID = -2
 
 var (
 	errDown    = errors.New("the broker is not in the broker list")
 	errMissing = errors.New("the response has no offset for the partition")
 	errTooOld  = errors.New("the broker is older than Kafka 3.6, and has no local log start")
 )
+
+// requestor is a function as a kmsg.Requestor.
+type requestor func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+func (f requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	return f(ctx, req)
+}
 
 // node is a broker. One goroutine at a time may use it.
 type node struct {
@@ -32,7 +36,7 @@ type node struct {
 	err error
 }
 
-func (n *node) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (n *node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if n.err != nil {
 		return nil, n.err
 	}
@@ -47,40 +51,38 @@ func (n *node) request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	return resp, err
 }
 
-// lookup is one partition of a ListOffsets request, and then of its response.
-type lookup struct {
+// query is one partition of a ListOffsets request, and then of its response.
+type query struct {
 	partition *Partition
 	replica   *Replica
 	timestamp int64
 
-	offset int64
-	epoch  int32
-	err    error
+	got lookup.Offset
 }
 
-// read requests the offsets of all replicas, and classifies them. Each step ends before the next
+// readOffsets requests the offsets of all replicas, and classifies them. Each step ends before the next
 // begins: log starts only grow, so a leader that is read last is never below a healthy follower.
-func (s *survey) read(ctx context.Context, partitions []*Partition) {
-	step := func(timestamp int64, wanted func(*Partition, *Replica) bool, set func(*lookup)) {
-		var lookups []*lookup
+func (s *survey) readOffsets(ctx context.Context, partitions []*Partition) {
+	step := func(timestamp int64, wanted func(*Partition, *Replica) bool, set func(*Replica, lookup.Offset)) {
+		var queries []*query
 		for _, p := range partitions {
 			for _, r := range p.Replicas {
 				if r.Err == nil && wanted(p, r) {
-					lookups = append(lookups, &lookup{partition: p, replica: r, timestamp: timestamp})
+					queries = append(queries, &query{partition: p, replica: r, timestamp: timestamp})
 				}
 			}
 		}
-		s.lookUp(ctx, lookups)
-		for _, l := range lookups {
-			if l.replica.Err = l.err; l.err == nil {
-				set(l)
+		s.lookUp(ctx, queries)
+		for _, q := range queries {
+			if q.replica.Err = q.got.Err; q.got.Err == nil {
+				set(q.replica, q.got)
 			}
 		}
 	}
 	all := func(*Partition, *Replica) bool { return true }
-	setStart := func(l *lookup) { l.replica.LogStart, l.replica.startEpoch = l.offset, l.epoch }
-	step(codec.EarliestLocalTimestamp, all, func(l *lookup) { l.replica.LocalStart = l.offset })
-	step(codec.LatestTimestamp, all, func(l *lookup) { l.replica.End = l.offset })
+	setStart := func(r *Replica, o lookup.Offset) { r.LogStart, r.startEpoch = o.Offset, o.Epoch }
+	step(codec.EarliestLocalTimestamp, all, func(r *Replica, o lookup.Offset) { r.LocalStart, r.localEpoch = o.Offset, o.Epoch })
+	step(codec.LatestTimestamp, all, func(r *Replica, o lookup.Offset) { r.End = o.Offset })
 	step(codec.EarliestTimestamp, func(p *Partition, r *Replica) bool { return r.Node != p.Leader }, setStart)
 	step(codec.EarliestTimestamp, func(p *Partition, r *Replica) bool { return r.Node == p.Leader }, setStart)
 	for _, p := range partitions {
@@ -88,11 +90,11 @@ func (s *survey) read(ctx context.Context, partitions []*Partition) {
 	}
 }
 
-// lookUp sends one request to each broker of lookups, which are sorted by topic.
-func (s *survey) lookUp(ctx context.Context, lookups []*lookup) {
-	byNode := map[int32][]*lookup{}
-	for _, l := range lookups {
-		byNode[l.replica.Node] = append(byNode[l.replica.Node], l)
+// lookUp sends one request to each broker of queries.
+func (s *survey) lookUp(ctx context.Context, queries []*query) {
+	byNode := map[int32][]*query{}
+	for _, q := range queries {
+		byNode[q.replica.Node] = append(byNode[q.replica.Node], q)
 	}
 	var brokers sync.WaitGroup
 	for id, of := range byNode {
@@ -101,41 +103,23 @@ func (s *survey) lookUp(ctx context.Context, lookups []*lookup) {
 	brokers.Wait()
 }
 
-type topicPartition struct {
-	topic     string
-	partition int32
-}
-
-func (n *node) listOffsets(ctx context.Context, lookups []*lookup) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = debuggingReplicaID
-	wanted := make(map[topicPartition]*lookup, len(lookups))
-	for _, l := range lookups {
-		p := l.partition
-		wanted[topicPartition{p.Topic, p.Partition}], l.err = l, errMissing
-		if last := len(req.Topics) - 1; last < 0 || req.Topics[last].Topic != p.Topic {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
-			Partition: p.Partition, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: l.timestamp,
-		})
+func (n *node) listOffsets(ctx context.Context, queries []*query) {
+	rows := make([]lookup.Row, len(queries))
+	for i, q := range queries {
+		rows[i] = q.partition.row(q.timestamp)
 	}
-	resp, err := n.request(ctx, req)
-	if err == nil && resp.GetVersion() < codec.ListOffsetsLocal {
+	offsets, err := lookup.ListOffsets(ctx, n, lookup.AnyReplica, rows)
+	if errors.Is(err, lookup.ErrTooOld) {
 		err = errTooOld
 	}
-	if err != nil {
-		for _, l := range lookups {
-			l.err = err
-		}
-		return
-	}
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, got := range t.Partitions {
-			if l := wanted[topicPartition{t.Topic, got.Partition}]; l != nil && (got.Offset >= 0 || got.ErrorCode != 0) {
-				l.offset, l.epoch, l.err = got.Offset, got.LeaderEpoch, kerr.ErrorForCode(got.ErrorCode)
-			}
+	for i, q := range queries {
+		switch {
+		case err != nil:
+			q.got = lookup.Offset{Err: err}
+		case offsets[i].Err == nil && offsets[i].Offset < 0:
+			q.got = lookup.Offset{Err: errMissing}
+		default:
+			q.got = offsets[i]
 		}
 	}
 }

@@ -5,7 +5,12 @@ package survey
 
 import (
 	"cmp"
+	"errors"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/internal/lookup"
 )
 
 // State says whether a replica keeps the remote log when it leads. It is a label of metrics.
@@ -14,9 +19,11 @@ type State string
 const (
 	// Damaged: as leader it deletes remote data.
 	Damaged State = "damaged"
-	// Suspect: its log start is above the leader's, and the cause is not known. It is damaged if that lasts.
+	// Unreadable: its broker fails to read its remote log. Only Options.Read finds that.
+	Unreadable State = "unreadable"
+	// Suspect: its log start is above the leader's, and the cause is not known. As leader it drops the records between.
 	Suspect State = "suspect"
-	// Unknown: it, or the leader to compare it with, returned no offsets.
+	// Unknown: it could not be checked.
 	Unknown State = "unknown"
 	// Building: it is empty, not in sync, and has not downloaded the leader epochs yet.
 	Building State = "building"
@@ -25,7 +32,7 @@ const (
 )
 
 // States returns all states, the worst first.
-func States() []State { return []State{Damaged, Suspect, Unknown, Building, Intact} }
+func States() []State { return []State{Damaged, Unreadable, Suspect, Unknown, Building, Intact} }
 
 // Reason is why a replica is not Intact.
 type Reason string
@@ -37,10 +44,31 @@ const (
 	StartAboveLeader Reason = "start_above_leader"
 	// NoOffsets: its broker is down, does not respond, or returns an error.
 	NoOffsets Reason = "no_offsets"
+	// Offline: its broker runs, and its log folder has failed.
+	Offline Reason = "offline"
 	// NoLeader: there is no log start of a leader to compare with.
 	NoLeader Reason = "no_leader"
 	// Changing: it looked damaged once, and the survey ended before that was confirmed.
 	Changing Reason = "changing"
+	// NoConfig: it lacks leader epochs, and it is not known whether the topic has remote storage.
+	NoConfig Reason = "no_config"
+	// RemoteReadFails: each try to read a batch through its broker returned an error of remote storage.
+	RemoteReadFails Reason = "read_fails"
+	// NotRead: the read failed for another cause, such as a missing right, or returned no records.
+	NotRead Reason = "not_read"
+)
+
+// Read is the outcome of Options.Read for an otherwise intact replica with records that are only remote.
+// It is empty for all others.
+type Read string
+
+const (
+	// ReadOK: its broker returned the oldest and the newest of those batches.
+	ReadOK Read = "ok"
+	// ReadFailed: it is Unreadable, or Unknown for NotRead.
+	ReadFailed Read = "failed"
+	// ReadSkipped: it is not in the sample.
+	ReadSkipped Read = "skipped"
 )
 
 // Replica is the log of a partition on one broker.
@@ -55,11 +83,14 @@ type Replica struct {
 	State State
 	// Reason is empty if it is Intact.
 	Reason Reason
-	// Err is the error of a request, for NoOffsets and some Suspect replicas.
-	Err error
+	// Err is the error of the request that is the Reason, if there is one.
+	Err  error
+	Read Read
 
-	// startEpoch is the leader epoch of LogStart; -1: it knows none.
-	startEpoch int32
+	// startEpoch and localEpoch are the leader epochs of LogStart and LocalStart; -1: it knows none.
+	startEpoch, localEpoch int32
+	// offline: the metadata says so, although its broker is in the broker list.
+	offline bool
 	// confirmed: two readings in a row had this State.
 	confirmed bool
 }
@@ -72,6 +103,16 @@ type Partition struct {
 	Leader, LeaderEpoch int32
 	// Replicas are in the order of the assignment.
 	Replicas []*Replica
+
+	topicID [16]byte
+}
+
+func (p *Partition) id() lookup.Partition {
+	return lookup.Partition{Topic: p.Topic, Index: p.Partition}
+}
+
+func (p *Partition) row(at int64) lookup.Row {
+	return lookup.Row{Partition: p.id(), LeaderEpoch: p.LeaderEpoch, At: at}
 }
 
 // Replica returns the replica on a node, or nil.
@@ -91,16 +132,22 @@ func (p *Partition) classify() {
 	for _, r := range p.Replicas {
 		if r.Err != nil {
 			r.LogStart, r.LocalStart, r.End, r.State, r.Reason = -1, -1, -1, Unknown, NoOffsets
+			if r.offline || errors.Is(r.Err, kerr.KafkaStorageError) {
+				r.Reason = Offline
+			}
 			continue
 		}
 		if leader.End >= 0 {
 			r.Lag = max(leader.End-r.End, 0)
 		}
 		// An empty log has no epochs either, and a log start that lags is about to rise.
-		noEpochs := r.startEpoch < 0 && r.LocalStart > max(r.LogStart, leader.LogStart)
+		start := max(r.LogStart, leader.LogStart)
+		noEpochs := r.startEpoch < 0 && max(r.LocalStart, r.End) > start && (r.LocalStart > start || r.localEpoch < 0)
 		switch {
 		case noEpochs && !r.InSync && r.End <= r.LocalStart:
 			r.State, r.Reason = Building, NoEpochs
+		case noEpochs && r.LogStart < start && r.LocalStart < start: // its epochs may begin at the leader's log start
+			r.State, r.Reason = Unknown, Changing
 		case noEpochs:
 			r.State, r.Reason = Damaged, NoEpochs
 		case r.LogStart <= max(leader.LogStart, 0):

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -35,6 +34,17 @@ type Options struct {
 	Pause time.Duration
 	// OnRequest is called for each request, from several goroutines. Default: nothing.
 	OnRequest func()
+
+	// Node limits the survey to the partitions that have a replica there, and Read to that broker. The other
+	// replicas of those partitions are returned too. Default: all nodes.
+	Node *int32
+	// Only limits the survey to some partitions. Default: all.
+	Only func(topic string, partition int32) bool
+	// Read fetches the oldest and the newest batch that is only in remote storage, through the broker of each
+	// replica of a sample. It needs READ on the topics, and costs each broker two downloads for a replica.
+	Read bool
+	// Sample is the most replicas that one broker reads. Default: DefaultSample.
+	Sample int
 }
 
 // Take returns the partitions of topics, sorted by topic and number. It needs DESCRIBE on them.
@@ -42,7 +52,11 @@ type Options struct {
 // If some topics cannot be described, it returns the partitions of the others and an error. All
 // other faults, and the end of ctx, make replicas Unknown.
 func Take(ctx context.Context, client Client, topics []string, opts Options) ([]*Partition, error) {
-	return newSurvey(client, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, opts).take(ctx, topics)
+	return surveyOf(client, opts).take(ctx, topics)
+}
+
+func surveyOf(client Client, opts Options) *survey {
+	return newSurvey(client, func(id int32) kmsg.Requestor { return client.Broker(int(id)) }, opts)
 }
 
 type survey struct {
@@ -57,12 +71,19 @@ func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts O
 	if opts.OnRequest == nil {
 		opts.OnRequest = func() {}
 	}
-	return &survey{opts: opts, cluster: cluster, broker: broker, nodes: map[int32]*node{}}
+	if opts.Sample <= 0 {
+		opts.Sample = DefaultSample
+	}
+	counted := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		opts.OnRequest()
+		return cluster.Request(ctx, req)
+	})
+	return &survey{opts: opts, cluster: counted, broker: broker, nodes: map[int32]*node{}}
 }
 
 func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error) {
 	all, err := s.describe(ctx, topics)
-	s.read(ctx, all)
+	s.readOffsets(ctx, all)
 	open := slices.DeleteFunc(slices.Clone(all), func(p *Partition) bool { return !s.needsReading(p, nil) })
 	for n := 1; n < maxReadings && len(open) > 0 && sleep(ctx, s.opts.Pause); n++ {
 		open = s.readAgain(ctx, open)
@@ -74,7 +95,11 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 			}
 		}
 	}
+	s.requireRemoteStorage(ctx, all)
 	s.explainStarts(ctx, all)
+	if s.opts.Read {
+		s.readRemote(ctx, all)
+	}
 	return all, err
 }
 
@@ -88,7 +113,8 @@ func (s *survey) needsReading(p, before *Partition) (needs bool) {
 			earlier := before.Replica(r.Node)
 			r.confirmed = earlier != nil && earlier.State == r.State
 		}
-		needs = needs || r.isFinding() && !r.confirmed || kerr.IsRetriable(r.Err) && s.nodes[r.Node].err == nil
+		mayPass := kerr.IsRetriable(r.Err) && s.nodes[r.Node].err == nil && r.Reason != Offline
+		needs = needs || r.isFinding() && !r.confirmed || r.Reason == Changing || mayPass
 	}
 	return needs
 }
@@ -104,7 +130,7 @@ func (s *survey) readAgain(ctx context.Context, partitions []*Partition) (open [
 			open = append(open, p)
 		}
 	}
-	s.read(ctx, fresh)
+	s.readOffsets(ctx, fresh)
 	for i, p := range old {
 		if s.needsReading(fresh[i], p) {
 			open = append(open, p)
@@ -115,27 +141,39 @@ func (s *survey) readAgain(ctx context.Context, partitions []*Partition) (open [
 	return open
 }
 
-// describe returns the partitions of topics, sorted and without offsets.
-func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, error) {
-	if len(topics) == 0 {
-		return nil, nil // a request without topics would be one for all
-	}
+// metadata describes topics, and notes the brokers.
+func (s *survey) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
 	}
-	s.opts.OnRequest()
 	resp, err := req.RequestWith(ctx, s.cluster)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("replicas of partitions: %w", err)
+		return nil, err
 	}
 	for _, b := range resp.Brokers {
 		if n := s.nodes[b.NodeID]; n == nil || errors.Is(n.err, errDown) {
 			s.nodes[b.NodeID] = &node{opts: &s.opts, to: s.broker(b.NodeID)}
 		}
+	}
+	return resp, nil
+}
+
+// describe returns the partitions of topics, sorted and without offsets.
+func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, error) {
+	if len(topics) == 0 {
+		return nil, nil // a request without topics would be one for all
+	}
+	resp, err := s.metadata(ctx, topics)
+	if err != nil {
+		return nil, fmt.Errorf("replicas of partitions: %w", err)
+	}
+	listed := map[int32]bool{}
+	for _, b := range resp.Brokers {
+		listed[b.NodeID] = true
 	}
 	var all []*Partition
 	for _, t := range resp.Topics {
@@ -145,9 +183,13 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 			continue
 		}
 		for _, described := range t.Partitions {
-			p := &Partition{Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch}
+			if s.opts.Node != nil && !slices.Contains(described.Replicas, *s.opts.Node) || s.opts.Only != nil && !s.opts.Only(name, described.Partition) {
+				continue
+			}
+			p := &Partition{Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, topicID: t.TopicID}
 			for _, id := range described.Replicas {
-				p.Replicas = append(p.Replicas, &Replica{Node: id, InSync: slices.Contains(described.ISR, id), Lag: -1})
+				offline := listed[id] && slices.Contains(described.OfflineReplicas, id)
+				p.Replicas = append(p.Replicas, &Replica{Node: id, InSync: slices.Contains(described.ISR, id), Lag: -1, offline: offline})
 				if s.nodes[id] == nil {
 					s.nodes[id] = &node{err: errDown}
 				}
@@ -159,9 +201,7 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 	return all, err
 }
 
-func compare(a, b *Partition) int {
-	return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-}
+func compare(a, b *Partition) int { return a.id().Compare(b.id()) }
 
 // topicsOf returns the topics of sorted partitions.
 func topicsOf(partitions []*Partition) []string {

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -36,6 +37,13 @@ type cluster struct {
 	// before runs before each ListOffsets, with their number so far.
 	before   func(n int)
 	requests int
+	// configs has further configs of the topic; nil: they are denied.
+	configs map[string]string
+	// offline has a failed log folder. size is that of every local log.
+	offline int32
+	size    int64
+	// fetch responds to a Fetch of an offset.
+	fetch func(node int32, offset int64) kmsg.FetchResponseTopicPartition
 }
 
 // usual has the log start 0, the epochs 0 to 2 from 0, 1000 and 2200, the local start 1200 and the end 3000.
@@ -64,10 +72,14 @@ func withoutEpochs(records int64) *tierlog.Log {
 	return l
 }
 
-type requestor func(context.Context, kmsg.Request) (kmsg.Response, error)
-
-func (f requestor) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	return f(ctx, req)
+// local has all records locally. If lostAt is not 0, its epochs were lost when it ended there.
+func local(lostAt int64) *tierlog.Log {
+	l := tierlog.New(2)
+	l.SetRemoteStorage(codec.RemoteStorageEnabled)
+	l.Append(lostAt)
+	l.LoseEpochs()
+	l.Append(3000 - lostAt)
+	return l
 }
 
 func (c *cluster) broker(id int32) kmsg.Requestor {
@@ -89,7 +101,7 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 				}
 			}
 			resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{
-				{Leader: c.leader, LeaderEpoch: c.epoch, Replicas: nodes, ISR: c.isr},
+				{Leader: c.leader, LeaderEpoch: c.epoch, Replicas: nodes, ISR: c.isr, OfflineReplicas: []int32{c.down, c.offline}},
 			}}}
 		case *kmsg.ListOffsetsResponse:
 			c.requests++
@@ -98,12 +110,24 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 				c.listOffset(id, req.(*kmsg.ListOffsetsRequest)),
 			}}}
 		case *kmsg.DescribeConfigsResponse:
-			resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{
-				{Name: "retention.ms", Value: &c.retention},
+			of := kmsg.DescribeConfigsResponseResource{ResourceName: "t", Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "retention.ms", Value: &c.retention}}}
+			for name, value := range c.configs {
+				of.Configs = append(of.Configs, kmsg.DescribeConfigsResponseResourceConfig{Name: name, Value: &value})
+			}
+			if c.configs == nil {
+				of.ErrorCode, of.Configs = kerr.TopicAuthorizationFailed.Code, nil
+			}
+			resp.Resources = append(resp.Resources, of)
+		case *kmsg.DescribeLogDirsResponse:
+			resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{Topics: []kmsg.DescribeLogDirsResponseDirTopic{
+				{Topic: "t", Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Size: c.size}}},
 			}}}
+		case *kmsg.FetchResponse:
+			got := c.fetch(id, req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset)
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{got}}}
 		case *kmsg.OffsetForLeaderEpochResponse:
 			end := c.logs[id].EpochEndOffset(req.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Partitions[0].LeaderEpoch, -1)
-			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: end.EndOffset}}}}
+			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: end.EndOffset}}}}
 		}
 		return resp, nil
 	})
@@ -111,6 +135,9 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 
 func (c *cluster) listOffset(id int32, req *kmsg.ListOffsetsRequest) kmsg.ListOffsetsResponseTopicPartition {
 	wanted := req.Topics[0].Partitions[0]
+	if id == c.offline {
+		return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: kerr.NotLeaderForPartition.Code, Offset: -1}
+	}
 	if wanted.CurrentLeaderEpoch != c.epoch {
 		return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: tierlog.FencedLeaderEpoch, Offset: -1}
 	}
@@ -129,6 +156,14 @@ func TestStates(t *testing.T) {
 	withoutOldRecords := func(retention string) func(*cluster) {
 		return func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstNew, c.retention = 2200, retention }
 	}
+	allLocal := func(configs map[string]string) func(*cluster) {
+		return func(c *cluster) {
+			c.logs, c.configs = map[int32]*tierlog.Log{1: local(0), 2: local(0), 3: local(1200)}, configs
+		}
+	}
+	rolledElsewhere := func(retention string, size int64) func(*cluster) {
+		return func(c *cluster) { c.logs[3].DeleteRecords(400); c.configs["retention.bytes"], c.size = retention, size }
+	}
 	for name, c := range map[string]struct {
 		change func(c *cluster)
 		want   string
@@ -138,8 +173,30 @@ func TestStates(t *testing.T) {
 		"no epochs, and not in sync": {
 			func(c *cluster) { c.logs[3], c.isr = withoutEpochs(100), []int32{1, 2} }, "intact, intact, damaged no_epochs",
 		},
-		"no epochs, empty and in sync": {func(c *cluster) { c.logs[3] = withoutEpochs(0) }, "intact, intact, damaged no_epochs"},
-		"a leader without epochs":      {func(c *cluster) { c.logs[1] = withoutEpochs(200) }, "damaged no_epochs, intact, intact"},
+		"no epochs, empty and in sync":     {func(c *cluster) { c.logs[3] = withoutEpochs(0) }, "intact, intact, damaged no_epochs"},
+		"a leader without epochs":          {func(c *cluster) { c.logs[1] = withoutEpochs(200) }, "damaged no_epochs, intact, intact"},
+		"no epochs, and a local log":       {func(c *cluster) { c.logs[3], c.configs = local(1200), nil }, "intact, intact, damaged no_epochs"},
+		"no epochs, and all logs local":    {allLocal(map[string]string{remoteStorageEnable: "true"}), "intact, intact, damaged no_epochs"},
+		"no epochs, and no remote storage": {allLocal(map[string]string{remoteStorageEnable: "false"}), healthy},
+		"no epochs, and a denied config":   {allLocal(nil), "intact, intact, unknown no_config"},
+		"no epochs, and a log start that lags": {
+			func(c *cluster) { c.logs[3] = local(1200); c.logs[1].DeleteRecords(1200) }, "intact, intact, unknown changing",
+		},
+		"no epochs, until the log start has risen": {func(c *cluster) {
+			c.logs[3] = local(1200)
+			c.logs[1].DeleteRecords(1200)
+			time.AfterFunc(time.Millisecond, func() { c.mu.Lock(); c.logs[3].DeleteRecords(1200); c.mu.Unlock() })
+		}, healthy},
+		"no epochs, and an election between all readings": {func(c *cluster) {
+			c.logs[3] = withoutEpochs(200)
+			for _, after := range []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond} {
+				time.AfterFunc(after, func() { c.mu.Lock(); c.epoch++; c.mu.Unlock() })
+			}
+		}, "intact, intact, unknown changing"},
+		"offline":                    {func(c *cluster) { c.offline = 2 }, "intact, unknown offline, intact"},
+		"past retention.bytes":       {rolledElsewhere("1000", 1000), healthy},
+		"within retention.bytes":     {rolledElsewhere("1001", 1000), "intact, intact, suspect start_above_leader"},
+		"retention.bytes was lifted": {rolledElsewhere("-1", 1000), "intact, intact, suspect start_above_leader"},
 		"being built": {
 			func(c *cluster) { c.logs[3], c.isr = withoutEpochs(0), []int32{1, 2} }, "intact, intact, building no_epochs",
 		},
@@ -200,17 +257,24 @@ func TestStates(t *testing.T) {
 }
 
 func newCluster() *cluster {
-	return &cluster{logs: map[int32]*tierlog.Log{1: usual(), 2: usual(), 3: usual()}, isr: []int32{1, 2, 3}, leader: 1, epoch: 2, before: func(int) {}}
+	return &cluster{
+		logs: map[int32]*tierlog.Log{1: usual(), 2: usual(), 3: usual()}, isr: []int32{1, 2, 3}, leader: 1, epoch: 2,
+		before: func(int) {}, configs: map[string]string{remoteStorageEnable: "true"},
+	}
 }
 
 func (c *cluster) states(t *testing.T, ctx context.Context) string {
-	all, err := newSurvey(c.broker(1), c.broker, Options{}).take(ctx, []string{"t"})
+	return c.statesWith(t, ctx, Options{})
+}
+
+func (c *cluster) statesWith(t *testing.T, ctx context.Context, opts Options) string {
+	all, err := newSurvey(c.broker(1), c.broker, opts).take(ctx, []string{"t"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var states []string
 	for _, r := range all[0].Replicas {
-		states = append(states, strings.TrimSpace(fmt.Sprint(r.State, " ", r.Reason)))
+		states = append(states, strings.Join(strings.Fields(fmt.Sprint(r.State, " ", r.Reason, " ", r.Read)), " "))
 	}
 	return strings.Join(states, ", ")
 }

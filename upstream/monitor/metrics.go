@@ -161,7 +161,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	replicas := m.of.ReplicaStates()
 	for _, state := range survey.States() {
-		to.set(m.replicas, float64(replicas[state]), string(state))
+		if state != survey.Unreadable { // the monitor reads no remote data, so that count is not known
+			to.set(m.replicas, float64(replicas[state]), string(state))
+		}
 	}
 	to.set(m.partitions, float64(len(partitions)))
 	to.set(m.faults, float64(faults))

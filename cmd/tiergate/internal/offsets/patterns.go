@@ -17,6 +17,14 @@ import (
 
 func isPattern(topic string) bool { return strings.ContainsAny(topic, "*?") }
 
+// Patterns returns the patterns among the values of --topic: without any values, the one for all topics.
+func Patterns(selected []string) []string {
+	if len(selected) == 0 {
+		return []string{"*"}
+	}
+	return slices.DeleteFunc(slices.Clone(selected), func(topic string) bool { return !isPattern(topic) })
+}
+
 // Topics returns the topics that the values of --topic select: without any, all except internal ones.
 func Topics(ctx context.Context, client kmsg.Requestor, selected []string) ([]string, error) {
 	if len(selected) > 0 {
@@ -61,7 +69,7 @@ func expand(ctx context.Context, client kmsg.Requestor, topics []string) ([]stri
 			}
 		}
 		if len(names) == before {
-			return nil, fmt.Errorf("--topic %q matches no topic; patterns are not regular expressions: * stands for any text, ? for any character", pattern)
+			return nil, fmt.Errorf("--topic %q matches no topic; patterns are not regular expressions: * stands for any text, ? for any character; a topic is listed only with DESCRIBE on it", pattern)
 		}
 	}
 	return names, nil

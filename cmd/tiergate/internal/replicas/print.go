@@ -4,6 +4,7 @@
 package replicas
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -17,8 +18,8 @@ import (
 
 // text returns the problems, what to do, the table and a summary.
 func (r report) text(size terminal.Size) string {
-	if len(r) == 0 {
-		return "No topic with remote storage was found.\n"
+	if len(r.rows) == 0 {
+		return r.advice(size) + size.Wrap(r.summary())
 	}
 	return r.advice(size) + r.table(size) + "\n" + size.Wrap(r.summary())
 }
@@ -26,7 +27,8 @@ func (r report) text(size terminal.Size) string {
 // screen returns a heading, the summary, and as many replicas as fit.
 func (r report) screen(head string, size terminal.Size) string {
 	head += size.Wrap(r.summary()) + "\n"
-	return head + r[:min(len(r), max(size.Room(head)-1, 1))].table(size)
+	r.rows = r.rows[:min(len(r.rows), max(size.Room(head)-1, 1))]
+	return head + r.table(size)
 }
 
 func (r report) table(size terminal.Size) string {
@@ -34,13 +36,16 @@ func (r report) table(size terminal.Size) string {
 		Lines:   [][]string{{"TOPIC", "PARTITION", "REPLICA", "ROLE", "IN SYNC", "STATE", "LOG START", "LOCAL START", "END", "RECORDS BEHIND"}},
 		Numbers: 1, Spare: []int{8, 6, 3, 7},
 	}
+	if r.read {
+		table.Lines[0] = append(table.Lines[0], "READ")
+	}
 	number := func(n int64) string {
 		if n < 0 {
 			return "unknown"
 		}
 		return strconv.FormatInt(n, 10)
 	}
-	for _, one := range r {
+	for _, one := range r.rows {
 		role, inSync := "follower", "no"
 		if one.Node == one.of.Leader {
 			role = "leader"
@@ -48,10 +53,14 @@ func (r report) table(size terminal.Size) string {
 		if one.InSync {
 			inSync = "yes"
 		}
-		table.Lines = append(table.Lines, []string{
+		line := []string{
 			one.of.Topic, fmt.Sprint(one.of.Partition), fmt.Sprint(one.Node), role, inSync, string(one.State),
 			number(one.LogStart), number(one.LocalStart), number(one.End), number(one.Lag),
-		})
+		}
+		if r.read {
+			line = append(line, cmp.Or(string(one.Read), "-"))
+		}
+		table.Lines = append(table.Lines, line)
 	}
 	text, _ := size.Fit(table)
 	return text
@@ -59,7 +68,7 @@ func (r report) table(size terminal.Size) string {
 
 func (r report) summary() string {
 	counts, behind := map[survey.State]int{}, 0
-	for _, one := range r {
+	for _, one := range r.rows {
 		counts[one.State]++
 		if !one.InSync {
 			behind++
@@ -71,10 +80,35 @@ func (r report) summary() string {
 			parts = append(parts, fmt.Sprint(counts[state], " ", state))
 		}
 	}
-	if len(parts) == 0 {
-		return "No topic with remote storage was found."
+	on, unseen := "", ""
+	if r.node != nil {
+		on = fmt.Sprintf(" on node %d", *r.node)
 	}
-	return fmt.Sprintf("%s: %s; %d not in sync.", program.Count(len(r), "replica"), strings.Join(parts, ", "), behind)
+	switch {
+	case len(r.hidden.Topics) > 0:
+		unseen = fmt.Sprintf(" Not checked: %s.", program.Count(len(r.hidden.Topics), "hidden topic"))
+	case r.hidden.Any():
+		unseen = " Not checked: the topics that this user may not describe."
+	}
+	if len(parts) == 0 {
+		return "No topic with remote storage was found" + on + "." + unseen
+	}
+	return fmt.Sprintf("%s%s: %s; %d not in sync.", program.Count(len(r.rows), "replica"), on, strings.Join(parts, ", "), behind) + r.reads() + unseen
+}
+
+// reads says how much --read has shown.
+func (r report) reads() string {
+	counts := map[survey.Read]int{}
+	for _, one := range r.rows {
+		counts[one.Read]++
+	}
+	switch {
+	case !r.read:
+		return ""
+	case counts[""] == len(r.rows):
+		return " Remote storage was not read: no intact replica has records that are only there."
+	}
+	return fmt.Sprintf(" Reads of remote storage: %d ok, %d failed, %d skipped.", counts[survey.ReadOK], counts[survey.ReadFailed], counts[survey.ReadSkipped])
 }
 
 // replicaJSON is one line of --json. Its keys are documented in the help.
@@ -91,6 +125,7 @@ type replicaJSON struct {
 	State      survey.State  `json:"state"`
 	Damaged    *bool         `json:"damaged"`
 	Reason     survey.Reason `json:"reason,omitempty"`
+	Read       survey.Read   `json:"read,omitempty"`
 	Error      string        `json:"error,omitempty"`
 	Repair     *repairJSON   `json:"repair,omitempty"`
 }
@@ -100,7 +135,11 @@ type repairJSON struct {
 	Restored []int32 `json:"restored"`
 }
 
-func (r report) printJSON(w io.Writer) error {
+// printJSON prints the replicas to w, and what is not about one replica to stderr.
+func (r report) printJSON(w, stderr io.Writer) error {
+	for _, line := range r.notices() {
+		fmt.Fprintln(stderr, program.Printable(line))
+	}
 	known := func(n int64) *int64 {
 		if n < 0 {
 			return nil
@@ -108,11 +147,11 @@ func (r report) printJSON(w io.Writer) error {
 		return &n
 	}
 	out := json.NewEncoder(w)
-	for _, one := range r {
+	for _, one := range r.rows {
 		line := replicaJSON{
 			Topic: one.of.Topic, Partition: one.of.Partition, Replica: one.Node, Leader: known(int64(one.of.Leader)), InSync: one.InSync,
 			LogStart: known(one.LogStart), LocalStart: known(one.LocalStart), End: known(one.End), Lag: known(one.Lag),
-			State: one.State, Reason: one.Reason,
+			State: one.State, Reason: one.Reason, Read: one.Read,
 		}
 		switch one.State {
 		case survey.Damaged:
@@ -120,7 +159,7 @@ func (r report) printJSON(w io.Writer) error {
 			if repair, ok := one.of.Repair(); ok {
 				line.Repair = new(repairJSON(repair))
 			}
-		case survey.Intact, survey.Building:
+		case survey.Intact, survey.Building, survey.Unreadable:
 			line.Damaged = new(false)
 		case survey.Suspect, survey.Unknown:
 		}

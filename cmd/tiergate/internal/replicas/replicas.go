@@ -12,6 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/offsets"
 	"tiergate/cmd/tiergate/internal/terminal"
@@ -24,6 +26,9 @@ import (
 type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
+	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
+	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker. Needs READ on the topics."`
+	Sample           int           `default:"10" placeholder:"N" help:"Most replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
 	Watch            bool          `help:"Print the replicas again and again, until Ctrl-C."`
@@ -39,8 +44,31 @@ type row struct {
 
 func (r row) isProblem() bool { return r.State != survey.Intact && r.State != survey.Building }
 
-// report has the worst replicas first.
-type report []row
+// report is the result of one survey.
+type report struct {
+	// rows have the worst replicas first.
+	rows   []row
+	hidden survey.Hidden
+	// warnings do not change the exit code.
+	warnings []string
+	node     *int32
+	read     bool
+}
+
+func (r report) isComplete() bool {
+	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, row.isProblem)
+}
+
+// Validate implements kong's hook.
+func (c *Options) Validate() error {
+	switch {
+	case c.Node != nil && *c.Node < 0:
+		return fmt.Errorf("invalid --node %d: want a node id", *c.Node)
+	case c.Sample < 1:
+		return fmt.Errorf("invalid --sample %d: want at least 1", c.Sample)
+	}
+	return nil
+}
 
 // List surveys the replicas and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
@@ -59,11 +87,11 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	switch {
 	case err != nil:
 	case c.JSON:
-		err = found.printJSON(out)
+		err = found.printJSON(out, stderr)
 	default:
 		_, err = io.WriteString(out, found.text(terminal.SizeOf(out)))
 	}
-	if err == nil && slices.ContainsFunc(found, row.isProblem) {
+	if err == nil && !found.isComplete() {
 		return &program.Exit{Code: program.ExitIncomplete}
 	}
 	return err
@@ -73,21 +101,36 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	found, opts := report{node: c.Node, read: c.Read}, survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample}
 	topics, err := offsets.Topics(ctx, client, c.Topic)
+	if err == nil {
+		found.hidden, err = survey.FindHidden(ctx, client, offsets.Patterns(c.Topic), topics, opts)
+	}
 	if err == nil {
 		topics, err = survey.Tiered(ctx, client, topics)
 	}
 	if err != nil {
-		return nil, client.Explain(err)
+		return report{}, client.Explain(err)
 	}
-	partitions, err := survey.Take(ctx, client, topics, survey.Options{Timeout: c.Timeout / 6})
+	if len(topics) > 0 {
+		if found.warnings, err = survey.RestoreRisks(ctx, client); err != nil {
+			found.warnings = append(found.warnings, err.Error()+".")
+		}
+	}
+	partitions, err := survey.Take(ctx, client, topics, opts)
 	if err != nil {
-		return nil, client.Explain(err)
+		return report{}, client.Explain(err)
 	}
-	var found report
 	for _, p := range partitions {
 		for _, r := range p.Replicas {
-			found = append(found, row{r, p})
+			if c.Node == nil || r.Node == *c.Node {
+				found.rows = append(found.rows, row{r, p})
+			}
+		}
+	}
+	if c.Node != nil && len(found.rows) == 0 {
+		if err := requireNode(ctx, client, *c.Node); err != nil {
+			return report{}, err
 		}
 	}
 	states := survey.States()
@@ -97,8 +140,20 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report
 		}
 		return slices.Index(states, r.State)
 	}
-	slices.SortStableFunc(found, func(a, b row) int { return cmp.Compare(rank(a), rank(b)) })
+	slices.SortStableFunc(found.rows, func(a, b row) int { return cmp.Compare(rank(a), rank(b)) })
 	return found, nil
+}
+
+// requireNode keeps a mistyped id from looking like a node without problems.
+func requireNode(ctx context.Context, client *bootstrap.Client, id int32) error {
+	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
+	if err != nil {
+		return client.Explain(err)
+	}
+	if !slices.ContainsFunc(resp.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == id }) {
+		return fmt.Errorf("node %d is not in the broker list, and has no replica of these topics", id)
+	}
+	return nil
 }
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
@@ -112,7 +167,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)
 		case c.JSON:
-			err = found.printJSON(w)
+			err = found.printJSON(w, stderr)
 		case err != nil:
 			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(terminal.WatchHead(c.Every)+err.Error()))
 		default:

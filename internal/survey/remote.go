@@ -1,0 +1,199 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/internal/lookup"
+)
+
+const (
+	// DefaultSample is the default of Options.Sample.
+	DefaultSample = 10
+	// triesPerBatch allows for a broker that spends its first try on downloading the segment's index.
+	triesPerBatch = 3
+	// maxRounds is enough for all tries of two batches. It ends a read whose log start keeps rising.
+	maxRounds = 2 * triesPerBatch
+)
+
+var (
+	errNoRecords = errors.New("the broker returned no records: remote storage is slower than remote.fetch.max.wait.ms, or a quota is used up")
+	errSentAway  = errors.New("the broker's replica.selector.class sends the consumer to another replica")
+	errNoTime    = errors.New("no time was left for the read")
+	errDeleted   = errors.New("the records were deleted before each read")
+)
+
+// trial is the read of one replica's remote log.
+type trial struct {
+	partition *Partition
+	replica   *Replica
+	// offsets are still to be read: the oldest that is only remote, and the newest.
+	offsets []int64
+	// err is that of the last try of offsets[0].
+	err   error
+	tries int
+}
+
+// readRemote reads a sample of replicas through their own brokers. Offsets cannot show that a broker has
+// the wrong bucket, credentials or key: only a consumer's Fetch makes it download a segment.
+func (s *survey) readRemote(ctx context.Context, partitions []*Partition) {
+	byNode := s.sample(partitions)
+	for round := 1; len(byNode) > 0; round++ {
+		var brokers sync.WaitGroup
+		for id, trials := range byNode {
+			brokers.Go(func() {
+				for _, t := range trials {
+					t.try(ctx, s.nodes[id])
+				}
+			})
+		}
+		brokers.Wait()
+		s.excuseDeleted(ctx, byNode)
+		last := round == maxRounds || ctx.Err() != nil
+		for id, trials := range byNode {
+			trials = slices.DeleteFunc(trials, func(t *trial) bool {
+				over := last || len(t.offsets) == 0 || t.tries == triesPerBatch || s.nodes[id].err != nil
+				if over {
+					t.conclude()
+				}
+				return over
+			})
+			if byNode[id] = trials; len(trials) == 0 {
+				delete(byNode, id)
+			}
+		}
+		if len(byNode) > 0 {
+			sleep(ctx, s.opts.Pause)
+		}
+	}
+}
+
+// sample chooses the replicas to read, for each broker. Every topic gets one before any gets a second.
+func (s *survey) sample(partitions []*Partition) map[int32][]*trial {
+	type topicOnNode struct {
+		topic string
+		node  int32
+	}
+	byNode, counts, ranks := map[int32][]*trial{}, map[topicOnNode]int{}, map[*trial]int{}
+	for _, p := range partitions {
+		for _, r := range p.Replicas {
+			oldest := r.LogStart
+			if leader := p.Replica(p.Leader); leader != nil {
+				oldest = max(oldest, leader.LogStart)
+			}
+			if r.State != Intact || r.LocalStart <= oldest || s.opts.Node != nil && r.Node != *s.opts.Node {
+				continue
+			}
+			t := &trial{partition: p, replica: r, offsets: slices.Compact([]int64{oldest, r.LocalStart - 1})}
+			r.Read, byNode[r.Node] = ReadSkipped, append(byNode[r.Node], t)
+			counts[topicOnNode{p.Topic, r.Node}]++
+			ranks[t] = counts[topicOnNode{p.Topic, r.Node}]
+		}
+	}
+	for id, trials := range byNode {
+		slices.SortStableFunc(trials, func(a, b *trial) int { return cmp.Compare(ranks[a], ranks[b]) })
+		byNode[id] = trials[:min(len(trials), s.opts.Sample)]
+	}
+	return byNode
+}
+
+// try reads the offsets that remain, up to the first failure. A try that the end of ctx cuts short does not count.
+func (t *trial) try(ctx context.Context, n *node) {
+	for len(t.offsets) > 0 {
+		err := n.readBatch(ctx, t.partition, t.offsets[0])
+		switch {
+		case err == nil:
+			t.offsets, t.err, t.tries = t.offsets[1:], nil, 0
+			continue
+		case ctx.Err() != nil:
+			t.err = cmp.Or(t.err, errNoTime)
+		default:
+			t.err, t.tries = err, t.tries+1
+		}
+		return
+	}
+}
+
+// readBatch fetches one batch. It is a request of its own, since brokers before Kafka 4.2 read remote
+// storage for only one partition of a Fetch.
+func (n *node) readBatch(ctx context.Context, p *Partition, offset int64) error {
+	patient := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		// With read_committed the broker would download the transaction index of every later segment.
+		// Before Kafka 3.8, the wait of the Fetch bounds the download.
+		fetch := req.(*kmsg.FetchRequest)
+		fetch.IsolationLevel, fetch.MinBytes, fetch.MaxWaitMillis = 0, 1, int32(min(n.opts.Timeout.Milliseconds()/2, 60_000))
+		return n.Request(ctx, fetch)
+	})
+	got, err := lookup.FetchOneBatch(ctx, patient, p.topicID, p.row(offset))
+	switch {
+	case errors.Is(err, lookup.ErrOmitted):
+		return errNoRecords
+	case err != nil:
+		return err
+	case len(got.RecordBatches) > 0:
+		return nil
+	case got.PreferredReadReplica >= 0:
+		return errSentAway
+	}
+	return errNoRecords
+}
+
+// excuseDeleted does not count a failure if the leader's log start has passed the offset meanwhile.
+func (s *survey) excuseDeleted(ctx context.Context, byNode map[int32][]*trial) {
+	var queries []*query
+	failed := map[*Partition][]*trial{}
+	for _, trials := range byNode {
+		for _, t := range trials {
+			p := t.partition
+			if leader := p.Replica(p.Leader); t.err != nil && leader != nil {
+				if failed[p] == nil {
+					queries = append(queries, &query{partition: p, replica: leader, timestamp: codec.EarliestTimestamp})
+				}
+				failed[p] = append(failed[p], t)
+			}
+		}
+	}
+	s.lookUp(ctx, queries)
+	for _, q := range queries {
+		for _, t := range failed[q.partition] {
+			if start := q.got.Offset; q.got.Err == nil && start > t.offsets[0] {
+				t.offsets, t.err, t.tries = slices.Compact([]int64{start, t.replica.LocalStart - 1}), errDeleted, 0
+				if start >= t.replica.LocalStart {
+					t.offsets = nil
+				}
+			}
+		}
+	}
+}
+
+// conclude sets what the tries have shown.
+func (t *trial) conclude() {
+	r := t.replica
+	if len(t.offsets) == 0 {
+		if r.Read = ReadOK; t.err != nil {
+			r.Read = "" // all that was only remote is deleted
+		}
+		return
+	}
+	r.State, r.Reason, r.Read, r.Err = Unknown, NotRead, ReadFailed, fmt.Errorf("offset %d: %w", t.offsets[0], t.err)
+	if t.tries == triesPerBatch && isFaultOfStorage(t.err) {
+		r.State, r.Reason = Unreadable, RemoteReadFails
+	}
+}
+
+// isFaultOfStorage: an exception of the plug-in has no error code of its own, and a segment that the
+// broker's metadata lacks is out of range (RemoteLogManager.read).
+func isFaultOfStorage(err error) bool {
+	return errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.CorruptMessage)
+}
