@@ -68,7 +68,9 @@ type partition struct {
 	seen    time.Time
 	watch
 	start
-	move
+	move moveState
+	// nextLook is when a Mover sees it again.
+	nextLook time.Time
 }
 
 // NewFollower returns the state of a new connection.
@@ -105,7 +107,9 @@ func (f *Follower) identify(p *partition, t *topic) {
 	if p.topic == "" {
 		p.topic = t.name
 		p.reason = f.opts.Board.reason(f.statusKey(p), f.opts.Now())
-		p.stale = p.reason == Moving
+		if p.reason == Moving {
+			p.move.becomeReturning()
+		}
 	}
 	if len(f.byID) < maxPartitions && len(f.byName) < maxPartitions {
 		f.byID[key{string(t.id[:]), p.index}], f.byName[key{t.name, p.index}] = p, p

@@ -51,16 +51,9 @@ const (
 	moveBudget = time.Second
 )
 
-// move is what is known of a replica that a Mover may choose.
-type move struct {
-	nextLook time.Time
-	// moving: it is being sent to X. stale: it may have dropped the log that its fetch offset is of.
-	moving, stale bool
-}
-
 // due reports whether the Mover is to see a replica.
 func (f *Follower) due(p *partition, now time.Time) bool {
-	return f.opts.Mover != nil && (p.moving || !now.Before(p.nextLook))
+	return f.opts.Mover != nil && (p.move == moving || !now.Before(p.nextLook))
 }
 
 // move sends the replicas to X that the Mover chooses, and lets the others proceed.
@@ -69,6 +62,10 @@ func (r *round) move(ctx context.Context, checks []*check) {
 	var open []*check
 	var candidates []Candidate
 	for _, c := range checks {
+		if c.p.move == returning { // where it is must be known first
+			r.proceed(c)
+			continue
+		}
 		if !r.due(c.p, began) || c.err != nil || c.offset() >= c.log.end.offset {
 			// After an election the leader soon knows its epoch, and the replica should not copy until the next look.
 			if !kerr.IsRetriable(c.err) {
@@ -97,11 +94,11 @@ func (r *round) move(ctx context.Context, checks []*check) {
 			c.hide()
 		case choice == Move && r.allows(ctx, c):
 			moves++
-			c.p.moving, c.p.stale = true, true
+			c.p.move.becomeMoving()
 			r.fail(c, edit{kerr.OffsetMovedToTieredStorage.Code, c.log.start.offset})
 			r.post(c.p, Moving)
 		default:
-			c.p.until = time.Time{}
+			c.p.becomeWithdrawn()
 			if next := began.Add(lookEvery); next.After(c.p.nextLook) {
 				c.p.nextLook = next
 			}
@@ -113,20 +110,19 @@ func (r *round) move(ctx context.Context, checks []*check) {
 // allows reports whether a replica may be moved now. If so, its partition has the decision.
 func (r *round) allows(ctx context.Context, c *check) bool {
 	p, now := c.p, r.opts.Now()
-	current := p.moving && p.decision.Outcome == Skipped
-	switch {
+	switch current := p.move == moving && p.skips(); {
 	case current && now.Before(p.until):
 		return true
 	case current:
-		p.expired, p.decision = p.expired+1, Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}
+		p.expired++
+		r.report(p, Event{Decision: Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}})
+		return false
 	case c.offset() >= c.log.pending():
 		return false
-	default:
-		r.decide(ctx, r.leader, p, c.topic, c.log)
-		if p.decision.Outcome != Skipped {
-			p.nextLook = now.Add(lookAfterRefusal)
-		}
+	}
+	if r.decide(ctx, r.leader, p, c.topic, c.log); !p.skips() {
+		p.nextLook = now.Add(lookAfterRefusal)
 	}
 	r.report(p, Event{Decision: p.decision})
-	return p.decision.Outcome == Skipped
+	return p.skips()
 }

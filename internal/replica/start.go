@@ -31,52 +31,38 @@ const (
 	maxServed      = 64
 )
 
-// start is what is known of where a replica starts.
-type start struct {
-	// decision serves the retries until the time until. That is zero without one.
-	decision Decision
-	until    time.Time
-	// epoch is the leader epoch of its X.
-	epoch       int32
-	whollyLocal bool
-	// retried: a Fetch has named the topic's id since the last ListOffsets, so the name means the same topic.
-	retried bool
-	// offered is the X that the follower was given last, until a Fetch shows what became of it. 0 is none.
-	offered         int64
-	expired, misses int
-	// probing: it was given L since it failed at X. able: it has succeeded at L. again: its Fetch has just shown that.
-	probing, able, again bool
-	// fromLogStart: a follower with KIP-1023 has no remote segment to start from.
-	fromLogStart bool
-}
-
 // underWay reports whether the next Fetch of the replica matters.
-func (p *partition) underWay() bool {
-	return !p.until.IsZero() || p.offered > 0 || p.probing || p.fromLogStart || p.stale
-}
-
-// missed reports whether a Fetch shows that the follower was built at another offset than it was given.
-func (s *start) missed(r row) bool { return s.offered > 0 && r.hasEpochs() && r.offset() > s.offered }
+func (p *partition) underWay() bool { return p.state != copying || p.move != unmoved }
 
 // follow takes what a Fetch says of the replica's start.
 func (f *Follower) follow(c *check) {
 	p := c.p
-	p.retried, p.again = true, false
-	switch {
-	case p.missed(c.row):
-		if !p.until.IsZero() {
-			p.misses, p.until = p.misses+1, time.Time{}
+	p.retried = true
+	// A build leaves epochs, and an offset that is at least the one that was given.
+	if built := c.hasEpochs() && c.offset() >= p.decision.Start; !built {
+		if p.move == unmoved { // else the offset may be that of a log which is gone
+			p.becomeUnbuilt()
 		}
-	case p.offered > 0 && c.hasEpochs() && c.offset() == p.offered:
+		return
+	}
+	switch p.state {
+	case offered, withdrawn:
+		if c.offset() > p.decision.Start {
+			p.becomeMissed()
+			return
+		}
 		f.report(p, Event{Kind: Built, Decision: p.decision})
-		p.start, p.move = start{}, move{nextLook: p.nextLook}
-	case c.hasEpochs() && p.probing && !p.able && c.offset() >= p.decision.Start:
-		// It may have become ready just when it got L, so it tries X once more.
-		p.probing, p.able, p.again = false, true, true
-	case c.hasEpochs() && (p.probing || !p.until.IsZero()) && c.offset() >= p.decision.Start:
-		p.start = start{} // it copies from L
-	case !p.stale:
-		p.offered, p.probing = 0, false // the build has failed
+		p.becomeStarted()
+		p.move.becomeUnmoved()
+	case probing:
+		if p.able {
+			p.becomeStarted()
+		} else {
+			p.becomeRecovered()
+		}
+	case refused, atLogStart, chosen, recovered:
+		p.becomeStarted()
+	case copying, missed:
 	}
 }
 
@@ -93,14 +79,7 @@ func (f *Follower) decide(ctx context.Context, leader *conn, p *partition, t *to
 			f.opts.Board.pause(f.pause(Timeout), f.opts.Now().Add(timeoutPause))
 		}
 	}
-	p.decision, p.until, p.whollyLocal = d, f.opts.Now().Add(refusalTTL), log.err == nil && log.whollyLocal()
-	if d.Outcome == Skipped {
-		p.epoch = log.tiered.epoch
-		p.until = f.opts.Now().Add(patience << min(p.expired, maxDoublings))
-		if p.able {
-			p.until = f.opts.Now().Add(lastPatience)
-		}
-	}
+	p.becomeDecided(d, log, f.opts.Now())
 }
 
 // ListOffsets is a request of a replica that Serve must respond to.
@@ -125,7 +104,9 @@ func (f *Follower) Take(frame []byte, mode rewrite.ReplicaBootstrap) *ListOffset
 			p := f.byName[key{t.Topic, wanted.Partition}]
 			if p != nil && p.reason != 0 {
 				f.post(p, p.reason) // it still tries to build
-				p.stale = p.stale && p.moving
+				if p.move == returning {
+					p.move.becomeUnmoved() // it reads its log end for this request
+				}
 			}
 			served = served || f.serves(l, p, wanted.Timestamp) || f.rewound(t.Topic, wanted)
 		}
@@ -146,7 +127,7 @@ func (f *Follower) serves(l *ListOffsets, p *partition, timestamp int64) bool {
 	switch {
 	case !pending && timestamp != codec.EarliestLocalTimestamp, f.highest >= 0 && f.highest < codec.ListOffsetsTiered:
 		return false
-	case l.mode == rewrite.ReplicaBootstrapAlways, p != nil && p.moving:
+	case l.mode == rewrite.ReplicaBootstrapAlways, p != nil && p.move == moving:
 		return true
 	case p != nil && p.rewinds > 0 && (pending || p.rewinds > 1):
 		return true // the leader's own offset may be why it loses its epochs
@@ -216,37 +197,51 @@ func (f *Follower) serve(ctx context.Context, leader *conn, at partitionAt, repl
 	}
 	p := f.partition(f.byName, key{at.topic, at.index}, replica, at.leaderEpoch)
 	before, local := p.decision, got.Offset
-	current, skips := p.retried && !p.until.IsZero(), p.decision.Outcome == Skipped && p.decision.Start > local
-	fresh := false
-	switch {
-	case p.moving, current && f.opts.Now().Before(p.until) && (skips || p.decision.Outcome != Skipped):
-	case current && skips && (!p.whollyLocal || p.expired >= maxDoublings-1): // a copy from S would succeed at once
-		p.expired, p.until, p.decision, p.probing = p.expired+1, time.Time{}, Decision{Outcome: NotBuilt}, !p.whollyLocal
-	default:
-		if current && skips {
-			p.expired++
-		}
+	fresh := !f.keepsDecision(p, local)
+	if fresh {
 		f.decideAt(ctx, leader, p, at)
-		fresh = true
+	}
+	if p.skips() && p.decision.Start <= local {
+		p.becomeOvertaken()
 	}
 
 	d := &p.decision
-	if d.Outcome == Skipped && d.Start <= local {
-		d.Outcome = NothingToSkip
-	}
-	d.Local, p.retried, p.offered = local, false, 0
+	d.Local, p.retried = local, false
 	switch {
-	case d.Outcome == Skipped:
-		got.Offset, got.LeaderEpoch, p.offered = d.Start, p.epoch, d.Start
+	case p.skips():
+		got.Offset, got.LeaderEpoch = d.Start, p.epoch
+		p.becomeOffered()
 	case p.whollyLocal && timestamp == codec.EarliestPendingUploadTimestamp && f.fetched:
-		d.Start, p.fromLogStart = local, true
-		got.ErrorCode, got.Offset, got.LeaderEpoch = kerr.OffsetNotAvailable.Code, -1, -1
+		d.Start, got.ErrorCode, got.Offset, got.LeaderEpoch = local, kerr.OffsetNotAvailable.Code, -1, -1
+		p.becomeAtLogStart()
 	default:
 		d.Start = local
 	}
 	if fresh || d.Outcome != before.Outcome || d.Start != before.Start {
 		f.report(p, Event{Decision: *d})
 	}
+}
+
+// keepsDecision reports whether a request for the start is served without applying the rule again.
+func (f *Follower) keepsDecision(p *partition, local int64) bool {
+	inTime := f.opts.Now().Before(p.until)
+	switch {
+	case p.move == moving: // the Fetch has seen to it
+		return true
+	case !p.retried:
+		return false
+	case p.state == refused, p.state == atLogStart:
+		return inTime
+	case !p.skips(), p.decision.Start <= local:
+		return false
+	case inTime:
+		return true
+	case p.whollyLocal && p.expired < maxDoublings-1:
+		p.expired++ // a copy from S would succeed at once, and prove nothing
+		return false
+	}
+	p.becomeProbing()
+	return true
 }
 
 // decideAt is decide with the lookups that it needs.

@@ -143,7 +143,7 @@ func (c *check) doubt(now time.Time) Reason {
 	switch {
 	case c.p.suspect(c.row, now):
 		return NoEpochs
-	case c.p.missed(c.row):
+	case c.p.state == missed:
 		return UncheckedStart
 	}
 	return 0
@@ -177,12 +177,14 @@ func (r *round) holdBack(c *check, now time.Time) bool {
 	case c.log.start.epoch < 0 && c.log.whollyLocal() && c.log.pending() < 0:
 		p.harmless = math.MaxInt64 // records of the old message formats have no epochs, and are never tiered
 	default:
-		p.rewinds, p.rewound, p.move = p.rewinds+1, now, move{}
+		p.rewinds, p.rewound, p.nextLook = p.rewinds+1, now, time.Time{}
+		p.move.becomeUnmoved()
 		r.rewind(c)
 		r.post(p, doubt)
 		return true
 	}
-	p.harmlessUntil, p.offered = now.Add(harmlessFor), 0
+	p.harmlessUntil = now.Add(harmlessFor)
+	p.becomeUnbuilt()
 	if p.reason == Unknown || slices.Contains(state.ISR, p.replica) {
 		r.post(p, 0)
 	}
@@ -193,12 +195,12 @@ func (r *round) holdBack(c *check, now time.Time) bool {
 func (r *round) proceed(c *check) {
 	p := c.p
 	switch {
-	case p.stale:
-		p.moving = false
+	case p.move != unmoved:
+		p.move.becomeReturning()
 		r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
 		r.post(p, Moving)
-	case p.again, p.fromLogStart && c.offset() == 0:
-		p.fromLogStart = false
+	case p.state == recovered, p.state == atLogStart && c.offset() == 0:
+		p.becomeRewound()
 		r.rewind(c)
 	case c.hasEpochs(), p.reason == Moving:
 		r.post(p, 0)
