@@ -5,6 +5,7 @@ package releases
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +13,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
+	"github.com/jcmturner/gokrb5/v8/keytab"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/authority"
@@ -57,6 +61,19 @@ func newScene(t *testing.T, r release) *scene {
 	}
 	s.write(t, "issuer.pem", ca.CertPEM)
 	s.write(t, "issuer.key", ca.KeyPEM)
+	crl, err := ca.Authority().Revoke(time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.write(t, "issuer.crl", crl)
+	s.write(t, "krb5.conf", []byte("[libdefaults]\ndefault_realm = KAFKA.TEST\n[realms]\nKAFKA.TEST = {\nkdc = 127.0.0.1:1\n}\n"))
+	keys := keytab.New()
+	err = keys.AddEntry("tiergate", "KAFKA.TEST", "secret", time.Now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96)
+	text, err2 := keys.Marshal()
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	s.write(t, "keytab", text)
 	for name, notAfter := range map[string]time.Time{"valid": time.Now().AddDate(1, 0, 0), "expired": time.Now().Add(-time.Hour)} {
 		pair, err := authority.SelfSigned(authority.Leaf{
 			Name: name, Hosts: []string{"127.0.0.1", "kafka.test", "*.kafka.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: notAfter,

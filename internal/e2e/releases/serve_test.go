@@ -50,6 +50,9 @@ func TestServe(t *testing.T) {
 		if check := s.run(t, "tiergate check --config tiergate.yaml --json"); check.code != 64 { // nor is this flag
 			keys = append(keys, jsonKeys(t, "check", check.stdout.Bytes())...)
 		}
+		if replicas := s.run(t, "tiergate replicas -b @BROKER@ --json"); replicas.code != 64 { // nor is this command
+			keys = append(keys, lineKeys(t, "replicas", replicas.stdout.Bytes())...)
+		}
 		r.expectRecorded(t, "json.txt", keys)
 
 		requestMetadata(t, s.partial)
