@@ -9,11 +9,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/kafka"
 )
 
 // broker records the calls of its methods.
@@ -124,6 +131,42 @@ func TestLeaderMove(t *testing.T) {
 	end(t, f) // nothing to undo
 	if err := NewLeaderMove(client, "unknown").Begin(t.Context()); err == nil {
 		t.Error("no error for an unknown topic")
+	}
+}
+
+// Brokers that have just restarted are not in sync yet.
+func TestLeaderMoveWaitsForASecondReplica(t *testing.T) {
+	var requests atomic.Int32
+	cluster, err := sim.New(sim.Options{
+		Brokers: 2, Topics: []sim.Topic{{Name: "moved", Partitions: []*tierlog.Log{tierlog.New(0)}}},
+		OnRequest: func(_ int32, frame []byte) {
+			if codec.RequestKey(frame) == kmsg.Metadata.Int16() {
+				requests.Add(1)
+			}
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Addresses()...))
+	follower := 1 - cluster.Leader("moved", 0)
+	if err := errors.Join(err, cluster.SetOutOfSync("moved", 0, follower)); err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	begun := make(chan error, 1)
+	go func() { begun <- NewLeaderMove(client, "moved").Begin(ctx) }()
+	err = kafka.Poll(ctx, "a move that waits", func(context.Context) error {
+		if n := requests.Load(); n < 5 && len(begun) == 0 {
+			return fmt.Errorf("%d requests", n)
+		}
+		return nil
+	})
+	if err := errors.Join(err, cluster.SetOutOfSync("moved", 0), <-begun); err != nil || cluster.Leader("moved", 0) != follower {
+		t.Errorf("leader %d, want %d: %v", cluster.Leader("moved", 0), follower, err)
 	}
 }
 

@@ -31,7 +31,7 @@ type leaderMove struct {
 
 // NewLeaderMove returns a fault that gives another leader to every partition of a topic with a
 // second replica in sync, by a change of the replicas' order and a preferred election. The end
-// reverts that. The caller closes the client.
+// reverts that. While no partition has such a replica, as after a restart, it waits. The caller closes the client.
 func NewLeaderMove(client *kgo.Client, topic string) Fault {
 	l := &leaderMove{client: client, admin: kadm.NewClient(client), topic: topic}
 	return Fault{KindLeaderMove, l.begin, l.end, l.text}
@@ -44,9 +44,29 @@ func (l *leaderMove) text() string {
 	return fmt.Sprintf("leaders of %d partitions of %s moved", l.moved, l.topic)
 }
 
+// awaitSecondReplica returns the partitions when one of them has a second replica in sync. It does not wait
+// if none has a second replica at all.
+func (l *leaderMove) awaitSecondReplica(ctx context.Context) (map[int32]kmsg.MetadataResponseTopicPartition, error) {
+	var partitions map[int32]kmsg.MetadataResponseTopicPartition
+	var failed error
+	err := kafka.Poll(ctx, "a second replica in sync", func(ctx context.Context) (waits error) {
+		partitions, failed = l.partitions(ctx)
+		for id, p := range partitions {
+			if _, ok := nextLeader(p.Leader, p.ISR); ok {
+				return nil
+			}
+			if len(p.Replicas) > 1 {
+				waits = fmt.Errorf("partition %d has the ISR %v", id, p.ISR)
+			}
+		}
+		return waits
+	})
+	return partitions, cmp.Or(err, failed)
+}
+
 // begin moves the leaders.
 func (l *leaderMove) begin(ctx context.Context) error {
-	partitions, err := l.partitions(ctx)
+	partitions, err := l.awaitSecondReplica(ctx)
 	if err != nil {
 		return fmt.Errorf("move leaders of %s: %w", l.topic, err)
 	}
