@@ -17,9 +17,10 @@ GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 # Where `make install` puts the files. DESTDIR is put in front of it.
 PREFIX    ?= /usr/local
 
-.PHONY: help build install uninstall demo test test-all test-tools vet unit real real-main real-rest real-serial real-paired race stress \
-	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross \
-	fuzz microbench bench load profile storm instances endurance day abuse rebuild replica-faults replica-cost \
+.PHONY: help build install uninstall demo test test-all test-tools vet unit unit-unraced real real-main real-rest real-serial real-paired \
+	real-older real-followers real-load real-versions race stress \
+	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross cross-types \
+	fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -63,16 +64,26 @@ vet:
 test-tools:
 	@$(GO) build -pgo=off -o bin/test/ ./cmd/tiergate ./internal/testkit/gotest
 
-unit race real-main: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
-real-serial real-paired clients: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
+unit unit-unraced race real-main: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
+real-serial real-paired real-older real-followers real-load real-versions clients: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
 
 # go test with progress and a summary. -count 1: Go's cache of results does not know the binary.
 GOTEST = bin/test/gotest bin/test/$@.log -pgo=off -count 1
 
 # Tests in internal/e2e start real brokers, but for its package releases. Those of the root package
 # check the repository: `make lint` runs them.
+UNIT = $(GO) list ./... | awk '/\// && !/\/internal\/e2e/ || /\/e2e\/releases/'
+
 unit: test-tools ## tests that need Go only
-	@$(GOTEST) -timeout 20m $$($(GO) list ./... | awk '/\// && !/\/internal\/e2e/ || /\/e2e\/releases/')
+	@$(GOTEST) -timeout 20m $$($(UNIT))
+
+# For CI: without the slow packages that `make race` runs too. proxy has other code under the race
+# detector, and the tests in the files that CGO_TESTS finds expect other results there.
+CGO_TESTS = grep -l hasCgo cmd/tiergate/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\).*/^\1$$/p' | paste -sd '|' -
+
+unit-unraced: test-tools
+	@$(GOTEST) -timeout 20m $$($(UNIT) | grep -Ev '^tiergate/(upstream|upstream/monitor|cmd/tiergate|cmd/internal/loadtest)$$')
+	@bin/test/gotest bin/test/unit-cgo.log -pgo=off -count 1 -run "$$($(CGO_TESTS))" ./cmd/tiergate
 
 real: ## real-main and real-rest
 	@.ci/steps real-main real-rest
@@ -85,14 +96,32 @@ real-main: test-tools ## the main job on an older broker, and compared with a na
 real-rest: ## the other tests with real brokers but for clients; needs gcc and Python 3 too
 	@.ci/steps real-serial real-paired
 
+# .ci/run sets SKIP_TESTS to those whose files have not changed.
+REST = -skip $(MAIN_JOB)"$${SKIP_TESTS:+|$$SKIP_TESTS}"
+
 # internal/e2e runs two clusters at a time by itself, and its package load needs all cores.
 real-serial: build test-tools
-	@$(GOTEST) -timeout 1h -p 1 -skip $(MAIN_JOB) ./internal/e2e ./internal/e2e/load
+	@$(GOTEST) -timeout 1h -p 1 $(REST) ./internal/e2e ./internal/e2e/load
 
 # The tests of every other package mostly wait for brokers. In reverse order the longest starts first.
 REAL_JOBS ?= 2
 real-paired: build test-tools
-	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/load|/matrix|/releases)?$$' | sort -r)
+	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $(REST) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/load|/matrix|/releases)?$$' | sort -r)
+
+# The parts of real-rest that CI runs only if their files have changed.
+OCCASIONAL = $(GOTEST) -timeout 1h -p 1 -run "$$(.ci/occasional tests $@)"
+
+real-older: build test-tools ## -5 and -6 from the metadata topic, beside the memory of 3.6 and 3.8 brokers
+	@$(OCCASIONAL) ./internal/e2e ./internal/e2e/oldbrokers
+
+real-followers: build test-tools ## replicas of 3.9, 4.0, 4.3 and 4.4 through tiergate
+	@$(OCCASIONAL) ./internal/e2e/follower
+
+real-load: build test-tools ## the load test on real brokers
+	@$(OCCASIONAL) ./internal/e2e/load
+
+real-versions: build test-tools ## the main job on 3.9, an isolated controller of 4.3, and the launcher of brokers
+	@$(OCCASIONAL) ./internal/e2e ./internal/e2e/wholecluster
 
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
@@ -137,8 +166,13 @@ previous: ## the Go API, tiergate upgrade and the admin port, against the releas
 previous-api previous-upgrade previous-admin:
 	@.ci/previous $(@:previous-%=%)
 
+PLATFORMS := linux/arm64 darwin/arm64
+
 cross: ## builds everything for the other platforms of a release
-	for t in linux/arm64 darwin/arm64; do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -pgo=off ./... || exit 1; done
+	for t in $(PLATFORMS); do GOOS=$${t%/*} GOARCH=$${t#*/} $(GO) build -pgo=off ./... || exit 1; done
+
+cross-types: ## checks only the types for them, which is much quicker
+	$(GO) run -pgo=off ./internal/testkit/typecheck $(PLATFORMS)
 
 fuzz: ## every fuzz test for FUZZTIME each
 	@for p in $$($(GO) list ./...); do \
@@ -184,6 +218,9 @@ day: build ## the faults of a day in 45 minutes on three brokers
 
 abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
 	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --doc docs/abuse.md
+
+prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/prepare -args -all
 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
