@@ -29,7 +29,7 @@ func FetchOneBatch(ctx context.Context, broker kmsg.Requestor, topicID [16]byte,
 }
 
 // Fetch sends a consumer's read_committed Fetch outside any fetch session, and does not wait for records. It returns
-// up to limit bytes from each row's offset, which may be the front of a batch. Only the first partition with records
+// up to limit bytes from each row's offset, and none if the first batch is larger. Only the first partition with records
 // gets a whole batch in any case. A response that a quota throttles omits all partitions.
 func Fetch(ctx context.Context, broker kmsg.Requestor, topicID func(topic string) [16]byte, rows []Row, limit int32) ([]Fetched, error) {
 	req := kmsg.NewPtrFetchRequest()

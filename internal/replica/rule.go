@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lookup"
 )
 
 // Brokers is tiergate's own client.
@@ -44,7 +46,8 @@ func (q Question) decide(ctx context.Context, t *topic) Decision {
 	if t.err != nil {
 		return failure(-1, t.err)
 	}
-	logs, err := lookUpLogs(ctx, q.Leader, q.Replica, []partitionAt{q.at()})
+	// With the replica's id, a tiergate in front of the leader would return X for -4.
+	logs, err := lookUpLogs(ctx, q.Leader, lookup.AnyReplica, []partitionAt{q.at()})
 	if err != nil {
 		return failure(-1, err)
 	}
@@ -91,7 +94,7 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 	}
 
 	// If such a replica becomes leader, this one truncates below its first segment, and loses its epochs.
-	if lags, err := q.otherEndsBelow(ctx, t, x); err != nil || lags {
+	if lags, err := q.otherEndsBelow(ctx, t, x, q.followerLog); err != nil || lags {
 		return LaggingReplica, err
 	}
 
@@ -119,7 +122,7 @@ func (q Question) epochContinues(ctx context.Context, log leaderLog) (bool, erro
 }
 
 // otherEndsBelow reports whether another replica may have records and end below x. Those in the ISR do not.
-func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64) (bool, error) {
+func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64, logOf func(ctx context.Context, id int32) followerLog) (bool, error) {
 	p, err := t.partition(q.Partition, q.LeaderEpoch)
 	if err != nil {
 		return false, err
@@ -132,7 +135,7 @@ func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64) (bool, 
 			return true, nil
 		}
 		if slices.Contains(t.brokers, id) {
-			if start, end, err := lookUpReplica(ctx, q.Brokers, id, q.Topic, q.Partition); err == nil && (end >= x || end <= max(start, 0)) {
+			if log := logOf(ctx, id); log.known && (log.end >= x || log.end <= max(log.start, 0)) {
 				continue
 			}
 		}
@@ -144,6 +147,10 @@ func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64) (bool, 
 	return false, nil
 }
 
+func (q Question) followerLog(ctx context.Context, id int32) followerLog {
+	return lookUpFollower(ctx, q.Brokers, id, []lookup.Partition{{Topic: q.Topic, Index: q.Partition}})[0]
+}
+
 // errNoList is a Fetch response whose list of aborted transactions may be incomplete.
 var errNoList = errors.New("the Fetch response does not list the aborted transactions")
 
@@ -153,11 +160,18 @@ var errNoList = errors.New("the Fetch response does not list the aborted transac
 // The Fetch is a consumer's: with the replica's id it would tell the leader that the replica has that offset. It
 // gets one batch, since the broker makes the list only for records that it returns.
 func (q Question) firstAborted(ctx context.Context, t *topic, from, x int64) (int64, error) {
-	p, err := fetchOneBatch(ctx, q.Leader, t.id, q.at(), from)
+	p, err := lookup.FetchOneBatch(ctx, q.Leader, t.id, q.at().row(from))
 	if err != nil {
 		return 0, err
 	}
-	if len(p.RecordBatches) == 0 || p.AbortedTransactions == nil || p.LastStableOffset < x {
+	if len(p.RecordBatches) == 0 {
+		return 0, errNoList
+	}
+	return firstAbortedIn(p, x)
+}
+
+func firstAbortedIn(p lookup.Fetched, x int64) (int64, error) {
+	if p.AbortedTransactions == nil || p.LastStableOffset < x {
 		return 0, errNoList
 	}
 	for _, aborted := range p.AbortedTransactions {

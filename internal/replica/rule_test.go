@@ -74,6 +74,7 @@ func TestRule(t *testing.T) {
 		"an offline replica is replaced":  {lags(nil, third), Skipped},
 		"the metadata is of an old epoch": {changes(func(r *kmsg.MetadataResponse) { r.Topics[0].Partitions[0].LeaderEpoch = 0 }), Failed},
 		"an abort below X":                {func(l *leader) { l.aborted = []span{{50, 398}} }, Skipped},
+		"an abort that ends at X-1":       {func(l *leader) { l.aborted = []span{{150, 399}} }, AbortedTransaction},
 		"an abort from X on":              {func(l *leader) { l.aborted = []span{{400, 410}} }, Skipped},
 		"an abort across X":               {func(l *leader) { l.aborted = []span{{420, 421}, {100, 400}} }, AbortedTransaction},
 		"an abort across L and X":         {func(l *leader) { l.aborted = []span{{99, 400}} }, NoSafeStart},

@@ -13,6 +13,8 @@ import (
 	"tiergate/codec"
 )
 
+const copyDisableConfig = "remote.log.copy.disable"
+
 // topic is what a leader's metadata says of a topic. Its methods look more up once, for all partitions.
 type topic struct {
 	name       string
@@ -95,7 +97,7 @@ func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers
 }
 
 func (t *topic) lookUpCopyDisable(ctx context.Context, broker kmsg.Requestor) (bool, error) {
-	const name, version = "remote.log.copy.disable", 4
+	const name, version = copyDisableConfig, 4
 	req := &kmsg.DescribeConfigsRequest{Version: version, Resources: []kmsg.DescribeConfigsRequestResource{
 		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name, ConfigNames: []string{name}},
 	}}
