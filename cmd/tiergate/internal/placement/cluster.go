@@ -38,6 +38,10 @@ type Assigned struct {
 	// Leader is a node id; -1: none.
 	Leader int32
 	InSync bool
+	// Offline: the broker is listed, and the replica's log folder has failed.
+	Offline bool
+	// Alone: no other replica is in the ISR.
+	Alone bool
 }
 
 // View is one Metadata response.
@@ -82,7 +86,11 @@ func (c *Cluster) Describe(ctx context.Context, from kmsg.Requestor, topics []st
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic != nil && slices.Contains(p.Replicas, c.Self) {
-				v.Replicas = append(v.Replicas, Assigned{lookup.Partition{Topic: *t.Topic, Index: p.Partition}, p.Leader, slices.Contains(p.ISR, c.Self)})
+				v.Replicas = append(v.Replicas, Assigned{
+					Partition: lookup.Partition{Topic: *t.Topic, Index: p.Partition}, Leader: p.Leader, InSync: slices.Contains(p.ISR, c.Self),
+					Offline: slices.Contains(p.OfflineReplicas, c.Self) && v.Lists(c.Self),
+					Alone:   !slices.ContainsFunc(p.ISR, func(id int32) bool { return id != c.Self }),
+				})
 			}
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/codec"
 	"tiergate/upstream"
+	"tiergate/upstream/login"
 )
 
 // Options say how to reach the cluster.
@@ -26,6 +27,8 @@ type Options struct {
 	Command, Software string
 	// Control is called for each socket. It may be nil.
 	Control func(network, address string, conn syscall.RawConn) error
+	// TLS returns the client's TLS for each connection, if that can be renewed. Default: the broker's Client.TLS.
+	TLS func() *login.TLS
 }
 
 // Connect returns the cluster of a broker, once a broker has responded. The caller closes it.
@@ -54,6 +57,9 @@ func newCluster(b *brokerfile.Broker, o Options) (*Cluster, error) {
 	if b.Client.TLS != nil {
 		options.TLS = func(name string) *tls.Config {
 			config := b.Client.TLS.Config()
+			if o.TLS != nil {
+				config = o.TLS().Config()
+			}
 			config.ServerName = name
 			return config
 		}

@@ -33,6 +33,10 @@ const (
 	Unproven      Reason = "remote_storage_unproven"
 	NotKnown      Reason = "unknown"
 	NotSeen       Reason = "not_seen"
+	NoProgress    Reason = "no_progress"
+	SlowStorage   Reason = "slow_remote_storage"
+	Offline       Reason = "offline"
+	OnlyReplica   Reason = "only_replica"
 )
 
 var sentences = map[Reason]string{
@@ -46,14 +50,18 @@ var sentences = map[Reason]string{
 	Unclean:       "unclean elections are enabled, and one could destroy the remote log after a skip",
 	Unproven:      "the broker has not shown that it can read remote storage",
 	NotKnown:      "the leader's log or the topic's config could not be read",
-	NotSeen:       "it was empty, or the broker did not fetch it through tiergate",
+	NotSeen:       "the broker did not fetch it through tiergate",
+	NoProgress:    "it made no progress, so tiergate let go of it",
+	SlowStorage:   "a download from remote storage held up replicas that were in sync",
+	Offline:       "offline: its log folder has failed",
+	OnlyReplica:   "no other replica is in sync, so there is nothing to copy from",
 
 	Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload",
 	Reason(replica.NoSafeStart.String()):        "an aborted transaction spans the end of the upload and the leader's local start",
 	Reason(replica.EpochBoundary.String()):      "a leader epoch ends where the upload ends",
 	Reason(replica.SegmentOverlap.String()):     "remote segments overlap at the end of the upload",
 	Reason(replica.CopyDisabled.String()):       "the topic has remote.log.copy.disable",
-	Reason(replica.LaggingReplica.String()):     "another replica is down or ends below the upload, and could destroy the remote log as leader",
+	Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, and could destroy the remote log as leader; to add several, start tiergate on each broker before the reassignment",
 	Reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
 	Reason(replica.Denied.String()):             "the broker's principal lacks READ on the topic",
 	Reason(replica.Failed.String()):             "a lookup at the leader failed",
