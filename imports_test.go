@@ -75,6 +75,7 @@ func rules() []rule {
 			tests:  []string{"internal/lab/sim"},
 		},
 		{folder: "internal/lookup", ours: []string{"codec"}, others: []string{franz + "kmsg", franz + "kerr"}}, // for all but cores
+		{folder: "internal/logdir", others: []string{"golang.org/x/sys"}},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/replica", ours: []string{"codec", "rewrite"}, others: []string{franz + "kmsg", franz + "kerr"}},
 		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"}},
@@ -121,7 +122,7 @@ func rules() []rule {
 		{
 			folder: "internal/e2e", ours: []string{
 				"codec", "loadtest", "internal/lab/replication", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority", "internal/testkit",
-				"internal/netns", "internal/lab/rebuildlab", "internal/redirect",
+				"internal/netns", "internal/lab/rebuildlab", "internal/redirect", "internal/logdir",
 				"rewrite", // its list of addresses beside Kafka's definitions
 			},
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
@@ -170,7 +171,7 @@ func command(folder string, application ...string) rule {
 		ours: slices.Concat(application, input(), []string{
 			"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate/certs", "cmd/tiergate/output", "cmd/tiergate/status",
 			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload", "internal/replica",
-			"internal/survey", "internal/redirect",
+			"internal/survey", "internal/redirect", "internal/logdir",
 		}),
 		others: []string{
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",
