@@ -104,7 +104,7 @@ func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
 		case block.Type == "ENCRYPTED PRIVATE KEY" && password.Text == "":
 			return nil, password.refused()
 		case block.Type == "ENCRYPTED PRIVATE KEY":
-			return decryptPKCS8(block.Bytes, password)
+			return new(budget).decryptPKCS8(block.Bytes, password)
 		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
 		case strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED"):
 			der, _ := x509.DecryptPEMBlock(block, []byte(password.Text)) //nolint:staticcheck // SA1019: it is weak, and what OpenSSL 1 writes
@@ -128,6 +128,9 @@ func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
 
 // parseKey accepts PKCS #8, PKCS #1 and SEC 1, whatever the type of the block says.
 func parseKey(der []byte) (crypto.PrivateKey, error) {
+	if len(der) > maxKeySize {
+		return nil, errInvalidKey
+	}
 	if key, err := x509.ParsePKCS8PrivateKey(der); err == nil {
 		return key, nil
 	}

@@ -80,14 +80,15 @@ func openPKCS12(content []byte, password Password) (s store, err error) {
 		!unmarshalBER(safe, &parts) || len(parts) > maxKeys {
 		return s, errPKCS12
 	}
+	work := new(budget)
 	if password.Text != "" {
-		if err := file.MAC.verify(safe, password); err != nil {
+		if err := file.MAC.verify(work, safe, password); err != nil {
 			return s, err
 		}
 	}
 	var all []safeBag
 	for _, part := range parts {
-		bags, err := part.bags(password)
+		bags, err := part.bags(work, password)
 		if isRefused(err) && password.Text == "" {
 			s.locked = err
 		} else if err != nil {
@@ -95,11 +96,11 @@ func openPKCS12(content []byte, password Password) (s store, err error) {
 		}
 		all = append(all, bags...)
 	}
-	s.add(all)
+	s.add(work, all)
 	return s, nil
 }
 
-func (m macData) verify(safe []byte, password Password) error {
+func (m macData) verify(work *budget, safe []byte, password Password) error {
 	algorithm := m.Digest.Algorithm
 	digest := map[string]func() hash.Hash{
 		"1.3.14.3.2.26": sha1.New, "2.16.840.1.101.3.4.2.4": sha256.New224, "2.16.840.1.101.3.4.2.1": sha256.New, "2.16.840.1.101.3.4.2.2": sha512.New384,
@@ -111,12 +112,12 @@ func (m macData) verify(safe []byte, password Password) error {
 	case algorithm.Algorithm == nil:
 		return nil
 	case algorithm.Algorithm.String() == oidPBMAC1 && unmarshal(algorithm.Parameters.FullBytes, &pbmac1):
-		digest, key = hmacDigest(pbmac1.HMAC), pbkdf2Key(pbmac1.Derivation, password.Text, 0)
-	case digest != nil && m.Iterations <= maxIterations:
+		digest, key = hmacDigest(pbmac1.HMAC), work.pbkdf2Key(pbmac1.Derivation, password.Text, 0)
+	case digest != nil && work.spend(digest, m.Iterations, digest().Size(), 1):
 		key = pkcs12Key(digest, forMAC, m.Salt, bmpPassword(password.Text), m.Iterations, digest().Size())
 	}
 	if digest == nil || key == nil {
-		return fmt.Errorf("has a damaged or unsupported MAC (%v); want SHA-1 or SHA-2 (%s)", algorithm.Algorithm, convertStore)
+		return work.or(fmt.Errorf("has a damaged or unsupported MAC (%v); want SHA-1 or SHA-2 (%s)", algorithm.Algorithm, convertStore))
 	}
 	mac := hmac.New(digest, key)
 	mac.Write(safe)
@@ -126,7 +127,7 @@ func (m macData) verify(safe []byte, password Password) error {
 	return nil
 }
 
-func (c contentInfo) bags(password Password) (bags []safeBag, err error) {
+func (c contentInfo) bags(work *budget, password Password) (bags []safeBag, err error) {
 	var plain []byte
 	if c.Type.String() == oidData && unmarshal(c.Content.Bytes, &plain) && unmarshalBER(plain, &bags) {
 		return bags, nil
@@ -146,9 +147,9 @@ func (c contentInfo) bags(password Password) (bags []safeBag, err error) {
 	if encrypted.Info.Data.IsCompound && !unmarshalBER(encodeDER(constructed|octetString, data), &data) {
 		return nil, errPKCS12
 	}
-	switch plain, supported := decrypt(encrypted.Info.Scheme, data, password.Text); {
+	switch plain, supported := work.decrypt(encrypted.Info.Scheme, data, password.Text); {
 	case !supported:
-		return nil, fmt.Errorf("has a damaged or unsupported encryption (%v); want AES, 3DES or RC2 (%s)", encrypted.Info.Scheme.Algorithm, convertStore)
+		return nil, work.or(fmt.Errorf("has a damaged or unsupported encryption (%v); want AES, 3DES or RC2 (%s)", encrypted.Info.Scheme.Algorithm, convertStore))
 	case !unmarshalBER(plain, &bags):
 		return nil, password.refused()
 	}
@@ -174,7 +175,7 @@ func (b safeBag) alias() string {
 }
 
 // add sorts bags into entries. Other bags, such as secret keys, are ignored.
-func (s *store) add(bags []safeBag) {
+func (s *store) add(work *budget, bags []safeBag) {
 	var pool [][]byte
 	var keys []safeBag
 	byID, byAlias := map[string][]byte{}, map[string][]byte{}
@@ -196,8 +197,10 @@ func (s *store) add(bags []safeBag) {
 	}
 	delete(byID, "")
 	delete(byAlias, "")
+	s.pool = pool
 	for i, bag := range keys {
-		key := storedKey{alias: bag.alias(), own: byID[string(bag.attribute(oidLocalKeyID))], pool: pool, open: bag.key}
+		key := storedKey{alias: bag.alias(), own: byID[string(bag.attribute(oidLocalKeyID))]}
+		key.open = func(password Password) (crypto.PrivateKey, error) { return bag.key(work, password) }
 		if key.own == nil {
 			key.own = byAlias[key.alias]
 		}
@@ -208,9 +211,9 @@ func (s *store) add(bags []safeBag) {
 	}
 }
 
-func (b safeBag) key(password Password) (crypto.PrivateKey, error) {
+func (b safeBag) key(work *budget, password Password) (crypto.PrivateKey, error) {
 	if b.Type.String() == oidKeyBag {
 		return parseKey(b.Value.Bytes)
 	}
-	return decryptPKCS8(b.Value.Bytes, password)
+	return work.decryptPKCS8(b.Value.Bytes, password)
 }

@@ -24,14 +24,11 @@ import (
 	"unicode/utf16"
 )
 
-// maxIterations bounds the time to derive a key to seconds. OpenSSL uses 2,048.
-const maxIterations = 10_000_000
-
 var errEncryption = errors.New("contains a key with a damaged or unsupported encryption; want AES or 3DES with PBKDF2 " +
 	"(PEM: openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW; a store: " + convertStore + ")")
 
 // decryptPKCS8 decrypts an EncryptedPrivateKeyInfo (RFC 5958), which the standard library does not.
-func decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
+func (b *budget) decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
 	var info struct {
 		Scheme pkix.AlgorithmIdentifier
 		Data   []byte
@@ -39,9 +36,9 @@ func decryptPKCS8(der []byte, password Password) (crypto.PrivateKey, error) {
 	if !unmarshal(der, &info) {
 		return nil, errEncryption
 	}
-	plain, supported := decrypt(info.Scheme, info.Data, password.Text)
+	plain, supported := b.decrypt(info.Scheme, info.Data, password.Text)
 	if !supported {
-		return nil, errEncryption
+		return nil, b.or(errEncryption)
 	}
 	return parseDecrypted(plain, password)
 }
@@ -59,15 +56,15 @@ type decrypter interface {
 
 // decrypt has the schemes of OpenSSL, keytool and Bouncy Castle. Most are weak, and only decrypt the
 // files that users have. plain is nil or garbage if the password is wrong.
-func decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) (plain []byte, supported bool) {
+func (b *budget) decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) (plain []byte, supported bool) {
 	secrets := [][]byte{bmpPassword(password)}
 	if password == "" {
 		secrets = append(secrets, nil) // tools disagree on the empty password
 	}
 	for _, secret := range secrets {
-		block, iv := pbes1(scheme, password, secret)
+		block, iv := b.pbes1(scheme, password, secret)
 		if scheme.Algorithm.String() == "1.2.840.113549.1.5.13" {
-			block, iv = pbes2(scheme.Parameters.FullBytes, password)
+			block, iv = b.pbes2(scheme.Parameters.FullBytes, password)
 		}
 		if block == nil || len(iv) != block.BlockSize() || len(data) == 0 || len(data)%len(iv) != 0 {
 			return nil, false
@@ -94,26 +91,29 @@ func hmacDigest(id pkix.AlgorithmIdentifier) func() hash.Hash {
 }
 
 // pbkdf2Key derives a key (RFC 8018, appendix A.2); nil if that is not supported. Without a length, the parameters have it.
-func pbkdf2Key(id pkix.AlgorithmIdentifier, password string, length int) []byte {
+func (b *budget) pbkdf2Key(id pkix.AlgorithmIdentifier, password string, length int) []byte {
 	var p struct {
 		Salt       []byte
 		Iterations int
 		KeyLength  int                      `asn1:"optional"`
 		HMAC       pkix.AlgorithmIdentifier `asn1:"optional"`
 	}
-	if id.Algorithm.String() != "1.2.840.113549.1.5.12" || !unmarshal(id.Parameters.FullBytes, &p) || p.Iterations > maxIterations ||
+	if id.Algorithm.String() != "1.2.840.113549.1.5.12" || !unmarshal(id.Parameters.FullBytes, &p) ||
 		p.KeyLength > sha512.Size || hmacDigest(p.HMAC) == nil {
 		return nil
 	}
 	if length == 0 {
 		length = p.KeyLength
 	}
+	if !b.spend(hmacDigest(p.HMAC), p.Iterations, length, 2) { // HMAC hashes twice
+		return nil
+	}
 	key, _ := pbkdf2.Key(hmacDigest(p.HMAC), password, p.Salt, p.Iterations, length) // nil after an error
 	return key
 }
 
 // pbes2 returns the cipher of RFC 8018, appendix A.4; nil if it is not supported.
-func pbes2(parameters []byte, password string) (block decrypter, iv []byte) {
+func (b *budget) pbes2(parameters []byte, password string) (block decrypter, iv []byte) {
 	var scheme struct{ Derivation, Cipher pkix.AlgorithmIdentifier }
 	if !unmarshal(parameters, &scheme) {
 		return nil, nil
@@ -128,18 +128,19 @@ func pbes2(parameters []byte, password string) (block decrypter, iv []byte) {
 		"1.2.840.113549.3.7":      {24, des.NewTripleDESCipher},
 	}[scheme.Cipher.Algorithm.String()]
 	if known {
-		block, _ = of.new(pbkdf2Key(scheme.Derivation, password, of.keyLength)) // nil without a key
+		block, _ = of.new(b.pbkdf2Key(scheme.Derivation, password, of.keyLength)) // nil without a key
 	}
 	return block, scheme.Cipher.Parameters.Bytes
 }
 
 // pbes1 returns a cipher of RFC 7292, appendix C, or OpenSSL's former default; nil for others.
-func pbes1(scheme pkix.AlgorithmIdentifier, password string, bmp []byte) (block decrypter, iv []byte) {
+func (b *budget) pbes1(scheme pkix.AlgorithmIdentifier, password string, bmp []byte) (block decrypter, iv []byte) {
 	var p struct {
 		Salt       []byte
 		Iterations int
 	}
-	if !unmarshal(scheme.Parameters.FullBytes, &p) || p.Iterations > maxIterations {
+	const most = 3 * sha1.Size // two digests for a key of 3DES, and one for the IV
+	if !unmarshal(scheme.Parameters.FullBytes, &p) || !b.spend(sha1.New, p.Iterations, most, 1) {
 		return nil, nil
 	}
 	key := func(length int) []byte { return pkcs12Key(sha1.New, forKey, p.Salt, bmp, p.Iterations, length) }

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,6 +18,8 @@ import (
 type store struct {
 	trusted [][]byte
 	keys    []storedKey
+	// pool are all certificates of PKCS #12, among which the chains are found.
+	pool [][]byte
 	// locked is why parts were skipped, which only happens without a password.
 	locked error
 }
@@ -25,9 +28,9 @@ type storedKey struct {
 	alias string
 	// own is the key's certificate; nil if the store does not say which that is.
 	own []byte
-	// chain is the whole chain in JKS. In PKCS #12 it is nil, and found among pool.
-	chain, pool [][]byte
-	open        func(Password) (crypto.PrivateKey, error)
+	// chain is the whole chain in JKS. In PKCS #12 it is nil.
+	chain [][]byte
+	open  func(Password) (crypto.PrivateKey, error)
 }
 
 // maxKeys bounds the keys of a store, and the encrypted parts: each costs a key derivation.
@@ -65,7 +68,7 @@ func trustedOf(f File, password Password) ([][]byte, error) {
 	case len(all) == 0 && isPKCS12(f.Content):
 		return nil, errors.New("has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM " +
 			"(openssl pkcs12 -nokeys -in OLD -out NEW.pem)")
-	case len(s.trusted) == 0 && slices.ContainsFunc(s.keys, func(key storedKey) bool { return len(key.chain)+len(key.pool) > 1 }):
+	case len(s.trusted) == 0 && slices.ContainsFunc(s.keys, func(key storedKey) bool { return len(key.chain)+len(s.pool) > 1 }):
 		f.warn("has no trusted entry: as in Java, the certificate of a key is trusted, but not the authorities of its chain " +
 			"(keytool -importcert -alias ca -file CA.pem -keystore STORE)")
 	}
@@ -89,11 +92,14 @@ func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKe
 	var list []namedKey
 	var aliases []string
 	var faults []error
+	pool, _ := parseCertificates(s.pool) // which can have unrelated ones
 	for _, key := range s.keys {
 		if aliases = append(aliases, key.alias); alias.Name != "" && !strings.EqualFold(alias.Name, key.alias) {
 			continue
 		}
-		if pair, err := key.pair(storePassword, keyPassword); err != nil {
+		if pair, err := key.pair(pool, storePassword, keyPassword); errors.Is(err, errBudget) {
+			return nil, err
+		} else if err != nil {
 			faults = append(faults, err)
 			if len(s.keys) > 1 {
 				f.warn("%v; the key %q is skipped", err, key.alias)
@@ -108,7 +114,7 @@ func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKe
 	return list, nil
 }
 
-func (k storedKey) pair(storePassword, keyPassword Password) (*tls.Certificate, error) {
+func (k storedKey) pair(pool []*x509.Certificate, storePassword, keyPassword Password) (*tls.Certificate, error) {
 	private, err := k.open(keyPassword)
 	switch {
 	case isRefused(err) && storePassword.Text == "":
@@ -130,7 +136,6 @@ func (k storedKey) pair(storePassword, keyPassword Password) (*tls.Certificate, 
 	if len(faults) > 0 {
 		return nil, faults[0]
 	}
-	pool, _ := parseCertificates(k.pool) // which can have unrelated ones
 	list = append(list, pool...)
 	switch leaf := leafOf(private, list); {
 	case leaf < 0:

@@ -132,7 +132,7 @@ func FuzzDecryptPKCS8(f *testing.F) {
 		f.Add(bytes.Replace(block.Bytes, []byte{4, 16}, []byte{4, 15}, 1))
 	}
 	f.Fuzz(func(t *testing.T, der []byte) {
-		if key, err := decryptPKCS8(der, Password{Text: "changeit"}); (key == nil) == (err == nil) {
+		if key, err := new(budget).decryptPKCS8(der, Password{Text: "changeit"}); (key == nil) == (err == nil) {
 			t.Errorf("got %v and %v", key, err)
 		}
 	})

@@ -1,0 +1,39 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package tlsfile
+
+import (
+	"errors"
+	"hash"
+)
+
+const (
+	// maxHashes bounds the key derivations of one file together, to a few seconds. It is counted in
+	// blocks of 64 bytes. A store of keytool needs 50,000, and one with 600,000 iterations 3 million.
+	maxHashes = 20_000_000
+	// maxKeySize bounds a private key in DER. One of RSA with 16,384 bits has 9 KiB.
+	maxKeySize = 16 << 10
+)
+
+var errBudget = errors.New("needs too many iterations to derive its keys; want fewer, at most 10 million in the whole file " +
+	"(openssl has -iter; keytool uses 10,000)")
+
+// budget is the work that one file has caused.
+type budget struct{ hashes int64 }
+
+// spend reports whether a key of some length may be derived. Each iteration hashes so many times.
+func (b *budget) spend(digest func() hash.Hash, iterations, length, times int) bool {
+	h := digest()
+	blocks := (length + h.Size() - 1) / h.Size() * h.BlockSize() / 64
+	b.hashes += int64(min(max(iterations, 1), maxHashes+1)) * int64(max(blocks, 1)*times)
+	return b.hashes <= maxHashes
+}
+
+// or returns err, unless the budget is the cause.
+func (b *budget) or(err error) error {
+	if b.hashes > maxHashes {
+		return errBudget
+	}
+	return err
+}
