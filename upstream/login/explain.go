@@ -22,6 +22,10 @@ type Names struct {
 	TLS, SASL string
 	// User is where mechanism, user and password are set; empty: SASL.
 	User string
+	// CA and Certificate are where the trusted authorities and the client's certificate are set; empty: TLS.
+	CA, Certificate string
+	// AnyHost says how the check of host names is turned off; empty: it cannot be.
+	AnyHost string
 }
 
 // Explainer puts the errors of a client that a broker refuses into plain words.
@@ -34,6 +38,9 @@ type Explainer struct {
 	TLS func(err error) error
 }
 
+// ErrPortHasTLS is why a client without TLS is refused.
+var ErrPortHasTLS = errors.New("the broker speaks TLS on this port")
+
 // Explain returns nil if a refused client is not what err is about.
 func (e Explainer) Explain(err error) error {
 	var eof *kgo.ErrFirstReadEOF
@@ -41,7 +48,7 @@ func (e Explainer) Explain(err error) error {
 	user := cmp.Or(e.Names.User, e.Names.SASL)
 	switch {
 	case e.SASL != nil && errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refuses %v of %s%s: %w", e.SASL, user, e.SASL.oddPassword(), brokersWords(err))
+		return fmt.Errorf("the broker refuses %s%s: %w", e.Principal(), e.SASL.oddPassword(), brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, user, brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.IllegalSaslState):
@@ -49,11 +56,22 @@ func (e Explainer) Explain(err error) error {
 	case errors.As(err, &remote) && remote.Op == "remote error" && e.TLS != nil:
 		return e.TLS(err)
 	case e.Plaintext && strings.Contains(err.Error(), "tls alert record"): // kgo's text; it has no type for it
-		return fmt.Errorf("the broker speaks TLS on this port, and there is no %s", e.Names.TLS)
+		return fmt.Errorf("%w, and there is no %s", ErrPortHasTLS, e.Names.TLS)
 	case errors.As(err, &eof):
 		return fmt.Errorf("the broker closed the connection at the first request%s: %w", e.Lacking(), eof.Unwrap())
 	}
 	return nil
+}
+
+// Principal says who the client is to brokers, and where that is set.
+func (e Explainer) Principal() string {
+	switch {
+	case e.SASL != nil:
+		return fmt.Sprintf("%v of %s", e.SASL, cmp.Or(e.Names.User, e.Names.SASL))
+	case e.Plaintext:
+		return "the anonymous user"
+	}
+	return "the principal of " + cmp.Or(e.Names.Certificate, e.Names.TLS)
 }
 
 // refusal is an error code with a shorter text.

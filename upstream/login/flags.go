@@ -33,7 +33,7 @@ type Flags struct {
 
 // FlagNames are the settings of Flags, for Explainer.
 func FlagNames() Names {
-	return Names{TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags"}
+	return Names{TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags", CA: "--tls-ca", Certificate: "--tls-cert"}
 }
 
 // Names are FlagNames, or the keys of the properties file if there is one.
@@ -43,7 +43,8 @@ func (f Flags) Names() Names {
 	}
 	return Names{
 		TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig,
-		User: f.CommandConfig,
+		User: f.CommandConfig, CA: "the trust store of " + f.CommandConfig, Certificate: "the key store of " + f.CommandConfig,
+		AnyHost: "an empty ssl.endpoint.identification.algorithm in " + f.CommandConfig,
 	}
 }
 

@@ -346,7 +346,7 @@ func TestAnyHost(t *testing.T) {
 	}{
 		{TLS{CAs: cas, AnyHost: true}, "<nil>"},
 		{TLS{CAs: cas}, "tls: failed to verify certificate: x509: cannot validate certificate for 127.0.0.1 because it doesn't contain any IP SANs"},
-		{TLS{AnyHost: true}, "x509: certificate signed by unknown authority"},
+		{TLS{AnyHost: true}, "tls: failed to verify certificate: x509: certificate signed by unknown authority"},
 	} {
 		config := c.tls.Config()
 		config.ServerName = "127.0.0.1"

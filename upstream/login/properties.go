@@ -80,7 +80,7 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 	}
 	keys := len(p)
 	withoutProtocol := p.needProtocol()
-	if l, err = p.login(); err != nil {
+	if l, err = p.login(JavaOfTools()); err != nil {
 		return Login{}, nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(p)) {
@@ -104,7 +104,7 @@ func FromProperties(file string) (l Login, ignored []string, err error) {
 // FromMap returns the login of properties that ReadProperties has read. The keys are those of a
 // client, without the prefix of a listener. It ignores other keys, and does not change the map.
 func FromMap(properties map[string]string) (Login, error) {
-	return javaProperties(maps.Clone(properties)).login()
+	return JavaOfTools().Login(properties)
 }
 
 // needProtocol reports whether there are keys of TLS or SASL, and no security.protocol that turns them on.
@@ -120,9 +120,9 @@ var errNotProperties = errors.New("not a properties file of a Kafka client: want
 // key or a password too: the first word of each line is a key then.
 var clientKey = regexp.MustCompile(`^(acks|retries|debug|[a-z][a-z0-9]*(\.[a-z0-9_-]+)+)$`)
 
-func (p javaProperties) login() (l Login, err error) {
-	if faults := p.unresolved(); len(faults) > 0 {
-		return l, errors.Join(faults...)
+func (p javaProperties) login(j Java) (l Login, err error) {
+	if err := p.unresolved(j); err != nil {
+		return l, err
 	}
 	maps.DeleteFunc(p, func(key, _ string) bool { return strings.HasPrefix(key, "config.providers") })
 	var faults []error
@@ -142,8 +142,8 @@ func (p javaProperties) login() (l Login, err error) {
 		}
 	}
 	// Both are read in any case, so that keys without effect under this protocol are not reported.
-	secured, err := p.tls()
-	authentication, saslErr := p.sasl()
+	secured, err := p.tls(j)
+	authentication, saslErr := p.sasl(j)
 	protocol := p.take("security.protocol")
 	if name, ok := parse.Option(protocol, "PLAINTEXT", "SSL", "SASL_SSL", "SASL_PLAINTEXT"); ok {
 		protocol = name
@@ -166,7 +166,7 @@ func (p javaProperties) login() (l Login, err error) {
 // pemBegin needs a line of its own, and a value of a properties file is often one line.
 var pemBegin = regexp.MustCompile(`-----BEGIN `)
 
-func (p javaProperties) tls() (*TLS, error) {
+func (p javaProperties) tls(j Java) (*TLS, error) {
 	var t TLS
 	var faults []error
 	note := func(key string, err error) {
@@ -187,7 +187,7 @@ func (p javaProperties) tls() (*TLS, error) {
 			t.Passwords = append(t.Passwords, password.Setting)
 		}
 	}
-	if t.CAFile = p.take("ssl.truststore.location"); t.CAFile != "" {
+	if t.CAFile = j.Path(p.take("ssl.truststore.location")); t.CAFile != "" {
 		note("ssl.truststore.location", t.readCAs(t.CAFile, ofCAs))
 	}
 	if text := inline("ssl.truststore.certificates"); len(text.Content) > 0 {
@@ -196,7 +196,7 @@ func (p javaProperties) tls() (*TLS, error) {
 	}
 	const alias = "ssl.keystore.alias" // proposed in KIP-1117; Kafka's clients ignore it
 	opening := keyOptions{ofStore, ofKey, tlsfile.Alias{Name: p.take(alias), Setting: alias}}
-	if t.CertFile = p.take("ssl.keystore.location"); t.CertFile != "" {
+	if t.CertFile = j.Path(p.take("ssl.keystore.location")); t.CertFile != "" {
 		note("ssl.keystore.location", t.readKeys(t.CertFile, "", opening))
 	}
 	if chain, key := inline("ssl.keystore.certificate.chain"), inline("ssl.keystore.key"); len(chain.Content)+len(key.Content) > 0 {
@@ -210,6 +210,11 @@ func (p javaProperties) tls() (*TLS, error) {
 	if t.CAs == nil && p["ssl.ca.pem"] != "" {
 		t.CAs, err = tlsfile.Authorities(inline("ssl.ca.pem"), ofCAs)
 		faults = append(faults, err)
+	}
+	if store := j.trustStore(); store != "" && t.CAs == nil && cmp.Or(faults...) == nil {
+		const setting = "-Djavax.net.ssl.trustStorePassword"
+		t.CAFile = store
+		note("Java's own trust store", t.readCAs(store, tlsfile.Password{Text: j.System[setting[2:]], Setting: setting}))
 	}
 	if t.Certificate == nil && p["ssl.certificate.pem"] != "" {
 		faults = append(faults, t.setKeys(inline("ssl.certificate.pem"), inline("ssl.key.pem"), opening))
@@ -227,18 +232,20 @@ func (p javaProperties) tls() (*TLS, error) {
 }
 
 // sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.
-func (p javaProperties) sasl() (*SASL, error) {
+func (p javaProperties) sasl(j Java) (*SASL, error) {
 	named := p.takeAny("sasl.mechanism", "sasl.mechanisms")
 	s := &SASL{Mechanism: mechanismOf(cmp.Or(named, string(GSSAPI)))} // Kafka's default
 	jaas, username, password := p.take("sasl.jaas.config"), p.take("sasl.username"), p.take("sasl.password")
 	var staticErr error
-	if jaas == "" && username == "" && p["sasl.kerberos.keytab"] == "" {
-		jaas, staticErr = staticJAAS()
+	if file := j.JAASFile(); file != "" && jaas == "" && username == "" && p["sasl.kerberos.keytab"] == "" {
+		if jaas, staticErr = j.ReadJAAS(file, s.Mechanism, "KafkaClient"); staticErr != nil {
+			staticErr = fmt.Errorf("the JAAS file of KAFKA_OPTS: %w", staticErr)
+		}
 	}
 	options, err := parseJAAS(jaas)
 	// With any mechanism, so that these keys are not reported.
 	oauthErr := p.oauth(s, options)
-	ticketed, kerberosErr := p.kerberos(options)
+	ticketed, kerberosErr := p.kerberos(j, options)
 	switch {
 	case staticErr != nil && s.Mechanism != AWSMSKIAM && s.Mechanism != OAuthBearer:
 		return nil, staticErr
@@ -272,19 +279,17 @@ func (p javaProperties) sasl() (*SASL, error) {
 }
 
 // kerberos takes the keys of GSSAPI. options are those of Krb5LoginModule; nil for a file of librdkafka.
-func (p javaProperties) kerberos(options map[string]string) (*SASL, error) {
-	k := &Kerberos{
-		Service: cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"]), Keytab: p.take("sasl.kerberos.keytab"),
-		Config: systemProperty("java.security.krb5.conf"),
-	}
+func (p javaProperties) kerberos(j Java, options map[string]string) (*SASL, error) {
+	k := j.kerberos()
+	k.Service, k.Keytab = cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"]), p.take("sasl.kerberos.keytab")
 	s := &SASL{Mechanism: GSSAPI, Username: cmp.Or(options["principal"], p.take("sasl.kerberos.principal")), Password: noPassword, Kerberos: k}
 	switch {
 	case strings.EqualFold(options["useKeyTab"], "true"):
-		if k.Keytab = options["keyTab"]; k.Keytab == "" {
+		if k.Keytab = j.Path(withoutScheme(options["keyTab"])); k.Keytab == "" {
 			return nil, errors.New("sasl.jaas.config has useKeyTab, but no keyTab")
 		}
 	case strings.EqualFold(options["useTicketCache"], "true"):
-		k.Cache = options["ticketCache"]
+		k.Cache = j.Path(withoutScheme(options["ticketCache"]))
 	case options != nil:
 		return nil, errors.New("sasl.jaas.config has neither useKeyTab=true nor useTicketCache=true; GSSAPI needs one of them")
 	}
@@ -292,6 +297,14 @@ func (p javaProperties) kerberos(options map[string]string) (*SASL, error) {
 		return nil, errors.New("the principal of the keytab is missing: want principal in sasl.jaas.config, or sasl.kerberos.principal")
 	}
 	return s, nil
+}
+
+// withoutScheme returns the path of a keytab or ticket cache, which Java also takes as FILE:PATH or file:PATH.
+func withoutScheme(name string) string {
+	if kind, path, ok := strings.Cut(name, ":"); ok && strings.EqualFold(kind, "FILE") {
+		return path
+	}
+	return name
 }
 
 // oauth takes the keys of OAUTHBEARER. options are those of the login module.

@@ -4,6 +4,7 @@
 package login
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/textfile"
@@ -21,125 +23,239 @@ import (
 // variable is ${provider:path:key}, in which the path is optional. Source: ConfigTransformer (KIP-297, KIP-421).
 var variable = regexp.MustCompile(`\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}`)
 
-// provider returns the value of a variable, if it has one. parameters are those of its config.providers.NAME.param.
-type provider func(parameters func(name string) string, path, key string) (value string, found bool, err error)
+// The budget of a file's variables. Their values may have maxFileSize together.
+const (
+	maxVariables = 1000
+	// maxProvided bounds the files that they are read from, together.
+	maxProvided = 2 * maxFileSize
+	// maxParameter bounds allowed.paths and allowlist.pattern, in bytes.
+	maxParameter = 4096
+)
 
-// providers are Kafka's own, and the earlier one of Strimzi, by class.
-func providers() map[string]provider {
-	const kafka = "org.apache.kafka.common.config.provider."
-	return map[string]provider{
-		kafka + "FileConfigProvider": fromFile, kafka + "DirectoryConfigProvider": fromFolder, kafka + "EnvVarConfigProvider": fromEnvironment,
-		"io.strimzi.kafka.EnvVarConfigProvider": fromEnvironment,
-	}
+var errVariables = fmt.Errorf("too many variables, or too large ones: want at most %d, with %d MiB together, from files of %d MiB together",
+	maxVariables, maxFileSize, maxProvided)
+
+// noValue is why a variable stays as it is. For Kafka that is no error.
+type noValue string
+
+func (n noValue) Error() string { return string(n) }
+
+// provider is an entry of config.providers.
+type provider struct {
+	name, class string
+	// roots and pattern are its parameters allowed.paths (KIP-993) and allowlist.pattern.
+	roots   []string
+	pattern func() (*regexp.Regexp, error)
 }
 
-// providerClass returns the class of a provider that config.providers lists, or "".
-func (p javaProperties) providerClass(name string) string {
-	if !slices.Contains(parse.List(p["config.providers"]), name) {
-		return ""
-	}
-	return strings.TrimSpace(p["config.providers."+name+".class"])
+// resolver replaces the variables of one properties file.
+type resolver struct {
+	java      Java
+	providers map[string]*provider
+	// parsed are the files of FileConfigProvider.
+	parsed     map[string]func() (javaProperties, error)
+	variables  int
+	size, read int64
 }
 
-// maxVariables bounds the variables of a file, each of which can cost the read of another file.
-const maxVariables = 1000
+func newResolver(j Java, p javaProperties) (*resolver, error) {
+	r := &resolver{java: j, providers: map[string]*provider{}, parsed: map[string]func() (javaProperties, error){}}
+	for _, name := range parse.List(p["config.providers"]) {
+		prefix := "config.providers." + name
+		class, roots, pattern := strings.TrimSpace(p[prefix+".class"]), p[prefix+".param.allowed.paths"], p[prefix+".param.allowlist.pattern"]
+		if len(roots)+len(pattern) > maxParameter {
+			return nil, fmt.Errorf("%s.param is too long: want at most %d bytes", prefix, maxParameter)
+		}
+		if class != "" && r.providers[name] == nil {
+			r.providers[name] = &provider{name, class, parse.List(roots), sync.OnceValues(func() (*regexp.Regexp, error) {
+				return regexp.Compile("^(?:" + cmp.Or(pattern, "(?s).*") + ")$")
+			})}
+		}
+	}
+	return r, nil
+}
 
-// resolve returns the properties with their variables replaced. Values of variables are not searched for more.
-func (p javaProperties) resolve() (javaProperties, error) {
-	result, known := maps.Clone(p), providers()
-	var faults []error
-	count, size := 0, int64(0)
-	for _, key := range slices.Sorted(maps.Keys(p)) {
-		result[key] = variable.ReplaceAllStringFunc(p[key], func(text string) string {
-			part := variable.FindStringSubmatch(text)
-			get := known[p.providerClass(part[1])]
-			if get == nil {
-				return text
-			}
-			if count++; count > maxVariables || maxFileSize.Check(size) != nil {
-				return text
-			}
-			value, found, err := get(func(name string) string { return p["config.providers."+part[1]+".param."+name] }, part[2], part[3])
-			if err != nil {
-				faults = append(faults, fmt.Errorf("%s: %s: %w", key, text, err))
-			}
-			if size += int64(len(value)); !found {
-				return text
-			}
+func (r *resolver) exhausted() bool {
+	return r.variables > maxVariables || maxFileSize.Check(r.size) != nil || maxProvided.Check(r.read) != nil
+}
+
+// replace returns a value with its variables replaced, and why the first that stays does so. Values
+// of variables are not searched for more.
+func (r *resolver) replace(text string) (_ string, fault error) {
+	if len(r.providers) == 0 {
+		return text, nil
+	}
+	text = variable.ReplaceAllStringFunc(text, func(whole string) string {
+		part := variable.FindStringSubmatch(whole)
+		from := r.providers[part[1]]
+		if from == nil {
+			return whole
+		}
+		if r.variables++; r.exhausted() {
+			return whole
+		}
+		value, err := r.get(from, part[2], part[3])
+		if r.size += int64(len(value)); err == nil {
 			return value
+		}
+		if !errors.As(err, new(noProvider)) {
+			err = fmt.Errorf("%s: %w", whole, err)
+		}
+		fault = cmp.Or(fault, err)
+		return whole
+	})
+	return text, fault
+}
+
+// noProvider is the class of a provider that tiergate lacks.
+type noProvider string
+
+func (class noProvider) Error() string {
+	return fmt.Sprintf("the config provider %s is not supported: want Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider, "+
+		"or the value itself", string(class))
+}
+
+// get has Kafka's own providers, and the earlier one of Strimzi.
+func (r *resolver) get(from *provider, path, key string) (string, error) {
+	const kafka = "org.apache.kafka.common.config.provider."
+	switch from.class {
+	case kafka + "EnvVarConfigProvider", "io.strimzi.kafka.EnvVarConfigProvider":
+		return r.fromEnvironment(from, path, key)
+	case kafka + "FileConfigProvider":
+		return r.fromFile(from, path, key)
+	case kafka + "DirectoryConfigProvider":
+		return r.fromFolder(from, path, key)
+	}
+	return "", noProvider(from.class)
+}
+
+// allows returns an error unless the parameter allowed.paths permits a path.
+func (p *provider) allows(path string) error {
+	if path == "" {
+		return noValue("it has no path")
+	}
+	if len(p.roots) > 0 && !slices.ContainsFunc(p.roots, func(root string) bool {
+		below, err := filepath.Rel(root, path)
+		return err == nil && filepath.IsLocal(below)
+	}) {
+		return noValue("config.providers." + p.name + ".param.allowed.paths does not allow it")
+	}
+	return nil
+}
+
+func (r *resolver) readFile(path string) (string, error) {
+	content, err := textfile.ReadRegular(r.java.Path(path), maxFileSize)
+	if _, tooLarge := errors.AsType[*textfile.TooLargeError](err); tooLarge {
+		r.read += int64(maxFileSize) << 20 // so much was read
+	}
+	r.read += int64(len(content))
+	return string(content), err
+}
+
+// fromFile reads a key of a properties file, which is in UTF-8.
+func (r *resolver) fromFile(from *provider, path, key string) (string, error) {
+	if err := from.allows(path); err != nil {
+		return "", err
+	}
+	if r.parsed[path] == nil {
+		r.parsed[path] = sync.OnceValues(func() (javaProperties, error) {
+			content, err := r.readFile(path)
+			if err != nil || r.exhausted() {
+				return nil, err
+			}
+			return javaSyntax(content)
 		})
 	}
-	if count > maxVariables || maxFileSize.Check(size) != nil {
-		return nil, fmt.Errorf("too many variables, or too large ones: want at most %d, with %d MiB together", maxVariables, maxFileSize)
+	p, err := r.parsed[path]()
+	value, found := p[key]
+	if err == nil && !found {
+		err = noValue("that file has no such key")
 	}
-	return result, errors.Join(faults...)
+	return value, err
+}
+
+// fromFolder reads a whole file of a folder, with its line end.
+func (r *resolver) fromFolder(from *provider, path, key string) (string, error) {
+	if err := from.allows(path); err != nil {
+		return "", err
+	}
+	const missing = noValue("that folder has no such file")
+	if key != filepath.Base(key) {
+		return "", missing
+	}
+	content, err := r.readFile(filepath.Join(path, key))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", missing
+	}
+	return content, err
+}
+
+func (r *resolver) fromEnvironment(from *provider, path, key string) (string, error) {
+	value, found := r.java.lookupEnv(key)
+	switch {
+	case path != "":
+		return "", errors.New("invalid variable: want the name of an environment variable, without a path")
+	case !found && r.java.Environment != nil:
+		return "", noValue("the broker's process has no such environment variable")
+	case !found && os.Getenv("SUDO_USER") != "":
+		return "", noValue("the environment variable is not set; sudo keeps it only as sudo --preserve-env=" + key)
+	case !found:
+		return "", noValue("the environment variable is not set")
+	}
+	pattern, err := from.pattern()
+	if err != nil {
+		return "", err
+	}
+	if !pattern.MatchString(key) {
+		return "", noValue("config.providers." + from.name + ".param.allowlist.pattern does not allow it")
+	}
+	return value, nil
+}
+
+// Resolve returns properties with the variables of their config.providers replaced: those of files,
+// folders and the environment. A variable without a value stays as it is, as in Kafka, and faults has
+// the cause, by key. The error is that of a budget.
+func (j Java) Resolve(properties map[string]string) (resolved map[string]string, faults map[string]error, err error) {
+	r, err := newResolver(j, properties)
+	if err != nil {
+		return nil, nil, err
+	}
+	resolved, faults = maps.Clone(properties), map[string]error{}
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		var fault error
+		if resolved[key], fault = r.replace(properties[key]); r.exhausted() {
+			return nil, nil, errVariables
+		}
+		if fault != nil {
+			faults[key] = fmt.Errorf("%s: %w", key, fault)
+		}
+	}
+	return resolved, faults, nil
+}
+
+// resolve is Resolve for a caller that uses all keys. As in Kafka, a file that cannot be read is an error.
+func (p javaProperties) resolve(j Java) (javaProperties, error) {
+	resolved, faults, err := j.Resolve(p)
+	all := []error{err}
+	for _, key := range slices.Sorted(maps.Keys(faults)) {
+		if !errors.As(faults[key], new(noValue)) && !errors.As(faults[key], new(noProvider)) {
+			all = append(all, faults[key])
+		}
+	}
+	return resolved, errors.Join(all...)
 }
 
 // unresolved reports the variables of listed providers that are left in the keys of TLS and SASL.
 // Kafka would use their text as the value, and fail later with another cause.
-func (p javaProperties) unresolved() (faults []error) {
-	for _, key := range slices.Sorted(maps.Keys(p)) {
-		if !strings.HasPrefix(key, "ssl.") && !strings.HasPrefix(key, "sasl.") && key != "security.protocol" {
-			continue
-		}
-		for _, part := range variable.FindAllStringSubmatch(p[key], -1) {
-			switch class := p.providerClass(part[1]); {
-			case class == "":
-			case providers()[class] == nil:
-				faults = append(faults, fmt.Errorf("%s: the config provider %s is not supported: want Kafka's FileConfigProvider, "+
-					"DirectoryConfigProvider or EnvVarConfigProvider, or the value itself", key, class))
-			default:
-				faults = append(faults, fmt.Errorf("%s: %s has no value, or config.providers.%s.param does not allow it", key, part[0], part[1]))
-			}
-		}
+func (p javaProperties) unresolved(j Java) error {
+	used := maps.Clone(p)
+	maps.DeleteFunc(used, func(key, _ string) bool {
+		return !strings.HasPrefix(key, "ssl.") && !strings.HasPrefix(key, "sasl.") && key != "security.protocol" && !strings.HasPrefix(key, "config.providers")
+	})
+	_, faults, err := j.Resolve(used)
+	all := []error{err}
+	for _, key := range slices.Sorted(maps.Keys(faults)) {
+		all = append(all, faults[key])
 	}
-	return faults
-}
-
-// allowed reports whether the parameter allowed.paths permits a path (KIP-993).
-func allowed(parameters func(string) string, path string) bool {
-	roots := parse.List(parameters("allowed.paths"))
-	return path != "" && (len(roots) == 0 || slices.ContainsFunc(roots, func(root string) bool {
-		below, err := filepath.Rel(root, path)
-		return err == nil && filepath.IsLocal(below)
-	}))
-}
-
-// fromFile reads a key of a properties file, which is in UTF-8.
-func fromFile(parameters func(string) string, path, key string) (string, bool, error) {
-	if !allowed(parameters, path) {
-		return "", false, nil
-	}
-	content, err := textfile.ReadRegular(path, maxFileSize)
-	if err != nil {
-		return "", false, err
-	}
-	p, err := javaSyntax(string(content))
-	value, found := p[key]
-	return value, found, err
-}
-
-// fromFolder reads a whole file of a folder, with its line end.
-func fromFolder(parameters func(string) string, path, key string) (string, bool, error) {
-	if !allowed(parameters, path) || key != filepath.Base(key) {
-		return "", false, nil
-	}
-	content, err := textfile.ReadRegular(filepath.Join(path, key), maxFileSize)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", false, nil
-	}
-	return string(content), err == nil, err
-}
-
-func fromEnvironment(parameters func(string) string, path, key string) (string, bool, error) {
-	if path != "" {
-		return "", false, errors.New("invalid variable: want the name of an environment variable, without a path")
-	}
-	if pattern := parameters("allowlist.pattern"); pattern != "" {
-		if ok, err := regexp.MatchString("^(?:"+pattern+")$", key); !ok {
-			return "", false, err
-		}
-	}
-	value, found := os.LookupEnv(key)
-	return value, found, nil
+	return errors.Join(all...)
 }

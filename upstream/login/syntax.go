@@ -19,14 +19,23 @@ import (
 // the variables of its config.providers replaced: those of files, folders and the environment. A
 // variable without a value stays as it is, as in Kafka. The file may have 4 MiB.
 func ReadProperties(file string) (map[string]string, error) {
+	p, err := ReadUnresolved(file)
+	if err != nil {
+		return nil, err
+	}
+	return resolved(file, p)
+}
+
+// ReadUnresolved is ReadProperties without the replacement of variables, for Java.Resolve.
+func ReadUnresolved(file string) (map[string]string, error) {
 	content, isUnicode, err := textfile.ReadUnicode(file, maxFileSize)
 	if err != nil {
 		return nil, err
 	}
 	if isUnicode {
-		return resolved(file, string(content))
+		return parsed(file, string(content))
 	}
-	return resolved(file, latin1(content)) // as java.util.Properties
+	return parsed(file, latin1(content)) // as java.util.Properties
 }
 
 // readClientProperties is ReadProperties for a file that may also be one of librdkafka.
@@ -40,18 +49,28 @@ func readClientProperties(file string) (javaProperties, error) {
 			return p, nil
 		}
 	}
-	if isUnicode || librdkafkaLogin.Match(content) {
-		return resolved(file, string(content))
+	text := string(content)
+	if !isUnicode && !librdkafkaLogin.Match(content) {
+		text = latin1(content)
 	}
-	return resolved(file, latin1(content))
+	p, err := parsed(file, text)
+	if err != nil {
+		return nil, err
+	}
+	return resolved(file, p)
 }
 
-// resolved parses the text of a file, and replaces its variables.
-func resolved(file, text string) (javaProperties, error) {
+func parsed(file, text string) (javaProperties, error) {
 	p, err := javaSyntax(text)
-	if err == nil {
-		p, err = p.resolve()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
+	return p, nil
+}
+
+// resolved replaces the variables of a file.
+func resolved(file string, p javaProperties) (javaProperties, error) {
+	p, err := p.resolve(Java{})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -92,15 +111,21 @@ func kcatSyntax(text string) (p javaProperties, ok bool) {
 	return p, true
 }
 
+// maxProperties bounds the keys of a file. A broker has about 300.
+const maxProperties = 100_000
+
 // javaSyntax parses the format of java.util.Properties.
 func javaSyntax(text string) (javaProperties, error) {
-	text = escapes.ReplaceAllStringFunc(joinLines(text), joinSurrogates)
+	if text = joinLines(text); strings.Count(text, "\n") > maxProperties {
+		return nil, fmt.Errorf("it has more than %d keys", maxProperties)
+	}
+	text = escapes.ReplaceAllStringFunc(text, joinSurrogates)
 	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	parsed, err := loader.LoadBytes([]byte(text))
+	loaded, err := loader.LoadBytes([]byte(text))
 	if err != nil { // which may quote the file
 		return nil, errNotProperties
 	}
-	return parsed.Map(), nil
+	return loaded.Map(), nil
 }
 
 // joinLines joins continued lines, and drops comments. The library refuses a continued key, and a

@@ -18,7 +18,6 @@ func TestPasswordsOfProperties(t *testing.T) {
 		class     = ".class=org.apache.kafka.common.config.provider."
 		providers = "config.providers=file,dir,env\nconfig.providers.file" + class + "FileConfigProvider\n" +
 			"config.providers.dir" + class + "DirectoryConfigProvider\nconfig.providers.env" + class + "EnvVarConfigProvider\n"
-		noValue = " has no value, or config.providers."
 	)
 	t.Setenv("SECRET", "of the environment")
 	for properties, want := range map[string]string{
@@ -39,11 +38,11 @@ func TestPasswordsOfProperties(t *testing.T) {
 		providers + jaas + `password="${env:SECRET}";`:                                         "secret=of the environment",
 		providers + jaas + `password="${file:DIR/client.properties:a.b}";` + "\na.b=ä":         "secret=ä a.b",
 		providers + plain + "sasl.username=a\nsasl.password=${dir:DIR:password}":               "secret=secret",
-		providers + jaas + `password="${dir:DIR:none}";`:                                       noValue + "dir.param does not allow it",
+		providers + jaas + `password="${dir:DIR:none}";`:                                       ":none}: that folder has no such file",
 		providers + jaas + `password="${file:DIR/none:a}";`:                                    "/none: no such file or directory",
-		providers + "config.providers.dir.param.allowed.paths=/usr\nssl.a=${dir:DIR:password}": noValue + "dir.param does not allow it",
-		providers + "config.providers.env.param.allowlist.pattern=S\nssl.a=${env:SECRET}":      "${env:SECRET}" + noValue + "env.param does not allow it",
-		providers + "a=" + strings.Repeat("${env:SECRET}", maxVariables+1):                     "want at most 1000, with 4 MiB together",
+		providers + "config.providers.dir.param.allowed.paths=/usr\nssl.a=${dir:DIR:password}": ": config.providers.dir.param.allowed.paths does not allow it",
+		providers + "config.providers.env.param.allowlist.pattern=S\nssl.a=${env:SECRET}":      "${env:SECRET}: config.providers.env.param.allowlist.pattern does not allow it",
+		providers + "a=" + strings.Repeat("${env:SECRET}", maxVariables+1):                     "want at most 1000, with 4 MiB together, from files of 8 MiB together",
 	} {
 		file := filepath.Join(files(t, properties), "client.properties")
 		got := strings.Replace(outcome(t, Flags{CommandConfig: file}), file+": these keys have no effect here: ", "", 1)

@@ -38,7 +38,7 @@ type TLS struct {
 	keys *tlsfile.Keys
 }
 
-// Config returns a new configuration for handshakes with brokers. The dialer sets ServerName.
+// Config returns a new configuration for handshakes with brokers. The dialer sets ServerName, which Go then checks.
 func (t *TLS) Config() *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(t.CAs) > 0 {
@@ -51,19 +51,29 @@ func (t *TLS) Config() *tls.Config {
 	}
 	if c.InsecureSkipVerify = t.Insecure; t.AnyHost && !t.Insecure {
 		c.InsecureSkipVerify = true
-		c.VerifyConnection = func(state tls.ConnectionState) error { return verifyChain(state, c.RootCAs) }
+		c.VerifyConnection = verifier(c.RootCAs, "")
 	}
 	return c
 }
 
-// verifyChain verifies a broker's certificate, but not its name.
-func verifyChain(state tls.ConnectionState, roots *x509.CertPool) error {
-	between := x509.NewCertPool()
-	for _, c := range state.PeerCertificates[1:] {
-		between.AddCert(c)
+// ConfigFor is Config for one host, whose name is checked as Java checks it.
+func (t *TLS) ConfigFor(host string) *tls.Config {
+	c := t.Config()
+	if c.ServerName = host; !c.InsecureSkipVerify && host != "" {
+		c.InsecureSkipVerify, c.VerifyConnection = true, verifier(c.RootCAs, host)
 	}
-	_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between})
-	return err
+	return c
+}
+
+// Accepts returns why a client with these settings refuses a chain from a server at a host, or nil.
+func (t *TLS) Accepts(chain []*x509.Certificate, host string) error {
+	if t.Insecure {
+		return nil
+	}
+	if t.AnyHost {
+		host = ""
+	}
+	return verifyServer(chain, t.Config().RootCAs, host)
 }
 
 // file returns content whose damaged parts are skipped, as Kafka does.
