@@ -19,6 +19,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/limits"
+	"tiergate/upstream/login"
 )
 
 // Options configure a Cluster. A limit that is zero has the default of docs/configuration.md.
@@ -92,6 +93,9 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.HandshakeTimeout, limits.HandshakeTimeout)
 	if o.Explain == nil {
 		o.Explain = func(err error) error { return err }
+	}
+	if o.Names == (login.Names{}) {
+		o.Names = login.Names{TLS: "upstream.tls", SASL: "upstream.sasl"}
 	}
 	if o.ClientID == "" {
 		o.ClientID = "tiergate"

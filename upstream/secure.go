@@ -21,6 +21,8 @@ type Security struct {
 	TLS func(serverName string) *tls.Config
 	// Explain puts the error of a handshake into plain words. Default: it stays as it is.
 	Explain func(err error) error
+	// Names are what errors call these settings. Default: the keys of a configuration.
+	Names login.Names
 	// HandshakeTimeout bounds one handshake of the service client.
 	HandshakeTimeout time.Duration
 	// SASL is how the service client authenticates; nil: not at all.
@@ -98,7 +100,8 @@ func sendPreamble(ctx context.Context, conn net.Conn, preamble []byte) error {
 
 // explainer puts the errors of brokers that refuse the service client into plain words.
 func (c *Cluster) explainer() login.Explainer {
-	return login.Explainer{
-		Names: login.Names{TLS: "upstream.tls", SASL: "upstream.sasl"}, Plaintext: c.opts.TLS == nil, SASL: c.opts.SASL, TLS: c.opts.Explain,
-	}
+	return login.Explainer{Names: c.opts.Names, Plaintext: c.opts.TLS == nil, SASL: c.opts.SASL, TLS: c.opts.Explain}
 }
+
+// Principal says who the service client is to brokers, and where that is set.
+func (c *Cluster) Principal() string { return c.explainer().Principal() }

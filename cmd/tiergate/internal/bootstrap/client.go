@@ -8,11 +8,13 @@ package bootstrap
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,6 +28,13 @@ import (
 	"tiergate/upstream/login"
 )
 
+const (
+	// dialTime bounds a connection with its TLS handshake, as in kgo.
+	dialTime = 10 * time.Second
+	// minReadTime is for the files of a command with a very short timeout.
+	minReadTime = time.Second
+)
+
 // Client is a Kafka client for the brokers of a command line.
 type Client struct {
 	*kgo.Client
@@ -36,6 +45,8 @@ type Client struct {
 	Note string
 
 	refused sync.Map // the last error of each address that could not be dialed
+	// onlyAsJava: a broker's certificate has its name in a form that a configuration does not accept.
+	onlyAsJava atomic.Bool
 }
 
 // Options are the name of a client, and how long its command may take.
@@ -44,18 +55,31 @@ type Options struct {
 	Timeout            time.Duration
 }
 
-// NewClient returns a client that has not connected yet. The caller closes it.
-func NewClient(servers []string, flags login.Flags, o Options) (_ *Client, err error) {
+// NewClient is Open for a caller that cannot be stopped.
+func NewClient(servers []string, flags login.Flags, o Options) (*Client, error) {
+	return Open(context.Background(), servers, flags, o)
+}
+
+// Open returns a client that has not connected yet. The caller closes it. It reads the files of the
+// flags until ctx ends, or for o.Timeout.
+func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (_ *Client, err error) {
 	c := &Client{flags: flags}
 	if c.servers, err = parse.Brokers(servers...); err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
 	}
-	if c.login, c.Note, err = flags.Login(); err != nil {
-		return nil, err
-	}
-	opts, err := c.login.Options()
+	reading, cancel := context.WithTimeout(ctx, max(o.Timeout, minReadTime))
+	defer cancel()
+	opts, err := program.Read(reading, func() (_ []kgo.Opt, err error) {
+		if c.login, c.Note, err = flags.Login(); err != nil {
+			return nil, err
+		}
+		return login.Login{SASL: c.login.SASL}.Options()
+	})
 	if err != nil {
 		return nil, err
+	}
+	if c.login.TLS != nil {
+		opts = append(opts, kgo.Dialer(c.dialTLS))
 	}
 	c.Client, err = kgo.NewClient(append(opts,
 		kgo.SeedBrokers(c.servers...),
@@ -70,6 +94,18 @@ func NewClient(servers []string, flags login.Flags, o Options) (_ *Client, err e
 	return c, err
 }
 
+// dialTLS checks the broker's name as Java does.
+func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	host, _, _ := net.SplitHostPort(address)
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTime}, Config: c.login.TLS.ConfigFor(host)}
+	conn, err := dialer.DialContext(ctx, network, address)
+	if secured, ok := conn.(*tls.Conn); ok && !c.login.TLS.AnyHost && !c.login.TLS.Insecure &&
+		secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
+		c.onlyAsJava.Store(true)
+	}
+	return conn, err
+}
+
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	c.refused.Store(net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)
@@ -78,7 +114,7 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 // Explain puts the error of a request into plain words. The client returns only that of its last
 // try, so those of the other bootstrap servers are added.
 func (c *Client) Explain(err error) error {
-	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil, SASL: c.login.SASL, TLS: clusters.ExplainTLS}
+	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil, SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names())}
 	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))
 	for _, server := range c.servers {
 		last, _ := c.refused.Load(server)

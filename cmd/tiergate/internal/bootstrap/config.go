@@ -42,6 +42,9 @@ func (c *Cluster) Init(at Ports) (string, error) {
 	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.Keytab == "" {
 		return "", errors.New("a configuration cannot have the tickets of kinit, which expire: use a keytab")
 	}
+	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.KDCs != "" {
+		return "", errors.New("a configuration cannot have -Djava.security.krb5.kdc of KAFKA_OPTS: name the KDCs in a krb5.conf")
+	}
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err
 	}

@@ -47,11 +47,13 @@ type Cluster struct {
 	nodes []int32
 	// metadataTopic: a broker is of Kafka 3.6 to 3.8.
 	metadataTopic bool
+	// onlyAsJava: a broker's certificate has its name in a form that a configuration does not accept.
+	onlyAsJava bool
 }
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
-	client, err := NewClient(f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime})
+	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime})
 	if err != nil {
 		return nil, err
 	}
@@ -79,6 +81,7 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 		return nil, UnreachableError{client.Explain(errors.New("the broker list is empty: try again when the brokers have started"))}
 	}
 	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
+	c.onlyAsJava = client.onlyAsJava.Load()
 	return c, nil
 }
 

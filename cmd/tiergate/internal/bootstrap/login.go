@@ -96,6 +96,10 @@ func (c *Cluster) tls() (b block) {
 	if t.AnyHost && len(t.CAs) > 0 {
 		b.text += "    skip_hostname_verification: true\n"
 	}
+	if c.onlyAsJava {
+		b.todo = append(b.todo, "give the brokers' certificates their host names as subject alternative names, which a configuration requires, "+
+			"or set upstream.tls.skip_hostname_verification")
+	}
 	head := "  tls:\n"
 	if b.text == "" {
 		head = "  tls: {}\n"

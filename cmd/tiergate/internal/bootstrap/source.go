@@ -14,6 +14,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
 
@@ -45,6 +46,8 @@ type Loaded struct {
 	*config.Config
 	// Login is zero unless the configuration cannot say it.
 	Login login.Login
+	// Names are those of the flags; zero for a file.
+	Names login.Names
 	// Again is for a reload. It does not discover again: ports must not move to other brokers.
 	Again func() (*config.Config, error)
 	// cluster is nil for a file.
@@ -59,17 +62,17 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 		if err != nil {
 			return l, err
 		}
-		l.cluster = cluster
+		l.cluster, l.Names = cluster, s.Names()
 		l.Config, l.Login, err = cluster.Config(s.Ports)
 		l.Again = func() (*config.Config, error) { return cluster.config(s.Ports, l.Login) }
 		return l, err
 	case "-":
 		l.Again = func() (*config.Config, error) { return nil, ErrStdin }
-		l.Config, err = read(s.Stdin)
+		l.Config, err = program.Read(ctx, func() (*config.Config, error) { return read(s.Stdin) })
 		return l, err
 	}
 	l.Again = func() (*config.Config, error) { return config.Load(s.File) }
-	l.Config, err = l.Again()
+	l.Config, err = program.Read(ctx, l.Again)
 	return l, err
 }
 
@@ -83,6 +86,7 @@ func (s Source) LoadForCheck(ctx context.Context, software string, notes io.Writ
 	if err != nil {
 		return l, err
 	}
+	l.Names = s.Names()
 	l.Config, l.Login, err = cluster.withoutPorts(s.Ports)
 	return l, err
 }

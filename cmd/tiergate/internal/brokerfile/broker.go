@@ -21,7 +21,8 @@ import (
 
 // Broker is the broker of this machine.
 type Broker struct {
-	ID      int32
+	ID int32
+	// LogDirs are absolute paths.
 	LogDirs []string
 	// ClusterID is that of its log folders; empty if they are not formatted, or cannot be read.
 	ClusterID string
@@ -29,12 +30,16 @@ type Broker struct {
 	File string
 	// Listener is the name of the inter-broker listener, and Address where it is advertised.
 	Listener, Address string
-	// Properties are the values of the file.
+	// Properties are the values of the file, with the overrides.
 	Properties map[string]string
 	// TLS is how the broker connects to leaders; nil: plaintext.
 	TLS *login.TLS
 	// Client is how tiergate's own client connects.
 	Client login.Login
+	// Names say where the parts of Client are from, for errors.
+	Names login.Names
+
+	reader *reader
 }
 
 // properties are those of a broker. Source of keys and defaults: KafkaConfig, and the classes that it merges.
@@ -42,56 +47,33 @@ type properties map[string]string
 
 func (p properties) get(key string) string { return strings.TrimSpace(p[key]) }
 
-// readBroker reads the broker's file. flags is the login of the command line. jaasFile returns the
-// JAAS file of the broker that runs on the log folders, or "".
-func readBroker(o *Source, flags login.Login, jaasFile func(logDirs []string) string) (*Broker, error) {
-	b := &Broker{ID: -1, LogDirs: o.LogDir, File: o.File, TLS: flags.TLS, Client: flags}
-	if o.NodeID != nil {
-		b.ID = *o.NodeID
-	}
-	if o.File == "" {
-		return b, b.readLogDirs()
-	}
-	p, err := login.ReadProperties(o.File)
-	if err != nil {
-		return nil, err
-	}
-	b.Properties = p
-	if err = b.take(p); err == nil {
-		err = b.readLogDirs()
-	}
-	if err == nil && b.ID < 0 {
-		err = errors.New("node.id is missing: is this the file of a broker? Otherwise give --node-id")
-	}
-	if err == nil {
-		err = b.takeLogin(p, o, func() string { return cmp.Or(o.JAASFile, jaasFile(b.LogDirs)) })
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", o.File, err)
-	}
-	return b, nil
-}
+func (p properties) nodeID() string { return cmp.Or(p.get("node.id"), p.get("broker.id")) }
 
-func (b *Broker) take(p properties) error {
-	if id := cmp.Or(p.get("node.id"), p.get("broker.id"), "-1"); b.ID < 0 {
+func (b *Broker) take(s settings) error {
+	const tiering, listener, protocol = "remote.log.storage.system.enable", "inter.broker.listener.name", "security.inter.broker.protocol"
+	if err := s.fault(tiering, listener, protocol, "listener.security.protocol.map", "process.roles"); err != nil {
+		return fmt.Errorf("%w\n--override KEY=VALUE can replace it", err)
+	}
+	if id := cmp.Or(s.nodeID(), "-1"); b.ID < 0 {
 		n, err := strconv.ParseInt(id, 10, 32)
-		if err != nil {
+		if fault := s.fault("node.id", "broker.id"); err != nil && fault != nil {
+			return fmt.Errorf("%w\n--node-id can replace it", fault)
+		} else if err != nil {
 			return fmt.Errorf("invalid node.id %q: want a number, or give --node-id", id)
 		}
 		b.ID = int32(n)
 	}
-	if roles := p.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
+	if roles := s.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
 		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
 	}
-	if !strings.EqualFold(p.get("remote.log.storage.system.enable"), "true") {
-		return errors.New("remote.log.storage.system.enable is not true: want the file of a broker with tiered storage. " +
-			"If it gets that with --override, give --node-id, --log-dir and -b in place of the file")
+	if !strings.EqualFold(s.get(tiering), "true") {
+		return errors.New(tiering + " is not true: want the file of a broker with tiered storage. " +
+			"If it gets that with --override, give tiergate the same --override")
 	}
-	if len(b.LogDirs) == 0 {
-		b.LogDirs = parse.List(cmp.Or(p.get("log.dirs"), p.get("log.dir"), "/tmp/kafka-logs"))
+	b.Listener = strings.ToUpper(cmp.Or(s.get(listener), s.get(protocol), "PLAINTEXT"))
+	if b.Address = s.addressOf(b.Listener); strings.Contains(b.Address, "${") { // a variable without a value
+		b.Address = ""
 	}
-	b.Listener = strings.ToUpper(cmp.Or(p.get("inter.broker.listener.name"), p.get("security.inter.broker.protocol"), "PLAINTEXT"))
-	b.Address = p.addressOf(b.Listener)
 	return nil
 }
 
@@ -115,9 +97,12 @@ func (p properties) addressOf(listener string) string {
 func (b *Broker) readLogDirs() error {
 	for _, dir := range b.LogDirs {
 		file := filepath.Join(dir, "meta.properties")
-		meta, err := login.ReadProperties(file)
+		meta, err := login.ReadUnresolved(file)
 		if err != nil {
 			continue // wiped, or for another user
+		}
+		if cluster := meta["cluster.id"]; cluster != "" && b.ClusterID != "" && cluster != b.ClusterID {
+			return fmt.Errorf("%s belongs to the cluster %q, but another log folder to %q", file, cluster, b.ClusterID)
 		}
 		b.ClusterID = cmp.Or(b.ClusterID, meta["cluster.id"])
 		id, err := strconv.ParseInt(cmp.Or(meta["node.id"], meta["broker.id"]), 10, 32)
@@ -129,48 +114,6 @@ func (b *Broker) readLogDirs() error {
 			return fmt.Errorf("the node id is %d, but %s belongs to node %d", b.ID, file, id)
 		}
 	}
-	return nil
-}
-
-// takeLogin fills in the TLS and SASL that the flags do not give.
-func (b *Broker) takeLogin(p properties, o *Source, jaasFile func() string) error {
-	protocol, err := p.protocolOf(b.Listener)
-	if err != nil {
-		return err
-	}
-	client := p.forListener(b.Listener)
-	if strings.HasSuffix(protocol, "SSL") {
-		client["security.protocol"] = "SSL"
-		// The broker's sessions keep its own key, also if tiergate's client has another.
-		switch own, err := login.FromMap(client.without("sasl.")); {
-		case err == nil:
-			b.TLS, b.Client.TLS = own.TLS, cmp.Or(b.Client.TLS, own.TLS)
-		case b.TLS == nil:
-			return fmt.Errorf("listener %s: %w\nIf the path is in the broker's container, add --broker-pid PID. The --tls flags can replace these settings", b.Listener, err)
-		}
-	}
-	if !strings.HasPrefix(protocol, "SASL") || b.Client.SASL != nil || o.Login.CommandConfig != "" {
-		return nil
-	}
-	mechanism := cmp.Or(p.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
-	maps.Copy(client, client.below(strings.ToLower(mechanism)+"."))
-	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
-	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
-	key := "listener.name." + strings.ToLower(b.Listener+"."+mechanism) + ".sasl.jaas.config"
-	if client["sasl.jaas.config"] = p.get(key); p.get(key) == "" {
-		file := jaasFile()
-		if file == "" {
-			return fmt.Errorf("%s is missing, so the broker has a JAAS file: give it with --jaas-file, or use the --sasl flags or --command-config", key)
-		}
-		if client["sasl.jaas.config"], err = readJAAS(file, b.Listener, mechanism); err != nil {
-			return err
-		}
-	}
-	own, err := login.FromMap(client.without("ssl."))
-	if err != nil {
-		return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.Listener, err)
-	}
-	b.Client.SASL = own.SASL
 	return nil
 }
 

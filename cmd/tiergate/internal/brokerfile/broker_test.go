@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"tiergate/internal/lab/authority"
-	"tiergate/upstream/login"
 )
 
 func write(t *testing.T, name, content string) string {
@@ -38,6 +37,7 @@ func TestReadBroker(t *testing.T) {
 	files := strings.NewReplacer(
 		"KEYS", issued(t, ca, authority.Leaf{Name: "kafka-3"}), "TRUST", write(t, "ca.pem", string(ca.PEM())),
 		"FORMATTED", filepath.Dir(write(t, "meta.properties", "broker.id=1004\n")),
+		"FIRST", filepath.Dir(write(t, "meta.properties", "cluster.id=a\n")), "SECOND", filepath.Dir(write(t, "meta.properties", "cluster.id=b\n")),
 	)
 	jaas := write(t, "jaas.conf", `/* a; { comment */
 KafkaClient { a.PlainLoginModule required username="client" password="x"; };
@@ -47,6 +47,7 @@ KafkaServer {
      username = "scram" password="z";
 };
 inner.KafkaServer { a.PlainLoginModule required username="inner" password="i"; };`)
+	t.Setenv("KAFKA_OPTS", "-Xmx1g -Djava.security.auth.login.config=file:"+jaas)
 	const sasl = "node.id=3\nlisteners=SASL_PLAINTEXT://h:1\nsecurity.inter.broker.protocol=SASL_PLAINTEXT\nsasl.mechanism.inter.broker.protocol="
 	for _, c := range []struct{ file, want string }{
 		{"node.id=3\nlisteners=PLAINTEXT://[::1]:1", "3 PLAINTEXT [::1]:1"},
@@ -74,6 +75,8 @@ listener.name.replication-9091.scram-sha-256.sasl.jaas.config=a.ScramLoginModule
 		{"", "node.id is missing"},
 		{"node.id=three", `invalid node.id "three"`},
 		{"node.id=3\nlog.dir=FORMATTED", "belongs to node 1004"},
+		{"log.dirs=FIRST,SECOND", `belongs to the cluster "b", but another log folder to "a"`},
+		{"node.id=3\nlog.dirs=/none,data", `log.dirs has the relative path "data", and the broker's working folder is unknown`},
 		{"node.id=3\nprocess.roles=controller", "this node is not a broker"},
 		{"node.id=3\nremote.log.storage.system.enable=false", "want the file of a broker with tiered storage"},
 		{"node.id=3\ninter.broker.listener.name=X", `no protocol for the inter-broker listener "X"`},
@@ -81,7 +84,7 @@ listener.name.replication-9091.scram-sha-256.sasl.jaas.config=a.ScramLoginModule
 		{sasl + "OAUTHBEARER", "no section KafkaServer with a login module for OAUTHBEARER"},
 	} {
 		o := &Source{File: write(t, "server.properties", "log.dir=/none\nremote.log.storage.system.enable=true\n"+files.Replace(c.file))}
-		b, err := readBroker(o, login.Login{}, func([]string) string { return jaas })
+		b, err := o.Read(func(note string) { t.Error(note) })
 		if err != nil {
 			if !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s\ngot %v, want %q", c.file, err, c.want)

@@ -7,12 +7,13 @@ package brokerfile
 
 import "errors"
 
-type processes struct{}
+func processOf(int) (process, error) { return process{}, errors.ErrUnsupported }
 
-func openProcesses() (processes, error) { return processes{}, nil }
+func startedWith(string) []process { return nil }
 
-func (processes) close() {}
+func inContainer() int { return 0 }
 
-func (processes) enter(int) error { return errors.New("--broker-pid needs Linux") }
+func enter(int) (process, error) { return process{}, errors.New("--broker-pid needs Linux") }
 
-func (processes) jaasFile([]string) string { return "" }
+// LockHolder cannot tell which process runs on the log folders: that needs Linux.
+func LockHolder([]string) (pid int, err error) { return 0, errors.ErrUnsupported }

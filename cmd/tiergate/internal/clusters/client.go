@@ -62,6 +62,7 @@ func (c *Current) newClient(in *Set, of config.NamedCluster) (_ *Client, err err
 	}
 	opts := upstreamOptions(in.Config, of, c.opts.Software, log, metrics)
 	opts.Security = security(in.Config, of)
+	opts.Names, opts.Explain = c.opts.Names, ExplainTLSAs(c.opts.Names)
 	opts.TLS, opts.SASL = in.loginTLS, cmp.Or(opts.SASL, c.opts.Login.SASL)
 	if of.Upstream.TLS != nil {
 		opts.TLS = func(serverName string) *tls.Config { return latest().TLS.Broker(of.Name)(serverName) }

@@ -29,6 +29,8 @@ type Options struct {
 	UploadsKnown func(config.Name) bool
 	// Login is from the command line, for a configuration without upstream.tls and upstream.sasl. Zero: none.
 	Login login.Login
+	// Names are what errors call TLS and SASL, if they are from the command line. Zero: the keys of the configuration.
+	Names login.Names
 }
 
 // brokerTLS returns the configurations of Login for handshakes with brokers, or nil if it has no TLS.
@@ -36,11 +38,7 @@ func (o Options) brokerTLS() func(serverName string) *tls.Config {
 	if o.Login.TLS == nil {
 		return nil
 	}
-	return func(serverName string) *tls.Config {
-		c := o.Login.TLS.Config()
-		c.ServerName = serverName
-		return c
-	}
+	return o.Login.TLS.ConfigFor
 }
 
 // Current is the configuration in force: the one value that a reload replaces. Sessions and clients

@@ -4,6 +4,7 @@
 package clusters
 
 import (
+	"cmp"
 	"log/slog"
 	"strings"
 	"time"
@@ -31,6 +32,36 @@ func security(c *config.Config, of config.NamedCluster) upstream.Security {
 
 // ExplainTLS adds the remedy to an error of a TLS handshake with a broker.
 func ExplainTLS(err error) error { return proxy.ExplainTLS(proxy.PeerBroker, err) }
+
+// ExplainTLSAs returns ExplainTLS for a login that is not that of a configuration. Its errors name
+// no key of one. They are for a handshake with login.TLS.ConfigFor.
+func ExplainTLSAs(names login.Names) func(error) error {
+	if names == (login.Names{}) {
+		return ExplainTLS
+	}
+	anyHost := ""
+	if names.AnyHost != "" {
+		anyHost = "; replace it, or set " + names.AnyHost
+	}
+	words := strings.NewReplacer(
+		"upstream.tls.ca_file", cmp.Or(names.CA, names.TLS),
+		"; replace it, or set upstream.tls.skip_hostname_verification", anyHost,
+		"upstream.tls", cmp.Or(names.Certificate, names.TLS),
+		"no host at all (it has no subject alternative names)", "its common name only,",
+		"within handshake_timeout", "in time",
+		"min_version or a later TLS version", "TLS 1.2 or later",
+	)
+	return func(err error) error { return reworded{words.Replace(ExplainTLS(err).Error()), err} }
+}
+
+// reworded is an error with another text.
+type reworded struct {
+	text  string
+	cause error
+}
+
+func (e reworded) Error() string { return e.text }
+func (e reworded) Unwrap() error { return e.cause }
 
 // authentication returns how the service client authenticates.
 func authentication(of *config.SASL) *login.SASL {

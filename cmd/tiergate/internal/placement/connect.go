@@ -8,8 +8,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"os"
 	"syscall"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/brokerfile"
@@ -33,10 +37,9 @@ type Options struct {
 
 // Connect returns the cluster of a broker, once a broker has responded. The caller closes it.
 func Connect(ctx context.Context, b *brokerfile.Broker, o Options) (*Cluster, error) {
-	hint := "\nCheck that -b names the inter-broker listener of a broker that is running"
-	if len(o.Servers) == 0 {
-		o.Servers, hint = []string{b.Address}, fmt.Sprintf("\nIf the broker is down or starting, name the listener %s of another one with -b HOST:PORT", b.Listener)
-		if b.Address == "" {
+	named := len(o.Servers) > 0
+	if !named {
+		if o.Servers = []string{b.Address}; b.Address == "" {
 			return nil, fmt.Errorf("%s has no address for the inter-broker listener %s: name that of another broker with -b HOST:PORT", b.File, b.Listener)
 		}
 	}
@@ -44,24 +47,44 @@ func Connect(ctx context.Context, b *brokerfile.Broker, o Options) (*Cluster, er
 	if err != nil {
 		return nil, err
 	}
-	if err := c.BrokerList(ctx); err != nil {
-		defer c.Close()
-		return nil, fmt.Errorf("%w%s", c.WithMechanisms(ctx, err), hint)
+	if err = c.BrokerList(ctx); err == nil {
+		return c, nil
 	}
-	return c, nil
+	defer c.Close()
+	hint := ""
+	switch {
+	case named && (isDown(err) || isOtherProtocol(err)):
+		hint = "\nCheck that -b names the inter-broker listener of a broker that is running"
+	case isDown(err):
+		hint = fmt.Sprintf("\nIf the broker is down or starting, name the listener %s of another one with -b HOST:PORT", b.Listener)
+	}
+	return nil, fmt.Errorf("%w%s", c.WithMechanisms(ctx, err), hint)
+}
+
+// isDown reports whether no broker has accepted a connection, or responded on one.
+func isDown(err error) bool {
+	op, isNetwork := errors.AsType[*net.OpError](err)
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || errors.As(err, new(*net.DNSError)) || isNetwork && op.Op == "dial"
+}
+
+// isOtherProtocol reports whether a port may be that of a listener with other TLS or SASL.
+func isOtherProtocol(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, login.ErrPortHasTLS) ||
+		errors.Is(err, kerr.IllegalSaslState) || errors.Is(err, kerr.UnsupportedSaslMechanism)
+}
+
+// Lacks returns the error for rights that the client does not have, such as "DESCRIBE on the cluster".
+func (c *Cluster) Lacks(rights string) error {
+	return fmt.Errorf("%s lacks %s\nAllow that with kafka-acls.sh, or add that principal to super.users", c.Principal(), rights)
 }
 
 func newCluster(b *brokerfile.Broker, o Options) (*Cluster, error) {
 	options := upstream.Options{BootstrapServers: o.Servers, ClientID: "tiergate-" + o.Command, Version: o.Software, Control: o.Control}
-	options.SASL, options.Explain = b.Client.SASL, clusters.ExplainTLS
+	options.SASL, options.Names, options.Explain = b.Client.SASL, b.Names, clusters.ExplainTLSAs(b.Names)
 	if b.Client.TLS != nil {
-		options.TLS = func(name string) *tls.Config {
-			config := b.Client.TLS.Config()
-			if o.TLS != nil {
-				config = o.TLS().Config()
-			}
-			config.ServerName = name
-			return config
+		options.TLS = b.Client.TLS.ConfigFor
+		if o.TLS != nil {
+			options.TLS = func(host string) *tls.Config { return o.TLS().ConfigFor(host) }
 		}
 	}
 	c := &Cluster{Self: b.ID}
@@ -99,8 +122,10 @@ func (c *Cluster) CheckListener(ctx context.Context, b *brokerfile.Broker) error
 		address := codec.Node{Host: n.Host, Port: n.Port}.Address()
 		var found upstream.InterBroker
 		switch found, err = c.InterBrokerOf(ctx, address); {
+		case errors.Is(err, kerr.ClusterAuthorizationFailed):
+			return c.Lacks("DESCRIBE_CONFIGS on the cluster")
 		case err != nil:
-			err = fmt.Errorf("cannot read the config of node %d, which needs DESCRIBE_CONFIGS on the cluster: %w", n.NodeID, err)
+			err = fmt.Errorf("cannot read the config of node %d: %w", n.NodeID, err)
 		case !found.Dialed:
 			return fmt.Errorf("%s is not the inter-broker listener %s of node %d: use -b %s", address, found.Listener, n.NodeID, found.Advertised)
 		default:

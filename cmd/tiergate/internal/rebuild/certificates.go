@@ -72,22 +72,15 @@ func readPair(certName, keyName string, password tlsfile.Password) (pair tls.Cer
 	return tlsfile.KeyPair(cert, key, password, password)
 }
 
-// forHost returns a certificate that the broker accepts from a leader of that name.
+// forHost returns a certificate that the broker accepts from a leader of that name. Those of the flags come first.
 func (c certificates) forHost(own *login.TLS, host string) (*tls.Certificate, error) {
-	name := host
-	if own.AnyHost {
-		name = ""
-	}
 	var faults []string
 	accepted := func(what string, pair *tls.Certificate) bool {
-		err := verify(pair, own.Config().RootCAs, name, x509.ExtKeyUsageServerAuth)
+		err := own.Accepts(chainOf(pair), host)
 		if err != nil {
-			faults = append(faults, fmt.Sprintf("%s: %s", what, strings.TrimPrefix(err.Error(), "x509: ")))
+			faults = append(faults, fmt.Sprintf("%s: %s", what, whyRefused(err)))
 		}
 		return err == nil
-	}
-	if own.Certificate != nil && accepted("the broker's own", own.Certificate) {
-		return own.Certificate, nil
 	}
 	for i := range c.supplied {
 		if accepted("--leader-cert", &c.supplied[i]) {
@@ -103,19 +96,29 @@ func (c certificates) forHost(own *login.TLS, host string) (*tls.Certificate, er
 			return pair, nil
 		}
 	}
+	if own.Certificate != nil && accepted("the broker's own", own.Certificate) {
+		return own.Certificate, nil
+	}
 	return nil, fmt.Errorf("tiergate has no certificate that the broker accepts for %s (%s)\n"+
 		"Give one with --leader-cert, or an authority of the broker's trust store with --issuer-cert and --issuer-key", host, terminal.Listed(faults))
 }
 
-func verify(pair *tls.Certificate, roots *x509.CertPool, name string, usage x509.ExtKeyUsage) error {
-	options := x509.VerifyOptions{DNSName: name, Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+func whyRefused(err error) string {
+	if name, ok := errors.AsType[x509.HostnameError](err); ok && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0 {
+		return fmt.Sprintf("it is only for its common name %q", name.Certificate.Subject.CommonName)
+	}
+	return strings.TrimPrefix(err.Error(), "x509: ")
+}
+
+// chainOf returns the certificate of a pair, and its intermediates.
+func chainOf(pair *tls.Certificate) []*x509.Certificate {
+	chain := []*x509.Certificate{pair.Leaf}
 	for _, der := range pair.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
-			options.Intermediates.AddCert(c)
+			chain = append(chain, c)
 		}
 	}
-	_, err := pair.Leaf.Verify(options)
-	return err
+	return chain
 }
 
 // issue returns a certificate for servers only. Its key never leaves this process, so it lasts as
@@ -144,7 +147,8 @@ func issue(issuer *tls.Certificate, host string) (*tls.Certificate, error) {
 
 // onlyFor returns identities that admit the subject of the broker's key, and present that key.
 func onlyFor(key *tls.Certificate, roots *x509.CertPool) (*identity.Forwarder, error) {
-	if err := verify(key, roots, "", x509.ExtKeyUsageClientAuth); err != nil {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: tlsfile.Pool(chainOf(key)[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	if _, err := key.Leaf.Verify(options); err != nil {
 		return nil, fmt.Errorf("the broker's trust store does not accept its own certificate, so tiergate cannot recognise it: %w", err)
 	}
 	subject, err := identity.SubjectOf(key.Leaf)

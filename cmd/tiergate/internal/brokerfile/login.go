@@ -1,0 +1,143 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package brokerfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"strings"
+
+	"tiergate/upstream/login"
+)
+
+// takeLogin fills in the TLS and SASL that the flags do not give.
+func (r *reader) takeLogin(b *Broker, p properties) error {
+	protocol, err := p.protocolOf(b.Listener)
+	if err != nil {
+		return err
+	}
+	of := fmt.Sprintf(" for the listener %s in %s", b.Listener, r.File)
+	if r.flags.TLS == nil {
+		b.Names.TLS = "SSL" + of
+	}
+	if r.flags.SASL == nil && r.Login.CommandConfig == "" {
+		b.Names.SASL = "SASL" + of
+	}
+	if strings.HasSuffix(protocol, "SSL") {
+		if err := r.takeTLS(b, p.forListener(b.Listener).without("sasl."), of); err != nil {
+			return fmt.Errorf("listener %s: %w\nThe --tls flags can replace these settings", b.Listener, r.hinted(err))
+		}
+	}
+	if strings.HasPrefix(protocol, "SASL") && r.flags.SASL == nil && r.Login.CommandConfig == "" {
+		if err := r.takeSASL(b, p); err != nil {
+			return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.Listener, r.hinted(err))
+		}
+	}
+	return nil
+}
+
+// takeTLS reads the trust store and the key store. For tiergate's own client, a flag replaces the one
+// that it names. The broker's sessions keep the broker's own, unless that cannot be read.
+func (r *reader) takeTLS(b *Broker, p properties, of string) error {
+	p["security.protocol"] = "SSL"
+	java := r.process.java
+	trust, trustErr := java.Login(p.without("ssl.key"))
+	java.System = nil // which names a trust store
+	key, keyErr := java.Login(p.without("ssl.truststore."))
+	given := r.flags.TLS
+	if given == nil {
+		if err := cmp.Or(keyErr, trustErr); err != nil {
+			return err
+		}
+		given = &login.TLS{}
+	}
+	hasTrust, hasKey := len(given.CAs) > 0 || given.Insecure, given.Certificate != nil
+	if trustErr != nil {
+		if trust.TLS = given; !hasTrust {
+			r.note(fmt.Sprintf("The system's authorities are used, since the broker's cannot be read: %v", trustErr))
+		}
+	}
+	if keyErr != nil {
+		if key.TLS = given; !hasKey {
+			r.note(fmt.Sprintf("No client certificate is used, since the broker's cannot be read: %v", keyErr))
+		}
+	}
+	algorithm, isSet := p["ssl.endpoint.identification.algorithm"]
+	anyHost := isSet && strings.TrimSpace(algorithm) == ""
+	b.TLS = combined(trust.TLS, key.TLS)
+	b.TLS.AnyHost = b.TLS.AnyHost || anyHost
+	if r.Login.CommandConfig != "" && r.flags.TLS != nil { // it is complete
+		return nil
+	}
+	if hasTrust {
+		trust.TLS = given
+	} else {
+		b.Names.CA = "the trust store" + of
+	}
+	if hasKey {
+		key.TLS = given
+	} else {
+		b.Names.Certificate = "the key store" + of
+	}
+	b.Client.TLS = combined(trust.TLS, key.TLS)
+	b.Client.TLS.AnyHost, b.Names.AnyHost = b.TLS.AnyHost, ""
+	return nil
+}
+
+// combined returns the authorities of one with the key of another.
+func combined(trust, key *login.TLS) *login.TLS {
+	t := *key
+	t.CAs, t.CAFile, t.AnyHost, t.Insecure = trust.CAs, trust.CAFile, trust.AnyHost, trust.Insecure
+	return &t
+}
+
+func (r *reader) takeSASL(b *Broker, p properties) (err error) {
+	java, mechanism := r.process.java, cmp.Or(p.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
+	client := p.forListener(b.Listener)
+	maps.Copy(client, client.below(strings.ToLower(mechanism)+"."))
+	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
+	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
+	key := "listener.name." + strings.ToLower(b.Listener+"."+mechanism) + ".sasl.jaas.config"
+	client["sasl.jaas.config"], b.Names.User = p.get(key), key+" in "+r.File
+	switch file := cmp.Or(r.JAASFile, java.JAASFile()); {
+	case r.JAASFile == "" && p.get(key) != "":
+	case file == "":
+		return fmt.Errorf("%s is missing, so the broker has a JAAS file: give it with --jaas-file", key)
+	default:
+		module, err := java.ReadJAAS(file, login.Mechanism(mechanism), strings.ToLower(b.Listener)+".KafkaServer", "KafkaServer")
+		if err == nil {
+			client["sasl.jaas.config"], b.Names.User = module, "KafkaServer in "+file
+		} else if p.get(key) == "" || errors.As(err, new(*fs.PathError)) { // the file may be for other listeners
+			return err
+		}
+	}
+	own, err := java.Login(client.without("ssl."))
+	if err == nil && own.SASL.Kerberos != nil {
+		_, err = own.SASL.Authenticator() // reads the keytab and krb5.conf
+	}
+	b.Client.SASL = own.SASL
+	return err
+}
+
+// hinted adds to the error of a file why this process may not find what the broker finds.
+func (r *reader) hinted(err error) error {
+	file, ok := errors.AsType[*fs.PathError](err)
+	switch {
+	case !ok:
+	case errors.Is(file, fs.ErrPermission):
+		return fmt.Errorf("%w\nRun tiergate as the broker's user", err)
+	case !errors.Is(file, fs.ErrNotExist) || r.BrokerPID != 0:
+	case !filepath.IsAbs(file.Path) && file.Path != r.File && file.Path != r.JAASFile:
+		return fmt.Errorf("%w\nThat path starts in the broker's working folder: run tiergate there", err)
+	default:
+		if pid := inContainer(); pid != 0 {
+			return fmt.Errorf("%w\nIf the path is in the container of a broker, such as process %d, add --broker-pid PID", err, pid)
+		}
+	}
+	return err
+}
