@@ -11,6 +11,8 @@
 // highest offset that was uploaded, from which the newest epoch in the lineage of the
 // log decides (RemoteLogManager.findHighestRemoteOffset).
 //
+// Segments reads the same records for a restore: it keeps the segments of a few partitions, and finds their log.
+//
 // # Rules
 //
 //   - Everything is keyed by topic id and partition; names are labels. A topic that is

@@ -57,9 +57,12 @@ type record struct {
 	// highest is, of a record that begins a segment, the last offset that the segment has
 	// of each of its epochs, by epoch.
 	highest []EpochOffset
+	// starts has the first offset of each epoch in it, in any order. start and end are its first and last offset.
+	starts                   []EpochOffset
+	start, end, maxTimestamp int64
 }
 
-// parse reads the value of a record. The slice of r is used again.
+// parse reads the value of a record. The slices of r are used again.
 func parse(value []byte, r *record) error {
 	c := codec.NewCursor(value, codec.Flexible)
 	frame, key, version := c.Uvarint(), c.Uvarint(), c.Uvarint()
@@ -71,7 +74,7 @@ func parse(value []byte, r *record) error {
 	case key > keyPartitionDelete || version != messageVersion:
 		return fmt.Errorf("remote log metadata record: unknown API key %d, version %d", key, version)
 	}
-	*r = record{key: int8(key), highest: r.highest[:0]}
+	*r = record{key: int8(key), highest: r.highest[:0], starts: r.starts[:0]}
 	switch r.key {
 	case keySegment:
 		r.readSegment(&c)
@@ -93,7 +96,9 @@ func parse(value []byte, r *record) error {
 func (r *record) readSegment(c *codec.Cursor) {
 	r.readSegmentID(c)
 	start, end := c.Int64(), c.Int64()
-	c.Skip(4 + 8 + 8) // BrokerId, MaxTimestampMs, EventTimestampMs
+	c.Skip(4) // BrokerId
+	r.start, r.end, r.maxTimestamp = start, end, c.Int64()
+	c.Skip(8) // EventTimestampMs
 	for n := c.ArrayLen(minEpochLen); n > 0 && c.Err() == nil; n-- {
 		r.highest = append(r.highest, EpochOffset{Epoch: c.Int32(), Offset: c.Int64()})
 		c.Tags()
@@ -112,6 +117,7 @@ func (r *record) readSegment(c *codec.Cursor) {
 	case len(r.highest) == 0:
 		c.Fail("segment without leader epoch")
 	default:
+		r.starts = append(r.starts, r.highest...)
 		r.highest = ends(r.highest, end)
 	}
 }

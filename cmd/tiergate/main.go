@@ -27,12 +27,13 @@ type Streams struct {
 }
 
 type cli struct {
+	Prepare    PrepareCmd    `cmd:"" help:"Let a broker start without copying what is in remote storage, or restore lost partitions from there."`
+	Rebuild    RebuildCmd    `cmd:"" help:"Shorten a copy that the broker of this machine has begun already."`
+	Replicas   ReplicasCmd   `cmd:"" help:"List the replicas of tiered partitions, and find those that would delete remote data as leader."`
+	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`
 	Serve      ServeCmd      `cmd:"" help:"Run the proxy."`
-	Rebuild    RebuildCmd    `cmd:"" help:"Rebuild the broker of this machine without copying what is in remote storage."`
 	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
 	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
-	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`
-	Replicas   ReplicasCmd   `cmd:"" help:"List the replicas of tiered partitions, and find those that would delete remote data as leader."`
 	Reload     ReloadCmd     `cmd:"" help:"Let a running tiergate read its configuration again."`
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running tiergate by a new process, without an outage."`
 	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster, without Kafka."`
@@ -42,15 +43,22 @@ type cli struct {
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
-const description = `A Kafka proxy that serves EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of ` +
-	`Kafka 3.6 to 4.1, which do not support it. Everything else passes through.
+const description = `Tools and a proxy for Kafka clusters with tiered storage. Without a cluster, begin with "tiergate demo".
 
-Begin with "tiergate demo", or with a cluster of yours:
+Rebuild a broker without copying what is uploaded, or restore lost partitions:
+
+    tiergate prepare server.properties -b kafka-1:9093 --dry-run
+
+Find damaged replicas and late uploads:
+
+    tiergate replicas -b kafka:9092
+    tiergate offsets -b kafka:9092
+
+Serve EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of Kafka 3.6 to 4.1, and pass everything else through:
 
     tiergate check -b kafka:9092                  # what do its brokers support?
     tiergate serve -b kafka:9092                  # serve it on 127.0.0.1:9192
-    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that
-    tiergate rebuild server.properties --dry-run  # what would a rebuild save?`
+    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that`
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {

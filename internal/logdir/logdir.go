@@ -223,3 +223,9 @@ func (s *Set) Pick() (*Dir, error) {
 	d.partitions++
 	return d, nil
 }
+
+// Forget notes that a folder is removed.
+func (s *Set) Forget(f *Folder) {
+	delete(s.folders, f.Partition)
+	f.Dir.partitions--
+}

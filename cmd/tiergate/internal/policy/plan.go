@@ -45,7 +45,7 @@ func Plus(sum *int64, n int64) *int64 {
 }
 
 // PlanText returns a table of a plan that is sorted by topic, and the reasons.
-func PlanText(node int32, plan []Planned, size terminal.Size) string {
+func PlanText(node int32, plan []Planned, size terminal.Size, sentence func(Reason) string) string {
 	table := terminal.Table{Lines: [][]string{{"TOPIC", "REPLICAS", "SKIP", "COPIED", "SKIPPED", "DROPPED"}}, Numbers: 1, Spare: []int{1, 2}}
 	var why strings.Builder
 	for rest := plan; len(rest) > 0; {
@@ -58,7 +58,7 @@ func PlanText(node int32, plan []Planned, size terminal.Size) string {
 		var reasons terminal.Groups
 		for _, p := range rest[:n] {
 			if !p.Skips {
-				reasons.Add(p.Reason.Sentence(), lookup.Partition{Topic: topic, Index: p.Partition}.String())
+				reasons.Add(sentence(p.Reason), lookup.Partition{Topic: topic, Index: p.Partition}.String())
 			}
 		}
 		why.WriteString(reasons.String())

@@ -100,5 +100,5 @@ func planText(node int32, plan []policy.Planned, size terminal.Size) string {
 	if len(plan) == 0 {
 		return fmt.Sprintf("Node %d has no replicas. A run would wait for a reassignment.\n", node)
 	}
-	return policy.PlanText(node, plan, size)
+	return policy.PlanText(node, plan, size, policy.Reason.Sentence)
 }

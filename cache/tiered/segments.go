@@ -1,0 +1,193 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package tiered
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// Why a partition has no Log.
+var (
+	// ErrNoSegment: no copy has finished, or all segments are deleted.
+	ErrNoSegment = errors.New("remote storage has no segment of it")
+	// ErrGap: there are segments on both sides of offsets that none has.
+	ErrGap = errors.New("its remote log has a gap")
+	// ErrAmbiguous: segments of two histories end where the newer ones begin.
+	ErrAmbiguous = errors.New("its remote segments are of histories that cannot be told apart")
+)
+
+// ErrFull is returned by Segments.Apply for one segment more than its limit.
+var ErrFull = errors.New("too many remote segments")
+
+// Segments collects the remote segments of chosen partitions from all records of their metadata partition. A segment
+// takes about 150 bytes until its deletion begins. It is not safe for concurrent use.
+type Segments struct {
+	partitions map[partitionID]map[UUID]*remoteSegment
+	room       int
+	rec        record
+}
+
+type remoteSegment struct {
+	// epochs are in order. The first begins at start, or above it if the log did at the time of the copy.
+	epochs                   []EpochOffset
+	start, end, maxTimestamp int64
+	finished                 bool
+}
+
+func (s *remoteSegment) first() EpochOffset { return s.epochs[0] }
+
+// epochAt returns the leader epoch of one of its offsets.
+func (s *remoteSegment) epochAt(offset int64) int32 {
+	i := len(s.epochs) - 1
+	for i > 0 && s.epochs[i].Offset > offset {
+		i--
+	}
+	return s.epochs[i].Epoch
+}
+
+// NewSegments returns a collection for at most limit segments.
+func NewSegments(limit int) *Segments {
+	return &Segments{partitions: map[partitionID]map[UUID]*remoteSegment{}, room: limit}
+}
+
+// Choose adds a partition, before the first record.
+func (x *Segments) Choose(topic UUID, partition int32) {
+	x.partitions[partitionID{topic, partition}] = map[UUID]*remoteSegment{}
+}
+
+// Apply takes the value of the next record. After an error, nothing is known of any partition.
+func (x *Segments) Apply(value []byte) error {
+	r := &x.rec
+	if err := parse(value, r); err != nil {
+		return err
+	}
+	segments := x.partitions[partitionID{r.topic, r.partition}]
+	switch known := segments[r.segment]; {
+	case segments == nil:
+	case r.key == keyPartitionDelete:
+		x.room += len(segments)
+		clear(segments)
+	case r.key == keySegment && known == nil:
+		if x.room--; x.room < 0 {
+			return ErrFull
+		}
+		epochs, err := r.epochs()
+		segments[r.segment] = &remoteSegment{epochs: epochs, start: r.start, end: r.end, maxTimestamp: r.maxTimestamp}
+		return err
+	case r.key == keySegment || known == nil: // sent twice, or of a segment that is deleted
+	case r.state == copyFinished:
+		known.finished = true
+	default:
+		x.room++
+		delete(segments, r.segment)
+	}
+	return nil
+}
+
+// epochs returns the leader epochs that have records in the segment (RemoteLogManager.buildFilteredLeaderEpochMap).
+func (r *record) epochs() ([]EpochOffset, error) {
+	slices.SortFunc(r.starts, func(a, b EpochOffset) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	var epochs []EpochOffset
+	for i, e := range r.starts {
+		next := EpochOffset{math.MaxInt32, r.end + 1}
+		if i+1 < len(r.starts) {
+			next = r.starts[i+1]
+		}
+		if e.Epoch < 0 || e.Offset < r.start || e.Offset > next.Offset || e.Epoch == next.Epoch {
+			return nil, fmt.Errorf("remote log metadata record: leader epoch %d at offset %d in the segment from %d to %d", e.Epoch, e.Offset, r.start, r.end)
+		}
+		if e.Offset < next.Offset {
+			epochs = append(epochs, e)
+		}
+	}
+	if len(epochs) == 0 {
+		return nil, fmt.Errorf("remote log metadata record: no leader epoch in the segment from %d to %d", r.start, r.end)
+	}
+	return epochs, nil
+}
+
+// Log is what remote storage has of a partition.
+type Log struct {
+	// Epochs have the first offset of each leader epoch, in order. The first is the log start.
+	Epochs []EpochOffset
+	// End is the offset after the last record.
+	End int64
+	// MaxTimestamp is that of the newest record, in milliseconds; below 0: none has one.
+	MaxTimestamp int64
+}
+
+// Log follows the newest leader epoch back through the segments whose copy has finished. After an unclean election,
+// others are of a history that the log has lost.
+//
+// Two segments with the same leader epoch at an offset have the same records up to it. So a segment continues the log
+// downwards if it shares an offset and its epoch, or ends in the epoch with which the log begins. Where that epoch begins
+// with a segment, nothing links the two, and all older segments must agree on the epoch before it.
+func (x *Segments) Log(topic UUID, partition int32) (Log, error) {
+	var below []*remoteSegment
+	for _, s := range x.partitions[partitionID{topic, partition}] {
+		if s.finished {
+			below = append(below, s)
+		}
+	}
+	if len(below) == 0 {
+		return Log{}, ErrNoSegment
+	}
+	slices.SortFunc(below, func(a, b *remoteSegment) int { return cmp.Or(cmp.Compare(b.end, a.end), cmp.Compare(a.start, b.start)) })
+	s := slices.MaxFunc(below, func(a, b *remoteSegment) int { return cmp.Compare(a.epochAt(a.end), b.epochAt(b.end)) }) // the first of equals
+	log := Log{End: s.end + 1, MaxTimestamp: -1}
+	var reaching []*remoteSegment // those that have the offset before the log's first
+	for from := (EpochOffset{-1, log.End}); s != nil; {
+		log.prepend(s, from.Offset)
+		if from = s.first(); from.Offset > s.start {
+			break // the records below were deleted
+		}
+		for ; len(below) > 0 && below[0].end >= from.Offset-1; below = below[1:] {
+			reaching = append(reaching, below[0])
+		}
+		reaching = slices.DeleteFunc(reaching, func(s *remoteSegment) bool { return s.first().Offset >= from.Offset })
+		var err error
+		if s, err = continuation(reaching, from); err != nil {
+			return Log{}, err
+		}
+		if s == nil && len(below) > 0 {
+			return Log{}, fmt.Errorf("%w: no segment has the offsets %d to %d", ErrGap, below[0].end+1, from.Offset-1)
+		}
+	}
+	slices.Reverse(log.Epochs)
+	return log, nil
+}
+
+// prepend adds the part of a segment below an offset. The epochs are in reverse order.
+func (log *Log) prepend(s *remoteSegment, below int64) {
+	log.MaxTimestamp = max(log.MaxTimestamp, s.maxTimestamp)
+	for _, e := range slices.Backward(s.epochs) {
+		switch last := len(log.Epochs) - 1; {
+		case e.Offset >= below:
+		case last >= 0 && log.Epochs[last].Epoch == e.Epoch:
+			log.Epochs[last] = e
+		default:
+			log.Epochs = append(log.Epochs, e)
+		}
+	}
+}
+
+// continuation returns the segment that has the log's offset before from, or nil.
+func continuation(reaching []*remoteSegment, from EpochOffset) (older *remoteSegment, err error) {
+	for _, s := range reaching {
+		switch epoch := s.epochAt(from.Offset - 1); {
+		case epoch == from.Epoch || s.end >= from.Offset && s.epochAt(from.Offset) == from.Epoch:
+			return s, nil
+		case epoch > from.Epoch:
+		case older == nil:
+			older = s
+		case older.epochAt(from.Offset-1) != epoch:
+			err = fmt.Errorf("%w: offset %d has the leader epochs %d and %d", ErrAmbiguous, from.Offset-1, older.epochAt(from.Offset-1), epoch)
+		}
+	}
+	return older, err
+}

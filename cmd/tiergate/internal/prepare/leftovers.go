@@ -1,0 +1,101 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/internal/logdir"
+	"tiergate/internal/lookup"
+	"tiergate/internal/program"
+)
+
+// removalsPerCheck bounds the time from the controller's response to the removal of a folder.
+const removalsPerCheck = 100
+
+// removeLeftovers removes what a killed run has left. At a running broker an unused folder is not harmless: a later
+// topic of that name could not use it, and its replica would stay out of sync.
+func (r *run) removeLeftovers(ctx context.Context) error {
+	// A broker that is starting opens every folder. One that is stopped sets aside those that are not its own.
+	if r.options.DryRun {
+		return nil
+	}
+	if r.dirs.RemoveStaged(); !r.dirs.Running || !r.metadata.lists(r.broker.ID) {
+		return nil
+	}
+	var folders []*logdir.Folder
+	for f := range r.dirs.Folders() {
+		if !r.metadata.partitions[f.Partition].isOn(r.broker.ID) && f.Unused() {
+			folders = append(folders, f)
+		}
+	}
+	err := r.remove(ctx, folders)
+	if n := len(r.result.Removed); n > 0 {
+		r.display.note(fmt.Sprintf("Removed %s that an earlier run had left unused.", program.Count(n, "folder")))
+	}
+	return err
+}
+
+// remove removes the folders that the running broker has not opened, and is not about to.
+func (r *run) remove(ctx context.Context, folders []*logdir.Folder) error {
+	slices.SortFunc(folders, func(a, b *logdir.Folder) int { return a.Compare(b.Partition) })
+	for some := range slices.Chunk(folders, removalsPerCheck) {
+		partitions := make([]*partition, len(some))
+		for i, f := range some {
+			partitions[i] = &partition{Partition: f.Partition}
+		}
+		coming, err := r.assigned(ctx, partitions)
+		if err != nil {
+			return fmt.Errorf("unused folders such as %s are left, since %w\nRun tiergate prepare again to remove them", some[0], err)
+		}
+		for _, f := range some {
+			if coming[f.Partition] {
+				continue
+			}
+			if removed, err := f.Remove(); err != nil {
+				return err
+			} else if removed {
+				r.dirs.Forget(f)
+				r.result.Removed = append(r.result.Removed, nameOf(f.Partition))
+			}
+		}
+	}
+	return nil
+}
+
+// assigned returns the partitions that the broker has, or gets by a reassignment. It requests the controller's view
+// last, since the broker acts on that within milliseconds.
+func (r *run) assigned(ctx context.Context, partitions []*partition) (map[lookup.Partition]bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
+	defer cancel()
+	m, err := describe(ctx, r.cluster.Client, topicsOf(partitions))
+	if err != nil {
+		return nil, err
+	}
+	found := map[lookup.Partition]bool{}
+	for _, p := range partitions {
+		found[p.Partition] = m.partitions[p.Partition].isOn(r.broker.ID)
+	}
+	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, r.cluster.Client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the controller does not list its reassignments: %w", err)
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if slices.Contains(p.Replicas, r.broker.ID) {
+				found[lookup.Partition{Topic: t.Topic, Index: p.Partition}] = true
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,215 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/logdir"
+	"tiergate/internal/lookup"
+	"tiergate/internal/program"
+	"tiergate/internal/survey"
+)
+
+const (
+	// proofPatience is how long replicas that are in sync may take to be proven.
+	proofPatience = 30 * time.Second
+	// cleanUpTimeout bounds the removal of unused folders at the end.
+	cleanUpTimeout = time.Minute
+)
+
+// arrival is a replica that the plan brings to the broker.
+type arrival struct {
+	*partition
+	// folder is nil unless it was prepared. assigned: the reassignment was seen to have begun.
+	folder   *logdir.Folder
+	assigned bool
+}
+
+// planned prepares what a plan brings to a running broker, and watches it arrive.
+func (r *run) planned(stop program.Stop, plan []move) (err error) {
+	ctx, self := stop.Soon, r.broker.ID
+	if !r.metadata.lists(self) {
+		return fmt.Errorf("node %d is not in the broker list: wait until it has started", self)
+	}
+	if err := r.removeLeftovers(ctx); err != nil {
+		return err
+	}
+	wanted, dirs, err := r.readMoves(plan)
+	if err != nil {
+		return err
+	}
+	if r.result.Replicas = len(wanted); len(wanted) == 0 {
+		return nil
+	}
+	if err := r.checkCluster(ctx, wanted); err != nil {
+		return err
+	}
+	defer func() {
+		limited, cancel := context.WithTimeout(stop.Now, cleanUpTimeout)
+		defer cancel()
+		if failed := r.remove(limited, r.unusedFolders()); failed != nil {
+			err = errors.Join(uncanceled(err), errors.New(failed.Error())) // as text: it is shown also if its cause is a signal
+		}
+	}()
+	err = r.prepareAll(ctx, wanted, func(c *candidate) error {
+		if c.dir = dirs[c.Partition]; r.metadata.partitions[c.Partition].isOn(self) || r.dirs.Folder(c.Partition) != nil {
+			c.why = hasFolder
+		}
+		return nil
+	})
+	if err != nil || r.options.DryRun {
+		return err
+	}
+	r.sum()
+	r.display.ready(r.result, r.options.Plan, r.bootstrap())
+	arrived, err := r.await(ctx, wanted)
+	if err != nil {
+		return err
+	}
+	return r.prove(ctx, arrived)
+}
+
+// readMoves returns the partitions that the plan puts on the broker and that are not in sync there, with the log
+// folders that it names.
+func (r *run) readMoves(plan []move) ([]*partition, map[lookup.Partition]*logdir.Dir, error) {
+	wanted, dirs := map[lookup.Partition]bool{}, map[lookup.Partition]*logdir.Dir{}
+	for _, m := range plan {
+		i := slices.Index(m.Replicas, r.broker.ID)
+		if i < 0 {
+			continue
+		}
+		if wanted[m.id()] = true; r.metadata.partitions[m.id()] == nil {
+			return nil, nil, fmt.Errorf("--plan: the cluster has no partition %q, or the principal lacks DESCRIBE on its topic", m.id())
+		}
+		if len(m.LogDirs) == 0 || m.LogDirs[i] == "any" || len(r.dirs.Dirs) == 1 {
+			continue
+		}
+		at := slices.IndexFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return filepath.Clean(d.Path) == filepath.Clean(m.LogDirs[i]) })
+		if at < 0 {
+			return nil, nil, fmt.Errorf("--plan: invalid log folder %q for %q: want any, or one of %s", m.LogDirs[i], m.id(), terminal.Listed(r.broker.LogDirs))
+		}
+		dirs[m.id()] = r.dirs.Dirs[at]
+	}
+	return r.metadata.where(func(p *partition) bool { return wanted[p.Partition] && !slices.Contains(p.isr, r.broker.ID) }), dirs, nil
+}
+
+func (r *run) unusedFolders() (folders []*logdir.Folder) {
+	for _, c := range r.candidates {
+		if c.folder != nil && c.folder.Unused() {
+			folders = append(folders, c.folder)
+		}
+	}
+	return folders
+}
+
+// await returns the replicas that got in sync, once no other is expected.
+func (r *run) await(ctx context.Context, wanted []*partition) (arrived []*partition, err error) {
+	folders := map[lookup.Partition]*logdir.Folder{}
+	for _, c := range r.candidates {
+		folders[c.Partition] = c.folder
+	}
+	var open []*arrival
+	for _, p := range wanted {
+		open = append(open, &arrival{partition: p, folder: folders[p.Partition]})
+	}
+	for {
+		began := time.Now()
+		// The broker's own view only moves forward, and is the one that it acts on.
+		m, err := describe(ctx, r.cluster.Client.Broker(int(r.broker.ID)), topicsOf(open))
+		if err != nil && ctx.Err() == nil {
+			r.display.progress("silent", len(arrived), len(wanted), fmt.Sprintf("Node %d does not respond.", r.broker.ID))
+			_, _ = describe(ctx, r.cluster.Client, []string{}) // the client finds it again
+		} else if err == nil {
+			if open, arrived, err = r.advance(ctx, m, open, arrived); err != nil {
+				return nil, err
+			}
+			if r.result.InSync = new(len(arrived)); len(open) == 0 {
+				return arrived, nil
+			}
+			if slices.ContainsFunc(open, func(a *arrival) bool { return a.assigned }) || len(arrived) > 0 {
+				r.display.progress("copying", len(arrived), len(wanted), fmt.Sprintf("%d of %d replicas are in sync.", len(arrived), len(wanted)))
+			}
+		}
+		if err := sleep(ctx, max(lookEvery, 4*time.Since(began))); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// advance moves the replicas that are in sync from open to arrived, and gives up those that will not come.
+func (r *run) advance(ctx context.Context, m *metadata, open []*arrival, arrived []*partition) ([]*arrival, []*partition, error) {
+	var stale []*logdir.Folder
+	open = slices.DeleteFunc(open, func(a *arrival) bool {
+		switch now := m.partitions[a.Partition]; {
+		case now == nil || now.topicID != a.topicID:
+			state := topicDeleted
+			if a.folder != nil && now.isOn(r.broker.ID) && a.folder.HasTopic(a.topicID) {
+				state = wrongTopic
+			} else if a.folder != nil {
+				stale = append(stale, a.folder)
+			}
+			r.result.doubt(a.Partition, state)
+		case slices.Contains(now.isr, r.broker.ID):
+			arrived = append(arrived, now)
+		case a.assigned && !now.isOn(r.broker.ID):
+			r.result.doubt(a.Partition, canceled)
+		default:
+			a.assigned = now.isOn(r.broker.ID)
+			return false
+		}
+		return true
+	})
+	return open, arrived, r.remove(ctx, stale)
+}
+
+// prove checks that the replicas have the leader epochs of their remote logs, and that the broker can read these.
+func (r *run) prove(ctx context.Context, arrived []*partition) error {
+	topics, err := survey.Tiered(ctx, r.cluster.Client, topicsOf(arrived))
+	if err != nil {
+		return err
+	}
+	states := map[lookup.Partition]survey.State{}
+	for _, p := range arrived {
+		if slices.Contains(topics, p.Topic) {
+			states[p.Partition] = survey.Unknown
+		}
+	}
+	options := survey.Options{Node: &r.broker.ID, Read: true, Only: func(topic string, index int32) bool {
+		return states[lookup.Partition{Topic: topic, Index: index}] != ""
+	}}
+	defer program.Waiting(r.display.stderr, func() string { return "the proof" })()
+	for deadline, open := time.Now().Add(proofPatience), true; open && len(states) > 0 && time.Now().Before(deadline); {
+		limited, cancel := context.WithTimeout(ctx, proofPatience)
+		partitions, _ := survey.Take(limited, r.cluster.Client, topics, options) // what is missing stays unknown
+		cancel()
+		for _, p := range partitions {
+			if own := p.Replica(r.broker.ID); own != nil {
+				states[lookup.Partition{Topic: p.Topic, Index: p.Partition}] = own.State
+				r.result.RemoteRead = r.result.RemoteRead || own.Read == survey.ReadOK
+			}
+		}
+		open = slices.ContainsFunc(slices.Collect(maps.Values(states)), func(s survey.State) bool {
+			return s != survey.Intact && s != survey.Damaged && s != survey.Unreadable
+		})
+		if open {
+			if err := sleep(ctx, 2*lookEvery); err != nil {
+				return err
+			}
+		}
+	}
+	for _, p := range slices.SortedFunc(maps.Keys(states), lookup.Partition.Compare) {
+		if states[p] != survey.Intact {
+			r.result.doubt(p, string(states[p]))
+		}
+	}
+	return nil
+}

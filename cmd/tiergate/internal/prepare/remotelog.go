@@ -1,0 +1,197 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cache/tiered"
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/codec"
+	"tiergate/internal/lookup"
+	"tiergate/internal/number"
+)
+
+const (
+	// maxSegments bounds the memory of a restore to about 75 MB. With more, the metadata is read for fewer partitions at a time.
+	maxSegments = 500_000
+	// fetchLimit bounds one response.
+	fetchLimit = 1 << 20
+	// fetchTries is how often in a row a partition of the metadata topic may fail: its leader may be changing.
+	fetchTries = 5
+)
+
+var (
+	errUnreadable = errors.New("a record cannot be read")
+	errHeadLost   = errors.New("its first records are deleted")
+)
+
+// remoteLog is what remote storage has of a partition, or why that is not known.
+type remoteLog struct {
+	tiered.Log
+	err error
+}
+
+// metadataReader reads __remote_log_metadata once, a partition at a time. The proxy's reader follows all of its
+// partitions for good and needs each of them, while some may be offline here.
+type metadataReader struct {
+	*run
+	maxSegments int
+	// read and total count records, for the progress.
+	read, total int
+	logs        map[lookup.Partition]remoteLog
+}
+
+// readRemoteLogs has a result for each partition, unless ctx ends.
+func (r *run) readRemoteLogs(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
+	return (&metadataReader{run: r, maxSegments: maxSegments}).readAll(ctx, wanted)
+}
+
+func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
+	m.logs = map[lookup.Partition]remoteLog{}
+	sources := m.metadata.where(func(p *partition) bool { return p.Topic == codec.RemoteLogMetadata })
+	if len(sources) == 0 {
+		m.fail(wanted, fmt.Errorf("the cluster has no topic %s, or the principal may not describe it", codec.RemoteLogMetadata))
+		return m.logs
+	}
+	bySource := make([][]*partition, len(sources))
+	for _, p := range wanted {
+		i := tiered.MetadataPartition(p.topicID, p.Index, len(sources))
+		bySource[i] = append(bySource[i], p)
+	}
+	ends, errs := make([]int64, len(sources)), make([]error, len(sources))
+	for i, source := range sources {
+		if len(bySource[i]) > 0 {
+			errs[i] = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
+				ends[i], err = endOf(ctx, leader, source.Partition)
+				return err
+			})
+			m.total += int(ends[i])
+		}
+	}
+	for i, source := range sources {
+		if errs[i] != nil {
+			m.fail(bySource[i], fmt.Errorf("%s: %w", source, errs[i]))
+		} else if len(bySource[i]) > 0 {
+			m.readFor(ctx, source, ends[i], bySource[i])
+		}
+	}
+	return m.logs
+}
+
+func (m *metadataReader) fail(partitions []*partition, err error) {
+	for _, p := range partitions {
+		m.logs[p.Partition] = remoteLog{err: err}
+	}
+}
+
+// retry calls f with the leader of a partition of the metadata topic.
+func (m *metadataReader) retry(ctx context.Context, source *partition, f func(context.Context, kmsg.Requestor) error) error {
+	for try := 1; ; try++ {
+		if source.leader < 0 {
+			return errors.New("it has no leader")
+		}
+		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
+		err := f(limited, m.cluster.Client.Broker(int(source.leader)))
+		cancel()
+		final := errors.Is(err, errHeadLost) || errors.Is(err, errUnreadable) || errors.Is(err, tiered.ErrFull) || errors.Is(err, kerr.TopicAuthorizationFailed)
+		if err == nil || final || try == fetchTries || sleep(ctx, 2*lookEvery) != nil {
+			return err
+		}
+		if now, err := describe(ctx, m.cluster.Client, []string{source.Topic}); err == nil && now.partitions[source.Partition] != nil {
+			source.leader = now.partitions[source.Partition].leader
+		}
+	}
+}
+
+// endOf returns the leader's log end. Its high watermark can stand still below records that were acknowledged.
+func endOf(ctx context.Context, leader kmsg.Requestor, source lookup.Partition) (int64, error) {
+	offset := func(timestamp int64) (int64, error) {
+		found, err := lookup.ListOffsets(ctx, leader, lookup.AnyReplica, lookup.Rows([]lookup.Partition{source}, timestamp))
+		if err != nil {
+			return 0, err
+		}
+		if !found[0].Known() {
+			return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
+		}
+		return found[0].Offset, nil
+	}
+	start, err := offset(codec.EarliestTimestamp)
+	if err != nil {
+		return 0, err
+	}
+	if start > 0 {
+		return 0, fmt.Errorf("%w: it begins at offset %d", errHeadLost, start)
+	}
+	return offset(codec.LatestTimestamp)
+}
+
+// readFor reads one partition of the metadata topic up to an end, for partitions whose records it has.
+func (m *metadataReader) readFor(ctx context.Context, source *partition, end int64, partitions []*partition) {
+	segments := tiered.NewSegments(m.maxSegments)
+	for _, p := range partitions {
+		segments.Choose(p.topicID, p.Index)
+	}
+	var next int64
+	var err error
+	for next < end && err == nil {
+		from := next
+		err = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
+			next, err = fetchInto(ctx, leader, source, next, segments)
+			return err
+		})
+		m.read += int(min(next, end) - from)
+		m.display.slowProgress("reading", m.read, m.total, func() string {
+			return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(m.read), number.Grouped(m.total), codec.RemoteLogMetadata)
+		})
+	}
+	switch half := len(partitions) / 2; {
+	case errors.Is(err, tiered.ErrFull) && half > 0:
+		m.total += int(end + next)
+		m.readFor(ctx, source, end, partitions[:half])
+		m.readFor(ctx, source, end, partitions[half:])
+	case err != nil:
+		m.fail(partitions, fmt.Errorf("%s: %w", source, err))
+	default:
+		for _, p := range partitions {
+			log, err := segments.Log(p.topicID, p.Index)
+			m.logs[p.Partition] = remoteLog{log, err}
+		}
+	}
+}
+
+// fetchInto applies the records of one response, and returns the offset after them.
+func fetchInto(ctx context.Context, leader kmsg.Requestor, source *partition, from int64, segments *tiered.Segments) (int64, error) {
+	rows := lookup.Rows([]lookup.Partition{source.Partition}, from)
+	fetched, err := lookup.Fetch(ctx, leader, func(string) [16]byte { return source.topicID }, rows, fetchLimit)
+	if err == nil {
+		err = fetched[0].Err
+	}
+	if err != nil {
+		return from, err
+	}
+	options := kgo.ProcessFetchPartitionOpts{Offset: from, Topic: source.Topic, Partition: source.Index}
+	got, next := kgo.ProcessFetchPartition(options, &fetched[0].FetchResponseTopicPartition, kgo.DefaultDecompressor(), nil)
+	if got.Err != nil {
+		return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, next, got.Err)
+	}
+	if next <= from {
+		return from, fmt.Errorf("its leader delivers nothing from offset %d on: too few of its replicas may be in sync", from)
+	}
+	for _, record := range got.Records {
+		if err := segments.Apply(record.Value); errors.Is(err, tiered.ErrFull) {
+			return from, err
+		} else if err != nil {
+			return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, record.Offset, err)
+		}
+	}
+	return next, nil
+}
