@@ -43,7 +43,7 @@ type cli struct {
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
-const description = `Tools and a proxy for Kafka clusters with tiered storage. Without a cluster, begin with "tiergate demo".
+const description = `Tools and a proxy for Kafka clusters with tiered storage. Begin with "tiergate demo", or with a cluster of yours.
 
 Rebuild a broker without copying what is uploaded, or restore lost partitions:
 

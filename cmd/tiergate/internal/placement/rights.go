@@ -35,7 +35,7 @@ func (c *Cluster) CheckRights(ctx context.Context, v *View, chosen func(topic st
 	for _, n := range v.Brokers {
 		sizes, err := c.Sizes(ctx, n.NodeID, nil)
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-			return lacks("DESCRIBE on the cluster")
+			return c.Lacks("DESCRIBE on the cluster")
 		}
 		for p := range sizes {
 			stored[p.Topic] = true
@@ -67,11 +67,7 @@ func (c *Cluster) CheckRights(ctx context.Context, v *View, chosen func(topic st
 		all = append(all, operation+" on "+terminal.Listed(slices.Sorted(slices.Values(missing[operation]))))
 	}
 	if len(all) > 0 {
-		return lacks(strings.Join(all, "; "))
+		return c.Lacks(strings.Join(all, "; "))
 	}
 	return nil
-}
-
-func lacks(rights string) error {
-	return fmt.Errorf("the principal lacks %s\nAdd the brokers' principal to super.users, or allow that with kafka-acls.sh", rights)
 }

@@ -47,7 +47,7 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	defer r.close()
 	var plan []move
 	if r.options.Plan != "" {
-		plan, err = readPlan(r.options.Plan)
+		plan, err = program.Read(stop.Soon, func() ([]move, error) { return readPlan(r.options.Plan) })
 	}
 	if err == nil {
 		err = r.open(stop.Soon)
@@ -98,7 +98,7 @@ func (r *run) close() {
 func (r *run) open(ctx context.Context) (err error) {
 	o := r.options
 	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
-	if r.broker, err = source.Read(r.display.note); err != nil {
+	if r.broker, err = program.Read(ctx, func() (*brokerfile.Broker, error) { return source.Read(r.display.note) }); err != nil {
 		return err
 	}
 	b := r.broker

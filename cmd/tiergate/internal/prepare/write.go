@@ -129,7 +129,7 @@ func (r *run) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidate) 
 		for _, p := range t.Partitions {
 			switch c := open[lookup.Partition{Topic: t.Topic, Index: p.Partition}]; {
 			case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
-				return errors.New("the principal lacks ALTER on the cluster, which it needs to choose among the broker's log folders")
+				return r.cluster.Lacks("ALTER on the cluster, to choose among the broker's log folders")
 			case c != nil && p.ErrorCode == kerr.ReplicaNotAvailable.Code:
 				c.why = ""
 			}
