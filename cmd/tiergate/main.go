@@ -43,9 +43,9 @@ type cli struct {
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
-const description = `Tools and a proxy for Kafka clusters with tiered storage. Begin with "tiergate demo", or with a cluster of yours.
+const description = `Tools and a proxy for Kafka clusters with tiered storage.
 
-Rebuild a broker without copying what is uploaded, or restore lost partitions:
+Begin with "tiergate demo", or with a cluster of yours. Rebuild a broker without copying what is uploaded, or restore lost partitions:
 
     tiergate prepare server.properties -b kafka-1:9093 --dry-run
 
