@@ -29,6 +29,7 @@ type replicaMetrics struct {
 	lines      *rate.Limiter
 	suppressed atomic.Int64
 	denials    logLimiter
+	noRights   logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -109,5 +110,17 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 			append(fields, "reason", e.Reason.String())...)
 	case replica.Released:
 		s.log.Info("replica released", append(fields, "reason", e.Reason.String())...)
+	case replica.Unchecked:
+		r.warnUnchecked(s, e.Reason, append(fields, "reason", e.Reason.String()))
+	case replica.Fetched:
+	}
+}
+
+func (r *replicaMetrics) warnUnchecked(s *Server, why replica.Reason, fields []any) {
+	const msg = "replica not held back, although it may lack its leader epochs; if its topic has remote storage, run tiergate replicas"
+	if why != replica.NoRight {
+		s.log.Warn(msg, fields...)
+	} else if n, ok := r.noRights.allow(); ok { // each empty partition of such a topic has it
+		s.log.Warn(msg+", and grant DESCRIBE on it to the brokers and to tiergate", append(fields, "similar", n)...)
 	}
 }

@@ -112,14 +112,14 @@ func (l *leader) fetch(frame []byte) kmsg.Response {
 	}, Brokers: []kmsg.FetchResponseBroker{{NodeID: 1, Host: "broker-1.internal", Port: 9092}}}
 }
 
-// fetchOf returns a Fetch of t-0 by a replica id without epochs.
+// fetchOf returns a Fetch of t-0 by a replica id whose log is empty, and has no epochs.
 func fetchOf(replicaID int32, version int16, offset int64) []byte {
 	return frameOfRequest(fetchRequest(replicaID, version, offset), 6)
 }
 
 func fetchRequest(replicaID int32, version int16, offset int64) *kmsg.FetchRequest {
 	from := kmsg.NewFetchRequestTopicPartition()
-	from.CurrentLeaderEpoch, from.FetchOffset = 3, offset
+	from.CurrentLeaderEpoch, from.FetchOffset, from.LogStartOffset = 3, offset, offset
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.ReplicaState.ID = version, replicaID, replicaID
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: [16]byte{'t'}, Partitions: []kmsg.FetchRequestTopicPartition{from}}}

@@ -20,7 +20,12 @@ func TestTotals(t *testing.T) {
 	s.metrics.add(&counts{bytes: [peers]uint64{PeerClient: 10, PeerBroker: 200}})
 	s.metrics.lookups.observe(pendingupload.Report{Offsets: 3, Codes: map[int16]int{kerr.OffsetNotAvailable.Code: 2}}, 250*time.Millisecond)
 	s.metrics.replicas.partitions.WithLabelValues("skipped").Inc()
+	s.metrics.refused.WithLabelValues(refusalHandshake).Add(3)
+	s.metrics.refused.WithLabelValues(refusalSessions).Inc()
 	got := s.Totals()
+	if got.RefusedHandshakes != 3 {
+		t.Errorf("%d refused handshakes, want 3", got.RefusedHandshakes)
+	}
 	if got.BufferedBytes != 7 || got.RequestBytes != 10 || got.ResponseBytes != 200 || got.PendingUploadRequests != 1 || got.PendingUploadTime != 250*time.Millisecond {
 		t.Errorf("totals %+v", got)
 	}

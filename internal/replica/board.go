@@ -14,6 +14,8 @@ import (
 const (
 	// statusTTL is how long a replica stays on the board without a sign of it. One that waits retries every second.
 	statusTTL = time.Minute
+	// maxDownload is how long one stays that is being built. Its fetcher is silent until the plug-in gives up.
+	maxDownload = 10 * time.Minute
 	// maxStatuses bounds the board, and with it the series of its metric.
 	maxStatuses = 20_000
 )
@@ -86,6 +88,16 @@ func (b *Board) post(k statusKey, reason Reason, now time.Time) {
 			b.statuses = map[statusKey]posted{}
 		}
 		b.statuses[k] = posted{reason, now, now}
+	}
+}
+
+// keep lets a replica stay for maxDownload, or until the next post.
+func (b *Board) keep(k statusKey, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if p, ok := b.statuses[k]; ok {
+		p.seen = now.Add(maxDownload - statusTTL)
+		b.statuses[k] = p
 	}
 }
 

@@ -26,8 +26,8 @@ const (
 	batchesPerRequest = 64
 	batchLimit        = 64 << 10
 	// maxStepsBack bounds how often a start moves back, and maxEpochs the leader epochs of a log.
-	maxStepsBack  = 100
-	maxEpochs = 10_000
+	maxStepsBack = 100
+	maxEpochs    = 10_000
 )
 
 // ErrLeaderLacksEpochs is a leader that would pass its own damage on.

@@ -17,6 +17,7 @@ const (
 	// FirstFetch is the first one with LastFetchedEpoch, and LastFetch the last that is known.
 	FirstFetch, LastFetch = 12, 18
 	fetchTopicIDs         = 13
+	fetchMoved            = 14 // with metadata.version 3.5, from which on a follower can request -4
 	fetchReplicaState     = 15 // the replica id is in tag 1
 )
 
@@ -25,6 +26,7 @@ const (
 	rowLeaderEpoch = 4
 	rowOffset      = 8
 	rowLastEpoch   = 16
+	rowLogStart    = 20
 	rowLen         = 32
 )
 
@@ -38,11 +40,48 @@ type row struct {
 func (r row) index() int32       { return int32(binary.BigEndian.Uint32(r.fields)) }
 func (r row) leaderEpoch() int32 { return int32(binary.BigEndian.Uint32(r.fields[rowLeaderEpoch:])) }
 func (r row) offset() int64      { return int64(binary.BigEndian.Uint64(r.fields[rowOffset:])) }
+func (r row) logStart() int64    { return int64(binary.BigEndian.Uint64(r.fields[rowLogStart:])) }
 func (r row) hasEpochs() bool    { return int32(binary.BigEndian.Uint32(r.fields[rowLastEpoch:])) >= 0 }
 
-// hide has the leader respond with UNKNOWN_LEADER_EPOCH. The leader's fetch session keeps the epoch, but after that
-// error a follower waits and names the partition again, with or without tiergate.
-func (r row) hide() { binary.BigEndian.PutUint32(r.fields[rowLeaderEpoch:], math.MaxInt32) }
+// hide has the leader respond with UNKNOWN_LEADER_EPOCH. Its fetch session keeps that epoch: see session.
+func (r row) hide()        { binary.BigEndian.PutUint32(r.fields[rowLeaderEpoch:], math.MaxInt32) }
+func (r row) hidden() bool { return r.leaderEpoch() == math.MaxInt32 }
+
+// head has the fields of a Fetch request that come before its topics. It points into the frame.
+type head struct {
+	version int16
+	fields  []byte
+}
+
+// These fields, by their offsets: wait, least and most bytes, isolation level, session id and epoch.
+const (
+	headSessionEpoch = 17
+	headLen          = 21
+)
+
+// headOf returns the head of a Fetch request, or one of zeros if that is cut short.
+func headOf(frame []byte) head {
+	h := head{version: codec.RequestVersion(frame)}
+	_, at, err := codec.RequestBody(frame, codec.Flexible)
+	if h.version < fetchReplicaState {
+		at += 4
+	}
+	if err != nil || at+headLen > len(frame) {
+		return head{h.version, make([]byte, headLen)}
+	}
+	h.fields = frame[at : at+headLen]
+	return h
+}
+
+func (h head) sessionEpoch() int32 {
+	return int32(binary.BigEndian.Uint32(h.fields[headSessionEpoch:]))
+}
+func (h head) incremental() bool { return h.sessionEpoch() > 0 }
+
+// endSession has the leader respond with INVALID_FETCH_SESSION_EPOCH, and nothing else.
+func (h head) endSession() {
+	binary.BigEndian.PutUint32(h.fields[headSessionEpoch:], uint32(h.sessionEpoch()%math.MaxInt32+1))
+}
 
 // metadataTopicID is that of __cluster_metadata, whose Fetch is Raft's.
 var metadataTopicID = [16]byte{15: 1}
@@ -50,6 +89,11 @@ var metadataTopicID = [16]byte{15: 1}
 // eachRow calls f with every partition of a Fetch request, and returns the replica id: below 0 for a consumer,
 // and for a request that cannot be read, which is the broker's to refuse.
 func eachRow(frame []byte, f func(row)) (replicaID int32) {
+	return walkFetch(frame, f, func([]byte, int32) {})
+}
+
+// walkFetch is eachRow, and calls forget with every partition that the request takes out of its session.
+func walkFetch(frame []byte, f func(row), forget func(topic []byte, index int32)) (replicaID int32) {
 	version := codec.RequestVersion(frame)
 	_, body, err := codec.RequestBody(frame, codec.Flexible)
 	if err != nil {
@@ -66,7 +110,7 @@ func eachRow(frame []byte, f func(row)) (replicaID int32) {
 	if replicaID = -1; version < fetchReplicaState {
 		replicaID = c.Int32()
 	}
-	c.Skip(4 + 4 + 4 + 1 + 4 + 4) // wait, least and most bytes, isolation level, session id and epoch
+	c.Skip(headLen)
 	for topics := c.ArrayLen(3); topics > 0 && c.Err() == nil; topics-- {
 		name := topic()
 		if string(name) == string(metadataTopicID[:]) || string(name) == "__cluster_metadata" {
@@ -82,8 +126,10 @@ func eachRow(frame []byte, f func(row)) (replicaID int32) {
 		c.Tags()
 	}
 	for forgotten := c.ArrayLen(3); forgotten > 0 && c.Err() == nil; forgotten-- {
-		topic()
-		c.Skip(4 * max(0, c.ArrayLen(4)))
+		name := topic()
+		for partitions := c.ArrayLen(4); partitions > 0; partitions-- {
+			forget(name, c.Int32())
+		}
 		c.Tags()
 	}
 	_ = c.String() // rack

@@ -4,7 +4,9 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"encoding/base64"
 	"maps"
 	"time"
 
@@ -27,7 +29,7 @@ const (
 	// maxPartitions bounds what one connection remembers. Further partitions are checked at each request.
 	maxPartitions = 1 << 16
 	// partitionSize is about what one of them takes, in bytes.
-	partitionSize = 400
+	partitionSize = 500
 	// maxTopicName is the longest name that Kafka allows.
 	maxTopicName = 249
 	// forgetAfter is how long a partition is remembered that no request names.
@@ -44,8 +46,12 @@ type Follower struct {
 	opts Options
 	// highest is the leader's highest version of ListOffsets, or -1 while that is unknown.
 	highest int16
-	// fetched: the connection has sent a Fetch, so it is a real follower's.
-	fetched bool
+	// relayed: an older tiergate is nearer to the follower, and sends its own lookups with the replica's id.
+	relayed bool
+	pace    pace
+	session session
+	// ownPauseEnd is when tiergate's own client is used again, after it was too slow.
+	ownPauseEnd time.Time
 	// Both maps have a partition once the leader has told its topic's name and id.
 	byID, byName map[key]*partition
 	// rewinds are the partitions whose -1 is 0, until the next Fetch.
@@ -64,13 +70,25 @@ type key struct {
 // partition is a replica in one leader epoch. A follower renews its own state with each.
 type partition struct {
 	partitionAt
-	replica int32
-	seen    time.Time
+	// topicID is empty until that is known. So is the topic's name; alias is the one that a Fetch has claimed.
+	topicID, alias string
+	replica        int32
+	seen           time.Time
 	watch
 	start
 	move moveState
-	// nextLook is when a Mover sees it again.
+	// emptied: it was rewound for a move that has not succeeded.
+	emptied bool
+	// nextLook is when a Mover sees it again, and unseen why it could not at the last look; Skipped if it could.
 	nextLook time.Time
+	unseen   Outcome
+	// failures counts its slow builds that have failed in a row.
+	failures int
+}
+
+// name returns the name of the topic or, as long as the leader does not tell that, its id as Kafka prints it.
+func (p *partition) name() string {
+	return cmp.Or(p.topic, p.alias, base64.RawURLEncoding.EncodeToString([]byte(p.topicID)))
 }
 
 // NewFollower returns the state of a new connection.
@@ -92,7 +110,7 @@ func (f *Follower) partition(in map[key]*partition, k key, replica, leaderEpoch 
 		}
 	case p.leaderEpoch != leaderEpoch || p.replica != replica:
 		// What is on the board stays there until a Fetch shows that it is over.
-		*p = partition{partitionAt: partitionAt{p.topic, p.index, leaderEpoch}, replica: replica, watch: watch{reason: p.reason}}
+		*p = partition{partitionAt: partitionAt{p.topic, p.index, leaderEpoch}, topicID: p.topicID, replica: replica, watch: watch{reason: p.reason}}
 	}
 	p.seen = f.opts.Now()
 	return p
@@ -104,15 +122,18 @@ func (f *Follower) identify(p *partition, t *topic) {
 	if t.err != nil {
 		return
 	}
-	if p.topic == "" {
+	if p.topicID = string(t.id[:]); p.topic == "" {
+		if p.reason != 0 {
+			f.opts.Board.post(f.statusKey(p), 0, f.opts.Now()) // it was there by its id
+		}
 		p.topic = t.name
-		p.reason = f.opts.Board.reason(f.statusKey(p), f.opts.Now())
+		p.reason = cmp.Or(f.opts.Board.reason(f.statusKey(p), f.opts.Now()), p.reason)
 		if p.reason == Moving {
 			p.move.becomeReturning()
 		}
 	}
 	if len(f.byID) < maxPartitions && len(f.byName) < maxPartitions {
-		f.byID[key{string(t.id[:]), p.index}], f.byName[key{t.name, p.index}] = p, p
+		f.byID[key{p.topicID, p.index}], f.byName[key{t.name, p.index}] = p, p
 	}
 }
 
@@ -148,14 +169,14 @@ func (f *Follower) topic(ctx context.Context, leader *conn, p partitionAt) *topi
 }
 
 func (f *Follower) statusKey(p *partition) statusKey {
-	return statusKey{f.opts.Listener, p.topic, p.index, p.replica}
+	return statusKey{f.opts.Listener, p.name(), p.index, p.replica}
 }
 
 func (f *Follower) pause(o Outcome) pauseKey { return pauseKey{f.opts.Listener, o} }
 
 // post puts a replica on the board, keeps it there, or without a reason takes it off.
 func (f *Follower) post(p *partition, reason Reason) {
-	if p.topic == "" || reason == 0 && p.reason == 0 {
+	if reason == 0 && p.reason == 0 {
 		return
 	}
 	f.opts.Board.post(f.statusKey(p), reason, f.opts.Now())
@@ -170,7 +191,8 @@ func (f *Follower) post(p *partition, reason Reason) {
 }
 
 func (f *Follower) report(p *partition, e Event) {
-	e.Topic, e.Partition, e.Replica = p.topic[:min(len(p.topic), maxTopicName)], p.index, p.replica
+	name := p.name()
+	e.Topic, e.Partition, e.Replica = name[:min(len(name), maxTopicName)], p.index, p.replica
 	f.opts.Report(e)
 	if f.opts.Mover != nil {
 		f.opts.Mover.Observe(e)

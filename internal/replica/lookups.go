@@ -15,8 +15,6 @@ import (
 	"tiergate/internal/lookup"
 )
 
-var errOmitted = lookup.ErrOmitted
-
 // partitionAt is a partition with the leader epoch that its leader must have, or -1.
 type partitionAt struct {
 	topic              string
@@ -133,7 +131,7 @@ func lookUpEpochEnd(ctx context.Context, leader kmsg.Requestor, p partitionAt, e
 		return position{}, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return position{}, errOmitted
+		return position{}, lookup.ErrOmitted
 	}
 	row := resp.Topics[0].Partitions[0]
 	return position{row.EndOffset, row.LeaderEpoch}, kerr.ErrorForCode(row.ErrorCode)

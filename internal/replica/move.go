@@ -4,7 +4,9 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,7 +15,8 @@ import (
 // Mover chooses the replicas that are sent to X although their leader would let them copy.
 type Mover interface {
 	// Choose returns a choice for each candidate. The follower's Fetch waits meanwhile. It gets a partition at first
-	// sight, at each retry of a move or of Wait, and every few seconds while that is copied.
+	// sight, at each retry of a move or of Wait, and every few seconds while that is copied. It may choose any
+	// number: those whose turn has not come are hidden as with Wait, and are not on the Board.
 	Choose(ctx context.Context, candidates []Candidate) []Choice
 	// Observe gets every event, and must not block.
 	Observe(Event)
@@ -45,75 +48,122 @@ const (
 	// lookEvery is the time between two looks at a replica, and lookAfterRefusal that after the rule was applied.
 	lookEvery        = 5 * time.Second
 	lookAfterRefusal = 15 * time.Second
-	// A follower builds one partition after the other before it fetches again. So one Fetch moves maxMoves
-	// partitions, and no further ones after moveBudget. The others wait.
-	maxMoves   = 64
+	// moveBudget is the time of a Fetch after which the rule is applied to no further replica. The others wait.
 	moveBudget = time.Second
+	// maxEmptied is how many replicas one Fetch rewinds for a move. If storage fails just then, they must wait for it.
+	maxEmptied = 8
 )
 
 // due reports whether the Mover is to see a replica.
 func (f *Follower) due(p *partition, now time.Time) bool {
-	return f.opts.Mover != nil && (p.move == moving || !now.Before(p.nextLook))
+	return f.opts.Mover != nil && (p.move.forward() || !now.Before(p.nextLook))
 }
 
 // move sends the replicas to X that the Mover chooses, and lets the others proceed.
 func (r *round) move(ctx context.Context, checks []*check) {
-	began := r.opts.Now()
-	var open []*check
-	var candidates []Candidate
-	for _, c := range checks {
-		if c.p.move == returning { // where it is must be known first
-			r.proceed(c)
-			continue
-		}
-		if !r.due(c.p, began) || c.err != nil || c.offset() >= c.log.end.offset {
-			// After an election the leader soon knows its epoch, and the replica should not copy until the next look.
-			if !kerr.IsRetriable(c.err) {
-				c.p.nextLook = began.Add(lookEvery)
-			}
-			r.proceed(c)
-			continue
-		}
-		open = append(open, c)
-		candidates = append(candidates, Candidate{
-			Topic: c.p.topic, Partition: c.p.index, Replica: c.p.replica, End: c.offset(),
-			LogStart: c.log.start.offset, LocalStart: c.log.local.offset, Pending: c.log.pending(), LeaderEnd: c.log.end.offset,
-		})
-	}
-	if len(open) == 0 {
+	checks = slices.DeleteFunc(checks, r.settleUnseen)
+	if len(checks) == 0 {
 		return
 	}
-	choices, moves := r.opts.Mover.Choose(ctx, candidates), 0
-	for i, c := range open {
-		choice := Copy
-		if i < len(choices) {
-			choice = choices[i]
+	// Those go first that may have dropped their logs.
+	slices.SortStableFunc(checks, func(a, b *check) int { return cmp.Compare(b.p.move, a.p.move) })
+	candidates := make([]Candidate, len(checks))
+	for i, c := range checks {
+		candidates[i] = Candidate{
+			Topic: c.p.topic, Partition: c.p.index, Replica: c.p.replica, End: c.offset(),
+			LogStart: c.log.start.offset, LocalStart: c.log.local.offset, Pending: c.log.pending(), LeaderEnd: c.log.end.offset,
 		}
+	}
+	choices := r.opts.Mover.Choose(ctx, candidates)
+	room, emptied, tried := r.pace.room(r.opts.Now()), 0, 0
+	for i, c := range checks {
+		late := tried > 0 && r.opts.Now().Sub(r.now) >= moveBudget
 		switch {
-		case choice == Wait, choice == Move && (moves >= maxMoves || r.opts.Now().Sub(began) >= moveBudget):
-			c.hide()
-		case choice == Move && r.allows(ctx, c):
-			moves++
+		case i >= len(choices), choices[i] == Copy:
+			r.copy(c)
+		case r.head.version < fetchMoved:
+			r.refuse(c, OldFollower)
+		case r.now.Before(r.pace.pauseEnd):
+			r.refuse(c, SlowStorage)
+		case c.p.emptied && c.p.move == unmoved && c.servedByLeader():
+			r.refuse(c, NotBuilt) // else it might never finish its copy
+		case choices[i] == Wait, room == 0, late, c.servedByLeader() && emptied >= maxEmptied:
+			r.hide(c.row, c.p)
+			if c.p.move != unmoved {
+				r.post(c.p, Moving)
+			}
+		case !r.allows(ctx, c):
+			tried++
+			r.copy(c)
+		case c.servedByLeader():
+			room, emptied, tried = room-1, emptied+1, tried+1
+			c.p.emptied = true
+			c.p.move.becomeEmptying()
+			r.rewind(c)
+			r.post(c.p, Moving)
+		default:
+			room, tried = room-1, tried+1
 			c.p.move.becomeMoving()
 			r.fail(c, edit{kerr.OffsetMovedToTieredStorage.Code, c.log.start.offset})
 			r.post(c.p, Moving)
-		default:
-			c.p.becomeWithdrawn()
-			if next := began.Add(lookEvery); next.After(c.p.nextLook) {
-				c.p.nextLook = next
-			}
-			r.proceed(c)
 		}
 	}
+}
+
+// servedByLeader reports whether the leader would send records for the replica's offset, but not for 0. If tiergate
+// dies during the build, these would fail the partition. At 0 the leader's own error heals it.
+func (c *check) servedByLeader() bool {
+	return c.p.move != moving && c.log.local.offset > 0 && c.offset() >= c.log.local.offset
+}
+
+// settleUnseen lets a replica proceed that the Mover does not get to see, and reports whether it is one.
+func (r *round) settleUnseen(c *check) (settled bool) {
+	p := c.p
+	switch {
+	case p.move == returning, !r.due(p, r.now): // where a returning one is must be known first
+		r.proceed(c)
+	case kerr.IsRetriable(c.err):
+		// After an election the leader soon knows its epoch, and the replica should not copy until the next look.
+		p.becomeWithdrawn()
+		r.proceed(c)
+	case c.err != nil:
+		if d := failure(-1, c.err); d.Outcome != p.unseen {
+			p.unseen = d.Outcome
+			r.report(p, Event{Decision: d})
+		}
+		r.copy(c)
+	case c.offset() >= c.log.end.offset:
+		r.copy(c)
+	default:
+		p.unseen = Skipped
+		return false
+	}
+	return true
+}
+
+// copy leaves a replica to Kafka until the next look.
+func (r *round) copy(c *check) {
+	c.p.becomeWithdrawn()
+	if next := r.now.Add(lookEvery); next.After(c.p.nextLook) {
+		c.p.nextLook = next
+	}
+	r.proceed(c)
+}
+
+// refuse is copy for a replica that the Mover wants, with the reason.
+func (r *round) refuse(c *check, why Outcome) {
+	c.p.nextLook = r.now.Add(lookAfterRefusal)
+	r.report(c.p, Event{Decision: Decision{Outcome: why, Start: c.log.local.offset, Local: c.log.local.offset}})
+	r.copy(c)
 }
 
 // allows reports whether a replica may be moved now. If so, its partition has the decision.
 func (r *round) allows(ctx context.Context, c *check) bool {
 	p, now := c.p, r.opts.Now()
-	switch current := p.move == moving && p.skips(); {
+	switch current := p.move.forward() && p.skips(); {
 	case current && now.Before(p.until):
 		return true
-	case current:
+	case current && p.state == offered: // else it has only waited for its turn
 		p.expired++
 		r.report(p, Event{Decision: Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}})
 		return false

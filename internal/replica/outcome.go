@@ -41,15 +41,19 @@ const (
 	NoSafeStart
 	// NotBuilt: the follower has not managed to start at X in time.
 	NotBuilt
-	// Outcomes is the number of outcomes.
+	// Outcomes is the number of outcomes without a Mover. Only its moves have those that follow.
 	Outcomes
+	// SlowStorage: the follower's builds hold up its other partitions for too long.
+	SlowStorage
+	// OldFollower: the cluster's metadata.version is below 3.5, so the follower cannot request a start.
+	OldFollower
 )
 
 // String returns the name that logs and metrics use.
 func (o Outcome) String() string {
-	return [Outcomes]string{
+	return [...]string{
 		"skipped", "nothing_to_skip", "aborted_transaction", "epoch_boundary", "segment_overlap", "denied", "failed", "timeout", "broker_error",
-		"copy_disabled", "lagging_replica", "no_safe_start", "not_built",
+		"copy_disabled", "lagging_replica", "no_safe_start", "not_built", SlowStorage: "slow_storage", OldFollower: "old_follower",
 	}[o]
 }
 
@@ -83,7 +87,7 @@ func denied(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
-// Reason says why a replica is on the Board. The zero value is none.
+// Reason says why a replica is on the Board, or is let through in doubt. The zero value is none.
 type Reason uint8
 
 const (
@@ -91,19 +95,23 @@ const (
 	NoEpochs Reason = iota + 1
 	// UncheckedStart: it began at another offset than the one that was checked.
 	UncheckedStart
-	// Unknown: it may lack its epochs, and the lookups at the leader fail.
+	// Unknown: it may lack its epochs, and the lookups fail.
 	Unknown
 	// Moving: it was sent to X, and its Fetch does not show yet where it is.
 	Moving
+	// HasRecords: it has no leader epochs, but a rewind would drop records.
+	HasRecords
+	// NoRight: it may lack its epochs, and the lookups are denied.
+	NoRight
 )
 
 // String returns the name that logs and metrics use.
 func (r Reason) String() string {
-	return [...]string{"", "no_epochs", "unchecked_start", "unknown", "moving"}[r]
+	return [...]string{"", "no_epochs", "unchecked_start", "unknown", "moving", "has_records", "denied"}[r]
 }
 
 // HeldBack reports whether the replica is kept out of the ISR.
-func (r Reason) HeldBack() bool { return r != 0 && r != Moving }
+func (r Reason) HeldBack() bool { return r != 0 && r < Moving }
 
 // EventKind says what has happened to a replica.
 type EventKind uint8
@@ -117,6 +125,10 @@ const (
 	HeldBack
 	// Released: it is no longer held back.
 	Released
+	// Unchecked: it is left to Kafka, although it may lack its leader epochs.
+	Unchecked
+	// Fetched: a Fetch of the follower has come. Only a Mover gets this event, which names no replica.
+	Fetched
 )
 
 // Event is one step of a replica.
@@ -124,7 +136,7 @@ type Event struct {
 	Kind               EventKind
 	Topic              string
 	Partition, Replica int32
-	// Decision is set with Decided and Built, Reason with HeldBack and Released.
+	// Decision is set with Decided and Built, Reason with HeldBack, Released and Unchecked.
 	Decision Decision
 	Reason   Reason
 }

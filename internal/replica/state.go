@@ -7,13 +7,13 @@ import "time"
 
 // startState says how far a replica is with its start. A request for -4 or -6 leads down, a Fetch up or sideways:
 //
-//	              copying ◄───────────── a Fetch with epochs, at the start that it was given
-//	             ╱       ╲
-//	      refused         chosen ◄──────► offered ──► missed ──► (rewound) copying
-//	         ▲▼             │ time is up     │ the move is taken back
-//	  atLogStart         probing          withdrawn
-//	                        │
-//	                    recovered ──► (rewound) copying
+//	            copying ◄───────────── a Fetch with epochs, at the start that it was given
+//	           ╱       ╲
+//	    refused         chosen ◄──────► offered ──► missed ──► (rewound) copying
+//	       ▲▼             │ time is up     │ the move is taken back
+//	atLogStart         probing          withdrawn
+//	                      │
+//	                  recovered ──► (rewound) copying
 //
 // Only the methods in this file change it.
 type startState uint8
@@ -123,21 +123,27 @@ func (s *start) becomeRewound() {
 func (s *start) becomeStarted() { *s = start{} }
 
 // moveState says what a Mover has done to the replica's fetcher. A fetcher keeps its offset after a build that
-// fails, whatever became of its log. So unless the state is unmoved, the leader must not send it records.
+// fails, whatever became of its log. So while it is moving or returning, the leader must not send it records.
 //
-//	unmoved ──► moving ──► returning ──► unmoved
-//	               ╰── built, or rewound ──╯
+//	unmoved ──► emptying ──► moving ──► returning ──► unmoved
+//	   ╰─────────────────────╯  ╰── built, or rewound ──╯
 type moveState uint8
 
 const (
 	// unmoved: its fetch offset is the end of its log.
 	unmoved moveState = iota
+	// emptying: it is rewound first, to an offset that the leader itself refuses.
+	emptying
 	// moving: it gets OFFSET_MOVED_TO_TIERED_STORAGE, and then X.
 	moving
 	// returning: it gets OFFSET_OUT_OF_RANGE, which makes it read the real end of its log.
 	returning
 )
 
+// forward reports whether the replica is on its way to X.
+func (m *moveState) forward() bool { return *m == emptying || *m == moving }
+
+func (m *moveState) becomeEmptying()  { *m = emptying }
 func (m *moveState) becomeMoving()    { *m = moving }
 func (m *moveState) becomeReturning() { *m = returning }
 func (m *moveState) becomeUnmoved()   { *m = unmoved }

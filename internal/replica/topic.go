@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 const copyDisableConfig = "remote.log.copy.disable"
@@ -57,7 +58,7 @@ func describe(ctx context.Context, leader kmsg.Requestor, wanted []kmsg.Metadata
 			topics[i] = byName[*w.Topic]
 		}
 		if topics[i] == nil {
-			topics[i] = &topic{err: errOmitted}
+			topics[i] = &topic{err: lookup.ErrOmitted}
 		}
 	}
 	return topics, nil
@@ -106,7 +107,7 @@ func (t *topic) lookUpCopyDisable(ctx context.Context, broker kmsg.Requestor) (b
 		return false, err
 	}
 	if len(resp.Resources) != 1 {
-		return false, errOmitted
+		return false, lookup.ErrOmitted
 	}
 	return slices.ContainsFunc(resp.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 		return c.Name == name && c.Value != nil && *c.Value == "true"

@@ -6,7 +6,6 @@ package replica
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 const (
@@ -21,29 +21,7 @@ const (
 	MaxFetch = 4 << 20
 	// maxChecks is how many partitions of one Fetch are looked into. Further ones wait if they are in doubt.
 	maxChecks = 2048
-	// rewindEvery is the least time between two rewinds of a replica. It waits meanwhile.
-	rewindEvery = 5 * time.Second
-	// harmlessFor is how long an offset without epochs is not looked into again.
-	harmlessFor = time.Minute
-	// unknownAfter is how long lookups may fail before operators hear of it. They do at every election.
-	unknownAfter = 10 * time.Second
 )
-
-// watch is what is known of a replica's leader epochs.
-type watch struct {
-	reason Reason
-	// A Fetch without epochs up to the offset harmless may pass until harmlessUntil.
-	harmless      int64
-	harmlessUntil time.Time
-	rewinds       int
-	rewound       time.Time
-	failingSince  time.Time
-}
-
-// suspect reports whether a Fetch may be that of a replica which has lost its epochs.
-func (w *watch) suspect(r row, now time.Time) bool {
-	return !r.hasEpochs() && r.offset() > 0 && (r.offset() > w.harmless || !now.Before(w.harmlessUntil))
-}
 
 // check is a partition of a Fetch that is looked into.
 type check struct {
@@ -59,40 +37,57 @@ type check struct {
 type round struct {
 	*Follower
 	leader *conn
-	edits  Edits
+	head   head
+	// now is when the Fetch came.
+	now   time.Time
+	edits Edits
 }
 
 // partitions returns the map whose keys a Fetch uses.
-func (f *Follower) partitions(frame []byte) map[key]*partition {
-	if codec.RequestVersion(frame) >= fetchTopicIDs {
+func (f *Follower) partitions(h head) map[key]*partition {
+	if h.version >= fetchTopicIDs {
 		return f.byID
 	}
 	return f.byName
 }
 
+// untieredLeader reports whether the leader is known to be older than tiered storage.
+func (f *Follower) untieredLeader() bool { return f.highest >= 0 && f.highest < codec.ListOffsetsLocal }
+
 // Passes takes each Fetch of the follower first, and reports whether it goes to the leader as it is.
-// Otherwise Fetch must be called. It allocates nothing.
+// Otherwise Fetch must be called. It allocates nothing while all replicas copy or are in sync.
 func (f *Follower) Passes(frame []byte) bool {
-	f.fetched, f.rewinds = true, nil
-	if f.highest >= 0 && f.highest < codec.ListOffsetsLocal {
-		return true // such a leader has no tiered storage
+	h, now := headOf(frame), f.opts.Now()
+	// A fetcher sleeps only if it has no session to update, and no partition that is ready.
+	known, passes, awake := f.partitions(h), true, h.incremental()
+	if eachRow(frame, func(r row) {
+		settled := f.settled(known[key{string(r.topic), r.index()}], r, now)
+		passes, awake = passes && settled, awake || settled && r.hasEpochs()
+	}) < 0 {
+		return true
 	}
-	known, passes := f.partitions(frame), true
-	var now time.Time
-	if len(known) > 0 {
-		now = f.opts.Now()
+	if f.opts.Mover != nil {
+		f.opts.Mover.Observe(Event{Kind: Fetched})
 	}
-	replica := eachRow(frame, func(r row) { passes = f.settled(known[key{string(r.topic), r.index()}], r, now) && passes })
-	return passes || replica < 0
+	if f.rewinds = nil; awake {
+		f.pace.fetch(now)
+	} else {
+		f.pace.wake(now)
+	}
+	f.session.follow(frame, h, now)
+	return !f.session.stuck && (passes || f.untieredLeader())
 }
 
 // settled reports whether nothing is to be done about a partition of a Fetch. p may be nil.
 func (f *Follower) settled(p *partition, r row, now time.Time) bool {
-	if p == nil {
+	switch {
+	case r.hidden(): // by another tiergate, which is nearer to the follower
+		return true
+	case p == nil:
 		return f.opts.Mover == nil && (r.hasEpochs() || r.offset() <= 0)
 	}
 	p.seen = now
-	return p.leaderEpoch == r.leaderEpoch() && !p.suspect(r, now) && p.reason == 0 && !p.underWay() && !f.due(p, now)
+	return p.leaderEpoch == r.leaderEpoch() && !p.suspect(r, now) && p.reason == 0 && p.doubted.IsZero() && !p.underWay() && !f.due(p, now)
 }
 
 // Fetch looks into a Fetch request, and changes it in place. The edits, unless nil, are for its response.
@@ -100,106 +95,77 @@ func (f *Follower) settled(p *partition, r row, now time.Time) bool {
 func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Edits, error) {
 	f.trim()
 	clientID, _, _ := codec.RequestBody(frame, codec.Flexible)
-	r := &round{Follower: f, leader: &conn{follower: f, send: send, clientID: string(clientID)}}
-	known, now := f.partitions(frame), f.opts.Now()
-	var open []row
-	replica := eachRow(frame, func(one row) {
-		switch p := known[key{string(one.topic), one.index()}]; {
-		case f.settled(p, one, now):
-		case len(open) < maxChecks:
-			open = append(open, one)
-		case !one.hasEpochs() && one.offset() > 0, p != nil && p.underWay():
-			one.hide()
-		}
-	})
-
-	var checks []*check
-	for _, one := range open {
-		c := &check{row: one, p: f.partition(known, key{string(one.topic), one.index()}, replica, one.leaderEpoch())}
-		f.follow(c)
-		switch doubt := c.doubt(now); {
-		case doubt != 0 && now.Sub(c.p.rewound) < rewindEvery:
-			c.hide()
-			f.post(c.p, doubt)
-		case doubt != 0, f.due(c.p, now):
-			checks = append(checks, c)
-		default:
-			r.proceed(c)
-		}
-	}
-	r.lookUp(ctx, checks, codec.RequestVersion(frame))
-	if f.highest >= 0 && f.highest < codec.ListOffsetsLocal {
+	r := &round{Follower: f, leader: &conn{follower: f, send: send, clientID: string(clientID)}, head: headOf(frame), now: f.opts.Now()}
+	if f.session.stuck {
+		r.head.endSession()
 		return nil, nil
 	}
-	r.move(ctx, slices.DeleteFunc(checks, func(c *check) bool { return r.holdBack(c, now) }))
+	checks := slices.DeleteFunc(r.unsettled(frame), r.settleAtOnce)
+	if r.lookUp(ctx, checks); f.untieredLeader() {
+		return nil, nil
+	}
+	r.move(ctx, r.holdBack(ctx, checks))
 	if len(r.edits.errors) == 0 {
 		return nil, r.leader.muted
 	}
 	return &r.edits, r.leader.muted
 }
 
-// doubt returns why the leader may have to be kept from seeing a Fetch, if so.
-func (c *check) doubt(now time.Time) Reason {
-	switch {
-	case c.p.suspect(c.row, now):
-		return NoEpochs
-	case c.p.state == missed:
-		return UncheckedStart
+// unsettled returns the partitions of a Fetch that are looked into.
+func (r *round) unsettled(frame []byte) []*check {
+	known := r.partitions(r.head)
+	var checks []*check
+	replica := eachRow(frame, func(one row) {
+		switch p := known[key{string(one.topic), one.index()}]; {
+		case r.settled(p, one, r.now):
+		case len(checks) < maxChecks:
+			checks = append(checks, &check{row: one})
+		case !one.hasEpochs() && one.offset() > 0, p != nil && p.underWay():
+			r.hide(one, p)
+		}
+	})
+	for _, c := range checks {
+		c.p = r.partition(known, key{string(c.row.topic), c.index()}, replica, c.leaderEpoch())
+		if r.head.version >= fetchTopicIDs {
+			c.p.topicID = string(c.row.topic)
+		} else {
+			c.p.alias = string(c.row.topic[:min(len(c.row.topic), maxTopicName)])
+		}
 	}
-	return 0
+	return checks
 }
 
-// holdBack rewinds a replica that must not join the ISR, and reports whether the leader does not get its Fetch.
-func (r *round) holdBack(c *check, now time.Time) bool {
-	p, doubt := c.p, c.doubt(now)
+// settleAtOnce takes what a Fetch says of a replica, and reports whether that needs no lookup.
+func (r *round) settleAtOnce(c *check) (settled bool) {
+	r.follow(c)
+	doubt := c.doubt(r.now)
 	if doubt == 0 {
-		return false
+		c.p.endDoubt()
 	}
-	var state kmsg.MetadataResponseTopicPartition
-	err := c.err
-	if err == nil {
-		state, err = c.topic.partition(p.index, p.leaderEpoch)
-	}
-	if err != nil {
-		c.hide()
-		if p.failingSince = cmp.Or(p.failingSince, now); now.Sub(p.failingSince) >= unknownAfter {
-			r.post(p, Unknown)
-		}
-		return true
-	}
-	p.failingSince = time.Time{}
 	switch {
-	case c.offset() <= c.log.start.offset:
-		p.harmless = c.log.start.offset
-	case slices.Contains(state.ISR, p.replica), !slices.Contains(state.Replicas, p.replica):
-		// The end of a replica in the ISR must not go back. One that is empty may be above a new leader's log start.
-		p.harmless = c.offset()
-	case c.log.start.epoch < 0 && c.log.whollyLocal() && c.log.pending() < 0:
-		p.harmless = math.MaxInt64 // records of the old message formats have no epochs, and are never tiered
+	case doubt != 0 && r.now.Sub(c.p.rewound) < rewindEvery:
+		r.hide(c.row, c.p)
+		r.post(c.p, doubt)
+	case doubt != 0, r.due(c.p, r.now):
+		return false
 	default:
-		p.rewinds, p.rewound, p.nextLook = p.rewinds+1, now, time.Time{}
-		p.move.becomeUnmoved()
-		r.rewind(c)
-		r.post(p, doubt)
-		return true
+		r.proceed(c)
 	}
-	p.harmlessUntil = now.Add(harmlessFor)
-	p.becomeUnbuilt()
-	if p.reason == Unknown || slices.Contains(state.ISR, p.replica) {
-		r.post(p, 0)
-	}
-	return false
+	return true
 }
 
 // proceed lets the leader see a Fetch that raises no doubt, unless the replica must first start anew.
 func (r *round) proceed(c *check) {
 	p := c.p
+	if p.move == emptying {
+		p.move.becomeUnmoved() // its offset is that of its log, rewound or not
+	}
 	switch {
 	case p.move != unmoved:
 		p.move.becomeReturning()
 		r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
 		r.post(p, Moving)
-	case p.state == recovered, p.state == atLogStart && c.offset() == 0:
+	case p.state == recovered, p.state == atLogStart && c.offset() == 0: // both logs are empty
 		p.becomeRewound()
 		r.rewind(c)
 	case c.hasEpochs(), p.reason == Moving:
@@ -207,13 +173,10 @@ func (r *round) proceed(c *check) {
 	}
 }
 
-// rewind has the follower empty its log, and start at offset 0.
-func (r *round) rewind(c *check) {
-	r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
-	if r.rewinds == nil {
-		r.rewinds = map[partitionAt]bool{}
-	}
-	r.rewinds[c.p.partitionAt] = true
+// hide keeps a partition from the leader until the follower names it again. p may be nil.
+func (r *round) hide(one row, p *partition) {
+	one.hide()
+	r.session.await(key{string(one.topic), one.index()}, p, r.now)
 }
 
 // fail hides a partition from the leader, and gives the follower an error for it.
@@ -222,17 +185,18 @@ func (r *round) fail(c *check, e edit) {
 		r.edits.errors = map[key]edit{}
 	}
 	r.edits.errors[key{string(c.row.topic), c.index()}] = e
-	c.hide()
+	r.hide(c.row, c.p)
 }
 
 // lookUp gives the checks their topics and the leader's offsets, with five requests for all of them.
-func (r *round) lookUp(ctx context.Context, checks []*check, version int16) {
+func (r *round) lookUp(ctx context.Context, checks []*check) {
 	if len(checks) == 0 {
 		return
 	}
 	err := r.leader.learnVersions(ctx)
 	if err == nil && r.highest >= codec.ListOffsetsLocal {
-		if err = r.lookUpTopics(ctx, checks, version); err == nil {
+		if err = r.lookUpTopics(ctx, checks); err == nil {
+			r.lookUpDeniedNames(ctx, checks)
 			err = r.lookUpLogs(ctx, slices.DeleteFunc(slices.Clone(checks), func(c *check) bool { return c.err != nil }))
 		}
 	}
@@ -241,7 +205,29 @@ func (r *round) lookUp(ctx context.Context, checks []*check, version int16) {
 	}
 }
 
-func (r *round) lookUpTopics(ctx context.Context, checks []*check, version int16) error {
+func (r *round) lookUpTopics(ctx context.Context, checks []*check) error {
+	topics, err := r.describe(ctx, r.leader, checks)
+	for i, t := range topics {
+		checks[i].topic, checks[i].err = t, t.err
+		r.identify(checks[i].p, t)
+	}
+	return err
+}
+
+// lookUpDeniedNames has tiergate's own client name the topics that the follower may not describe, for the reports.
+func (r *round) lookUpDeniedNames(ctx context.Context, checks []*check) {
+	checks = slices.DeleteFunc(slices.Clone(checks), func(c *check) bool { return !denied(c.err) || c.p.topic != "" })
+	if len(checks) == 0 {
+		return
+	}
+	topics, _ := r.describe(ctx, ownBroker{r.Follower, -1}, checks) // else the reports have their ids
+	for i, t := range topics {
+		r.identify(checks[i].p, t)
+	}
+}
+
+// describe returns the topic of each check.
+func (r *round) describe(ctx context.Context, broker kmsg.Requestor, checks []*check) ([]*topic, error) {
 	var wanted []kmsg.MetadataRequestTopic
 	places := map[string]int{}
 	for _, c := range checks {
@@ -250,22 +236,21 @@ func (r *round) lookUpTopics(ctx context.Context, checks []*check, version int16
 			continue
 		}
 		places[name] = len(wanted)
-		if version >= fetchTopicIDs {
+		if r.head.version >= fetchTopicIDs {
 			wanted = append(wanted, kmsg.MetadataRequestTopic{TopicID: [16]byte(c.row.topic)})
 		} else {
 			wanted = append(wanted, kmsg.MetadataRequestTopic{Topic: &name})
 		}
 	}
-	topics, err := describe(ctx, r.leader, wanted)
+	described, err := describe(ctx, broker, wanted)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, c := range checks {
-		c.topic = topics[places[string(c.row.topic)]]
-		c.err = c.topic.err
-		r.identify(c.p, c.topic)
+	topics := make([]*topic, len(checks))
+	for i, c := range checks {
+		topics[i] = described[places[string(c.row.topic)]]
 	}
-	return nil
+	return topics, nil
 }
 
 func (r *round) lookUpLogs(ctx context.Context, checks []*check) error {
@@ -276,7 +261,7 @@ func (r *round) lookUpLogs(ctx context.Context, checks []*check) error {
 	for i, c := range checks {
 		wanted[i] = c.p.partitionAt
 	}
-	logs, err := lookUpLogs(ctx, r.leader, checks[0].p.replica, wanted)
+	logs, err := lookUpLogs(ctx, r.leader, lookup.AnyReplica, wanted)
 	for i, log := range logs {
 		checks[i].log, checks[i].err = log, log.err
 	}
