@@ -79,7 +79,7 @@ func (r *round) move(ctx context.Context, checks []*check) {
 	for i, c := range checks {
 		late := tried > 0 && r.opts.Now().Sub(r.now) >= moveBudget
 		switch {
-		case i >= len(choices), choices[i] == Copy:
+		case i >= len(choices), choices[i] == Copy, c.offset() >= c.log.pending():
 			r.copy(c)
 		case r.head.version < fetchMoved:
 			r.refuse(c, OldFollower)
@@ -166,8 +166,6 @@ func (r *round) allows(ctx context.Context, c *check) bool {
 	case current && p.state == offered: // else it has only waited for its turn
 		p.expired++
 		r.report(p, Event{Decision: Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}})
-		return false
-	case c.offset() >= c.log.pending():
 		return false
 	}
 	if r.decide(ctx, r.leader, p, c.topic, c.log); !p.skips() {
