@@ -34,7 +34,7 @@ const (
 	NotKnown      Reason = "unknown"
 	NotSeen       Reason = "not_seen"
 	NoProgress    Reason = "no_progress"
-	SlowStorage   Reason = "slow_remote_storage"
+	SlowStorage   Reason = "slow_storage"
 	Offline       Reason = "offline"
 	OnlyReplica   Reason = "only_replica"
 )

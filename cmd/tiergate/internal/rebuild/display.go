@@ -35,11 +35,12 @@ type progress struct {
 	InSync        int    `json:"in_sync"`
 	Skipped       int    `json:"skipped"`
 	HeldBack      int    `json:"held_back"`
+	Offline       int    `json:"offline"`
 	BytesToGo     *int64 `json:"estimated_bytes_to_go"`
 	SavedBytes    int64  `json:"estimated_saved_bytes"`
 	ReceivedBytes int64  `json:"received_bytes"`
 
-	heldBack []string
+	heldBack, offline []string
 }
 
 // display prints for one goroutine. Any other may add notes, which never blocks.
@@ -141,7 +142,7 @@ func (d *display) progress(p progress) {
 		d.drawn = strings.Count(text, "\n")
 		return
 	}
-	counts := fmt.Sprint(p.BrokerRuns, p.Replicas, p.InSync, p.Skipped, p.HeldBack)
+	counts := fmt.Sprint(p.BrokerRuns, p.Replicas, p.InSync, p.Skipped, p.HeldBack, p.Offline)
 	if counts == d.counts && (time.Since(d.printed) < lineEvery || p.waitsFor() != "") {
 		return
 	}
@@ -187,6 +188,9 @@ func (p progress) line() string {
 	if p.HeldBack > 0 {
 		text += ", held back: " + program.Printable(terminal.Listed(p.heldBack))
 	}
+	if p.Offline > 0 {
+		text += ", offline: " + program.Printable(terminal.Listed(p.offline))
+	}
 	return text + "\n"
 }
 
@@ -200,6 +204,9 @@ func (p progress) block() string {
 		about(p.BytesToGo), program.Count(p.Skipped, "partition"), about(&p.SavedBytes), number.Bytes(p.ReceivedBytes))
 	if p.HeldBack > 0 {
 		text += "  held back  " + program.Printable(terminal.Listed(p.heldBack)) + ": can the broker read remote storage?\n"
+	}
+	if p.Offline > 0 {
+		text += "  offline    " + program.Printable(terminal.Listed(p.offline)) + ": has a log folder failed?\n"
 	}
 	return text
 }

@@ -5,7 +5,6 @@ package rebuild
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,11 +12,13 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/codec"
 	"tiergate/internal/redirect"
+	"tiergate/internal/replica"
 	"tiergate/proxy"
 	"tiergate/rewrite"
 )
@@ -31,42 +32,88 @@ const (
 	forgetAfter = 10 * time.Minute
 	// maxAddresses bounds the addresses of one name.
 	maxAddresses = 16
-	probeTimeout = 5 * time.Second
 )
 
-// errUnreachable is a broker from which the rebuilt one cannot copy either.
-var errUnreachable = errors.New("it cannot be reached")
-
-// leader is one address of another broker.
+// leader is one address of another broker. It is the replica.Mover of its sessions, to count their requests.
 type leader struct {
+	replica.Mover
 	node     codec.Node
+	to       netip.AddrPort
 	listener *redirect.Listener
-	endpoint proxy.Endpoint
-	seen     time.Time
+
+	connecting, fetches atomic.Int64
+
+	// The rest belongs to route. keys are those that the endpoint has, and expires is when they stop working.
+	endpoint      proxy.Endpoint
+	keys          *keys
+	seen, expires time.Time
 }
 
-// follow keeps the redirect on the addresses of the other brokers, until ctx ends.
-func (p *redirection) follow(ctx context.Context) {
-	for sleep(ctx, followEvery) {
-		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
-		if v, err := p.cluster.Describe(limited, p.cluster.Client, []string{}); err == nil {
-			for _, err := range p.route(limited, v.Brokers) {
-				if ctx.Err() == nil {
-					p.display.noteOnce(err.Error())
-				}
-			}
-		}
-		cancel()
+func (l *leader) Observe(e replica.Event) {
+	if e.Kind == replica.Fetched {
+		l.fetches.Add(1)
+	} else {
+		l.Mover.Observe(e)
 	}
 }
 
+// follow keeps the redirect on the addresses of the other brokers and its keys current, until ctx ends.
+func (p *redirection) follow(ctx context.Context) error {
+	var brokers []codec.Node
+	for sleep(ctx, followEvery) {
+		renewed, err := p.keys.renew()
+		if renewed {
+			clear(p.resolved)
+			p.display.note("A file with certificates has changed, and was read again.")
+		}
+		if err != nil {
+			p.display.noteOnce("The earlier certificates stay in use: " + err.Error())
+		}
+		limited, cancel := context.WithTimeout(ctx, probeTimeout)
+		if v, err := p.cluster.Describe(limited, p.cluster.Client, []string{}); err == nil {
+			brokers = v.Brokers
+		}
+		cancel()
+		if err := p.update(ctx, brokers); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// update is route, with the checks that were made before tiergate stepped in.
+func (p *redirection) update(ctx context.Context, brokers []codec.Node) error {
+	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
+	defer cancel()
+	faults, err := p.route(limited, brokers)
+	if err != nil || ctx.Err() != nil {
+		return err
+	}
+	for _, fault := range faults {
+		p.display.noteOnce(fault.Error())
+	}
+	var some *leader // another one at each call
+	for _, some = range p.leaders {
+		if err := checkExpiry(some.expires); err != nil && slices.Contains(brokers, some.node) {
+			return err
+		}
+	}
+	if err := p.probe(ctx, some); err != nil {
+		return fmt.Errorf("the broker does not get through tiergate to node %d: %w", some.node.NodeID, err)
+	}
+	return nil
+}
+
 // route redirects the addresses of brokers, and returns why it leaves some of them alone.
-func (p *redirection) route(ctx context.Context, brokers []codec.Node) (faults []error) {
-	now, changed := time.Now(), false
+func (p *redirection) route(ctx context.Context, brokers []codec.Node) (faults []error, _ error) {
+	now, changed, used := time.Now(), false, map[*leader]*keys{}
+	for _, l := range p.leaders {
+		used[l] = l.keys
+	}
 	maps.DeleteFunc(p.resolved, func(_ codec.Node, at time.Time) bool { return now.Sub(at) >= resolveEvery })
 	var due []codec.Node
 	for _, n := range brokers {
-		if _, fresh := p.resolved[n]; !fresh && n.NodeID != p.broker.ID {
+		if _, fresh := p.resolved[n]; !fresh && n.NodeID != p.node {
 			due, p.resolved[n] = append(due, n), now
 		}
 	}
@@ -78,22 +125,19 @@ func (p *redirection) route(ctx context.Context, brokers []codec.Node) (faults [
 	all.Wait()
 	for i, n := range due {
 		if errs[i] != nil {
-			faults = append(faults, fmt.Errorf("node %d at %s is not redirected: %w", n.NodeID, n.Address(), errs[i]))
+			faults = append(faults, notRedirected(n, errs[i]))
 		}
 		for to, l := range found[i] {
-			l.seen, changed = now, changed || p.leaders[to] != l
+			l.seen, changed = now, changed || used[l] != l.keys
 			p.leaders[to] = l
 		}
 	}
 	before := len(p.leaders)
 	maps.DeleteFunc(p.leaders, func(_ netip.AddrPort, l *leader) bool { return now.Sub(l.seen) > forgetAfter && len(p.leaders) > 1 })
 	if changed || len(p.leaders) != before {
-		if err := p.apply(); err != nil {
-			p.fail(err)
-			return append(faults, err)
-		}
+		return faults, p.apply()
 	}
-	return faults
+	return faults, nil
 }
 
 // addressesOf returns a leader for each address of a broker: the one there is, or a new one.
@@ -107,7 +151,10 @@ func (p *redirection) addressesOf(ctx context.Context, n codec.Node) (map[netip.
 		to := netip.AddrPortFrom(ip.Unmap().WithZone(""), uint16(n.Port)) //nolint:gosec // a port
 		l := p.leaders[to]
 		if l == nil || l.node != n {
-			if l, err = p.newLeader(ctx, n, to); errors.Is(err, errUnreachable) {
+			l = &leader{Mover: p.mover, node: n, to: to}
+		}
+		if k := p.keys.Load(); l.keys != k {
+			if err = p.standIn(ctx, l, k); errors.Is(err, errUnreachable) {
 				continue // such as the IPv6 address of a broker that listens for IPv4
 			} else if err != nil {
 				return found, err
@@ -129,81 +176,46 @@ type namedConn struct {
 
 func (c namedConn) ServerName() string { return c.name }
 
-// newLeader proves that tiergate can stand in for a broker, and opens a port for it.
-func (p *redirection) newLeader(ctx context.Context, n codec.Node, to netip.AddrPort) (*leader, error) {
+// standIn proves that tiergate can stand in for a leader with some keys, and gives it an endpoint with a port.
+func (p *redirection) standIn(ctx context.Context, l *leader, k *keys) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := redirect.Dial(ctx, to)
+	conn, err := redirect.Dial(ctx, l.to)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
+		return fmt.Errorf("%w: %w", errUnreachable, err)
 	}
 	defer conn.Close()
-	l := &leader{node: n, endpoint: proxy.Endpoint{
-		Listener: "rebuild", Broker: fmt.Sprintf("node %d", n.NodeID),
+	e := proxy.Endpoint{
+		Listener: "rebuild", Broker: fmt.Sprintf("node %d", l.node.NodeID),
 		Rules:         &rewrite.Rules{ReplicaBootstrap: rewrite.ReplicaBootstrapRequested},
-		RemoteStorage: p.cluster.Cluster, Brokers: p.cluster.Cluster, Mover: p.mover,
+		RemoteStorage: p.cluster.Cluster, Brokers: p.cluster.Cluster, Mover: l,
 		Dial: func(ctx context.Context) (net.Conn, error) {
-			conn, err := redirect.Dial(ctx, to)
+			conn, err := redirect.Dial(ctx, l.to)
 			if err != nil {
 				return nil, err
 			}
-			return namedConn{conn, n.Host}, nil
+			return namedConn{conn, l.node.Host}, nil
 		},
-	}}
-	if p.broker.TLS != nil {
-		if err := p.secure(ctx, &l.endpoint, conn, n.Host); err != nil {
-			return nil, err
+	}
+	var expires time.Time
+	if k.own != nil {
+		if expires, err = k.secure(ctx, &e, conn, l.node.Host); err != nil {
+			return err
 		}
 	}
-	if l.listener, err = redirect.Listen(to, p.process.Load); err != nil {
-		return nil, err
-	}
-	l.endpoint.Address, l.endpoint.Listen = l.listener.Addr().String(), func() (net.Listener, error) { return l.listener, nil }
-	return l, nil
-}
-
-// secure gives an endpoint its TLS. A handshake over conn shows whether the leader wants the broker's
-// key. If so, a session gets it only after a handshake with that same subject; if not, none does.
-func (p *redirection) secure(ctx context.Context, e *proxy.Endpoint, conn net.Conn, host string) error {
-	own := p.broker.TLS
-	anonymous := func(name string) *tls.Config {
-		c := own.Config()
-		c.ServerName, c.Certificates, c.GetClientCertificate = name, nil, nil
-		return c
-	}
-	var key *tls.Certificate
-	probe := anonymous(host)
-	probe.GetClientCertificate = func(request *tls.CertificateRequestInfo) (chosen *tls.Certificate, err error) {
-		if choose := own.Config().GetClientCertificate; choose != nil {
-			chosen, err = choose(request)
-		} else if own.Certificate != nil && request.SupportsCertificate(own.Certificate) == nil {
-			chosen = own.Certificate
+	if l.listener == nil {
+		if l.listener, err = redirect.Listen(l.to, p.process.Load); err != nil {
+			return err
 		}
-		if chosen == nil || len(chosen.Certificate) == 0 {
-			return &tls.Certificate{}, err
-		}
-		key = chosen
-		return key, nil
 	}
-	if err := tls.Client(conn, probe).HandshakeContext(ctx); err != nil {
-		return fmt.Errorf("TLS handshake: %w", proxy.ExplainTLS(proxy.PeerBroker, err))
-	}
-	shown, err := p.certificates.forHost(own, host)
-	if err != nil {
-		return err
-	}
-	front := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*shown}, SessionTicketsDisabled: true}
-	if key != nil {
-		front.ClientAuth, front.ClientCAs = tls.RequireAndVerifyClientCert, probe.RootCAs
-		e.Identities, err = onlyFor(key, probe.RootCAs)
-	}
-	e.TLS, e.BrokerTLS = func() *tls.Config { return front }, anonymous
-	return err
+	e.Address, e.Listen = l.listener.Addr().String(), func() (net.Listener, error) { return l.listener, nil }
+	l.endpoint, l.keys, l.expires = e, k, expires
+	return nil
 }
 
 // apply gives the proxy and the table the current leaders.
 func (p *redirection) apply() error {
-	options := proxy.Options{Loops: 1, Logger: p.display.logger(), Registerer: p.metrics}
+	options := proxy.Options{Loops: 1, Logger: p.display.logger()}
 	var listeners []*redirect.Listener
 	for _, to := range slices.SortedFunc(maps.Keys(p.leaders), netip.AddrPort.Compare) {
 		options.Endpoints, listeners = append(options.Endpoints, p.leaders[to].endpoint), append(listeners, p.leaders[to].listener)
@@ -217,6 +229,6 @@ func (p *redirection) apply() error {
 	if err != nil {
 		return err
 	}
-	p.destinations.Store(new(slices.Collect(maps.Keys(p.leaders))))
+	p.routed.Store(new(maps.Clone(p.leaders)))
 	return p.table.Route(listeners)
 }

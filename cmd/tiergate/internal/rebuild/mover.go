@@ -7,16 +7,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 	"tiergate/internal/replica"
+	"tiergate/internal/survey"
 )
 
 const (
@@ -39,6 +40,12 @@ type fate struct {
 	// chosen: it was sent to X, and the result is not known. expected is what that saves and drops.
 	chosen   bool
 	expected saving
+	// held: it was last told to wait or to move. That was at the time asked, when its log ended at end.
+	held  bool
+	asked time.Time
+	end   int64
+	// free is the time until which it is left to Kafka, since it made no progress.
+	free time.Time
 	// start is the offset of its last skip, 0 without one, and total what its skips saved and dropped.
 	start int64
 	total saving
@@ -63,11 +70,16 @@ type mover struct {
 	fates   map[lookup.Partition]*fate
 	proven  bool
 	leaving bool
-	// moved is when a replica was last chosen.
-	moved time.Time
+	// denied: the broker's principal may not look up a topic, not even its name.
+	denied bool
+	// moved is when a replica was last chosen, and built when one last completed its skip.
+	moved, built time.Time
 	// first is the replica that is to prove it, and firstSeen its last Fetch; zero without one.
 	first     lookup.Partition
 	firstSeen time.Time
+	// readAt is when the records that the first has skipped are to be read; zero before its skip.
+	readAt     time.Time
+	unreadable bool
 	// The others wait until waitEnd, which is zero before the first try.
 	waitEnd time.Time
 	// startEnd is when they stop waiting for the broker's start; zero unless it is starting.
@@ -75,6 +87,11 @@ type mover struct {
 	refusals int
 	pause    time.Duration
 	pauseEnd time.Time
+	pauseWhy policy.Reason
+}
+
+func newMover(p policy.Policy, self int32, lookUp func(context.Context, []*policy.Facts), note func(string), now func() time.Time) *mover {
+	return &mover{policy: p, self: self, lookUp: lookUp, note: note, now: now, fates: map[lookup.Partition]*fate{}}
 }
 
 func (m *mover) fate(p lookup.Partition) *fate {
@@ -116,7 +133,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 	var wanted []*policy.Facts
 	for i := range all {
 		if reasons[i] == "" {
-			if reasons[i] = m.policy.Against(&all[i]); reasons[i] == "" {
+			if reasons[i] = cmp.Or(m.policy.Against(&all[i]), m.against(all[i].Partition)); reasons[i] == "" {
 				wanted = append(wanted, &all[i])
 			}
 		}
@@ -134,7 +151,7 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			fate.copied(reasons[i])
 		case starting:
 			choices[i] = replica.Wait
-		case m.proven || f.Partition == m.first:
+		case m.proven || f.Partition == m.first && m.readAt.IsZero():
 			// At a retry the replica may have dropped its log already.
 			fate.expected = saving{f.Saved(), max(f.Dropped(), fate.expected.dropped)}
 			choices[i], fate.chosen, m.moved = replica.Move, true, m.now()
@@ -143,8 +160,20 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 				choices[i] = replica.Wait
 			}
 		}
+		fate.held, fate.asked, fate.end = choices[i] != replica.Copy, m.now(), f.End
 	}
 	return choices
+}
+
+// against returns why this run leaves a replica to Kafka for now, or "".
+func (m *mover) against(p lookup.Partition) policy.Reason {
+	switch now := m.now(); {
+	case now.Before(m.pauseEnd):
+		return m.pauseWhy
+	case now.Before(m.fate(p).free):
+		return cmp.Or(m.fate(p).why, policy.NoProgress)
+	}
+	return ""
 }
 
 // starting reports whether replicas wait for the broker's start. It reads the metadata of remote segments only afterwards.
@@ -164,7 +193,7 @@ func (m *mover) starting(wanted []*policy.Facts) bool {
 func (m *mover) pickFirst(wanted []*policy.Facts) {
 	now := m.now()
 	switch {
-	case m.proven || len(wanted) == 0 || now.Before(m.pauseEnd):
+	case m.proven || len(wanted) == 0 || !m.readAt.IsZero():
 		return
 	case slices.ContainsFunc(wanted, func(f *policy.Facts) bool { return f.Partition == m.first }):
 	case now.Sub(m.firstSeen) < firstLost:
@@ -183,33 +212,34 @@ func (m *mover) Observe(e replica.Event) {
 	defer m.mu.Unlock()
 	p, now := lookup.Partition{Topic: e.Topic, Index: e.Partition}, m.now()
 	f := m.fates[p]
-	if f == nil || !f.chosen || e.Replica != m.self {
-		return
-	}
-	switch {
+	switch outcome := e.Decision.Outcome; {
+	case e.Replica != m.self:
+	case f == nil || !f.chosen:
+		// A replica whose lookups fail never gets to Choose.
+		if e.Kind != replica.Decided || outcome != replica.Denied && outcome != replica.Failed {
+			return
+		}
+		if e.Topic != "" {
+			m.fate(p).copied(policy.Reason(outcome.String()))
+		}
+		m.denied = m.denied || e.Topic == "" && outcome == replica.Denied
 	case e.Kind == replica.Built:
 		f.total.add(f.expected)
-		f.start, f.chosen, f.expected = e.Decision.Start, false, saving{}
-		if !m.proven {
-			m.note(fmt.Sprintf("%s has skipped, so the broker can read remote storage.", p))
+		f.start, f.chosen, f.held, f.expected, m.built = e.Decision.Start, false, false, saving{}, now
+		if !m.proven && m.readAt.IsZero() {
+			m.first, m.readAt = p, now
 		}
-		m.proven, m.first, m.firstSeen = true, lookup.Partition{}, time.Time{}
 	case e.Kind == replica.HeldBack && e.Reason == replica.NoEpochs:
-		f.why, f.chosen, f.expected = policy.Unproven, false, saving{}
-		if now.Before(m.pauseEnd) {
-			return // the same outage
-		}
-		m.pause = min(max(2*m.pause, firstPause), maxPause)
-		m.proven, m.first, m.firstSeen, m.waitEnd, m.pauseEnd = false, lookup.Partition{}, time.Time{}, now, now.Add(m.pause)
-		m.note(fmt.Sprintf("The broker could not read the leader epochs of %s from remote storage: see its log. Nothing skips for %s.", p, number.Duration(m.pause)))
+		f.why, f.chosen, f.held, f.expected = policy.Unproven, false, false, saving{}
+		m.pauseSkips(policy.Unproven, fmt.Sprintf("The broker could not read the leader epochs of %s from remote storage: see its log.", p))
 	case e.Kind == replica.Decided && e.Decision.Outcome == replica.NotBuilt:
 		// Its next Fetch may show that it has dropped its log, so no other replica goes first yet.
-		if f.why = policy.Reason(e.Decision.Outcome.String()); p == m.first {
+		if f.why, f.held = policy.Reason(e.Decision.Outcome.String()), false; p == m.first {
 			m.firstSeen = now
 		}
 	case e.Kind == replica.Decided && e.Decision.Outcome != replica.Skipped:
 		f.copied(policy.Reason(e.Decision.Outcome.String()))
-		if f.chosen = false; p != m.first {
+		if f.chosen, f.held = false, false; p != m.first || !m.readAt.IsZero() {
 			return
 		}
 		m.first, m.firstSeen = lookup.Partition{}, time.Time{}
@@ -217,6 +247,87 @@ func (m *mover) Observe(e replica.Event) {
 			m.waitEnd = now
 		}
 	}
+}
+
+// pauseSkips leaves all replicas to Kafka for a while. Afterwards one goes first again.
+func (m *mover) pauseSkips(why policy.Reason, cause string) {
+	now := m.now()
+	if now.Before(m.pauseEnd) {
+		return // the same outage
+	}
+	m.pause = min(max(2*m.pause, firstPause), maxPause)
+	m.proven, m.waitEnd, m.pauseEnd, m.pauseWhy = false, now, now.Add(m.pause), why
+	if m.readAt.IsZero() {
+		m.first, m.firstSeen = lookup.Partition{}, time.Time{}
+	}
+	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, number.Duration(m.pause)))
+}
+
+// slow pauses the skips, since a download has held up other replicas.
+func (m *mover) slow(cause string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.leaving {
+		m.pauseSkips(policy.SlowStorage, cause)
+	}
+}
+
+// letGo leaves replicas to Kafka for a while, and no other waits for the first skip any longer.
+func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var names []string
+	now := m.now()
+	for _, p := range replicas {
+		if f := m.fate(p); !now.Before(f.free) {
+			f.free, m.waitEnd, names = now.Add(d), now, append(names, p.String())
+			if f.chosen {
+				f.why = policy.NoProgress
+			}
+		}
+	}
+	if len(names) > 0 {
+		m.note(fmt.Sprintf("No progress for %s in %s. tiergate lets go, and tries again later.", number.Duration(d), terminal.Listed(names)))
+	}
+}
+
+// toRead returns the first replica, if its skipped records are to be read now.
+func (m *mover) toRead() (lookup.Partition, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.first, !m.readAt.IsZero() && !m.now().Before(m.readAt)
+}
+
+// wasRead takes the result for toRead. A read that shows nothing does not stop the skips, and does not resume them.
+func (m *mover) wasRead(s *survey.Replica) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch now := m.now(); {
+	case s.Read == survey.ReadOK:
+		m.note(fmt.Sprintf("%s has skipped, and the broker delivers its records from remote storage.", m.first))
+	case s.State == survey.Unreadable || m.unreadable:
+		if !m.unreadable {
+			m.note(fmt.Sprintf("%s has skipped, but the broker cannot read its records from remote storage (%v): see its log. "+
+				"No other replica skips until it can.", m.first, s.Err))
+		}
+		m.unreadable, m.waitEnd, m.readAt = true, now, now.Add(firstPause)
+		return
+	default:
+		m.note(fmt.Sprintf("%s has skipped, so the broker can read leader epochs from remote storage. Its records are read at the end.", m.first))
+	}
+	m.proven, m.unreadable, m.first, m.firstSeen, m.readAt = true, false, lookup.Partition{}, time.Time{}, time.Time{}
+}
+
+func (m *mover) lastBuilt() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.built
+}
+
+func (m *mover) wasDenied() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.denied
 }
 
 // leave takes back the skips that are under way, and begins no other.
@@ -241,46 +352,4 @@ func (m *mover) snapshot() map[lookup.Partition]fate {
 		all[p] = *f
 	}
 	return all
-}
-
-// complete adds the ISR, the topic's config and the sizes to facts. Nothing is cached: the follower's
-// retries are a second apart, and a copy changes the sizes.
-func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
-	byID, topics := map[lookup.Partition]*policy.Facts{}, map[string]bool{}
-	for _, f := range all {
-		f.LeaderBytes, f.OwnBytes, byID[f.Partition], topics[f.Topic] = placement.Unknown, placement.Unknown, f, true
-	}
-	names := slices.Sorted(maps.Keys(topics))
-	configs := c.Configs(ctx, names)
-	for _, f := range all {
-		f.Config = configs[f.Topic]
-	}
-	v, err := c.Describe(ctx, c.Client, names)
-	if err != nil {
-		return
-	}
-	for _, f := range all {
-		f.Starting = !v.Lists(c.Self)
-	}
-	replicas := slices.DeleteFunc(v.Replicas, func(a placement.Assigned) bool { return byID[a.Partition] == nil })
-	var kept []lookup.Partition
-	for _, a := range replicas {
-		if byID[a.Partition].Assigned = a; byID[a.Partition].KeepsLog() {
-			kept = append(kept, a.Partition)
-		}
-	}
-	placement.EachLeader(replicas, func(leader int32, partitions []lookup.Partition) {
-		sizes, _ := c.Sizes(ctx, leader, partitions) // they stay unknown
-		for _, p := range partitions {
-			byID[p].LeaderBytes = sizes.Of(p)
-		}
-	})
-	if len(kept) > 0 && v.Lists(c.Self) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // the Fetch waits, and dropped has an estimate
-		defer cancel()
-		sizes, _ := c.Sizes(ctx, c.Self, kept)
-		for _, p := range kept {
-			byID[p].OwnBytes = sizes.Of(p)
-		}
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"tiergate/cmd/tiergate/internal/policy"
 	"tiergate/internal/lookup"
 	"tiergate/internal/replica"
+	"tiergate/internal/survey"
 )
 
 const mib = 1 << 20
@@ -67,6 +68,7 @@ func TestOneReplicaGoesFirst(t *testing.T) {
 	m.expect(time.Second, "W-W")
 	m.expect(proofPatience, "CMC")
 	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
 	m.expect(time.Second, "M-M")
 	if got, want := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].total, (saving{800 * mib, 100 * mib}); got != want {
 		t.Errorf("got %v, want %v", got, want)
@@ -99,6 +101,7 @@ func TestAFailedDownloadPausesAllSkips(t *testing.T) {
 	m := newMoves(t)
 	m.expect(0, "WMW")
 	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
 	m.expect(time.Second, "M-M")
 	for _, pause := range []time.Duration{firstPause, 2 * firstPause} {
 		m.event(0, replica.HeldBack, 0)
@@ -114,4 +117,30 @@ func TestOnlyTheBrokersReplicasMove(t *testing.T) {
 	if got := m.Choose(t.Context(), []replica.Candidate{c}); !slices.Equal(got, []replica.Choice{replica.Copy}) {
 		t.Errorf("got %v", got)
 	}
+}
+
+func TestOthersWaitUntilTheFirstIsRead(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Built, replica.Skipped)
+	m.expect(firstLost, "W-W")
+	for _, state := range []survey.State{survey.Unreadable, survey.Unknown} {
+		if p, due := m.toRead(); !due || p.Index != 1 {
+			t.Fatalf("got %s, %t", p, due)
+		}
+		m.wasRead(&survey.Replica{State: state})
+		m.expect(firstPause, "C-C")
+	}
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(0, "M-M")
+}
+
+func TestSlowStoragePausesAllSkips(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.slow("")
+	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(firstPause-time.Second, "C-C")
+	m.expect(time.Second, "M-M")
 }

@@ -4,7 +4,6 @@
 package rebuild
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -37,9 +36,14 @@ type Options struct {
 // CertificateFlags give tiergate certificates with which the broker accepts it as a leader.
 type CertificateFlags struct {
 	LeaderCert         []string `placeholder:"FILE" help:"Certificate and key for the names of other brokers: PEM, PKCS #12 or JKS; may be repeated."`
+	LeaderKey          []string `placeholder:"FILE" help:"Private key of a --leader-cert that has none, PEM; may be repeated."`
 	IssuerCert         string   `placeholder:"FILE" help:"An authority that the broker trusts. tiergate issues the certificates with it, in memory."`
 	IssuerKey          string   `placeholder:"FILE" help:"Private key of --issuer-cert, PEM. Default: the key in that file."`
 	LeaderPasswordFile string   `placeholder:"FILE" help:"Contains the password of these files."`
+}
+
+func (o *Options) source() brokerfile.Source {
+	return brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
 }
 
 func (o *Options) policy() policy.Policy {
@@ -73,21 +77,5 @@ func (o *Options) Rebuild(stop program.Stop, software string, out, stderr io.Wri
 	if err := o.check(); err != nil {
 		return &program.Exit{Code: program.ExitUsage, Err: err}
 	}
-	r := &run{options: o, display: newDisplay(o, out, stderr)}
-	defer r.close()
-	err := r.prepare(stop.Soon, software)
-	switch {
-	case err != nil && stop.Soon.Err() != nil:
-		return &program.Exit{Code: program.ExitCutShort, Err: errors.New("stopped; nothing was changed")}
-	case err != nil:
-		return err
-	case o.DryRun:
-		return r.plan(stop.Soon)
-	}
-	if o.Timeout > 0 {
-		var cancel context.CancelFunc
-		stop.Soon, cancel = context.WithTimeoutCause(stop.Soon, o.Timeout, errTimeout)
-		defer cancel()
-	}
-	return r.rebuild(stop)
+	return newRun(o, out, stderr).do(stop, software)
 }

@@ -4,6 +4,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,13 +14,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"tiergate/cmd/tiergate/internal/brokerfile"
-	"tiergate/cmd/tiergate/internal/placement"
-	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 	"tiergate/internal/redirect"
 	"tiergate/internal/replica"
@@ -40,73 +38,116 @@ const (
 	refusedWindow = 30 * time.Second
 )
 
-// exempt keeps the sockets of tiergate's own client out of the redirect.
-var exempt = redirect.Exempt
-
-func openProc() (*os.Root, error) { return os.OpenRoot("/proc") }
+var errHandshakes = errors.New("the broker's TLS handshakes with tiergate fail: it may use other stores than its file names, or a plugin has another certificate")
 
 // redirection is the way of the broker's replication through the proxy.
 type redirection struct {
-	*run
-	table   *redirect.Table
-	server  *proxy.Server
-	metrics *prometheus.Registry
+	pathOptions
+	node   int32
+	proc   *os.Root
+	table  *redirect.Table
+	server *proxy.Server
 	// process is the broker's; nil while it is down.
-	process      atomic.Pointer[redirect.Process]
-	destinations atomic.Pointer[[]netip.AddrPort]
+	process atomic.Pointer[redirect.Process]
+	// routed is a copy of leaders as the table has them.
+	routed atomic.Pointer[map[netip.AddrPort]*leader]
 
 	// leaders and resolved belong to route.
 	leaders  map[netip.AddrPort]*leader
 	resolved map[codec.Node]time.Time
 
 	stop    context.CancelFunc
-	fail    func(error)
 	workers sync.WaitGroup
 }
 
+func openProc() (*os.Root, error) { return os.OpenRoot("/proc") }
+
 // openPath proves privilege and kernel. It redirects nothing yet.
-func (r *run) openPath() (replicationPath, error) {
-	table, err := redirect.Open(fmt.Sprintf("tiergate_rebuild_%d", r.broker.ID))
+func openPath(node int32, proc *os.Root) (replicationPath, func(string, string, syscall.RawConn) error, error) {
+	table, err := redirect.Open(fmt.Sprintf("tiergate_rebuild_%d", node))
 	switch {
 	case errors.Is(err, redirect.ErrPrivilege):
-		return nil, fmt.Errorf("%w: run it with sudo, or give it the capability NET_ADMIN. --dry-run needs no privilege", err)
+		return nil, nil, notHereError{
+			fmt.Errorf("%w: run it with sudo, or give it the capability NET_ADMIN. --dry-run needs no privilege", err), "that needs the capability NET_ADMIN",
+		}
 	case errors.Is(err, redirect.ErrInUse):
-		return nil, fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", r.broker.ID)
+		return nil, nil, notHereError{
+			fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", node), "another tiergate rebuild runs",
+		}
 	case err != nil:
-		return nil, fmt.Errorf("%w\nIt needs Linux 5.13 or later, with the modules nf_tables, nft_chain_nat, nft_redir and nft_reject_inet", err)
+		return nil, nil, fmt.Errorf("%w\nIt needs Linux 5.13 or later, with the modules nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_inet", err)
 	}
-	return &redirection{
-		run: r, table: table, metrics: prometheus.NewRegistry(), fail: func(error) {},
-		leaders: map[netip.AddrPort]*leader{}, resolved: map[codec.Node]time.Time{},
-	}, nil
+	return &redirection{node: node, proc: proc, table: table, leaders: map[netip.AddrPort]*leader{}, resolved: map[codec.Node]time.Time{}}, redirect.Exempt, nil
 }
 
-func (p *redirection) check(ctx context.Context, v *placement.View) error {
+func (p *redirection) check(ctx context.Context, o pathOptions, brokers []codec.Node) error {
+	p.pathOptions = o
 	if _, err := redirect.SocketsTo(1); err != nil {
 		return fmt.Errorf("%w\nIt needs the kernel modules inet_diag and tcp_diag", err)
 	}
 	if err := p.findBroker(); err != nil {
 		return err
 	}
-	if v.Lists(p.broker.ID) && !p.brokerRuns() { // not an error: a broker that was killed stays listed for some seconds
-		p.display.note(fmt.Sprintf("Node %d is in the broker list, but no process here has locked %s. "+
-			"If it is running, run tiergate on its machine, or give --log-dir or --broker-pid.", p.broker.ID, terminal.Listed(p.broker.LogDirs)))
+	faults, err := p.route(ctx, brokers)
+	for _, fault := range faults {
+		if !errors.Is(fault, errUnreachable) || len(p.leaders) == 0 {
+			return fault
+		}
+		p.display.noteOnce(fault.Error())
 	}
-	for _, err := range p.route(ctx, v.Brokers) {
-		if !errors.Is(err, errUnreachable) || len(p.leaders) == 0 {
+	if err != nil || len(p.leaders) == 0 {
+		return cmp.Or(err, errNoLeader)
+	}
+	for _, l := range p.leaders {
+		if err := p.probe(ctx, l); err != nil {
+			return notRedirected(l.node, err)
+		}
+	}
+	return nil
+}
+
+// probe tests the broker's way to a leader with a connection of tiergate's own. It tries twice, since tiergate may
+// have been frozen in between.
+func (p *redirection) probe(ctx context.Context, l *leader) (err error) {
+	for range 2 {
+		limited, cancel := context.WithTimeout(ctx, probeTimeout/2)
+		err = p.table.Probe(limited, l.listener)
+		if cancel(); err == nil {
+			return nil
+		}
+	}
+	if errors.Is(err, redirect.ErrDiverted) {
+		return fmt.Errorf("%w\nAnother NAT rule, a notrack rule or an eBPF program acts on %s first", err, l.to)
+	}
+	return fmt.Errorf("%w\nA firewall sees it with a destination on loopback, but with the interface of the route to the leader. "+
+		"In its output and input chains, accept TCP to 127.0.0.1 and ::1", err)
+}
+
+func (p *redirection) explain(ctx context.Context, node int32) error {
+	if p.server.Totals().RefusedHandshakes > 0 {
+		return errHandshakes
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the broker waits
+	defer cancel()
+	for _, l := range *p.routed.Load() {
+		if l.node.NodeID != node {
+			continue
+		}
+		if err := p.probe(ctx, l); err != nil {
 			return err
 		}
-		p.display.noteOnce(err.Error())
-	}
-	if p.server == nil {
-		return errors.New("no other broker is running, so there is no leader to copy from")
+		conn, err := redirect.Dial(ctx, l.to)
+		if err != nil {
+			return fmt.Errorf("tiergate cannot connect to the leader: %w", err)
+		}
+		_ = conn.Close()
 	}
 	return nil
 }
 
 // findBroker updates the broker's process.
 func (p *redirection) findBroker() error {
-	pid, err := brokerfile.LockHolder(p.broker.LogDirs)
+	pid, err := brokerfile.LockHolder(p.logDirs)
 	if known := p.process.Load(); known != nil && known.PID == pid {
 		return nil
 	}
@@ -120,7 +161,7 @@ func (p *redirection) findBroker() error {
 	case errors.Is(err, redirect.ErrOtherPIDNamespace):
 		return errors.New("the broker is in another PID namespace: run tiergate in that one, or on the host")
 	case errors.Is(err, fs.ErrPermission):
-		if again, _ := brokerfile.LockHolder(p.broker.LogDirs); again == pid { // else it is just ending
+		if again, _ := brokerfile.LockHolder(p.logDirs); again == pid { // else it is just ending
 			return fmt.Errorf("cannot tell the broker's sockets from others: %w\nRun it with sudo, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
 		}
 		found = nil
@@ -135,20 +176,21 @@ func (p *redirection) findBroker() error {
 
 func (p *redirection) stepIn(fail func(error)) {
 	ctx, stop := context.WithCancel(context.Background())
-	p.stop, p.fail = stop, fail
-	p.workers.Go(func() { p.follow(ctx) })
-	p.workers.Go(func() {
-		if err := p.keep(ctx); err != nil && ctx.Err() == nil {
-			fail(err)
-		}
-	})
+	p.stop = stop
+	for _, work := range []func(context.Context) error{p.follow, p.keep} {
+		p.workers.Go(func() {
+			if err := work(ctx); err != nil && ctx.Err() == nil {
+				fail(err)
+			}
+		})
+	}
 }
 
 // keep redirects the broker's process as long as the proxy is healthy, until ctx ends.
 func (p *redirection) keep(ctx context.Context) error {
 	var current *redirect.Process
 	var renewed, counted time.Time
-	var refused float64
+	var refused uint64
 	for more := true; more; more = sleep(ctx, watchEvery) {
 		if err := p.findBroker(); err != nil {
 			return err
@@ -169,9 +211,9 @@ func (p *redirection) keep(ctx context.Context) error {
 			p.display.note(fmt.Sprintf("tiergate did not run for %s, and the broker replicated directly. Stepped in again.", pause.Round(time.Second)))
 		}
 		current, renewed = process, now
-		switch total := p.refused(); {
+		switch total := p.server.Totals().RefusedHandshakes; {
 		case total-refused >= maxRefused:
-			return errors.New("the broker's TLS handshakes with tiergate fail: it may use other stores than its file names, or a plugin has another certificate")
+			return errHandshakes
 		case now.Sub(counted) > refusedWindow:
 			refused, counted = total, now
 		}
@@ -184,9 +226,9 @@ func (p *redirection) renew(process *redirect.Process) error {
 	if err := p.table.Renew(process.UID, lease); err != nil {
 		return err
 	}
-	destinations, ports := *p.destinations.Load(), map[uint16]bool{}
+	leaders, ports := *p.routed.Load(), map[uint16]bool{}
 	var toLeaders []redirect.Socket
-	for _, to := range destinations {
+	for to := range leaders {
 		if ports[to.Port()] {
 			continue
 		}
@@ -195,23 +237,24 @@ func (p *redirection) renew(process *redirect.Process) error {
 		if err != nil {
 			return err
 		}
-		toLeaders = append(toLeaders, slices.DeleteFunc(sockets, func(s redirect.Socket) bool { return !slices.Contains(destinations, s.Remote) })...)
+		toLeaders = append(toLeaders, slices.DeleteFunc(sockets, func(s redirect.Socket) bool { return leaders[s.Remote] == nil })...)
 	}
 	owned, _ := process.Owned(toLeaders...) // a process that has just ended has none
+	for _, s := range owned {
+		if s.Connecting { // on loopback that takes no time, unless a packet is dropped
+			leaders[s.Remote].connecting.Add(1)
+		}
+	}
 	return p.table.Reset(owned)
 }
 
-// refused returns how many connections of the broker got no session.
-func (p *redirection) refused() (total float64) {
-	families, _ := p.metrics.Gather() // it returns what it has
-	for _, family := range families {
-		if family.GetName() == "tiergate_connections_refused_total" {
-			for _, m := range family.GetMetric() {
-				total += m.GetCounter().GetValue()
-			}
-		}
+func (p *redirection) traffic() map[int32]traffic {
+	all := map[int32]traffic{}
+	for _, l := range *p.routed.Load() {
+		sum := all[l.node.NodeID]
+		all[l.node.NodeID] = traffic{dials: sum.dials + l.listener.Admitted() + l.connecting.Load(), fetches: sum.fetches + l.fetches.Load()}
 	}
-	return total
+	return all
 }
 
 func (p *redirection) brokerRuns() bool { return p.process.Load() != nil }

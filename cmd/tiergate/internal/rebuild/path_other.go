@@ -11,10 +11,8 @@ import (
 	"syscall"
 )
 
-var errLinux = errors.New("only --dry-run works on this system: the redirect needs Linux")
-
-var exempt func(string, string, syscall.RawConn) error
-
-func (*run) openPath() (replicationPath, error) { return nil, errLinux }
+func openPath(int32, *os.Root) (replicationPath, func(string, string, syscall.RawConn) error, error) {
+	return nil, nil, notHereError{errors.New("only --dry-run works on this system: the redirect needs Linux"), "it needs Linux"}
+}
 
 func openProc() (*os.Root, error) { return nil, nil } //nolint:nilnil // nothing here reads it

@@ -6,12 +6,13 @@ package rebuild
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"tiergate/cmd/tiergate/internal/brokerfile"
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/cmd/tiergate/internal/policy"
 	"tiergate/cmd/tiergate/internal/terminal"
@@ -29,12 +30,20 @@ const (
 func (r *run) plan(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	c, down := r.cluster, !r.view.Lists(r.broker.ID)
+	r.closePath(ctx)
+	c, v := r.cluster, r.view.Load()
+	down := !v.Lists(r.broker.ID)
 	if down {
 		r.display.note(fmt.Sprintf("node %d is not running, so this is for an empty disk", r.broker.ID))
 	}
-	r.checkCertificates()
-	all, configs := policy.Gather(limited, c, r.view, r.view.Replicas), c.Configs(limited, placement.TopicsOf(r.view.Replicas))
+	r.noteLosses(v, func() bool {
+		if len(r.broker.LogDirs) == 0 {
+			return down
+		}
+		pid, err := brokerfile.LockHolder(r.broker.LogDirs) // one that was killed stays listed for some seconds
+		return down || pid == 0 && err == nil && runtime.GOOS == "linux"
+	})
+	all, configs := policy.Gather(limited, c, v, v.Replicas), c.Configs(limited, placement.TopicsOf(v.Replicas))
 	plan := make([]policy.Planned, len(all))
 	var decisions errgroup.Group
 	decisions.SetLimit(decisionsAtOnce)
@@ -62,22 +71,16 @@ func (r *run) plan(ctx context.Context) error {
 	return nil
 }
 
-// checkCertificates notes the first leader for which a run would lack one.
-func (r *run) checkCertificates() {
-	for _, n := range r.view.Brokers {
-		if r.broker.TLS == nil || n.NodeID == r.broker.ID {
-			continue
-		}
-		if _, err := r.certificates.forHost(r.broker.TLS, n.Host); err != nil {
-			r.display.note("a run would not start: " + strings.ReplaceAll(err.Error(), "\n", ". "))
-			return
-		}
-	}
-}
-
 func (r *run) planFor(ctx context.Context, f *policy.Facts) policy.Planned {
 	p := policy.Planned{Event: "plan", Topic: f.Topic, Partition: f.Index, Reason: r.policy.Against(f)}
-	if p.Reason == "" {
+	switch {
+	case f.Offline:
+		p.Reason = policy.Offline
+		return p
+	case r.lost.has(f.Partition), f.Alone && f.Leader < 0:
+		p.Reason = policy.OnlyReplica
+		return p
+	case p.Reason == "":
 		d := replica.Decide(ctx, replica.Question{
 			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster, Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
 		})

@@ -31,24 +31,38 @@ const (
 	endFailed   = "failed"
 )
 
-// lastLookTimeout bounds the lookups after tiergate has stepped out.
-const lastLookTimeout = 10 * time.Second
+// States of a doubt that only a run knows.
+const (
+	stateOffline = "offline"
+	stateLost    = "lost"
+)
+
+const (
+	// lastLookTimeout bounds the lookups after tiergate has stepped out.
+	lastLookTimeout = 20 * time.Second
+	// lastSurveys is how often a replica is surveyed then that Kafka is building.
+	lastSurveys = 3
+)
 
 // result is the last line of --json.
 type result struct {
-	Event    string  `json:"event"`
-	End      string  `json:"end"`
+	Event string `json:"event"`
+	End   string `json:"end"`
+	// Cause is why a run has failed.
+	Cause    string  `json:"cause,omitempty"`
 	Node     int32   `json:"node"`
 	Replicas int     `json:"replicas"`
 	InSync   int     `json:"in_sync"`
 	Seconds  float64 `json:"seconds"`
 	// ReceivedBytes is counted. The other two are estimates.
-	ReceivedBytes int64    `json:"received_bytes"`
-	SavedBytes    int64    `json:"estimated_saved_bytes"`
-	DroppedBytes  int64    `json:"estimated_dropped_bytes"`
-	Skipped       []skip   `json:"skipped"`
-	Copied        []copied `json:"not_skipped"`
-	Doubts        []doubt  `json:"in_doubt"`
+	ReceivedBytes int64 `json:"received_bytes"`
+	SavedBytes    int64 `json:"estimated_saved_bytes"`
+	DroppedBytes  int64 `json:"estimated_dropped_bytes"`
+	// Read counts the replicas whose remote records the broker has delivered.
+	Read    int      `json:"read_from_remote_storage"`
+	Skipped []skip   `json:"skipped"`
+	Copied  []copied `json:"not_skipped"`
+	Doubts  []doubt  `json:"in_doubt"`
 
 	// bootstrap is an address for the commands that it suggests.
 	bootstrap string
@@ -68,7 +82,7 @@ type copied struct {
 	Reason    policy.Reason `json:"reason"`
 }
 
-// doubt is a replica that is not proven whole. State is a survey.State or a replica.Reason.
+// doubt is a replica that is not proven whole. State is a key of doubtSentences.
 type doubt struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -77,6 +91,10 @@ type doubt struct {
 
 var doubtSentences = map[string]string{
 	string(survey.Damaged):          "DAMAGED: as leader it would delete remote data",
+	string(survey.Unreadable):       "UNREADABLE: the broker fails to read its records from remote storage; check the plug-in's credentials and keys",
+	string(survey.NotRead):          "it is not shown that the broker can read its records from remote storage",
+	stateOffline:                    "offline: its log folder has failed",
+	stateLost:                       "LOST: the broker had the only copy, and has started with an empty log",
 	string(survey.Suspect):          "its log start is above the leader's",
 	string(survey.Building):         "it has not read its leader epochs from remote storage",
 	string(survey.Unknown):          "its state could not be read",
@@ -86,59 +104,110 @@ var doubtSentences = map[string]string{
 }
 
 // result collects what has become of the replicas. Without findings it makes a last survey.
-func (r *run) result(ctx context.Context, found *findings, unfinished []replica.Status) *result {
+func (r *run) result(ctx context.Context, found *findings, unfinished []replica.Status, counts map[int32]traffic) *result {
 	ctx, cancel := context.WithTimeout(ctx, lastLookTimeout)
 	defer cancel()
-	res := &result{Event: "result", Node: r.broker.ID, Skipped: []skip{}, Copied: []copied{}, Doubts: []doubt{}, current: found != nil}
-	fates := r.mover.snapshot()
+	res := &result{Event: "result", Node: r.broker.ID, Skipped: []skip{}, Copied: []copied{}, current: found != nil}
+	v, fates := r.view.Load(), r.mover.snapshot()
 	if found == nil {
-		if v, err := r.cluster.Describe(ctx, r.cluster.Client, nil); err == nil {
-			r.view, res.current = v, true
+		if last, err := r.cluster.Describe(ctx, r.cluster.Client, nil); err == nil {
+			v, res.current = last, true
 		}
 		// Of a broker that is down, only what tiergate has touched is in doubt.
-		found = r.survey(ctx, slices.DeleteFunc(slices.Clone(r.view.Replicas), func(a placement.Assigned) bool {
-			return !a.InSync && !r.view.Lists(r.broker.ID) && !fates[a.Partition].chosen
+		found = r.lastSurvey(ctx, slices.DeleteFunc(slices.Clone(v.Replicas), func(a placement.Assigned) bool {
+			return !a.InSync && !v.Lists(r.broker.ID) && !fates[a.Partition].chosen
 		}))
 	}
-	res.Replicas, res.InSync = len(r.view.Replicas), len(r.view.Replicas)-len(r.view.Behind())
-	for _, n := range r.view.Brokers {
+	res.Replicas, res.InSync, res.Read = len(v.Replicas), len(v.Replicas)-len(v.Behind()), found.read
+	res.Doubts = r.doubts(v, found, unfinished)
+	for _, n := range v.Brokers {
 		res.bootstrap = cmp.Or(res.bootstrap, n.Address())
 	}
-
-	doubts := map[lookup.Partition]doubt{}
-	for _, d := range found.open {
-		doubts[lookup.Partition{Topic: d.Topic, Index: d.Partition}] = d
-	}
-	for _, s := range unfinished {
-		// The proxy may have missed how a replica went on. The survey has checked one that is in sync, but not its start.
-		p := lookup.Partition{Topic: s.Topic, Index: s.Partition}
-		i, has := slices.BinarySearchFunc(r.view.Replicas, p, placement.Assigned.Compare)
-		if has && (!r.view.Replicas[i].InSync || s.Reason == replica.UncheckedStart) {
-			doubts[p] = doubt{s.Topic, s.Partition, s.Reason.String()}
-		}
-	}
-	for _, d := range found.damaged {
-		doubts[lookup.Partition{Topic: d.Topic, Index: d.Partition}] = d
-	}
-	for _, p := range slices.SortedFunc(maps.Keys(doubts), lookup.Partition.Compare) {
-		res.Doubts = append(res.Doubts, doubts[p])
-	}
-
-	configs := r.cluster.Configs(ctx, placement.TopicsOf(r.view.Replicas))
-	for _, a := range r.view.Replicas {
-		f, config := fates[a.Partition], configs[a.Topic]
+	configs := r.cluster.Configs(ctx, placement.TopicsOf(v.Replicas))
+	for _, a := range v.Replicas {
+		f := fates[a.Partition]
 		res.SavedBytes, res.DroppedBytes = res.SavedBytes+f.total.saved, res.DroppedBytes+f.total.dropped
-		switch {
-		case f.start > 0:
+		if f.start > 0 {
 			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, f.start})
-		case r.wasBehind[a.Partition].since.IsZero():
-		case config.Err == nil && !config.Tiered:
-			res.Copied = append(res.Copied, copied{a.Topic, a.Index, policy.NotTiered})
-		default:
-			res.Copied = append(res.Copied, copied{a.Topic, a.Index, cmp.Or(f.why, policy.NotSeen)})
+		} else if _, ok := r.wasBehind[a.Partition]; ok {
+			res.Copied = append(res.Copied, copied{a.Topic, a.Index, r.whyCopied(a, f, configs[a.Topic], counts)})
 		}
 	}
 	return res
+}
+
+// lastSurvey leaves out the replicas that Kafka was just building, and has finished a moment later.
+func (r *run) lastSurvey(ctx context.Context, replicas []placement.Assigned) *findings {
+	found := r.survey(ctx, replicas)
+	isBuilding := func(d doubt) bool { return d.State == string(survey.Building) }
+	for range lastSurveys - 1 {
+		var building []placement.Assigned
+		for _, d := range found.open {
+			if i, ok := slices.BinarySearchFunc(replicas, d.partition(), placement.Assigned.Compare); ok && isBuilding(d) {
+				building = append(building, replicas[i])
+			}
+		}
+		if len(building) == 0 || !r.clock.sleep(ctx, lookEvery) {
+			break
+		}
+		again := r.survey(ctx, building)
+		found.open, found.damaged = append(slices.DeleteFunc(found.open, isBuilding), again.open...), append(found.damaged, again.damaged...)
+	}
+	return found
+}
+
+func (d doubt) partition() lookup.Partition {
+	return lookup.Partition{Topic: d.Topic, Index: d.Partition}
+}
+
+// doubts returns the worst that is known of each replica, sorted.
+func (r *run) doubts(v *placement.View, found *findings, unfinished []replica.Status) []doubt {
+	doubts := map[lookup.Partition]doubt{}
+	for _, d := range found.open {
+		doubts[d.partition()] = d
+	}
+	for _, s := range unfinished {
+		// The proxy may have missed how a replica went on. The survey has checked one that is in sync, but not its start.
+		d := doubt{s.Topic, s.Partition, s.Reason.String()}
+		i, has := slices.BinarySearchFunc(v.Replicas, d.partition(), placement.Assigned.Compare)
+		if has && (!v.Replicas[i].InSync || s.Reason == replica.UncheckedStart) {
+			doubts[d.partition()] = d
+		}
+	}
+	for _, d := range found.damaged {
+		doubts[d.partition()] = d
+	}
+	for _, a := range v.Replicas {
+		if r.lost.has(a.Partition) && v.Lists(r.broker.ID) {
+			doubts[a.Partition] = doubt{a.Topic, a.Index, stateLost}
+		}
+	}
+	all := []doubt{}
+	for _, p := range slices.SortedFunc(maps.Keys(doubts), lookup.Partition.Compare) {
+		all = append(all, doubts[p])
+	}
+	return all
+}
+
+// whyCopied returns the reason for a replica that was out of sync, and has not skipped.
+func (r *run) whyCopied(a placement.Assigned, f fate, config placement.TopicConfig, counts map[int32]traffic) policy.Reason {
+	switch {
+	case a.Offline:
+		return policy.Offline
+	case r.lost.has(a.Partition):
+		return policy.OnlyReplica
+	case config.Err == nil && !config.Tiered:
+		return policy.NotTiered
+	case f.why != "":
+		return f.why
+	case !r.policy.Chosen(a.Topic):
+		return policy.NotChosen
+	case r.mover.wasDenied():
+		return policy.Reason(replica.Denied.String())
+	case a.InSync && (counts[a.Leader].fetches > 0 || a.Leader == r.broker.ID):
+		return policy.InSync // the mover sees each replica that lacks records
+	}
+	return policy.NotSeen
 }
 
 func (res *result) whole() bool {
@@ -172,6 +241,9 @@ func (res *result) text() string {
 		}
 		out.WriteString(".\n")
 	}
+	if res.Read > 0 {
+		fmt.Fprintf(&out, "The broker has delivered records from remote storage for a sample of %s.\n", program.Count(res.Read, "partition"))
+	}
 	if res.ReceivedBytes > 0 {
 		fmt.Fprintf(&out, "The leaders sent %s through tiergate.\n", number.Bytes(res.ReceivedBytes))
 	}
@@ -185,9 +257,11 @@ func (res *result) text() string {
 	if len(res.Doubts) > 0 {
 		var why terminal.Groups
 		for _, d := range res.Doubts {
-			why.Add(cmp.Or(doubtSentences[d.State], d.State), lookup.Partition{Topic: d.Topic, Index: d.Partition}.String())
+			why.Add(cmp.Or(doubtSentences[d.State], d.State), d.partition().String())
 		}
 		fmt.Fprintf(&out, "IN DOUBT, %s:\n%s", program.Count(len(res.Doubts), "partition"), why)
+	}
+	if slices.ContainsFunc(res.Doubts, func(d doubt) bool { return d.State != stateOffline && d.State != stateLost }) {
 		fmt.Fprintf(&out, "Do not let node %d lead them yet. \"tiergate replicas -b %s\" shows whether they are damaged, and how to repair them.\n",
 			res.Node, program.Printable(res.bootstrap))
 	}

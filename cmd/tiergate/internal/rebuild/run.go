@@ -8,8 +8,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,13 +26,14 @@ import (
 )
 
 const (
-	// prepareTimeout bounds the checks before tiergate steps in.
-	prepareTimeout = 2 * time.Minute
 	// lookEvery is the least time between two looks at the replicas. Lookups take at most a fifth of the time.
 	lookEvery = time.Second
 	lookShare = 4
-	// settleTimeout is how long skips that are under way may take to be taken back, at the end.
-	settleTimeout = 10 * time.Second
+	// At the end, a download may take downloadPatience to finish, and anything else settlePatience to be taken back.
+	// After a failure the broker may be suffering, and all gets failedPatience.
+	downloadPatience = 45 * time.Second
+	settlePatience   = 10 * time.Second
+	failedPatience   = 2 * time.Second
 	// A replica that has not advanced for stalledAfter is named, every stallNoteEvery.
 	stalledAfter   = time.Minute
 	stallNoteEvery = 10 * time.Minute
@@ -37,39 +41,40 @@ const (
 
 var errTimeout = errors.New("--timeout is over")
 
-// replicationPath leads the broker's replication through the proxy.
-type replicationPath interface {
-	// check proves all that stepIn needs.
-	check(ctx context.Context, v *placement.View) error
-	// stepIn redirects the broker whenever it runs. fail is called if that cannot go on.
-	stepIn(fail func(error))
-	brokerRuns() bool
-	// unfinished returns the replicas that are held back, or whose skip is under way.
-	unfinished() []replica.Status
-	// received returns the bytes that the leaders have sent through tiergate.
-	received() int64
-	// close steps out. The end of ctx cuts requests off.
-	close(ctx context.Context)
-}
-
 // run is one call of the command.
 type run struct {
-	options *Options
-	display *display
-	// proc is /proc from before --broker-pid.
-	proc         *os.Root
-	broker       *brokerfile.Broker
-	certificates certificates
-	cluster      *placement.Cluster
-	policy       policy.Policy
-	mover        *mover
-	path         replicationPath
+	options  *Options
+	display  *display
+	clock    clock
+	openPath func(node int32, proc *os.Root) (_ replicationPath, control func(string, string, syscall.RawConn) error, _ error)
+	policy   policy.Policy
+	// surveyPause is survey.Options.Pause.
+	surveyPause time.Duration
 
-	// view is the latest one.
-	view *placement.View
+	// prepare sets these. proc is /proc from before --broker-pid. A dry run may have no path.
+	proc    *os.Root
+	broker  *brokerfile.Broker
+	keys    *keyring
+	cluster *placement.Cluster
+	lag     lagTime
+	mover   *mover
+	path    replicationPath
+
+	// view is the latest one, and failure the first cause to step out. The watch uses both beside the run.
+	view    atomic.Pointer[placement.View]
+	failure atomic.Pointer[error]
+
 	// wasBehind are the replicas that were seen out of sync.
 	wasBehind  map[lookup.Partition]standing
+	lost       losses
 	stallNoted time.Time
+}
+
+func newRun(o *Options, out, stderr io.Writer) *run {
+	return &run{
+		options: o, display: newDisplay(o, out, stderr), clock: systemClock{}, openPath: openPath, policy: o.policy(),
+		wasBehind: map[lookup.Partition]standing{}, lost: losses{},
+	}
 }
 
 // standing is where a replica ends, and since when.
@@ -78,10 +83,35 @@ type standing struct {
 	since time.Time
 }
 
-func (r *run) close() {
-	if r.path != nil {
-		r.path.close(context.Background())
+// do runs the command.
+func (r *run) do(stop program.Stop, software string) error {
+	defer r.close()
+	err := r.prepare(stop.Soon, software)
+	switch {
+	case err != nil && stop.Soon.Err() != nil:
+		return &program.Exit{Code: program.ExitCutShort, Err: errors.New("stopped; nothing was changed")}
+	case err != nil:
+		return err
+	case r.options.DryRun:
+		return r.plan(stop.Soon)
 	}
+	if timeout := r.options.Timeout; timeout > 0 {
+		var cancel context.CancelFunc
+		stop.Soon, cancel = context.WithTimeoutCause(stop.Soon, timeout, errTimeout)
+		defer cancel()
+	}
+	return r.rebuild(stop)
+}
+
+func (r *run) closePath(ctx context.Context) {
+	if r.path != nil {
+		r.path.close(ctx)
+		r.path = nil
+	}
+}
+
+func (r *run) close() {
+	r.closePath(context.Background())
 	if r.cluster != nil {
 		r.cluster.Close()
 	}
@@ -91,99 +121,44 @@ func (r *run) close() {
 	r.display.close()
 }
 
-// readFiles reads those of the flags first, since --broker-pid changes what paths mean.
-func (r *run) readFiles() (err error) {
-	o := r.options
-	if r.certificates, err = readCertificates(o.CertificateFlags); err != nil {
-		return err
-	}
-	if r.proc, err = openProc(); err != nil {
-		return err
-	}
-	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
-	r.broker, err = source.Read(r.display.note)
-	return err
-}
-
-// prepare proves what the run needs, and changes nothing.
-func (r *run) prepare(ctx context.Context, software string) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
-	defer cancel()
-	if err := r.readFiles(); err != nil {
-		return err
-	}
-	o, b := r.options, r.broker
-	r.policy = o.policy()
-	var control func(string, string, syscall.RawConn) error
-	if !o.DryRun {
-		if r.path, err = r.openPath(); err != nil {
-			return err
-		}
-		control = exempt
-	}
-	if r.cluster, err = placement.Connect(ctx, b, placement.Options{Servers: o.BootstrapServers, Command: "rebuild", Software: software, Control: control}); err != nil {
-		return err
-	}
-	c := r.cluster
-	if r.view, err = c.Describe(ctx, c.Client, nil); err != nil {
-		return err
-	}
-	if err := c.CheckListener(ctx, b); err != nil {
-		return err
-	}
-	if err := cmp.Or(c.CheckVersions(ctx), c.CheckRights(ctx, r.view, r.policy.Chosen)); err != nil {
-		return err
-	}
-	for _, note := range r.policy.Unmatched(b.ID, placement.TopicsOf(r.view.Replicas)) {
-		r.display.note(note)
-	}
-	if o.DryRun {
-		return nil
-	}
-	r.mover = &mover{policy: r.policy, self: b.ID, lookUp: func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) }, note: r.display.note, now: time.Now, fates: map[lookup.Partition]*fate{}}
-	return r.path.check(ctx, r.view)
-}
-
 // rebuild steps in, waits, and steps out.
 func (r *run) rebuild(stop program.Stop) error {
-	began := time.Now()
-	ctx, fail := context.WithCancelCause(stop.Soon)
-	defer fail(nil)
+	began := r.clock.now()
+	ctx, cancel := context.WithCancelCause(stop.Soon)
+	defer cancel(nil)
 	if !signal.Ignored(syscall.SIGHUP) { // a terminal that closes should not leave skips half done
 		var done context.CancelFunc
 		ctx, done = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer done()
 	}
-	r.wasBehind = map[lookup.Partition]standing{}
-	var failure error
+	fail := func(err error) {
+		if err != nil {
+			r.failure.CompareAndSwap(nil, &err)
+			cancel(err)
+		}
+	}
 	var found *findings
 	if !r.options.KeepWaiting {
 		found = r.verified(ctx)
 	}
 	if found == nil || len(found.open) > 0 {
-		failures := make(chan error, 1)
-		r.path.stepIn(func(err error) {
-			select {
-			case failures <- err:
-			default:
-			}
-			fail(err)
-		})
+		r.path.stepIn(fail)
+		w := &watch{run: r}
+		stopWatch := r.clock.every(watchPause, func(ctx context.Context) { fail(w.round(ctx)) })
 		found = r.await(ctx)
 		r.settle(stop.Now)
-		select {
-		case failure = <-failures:
-		default:
-		}
+		stopWatch()
 	}
-	unfinished, path := r.path.unfinished(), r.path
-	r.path = nil
-	path.close(stop.Now)
-	res := r.result(stop.Now, found, unfinished)
-	res.Seconds, res.ReceivedBytes = time.Since(began).Round(100*time.Millisecond).Seconds(), path.received()
+	path := r.path
+	unfinished, traffic := path.unfinished(), path.traffic()
+	r.closePath(stop.Now)
+	res := r.result(stop.Now, found, unfinished, traffic)
+	res.Seconds, res.ReceivedBytes = r.clock.now().Sub(began).Round(100*time.Millisecond).Seconds(), path.received()
+	var failure error
 	switch cause := context.Cause(ctx); {
-	case failure != nil:
-		res.End = endFailed
+	case r.failure.Load() != nil:
+		failure = *r.failure.Load()
+		res.End, res.Cause = endFailed, failure.Error()
 	case res.whole():
 		res.End = endComplete
 	case found != nil:
@@ -193,6 +168,9 @@ func (r *run) rebuild(stop program.Stop) error {
 	default:
 		res.End = endStopped
 	}
+	if res.End == endComplete && !r.options.KeepWaiting {
+		r.display.note(fmt.Sprintf("Replicas that node %d gets later are copied as usual. If it is filled in batches, use --keep-waiting.", r.broker.ID))
+	}
 	r.display.result(res)
 	if code := res.exitCode(); code != program.ExitOK {
 		return &program.Exit{Code: code, Err: failure}
@@ -200,24 +178,25 @@ func (r *run) rebuild(stop program.Stop) error {
 	return nil
 }
 
-// await shows the progress. It returns the findings once all replicas are in sync, or nil when ctx ends.
+// await shows the progress. It returns the findings once no replica is left to copy, or nil when ctx ends.
 func (r *run) await(ctx context.Context) *findings {
 	var doubtSince time.Time
 	for {
-		began := time.Now()
+		began := r.clock.now()
 		r.display.progress(r.look(ctx))
-		pause := max(lookEvery, lookShare*time.Since(began))
+		pause := max(lookEvery, lookShare*r.clock.now().Sub(began))
+		r.prove(ctx)
 		if !r.options.KeepWaiting {
 			switch found := r.verified(ctx); {
 			case found == nil || ctx.Err() != nil:
 				doubtSince = time.Time{}
-			case len(found.open) == 0 || !doubtSince.IsZero() && time.Since(doubtSince) > doubtPatience:
+			case len(found.open) == 0 || !doubtSince.IsZero() && r.clock.now().Sub(doubtSince) > doubtPatience:
 				return found
 			default:
-				doubtSince = cmp.Or(doubtSince, time.Now())
+				doubtSince = cmp.Or(doubtSince, r.clock.now())
 			}
 		}
-		if !sleep(ctx, pause) {
+		if !r.clock.sleep(ctx, pause) {
 			return nil
 		}
 	}
@@ -228,26 +207,35 @@ func (r *run) look(ctx context.Context) progress {
 	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
 	if v, err := r.cluster.Describe(limited, r.cluster.Client, nil); err == nil {
-		r.view = v
+		r.view.Store(v)
 	} else if ctx.Err() == nil {
 		r.display.noteOnce(err.Error())
 	}
-	behind := r.view.Behind()
+	v := r.view.Load()
+	if r.noteLosses(v, func() bool { return !r.path.brokerRuns() }); v.Lists(r.broker.ID) {
+		r.dropRestored(limited)
+	}
+	behind := v.Behind()
 	p := progress{
-		Node: r.broker.ID, Replicas: len(r.view.Replicas), InSync: len(r.view.Replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
+		Node: r.broker.ID, Replicas: len(v.Replicas), InSync: len(v.Replicas) - len(behind), BrokerRuns: r.path.brokerRuns(),
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
 	var stalled []string
-	for _, f := range policy.Gather(limited, r.cluster, r.view, behind) {
-		p.BytesToGo = policy.Plus(p.BytesToGo, f.ToGo())
+	now := r.clock.now()
+	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
 		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 {
-			r.wasBehind[f.Partition] = standing{f.End, time.Now()}
-		} else if time.Since(before.since) > stalledAfter {
+			r.wasBehind[f.Partition] = standing{f.End, now}
+		} else if now.Sub(before.since) > stalledAfter {
 			stalled = append(stalled, f.String())
 		}
+		if f.Offline && f.End < 0 {
+			p.offline = append(p.offline, f.String())
+		} else {
+			p.BytesToGo = policy.Plus(p.BytesToGo, f.ToGo())
+		}
 	}
-	if len(stalled) > 0 && time.Since(r.stallNoted) > stallNoteEvery {
-		r.stallNoted = time.Now()
+	if len(stalled) > 0 && now.Sub(r.stallNoted) > stallNoteEvery {
+		r.stallNoted = now
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
 			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
 	}
@@ -261,31 +249,31 @@ func (r *run) look(ctx context.Context) progress {
 			p.heldBack = append(p.heldBack, lookup.Partition{Topic: s.Topic, Index: s.Partition}.String())
 		}
 	}
-	p.HeldBack = len(p.heldBack)
+	p.HeldBack, p.Offline = len(p.heldBack), len(p.offline)
 	return p
 }
 
 // settle takes back the skips that are under way, since nothing watches them afterwards.
 func (r *run) settle(ctx context.Context) {
 	r.mover.leave()
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
-	defer cancel()
-	// A choice that was made just now is not listed yet.
-	underWay := func() bool { return len(r.path.unfinished()) > 0 || r.mover.choseWithin(time.Second) }
-	if n := len(r.path.unfinished()); n > 0 {
-		r.display.note(fmt.Sprintf("Waiting up to %s for %s to reach a safe state. Ctrl-C again stops at once.", settleTimeout, program.Count(n, "replica")))
-	}
-	for r.path.brokerRuns() && underWay() && sleep(ctx, 50*time.Millisecond) {
-		r.display.flush()
-	}
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
+	noted, moving := false, r.clock.now()
+	for began := moving; r.path.brokerRuns(); r.display.flush() {
+		now, unfinished := r.clock.now(), r.path.unfinished()
+		if slices.ContainsFunc(unfinished, func(s replica.Status) bool { return s.Reason == replica.Moving }) {
+			moving = now
+		}
+		switch {
+		case len(unfinished) == 0 && !r.mover.choseWithin(time.Second): // a choice that was made just now is not listed yet
+			return
+		case now.Sub(began) >= downloadPatience, now.Sub(moving) >= settlePatience, r.failure.Load() != nil && now.Sub(began) >= failedPatience:
+			return
+		case len(unfinished) > 0 && !noted && r.failure.Load() == nil:
+			noted = true
+			r.display.note(fmt.Sprintf("Waiting up to %s for %s to reach a safe state. Ctrl-C again stops at once.",
+				downloadPatience, program.Count(len(unfinished), "replica")))
+		}
+		if !r.clock.sleep(ctx, 50*time.Millisecond) {
+			return
+		}
 	}
 }

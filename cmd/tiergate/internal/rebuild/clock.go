@@ -1,0 +1,45 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package rebuild
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// clock is the time of a run.
+type clock interface {
+	now() time.Time
+	// sleep returns false if ctx ends first.
+	sleep(ctx context.Context, d time.Duration) bool
+	// every calls f beside the caller, with a pause between the calls, until stop is called.
+	every(pause time.Duration, f func(context.Context)) (stop func())
+}
+
+type systemClock struct{}
+
+func (systemClock) now() time.Time { return time.Now() }
+
+func (systemClock) sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d) }
+
+func (systemClock) every(pause time.Duration, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for sleep(ctx, pause) {
+			f(ctx)
+		}
+	})
+	return func() { cancel(); loop.Wait() }
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

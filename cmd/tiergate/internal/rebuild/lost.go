@@ -1,0 +1,83 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"tiergate/cmd/tiergate/internal/placement"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/codec"
+	"tiergate/internal/lookup"
+)
+
+// losses are the replicas that a stopped broker has no folder for, and that no other broker can send it. Kafka lets
+// it lead them with an empty log, and then deletes their remote segments. A value is true until the started broker has
+// confirmed the loss.
+type losses map[lookup.Partition]bool
+
+// noteLosses updates them with a view. While the broker is down, its folders can still be restored.
+func (r *run) noteLosses(v *placement.View, down func() bool) {
+	if down() {
+		found := losses{}
+		for _, a := range v.Replicas {
+			if a.Alone && !hasFolder(r.broker.LogDirs, a.Partition) {
+				found[a.Partition] = true
+			}
+		}
+		if down() { // else it may have made the folders just now
+			maps.DeleteFunc(r.lost, func(_ lookup.Partition, unconfirmed bool) bool { return unconfirmed })
+			maps.Copy(r.lost, found)
+		}
+	}
+	var names []string
+	for _, a := range v.Replicas {
+		if a.Leader >= 0 && a.Leader != r.broker.ID && r.lost[a.Partition] {
+			delete(r.lost, a.Partition) // another replica has come back
+		}
+		if r.lost[a.Partition] {
+			names = append(names, a.String())
+		}
+	}
+	if len(names) > 0 && down() {
+		r.display.noteOnce(fmt.Sprintf("WARNING: do not start node %d yet. It has no log of %s, and no other replica is in sync. It would lead with an empty log, "+
+			"and Kafka would then delete the remote segments. \"tiergate prepare --restore\" keeps what is uploaded.", r.broker.ID, terminal.Listed(names)))
+	}
+}
+
+// hasFolder is also true if that is not known.
+func hasFolder(logDirs []string, p lookup.Partition) bool {
+	return slices.ContainsFunc(logDirs, func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, p.String()))
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+// dropRestored forgets the losses of which the started broker has a log after all: it begins above 0. Only the first
+// reading counts, since an empty log gets there too.
+func (r *run) dropRestored(ctx context.Context) {
+	var unread []lookup.Partition
+	for p, isUnread := range r.lost {
+		if isUnread {
+			unread = append(unread, p)
+		}
+	}
+	if len(unread) == 0 {
+		return
+	}
+	for p, start := range r.cluster.Offsets(ctx, r.broker.ID, unread, codec.EarliestLocalTimestamp) {
+		if r.lost[p] = false; start > 0 {
+			delete(r.lost, p)
+		}
+	}
+}
+
+func (l losses) has(p lookup.Partition) bool { _, ok := l[p]; return ok }
