@@ -11,10 +11,13 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/survey"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -165,7 +168,7 @@ func (l *lab) ends(p *rebuildlab.Process, codes ...int) {
 	if l.must(err); !slices.Contains(codes, code) {
 		l.t.Fatalf("exit code %d, want %v", code, codes)
 	}
-	if rules := l.rules(); rules != "" {
+	if rules := l.rules(); strings.Contains(rules, "tiergate") {
 		l.t.Fatalf("rules are left:\n%s", rules)
 	}
 }
@@ -224,6 +227,103 @@ func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
 		l.t.Errorf("tiergate replicas has the exit code %d (%v):\n%s", code, err, survey.Output())
 	}
 	l.must(l.Verify(l.ctx, l.node, topics...))
-	_, err = l.Admin().DeleteTopics(l.ctx, names...)
+	l.drop(topics...)
+}
+
+// says checks that tiergate has printed some texts.
+func (l *lab) says(p *rebuildlab.Process, texts ...string) {
+	l.t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(p.Output(), text) {
+			l.t.Errorf("want %q in the output", text)
+		}
+	}
+}
+
+// stepIn starts a tiergate that stays, and waits until the broker replicates through it.
+func (l *lab) stepIn(flags ...string) *rebuildlab.Process {
+	l.t.Helper()
+	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
+	l.must(p.Await(l.ctx, "Stepped in"))
+	l.await("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	return p
+}
+
+// stepOut sends one Ctrl-C.
+func (l *lab) stepOut(p *rebuildlab.Process, codes ...int) rebuildlab.Result {
+	l.t.Helper()
+	p.Signal(syscall.SIGINT)
+	l.ends(p, codes...)
+	return l.result(p)
+}
+
+// bystanders is a topic whose writes need the rebuilt node, as a follower of each other one.
+var bystanders = []rebuildlab.Topic{{Name: "bystander-1", Partitions: 1, Replicas: []int32{1, 3}}, {Name: "bystander-2", Partitions: 1, Replicas: []int32{2, 3}}}
+
+// launchWatched starts three brokers that have the bystanders.
+func launchWatched(t *testing.T, o rebuildlab.Options) *lab {
+	t.Helper()
+	onlyWithAll(t)
+	o.Version = kafka.Kafka41
+	l := launch(t, o)
+	l.must(l.Fill(l.ctx, bystanders...))
+	return l
+}
+
+// unharmed writes to the bystanders until the result is called. No write may fail, and no ISR shrink.
+func (l *lab) unharmed() (stop func()) {
+	l.t.Helper()
+	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(bystanders...)...))
+	b, err := l.Bystander(l.ctx, bystanders...)
+	l.must(err)
+	l.t.Cleanup(func() { b.Stop() })
+	return func() {
+		l.t.Helper()
+		harm := b.Stop()
+		if l.t.Log(harm); harm.Failed > 0 || harm.Shrinks > 0 {
+			l.t.Error("want no failed write, and no ISR that shrinks")
+		}
+	}
+}
+
+// compare runs a test with Kafka alone, as the control, and then with tiergate. name is for its topics.
+func (l *lab) compare(what string, test func(l *lab, name string, with bool)) {
+	l.run(what, func(l *lab) {
+		name := strings.ToLower(strings.NewReplacer(" ", "-", ",", "").Replace(what))
+		l.run("Kafka alone", func(l *lab) { test(l, name+"-alone", false) })
+		l.run("tiergate", func(l *lab) { test(l, name, true) })
+	})
+}
+
+// small returns a topic of the nodes 1 and 2 that is wholly local, with two segments to skip.
+func small(name string, partitions int) rebuildlab.Topic {
+	return rebuildlab.Topic{Name: name, Partitions: partitions, Replicas: []int32{1, 2}, Bytes: 2*mib + mib/8}
+}
+
+// ready fills topics, and waits until their leaders know the uploads.
+func (l *lab) ready(topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	l.must(l.Fill(l.ctx, topics...))
+	l.pending(topics...)
+}
+
+// move adds the rebuilt node to topics, and waits until it is in sync.
+func (l *lab) move(topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	l.must(l.Reassign(l.ctx, []int32{l.node}, topics...))
+	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(topics...)...))
+}
+
+// restart stops a node, calls a function, and starts the node.
+func (l *lab) restart(node int32, meanwhile func(*kafka.Node)) {
+	l.t.Helper()
+	l.must(l.Node(node).Stop(l.ctx))
+	meanwhile(l.Node(node))
+	l.must(l.Node(node).Start(l.ctx))
+}
+
+func (l *lab) drop(topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	_, err := l.Admin().DeleteTopics(l.ctx, rebuildlab.Names(topics...)...)
 	l.must(err)
 }

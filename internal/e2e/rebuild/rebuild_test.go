@@ -25,7 +25,8 @@ import (
 )
 
 func TestRebuild(t *testing.T) {
-	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, Security: rebuildlab.MutualTLS})
+	// On a busy machine, replicas can fall behind by themselves, and tiergate would step out.
+	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, Security: rebuildlab.MutualTLS, Properties: map[string]string{"replica.lag.time.max.ms": "60000"}})
 	l.run("what is missing", missing)
 	l.run("wiped", wiped)
 	l.run("reassignment", reassignment)
@@ -67,12 +68,16 @@ func missing(l *lab) {
 	file := l.Node(l.node).PropertiesPath()
 	p, err := l.Tiergate(l.node, "rebuild", file)
 	l.refuses("Give one with --leader-cert, or an authority", p, err)
+	p, err = l.Start(l.node, "setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", file, "--dry-run")
+	l.refuses("Give one with --leader-cert, or an authority", p, err)
 	p, err = l.Start(l.node, "setpriv", "--bounding-set=-net_admin", stand.Binary(), "rebuild", file)
 	l.refuses("run it with sudo", p, err)
 	p, err = l.Tiergate(1, "rebuild", file)
 	l.refuses("is in another network namespace", p, err)
 	p, err = l.Tiergate(l.node, "rebuild", "--node-id", "3", "--log-dir", l.Node(l.node).DataDir(), "-b", l.Node(1).Address())
 	l.refuses("is not the inter-broker listener REPLICATION", p, err)
+	p, err = l.Rebuild(l.node, "--log-dir", l.t.TempDir())
+	l.refuses("no process here has locked", p, err)
 }
 
 func rights(l *lab) {
@@ -96,7 +101,7 @@ func wiped(l *lab) {
 	want := map[string]string{"wiped-local": "", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
 
 	plan := l.started(l.Start(l.node, slices.Concat(
-		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, flags)...))
+		[]string{"setpriv", "--bounding-set=-all", stand.Binary(), "rebuild", l.Node(l.node).PropertiesPath(), "--dry-run"}, l.Flags, flags)...))
 	l.ends(plan, 0)
 	lines := 0
 	for line := range strings.Lines(plan.Output()) {

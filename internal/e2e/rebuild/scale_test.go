@@ -6,7 +6,6 @@
 package rebuild
 
 import (
-	"bytes"
 	"os"
 	"syscall"
 	"testing"
@@ -42,7 +41,7 @@ func TestThousandPartitions(t *testing.T) {
 		return err == nil && len(entries) < 50
 	})
 
-	before := l.shrinks()
+	before := l.Logged("Shrinking ISR")
 	p := l.rebuild("--json", "--keep-waiting")
 	l.must(p.Await(l.ctx, "Stepped in"))
 	with := move()
@@ -53,18 +52,8 @@ func TestThousandPartitions(t *testing.T) {
 	l.ends(p, 0)
 	l.skipped(l.result(p), pending)
 	t.Logf("in sync after %s without tiergate, and after %s with it; its peak memory is %d MiB", without, with, usage.Peak/mib)
-	if shrinks := l.shrinks() - before; shrinks > 0 || usage.Peak >= 100*mib {
+	if shrinks := l.Logged("Shrinking ISR") - before; shrinks > 0 || usage.Peak >= 100*mib {
 		t.Errorf("%d ISRs have shrunk, want none; and less than 100 MiB", shrinks)
 	}
 	l.finish(stop, many, other)
-}
-
-// shrinks returns how often the leaders have logged that a replica left an ISR.
-func (l *lab) shrinks() (n int) {
-	for _, node := range l.Brokers() {
-		log, err := os.ReadFile(node.LogPath())
-		l.must(err)
-		n += bytes.Count(log, []byte("Shrinking ISR"))
-	}
-	return n
 }

@@ -10,15 +10,19 @@ package rebuildlab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/netns"
 	"tiergate/loadtest/kafka"
@@ -51,6 +55,8 @@ type Lab struct {
 	hosts   map[int32]*netns.Host
 	client  *kgo.Client
 	ledger  ledger
+	// ca has issued the certificates; nil: plaintext.
+	ca *authority.Authority
 }
 
 // Check returns an error that names what this machine lacks, apart from Java.
@@ -159,6 +165,16 @@ func (l *Lab) ReplicationAddress(node int32) string {
 // Rules returns the nftables rules in the namespace of a node.
 func (l *Lab) Rules(node int32) (string, error) { return l.hosts[node].Run("nft list ruleset") }
 
+// Nft runs commands of nft in the namespace of a node.
+func (l *Lab) Nft(node int32, script string) error {
+	cmd := l.hosts[node].Command("nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(script + "\n")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("nft: %w: %s", err, out)
+	}
+	return nil
+}
+
 // remoteOf is the link by which a node reaches the folder of remote storage.
 func (l *Lab) remoteOf(node int32) string {
 	return filepath.Join(l.dir, "remote-"+strconv.Itoa(int(node)))
@@ -167,7 +183,29 @@ func (l *Lab) remoteOf(node int32) string {
 // DisconnectRemote lets one node find nothing in remote storage.
 func (l *Lab) DisconnectRemote(node int32) error { return l.link(node, "nothing") }
 
-// ConnectRemote ends DisconnectRemote.
+// HideSegments lets one node find the indexes that are in remote storage now, but no records, as with a wrong key.
+func (l *Lab) HideSegments(node int32) error {
+	from := filepath.Join(l.dir, "remote")
+	to, err := os.MkdirTemp(l.dir, "indexes-")
+	if err != nil {
+		return err
+	}
+	err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
+		switch copied := to + strings.TrimPrefix(path, from); {
+		case err == nil && e.IsDir():
+			err = os.MkdirAll(copied, 0o755)
+		case err == nil && filepath.Ext(path) != ".log":
+			err = os.Link(path, copied)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // of a topic that is being deleted
+		}
+		return err
+	})
+	return cmp.Or(err, l.link(node, filepath.Base(to)))
+}
+
+// ConnectRemote ends HideSegments and DisconnectRemote.
 func (l *Lab) ConnectRemote(node int32) error { return l.link(node, "remote") }
 
 func (l *Lab) link(node int32, folder string) error {

@@ -152,3 +152,11 @@ func (l *Lab) readAll(ctx context.Context, t Topic) ([][]replication.Record, err
 	}
 	return all, group.Wait()
 }
+
+// Write writes some records to each partition of a topic, and waits for their acknowledgements.
+func (l *Lab) Write(ctx context.Context, t Topic, records int) error {
+	for i := range records * t.Partitions {
+		l.produce(ctx, t.Name, int32(i%t.Partitions), liveBytes)
+	}
+	return cmp.Or(l.client.Flush(ctx), l.ledger.failure())
+}

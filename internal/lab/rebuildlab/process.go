@@ -26,7 +26,7 @@ type Process struct {
 
 // Result is the last line of `tiergate rebuild --json`.
 type Result struct {
-	End        string
+	End, Cause string
 	Replicas   int
 	InSync     int   `json:"in_sync"`
 	SavedBytes int64 `json:"estimated_saved_bytes"`

@@ -4,10 +4,15 @@
 package rebuildlab
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tiergate/internal/lab/authority"
 	"tiergate/loadtest/kafka"
@@ -27,6 +32,35 @@ const (
 	MutualTLS Security = "SSL"
 )
 
+// prefix is that of the inter-broker listener's properties.
+const prefix = "listener.name.replication."
+
+// KeyStore is the property with a node's key for the inter-broker listener.
+const KeyStore = prefix + "ssl.keystore.location"
+
+// File returns the path of one of the lab's files: ca.pem, or the key store kafka-NODE.pem.
+func (l *Lab) File(name string) string { return filepath.Join(l.dir, name) }
+
+// WriteKey writes or replaces the key store NAME.pem, with a certificate for the address of a node.
+func (l *Lab) WriteKey(name string, node int32, lifetime time.Duration) (file string, _ error) {
+	pair, err := l.ca.Issue(authority.Leaf{Name: name, Hosts: []string{l.ip(node)}, NotAfter: time.Now().Add(lifetime)})
+	if file = l.File(name + ".pem"); err == nil {
+		err = os.WriteFile(file+".next", pair.Keystore(), 0o600)
+	}
+	return file, cmp.Or(err, os.Rename(file+".next", file))
+}
+
+// Configure sets a dynamic config of a node. Setting KeyStore to what it is reloads that file.
+func (l *Lab) Configure(ctx context.Context, node int32, name, value string) error {
+	results, err := l.Admin().AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}}, node)
+	for _, r := range results {
+		if r.Err != nil {
+			return fmt.Errorf("set %s: %w: %s", name, r.Err, r.ErrMessage)
+		}
+	}
+	return err
+}
+
 // secure writes the certificates, and adds the properties of the listener.
 func (l *Lab) secure(options *kafka.Options) error {
 	security := l.options.Security
@@ -43,7 +77,7 @@ func (l *Lab) secure(options *kafka.Options) error {
 	if err != nil {
 		return err
 	}
-	const prefix = "listener.name.replication."
+	l.ca = ca
 	all, trusted := options.Properties, write("ca.pem", ca.PEM())
 	all["authorizer.class.name"], all["super.users"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "User:ANONYMOUS;User:broker"
 	var everyHost []string

@@ -1,0 +1,236 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/lab/replication"
+	"tiergate/loadtest/kafka"
+)
+
+// TestMachines has brokers whose machine or settings are unusual.
+func TestMachines(t *testing.T) {
+	l := launchWatched(t, rebuildlab.Options{})
+	l.compare("firewall", firewall)
+	l.run("a firewall comes later", laterFirewall)
+	l.compare("no backoff", noBackoff)
+	l.compare("service address", serviceAddress)
+	l.compare("serve at the leader", serveAtTheLeader)
+}
+
+func (l *lab) host(node int32) string { return l.Host(node).IPv4.String() }
+
+// foreignTable adds a table of another program to a node, until the test ends.
+func (l *lab) foreignTable(node int32, chains string) {
+	l.t.Helper()
+	l.must(l.Nft(node, "table ip foreign {\n"+chains+"\n}"))
+	l.t.Cleanup(func() { l.Nft(node, "delete table ip foreign") })
+}
+
+// closeFirewall drops outgoing packets, except on loopback, of known connections, and to the other brokers.
+func (l *lab) closeFirewall() {
+	l.t.Helper()
+	l.foreignTable(l.node, fmt.Sprintf(`chain out { type filter hook output priority 0; policy drop
+		oif lo accept; ct state established,related accept; ip daddr { %s, %s } accept; }`, l.host(1), l.host(2)))
+}
+
+func firewall(l *lab, name string, with bool) {
+	moved := small(name, 2)
+	l.ready(moved)
+	l.closeFirewall()
+	stop := l.unharmed()
+	var p *rebuildlab.Process
+	if with {
+		for _, flag := range []string{"--keep-waiting", "--dry-run"} {
+			refused, err := l.Rebuild(l.node, flag)
+			l.refuses("accept TCP to 127.0.0.1", refused, err)
+		}
+		l.must(l.Nft(l.node, "add rule ip foreign out ip daddr 127.0.0.1 meta l4proto tcp accept"))
+		p = l.stepIn()
+	}
+	if l.move(moved); with {
+		l.skips(l.stepOut(p, 0), 2)
+	}
+	stop()
+	l.drop(moved)
+}
+
+func (l *lab) skips(r rebuildlab.Result, least int) {
+	l.t.Helper()
+	if l.t.Logf("%d replicas skipped", len(r.Skipped)); len(r.Skipped) < least {
+		l.t.Errorf("want at least %d skips in %+v", least, r)
+	}
+}
+
+// laterFirewall drops the packets of the redirected connections too.
+func laterFirewall(l *lab) {
+	stop := l.unharmed()
+	p := l.stepIn()
+	l.foreignTable(l.node, "chain out { type filter hook output priority 0; ip daddr 127.0.0.1 drop; }")
+	l.ends(p, 1)
+	l.t.Log(l.result(p).Cause)
+	stop()
+}
+
+func noBackoff(l *lab, name string, with bool) {
+	const backoff = "replica.fetch.backoff.ms"
+	moved := topics(name, 1, 2)
+	l.ready(moved...)
+	if !with {
+		l.restart(l.node, func(n *kafka.Node) { l.must(n.SetProperty(backoff, "0")) })
+	}
+	stop := l.unharmed()
+	var p *rebuildlab.Process
+	if with {
+		p = l.stepIn()
+	}
+	if l.move(moved...); with {
+		l.skips(l.stepOut(p, 0), 6)
+	}
+	stop()
+	l.finish(func() {}, moved...)
+	if with {
+		l.must(l.Node(l.node).Stop(l.ctx))
+		l.must(l.Node(l.node).SetProperty(backoff, "1000"))
+		l.must(l.Node(l.node).Start(l.ctx))
+	}
+}
+
+// serviceAddress translates the address of node 1 on the way, as kube-proxy does.
+func serviceAddress(l *lab, name string, with bool) {
+	moved := small(name, 2)
+	l.ready(moved)
+	_, port, _ := net.SplitHostPort(l.ReplicationAddress(1))
+	l.foreignTable(1, "chain in { type nat hook prerouting priority -100; tcp dport 9 redirect to :"+port+"; }")
+	l.foreignTable(l.node, fmt.Sprintf("chain out { type nat hook output priority -150; ip daddr %s tcp dport %s dnat to %[1]s:9; }", l.host(1), port))
+	l.reconnect(1)
+	stop := l.unharmed()
+	var p *rebuildlab.Process
+	if with {
+		p = l.stepIn()
+	}
+	if l.move(moved); with {
+		l.skips(l.stepOut(p, 0), 2)
+	}
+	stop()
+	l.drop(moved)
+	l.t.Cleanup(func() { l.Host(1).Run("ss -K sport = :" + port) }) // without the rules, its packets would go astray
+}
+
+// reconnect resets the connections to a leader's inter-broker listener.
+func (l *lab) reconnect(leader int32) {
+	l.t.Helper()
+	_, port, _ := net.SplitHostPort(l.ReplicationAddress(leader))
+	closed, err := l.Host(leader).Run("ss -HK state established sport = :" + port)
+	if l.must(err); closed == "" {
+		l.t.Fatal("no connection was reset: the kernel needs CONFIG_INET_DIAG_DESTROY")
+	}
+}
+
+// serveAtTheLeader restarts a follower that lacks three records. With tiergate, its leader has another one in front.
+func serveAtTheLeader(l *lab, name string, with bool) {
+	kept := rebuildlab.Topic{Name: name, Partitions: 1, Replicas: []int32{2, 1, 3}, Bytes: 4*mib + mib/4}
+	if with {
+		config, front := filepath.Join(l.t.TempDir(), "tiergate.yaml"), l.host(2)+":19092"
+		l.must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
+			l.ReplicationAddress(1), front, l.ReplicationAddress(2)), 0o600))
+		l.started(l.Tiergate(2, "serve", "-c", config))
+		l.restart(2, func(n *kafka.Node) {
+			l.must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
+		})
+	}
+	l.ready(kept)
+	var p *rebuildlab.Process
+	segment := filepath.Join(l.Node(l.node).DataDir(), name+"-0", "00000000000000000000.log")
+	held := filepath.Join(filepath.Dir(l.Node(l.node).DataDir()), name) // keeps the inode from being used again
+	l.restart(l.node, func(*kafka.Node) {
+		l.must(os.Link(segment, held))
+		l.must(l.Write(l.ctx, kept, 3))
+		if with {
+			p = l.rebuild("--json", "-b", l.ReplicationAddress(1))
+			l.must(p.Await(l.ctx, `"broker_runs":false`))
+		}
+	})
+	if l.must(l.AwaitISR(l.ctx, l.node, name)); with {
+		l.ends(p, 0)
+	}
+	before, _ := os.Stat(held)
+	if after, err := os.Stat(segment); err != nil || !os.SameFile(before, after) {
+		l.t.Errorf("the follower has deleted its log (%v)", err)
+	}
+	l.finish(func() {}, kept)
+}
+
+func TestKeys(t *testing.T) {
+	l := launchWatched(t, rebuildlab.Options{Security: rebuildlab.MutualTLS})
+	l.compare("renewed key", renewedKey)
+	l.run("the broker lacks rights", brokerLacksRights)
+}
+
+// renewedKey replaces the broker's key store in place, and lets the old certificate expire.
+func renewedKey(l *lab, _ string, with bool) {
+	renew := func(lifetime time.Duration) {
+		file, err := l.WriteKey("kafka-3", l.node, lifetime)
+		l.must(err)
+		l.must(l.Configure(l.ctx, l.node, rebuildlab.KeyStore, file))
+	}
+	const lifetime = 30 * time.Second
+	renew(lifetime)
+	expired := time.After(lifetime + time.Second)
+	stop := l.unharmed()
+	var p *rebuildlab.Process
+	if with {
+		p = l.stepIn()
+	}
+	renew(time.Hour)
+	<-expired
+	l.reconnect(1)
+	l.must(l.Write(l.ctx, bystanders[0], 1))
+	if with {
+		if l.direct(1) {
+			l.t.Error("the broker replicates directly")
+		}
+		l.stepOut(p, 0)
+	}
+	stop()
+}
+
+// brokerLacksRights gives the broker a principal that may replicate, and nothing else. tiergate's client has all rights.
+func brokerLacksRights(l *lab) {
+	moved := small("denied", 2)
+	l.ready(moved)
+	_, err := l.Admin().CreateACLs(l.ctx, kadm.NewACLs().Clusters().Allow("User:CN=limited").AllowHosts("*").Operations(kadm.OpClusterAction).ResourcePatternType(kadm.ACLPatternLiteral))
+	l.must(err)
+	key, err := l.WriteKey("limited", l.node, time.Hour)
+	l.must(err)
+	_, err = l.Admin().AlterBrokerConfigs(l.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: rebuildlab.KeyStore}}, l.node)
+	l.must(err)
+	l.restart(l.node, func(n *kafka.Node) { l.must(n.SetProperty(rebuildlab.KeyStore, key)) })
+	p := l.stepIn("--tls-ca", l.File("ca.pem"), "--tls-cert", l.File("kafka-1.pem"))
+	l.limit(slow) // so that tiergate sees the replicas out of sync
+	l.move(moved)
+	l.limit(0)
+	l.reasons(l.stepOut(p, 0), moved, "denied")
+}
+
+// reasons checks why the partitions of a topic did not skip.
+func (l *lab) reasons(r rebuildlab.Result, t rebuildlab.Topic, want string) {
+	l.t.Helper()
+	found := slices.DeleteFunc(slices.Clone(r.NotSkipped), func(p rebuildlab.Partition) bool { return p.Topic != t.Name || p.Reason != want })
+	if len(found) != t.Partitions {
+		l.t.Errorf("want the reason %q for all of %s in %+v", want, t.Name, r.NotSkipped)
+	}
+}
