@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/survey"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )

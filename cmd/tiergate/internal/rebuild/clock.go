@@ -14,6 +14,7 @@ type clock interface {
 	now() time.Time
 	// sleep returns false if ctx ends first.
 	sleep(ctx context.Context, d time.Duration) bool
+	withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc)
 	// every calls f beside the caller, with a pause between the calls, until stop is called.
 	every(pause time.Duration, f func(context.Context)) (stop func())
 }
@@ -23,6 +24,10 @@ type systemClock struct{}
 func (systemClock) now() time.Time { return time.Now() }
 
 func (systemClock) sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d) }
+
+func (systemClock) withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, d, cause)
+}
 
 func (systemClock) every(pause time.Duration, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())

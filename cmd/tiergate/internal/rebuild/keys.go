@@ -16,6 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/brokerfile"
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/internal/program"
 	"tiergate/proxy"
 	"tiergate/upstream/login"
 )
@@ -28,19 +31,22 @@ type keys struct {
 	// own is the broker's, and client that of tiergate's own client; nil: plaintext.
 	own, client *login.TLS
 	leaders     certificates
+	// names are for errors.
+	names login.Names
 }
 
 // keyring has the latest keys. A broker can reload a key store that is renewed in place, so tiergate does too.
 type keyring struct {
 	atomic.Pointer[keys]
 	options *Options
+	broker  *brokerfile.Broker
 	// stamp is that of the files at the last reading.
 	stamp string
 }
 
-func newKeyring(o *Options, k *keys) *keyring {
-	r := &keyring{options: o}
-	r.Store(k)
+func newKeyring(o *Options, b *brokerfile.Broker, leaders certificates) *keyring {
+	r := &keyring{options: o, broker: b}
+	r.Store(&keys{own: b.TLS, client: b.Client.TLS, leaders: leaders, names: b.Names})
 	r.stamp = r.stampNow()
 	return r
 }
@@ -65,22 +71,22 @@ func (r *keyring) stampNow() string {
 
 // renew reads the files again if one has changed, and reports whether it has. What cannot be read stays as it is.
 // One goroutine at a time may call it.
-func (r *keyring) renew() (bool, error) {
+func (r *keyring) renew(ctx context.Context) (bool, error) {
 	o, next, stamp := r.options, *r.Load(), r.stampNow()
 	if next.own == nil || stamp == r.stamp {
 		return false, nil
 	}
 	r.stamp = stamp
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
 	var leadersErr error
 	if o.Broker.BrokerPID == 0 { // else the files of the flags are out of reach by now
 		var leaders certificates
-		if leaders, leadersErr = readCertificates(o.CertificateFlags); leadersErr == nil {
+		if leaders, leadersErr = o.readLeaders(ctx); leadersErr == nil {
 			next.leaders = leaders
 		}
 	}
-	source := o.source()
-	source.BrokerPID = 0 // this process has its files and variables already
-	b, err := source.Read(func(string) {})
+	b, err := program.Read(ctx, r.broker.Again)
 	if err == nil && b.TLS != nil {
 		next.own, next.client = b.TLS, cmp.Or(b.Client.TLS, next.client)
 	}
@@ -94,8 +100,8 @@ func (r *keyring) renew() (bool, error) {
 func (k *keys) secure(ctx context.Context, e *proxy.Endpoint, conn net.Conn, host string) (expires time.Time, err error) {
 	own := k.own
 	anonymous := func(name string) *tls.Config {
-		c := own.Config()
-		c.ServerName, c.Certificates, c.GetClientCertificate = name, nil, nil
+		c := own.ConfigFor(name)
+		c.Certificates, c.GetClientCertificate = nil, nil
 		return c
 	}
 	var key *tls.Certificate
@@ -113,7 +119,7 @@ func (k *keys) secure(ctx context.Context, e *proxy.Endpoint, conn net.Conn, hos
 		return key, nil
 	}
 	if err := tls.Client(conn, probe).HandshakeContext(ctx); err != nil {
-		return expires, fmt.Errorf("TLS handshake: %w", proxy.ExplainTLS(proxy.PeerBroker, err))
+		return expires, fmt.Errorf("TLS handshake: %w", clusters.ExplainTLSAs(k.names)(err))
 	}
 	shown, err := k.leaders.forHost(own, host)
 	if err != nil {

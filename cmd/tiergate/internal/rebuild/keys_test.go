@@ -68,7 +68,8 @@ func TestASessionGetsTheBrokersKeyOnlyByItsSubject(t *testing.T) {
 func TestADryRunMakesTheHandshake(t *testing.T) {
 	ca, _ := authority.New("brokers")
 	r := newRun(&Options{}, io.Discard, io.Discard)
-	r.broker, r.keys = &brokerfile.Broker{ID: self}, newKeyring(r.options, &keys{own: ownTLS(t, ca, "own")})
+	r.broker = &brokerfile.Broker{ID: self, TLS: ownTLS(t, ca, "own")}
+	r.keys = newKeyring(r.options, r.broker, certificates{})
 	if err := r.rehearse(t.Context(), &placement.View{Brokers: []codec.Node{leaderWith(t, ca)}}); !strings.Contains(fmt.Sprint(err), "TLS handshake") {
 		t.Errorf("got %v", err)
 	}
@@ -78,12 +79,11 @@ func TestAKeyThatIsRenewedInPlace(t *testing.T) {
 	ca, _ := authority.New("brokers")
 	store := issued(t, ca, authority.Leaf{Name: "old"})
 	o := &Options{Broker: brokerfile.Flags{NodeID: new(int32(self))}, Flags: login.Flags{TLSCA: write(t, "ca.pem", string(ca.PEM())), TLSCert: store}}
-	source := o.source()
-	b, err := source.Read(func(string) {})
+	b, err := o.readBroker(t.Context(), func(string) {})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ring := newKeyring(o, &keys{own: b.TLS, client: b.Client.TLS})
+	ring := newKeyring(o, b, certificates{})
 	for _, c := range []struct {
 		file, want     string
 		renewed, fails bool
@@ -97,7 +97,7 @@ func TestAKeyThatIsRenewedInPlace(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		renewed, err := ring.renew()
+		renewed, err := ring.renew(t.Context())
 		k := ring.Load()
 		if own, client := k.own.Certificate.Leaf.Subject.CommonName, k.client.Certificate.Leaf.Subject.CommonName; renewed != c.renewed || (err != nil) != c.fails || own != c.want || client != c.want {
 			t.Errorf("got %s and %s (%t, %v), want %+v", own, client, renewed, err, c)

@@ -61,7 +61,7 @@ func (l *leader) Observe(e replica.Event) {
 func (p *redirection) follow(ctx context.Context) error {
 	var brokers []codec.Node
 	for sleep(ctx, followEvery) {
-		renewed, err := p.keys.renew()
+		renewed, err := p.keys.renew(ctx)
 		if renewed {
 			clear(p.resolved)
 			p.display.note("A file with certificates has changed, and was read again.")

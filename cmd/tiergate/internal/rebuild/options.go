@@ -4,6 +4,7 @@
 package rebuild
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -42,8 +43,13 @@ type CertificateFlags struct {
 	LeaderPasswordFile string   `placeholder:"FILE" help:"Contains the password of these files."`
 }
 
-func (o *Options) source() brokerfile.Source {
-	return brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
+func (o *Options) readBroker(ctx context.Context, note func(string)) (*brokerfile.Broker, error) {
+	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags, ReadOnly: true}
+	return program.Read(ctx, func() (*brokerfile.Broker, error) { return source.Read(note) })
+}
+
+func (o *Options) readLeaders(ctx context.Context) (certificates, error) {
+	return program.Read(ctx, func() (certificates, error) { return readCertificates(o.CertificateFlags) })
 }
 
 func (o *Options) policy() policy.Policy {

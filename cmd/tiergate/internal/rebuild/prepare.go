@@ -42,7 +42,7 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 	defer cancel()
 	o := r.options
 	connect := placement.Options{Servers: o.BootstrapServers, Command: "rebuild", Software: software}
-	if connect.Control, err = r.open(); err != nil {
+	if connect.Control, err = r.open(ctx); err != nil {
 		return err
 	}
 	connect.TLS = func() *login.TLS { return r.keys.Load().client }
@@ -80,21 +80,20 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 }
 
 // open reads the files, and opens the path. It returns what keeps the sockets of tiergate's client off that path.
-func (r *run) open() (control func(string, string, syscall.RawConn) error, err error) {
+func (r *run) open(ctx context.Context) (control func(string, string, syscall.RawConn) error, err error) {
 	o := r.options
 	// --broker-pid changes what paths mean, so the broker's files come last.
-	leaders, err := readCertificates(o.CertificateFlags)
+	leaders, err := o.readLeaders(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if r.proc, err = openProc(); err != nil {
 		return nil, err
 	}
-	source := o.source()
-	if r.broker, err = source.Read(r.display.note); err != nil {
+	if r.broker, err = o.readBroker(ctx, r.display.note); err != nil {
 		return nil, err
 	}
-	r.keys = newKeyring(o, &keys{own: r.broker.TLS, client: r.broker.Client.TLS, leaders: leaders})
+	r.keys = newKeyring(o, r.broker, leaders)
 	r.path, control, err = r.openPath(r.broker.ID, r.proc)
 	if elsewhere, ok := errors.AsType[notHereError](err); ok && o.DryRun {
 		r.display.note("the redirect was not tested: " + elsewhere.why)
@@ -156,7 +155,7 @@ func (r *run) checkFound(ctx context.Context, found bool) error {
 		return nil //nolint:nilerr // it is down
 	}
 	return fmt.Errorf("node %d is running, but no process here has locked %s\n"+
-		"Run tiergate on its machine. If its log folders are others, as with a relative path or --override, give --log-dir or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
+		"Run tiergate on its machine. If its log folders are others than its file names, give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
 }
 
 // readLag returns the least replica.lag.time.max.ms of the other brokers.

@@ -86,19 +86,22 @@ type standing struct {
 // do runs the command.
 func (r *run) do(stop program.Stop, software string) error {
 	defer r.close()
+	signalled := stop.Soon
+	if timeout := r.options.Timeout; timeout > 0 {
+		var cancel context.CancelFunc
+		stop.Soon, cancel = r.clock.withTimeout(stop.Soon, timeout, errTimeout)
+		defer cancel()
+	}
 	err := r.prepare(stop.Soon, software)
 	switch {
-	case err != nil && stop.Soon.Err() != nil:
+	case err != nil && signalled.Err() != nil:
 		return &program.Exit{Code: program.ExitCutShort, Err: errors.New("stopped; nothing was changed")}
+	case err != nil && stop.Soon.Err() != nil:
+		return &program.Exit{Code: program.ExitIncomplete, Err: fmt.Errorf("%w, and nothing was changed: %w", errTimeout, err)}
 	case err != nil:
 		return err
 	case r.options.DryRun:
-		return r.plan(stop.Soon)
-	}
-	if timeout := r.options.Timeout; timeout > 0 {
-		var cancel context.CancelFunc
-		stop.Soon, cancel = context.WithTimeoutCause(stop.Soon, timeout, errTimeout)
-		defer cancel()
+		return r.plan(signalled)
 	}
 	return r.rebuild(stop)
 }

@@ -186,7 +186,7 @@ func TestExitCodes(t *testing.T) {
 			w.script = at(steps{2: func() { w.startAlone(short(0)) }})
 		}},
 		"offline":   {2, []string{`"state":"offline"`, `"reason":"offline"`}, nil, 30, 32, func(w *world) { w.partitions[1].OfflineReplicas = []int32{self} }},
-		"--timeout": {2, []string{`"end":"timeout"`}, nil, 0, 1, func(w *world) { w.options.Timeout = time.Nanosecond }},
+		"--timeout": {2, []string{`"end":"timeout"`}, nil, 5, 5, func(w *world) { w.options.Timeout = 5 * time.Second }},
 		"Ctrl-C, and a download hangs": {2, []string{`"end":"stopped"`, `"state":"moving"`}, nil, 47, 47, func(w *world) {
 			w.cut, w.script = true, at(steps{1: w.move, 2: func() { w.ctrlC() }})
 		}},

@@ -251,6 +251,12 @@ func (w *world) sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
+func (w *world) withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	w.script = at(map[int]func(){int(d / time.Second): func() { cancel(cause) }})
+	return ctx, func() { cancel(nil) }
+}
+
 func (w *world) every(_ time.Duration, f func(context.Context)) (stop func()) {
 	w.watch = f
 	return func() { w.watch = nil }
