@@ -10,15 +10,16 @@ section: net
 license: Apache-2.0
 maintainer: the tiergate authors
 description: |
-  Kafka proxy that serves EARLIEST_PENDING_UPLOAD
-  tiergate runs in front of Kafka 3.6 to 4.1 and serves the ListOffsets timestamp -6 (KIP-1023)
-  for them. All other traffic passes through.
+  Tools and a proxy for Kafka with tiered storage
+  tiergate shortens the rebuild of a broker, finds damaged replicas and late uploads, and serves
+  the ListOffsets timestamp -6 (KIP-1023) in front of Kafka 3.6 to 4.1.
 contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
   - {src: "dist/tiergate-loadtest-linux-${GOARCH}", dst: /usr/bin/tiergate-loadtest, expand: true, file_info: {mode: 0755}}
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
   - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
+  - {src: "deploy/prepare/*", dst: /usr/share/doc/tiergate/deploy/prepare/, file_info: {mode: 0644}}
   - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/alerts.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/dashboard.json, file_info: {mode: 0644}}
   # The alerts link to docs/, and its pages to each other and to these.

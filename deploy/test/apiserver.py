@@ -145,6 +145,12 @@ class ServerTest(unittest.TestCase):
             helm list -n kafka --short | xargs -r helm uninstall -n kafka
             kubectl -n kafka delete statefulsets --all""")
 
+    def admit(self, workload: Object) -> None:
+        """Does what a controller would: pod security is enforced only when a pod is created."""
+        template = workload["spec"]["template"]
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": template["metadata"] | {"name": "pod"}, "spec": template["spec"]}
+        self.shell.run("kubectl -n kafka create --dry-run=server -f -", json.dumps(pod))
+
     def get(self, what: str) -> Object:
         found: Object = json.loads(self.shell.run(f"kubectl -n kafka get {what} -o json"))
         return found

@@ -10,6 +10,7 @@ IMAGE_ROOT is the root file system of the image, which `make image-root` builds.
 import json
 import os
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -150,17 +151,23 @@ class ChartTest(unittest.TestCase):
                 render(values)
 
 
-def container(arguments=None):
+def container(arguments=None, volumes=None):
     """The command that runs the image as a container does: read-only, as its user, without
-    privileges. It needs no container engine. The default arguments are those of the image."""
+    privileges. It needs no container engine. The default arguments are those of the image.
+    volumes are writable folders, by their paths in the image."""
     stage = (DEPLOY / "Containerfile").read_text().split("\nFROM scratch\nCOPY --from=build /image /\n")[1]
     says = dict(re.findall(r"^([A-Z]+) (.*)$", stage, re.MULTILINE))
     if says.keys() != {"USER", "ENTRYPOINT", "CMD"}:
         raise ValueError(f"Containerfile: this test does not know all of {says.keys()}")
     user, group = says["USER"].split(":")
-    script = """root=$1 user=$2 group=$3; shift 3
+    mounts = ""
+    for path, folder in (volumes or {}).items():
+        (IMAGE_ROOT / path).mkdir(parents=True, exist_ok=True)
+        mounts += shlex.join(["mount", "--bind", folder, str(IMAGE_ROOT / path)]) + "\n"
+    script = f"""root=$1 user=$2 group=$3; shift 3
         mount --bind "$root" "$root"
         mount -o remount,bind,ro "$root"
+        {mounts}
         exec unshare --map-user="$user" --map-group="$group" --root="$root" --wd=/ "$@" """
     return [
         *("unshare", "--map-root-user", "--mount", "sh", "-ec", script, "sh", str(IMAGE_ROOT), user, group),

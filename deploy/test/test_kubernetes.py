@@ -18,12 +18,6 @@ class KubernetesTest(ServerTest):
     def assert_nothing_is_left(self) -> None:
         self.assertEqual(self.shell.run(f"kubectl -n kafka get {KINDS} -o name").split(), ["serviceaccount/default"])
 
-    def admit(self, workload: Object) -> None:
-        """Does what a controller would: pod security is enforced only when a pod is created."""
-        template = workload["spec"]["template"]
-        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": template["metadata"] | {"name": "pod"}, "spec": template["spec"]}
-        self.shell.run("kubectl -n kafka create --dry-run=server -f -", json.dumps(pod))
-
     def install_gateway(self, values: Object) -> str:
         [command] = blocks("deployment.md", "Kubernetes: a gateway", "sh")
         (self.shell.folder / "my-gateway.yaml").write_text(yaml.safe_dump(values))

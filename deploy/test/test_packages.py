@@ -62,5 +62,5 @@ class ContentsTest(unittest.TestCase):
             for name, pattern in links.items()
             for link in re.findall(pattern, files[name].read_text())
         }
-        self.assertIn("/usr/share/doc/tiergate/docs/operations.md", targets)
+        self.assertIn("/usr/share/doc/tiergate/docs/alerts.md", targets)
         self.assertEqual(targets - files.keys(), set())
