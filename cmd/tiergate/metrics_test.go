@@ -39,7 +39,8 @@ func scrapeAll(t *testing.T) string {
 monitor: {interval: 1s}`)
 	page := ""
 	fixture.Await(t, "offsets of the monitor", func() bool {
-		return strings.Contains(p.get(t, "/metrics"), "\ntiergate_monitor_oldest_pending_age_seconds{")
+		page = p.get(t, "/metrics")
+		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{") && strings.Contains(page, "\ntiergate_monitor_topics_hidden ")
 	})
 	holdBack(t, cluster, at(0))
 	fixture.Await(t, "a replica that is held back", func() bool {

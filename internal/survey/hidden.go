@@ -31,8 +31,9 @@ type Hidden struct {
 // Any reports whether topics are hidden, or may be.
 func (h Hidden) Any() bool { return len(h.Topics) > 0 || h.Unlisted != nil }
 
-// FindHidden looks for topics that match patterns, and that the principal may not describe. It may describe
-// those in seen. Of opts, it uses Timeout, OnRequest and Node.
+// FindHidden looks for topics that match patterns (default: all), and that the principal may not describe. It may
+// describe those in seen. Plain names are ignored, since Metadata returns an error for them. Of opts, it uses Timeout,
+// OnRequest and Node.
 //
 // With DESCRIBE on the cluster, the brokers' log folders name all topics. Without it, a made-up name shows
 // whether the principal may describe any topic that matches; an ACL that denies single topics goes unnoticed.
@@ -42,6 +43,9 @@ func FindHidden(ctx context.Context, client Client, patterns, seen []string, opt
 
 func (s *survey) findHidden(ctx context.Context, patterns, seen []string) (hidden Hidden, err error) {
 	if len(patterns) == 0 {
+		patterns = []string{"*"}
+	}
+	if patterns = slices.DeleteFunc(slices.Clone(patterns), func(name string) bool { return !strings.ContainsAny(name, "*?[") }); len(patterns) == 0 {
 		return hidden, nil
 	}
 	var madeUp []string

@@ -21,7 +21,18 @@ type sample struct {
 //
 // Whether it is closed, only the leader can say (probe.go): a config may have changed since the
 // segment began. When it was closed is the arrival of the first record that did not fit. The
-// configs say which record that is, and the samples when it arrived.
+// configs say which record that is, and the samples when it arrived. One segment, over five rounds:
+//
+//	round     1         2        3                4                 5
+//	log       First     appends  a record does    nothing           the segment
+//	          arrives            not fit          changes           is uploaded
+//	leader              active                    closed
+//	fields    Arrived   Open     Closed, Grew     Proved, Dated,    First moves on; Follows is set,
+//	                                              Due               and the rest begins again
+//
+// Seen is the current round. If round 3 was before the monitor's first, its records are below Unseen
+// and have no samples: Stamped, the producer's timestamp, then replaces Closed unless Clock is behind.
+// A new leader has other segments, so Proved and Dated do not count for it.
 type backlog struct {
 	// First is the first pending offset, or End. Its record had arrived by Arrived.
 	First, End int64

@@ -52,6 +52,17 @@ type broker struct {
 	failed bool
 }
 
+// counted counts the requests that it sends.
+type counted struct {
+	to       kmsg.Requestor
+	requests prometheus.Counter
+}
+
+func (c counted) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	c.requests.Inc()
+	return c.to.Request(ctx, req)
+}
+
 // listOffsets returns the response that a client of tiergate would get. After an error the
 // broker must not be used again: what it supports may have changed.
 func (b *broker) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) (*kmsg.ListOffsetsResponse, error) {

@@ -5,12 +5,15 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lookup"
 )
 
 // sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.
@@ -61,29 +64,21 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 	if now.Before(b.sizesAfter) {
 		return
 	}
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would request all
-	wanted := make(map[topicPartition]*Partition, len(partitions))
-	for _, p := range partitions {
-		wanted[topicPartition{p.Topic, p.Partition}] = p
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
-			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: p.Topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, p.Partition)
+	ids, wanted := make([]lookup.Partition, len(partitions)), make(map[topicPartition]*Partition, len(partitions))
+	for i, p := range partitions {
+		ids[i], wanted[topicPartition{p.Topic, p.Partition}] = lookup.Partition{Topic: p.Topic, Index: p.Partition}, p
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesTime)
 	defer cancel()
-	b.requests.Inc()
-	resp, err := req.RequestWith(ctx, b.node)
-	if err != nil {
+	dirs, err := lookup.LogDirs(ctx, counted{b.node, b.requests}, ids)
+	denied := errors.Is(err, kerr.ClusterAuthorizationFailed)
+	if err != nil && !denied {
 		return
 	}
-	// Before version 3 a denial has no error code.
-	if b.sizesDenied = resp.ErrorCode == kerr.ClusterAuthorizationFailed.Code || resp.Version < 3 && len(resp.Dirs) == 0; b.sizesDenied {
+	if b.sizesDenied = denied; denied {
 		b.sizesAfter = now.Add(sizesDeniedFor)
 	}
-	for _, dir := range resp.Dirs {
+	for _, dir := range dirs {
 		b.addDir(dir)
 		for _, t := range dir.Topics {
 			for _, log := range t.Partitions {

@@ -5,6 +5,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -46,6 +47,41 @@ func TestProbe(t *testing.T) {
 	beyond.backlog.First = 1000
 	if _, failed, err := b.brokers[0].anyClosed(t.Context(), []*Partition{&beyond}, 1); err != nil || len(failed) != 1 {
 		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(failed), err)
+	}
+}
+
+// A broker whose quota is used up responds at once, whatever the segment is.
+func TestThrottledProbeProvesNothing(t *testing.T) {
+	t.Parallel()
+	b := emptyBed(t, nil)
+	b.produce(b.clock)
+	b.rounds(1)
+	if err := b.cluster.Roll("t", 0); err != nil { // or the simulation would delay the request
+		t.Fatal(err)
+	}
+	b.cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.ThrottleMillis = 1
+		return resp, nil, true
+	})
+	const waits = 100 // so that the response is early on any machine
+	if closed, _, err := b.brokers[0].anyClosed(t.Context(), b.Partitions(), waits); closed || !errors.Is(err, errInconclusive) {
+		t.Errorf("closed: %t, %v; want %v", closed, err, errInconclusive)
+	}
+}
+
+func TestProofEndsWithItsLeader(t *testing.T) {
+	var l backlog
+	p := &Partition{Leader: 1, LatestTiered: 99, PendingUpload: 100, End: 300}
+	l.observe(p, 1000)
+	l.prove()
+	for _, leader := range []int32{1, 2} {
+		p.Leader = leader
+		l.observe(p, l.Seen+1000)
+		l.decide(topicConfig{}, 0)
+		if same := leader == 1; (l.Due != 0) != same || l.needsProof() == same {
+			t.Errorf("leader %d: due since %d, needs proof: %t", leader, l.Due, l.needsProof())
+		}
 	}
 }
 

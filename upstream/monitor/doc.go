@@ -15,7 +15,8 @@
 //	  Fetch                        one batch, for each partition whose -6 has changed
 //	  Fetch, ListOffsets           which pending segments are closed, and since when (see backlog.go)
 //
-// A survey of replicas follows, of some topics at a time (replicas.go).
+// A survey of replicas follows, of some topics at a time (replicas.go), and now and then a search for
+// topics that the service client may not describe (hidden.go).
 //
 // Offsets only grow, and each of -5, -6 and -1 is at most the next one, so the number of pending
 // records is never negative. Where a broker does not support -6, it is composed as for clients: a

@@ -24,7 +24,7 @@ type metrics struct {
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
 
-	localStart, stalled, overdue, unknown, copyDisabled, replicas *prometheus.Desc
+	localStart, stalled, overdue, unknown, copyDisabled, replicas, hidden *prometheus.Desc
 
 	localBytes, pendingBytes, kept, topicLocalBytes, topicPendingBytes, topicKept, usableBytes, totalBytes *prometheus.Desc
 
@@ -62,6 +62,7 @@ func newMetrics(m *Monitor) *metrics {
 		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
 		replicas:     desc("replicas", "Replicas of the monitored topics, by state; damaged: as leader it would delete remote data.", "state"),
+		hidden:       desc("topics_hidden", "Topics that are not monitored because the service client may not describe them. Absent if that is not known."),
 
 		localBytes:        desc("local_bytes", "Size of the log on the disk of the leader.", one...),
 		pendingBytes:      desc("pending_bytes", "Estimate of the bytes that are not in remote storage yet.", one...),
@@ -96,7 +97,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
-		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas,
+		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas, m.hidden,
 		m.localBytes, m.pendingBytes, m.kept, m.topicLocalBytes, m.topicPendingBytes, m.topicKept, m.usableBytes, m.totalBytes,
 		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
 	} {
@@ -165,6 +166,8 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 			to.set(m.replicas, float64(replicas[state]), string(state))
 		}
 	}
+	hidden, searched := m.of.Hidden()
+	to.setKnown(m.hidden, value{float64(len(hidden.Topics)), searched && (hidden.Unlisted == nil || len(hidden.Topics) > 0)})
 	to.set(m.partitions, float64(len(partitions)))
 	to.set(m.faults, float64(faults))
 }

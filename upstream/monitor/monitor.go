@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/survey"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
@@ -110,6 +111,9 @@ type Monitor struct {
 	// surveyed is when the last survey of replicas began, and lastSurveyed its last topic.
 	surveyed     time.Time
 	lastSurveyed string
+	// listed are all topics that the service client may describe, and searched is the last search for others.
+	listed   []string
+	searched time.Time
 
 	mu         sync.Mutex
 	partitions []*Partition             // of the last round; not changed afterwards
@@ -117,6 +121,7 @@ type Monitor struct {
 	cutTopic   string                   // the first topic with a partition over the limit
 	configs    map[string]topicConfig   // replaced, never changed
 	replicas   map[string]topicReplicas // the same
+	hidden     *survey.Hidden           // the same
 	// ended: there was a round. withoutUploads: the last one began before __remote_log_metadata was read.
 	ended, withoutUploads bool
 
@@ -188,6 +193,7 @@ func (m *Monitor) run() {
 		cancel()
 		ctx, cancel = context.WithTimeout(m.running, surveyTime)
 		m.surveyReplicas(ctx)
+		m.findHidden(ctx)
 		cancel()
 		if m.running.Err() != nil {
 			return

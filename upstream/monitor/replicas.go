@@ -25,6 +25,8 @@ const (
 // topicReplicas is the last survey of a topic.
 type topicReplicas struct {
 	intact, building int
+	// offline are in a failed log folder. They count as unknown or harmful too.
+	offline int
 	// harmful are the damaged and the suspect replicas.
 	harmful map[replicaID]survey.State
 }
@@ -87,7 +89,7 @@ func (m *Monitor) nextTopics(sizes map[string]int) (topics []string) {
 // stays so while it is unknown: an alert must not end because a broker is down.
 func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topicReplicas {
 	all := map[string]topicReplicas{}
-	var added []string
+	var added, offline []string
 	for _, p := range partitions {
 		of := all[p.Topic]
 		for _, r := range p.Replicas {
@@ -95,6 +97,11 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 			before, was := m.replicas[p.Topic].harmful[id]
 			if was && state == survey.Unknown {
 				state = before
+			}
+			if r.Reason == survey.Offline {
+				if of.offline++; m.replicas[p.Topic].offline == 0 {
+					offline = append(offline, fmt.Sprintf("%s-%d on node %d", p.Topic, p.Partition, r.Node))
+				}
 			}
 			switch state {
 			case survey.Intact:
@@ -117,7 +124,23 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 	if len(added) > 0 {
 		m.opts.Logger.Warn("replicas are damaged, and would delete remote data as leaders: tiergate replicas prints the repair", "replicas", len(added), "first", added[0])
 	}
+	if len(offline) > 0 {
+		m.opts.Logger.Warn("replicas are offline on a running broker: a log folder has failed", "replicas", len(offline), "first", offline[0])
+	}
 	return all
+}
+
+// OfflineReplicas returns the number of replicas of the monitored topics whose log folder has failed.
+func (m *Monitor) OfflineReplicas() (n int) {
+	if m == nil {
+		return 0
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, of := range m.replicas {
+		n += of.offline
+	}
+	return n
 }
 
 // ReplicaStates returns the number of replicas of the monitored topics in each state. Those that

@@ -8,6 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/survey"
 )
@@ -40,6 +44,40 @@ func TestDamagedReplica(t *testing.T) {
 	b.clock = b.clock.Add(surveyEvery)
 	b.surveyReplicas(t.Context())
 	b.wantSeries(map[string]float64{"replicas damaged": 0, "replicas intact": 9})
+}
+
+func TestOfflineReplica(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, sim.Options{}, Options{})
+	offline := []*survey.Partition{{Topic: "orders", Replicas: []*survey.Replica{{Node: 2, State: survey.Unknown, Reason: survey.Offline}}}}
+	for range 2 {
+		b.replicas = b.countReplicas(offline)
+	}
+	if log := b.log.String(); b.OfflineReplicas() != 1 || strings.Count(log, "replicas are offline") != 1 {
+		t.Errorf("%d offline replicas, want 1; log:\n%s", b.OfflineReplicas(), log)
+	}
+}
+
+func TestHiddenTopics(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, sim.Options{Topics: sim.SampleTopics()}, Options{ExcludeTopics: []string{"payments"}})
+	b.rounds(1)
+	b.wantSeries(map[string]float64{"topics_hidden": absent})
+	b.findHidden(t.Context())
+	b.wantSeries(map[string]float64{"topics_hidden": 0})
+
+	for _, topic := range []string{"orders", "payments", "sessions"} {
+		b.cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Metadata}, Topic: topic, Err: kerr.TopicAuthorizationFailed, Count: -1})
+	}
+	for range 2 {
+		b.clock = b.clock.Add(hiddenEvery)
+		_ = b.round(t.Context()) // the hidden topics fail
+		b.findHidden(t.Context())
+	}
+	b.wantSeries(map[string]float64{"topics_hidden": 1}) // sessions has no remote storage
+	if log := b.log.String(); strings.Count(log, "topics are not monitored") != 1 || !strings.Contains(log, "first=orders") {
+		t.Errorf("log:\n%s", log)
+	}
 }
 
 func TestSurveysCoverAllTopics(t *testing.T) {

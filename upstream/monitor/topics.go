@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 const (
@@ -26,8 +28,6 @@ const (
 	// refusedFor is how long a topic that may no longer be described is monitored. After that it
 	// counts as deleted: without the right DESCRIBE, brokers do not say whether it exists.
 	refusedFor = time.Hour
-	// topicsPerRequest bounds one DescribeConfigs.
-	topicsPerRequest = 500
 )
 
 // Topic configs. Source: TopicConfig of Kafka 4.4 (KIP-1241).
@@ -124,11 +124,8 @@ func (m *Monitor) discover(ctx context.Context) error {
 	storage := m.opts.RemoteStorage.ResolveRemoteStorage(ctx, names)
 	names = slices.DeleteFunc(names, func(topic string) bool { return storage[topic] == codec.RemoteStorageDisabled })
 	m.noteUnmatched(names, listed)
-	configs := make(map[string]topicConfig, len(names))
-	for chunk := range slices.Chunk(names, topicsPerRequest) {
-		m.readConfigs(ctx, chunk, configs)
-	}
-	m.topics, m.discovered = names, m.opts.Now()
+	configs := m.readConfigs(ctx, names)
+	m.topics, m.listed, m.discovered = names, slices.Collect(maps.Keys(listed)), m.opts.Now()
 	m.mu.Lock()
 	m.configs = configs
 	m.mu.Unlock()
@@ -151,49 +148,38 @@ func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.Metadata
 	return resp, err
 }
 
-// readConfigs adds the configs of topics, except where DESCRIBE_CONFIGS is denied. If the request
+// readConfigs returns the configs of topics, except where DESCRIBE_CONFIGS is denied. If a request
 // fails, the last ones stay: alerts must not end because of that.
-func (m *Monitor) readConfigs(ctx context.Context, topics []string, into map[string]topicConfig) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range topics {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, name
-		r.ConfigNames = []string{copyLagTime, copyLagBytes, localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes}
-		req.Resources = append(req.Resources, r)
-	}
-	m.metrics.requests.Inc()
-	resp, err := req.RequestWith(ctx, m.opts.Client)
+func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]topicConfig {
+	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics,
+		copyLagTime, copyLagBytes, localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes)
 	if err != nil {
 		m.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
-		for _, name := range topics {
-			if last, ok := m.configs[name]; ok {
-				into[name] = last
-			}
-		}
-		return
 	}
-	for _, r := range resp.Resources {
-		if r.ErrorCode == 0 {
-			config, last := configOf(r.Configs), m.configs[r.ResourceName]
+	configs := make(map[string]topicConfig, len(topics))
+	for topic, read := range all {
+		switch last, known := m.configs[topic]; {
+		case read.Err == nil:
+			config := configOf(read.Values)
 			if config.since = last.since; config.segmentMs != last.segmentMs || config.segmentBytes != last.segmentBytes {
 				config.since = instantOf(m.opts.Now())
 			}
-			into[r.ResourceName] = config
+			configs[topic] = config
+		case known && errors.Is(read.Err, err):
+			configs[topic] = last
 		}
 	}
+	return configs
 }
 
-func configOf(all []kmsg.DescribeConfigsResponseResourceConfig) (config topicConfig) {
+func configOf(values map[string]string) (config topicConfig) {
 	numbers := map[string]int64{}
-	for _, c := range all {
-		if c.Value == nil {
-			continue
+	for name, value := range values {
+		if v, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); err == nil {
+			numbers[name] = v
 		}
-		if v, err := strconv.ParseInt(strings.TrimSpace(*c.Value), 10, 64); err == nil {
-			numbers[c.Name] = v
-		}
-		config.copyDisabled = config.copyDisabled || c.Name == copyDisable && *c.Value == "true"
 	}
+	config.copyDisabled = values[copyDisable] == "true"
 	config.segmentMs, config.segmentBytes = numbers[segmentTime], numbers[segmentBytes]
 	config.localRetentionMs = localRetention(numbers, localRetentionTime, retentionTime)
 	_, config.canDelay = numbers[copyLagTime]

@@ -20,7 +20,6 @@ import (
 	"tiergate/config"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
-	"tiergate/internal/survey"
 )
 
 // collect returns the page. sort is the column that sessions are sorted by.
@@ -47,10 +46,9 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 			p.Problems = append(p.Problems, fmt.Sprintf("node %d (%s) is missing from the broker list since %s: it is down or was removed",
 				m.NodeID, m.Address(), m.Since.UTC().Format(time.DateTime)))
 		}
-		if n := one.Monitor.ReplicaStates()[survey.Damaged]; n > 0 {
-			p.Problems = append(p.Problems, program.Count(n, "damaged replica")+" would delete remote data as leader: run tiergate replicas for the repair")
-		}
 	}
+	replicas := surveyedOf(of.Clusters)
+	p.Problems, p.Facts = append(p.Problems, replicas.problems()...), append(p.Facts, replicas.facts()...)
 	if gap := of.LogGap; gap.Lines > 0 {
 		p.Problems = append(p.Problems, fmt.Sprintf("the log lacks %s since %s: %s",
 			program.Count(int(gap.Lines), "line"), gap.Since.UTC().Format(time.DateTime), cmp.Or(errorText(of.LogErr), "its reader is too slow"))) //nolint:gosec // a count

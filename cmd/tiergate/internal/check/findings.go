@@ -201,6 +201,9 @@ func (b Cluster) notes() []string {
 		list = append(list, "the service client may not read the configs of all topics, so -6 is -1 for partitions of such topics without an upload: "+
 			"grant it DESCRIBE_CONFIGS on the topics for which clients request -6, or list the tiered ones under tiering.tiered_topics")
 	}
+	if b.risksErr != nil {
+		list = append(list, b.risksErr.Error())
+	}
 	list = slices.Concat(list, b.monitor, b.bypasses(), b.identityNotes())
 	if kinds[Native] && kinds[Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")

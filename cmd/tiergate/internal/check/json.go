@@ -19,6 +19,7 @@ type reportJSON struct {
 	Clusters []clusterJSON `json:"clusters"`
 	Problems []string      `json:"problems"`
 	Insecure []string      `json:"insecure"`
+	Warnings []string      `json:"warnings"`
 	Notes    []string      `json:"notes"`
 }
 
@@ -53,7 +54,7 @@ type brokerJSON struct {
 // PrintJSON writes the report for programs.
 func (f Report) PrintJSON(w io.Writer) error {
 	all := reportJSON{Clusters: []clusterJSON{}, Problems: printable(f.Problems()), Insecure: printable(f.warnings()), Notes: printable(f.notes())}
-	all.OK = len(all.Problems) == 0
+	all.OK, all.Warnings = len(all.Problems) == 0, printable(f.risks())
 	for _, c := range f.Clusters {
 		one := clusterJSON{Name: string(c.Name), Addresses: []addressJSON{}, Brokers: []brokerJSON{}, Replication: []string{}}
 		if !f.bare {

@@ -6,6 +6,7 @@ package check
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"slices"
@@ -17,7 +18,7 @@ import (
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/program"
-	"tiergate/upstream"
+	"tiergate/internal/survey"
 )
 
 // monitorTime bounds the requests about the monitor's topics.
@@ -28,7 +29,12 @@ const monitorTime = 15 * time.Second
 func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	ctx, cancel := context.WithTimeout(ctx, monitorTime)
 	defer cancel()
-	topics, err := listTopics(ctx, of.Brokers)
+	client, err := of.Brokers.NewClient()
+	var topics map[string]kmsg.MetadataResponseTopic
+	if err == nil {
+		defer client.Close()
+		topics, err = listTopics(ctx, client)
+	}
 	if err != nil {
 		return []string{"the topics of the upload monitor cannot be listed: " + err.Error()}
 	}
@@ -57,15 +63,30 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 		notes = append(notes, fmt.Sprintf("the upload monitor has no age of pending records for %s, such as %q: grant READ on the topics to the service client",
 			program.Count(len(unread), "topic"), unread[0]))
 	}
+	return append(notes, hiddenFrom(ctx, client, m, slices.Collect(maps.Keys(topics)))...)
+}
+
+// hiddenFrom returns notes on the topics that the monitor would select if it might describe them.
+func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, seen []string) (notes []string) {
+	var selected []string
+	for _, pattern := range m.Topics {
+		selected = append(selected, string(pattern))
+	}
+	hidden, err := survey.FindHidden(ctx, client, selected, seen, survey.Options{})
+	if err != nil {
+		return []string{"it is unknown whether the upload monitor sees all topics: " + err.Error()}
+	}
+	if topics := slices.DeleteFunc(hidden.Topics, func(name string) bool { return matches(name, m.ExcludeTopics...) }); len(topics) > 0 {
+		notes = append(notes, fmt.Sprintf("the upload monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
+			program.Count(len(topics), "topic"), topics[0]))
+	}
+	if hidden.Unlisted != nil {
+		notes = append(notes, "the upload monitor sees only the topics that the service client may describe; with DESCRIBE on the cluster, the others would be named")
+	}
 	return notes
 }
 
-func listTopics(ctx context.Context, of *upstream.Cluster) (map[string]kmsg.MetadataResponseTopic, error) {
-	client, err := of.NewClient()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
+func listTopics(ctx context.Context, client kmsg.Requestor) (map[string]kmsg.MetadataResponseTopic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, client)

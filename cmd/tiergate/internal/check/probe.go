@@ -56,6 +56,9 @@ type Cluster struct {
 	replicas []replicaRoute
 	// monitor are the notes on the upload monitor.
 	monitor []string
+	// risks are those of __remote_log_metadata, and risksErr is what could not be checked.
+	risks    []string
+	risksErr error
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
 }
@@ -97,6 +100,9 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 	}
 	if found.listErr == nil && of.Cluster.Monitor != nil {
 		found.monitor = probeMonitor(ctx, of)
+	}
+	if found.listErr == nil {
+		found.probeRestore(ctx, of)
 	}
 	if found.readsMetadataTopic() {
 		found.tiered = of.Brokers.CheckTieredOffsets(ctx)

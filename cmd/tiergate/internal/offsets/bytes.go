@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 )
 
@@ -31,26 +32,14 @@ func (c *Options) findSizes(ctx context.Context, client *bootstrap.Client, t *of
 }
 
 func requestSizes(ctx context.Context, leader kmsg.Requestor, rows []*partitionRow) {
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	byID := make(map[partitionID]*partitionRow, len(rows))
+	ids := make([]lookup.Partition, len(rows))
 	for i, r := range rows {
-		if byID[r.partitionID] = r; i == 0 || rows[i-1].topic != r.topic {
-			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: r.topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, r.partition)
+		ids[i] = lookup.Partition{Topic: r.topic, Index: r.partition}
 	}
-	resp, err := req.RequestWith(ctx, leader)
-	if err != nil {
-		return
-	}
-	for _, dir := range resp.Dirs {
-		for _, t := range dir.Topics {
-			for _, log := range t.Partitions {
-				if r := byID[partitionID{t.Topic, log.Partition}]; r != nil && !log.IsFuture {
-					r.localBytes = nullBelowZero(log.Size)
-				}
-			}
+	sizes, _ := lookup.Sizes(ctx, leader, ids)
+	for i, r := range rows {
+		if size, ok := sizes[ids[i]]; ok {
+			r.localBytes = nullBelowZero(size)
 		}
 	}
 }

@@ -17,14 +17,6 @@ import (
 
 func isPattern(topic string) bool { return strings.ContainsAny(topic, "*?") }
 
-// Patterns returns the patterns among the values of --topic: without any values, the one for all topics.
-func Patterns(selected []string) []string {
-	if len(selected) == 0 {
-		return []string{"*"}
-	}
-	return slices.DeleteFunc(slices.Clone(selected), func(topic string) bool { return !isPattern(topic) })
-}
-
 // Topics returns the topics that the values of --topic select: without any, all except internal ones.
 func Topics(ctx context.Context, client kmsg.Requestor, selected []string) ([]string, error) {
 	if len(selected) > 0 {

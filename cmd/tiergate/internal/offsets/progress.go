@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/upload"
 )
 
@@ -41,40 +41,26 @@ func (r *partitionRow) unknown() upload.Reason {
 
 // requestConfigs reads the configs of the topics whose offsets do not show whether they are tiered.
 func requestConfigs(ctx context.Context, broker *kgo.Broker, rows []*partitionRow) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
+	const tiered, copyDisabled = "remote.storage.enable", "remote.log.copy.disable"
+	var names []string
 	for _, r := range rows {
 		if codec.NeverTiered(r.topic) {
 			r.config.RemoteStorage = codec.RemoteStorageDisabled
 			continue
 		}
-		n := len(req.Resources)
-		if o, ok := r.offsets(); ok && o.NeedsTopic() && (n == 0 || req.Resources[n-1].ResourceName != r.topic) {
-			resource := kmsg.NewDescribeConfigsRequestResource()
-			resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, r.topic
-			resource.ConfigNames = []string{"remote.storage.enable", "remote.log.copy.disable"}
-			req.Resources = append(req.Resources, resource)
+		if o, ok := r.offsets(); ok && o.NeedsTopic() {
+			names = append(names, r.topic)
 		}
 	}
-	if len(req.Resources) == 0 {
-		return
-	}
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil {
-		return // the rows have the reason upload.NoConfig
-	}
+	configs, _ := lookup.TopicConfigs(ctx, broker, slices.Compact(names), tiered, copyDisabled)
 	topics := map[string]upload.Topic{}
-	for _, resource := range resp.Resources {
-		set := func(name string) bool {
-			return slices.ContainsFunc(resource.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-				return c.Name == name && c.Value != nil && *c.Value == "true"
-			})
-		}
+	for name, config := range configs {
 		switch {
-		case resource.ErrorCode != 0:
-		case set("remote.storage.enable"):
-			topics[resource.ResourceName] = upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: set("remote.log.copy.disable")}
+		case config.Err != nil: // the rows have the reason upload.NoConfig
+		case config.Values[tiered] == "true":
+			topics[name] = upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: config.Values[copyDisabled] == "true"}
 		default:
-			topics[resource.ResourceName] = upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
+			topics[name] = upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
 		}
 	}
 	for _, r := range rows {

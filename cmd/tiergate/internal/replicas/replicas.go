@@ -104,7 +104,7 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report
 	found, opts := report{node: c.Node, read: c.Read}, survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample}
 	topics, err := offsets.Topics(ctx, client, c.Topic)
 	if err == nil {
-		found.hidden, err = survey.FindHidden(ctx, client, offsets.Patterns(c.Topic), topics, opts)
+		found.hidden, err = survey.FindHidden(ctx, client, c.Topic, topics, opts)
 	}
 	if err == nil {
 		topics, err = survey.Tiered(ctx, client, topics)

@@ -1,0 +1,71 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package admin
+
+import (
+	"fmt"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/cmd/tiergate/status"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+	"tiergate/internal/survey"
+)
+
+// surveyed is what the monitors know of replicas.
+type surveyed struct {
+	states  map[survey.State]int
+	offline int
+	hidden  []string
+	// limited: further topics may be hidden.
+	limited bool
+}
+
+func surveyedOf(all []*clusters.Cluster) surveyed {
+	s := surveyed{states: map[survey.State]int{}}
+	for _, one := range all {
+		for state, n := range one.Monitor.ReplicaStates() {
+			s.states[state] += n
+		}
+		hidden, _ := one.Monitor.Hidden()
+		s.offline += one.Monitor.OfflineReplicas()
+		s.hidden, s.limited = append(s.hidden, hidden.Topics...), s.limited || hidden.Unlisted != nil
+	}
+	return s
+}
+
+func (s surveyed) problems() (list []string) {
+	if n := s.states[survey.Damaged]; n > 0 {
+		list = append(list, program.Count(n, "damaged replica")+" would delete remote data as leader: run tiergate replicas for the repair")
+	}
+	if n := s.states[survey.Suspect]; n > 0 {
+		list = append(list, program.Count(n, "suspect replica")+" would raise the log start as leader, which is normal for a minute after a leader change: run tiergate replicas")
+	}
+	if s.offline > 0 {
+		list = append(list, program.Count(s.offline, "offline replica")+" on a running broker: a log folder has failed; tiergate replicas names the broker")
+	}
+	if len(s.hidden) > 0 {
+		list = append(list, fmt.Sprintf("the monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
+			program.Count(len(s.hidden), "topic"), s.hidden[0]))
+	}
+	return list
+}
+
+// facts counts the replicas, so that a page without problems does not pass unknown ones for intact.
+func (s surveyed) facts() []status.Fact {
+	var parts []string
+	for _, state := range survey.States() {
+		if n := s.states[state]; n > 0 {
+			parts = append(parts, number.Grouped(n)+" "+string(state))
+		}
+	}
+	if s.limited {
+		parts = append(parts, "some topics may be hidden")
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	return []status.Fact{{Name: "Monitored replicas", Value: strings.Join(parts, ", ")}}
+}

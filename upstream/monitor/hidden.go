@@ -1,0 +1,53 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"tiergate/internal/survey"
+)
+
+// hiddenEvery is the time between two searches for hidden topics. Each broker lists all its logs, or logs a denial.
+const hiddenEvery = 10 * time.Minute
+
+// findHidden looks for topics that would be monitored if the service client might describe them. Without it,
+// no alert and no count of replicas would show that they are left out.
+func (m *Monitor) findHidden(ctx context.Context) {
+	now := m.opts.Now()
+	if m.discovered.IsZero() || now.Sub(m.searched) < hiddenEvery {
+		return
+	}
+	found, err := survey.FindHidden(ctx, m.opts.Client, m.opts.Topics, m.listed, survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc})
+	if err != nil {
+		return // the round reports a cluster that does not respond
+	}
+	found.Topics = slices.DeleteFunc(found.Topics, func(topic string) bool { return !m.matches(topic) })
+	last, _ := m.Hidden()
+	if added := without(found.Topics, last.Topics); len(added) > 0 {
+		m.opts.Logger.Warn("topics are not monitored: grant DESCRIBE on them to the service client, or add them to monitor.exclude_topics", "topics", len(added), "first", added[0])
+	}
+	if found.Unlisted != nil && last.Unlisted == nil {
+		m.opts.Logger.Info("only the topics that the service client may describe are monitored; with DESCRIBE on the cluster, the others would be named", "error", found.Unlisted)
+	}
+	m.searched = now
+	m.mu.Lock()
+	m.hidden = &found
+	m.mu.Unlock()
+}
+
+// Hidden returns the topics that are not monitored for lack of DESCRIBE. ok is false before the first search.
+func (m *Monitor) Hidden() (_ survey.Hidden, ok bool) {
+	if m == nil {
+		return survey.Hidden{}, false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hidden == nil {
+		return survey.Hidden{}, false
+	}
+	return *m.hidden, true
+}
