@@ -160,6 +160,8 @@ type Limits struct {
 	MaxInflight int `yaml:"max_inflight"`
 	// MaxPipes bounds the kernel pipes for large frames; 0: none.
 	MaxPipes int `yaml:"max_pipes"`
+	// MaxSocketBufferBytes bounds what the kernel receives ahead on one socket; 0: no bound.
+	MaxSocketBufferBytes Size `yaml:"max_socket_buffer_bytes"`
 	// MaxSessions bounds the connections of all clients; 0: as many as descriptors allow.
 	MaxSessions int `yaml:"max_sessions"`
 	// MaxSessionsPerClient bounds the connections of one client address; 0: no bound.
@@ -234,6 +236,7 @@ func Defaults() Config {
 			MaxBufferedBytes:        limits.MaxBufferedBytes,
 			MaxInflight:             limits.MaxInflight,
 			MaxPipes:                limits.MaxPipes,
+			MaxSocketBufferBytes:    limits.MaxSocketBufferBytes,
 			MaxHandshakes:           limits.MaxHandshakes,
 			MaxPendingConnections:   limits.MaxPendingConnections,
 			HandshakeTimeout:        Duration(limits.HandshakeTimeout),

@@ -58,6 +58,7 @@ func TestParseReadmeFile(t *testing.T) {
 			MaxBufferedBytes:        512 << 20,
 			MaxInflight:             1024,
 			MaxPipes:                128,
+			MaxSocketBufferBytes:    8 << 20,
 			MaxHandshakes:           256,
 			MaxPendingConnections:   4096,
 			HandshakeTimeout:        Duration(10 * time.Second),
@@ -590,6 +591,7 @@ func TestNumberFaults(t *testing.T) {
 	f("limits.handshake_timeout", "0s", `invalid value "0s": want `+duration+`; otherwise every handshake times out`)
 	f("runtime.event_loops", "-1", `invalid value "-1": want 1 to 1024, or 0 (one for each processor)`)
 	f("runtime.event_loops", "1025", `invalid value "1025": want 1 to 1024, or 0 (one for each processor)`)
+	f("limits.max_socket_buffer_bytes", "8192", `invalid value "8192": want 0 (the kernel's own limits), or 1MiB to 512MiB`)
 	f("limits.max_pipes", "-1", `invalid value "-1": want 0 (no pipes, bytes are copied) or more`)
 	f("limits.max_sessions", "-1", `invalid value "-1": want 0 (unlimited) or more`)
 	f("limits.max_sessions_per_client", "-1", `invalid value "-1": want 0 (unlimited) or more`)

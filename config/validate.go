@@ -294,6 +294,9 @@ func (d *decoder) limits(l Limits) {
 		{"limits.linger_timeout", int64(l.LingerTimeout), wantDuration, "connections are closed before their last response"},
 		{"limits.drain_timeout", int64(l.DrainTimeout), wantDuration, "open exchanges are cut off at the stop (a second signal stops at once too)"},
 	})
+	if path, size := "limits.max_socket_buffer_bytes", l.MaxSocketBufferBytes; d.Given(path) && size != 0 && (size < 1<<20 || size > 512<<20) {
+		d.Fault(path, "invalid value %q: want 0 (the kernel's own limits), or 1MiB to 512MiB", d.Texts[path])
+	}
 	for _, n := range []struct {
 		path  string
 		value int64

@@ -82,6 +82,8 @@ type flow struct {
 	// bulk: the present frame, or the one before, is large enough to be spliced. The next may be
 	// too, so only its head is read at first.
 	bulk bool
+	// limited: limitBuffers has been applied.
+	limited bool
 	// carry are bytes that were read and not scanned: an incomplete head (then starved is set), or
 	// what was read when the flow stalled.
 	starved bool
@@ -165,6 +167,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		case f.stall != stallNone, moved >= limit:
 			return moved, nil
 		}
+		f.limitBuffers()
 		if f.splices() {
 			n, ok, err := f.splice()
 			if moved += n; err != nil {

@@ -145,6 +145,9 @@ type Options struct {
 	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over all loops
 	// (Linux only). Without a pipe, bytes are copied. Negative means none.
 	MaxPipes int
+	// MaxSocketBufferBytes bounds the receive window of a socket on a long link: see limitBuffers
+	// (Linux only). Negative leaves the buffers to the kernel.
+	MaxSocketBufferBytes int
 	// DialTimeout bounds opening the broker side, all addresses together.
 	DialTimeout time.Duration
 	// HandshakeTimeout bounds one TLS handshake, on either side. For a client it includes the wait
@@ -185,6 +188,7 @@ func (o *Options) complete() (sessions int, err error) {
 	o.MaxBufferedBytes = cmp.Or(o.MaxBufferedBytes, limits.MaxBufferedBytes)
 	o.MaxInflight = cmp.Or(o.MaxInflight, limits.MaxInflight)
 	o.MaxPipes = cmp.Or(o.MaxPipes, limits.MaxPipes)
+	o.MaxSocketBufferBytes = cmp.Or(o.MaxSocketBufferBytes, limits.MaxSocketBufferBytes)
 	o.DialTimeout = cmp.Or(o.DialTimeout, limits.DialTimeout)
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, limits.HandshakeTimeout)
 	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, limits.MaxHandshakes)

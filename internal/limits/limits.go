@@ -16,6 +16,7 @@ const (
 	MaxBufferedBytes        = 512 << 20
 	MaxInflight             = 1024
 	MaxPipes                = 128
+	MaxSocketBufferBytes    = 8 << 20
 	MaxHandshakes           = 256
 	MaxPendingConnections   = 4096
 	HandshakeTimeout        = 10 * time.Second

@@ -4,7 +4,9 @@
 package reactor
 
 import (
+	"math"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -210,6 +212,28 @@ func (c *Conn) SetLowWater(bytes int) error {
 	}
 	c.lowWater = bytes
 	return os.NewSyscallError(call, err)
+}
+
+// RoundTrip returns the shortest round trip so far, or a very long one if that is unknown.
+func (c *Conn) RoundTrip() time.Duration {
+	if c.loop.sys.RoundTrip == nil {
+		return math.MaxInt64
+	}
+	return c.loop.sys.RoundTrip(c.fd)
+}
+
+// FixWindow bounds what the socket receives ahead of its reader.
+func (c *Conn) FixWindow(bytes int) {
+	if sys := c.loop.sys; sys.FixWindow != nil && !c.ended && sys.FixWindow(c.fd, bytes) && sys.LowWater(c.fd, c.lowWater) != nil {
+		c.lowWater = bytes // SetLowWater tries again, and returns the error
+	}
+}
+
+// LimitUnsent bounds what the socket takes beyond the bytes that are in flight.
+func (c *Conn) LimitUnsent(bytes int) {
+	if c.loop.sys.LimitUnsent != nil && !c.shut {
+		c.loop.sys.LimitUnsent(c.fd, bytes)
+	}
 }
 
 // watch sets the interest: as given in reading, and in writing where unsent bytes wait for room.

@@ -12,6 +12,7 @@ const CanSplice = false
 
 func (*System) addPipes()    {}
 func (*System) addLowWater() {}
+func (*System) addBuffers()  {}
 
 type pipe struct{}
 

@@ -3,7 +3,11 @@
 
 package reactor
 
-import "golang.org/x/sys/unix"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // System is what a loop and its connections use of the operating system beside the poller: one
 // call each, so that what is made of its result and its error stays in this package. Tests put
@@ -18,6 +22,14 @@ type System struct {
 	// LowWater sets SO_RCVLOWAT. The poller reports a socket that has so many bytes already. It is
 	// nil on systems that do not promise that.
 	LowWater func(fd, bytes int) error
+	// RoundTrip returns a socket's shortest round trip so far, or a very long one if that is unknown.
+	// It and the next two are nil on systems without them.
+	RoundTrip func(fd int) time.Duration
+	// FixWindow ends the autotuning of a socket's receive buffer, at the size for a window, where the
+	// system can. It reports whether it has left a low-water mark of that many bytes.
+	FixWindow func(fd, bytes int) (marked bool)
+	// LimitUnsent sets TCP_NOTSENT_LOWAT.
+	LimitUnsent func(fd, bytes int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
 	// A FIN counts as one. It returns 0 if the system does not say.
 	Unacknowledged func(fd int) int
@@ -44,5 +56,6 @@ func Kernel() System {
 	}
 	s.addPipes()
 	s.addLowWater()
+	s.addBuffers()
 	return s
 }

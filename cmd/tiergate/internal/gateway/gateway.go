@@ -200,6 +200,7 @@ func proxyOptions(c *config.Config, log *slog.Logger, metrics prometheus.Registe
 		IdleTimeout:             time.Duration(c.Limits.IdleTimeout),
 		MaxInflight:             c.Limits.MaxInflight,
 		MaxPipes:                pipes,
+		MaxSocketBufferBytes:    cmp.Or(int(c.Limits.MaxSocketBufferBytes), -1),
 		DialTimeout:             time.Duration(c.Limits.DialTimeout),
 		HandshakeTimeout:        time.Duration(c.Limits.HandshakeTimeout),
 		MaxHandshakes:           c.Limits.MaxHandshakes,

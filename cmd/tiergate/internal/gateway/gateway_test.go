@@ -35,7 +35,7 @@ func TestProxyOptions(t *testing.T) {
 	got := proxyOptions(c, log, metrics)
 	want := proxy.Options{
 		MaxRequestBytes: 1 << 20, MaxResponseBytes: 2 << 20, MaxHeldBytes: 3 << 20, MaxBufferedBytes: 4 << 20, MaxInflight: 4,
-		MaxPipes: 13, MaxSessions: 14, MaxSessionsPerClient: 15, AcceptRate: 16, MaxHandshakes: 17, MaxPendingConnections: 20,
+		MaxPipes: 13, MaxSocketBufferBytes: 8 << 20, MaxSessions: 14, MaxSessionsPerClient: 15, AcceptRate: 16, MaxHandshakes: 17, MaxPendingConnections: 20,
 		HandshakeTimeout: 18 * time.Second, IdleTimeout: 19 * time.Second,
 		DialTimeout: 5 * time.Second, RemoteStorageTimeout: 6 * time.Second, LingerTimeout: 11 * time.Second,
 		MaxUnauthenticatedBytes: 5 << 20, FirstRequestTimeout: 20 * time.Second, ProgressTimeout: 21 * time.Second, LookupTimeout: 22 * time.Second, DrainTimeout: 12 * time.Second,
@@ -45,7 +45,10 @@ func TestProxyOptions(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
-	c.Limits.MaxPipes = 0
+	c.Limits.MaxPipes, c.Limits.MaxSocketBufferBytes = 0, 0
+	if got := proxyOptions(c, log, metrics).MaxSocketBufferBytes; got != -1 {
+		t.Errorf("max_socket_buffer_bytes: 0 is %d, want -1", got)
+	}
 	if got := proxyOptions(c, log, metrics).MaxPipes; got != -1 {
 		t.Errorf("no pipes: got %d, want -1, which is none", got)
 	}
