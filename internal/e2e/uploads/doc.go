@@ -2,5 +2,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package uploads holds tests only: what tiergate shows of uploads while a real broker is silent,
-// or does not know what is uploaded.
+// or does not know what is uploaded, and what it says of replicas that have a fault.
 package uploads
