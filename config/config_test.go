@@ -117,6 +117,7 @@ limits:
   max_buffered_bytes: 8GiB
   max_inflight: 1
   max_pipes: 0
+  max_socket_buffer_bytes: 64MiB
   max_sessions: 11
   max_sessions_per_client: 12
   accept_rate: 13
@@ -166,7 +167,7 @@ admin: {address: "0.0.0.0:9644"}
 		},
 		Limits: Limits{
 			MaxRequestBytes: 100 << 20, MaxResponseBytes: 1 << 30, MaxHeldBytes: 64 << 10, MaxBufferedBytes: 8 << 30, MaxInflight: 1, MaxUnauthenticatedBytes: 512 << 10,
-			MaxSessions: 11, MaxSessionsPerClient: 12, AcceptRate: 13, MaxHandshakes: 14, MaxPendingConnections: 20, HandshakeTimeout: Duration(15 * time.Second),
+			MaxSocketBufferBytes: 64 << 20, MaxSessions: 11, MaxSessionsPerClient: 12, AcceptRate: 13, MaxHandshakes: 14, MaxPendingConnections: 20, HandshakeTimeout: Duration(15 * time.Second),
 			DialTimeout: Duration(time.Second), RemoteStorageTimeout: Duration(2 * time.Second),
 			LingerTimeout: Duration(3 * time.Second), DrainTimeout: Duration(4 * time.Second),
 			FirstRequestTimeout: Duration(5 * time.Second), ProgressTimeout: Duration(6 * time.Second), LookupTimeout: Duration(7 * time.Second),

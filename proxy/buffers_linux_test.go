@@ -58,7 +58,7 @@ func TestOnlyBulkTrafficFixesAWindow(t *testing.T) {
 	for _, most := range []int{0, -1} {
 		f, s, client, broker := oneSession(t, 4<<20, func(o *Options) { o.MaxSocketBufferBytes = most })
 		fixed := 0
-		s.sys.FixWindow = func(int, int) bool { fixed++; return false }
+		s.sys.FixWindow = func(int, int, int) error { fixed++; return nil }
 		pass := func(from, to *fakeSocket, frame []byte, want int) {
 			t.Helper()
 			f.trickle(from, frame)

@@ -41,7 +41,11 @@ func TestReplicasOfHiddenTopics(t *testing.T) {
 	hide(cluster, "payments", "sensors", "tiergate-probe", codec.RemoteLogMetadata)
 	wantReplicas(t, cluster, nil, program.ExitIncomplete, "PROBLEM: this user may not describe 2 topics: payments, sensors.",
 		"WARNING: the replicas and retention of __remote_log_metadata could not be checked", "12 intact; 0 not in sync. Not checked: 2 hidden topics.\n")
-	wantReplicas(t, cluster, []string{"--json"}, program.ExitIncomplete, "may not describe 2 topics", `"state":"intact"`)
+	var out, stderr strings.Builder
+	code := run([]string{"replicas", "-b", cluster.Addresses()[0], "--json"}, program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &stderr)
+	if code != program.ExitIncomplete || strings.Count(out.String(), "\n") != 12 || !strings.Contains(stderr.String(), "may not describe 2 topics") {
+		t.Errorf("exit code %d\n%s%s", code, &out, &stderr)
+	}
 	wantReplicas(t, cluster, []string{"-t", "*s"}, program.ExitIncomplete, "Not checked: 2 hidden topics.")
 	wantReplicas(t, cluster, []string{"-t", "ord*", "-t", "clicks"}, program.ExitOK, "12 intact; 0 not in sync.\n")
 

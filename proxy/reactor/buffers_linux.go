@@ -35,15 +35,15 @@ func roundTrip(fd int) time.Duration {
 // overwrites TCP_WINDOW_CLAMP. But a low-water mark grows the buffer to fit (tcp_set_rcvlowat), and
 // SO_BUF_LOCK keeps it there. Autotuning stays on without that option (before Linux 5.14), and if the
 // buffer does not grow so far: net.ipv4.tcp_rmem is then the lower limit.
-func fixWindow(fd, bytes int) (marked bool) {
+func fixWindow(fd, bytes, mark int) error {
 	locks, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
 	if err != nil || locks&rcvbufLock != 0 || setLowWater(fd, bytes) != nil {
-		return false
+		return nil //nolint:nilerr // the socket is unchanged
 	}
 	granted, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT)
 	size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
 	if min(granted, size) >= bytes {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks|rcvbufLock)
 	}
-	return true
+	return setLowWater(fd, mark)
 }

@@ -224,7 +224,7 @@ func (c *Conn) RoundTrip() time.Duration {
 
 // FixWindow bounds what the socket receives ahead of its reader.
 func (c *Conn) FixWindow(bytes int) {
-	if sys := c.loop.sys; sys.FixWindow != nil && !c.ended && sys.FixWindow(c.fd, bytes) && sys.LowWater(c.fd, c.lowWater) != nil {
+	if fix := c.loop.sys.FixWindow; fix != nil && !c.ended && fix(c.fd, bytes, c.lowWater) != nil {
 		c.lowWater = bytes // SetLowWater tries again, and returns the error
 	}
 }

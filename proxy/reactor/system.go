@@ -26,8 +26,8 @@ type System struct {
 	// It and the next two are nil on systems without them.
 	RoundTrip func(fd int) time.Duration
 	// FixWindow ends the autotuning of a socket's receive buffer, at the size for a window, where the
-	// system can. It reports whether it has left a low-water mark of that many bytes.
-	FixWindow func(fd, bytes int) (marked bool)
+	// system can. mark is the socket's low-water mark. After an error that is bytes instead.
+	FixWindow func(fd, bytes, mark int) error
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.

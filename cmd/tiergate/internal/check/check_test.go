@@ -241,7 +241,7 @@ func TestCheckReportsBootstrapOfDirectListeners(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	found.direct["kafka-1:9092"] = upstream.Capability{NodeID: -1, Host: "kafka-1", Port: 9092, Versions: broker(1, 10).Versions}
-	if got := conclusion(found.problems(), clusters.Insecure(found.NamedCluster), found.notes()); got != "OK." {
+	if got := conclusion(found.problems(), clusters.Insecure(found.NamedCluster), found.risks, found.notes()); got != "OK." {
 		t.Errorf("got %q", got)
 	}
 }

@@ -75,7 +75,7 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 		return found, err
 	}
 	cfg := loaded.Config
-	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login})
+	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login, Names: loaded.Names})
 	if err != nil {
 		return found, err
 	}

@@ -44,8 +44,9 @@ type Options struct {
 	Signals <-chan os.Signal
 	// From is the process that this one takes over from.
 	From *handover.Predecessor
-	// Login is that of clusters.Options.
+	// Login and Names are those of clusters.Options.
 	Login login.Login
+	Names login.Names
 }
 
 // Gateway is a tiergate that serves. All of it stays when the configuration is replaced.
@@ -75,7 +76,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)
 	g.metrics.MustRegister(g.fallbacks.Count)
 	g.current, err = clusters.Open(cfg, clusters.Options{
-		Log: g.log, Software: opts.Build.Software(), Login: opts.Login,
+		Log: g.log, Software: opts.Build.Software(), Login: opts.Login, Names: opts.Names,
 		UploadsKnown: func(name config.Name) bool { return opts.From.Cluster(string(name)).UploadsKnown },
 	})
 	if err != nil {
