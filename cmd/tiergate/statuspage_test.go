@@ -106,7 +106,7 @@ func TestStatusPage(t *testing.T) {
 		t.Errorf("the uploads are not the first section of\n%s", page)
 	}
 	wantRows(t, page, "uploads", `clicks-0\|0\|400\|\|\d+s\|-\|0\|400\|0s\|[.\d]+ KiB\|[.\d]+ KiB`)
-	wantRows(t, page, "disks", `0\|/mem/kfake\|32.0 GiB\|[.\d]+ KiB`)
+	wantRows(t, page, "disks", `0\|/mem/kfake\|32.0 GiB\|32.0 GiB`)
 	if !strings.Contains(page, "Pending upload <small>(offset)</small>") {
 		t.Errorf("no unit in\n%s", page)
 	}
