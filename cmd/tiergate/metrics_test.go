@@ -18,6 +18,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/replica"
 	"tiergate/internal/testkit/fixture"
 )
@@ -62,6 +63,15 @@ func holdBack(t *testing.T, cluster *sim.Cluster, bootstrap string) {
 	info := cluster.Kfake().PartitionInfo("orders", 0)
 	follower := (info.Leader + 1) % 3
 	if err := cluster.SetOutOfSync("orders", 0, follower); err != nil {
+		t.Fatal(err)
+	}
+	empty := tierlog.New(info.Epoch)
+	empty.SetRemoteStorage(codec.RemoteStorageEnabled)
+	empty.Append(4200)
+	empty.Upload(4199)
+	empty.DeleteLocal(4200)
+	empty.LoseEpochs()
+	if err := cluster.SetReplica("orders", 0, follower, empty); err != nil {
 		t.Fatal(err)
 	}
 	from := kmsg.NewFetchRequestTopicPartition()
