@@ -148,6 +148,10 @@ func (w *world) row() kmsg.FetchRequestTopicPartition {
 	return from
 }
 
+func sameRow(a, b kmsg.FetchRequestTopicPartition) bool {
+	return a.CurrentLeaderEpoch == b.CurrentLeaderEpoch && a.FetchOffset == b.FetchOffset && a.LogStartOffset == b.LogStartOffset && a.LastFetchedEpoch == b.LastFetchedEpoch
+}
+
 // frame returns the next Fetch, or nil if there is nothing to send.
 func (f *fetcher) frame() []byte {
 	req := kmsg.NewPtrFetchRequest()
@@ -161,7 +165,7 @@ func (f *fetcher) frame() []byte {
 	for _, w := range f.replicas {
 		was, named := f.named[w]
 		switch row, ready := w.row(), !w.stopped && !f.now.Before(w.delayEnd); {
-		case ready && (!named || fmt.Sprint(was) != fmt.Sprint(row)):
+		case ready && (!named || !sameRow(was, row)):
 			f.named[w] = row
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{TopicID: w.id(), Partitions: []kmsg.FetchRequestTopicPartition{row}})
 		case !ready && named:

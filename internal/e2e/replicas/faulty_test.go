@@ -147,18 +147,6 @@ func (f *faulty) electUnclean(all []*partition, leader int32) {
 	}
 }
 
-// settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
-func (f *faulty) settle(p *partition) (logStart int64) {
-	f.t.Helper()
-	f.fill(p, 4, smallBatch, smallRecord)
-	f.awaitUploads(p)
-	f.await("the log start", func(ctx context.Context) (err error) {
-		logStart, err = f.offset(ctx, p.leader, p, codec.EarliestTimestamp)
-		return err
-	})
-	return logStart
-}
-
 // failedBuilds counts how often a broker has logged that it cannot build a partition from remote storage.
 func (f *faulty) failedBuilds(id int32, p *partition) int {
 	log, err := os.ReadFile(f.Node(id).LogPath())

@@ -208,6 +208,18 @@ func (c *cluster) awaitUploads(p *partition) int64 {
 	return active
 }
 
+// settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
+func (c *cluster) settle(p *partition) (logStart int64) {
+	c.t.Helper()
+	c.fill(p, 4, smallBatch, smallRecord)
+	c.awaitUploads(p)
+	c.await("the log start", func(ctx context.Context) (err error) {
+		logStart, err = c.offset(ctx, p.leader, p, codec.EarliestTimestamp)
+		return err
+	})
+	return logStart
+}
+
 // state checks a topic's partitions as a broker sees them.
 func (c *cluster) state(ctx context.Context, id int32, all []*partition, check func(*partition, kmsg.MetadataResponseTopicPartition) bool) error {
 	topic, err := kafka.TopicMetadata(ctx, c.client.Broker(int(id)), all[0].topic)

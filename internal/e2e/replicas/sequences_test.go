@@ -1,0 +1,119 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/security"
+)
+
+var sequencesFlag = flag.Int("sequences", 6, "how many random sequences TestSequencesOfFaults runs in each mode")
+
+// TestSequencesOfFaults draws each kind of fault on its own, with a random beginning and end, while replicas are
+// added. Each sequence runs in both modes and with Kafka alone. internal/replica simulates many more.
+func TestSequencesOfFaults(t *testing.T) {
+	if !*allFlag {
+		t.Skip("runs with -all: make replica-faults")
+	}
+	c, seed := launchPair(t), cmp.Or(*seedFlag, rand.Uint64())
+	t.Logf("-seed %d", seed)
+	for i := range *sequencesFlag {
+		for _, mode := range []replication.Mode{replication.Always, replication.Requested, replication.Off} {
+			c.in(mode, strconv.Itoa(i), func(c *pair) { c.sequence(rand.New(rand.NewPCG(seed, uint64(i)))) })
+		}
+	}
+}
+
+// step is the beginning or end of a fault.
+type step struct {
+	at   time.Duration
+	name string
+	take func()
+}
+
+func (c *pair) sequence(random *rand.Rand) {
+	added, plain, hidden := c.backlog(6), c.plain(granted+"plain"), c.plain("hidden")
+	// Its first segment is closed, so no write changes that.
+	c.configure(plain.topic, segmentBytes, strconv.Itoa(smallSegment))
+	c.fill(plain, 1, smallBatch, smallRecord)
+	if random.IntN(2) == 0 {
+		c.must(c.DeleteRecords(c.ctx, hidden.topic, hidden.end))
+	}
+	c.awaitAllInSync()
+	keeps := c.keeps(plain)
+
+	steps := []step{{time.Second, "add replicas", func() { c.reassign(added, 1, 2) }}}
+	draw := func(name string, begin, end func()) {
+		at, lasts := time.Duration(random.IntN(2000))*time.Millisecond, time.Duration(random.IntN(6000))*time.Millisecond
+		if random.IntN(2) == 0 {
+			steps = append(steps, step{at, name, begin}, step{at + lasts, "end of " + name, end})
+		}
+	}
+	for _, fault := range []replication.Fault{{Delay: 400 * time.Millisecond}, {Delay: 3 * time.Second, Fails: true}, {Fails: true}} {
+		draw(fmt.Sprintf("storage %+v", fault), func() { c.must(c.storage.Set(2, fault)) }, func() { c.must(c.storage.Set(2, replication.Fault{})) })
+	}
+	restarts, lacksRights := false, false
+	rights := func(user string, rights ...kadm.ACLOperation) {
+		draw(fmt.Sprint(user, " lacks ", rights),
+			func() {
+				lacksRights = true
+				c.must(security.Revoke(c.ctx, c.Cluster.Cluster, user, granted, rights...))
+			},
+			func() { c.must(security.Allow(c.ctx, c.Cluster.Cluster, user, granted, rights...)) })
+	}
+	rights("broker", brokerRights[random.IntN(2):]...)
+	rights("tiergate", kadm.OpDescribe)
+	draw("tiergate is killed", c.Gate(1).Kill, func() { c.must(c.Gate(1).Start(c.ctx)) })
+	backoff, fetchers := []string{"0", "250", "3000"}[random.IntN(3)], strconv.Itoa(1+random.IntN(3))
+	draw(fmt.Sprintf("the follower is down, and gets an empty epoch file, the backoff %s and %s fetchers", backoff, fetchers), func() {
+		restarts = true
+		c.must(c.Node(2).Stop(c.ctx))
+		c.emptyEpochFile(plain)
+		c.must(c.Node(2).SetProperty("replica.fetch.backoff.ms", backoff))
+		c.must(c.Node(2).SetProperty("num.replica.fetchers", fetchers))
+	}, func() { c.must(c.Node(2).Start(c.ctx)) })
+
+	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	var last time.Duration
+	for _, s := range steps {
+		<-time.After(s.at - last)
+		c.t.Logf("%v: %s", s.at, s.name)
+		s.take()
+		last = s.at
+	}
+
+	c.awaitEach(added)
+	c.awaitAllInSync()
+	if keeps(); !restarts && c.shrinks(1, plain) > 0 {
+		c.t.Error("the ISR of another topic shrank")
+	}
+	c.fill(plain, 1, smallBatch, smallRecord)
+	c.fill(hidden, 1, smallBatch, smallRecord)
+
+	// Kafka alone loses the epochs if the follower restarts after a failed download. Without rights, so does tiergate.
+	c.elect(added, 2)
+	lost := 0
+	for _, p := range added {
+		switch start := c.settle(p); {
+		case start == 0:
+			c.wantRecords(p)
+		case c.mode != replication.Off && (!restarts || !lacksRights):
+			c.t.Errorf("%v: as leader, broker 2 has the log start %d", p, start)
+		default:
+			lost++
+		}
+	}
+	c.t.Logf("%d of %d replicas have lost their epochs", lost, len(added))
+}
