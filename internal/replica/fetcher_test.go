@@ -41,9 +41,11 @@ type fetcher struct {
 	downloading       func() bool
 	// lastTiered is KIP-1023. blind: it sees no remote segment. noStorage: it cannot download.
 	lastTiered, blind, noStorage bool
-	// fenced: its broker is not in the broker list. ownErr is the error of tiergate's own client.
-	fenced bool
-	ownErr error
+	// fenced: its broker is not in the broker list. ownErr is the error of tiergate's own client, and followerErr
+	// the one that this client gets from the follower.
+	fenced      bool
+	ownErr      error
+	followerErr int16
 	// ownRequests counts the requests of that client, and timeouts the builds that have waited for storage in vain.
 	ownRequests, timeouts int
 }

@@ -236,7 +236,12 @@ func (c cluster) Request(ctx context.Context, node int32, request kmsg.Request) 
 			for _, t := range req.Topics {
 				w := c.find(&t.Topic, topicID)
 				offset := map[int64]int64{-1: w.logEnd, -2: w.logStart, -4: w.base}[t.Partitions[0].Timestamp]
-				resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: t.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset}}})
+				if c.followerErr != 0 {
+					offset = -1
+				}
+				resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{
+					Topic: t.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: c.followerErr, Offset: offset}},
+				})
 			}
 			return resp, nil
 		}
