@@ -83,8 +83,11 @@ func (s *survey) startsEpoch(ctx context.Context, p *Partition, r *Replica) bool
 		epoch = p.LeaderEpoch
 	}
 	ends, err := lookup.EpochEnds(ctx, s.nodes[p.Leader], []lookup.Row{p.row(int64(epoch - 1))})
+	if err == nil {
+		err = ends[0].Err
+	}
 	r.Err = err
-	return err == nil && ends[0].Err == nil && ends[0].Offset == r.LogStart
+	return err == nil && ends[0].Offset == r.LogStart
 }
 
 // requireRemoteStorage decides about replicas without epochs in partitions that are wholly local. Callers

@@ -42,6 +42,8 @@ type cluster struct {
 	// offline has a failed log folder. size is that of every local log.
 	offline int32
 	size    int64
+	// edit changes each response.
+	edit func(node int32, req kmsg.Request, resp kmsg.Response)
 	// fetch responds to a Fetch of an offset.
 	fetch func(node int32, offset int64) kmsg.FetchResponseTopicPartition
 }
@@ -129,6 +131,9 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 			end := c.logs[id].EpochEndOffset(req.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Partitions[0].LeaderEpoch, -1)
 			resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: end.EndOffset}}}}
 		}
+		if c.edit != nil {
+			c.edit(id, req, resp)
+		}
 		return resp, nil
 	})
 }
@@ -213,7 +218,14 @@ func TestStates(t *testing.T) {
 				l.DeleteRecords(3000)
 			}
 		}, healthy},
-		"truncated":                  {func(c *cluster) { c.logs[3].DeleteRecords(2200) }, "intact, intact, damaged start_above_leader"},
+		"truncated": {func(c *cluster) { c.logs[3].DeleteRecords(2200) }, "intact, intact, damaged start_above_leader"},
+		"truncated, and no records since the election": {func(c *cluster) {
+			c.edit = func(node int32, _ kmsg.Request, resp kmsg.Response) { // it is empty at 2200
+				if got, ok := resp.(*kmsg.ListOffsetsResponse); ok && node == 3 {
+					got.Topics[0].Partitions[0].Offset, got.Topics[0].Partitions[0].LeaderEpoch = 2200, -1
+				}
+			}
+		}, "intact, intact, damaged start_above_leader"},
 		"a log start that lags":      {func(c *cluster) { c.logs[1].DeleteRecords(400) }, healthy},
 		"a leader that lags":         {func(c *cluster) { c.logs[3].DeleteRecords(2200); c.firstKept = 2200 }, healthy},
 		"expired records":            {withoutOldRecords("3600000"), healthy},

@@ -22,7 +22,7 @@ func (m *Monitor) findHidden(ctx context.Context) {
 		return
 	}
 	found, err := survey.FindHidden(ctx, m.opts.Client, m.opts.Topics, m.listed, survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc})
-	if err != nil {
+	if err != nil || ctx.Err() != nil {
 		return // the round reports a cluster that does not respond
 	}
 	found.Topics = slices.DeleteFunc(found.Topics, func(topic string) bool { return !m.matches(topic) })

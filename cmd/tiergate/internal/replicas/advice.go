@@ -112,6 +112,9 @@ func (r row) finding() string {
 		what = fmt.Sprintf("its log start %d is above the leader's %d", r.LogStart, r.of.Replica(r.of.Leader).LogStart)
 	}
 	if r.State == survey.Suspect {
+		if r.Err != nil {
+			what += ", and a lookup of the cause failed (" + sentence(r.Err) + ")"
+		}
 		return "is suspect: " + what + ". If it leads, the log start rises to its own, and the records below are deleted. " +
 			"That is normal for a minute after a leader change, and if retention had deleted them there before remote storage was enabled. " +
 			"To keep those records, remove the replica by a reassignment, and add it again. To give them up, run kafka-delete-records.sh."

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -102,24 +103,26 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	found, opts := report{node: c.Node, read: c.Read}, survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample}
-	topics, err := offsets.Topics(ctx, client, c.Topic)
-	if err == nil {
-		found.hidden, err = survey.FindHidden(ctx, client, c.Topic, topics, opts)
-	}
-	if err == nil {
-		topics, err = survey.Tiered(ctx, client, topics)
-	}
+	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {
 		return report{}, client.Explain(err)
 	}
+	// At the same time, since each may wait for a silent broker.
+	var others sync.WaitGroup
+	var hiddenErr, unchecked error
+	others.Go(func() { found.hidden, hiddenErr = survey.FindHidden(ctx, client, c.Topic, seen, opts) })
+	topics, err := survey.Tiered(ctx, client, seen)
+	var partitions []*survey.Partition
 	if len(topics) > 0 {
-		if found.warnings, err = survey.RestoreRisks(ctx, client); err != nil {
-			found.warnings = append(found.warnings, err.Error()+".")
-		}
+		others.Go(func() { found.warnings, unchecked = survey.RestoreRisks(ctx, client) })
+		partitions, err = survey.Take(ctx, client, topics, opts)
 	}
-	partitions, err := survey.Take(ctx, client, topics, opts)
-	if err != nil {
+	others.Wait()
+	if err = cmp.Or(err, hiddenErr); err != nil {
 		return report{}, client.Explain(err)
+	}
+	if unchecked != nil {
+		found.warnings = append(found.warnings, sentence(unchecked)+".")
 	}
 	for _, p := range partitions {
 		for _, r := range p.Replicas {
