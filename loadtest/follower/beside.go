@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
@@ -106,7 +107,8 @@ func MeasureRebuild(ctx context.Context, o RebuildOptions) (rows []Rebuilt, err 
 		if err := row.measure(ctx, l, topics, log); err != nil {
 			return rows, fmt.Errorf("%s: %w\n%s", way, err, l.Node(lostNode).LogTail())
 		}
-		log.Info("in sync", "way", string(way), "sent", number.Bytes(row.SentBytes), "took", row.InSync.Round(time.Millisecond).String())
+		log.Info("in sync", "way", string(way), "backlog", number.Bytes(row.BacklogBytes), "sent", number.Bytes(row.SentBytes),
+			"took", row.InSync.Round(time.Millisecond).String())
 		if way == NoProxy {
 			rows = slices.Insert(rows, 0, row) // the control
 		} else {
@@ -214,23 +216,23 @@ func RebuildTable(rows []Rebuilt) report.Table {
 		Title: "A wiped broker behind a link of 50 MiB/s",
 		Text: "60 partitions with three replicas, a quarter wholly local, a third led by the lost broker. Sent is all that the broker's " +
 			"interface received. Not uploaded is the backlog at the start, and what a producer wrote meanwhile. " +
-			"The time starts with the broker's process, and when the broker was ready. tiergate prepare runs before that.",
-		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s", "backlog, MiB", "preparation, s"},
+			"The time starts with the broker's process, and when the broker was ready.",
+		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s"},
 	}
+	var backlogs []string
 	for _, r := range rows {
+		backlogs = append(backlogs, number.Bytes(r.BacklogBytes))
+		if r.Way == Prepared {
+			t.Text += fmt.Sprintf(" Before that, tiergate prepare took %.1f s on %s.", r.Preparation.Seconds(), r.Kafka)
+		}
 		t.Rows = append(t.Rows, []string{
 			r.Kafka, string(r.Way), number.Grouped(r.SentBytes >> 20), number.Grouped(r.PendingBytes >> 20),
 			fmt.Sprintf("%.2f", float64(r.SentBytes)/float64(r.PendingBytes)),
 			fmt.Sprintf("%.1f", r.InSync.Seconds()), fmt.Sprintf("%.1f", (r.InSync - r.BrokerStart).Seconds()),
-			number.Grouped(r.BacklogBytes >> 20), r.preparation(),
 		})
 	}
-	return t
-}
-
-func (row *Rebuilt) preparation() string {
-	if row.Way != Prepared {
-		return "-"
+	if len(rows) > 0 {
+		t.Text += " The backlogs were " + strings.Join(backlogs, ", ") + "."
 	}
-	return fmt.Sprintf("%.1f", row.Preparation.Seconds())
+	return t
 }
