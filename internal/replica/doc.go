@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package replica decides where a follower starts, and keeps a follower without leader epochs out of the ISR.
-// It has no socket, goroutine or clock of its own. This comment is the whole argument for its safety.
+// It has no socket or goroutine of its own. This comment is the whole argument for its safety.
 //
 // S is the leader's log start, L its local start, and X the offset after its last upload.
 //
@@ -14,7 +14,7 @@
 //
 // On OFFSET_OUT_OF_RANGE it reads its real log end, requests -1, and truncates if that is lower.
 //
-// # No ISR without epochs (watch.go)
+// # No ISR without epochs (watch.go, hold.go)
 //
 // A leader deletes the remote segments that are older than its first epoch. A follower loses its epochs if the
 // download fails, and if it truncates below its first segment. Either way its log is empty, and its next Fetch
@@ -26,9 +26,14 @@
 //     like a new replica: from remote storage if L is above S, and else with a copy.
 //
 // That depends on the Fetch alone, so it holds after a restart. If tiergate stops halfway, the follower gets
-// UNKNOWN_LEADER_EPOCH and sends the same Fetch again. Only a log that is empty and not in the ISR is rewound.
+// UNKNOWN_LEADER_EPOCH and sends the same Fetch again.
 //
-// # Where a replica starts (rule.go, start.go)
+// A full log whose checkpoint of epochs was emptied sends the same Fetch. So a rewind needs a topic with remote
+// storage, a replica that is not in the ISR, and proof that its log is empty: its log start is its offset, tiergate
+// has just had it built, or its broker reports a local start at that offset. Without that proof the replica is left
+// to Kafka, with a warning: at once if it has records or a lookup is denied, and after a minute if lookups fail.
+//
+// # Where a replica starts (rule.go, start.go, state.go)
 //
 // A follower gets X if Decide finds no harm in it, and otherwise the leader's own L. Decide checks one offset,
 // but the follower starts at the end of whichever segment it finds. So its first Fetch after the build is checked
@@ -47,6 +52,20 @@
 // high watermark is at least X, so such a replica is not in sync. Until its Fetch shows the new start, its offset
 // may be that of a log which it has dropped, and records would fail the partition. So it gets the error again,
 // or OFFSET_OUT_OF_RANGE to take the move back.
+//
+// If tiergate dies or freezes during a build, nobody takes the move back. So where L is above 0, the replica is first
+// rewound to 0, which the leader itself refuses. Where L is 0, no offset below the log end is refused. One above it is,
+// but a follower that is cut off there starts at the leader's end, without epochs. So that window stays.
+//
+// # Other partitions go on (pace.go, session.go)
+//
+// Builds and lookups hold up the whole fetcher thread. A build that would not fit into 1.5 s since the last Fetch is
+// put off at its request for the start, when the follower has dropped nothing yet. Slow lookups are followed by a rest.
+//
+// # Two tiergates on one path
+//
+// The one that is nearer to the follower decides. Its lookups lack the replica's id, so the other does not serve them,
+// and the other passes what is hidden already.
 //
 // Sources: AbstractFetcherThread, TierStateMachine, Partition.fetchRecords, UnifiedLog.truncateTo,
 // RemoteLogManager.cleanupExpiredRemoteLogSegments.

@@ -50,8 +50,8 @@ type Follower struct {
 	relayed bool
 	pace    pace
 	session session
-	// ownPauseEnd is when tiergate's own client is used again, after it was too slow.
-	ownPauseEnd time.Time
+	// After lookups that were slow, those that can wait go on at lookupRestEnd, and the own client's at ownPauseEnd.
+	lookupRestEnd, ownPauseEnd time.Time
 	// Both maps have a partition once the leader has told its topic's name and id.
 	byID, byName map[key]*partition
 	// rewinds are the partitions whose -1 is 0, until the next Fetch.

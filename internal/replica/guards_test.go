@@ -142,10 +142,11 @@ func TestMoveIsNotResumedOnANewConnection(t *testing.T) {
 type tardy struct {
 	always
 	*fetcher
+	calls int
 }
 
 func (m *tardy) Choose(ctx context.Context, all []Candidate) []Choice {
-	m.now = m.now.Add(moveBudget)
+	m.now, m.calls = m.now.Add(moveBudget), m.calls+1
 	return m.always.Choose(ctx, all)
 }
 
@@ -158,6 +159,28 @@ func TestSlowLookupsMoveOneReplicaForEachFetch(t *testing.T) {
 		if f.runFor(time.Minute, func() bool { return f.count(skipped) >= want }); f.count(skipped) != want {
 			t.Fatalf("%d have skipped, want %d", f.count(skipped), want)
 		}
+	}
+}
+
+func TestSlowLookupsLeaveTimeForOtherPartitions(t *testing.T) {
+	mover := &tardy{always: always{Wait}}
+	f, _ := crowd(requested, &always{Copy}, 10, localLeader)
+	f.mover, mover.fetcher, f.backoff = mover, f, 100*time.Millisecond
+	f.connect()
+	if f.runFor(time.Minute, nil); mover.calls < 10 || mover.calls > 21 {
+		t.Errorf("%d rounds of lookups of 1 s in a minute, want a third of the time", mover.calls)
+	}
+}
+
+func TestWaitingReplicasCostNoLookupsDuringARest(t *testing.T) {
+	f, _ := crowd(requested, &always{Move}, 3, localLeader)
+	f.download, f.backoff = 4*time.Second, 100*time.Millisecond
+	f.fetch()
+	f.fetch()
+	waiter := f.replicas[3]
+	before := waiter.sent[kmsg.Metadata]
+	if f.runFor(1500*time.Millisecond, nil); waiter.sent[kmsg.Metadata] != before || waiter.logEnd != 0 {
+		t.Errorf("%d more lookups, and its log ends at %d", waiter.sent[kmsg.Metadata]-before, waiter.logEnd)
 	}
 }
 

@@ -85,11 +85,11 @@ func (r *round) move(ctx context.Context, checks []*check) {
 			r.refuse(c, OldFollower)
 		case r.now.Before(r.pace.pauseEnd):
 			r.refuse(c, SlowStorage)
-		case c.p.emptied && c.p.move == unmoved && c.servedByLeader():
+		case c.p.emptied && !c.p.move.forward() && c.servedByLeader():
 			r.refuse(c, NotBuilt) // else it might never finish its copy
 		case choices[i] == Wait, room == 0, late, c.servedByLeader() && emptied >= maxEmptied:
 			r.hide(c.row, c.p)
-			if c.p.move != unmoved {
+			if c.p.move.becomeWaiting(); c.p.move.forward() {
 				r.post(c.p, Moving)
 			}
 		case !r.allows(ctx, c):

@@ -75,6 +75,9 @@ func (p *pace) room(now time.Time) int {
 	return int(min(max(1, burst/p.took), maxMoves))
 }
 
+// noTurn reports whether a replica that waits could neither be moved now, nor be told that it will not be.
+func (p *pace) noTurn(now time.Time) bool { return now.Before(p.restEnd) && !now.Before(p.pauseEnd) }
+
 // begin takes the response that lets a build go on.
 func (p *pace) begin(r *partition, now time.Time) { p.building, p.began, p.builds = r, now, p.builds+1 }
 

@@ -35,7 +35,7 @@ func (f *Follower) follow(c *check) {
 	p.retried = true
 	// A build leaves epochs, and an offset that is at least the one that was given.
 	if built := c.hasEpochs() && c.offset() >= p.decision.Start; !built {
-		if p.move == unmoved { // else the offset may be that of a log which is gone
+		if !p.move.forward() && !p.move.stale() { // else the offset may be that of a log which is gone
 			p.becomeUnbuilt()
 		}
 		return

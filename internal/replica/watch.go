@@ -21,6 +21,10 @@ const (
 	MaxFetch = 4 << 20
 	// maxChecks is how many partitions of one Fetch are looked into. Further ones wait if they are in doubt.
 	maxChecks = 2048
+	// The other partitions of a Fetch wait for its lookups. After those that take slowLookups or longer, the ones that
+	// can wait are put off for restPerLookup times as long.
+	slowLookups   = 250 * time.Millisecond
+	restPerLookup = 2
 )
 
 // check is a partition of a Fetch that is looked into.
@@ -100,6 +104,7 @@ func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Ed
 		r.head.endSession()
 		return nil, nil
 	}
+	defer r.restLookups()
 	checks := slices.DeleteFunc(r.unsettled(frame), r.settleAtOnce)
 	if r.lookUp(ctx, checks); f.untieredLeader() {
 		return nil, nil
@@ -109,6 +114,13 @@ func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Ed
 		return nil, r.leader.muted
 	}
 	return &r.edits, r.leader.muted
+}
+
+// restLookups leaves the fetcher alone after lookups that have held it up.
+func (r *round) restLookups() {
+	if now := r.opts.Now(); now.Sub(r.now) >= slowLookups {
+		r.lookupRestEnd = now.Add(restPerLookup * now.Sub(r.now))
+	}
 }
 
 // unsettled returns the partitions of a Fetch that are looked into.
@@ -138,18 +150,26 @@ func (r *round) unsettled(frame []byte) []*check {
 // settleAtOnce takes what a Fetch says of a replica, and reports whether that needs no lookup.
 func (r *round) settleAtOnce(c *check) (settled bool) {
 	r.follow(c)
-	doubt := c.doubt(r.now)
+	p, doubt, rests := c.p, c.doubt(r.now), r.now.Before(r.lookupRestEnd)
 	if doubt == 0 {
-		c.p.endDoubt()
+		p.endDoubt()
 	}
 	switch {
-	case doubt != 0 && r.now.Sub(c.p.rewound) < rewindEvery:
-		r.hide(c.row, c.p)
-		r.post(c.p, doubt)
-	case doubt != 0, r.due(c.p, r.now):
+	case doubt != 0 && r.now.Sub(p.rewound) < rewindEvery:
+		r.hide(c.row, p)
+		r.post(p, doubt)
+	case doubt != 0 && rests && !p.doubted.IsZero():
+		r.hide(c.row, p)
+	case doubt != 0:
 		return false
-	default:
+	case !r.due(p, r.now):
 		r.proceed(c)
+	case p.move == waiting && (rests || r.pace.noTurn(r.now)):
+		r.hide(c.row, p)
+	case p.move == unmoved && rests && !p.nextLook.IsZero(): // at first sight it may be on the Board
+		r.proceed(c)
+	default:
+		return false
 	}
 	return true
 }
@@ -157,11 +177,11 @@ func (r *round) settleAtOnce(c *check) (settled bool) {
 // proceed lets the leader see a Fetch that raises no doubt, unless the replica must first start anew.
 func (r *round) proceed(c *check) {
 	p := c.p
-	if p.move == emptying {
-		p.move.becomeUnmoved() // its offset is that of its log, rewound or not
+	if !p.move.stale() {
+		p.move.becomeUnmoved()
 	}
 	switch {
-	case p.move != unmoved:
+	case p.move.stale():
 		p.move.becomeReturning()
 		r.fail(c, edit{kerr.OffsetOutOfRange.Code, -1})
 		r.post(p, Moving)
