@@ -43,6 +43,8 @@ type statusKey struct {
 type posted struct {
 	reason      Reason
 	since, seen time.Time
+	// topicID is set once the replica has been let build.
+	topicID string
 }
 
 // pauseKey names the lookups that are not sent for a while, by the outcome that this causes.
@@ -82,23 +84,36 @@ func (b *Board) post(k statusKey, reason Reason, now time.Time) {
 	case reason == 0:
 		delete(b.statuses, k)
 	case ok && now.Sub(p.seen) <= statusTTL:
-		b.statuses[k] = posted{reason, p.since, now}
+		b.statuses[k] = posted{reason, p.since, now, p.topicID}
 	case ok || len(b.statuses) < maxStatuses:
 		if b.statuses == nil {
 			b.statuses = map[statusKey]posted{}
 		}
-		b.statuses[k] = posted{reason, now, now}
+		b.statuses[k] = posted{reason: reason, since: now, seen: now}
 	}
 }
 
-// keep lets a replica stay for maxDownload, or until the next post.
-func (b *Board) keep(k statusKey, now time.Time) {
+// keep lets a replica whose build begins stay for maxDownload, or until the next post.
+func (b *Board) keep(k statusKey, topicID string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if p, ok := b.statuses[k]; ok {
-		p.seen = now.Add(maxDownload - statusTTL)
+		p.seen, p.topicID = now.Add(maxDownload-statusTTL), topicID
 		b.statuses[k] = p
 	}
+}
+
+// names returns by their ids the topics of replicas whose builds have begun.
+func (b *Board) names(listener string) map[string]string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	names := map[string]string{}
+	for k, p := range b.statuses {
+		if k.listener == listener && p.topicID != "" {
+			names[p.topicID] = k.topic
+		}
+	}
+	return names
 }
 
 func (b *Board) reason(k statusKey, now time.Time) Reason {

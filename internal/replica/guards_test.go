@@ -138,6 +138,18 @@ func TestMoveIsNotResumedOnANewConnection(t *testing.T) {
 	}
 }
 
+func TestMoveIsTakenBackWhileTheLookupsFail(t *testing.T) {
+	w := newWorld(localLeader(), requested, &always{Move})
+	w.downloading = func() bool {
+		w.connect()
+		changes(func(r *kmsg.MetadataResponse) { r.Topics[0].ErrorCode = kerr.UnknownServerError.Code })(w.leader)
+		return true
+	}
+	if w.run(10) < 0 || w.harm != "" {
+		t.Errorf("harm %q", w.harm)
+	}
+}
+
 // tardy is a Mover whose lookups take long.
 type tardy struct {
 	always

@@ -186,6 +186,6 @@ func (f *Follower) begin(ctx context.Context, leader *conn, l *ListOffsets, at p
 	}
 	if got.ErrorCode == 0 {
 		f.pace.begin(p, f.opts.Now())
-		f.opts.Board.keep(f.statusKey(p), f.opts.Now())
+		f.opts.Board.keep(f.statusKey(p), p.topicID, f.opts.Now())
 	}
 }

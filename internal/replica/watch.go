@@ -223,6 +223,21 @@ func (r *round) lookUp(ctx context.Context, checks []*check) {
 	for _, c := range checks {
 		c.err = cmp.Or(c.err, err)
 	}
+	r.recallNames(checks)
+}
+
+// recallNames takes from the Board the names that the leader has not told. A replica that was moving on an earlier
+// connection must not get records, also while the lookups fail.
+func (r *round) recallNames(checks []*check) {
+	if r.opts.Mover == nil || !slices.ContainsFunc(checks, func(c *check) bool { return c.p.topic == "" }) {
+		return
+	}
+	names := r.opts.Board.names(r.opts.Listener)
+	for _, c := range checks {
+		if name := names[c.p.topicID]; name != "" {
+			r.identify(c.p, &topic{name: name, id: [16]byte([]byte(c.p.topicID))})
+		}
+	}
 }
 
 func (r *round) lookUpTopics(ctx context.Context, checks []*check) error {
