@@ -6,6 +6,7 @@ package login
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -34,7 +35,7 @@ type Explainer struct {
 	// Plaintext: the client does not use TLS.
 	Plaintext bool
 	SASL      *SASL // nil: none
-	// TLS explains a TLS alert of a broker; nil: it stays as it is.
+	// TLS explains a TLS alert of a broker, and a certificate that is refused; nil: it stays as it is.
 	TLS func(err error) error
 }
 
@@ -53,7 +54,7 @@ func (e Explainer) Explain(err error) error {
 		return fmt.Errorf("the broker's port does not offer %s, the mechanism of %s: %w", e.SASL.Mechanism, user, brokersWords(err))
 	case e.SASL != nil && errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("the broker's port has no SASL, and %s is set: %w", e.Names.SASL, brokersWords(err))
-	case errors.As(err, &remote) && remote.Op == "remote error" && e.TLS != nil:
+	case e.TLS != nil && (errors.As(err, &remote) && remote.Op == "remote error" || errors.As(err, new(*tls.CertificateVerificationError))):
 		return e.TLS(err)
 	case e.Plaintext && strings.Contains(err.Error(), "tls alert record"): // kgo's text; it has no type for it
 		return fmt.Errorf("%w, and there is no %s", ErrPortHasTLS, e.Names.TLS)

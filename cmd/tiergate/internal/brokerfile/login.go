@@ -22,11 +22,11 @@ func (r *reader) takeLogin(b *Broker, p properties) error {
 		return err
 	}
 	of := fmt.Sprintf(" for the listener %s in %s", b.Listener, r.File)
-	if r.flags.TLS == nil {
-		b.Names.TLS = "SSL" + of
+	if r.Login.CommandConfig == "" && r.flags.TLS == nil {
+		b.Names.TLS = "--tls, or SSL" + of
 	}
-	if r.flags.SASL == nil && r.Login.CommandConfig == "" {
-		b.Names.SASL = "SASL" + of
+	if r.Login.CommandConfig == "" && r.flags.SASL == nil {
+		b.Names.SASL = "--sasl-mechanism, or the protocol" + of
 	}
 	if strings.HasSuffix(protocol, "SSL") {
 		if err := r.takeTLS(b, p.forListener(b.Listener).without("sasl."), of); err != nil {
@@ -103,7 +103,8 @@ func (r *reader) takeSASL(b *Broker, p properties) (err error) {
 	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
 	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
 	key := "listener.name." + strings.ToLower(b.Listener+"."+mechanism) + ".sasl.jaas.config"
-	client["sasl.jaas.config"], b.Names.User = p.get(key), key+" in "+r.File
+	client["sasl.jaas.config"] = p.get(key)
+	b.Names.SASL, b.Names.User = "the protocol of the listener "+b.Listener+" in "+r.File, key+" in "+r.File
 	switch file := cmp.Or(r.JAASFile, java.JAASFile()); {
 	case r.JAASFile == "" && p.get(key) != "":
 	case file == "":
