@@ -161,7 +161,7 @@ func TestMistakesOfLogins(t *testing.T) {
 		client, broker := fmt.Sprintf("client-%d.properties", i), fmt.Sprintf("server-%d.properties", i)
 		saveAs(t, client, m.properties)
 		saveAs(t, broker, brokerWith(t, m.properties))
-		for _, command := range []string{"offsets", "replicas", "check", "init", "serve", "rebuild"} {
+		for _, command := range []string{"offsets", "replicas", "check", "init", "serve", "rebuild", "prepare"} {
 			help, _ := runCommand(t, command, "--help")
 			base := []string{command, "-b", ports[m.port]}
 			ways := map[string][]string{}
@@ -179,7 +179,6 @@ func TestMistakesOfLogins(t *testing.T) {
 					if fault := m.faultOf(text, where, help); fault != "" || code == program.ExitOK {
 						t.Errorf("%s: %q: exit code %d, and %s:\n%s", m.name, args, code, fault, text)
 					}
-					t.Logf("LOG %s: %s", args, text)
 				})
 			}
 		}

@@ -31,6 +31,7 @@ func TestRevocationAndKerberos(t *testing.T) {
 		t.Cleanup(kdc.Close)
 		properties, jvm = kdc.GSSAPIProperties(bySASL, "kafka/localhost"), append(jvm, kdc.JVM()...)
 		properties["listener.name.sasl.sasl.enabled.mechanisms"], properties["listener.name.sasl.connections.max.reauth.ms"] = "GSSAPI", "2000"
+		properties["sasl.kerberos.principal.to.local.rules"] = "RULE:[1:$1],DEFAULT" // of any realm
 	}
 	o.launch(t, properties, jvm...)
 	t.Run("revocation", o.revocation)
@@ -38,6 +39,7 @@ func TestRevocationAndKerberos(t *testing.T) {
 		need(t, "kadmin.local", "krb5-admin-server")
 		o.ownTopics(t, "tool", "brief")
 		t.Run("commands", func(t *testing.T) { o.kerberosCommands(t, kdc) })
+		t.Run("forms", func(t *testing.T) { o.kerberosForms(t, kdc) })
 		t.Run("end of tickets", func(t *testing.T) { o.endOfTickets(t, kdc) })
 	})
 }

@@ -6,6 +6,7 @@ package security
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,16 +16,25 @@ import (
 )
 
 // MIT is a running KDC of MIT Kerberos (Debian: krb5-kdc, krb5-admin-server), with files of its own only.
-type MIT struct{ KDC }
+type MIT struct {
+	KDC
+	// Realm is its realm, and Address where it listens for UDP and TCP.
+	Realm, Address string
+}
 
 // StartMIT launches one on loopback, with keys for the principals in one keytab. Its krb5.conf has
 // the form of Red Hat's, and allows 5 s between clocks. The caller must Close it.
 func StartMIT(ctx context.Context, dir string, principals ...string) (*MIT, error) {
+	return StartRealm(ctx, dir, realm, principals...)
+}
+
+// StartRealm is StartMIT for another realm.
+func StartRealm(ctx context.Context, dir, realm string, principals ...string) (*MIT, error) {
 	ports, err := kafka.FreePorts(1)
 	if err != nil {
 		return nil, err
 	}
-	k := &MIT{KDC{dir: dir}}
+	k := &MIT{KDC{dir: dir}, realm, kafka.Loopback(ports[0])}
 	if err := os.MkdirAll(filepath.Join(dir, "krb5.conf.d"), 0o700); err != nil {
 		return nil, err
 	}
@@ -79,6 +89,12 @@ func (k *MIT) Run(ctx context.Context, program string, args ...string) error {
 		return fmt.Errorf("%s %q: %w\n%s", program, args, err, out)
 	}
 	return nil
+}
+
+// Trust lets the clients of another realm get tickets in this one.
+func (k *MIT) Trust(ctx context.Context, other *MIT) error {
+	add := []string{"addprinc", "-pw", "shared", "krbtgt/" + k.Realm + "@" + other.Realm}
+	return errors.Join(k.Run(ctx, "kadmin.local", add...), other.Run(ctx, "kadmin.local", add...))
 }
 
 // Config is the name of its krb5.conf.
