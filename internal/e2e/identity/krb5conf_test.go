@@ -48,7 +48,7 @@ func kerberosForms() []kerberosForm {
 		{name: "UDP is dropped", config: realm + "kdc = TCP_ONLY\n}", controls: kinit},
 		{name: "requests above the limit of UDP", config: "udp_preference_limit = 2\n" + realm + "kdc = TCP_ONLY\n}", controls: kinit},
 		{name: "another key version", config: usual, principal: "directory@REALM", keytab: "directory.keytab", controls: both},
-		{name: "a replica with an old key", config: realm + "kdc = STALE_KDC\nprimary_kdc = KDC\n}", controls: kinit},
+		{name: "a replica with an old key", config: realm + "kdc = STALE_KDC\nprimary_kdc = localhost:PORT\n}", controls: kinit},
 		{name: "a nested subsection", config: realm + "auth_to_local_names = {\ntool = root\n}\nkdc = KDC\n}", controls: both},
 		{name: "a realm in two sections", config: usual + "[domain_realm]\n.test = REALM\n" + realm + "admin_server = 127.0.0.1:1\n}", controls: both},
 		{name: "a realm in two files", config: realm + "kdc = 127.0.0.1:1\n}\f" + usual, controls: kinit},
