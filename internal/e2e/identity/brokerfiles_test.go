@@ -14,8 +14,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -60,10 +62,8 @@ func TestBrokersOwnFiles(t *testing.T) {
 		}
 	}
 	first := strings.Replace(o.Node(1).ListenerAddress(inner), "127.0.0.1", "localhost", 1)
-	leader := sign(t, o.root, subject("CN=localhost"), purposes(x509.ExtKeyUsageServerAuth))
-	o.write(t, "leader.crt", leader.certPEM())
-	o.write(t, "leader.key", leader.keyPEM())
-	twoFiles := []string{"--leader-cert", "leader.crt", "--leader-key", "leader.key"}
+	leader := sign(t, o.root, subject("CN=localhost"), purposes(x509.ExtKeyUsageServerAuth), until(4*time.Hour))
+	twoFiles := []string{"--leader-cert", o.write(t, "leader.crt", leader.certPEM()), "--leader-key", o.write(t, "leader.key", leader.keyPEM())}
 
 	t.Run("running", func(t *testing.T) {
 		tiergate(t, 0, "", "rebuild", "--dry-run")
@@ -98,12 +98,12 @@ func TestBrokersOwnFiles(t *testing.T) {
 	if os.Getenv(inNamespace) == "" {
 		return
 	}
-	for name, more := range map[string]string{"names are checked": "https", "names are not checked": ""} {
-		t.Run(name, func(t *testing.T) {
-			must(t, second.SetProperty("ssl.endpoint.identification.algorithm", more))
-			o.stepIn(t, append([]string{"-b", first}, twoFiles...))
-		})
-	}
+	t.Run("a certificate for servers only", func(t *testing.T) { o.stepIn(t, append([]string{"-b", first}, twoFiles...)) })
+	t.Run("names are not checked", func(t *testing.T) {
+		must(t, second.SetProperty("ssl.endpoint.identification.algorithm", ""))
+		o.write(t, "broker.pem", sign(t, o.root, subject("CN=no host"), purposes()).keystore())
+		o.stepIn(t, []string{"-b", first})
+	})
 }
 
 func exitCode(err error) int {
@@ -122,6 +122,14 @@ func brokerOptions() []string {
 	return []string{"-Djava.security.auth.login.config=../../jaas.conf", "-Djava.security.krb5.conf=../../kdc/krb5.conf", "-Dkeys=../../kdc"}
 }
 
+// withOnly returns a command that takes all other capabilities from root in the namespace: then it is a user like the broker's.
+func withOnly(capabilities string) []string {
+	if os.Getenv(inNamespace) == "" {
+		return nil
+	}
+	return []string{"setpriv", "--bounding-set=-all" + capabilities, "--inh-caps=-all"}
+}
+
 func (o *oracle) launchPair(t *testing.T, kdc *security.MIT) {
 	o.write(t, "broker.pem", sign(t, o.root, subject("CN=localhost"), purposes()).keystore())
 	o.write(t, "jaas.conf", []byte("KafkaServer {\n"+strings.Replace(kdc.JAAS("kafka/localhost"), o.file("kdc"), "${keys}", 1)+"\n};"))
@@ -131,12 +139,13 @@ func (o *oracle) launchPair(t *testing.T, kdc *security.MIT) {
 		"inter.broker.listener.name": inner, "sasl.enabled.mechanisms": "GSSAPI,SCRAM-SHA-512", "sasl.kerberos.service.name": "kafka",
 		"listener.name.inner.scram-sha-512.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
 		"super.users": "User:ANONYMOUS;User:kafka", "rlmm.config.remote.log.metadata.topic.min.isr": "1",
+		"rlmm.config.remote.log.metadata.topic.replication.factor": "2", "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
 	})
 	options := kafka.Options{Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Properties: properties, JVM: brokerOptions(), Dir: o.dir}
 	for i, role := range []kafka.Role{kafka.RoleCombined, kafka.RoleBroker} {
 		options.Nodes = append(options.Nodes, kafka.NodeOptions{
 			NodeID: int32(i + 1), Role: role, Listeners: []kafka.Listener{{Name: inner, Protocol: "SASL_SSL", AdvertisedHost: "localhost"}},
-			Prefix: []string{"sh", "-c", `exec "$@" --override ` + keyStore, "sh"},
+			Prefix: append(withOnly(""), "sh", "-c", `exec "$@" --override `+keyStore, "sh"),
 		})
 	}
 	o.Cluster = stand.Brokers(t, options)
@@ -151,12 +160,8 @@ func (o *oracle) stepIn(t *testing.T, flags []string) {
 	ctx, cancel := context.WithTimeout(t.Context(), kafka.WaitTimeout)
 	defer cancel()
 	second := o.Node(2)
-	for i, flag := range flags {
-		if strings.HasPrefix(flag, "leader.") {
-			flags[i] = o.file(flag)
-		}
-	}
-	cmd := exec.CommandContext(ctx, stand.Binary(), append([]string{"rebuild", "server.properties", "--override", keyStore}, flags...)...)
+	words := slices.Concat(withOnly(",+net_admin"), []string{stand.Binary(), "rebuild", "server.properties", "--override", keyStore}, flags)
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	log := value(os.Create(o.file("rebuild.log")))(t)
 	defer log.Close()
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = filepath.Dir(second.PropertiesPath()), append(os.Environ(), "KAFKA_OPTS="+strings.Join(brokerOptions(), " ")), log, log

@@ -37,10 +37,13 @@ func readCertificates(f CertificateFlags) (c certificates, err error) {
 			return c, errors.New("--leader-password-file cannot be read: want a file that contains the password") // its name may be the secret
 		}
 	}
+	if len(f.LeaderKey) > 0 && len(f.LeaderCert) == 0 {
+		return c, errors.New("--leader-cert is missing")
+	}
 	for _, file := range f.LeaderCert {
-		pair, err := readPair(file, file, password)
+		pair, err := readSupplied(file, f.LeaderKey, password)
 		if err != nil {
-			return c, fmt.Errorf("--leader-cert: %w", err)
+			return c, err
 		}
 		c.supplied = append(c.supplied, pair)
 	}
@@ -56,6 +59,27 @@ func readCertificates(f CertificateFlags) (c certificates, err error) {
 	}
 	c.issuer = &pair
 	return c, nil
+}
+
+// readSupplied returns a certificate with the key of its own file, or else with the one of keys that fits.
+func readSupplied(file string, keys []string, password tlsfile.Password) (tls.Certificate, error) {
+	pair, err := readPair(file, file, password)
+	switch {
+	case err == nil:
+		return pair, nil
+	case !errors.Is(err, tlsfile.ErrNoKey):
+		return pair, fmt.Errorf("--leader-cert: %w", err)
+	case len(keys) == 0:
+		return pair, fmt.Errorf("--leader-key is missing, and --leader-cert %q %w", file, tlsfile.ErrNoKey)
+	}
+	var faults []error
+	for _, key := range keys {
+		if pair, err = readPair(file, key, password); err == nil {
+			return pair, nil
+		}
+		faults = append(faults, fmt.Errorf("--leader-key: %w", err))
+	}
+	return pair, errors.Join(faults...)
 }
 
 func readPair(certName, keyName string, password tlsfile.Password) (pair tls.Certificate, err error) {
