@@ -136,8 +136,8 @@ func (r *reader) hinted(err error) error {
 	case !filepath.IsAbs(file.Path) && file.Path != r.File && file.Path != r.JAASFile:
 		return fmt.Errorf("%w\nThat path starts in the broker's working folder: run tiergate there", err)
 	default:
-		if pid := inContainer(); pid != 0 {
-			return fmt.Errorf("%w\nIf the path is in the container of a broker, such as process %d, add --broker-pid PID", err, pid)
+		if pid := inContainer(file.Path); pid != 0 {
+			return fmt.Errorf("%w\nThe broker with the process id %d has that path in its container: if it is this one, add --broker-pid %[2]d", err, pid)
 		}
 	}
 	return err

@@ -130,10 +130,10 @@ func sharesFiles(pid int) bool {
 	return sameFile(procFile(pid, "root"), "/") && sameFile(procFile(pid, "ns/mnt"), "/proc/self/ns/mnt")
 }
 
-// inContainer returns the id of a broker whose paths are not those of this process, or 0.
-func inContainer() int {
+// inContainer returns the id of a broker that has a file which this process lacks, or 0.
+func inContainer(file string) int {
 	for pid := range brokers() {
-		if _, err := os.Stat(procFile(pid, "root")); err == nil && !sharesFiles(pid) {
+		if _, err := os.Stat(asSeenBy(pid, file)); err == nil && !sharesFiles(pid) {
 			return pid
 		}
 	}

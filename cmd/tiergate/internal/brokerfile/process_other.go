@@ -11,7 +11,7 @@ func processOf(int) (process, error) { return process{}, errors.ErrUnsupported }
 
 func startedWith(string) []process { return nil }
 
-func inContainer() int { return 0 }
+func inContainer(string) int { return 0 }
 
 func enter(int) (process, error) { return process{}, errors.New("--broker-pid needs Linux") }
 
