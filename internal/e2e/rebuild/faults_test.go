@@ -65,7 +65,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	l.t.Logf("direct after %s", time.Since(began).Round(100*time.Millisecond))
 
 	l.limit(0)
-	if failed := l.awaitSyncOrFailure(moved); len(failed) > 0 {
+	if failed := l.awaitSyncOrFailure(0, moved); len(failed) > 0 {
 		l.t.Logf("the broker has stopped fetching %v", failed)
 		if signal == syscall.SIGINT {
 			l.t.Error("that must not happen after Ctrl-C")
@@ -126,7 +126,8 @@ func (l *lab) direct(leader int32) bool {
 }
 
 // awaitSyncOrFailure waits until each replica is in sync, or the broker has logged that it no longer fetches it.
-func (l *lab) awaitSyncOrFailure(topics []rebuildlab.Topic) (failed []rebuildlab.Partition) {
+// from is a length of that log.
+func (l *lab) awaitSyncOrFailure(from int, topics []rebuildlab.Topic) (failed []rebuildlab.Partition) {
 	l.await("replicas that are in sync, or have failed", func() bool {
 		failed = nil
 		log, err := os.ReadFile(l.Node(l.node).LogPath())
@@ -137,7 +138,7 @@ func (l *lab) awaitSyncOrFailure(topics []rebuildlab.Topic) (failed []rebuildlab
 			for _, p := range t.Partitions {
 				switch {
 				case slices.Contains(p.ISR, l.node):
-				case strings.Contains(string(log), fmt.Sprintf("Offset mismatch for partition %s-%d:", t.Topic, p.Partition)):
+				case strings.Contains(string(log[from:]), fmt.Sprintf("Offset mismatch for partition %s-%d:", t.Topic, p.Partition)):
 					failed = append(failed, rebuildlab.Partition{Topic: t.Topic, Partition: p.Partition})
 				default:
 					return false

@@ -130,14 +130,18 @@ func serviceAddress(l *lab, name string, with bool) {
 	l.t.Cleanup(func() { l.Host(1).Run("ss -K sport = :" + port) }) // without the rules, its packets would go astray
 }
 
-// reconnect resets the connections to a leader's inter-broker listener.
-func (l *lab) reconnect(leader int32) {
+// resetConnections resets those to a leader's inter-broker listener, and reports whether there were any.
+func (l *lab) resetConnections(leader int32) bool {
 	l.t.Helper()
 	_, port, _ := net.SplitHostPort(l.ReplicationAddress(leader))
 	closed, err := l.Host(leader).Run("ss -HK state established sport = :" + port)
-	if l.must(err); closed == "" {
-		l.t.Fatal("no connection was reset: the kernel needs CONFIG_INET_DIAG_DESTROY")
-	}
+	l.must(err)
+	return closed != ""
+}
+
+func (l *lab) reconnect(leader int32) {
+	l.t.Helper()
+	l.await("a connection that can be reset, which needs CONFIG_INET_DIAG_DESTROY", func() bool { return l.resetConnections(leader) })
 }
 
 // serveAtTheLeader restarts a follower that lacks three records. With tiergate, its leader has another one in front.

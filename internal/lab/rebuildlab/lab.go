@@ -36,6 +36,8 @@ type Options struct {
 	Brokers  int
 	Security Security
 	IPv6     bool
+	// FaultyStorage gives the last broker the plug-in of Lab.Storage.
+	FaultyStorage bool
 	// Properties of every broker.
 	Properties map[string]string
 	// HeapMiB and Logger are those of kafka.Options.
@@ -48,6 +50,8 @@ type Lab struct {
 	*replication.Cluster
 	// Flags are those that tiergate needs beside the broker's file.
 	Flags []string
+	// Storage is nil without Options.FaultyStorage.
+	Storage *replication.Storage
 
 	options Options
 	dir     string
@@ -117,6 +121,14 @@ func (l *Lab) launch(ctx context.Context) (err error) {
 		})
 	}
 	options.Nodes[0].Role = kafka.RoleCombined
+	if o.FaultyStorage {
+		if l.Storage, err = replication.NewStorage(ctx, o.Version, l.dir); err != nil {
+			return err
+		}
+		if err := l.Storage.Install(&options.Nodes[len(options.Nodes)-1]); err != nil {
+			return err
+		}
+	}
 	if err := l.secure(&options); err != nil {
 		return err
 	}

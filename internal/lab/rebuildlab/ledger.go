@@ -160,3 +160,14 @@ func (l *Lab) Write(ctx context.Context, t Topic, records int) error {
 	}
 	return cmp.Or(l.client.Flush(ctx), l.ledger.failure())
 }
+
+// Trim deletes the records of a topic below an offset.
+func (l *Lab) Trim(ctx context.Context, t Topic, start int64) error {
+	l.ledger.mu.Lock()
+	for index := range int32(t.Partitions) {
+		p := partition{t.Name, index}
+		l.ledger.records[p] = slices.DeleteFunc(l.ledger.records[p], func(e entry) bool { return e.offset < start })
+	}
+	l.ledger.mu.Unlock()
+	return l.DeleteRecords(ctx, t.Name, start)
+}

@@ -1,0 +1,285 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build linux
+
+package rebuild
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/lab/replication"
+)
+
+var (
+	kills     = flag.Int("kills", 30, "the number of kills and freezes of TestStorage")
+	histories = flag.Int("histories", 10, "the number of random histories of TestStorage")
+	seed      = flag.Uint64("seed", 1, "that of the first history")
+)
+
+// TestStorage has a broker whose downloads from remote storage are slow, or fail after a while.
+func TestStorage(t *testing.T) {
+	l := launchWatched(t, rebuildlab.Options{FaultyStorage: true, Properties: map[string]string{
+		"remote.log.manager.task.interval.ms": "2000", "log.retention.check.interval.ms": "2000",
+	}})
+	l.run("many partitions", func(l *lab) {
+		many := small("many", 100)
+		l.ready(many)
+		l.compare("slow", func(l *lab, _ string, with bool) { slowStorage(l, many, with) })
+		l.run("Ctrl-C", func(l *lab) { interrupted(l, many) })
+		l.move(many)
+		l.finish(func() {}, many)
+	})
+	l.compare("silent", silentStorage)
+	l.run("kills", killsAndFreezes)
+	l.run("histories", randomHistories)
+}
+
+// storage gives the broker's downloads a fault, until the test ends.
+func (l *lab) storage(f replication.Fault) {
+	l.t.Helper()
+	l.must(l.Storage.Set(l.node, f))
+	l.t.Cleanup(func() { l.Storage.Set(l.node, replication.Fault{}) })
+}
+
+func (l *lab) downloads() int {
+	l.t.Helper()
+	all, err := l.Storage.Downloads(l.node)
+	l.must(err)
+	return len(all)
+}
+
+// remove takes the topics from the rebuilt node, so that they can be moved there again.
+func (l *lab) remove(topics ...rebuildlab.Topic) {
+	l.t.Helper()
+	l.must(l.Reassign(l.ctx, nil, topics...))
+	l.await("the broker to delete its replicas", func() bool {
+		return !slices.ContainsFunc(topics, func(t rebuildlab.Topic) bool {
+			for p := range int32(t.Partitions) {
+				if _, err := l.LocalLog(l.node, t.Name, p); err == nil {
+					return true
+				}
+			}
+			return false
+		})
+	})
+	l.pending(topics...)
+}
+
+func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
+	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
+	var p *rebuildlab.Process
+	if with {
+		p = l.stepIn()
+	}
+	stop := l.unharmed()
+	l.move(many)
+	if stop(); with {
+		l.storage(replication.Fault{})
+		l.skips(l.stepOut(p, 0), many.Partitions*9/10)
+	}
+	l.remove(many)
+}
+
+// interrupted sends one Ctrl-C while replicas skip.
+func interrupted(l *lab, many rebuildlab.Topic) {
+	l.storage(replication.Fault{Delay: 400 * time.Millisecond})
+	p, before, logged := l.stepIn(), l.downloads(), l.logLength()
+	stop := l.unharmed()
+	l.must(l.Reassign(l.ctx, []int32{l.node}, many))
+	l.await("some skips", func() bool { return l.downloads() > before+12 })
+	r := l.stepOut(p, 0, 3)
+	stopped := l.awaitSyncOrFailure(logged, []rebuildlab.Topic{many})
+	if l.t.Logf("%d skipped, %d in doubt, %d stopped", len(r.Skipped), len(r.InDoubt), len(stopped)); len(stopped) > 0 {
+		l.t.Errorf("the broker has stopped fetching %v", stopped)
+	}
+	stop()
+}
+
+func (l *lab) logLength() int {
+	l.t.Helper()
+	info, err := os.Stat(l.Node(l.node).LogPath())
+	l.must(err)
+	return int(info.Size())
+}
+
+// silentStorage lets each download after the first skip fail after 10 s, as a plug-in's timeout does.
+func silentStorage(l *lab, name string, with bool) {
+	moved, silent := small(name, 8), replication.Fault{Delay: 10 * time.Second, Fails: true}
+	l.ready(moved)
+	if !with {
+		l.storage(silent)
+		stop := l.unharmed()
+		l.move(moved)
+		stop()
+		l.drop(moved)
+		return
+	}
+	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
+	p, before := l.stepIn(), l.downloads()
+	stop := l.unharmed()
+	l.must(l.Reassign(l.ctx, []int32{l.node}, moved))
+	l.must(p.Await(l.ctx, " has skipped"))
+	l.storage(silent)
+	l.must(l.AwaitISR(l.ctx, l.node, name))
+	stop()
+	l.t.Logf("%d downloads", l.downloads()-before)
+	l.storage(replication.Fault{})
+	l.skips(l.stepOut(p, 0), 1)
+	l.finish(func() {}, moved)
+}
+
+// kinds returns ready topics whose leader's local log begins at 0, at a log start above that, and above the log start.
+func (l *lab) kinds(name string) []rebuildlab.Topic {
+	l.t.Helper()
+	all := []rebuildlab.Topic{small(name+"-from-zero", 1), small(name+"-trimmed", 1), small(name+"-remote", 1)}
+	all[1].Bytes, all[1].Replicas = 3*mib+mib/8, []int32{2, 1}
+	all[2].Bytes, all[2].LocalBytes = 5*mib+mib/8, 3*mib
+	l.ready(all...)
+	l.must(l.Trim(l.ctx, all[1], 40))
+	return all
+}
+
+// killsAndFreezes sends each signal during one of the six downloads of three skips, or just after it. Only a
+// replica whose leader has offset 0 may stop.
+func killsAndFreezes(l *lab) {
+	const delay = 200 * time.Millisecond
+	moved, counts := l.kinds("kills"), map[string]int{}
+	l.storage(replication.Fault{Delay: delay})
+	for i := range *kills {
+		signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP}[i%2]
+		p, nth, logged := l.stepIn(), l.downloads()+1+i/2%6, l.logLength()
+		l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+		for deadline := time.Now().Add(time.Minute); l.downloads() < nth; <-time.After(time.Millisecond) {
+			if time.Now().After(deadline) {
+				l.t.Fatal("not all replicas skip")
+			}
+		}
+		<-time.After(rand.N(delay + 30*time.Millisecond))
+		p.Signal(signal)
+		stopped := l.awaitSyncOrFailure(logged, moved)
+		p.Kill()
+		for _, s := range stopped {
+			if counts[fmt.Sprint(signal, " ", s.Topic)]++; s.Topic != moved[0].Name {
+				l.t.Errorf("%s: the broker has stopped fetching %s", signal, s.Topic)
+			}
+		}
+		l.t.Logf("%d signals; stopped replicas: %v", i+1, counts)
+		l.intact()
+		l.remove(moved...)
+	}
+	l.move(moved...)
+	l.finish(func() {}, moved...)
+}
+
+// intact checks that no replica is damaged.
+func (l *lab) intact() {
+	l.t.Helper()
+	p, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json")
+	l.must(err)
+	if _, err := p.Wait(l.ctx); err != nil || !strings.Contains(p.Output(), `"intact"`) || strings.Contains(p.Output(), `"state":"damaged"`) {
+		l.t.Errorf("tiergate replicas (%v):\n%s", err, p.Output())
+	}
+}
+
+// event is a fault of a history, some time after its reassignment.
+type event struct {
+	after time.Duration
+	name  string
+	do    func(l *lab, p *rebuildlab.Process)
+}
+
+// draw returns each kind of fault with a chance of its own. p is nil with Kafka alone.
+func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	maybe := func(name string, do func(*lab, *rebuildlab.Process)) {
+		if after := time.Duration(random.IntN(4000)) * time.Millisecond; random.IntN(5) < 2 {
+			events = append(events, event{after, name, do})
+		}
+	}
+	maybe("slow storage", func(l *lab, _ *rebuildlab.Process) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
+	maybe("silent storage", func(l *lab, _ *rebuildlab.Process) { l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true}) })
+	leader, fetchers := int32(1+random.IntN(2)), strconv.Itoa(1+int(seed%2))
+	maybe("election", func(l *lab, _ *rebuildlab.Process) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
+	maybe(fetchers+" fetchers", func(l *lab, _ *rebuildlab.Process) {
+		l.must(l.Configure(l.ctx, l.node, "num.replica.fetchers", fetchers))
+	})
+	maybe("firewall", func(l *lab, _ *rebuildlab.Process) { l.closeFirewall() })
+	maybe("resets", func(l *lab, _ *rebuildlab.Process) { l.resetConnections(leader) })
+	signal := []syscall.Signal{syscall.SIGINT, syscall.SIGKILL, syscall.SIGSTOP}[random.IntN(3)]
+	maybe(signal.String(), func(_ *lab, p *rebuildlab.Process) {
+		if p != nil {
+			p.Signal(signal)
+		}
+	})
+	slices.SortFunc(events, func(a, b event) int { return cmp.Compare(a.after, b.after) })
+	return events
+}
+
+// randomHistories move tiered topics and a plain one while they are written, and faults come. No write may fail, no
+// replica be damaged, and no record be lost. A replica may stop only after a kill, a freeze or a failed run.
+func randomHistories(l *lab) {
+	tiered := l.kinds("history")
+	plain := rebuildlab.Topic{Name: "history-plain", Partitions: 1, Replicas: []int32{1, 2}, Configs: map[string]string{"remote.storage.enable": "false"}}
+	l.must(l.Fill(l.ctx, plain))
+	stop, moved := l.Produce(l.ctx, plain), append(slices.Clone(tiered), plain)
+	l.t.Cleanup(func() { stop() })
+	for s := *seed; s < *seed+uint64(*histories); s++ {
+		l.compare(fmt.Sprint("seed ", s), func(l *lab, _ string, with bool) {
+			history(l, draw(s, moved), moved, with)
+			if log, err := l.LocalLog(l.node, plain.Name, 0); err != nil || log.Start != 0 {
+				l.t.Errorf("the plain topic begins at %d (%v), want 0", log.Start, err)
+			}
+			l.intact()
+			l.must(l.Reassign(l.ctx, nil, plain))
+			l.remove(tiered...)
+		})
+	}
+	l.move(moved...)
+	l.finish(func() { l.must(stop()) }, moved...)
+}
+
+func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
+	var p *rebuildlab.Process
+	if with {
+		p = l.stepIn()
+	}
+	l.storage(replication.Fault{Delay: 200 * time.Millisecond})
+	stop, logged := l.unharmed(), l.logLength()
+	l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+	began, mayStop := time.Now(), false
+	for _, e := range events {
+		<-time.After(time.Until(began.Add(e.after)))
+		l.t.Log(e.after, e.name)
+		e.do(l, p)
+		mayStop = mayStop || slices.Contains([]string{syscall.SIGKILL.String(), syscall.SIGSTOP.String(), "firewall"}, e.name)
+	}
+	<-time.After(time.Until(began.Add(5 * time.Second)))
+	l.storage(replication.Fault{})
+	stopped := l.awaitSyncOrFailure(logged, moved)
+	if len(stopped) > 0 {
+		if l.t.Logf("the broker has stopped fetching %v", stopped); !with || !mayStop {
+			l.t.Fail()
+		}
+	}
+	if stop(); with {
+		p.Signal(syscall.SIGINT)
+		p.Signal(syscall.SIGCONT)
+		code, err := p.Wait(l.ctx)
+		l.must(err)
+		if l.t.Logf("exit code %d", code); code == 0 && len(stopped) > 0 {
+			l.t.Error("that is a false all-clear")
+		}
+	}
+}
