@@ -28,7 +28,14 @@ func TestMachines(t *testing.T) {
 	l.run("a firewall comes later", laterFirewall)
 	l.compare("no backoff", noBackoff)
 	l.compare("service address", serviceAddress)
-	l.compare("serve at the leader", serveAtTheLeader)
+	// These two change the cluster for good.
+	l.compare("serve at the leader", func(inner *lab, name string, with bool) {
+		if with {
+			l.serveInFront(2)
+		}
+		restartedFollower(inner, name, with)
+	})
+	l.run("a failed log folder", failedLogFolder)
 }
 
 func (l *lab) host(node int32) string { return l.Host(node).IPv4.String() }
@@ -144,18 +151,20 @@ func (l *lab) reconnect(leader int32) {
 	l.await("a connection that can be reset, which needs CONFIG_INET_DIAG_DESTROY", func() bool { return l.resetConnections(leader) })
 }
 
-// serveAtTheLeader restarts a follower that lacks three records. With tiergate, its leader has another one in front.
-func serveAtTheLeader(l *lab, name string, with bool) {
+// serveInFront restarts a node so that its followers pass through a tiergate with the mode always.
+func (l *lab) serveInFront(node int32) {
+	config, front := filepath.Join(l.t.TempDir(), "tiergate.yaml"), l.host(node)+":19092"
+	l.must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
+		l.ReplicationAddress(1), front, l.ReplicationAddress(node)), 0o600))
+	l.started(l.Tiergate(node, "serve", "-c", config))
+	l.restart(node, func(n *kafka.Node) {
+		l.must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
+	})
+}
+
+// restartedFollower lacks three records, and must keep its log.
+func restartedFollower(l *lab, name string, with bool) {
 	kept := rebuildlab.Topic{Name: name, Partitions: 1, Replicas: []int32{2, 1, 3}, Bytes: 4*mib + mib/4}
-	if with {
-		config, front := filepath.Join(l.t.TempDir(), "tiergate.yaml"), l.host(2)+":19092"
-		l.must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
-			l.ReplicationAddress(1), front, l.ReplicationAddress(2)), 0o600))
-		l.started(l.Tiergate(2, "serve", "-c", config))
-		l.restart(2, func(n *kafka.Node) {
-			l.must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
-		})
-	}
 	l.ready(kept)
 	var p *rebuildlab.Process
 	segment := filepath.Join(l.Node(l.node).DataDir(), name+"-0", "00000000000000000000.log")

@@ -25,7 +25,6 @@ func TestVerdicts(t *testing.T) {
 	l.run("other log folders", otherLogFolders)
 	l.run("whole anyway", wholeAnyway)
 	l.run("the only replica", onlyReplica)
-	l.run("a failed log folder", failedLogFolder)
 }
 
 // doubts checks the number of replicas in doubt, and their state.
