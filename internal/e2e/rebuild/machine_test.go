@@ -156,7 +156,7 @@ func (l *lab) serveInFront(node int32) {
 	config, front := filepath.Join(l.t.TempDir(), "tiergate.yaml"), l.host(node)+":19092"
 	l.must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
 		l.ReplicationAddress(1), front, l.ReplicationAddress(node)), 0o600))
-	l.started(l.Tiergate(node, "serve", "-c", config))
+	l.started(l.Tiergate(node, "serve", config))
 	l.restart(node, func(n *kafka.Node) {
 		l.must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
 	})

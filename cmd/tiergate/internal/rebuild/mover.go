@@ -61,8 +61,8 @@ func (s *saving) add(t saving) { s.saved, s.dropped = s.saved+t.saved, s.dropped
 type mover struct {
 	policy policy.Policy
 	self   int32
-	// lookUp completes facts that have only their offsets.
-	lookUp func(context.Context, []*policy.Facts)
+	// lookUp completes facts that have only their offsets, and returns those that it will have only later.
+	lookUp func(context.Context, []*policy.Facts) (late map[lookup.Partition]bool)
 	note   func(string)
 	now    func() time.Time
 
@@ -90,8 +90,8 @@ type mover struct {
 	pauseWhy policy.Reason
 }
 
-func newMover(p policy.Policy, self int32, lookUp func(context.Context, []*policy.Facts), note func(string), now func() time.Time) *mover {
-	return &mover{policy: p, self: self, lookUp: lookUp, note: note, now: now, fates: map[lookup.Partition]*fate{}}
+func newMover(p policy.Policy, self int32, facts *factSource, note func(string), now func() time.Time) *mover {
+	return &mover{policy: p, self: self, lookUp: facts.fill, note: note, now: now, fates: map[lookup.Partition]*fate{}}
 }
 
 func (m *mover) fate(p lookup.Partition) *fate {
@@ -124,15 +124,20 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			open = append(open, &all[i])
 		}
 	}
+	var late map[lookup.Partition]bool
 	if len(open) > 0 {
-		m.lookUp(ctx, open)
+		late = m.lookUp(ctx, open)
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var wanted []*policy.Facts
 	for i := range all {
-		if reasons[i] == "" {
+		switch p := all[i].Partition; {
+		case reasons[i] != "":
+		case late[p]:
+			reasons[i] = m.against(p)
+		default:
 			if reasons[i] = cmp.Or(m.policy.Against(&all[i]), m.against(all[i].Partition)); reasons[i] == "" {
 				wanted = append(wanted, &all[i])
 			}
@@ -149,6 +154,11 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 		case m.leaving:
 		case reasons[i] != "":
 			fate.copied(reasons[i])
+		case late[f.Partition]:
+			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
+			if fate.held || fate.why == "" {
+				choices[i] = replica.Wait
+			}
 		case starting:
 			choices[i] = replica.Wait
 		case m.proven || f.Partition == m.first && m.readAt.IsZero():

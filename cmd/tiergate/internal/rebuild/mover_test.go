@@ -29,11 +29,12 @@ type moves struct {
 func newMoves(t *testing.T) *moves {
 	m := &moves{t: t, clock: time.Unix(1e9, 0)}
 	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, fates: map[lookup.Partition]*fate{}}
-	m.lookUp = func(_ context.Context, all []*policy.Facts) {
+	m.lookUp = func(_ context.Context, all []*policy.Facts) map[lookup.Partition]bool {
 		for _, f := range all {
 			f.Config, f.LeaderBytes, f.OwnBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib, (f.End-f.LocalStart)*mib
 			f.Starting = m.fenced
 		}
+		return nil
 	}
 	return m
 }
@@ -123,7 +124,7 @@ func TestOthersWaitUntilTheFirstIsRead(t *testing.T) {
 	m := newMoves(t)
 	m.expect(0, "WMW")
 	m.event(1, replica.Built, replica.Skipped)
-	m.expect(firstLost, "W-W")
+	m.expect(firstLost, "WWW") // the first does not skip again either
 	for _, state := range []survey.State{survey.Unreadable, survey.Unknown} {
 		if p, due := m.toRead(); !due || p.Index != 1 {
 			t.Fatalf("got %s, %t", p, due)
@@ -143,4 +144,23 @@ func TestSlowStoragePausesAllSkips(t *testing.T) {
 	m.wasRead(&survey.Replica{Read: survey.ReadOK})
 	m.expect(firstPause-time.Second, "C-C")
 	m.expect(time.Second, "M-M")
+}
+
+func TestASlowLookupHoldsNoFetchUp(t *testing.T) {
+	m, release := newMoves(t), make(chan struct{})
+	quick, lookups := m.lookUp, 0
+	facts := &factSource{known: map[lookup.Partition]*knownFacts{}, lookUp: func(ctx context.Context, all []*policy.Facts) {
+		<-release
+		lookups++
+		quick(ctx, all)
+	}}
+	m.lookUp = facts.fill
+	m.fate(lookup.Partition{Topic: "orders", Index: 2}).why = policy.LargeLocalLog
+	m.expect(0, "WWC")
+	m.expect(0, "WWC")
+	close(release)
+	facts.patience = time.Minute
+	if m.expect(0, "WMW"); lookups != 1 {
+		t.Errorf("%d lookups, want 1", lookups)
+	}
 }

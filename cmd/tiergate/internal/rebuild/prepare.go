@@ -24,6 +24,7 @@ import (
 	"tiergate/cmd/tiergate/internal/policy"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 	"tiergate/proxy"
 	"tiergate/upstream/login"
@@ -72,7 +73,10 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 	if r.path == nil {
 		return r.rehearse(ctx, v)
 	}
-	r.mover = newMover(r.policy, b.ID, func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) }, r.display.note, r.clock.now)
+	facts := &factSource{
+		lookUp: func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) }, patience: r.factsPatience, known: map[lookup.Partition]*knownFacts{},
+	}
+	r.mover = newMover(r.policy, b.ID, facts, r.display.note, r.clock.now)
 	if err := r.path.check(ctx, pathOptions{logDirs: b.LogDirs, cluster: c, keys: r.keys, mover: r.mover, display: r.display}, v.Brokers); err != nil {
 		return err
 	}

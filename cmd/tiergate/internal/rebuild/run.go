@@ -48,8 +48,8 @@ type run struct {
 	clock    clock
 	openPath func(node int32, proc *os.Root) (_ replicationPath, control func(string, string, syscall.RawConn) error, _ error)
 	policy   policy.Policy
-	// surveyPause is survey.Options.Pause.
-	surveyPause time.Duration
+	// These two pass in real time. surveyPause is survey.Options.Pause.
+	surveyPause, factsPatience time.Duration
 
 	// prepare sets these. proc is /proc from before --broker-pid. A dry run may have no path.
 	proc    *os.Root
@@ -73,7 +73,7 @@ type run struct {
 func newRun(o *Options, out, stderr io.Writer) *run {
 	return &run{
 		options: o, display: newDisplay(o, out, stderr), clock: systemClock{}, openPath: openPath, policy: o.policy(),
-		wasBehind: map[lookup.Partition]standing{}, lost: losses{},
+		wasBehind: map[lookup.Partition]standing{}, lost: losses{}, factsPatience: factsPatience,
 	}
 }
 
@@ -224,9 +224,9 @@ func (r *run) look(ctx context.Context) progress {
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
 	var stalled []string
-	now := r.clock.now()
+	now, fates := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
-		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 {
+		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 || fates[f.Partition].held { // the watch has those
 			r.wasBehind[f.Partition] = standing{f.End, now}
 		} else if now.Sub(before.since) > stalledAfter {
 			stalled = append(stalled, f.String())
@@ -242,7 +242,7 @@ func (r *run) look(ctx context.Context) progress {
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
 			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
 	}
-	for _, f := range r.mover.snapshot() {
+	for _, f := range fates {
 		if p.SavedBytes += f.total.saved; f.start > 0 {
 			p.Skipped++
 		}

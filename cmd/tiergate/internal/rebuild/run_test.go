@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/lookup"
 	"tiergate/internal/replica"
 	"tiergate/internal/survey"
 )
@@ -123,6 +124,33 @@ func TestExitCodes(t *testing.T) {
 				}
 			}
 		}},
+		"a replica waits for its turn": {0, nil, []string{"lets go"}, 40, 41, func(w *world) {
+			w.script = func(second int) {
+				w.fetch(0)
+				other := replica.Candidate{Topic: topic, Partition: 9, Replica: self}
+				w.mover.Choose(w.t.Context(), []replica.Candidate{other})
+				m := w.mover.(*mover)
+				m.fates[lookup.Partition{Topic: topic, Index: 9}].chosen = true
+				if m.Observe(replica.Event{Kind: replica.Built, Topic: topic, Partition: 9, Replica: self}); second == 40 {
+					w.join(nil)
+				}
+			}
+		}},
+		"a throttle keeps a replica out of the requests": {0, nil, nil, 24, 24, func(w *world) {
+			w.script = at(steps{1: func() { w.fetch(0) }, 12: func() { w.fetch(0) }, 24: func() { w.join(nil) }})
+		}},
+		"a download hangs, and another fetcher goes on": {0, nil, nil, 50, 50, func(w *world) {
+			w.script = at(steps{1: func() { w.move(); w.replica(1, short(1000), 0, 1) }, 50: func() { w.built(); w.join(uploaded(1000)) }})
+		}},
+		"Kafka's own download hangs": {0, nil, nil, 25, 25, func(w *world) {
+			w.script = at(steps{
+				1:  func() { w.post(replica.NoEpochs); w.fallBehind(); w.cut = true },
+				25: func() { w.board = nil; w.replica(0, nil, 0, 1, self); w.join(nil) },
+			})
+		}},
+		"a new leader gives a replica new time": {0, nil, nil, 16, 16, func(w *world) {
+			w.script = at(steps{1: w.fallBehind, 8: func() { w.change(func() { w.partitions[0].Leader = 1 }) }, 16: func() { w.join(nil) }})
+		}},
 		"a leader is down": {0, nil, nil, 15, 15, func(w *world) {
 			w.cut, w.dialing, w.partitions[0].Leader, w.partitions[1].Leader = true, true, 7, 7
 			w.script = at(steps{15: func() {
@@ -205,6 +233,9 @@ func TestExitCodes(t *testing.T) {
 				}
 			}})
 		}},
+		"Ctrl-C just after a choice": {3, []string{`"start":1000`}, nil, 5, 5, func(w *world) {
+			w.script = at(steps{1: func() { w.fetch(0); w.ctrlC() }, 2: func() { w.post(replica.Moving) }, 5: w.built})
+		}},
 
 		"dry run":                {0, []string{`"skips":true`}, []string{"not tested"}, 0, 0, func(w *world) { w.options.DryRun = true }},
 		"dry run, a check fails": {1, []string{"a firewall"}, nil, 0, 0, func(w *world) { w.options.DryRun, w.checkErr = true, errors.New("a firewall") }},
@@ -240,6 +271,25 @@ func TestEveryDoubtHasASentence(t *testing.T) {
 	for _, s := range survey.States() {
 		if s != survey.Intact && doubtSentences[string(s)] == "" {
 			t.Errorf("%s has none", s)
+		}
+	}
+}
+
+func TestOldCountsProveNothing(t *testing.T) {
+	if res := (&result{Replicas: 1, InSync: 1}); res.whole() {
+		t.Error("a result without metadata from the end of the run is whole")
+	}
+}
+
+func TestABrokerWhoseProcessHasEndedIsNotVerified(t *testing.T) {
+	w := newWorld(t)
+	w.join(nil)
+	r := w.newRun()
+	defer r.close()
+	w.must(r.prepare(t.Context(), "test"))
+	for _, w.runs = range []bool{true, false} {
+		if found := r.verified(t.Context()); (found != nil) != w.runs {
+			t.Errorf("it runs: %t; got %+v", w.runs, found)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func (r *run) survey(ctx context.Context, replicas []placement.Assigned) *findin
 	}
 	maps.Copy(states, r.read(ctx, skipped))
 
-	found := &findings{}
+	found, noted := &findings{}, false
 	for _, a := range replicas {
 		switch s := states[a.Partition]; {
 		case a.Offline:
@@ -95,7 +95,10 @@ func (r *run) survey(ctx context.Context, replicas []placement.Assigned) *findin
 		case s.State == survey.Damaged:
 			found.damaged = append(found.damaged, doubt{a.Topic, a.Index, string(s.State)})
 		case s.Reason == survey.NotRead:
-			r.display.noteOnce(fmt.Sprintf("The broker has delivered no remote records of %s: %v", a.Partition, s.Err))
+			if !noted {
+				noted = true
+				r.display.noteOnce(fmt.Sprintf("The broker has delivered no remote records of %s: %v", a.Partition, s.Err))
+			}
 			found.open = append(found.open, doubt{a.Topic, a.Index, string(s.Reason)})
 		default:
 			found.open = append(found.open, doubt{a.Topic, a.Index, string(s.State)})

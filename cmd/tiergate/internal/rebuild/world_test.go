@@ -180,19 +180,24 @@ func (w *world) control(id [16]byte) {
 	})
 }
 
-// run returns the exit code, and all that was printed.
-func (w *world) run() (code int, output string) {
-	soon, ctrlC := context.WithCancel(w.t.Context())
-	defer ctrlC()
+func (w *world) newRun() *run {
 	r := newRun(&w.options, &w.out, &w.out)
-	r.clock, r.surveyPause, w.ctrlC = w, time.Nanosecond, ctrlC
+	r.clock, r.surveyPause, r.factsPatience = w, time.Nanosecond, time.Minute
 	r.openPath = func(int32, *os.Root) (replicationPath, func(string, string, syscall.RawConn) error, error) {
 		if !w.privileged {
 			return nil, nil, notHereError{errors.New("no privilege"), "no privilege"}
 		}
 		return w, nil, nil
 	}
-	err := r.do(program.Stop{Soon: soon, Now: w.t.Context()}, "test")
+	return r
+}
+
+// run returns the exit code, and all that was printed.
+func (w *world) run() (code int, output string) {
+	soon, ctrlC := context.WithCancel(w.t.Context())
+	defer ctrlC()
+	w.ctrlC = ctrlC
+	err := w.newRun().do(program.Stop{Soon: soon, Now: w.t.Context()}, "test")
 	if exit, ok := errors.AsType[*program.Exit](err); ok {
 		code = exit.Code
 	} else if err != nil {
