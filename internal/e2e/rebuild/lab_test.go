@@ -244,7 +244,10 @@ func (l *lab) stepIn(flags ...string) *rebuildlab.Process {
 	l.t.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
 	l.must(p.Await(l.ctx, "Stepped in"))
-	l.await("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	for _, t := range bystanders { // the acknowledgement needs a new Fetch
+		l.must(l.AwaitISR(l.ctx, l.node, t.Name))
+		l.must(l.Write(l.ctx, t, 1))
+	}
 	return p
 }
 
