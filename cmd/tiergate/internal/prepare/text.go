@@ -56,10 +56,8 @@ func (r *run) text(plan []policy.Planned) string {
 	case res.DryRun:
 	case planned:
 		out.WriteString(res.arrivalText(check))
-	case res.End == endComplete && len(res.Prepared)+len(res.Restored) > 0:
-		out.WriteString("Start the broker. Then check that it can read remote storage:\n" + check)
 	case res.End == endComplete:
-		out.WriteString("Start the broker.\n")
+		out.WriteString("Start the broker. Then check that it can read remote storage:\n" + check)
 	case res.End != endWouldLose:
 		out.WriteString("The run did not finish. Each folder is whole or absent, and another run does the rest.\n")
 	}

@@ -1,0 +1,8 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package prepare tests `tiergate prepare` with real brokers, as a user without privileges. A topic whose name begins
+// with "alone-" is left out of each run, and shows what Kafka does alone.
+//
+// With -all it also runs other versions and protocols, faults, and Aiven's plug-in: `make prepare`.
+package prepare

@@ -1,0 +1,288 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+)
+
+var all = flag.Bool("all", false, "run all versions, protocols and faults")
+
+func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
+
+func long(t *testing.T) {
+	t.Helper()
+	if !*all {
+		t.Skip("make prepare runs it")
+	}
+}
+
+// nobody runs tiergate if the test is root.
+const nobody = 65534
+
+// lab is a cluster whose node 1 is the controller, and is never lost. Methods without an error result fail the test.
+type lab struct {
+	*replication.Cluster
+	t      *testing.T
+	ctx    context.Context
+	client *kgo.Client
+	// dir has tiergate, and files that it may read.
+	dir string
+	// listener is the inter-broker listener. remote is the folder of remote storage.
+	listener, remote string
+}
+
+func newLab(t *testing.T) *lab {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
+	}
+	l := &lab{t: t, ctx: t.Context(), listener: "PLAINTEXT"}
+	var err error
+	l.dir, err = os.MkdirTemp("", "tiergate-prepare-")
+	l.must(err)
+	t.Cleanup(func() { os.RemoveAll(l.dir) })
+	binary, err := os.ReadFile(stand.Binary())
+	l.must(errors.Join(err, os.Chmod(l.dir, 0o755), os.WriteFile(filepath.Join(l.dir, "tiergate"), binary, 0o755)))
+	return l
+}
+
+func properties(brokers int) map[string]string {
+	p := kafka.Undisturbed()
+	for _, key := range []string{"rlmm.config.remote.log.metadata.topic", "offsets.topic", "transaction.state.log"} {
+		p[key+".replication.factor"] = strconv.Itoa(brokers)
+	}
+	maps.Copy(p, map[string]string{
+		"rlmm.config.remote.log.metadata.topic.min.isr": "1", "auto.leader.rebalance.enable": "false",
+		"remote.log.manager.copier.thread.pool.size": "16", "replica.fetch.backoff.ms": "250", "replica.fetch.wait.max.ms": "100",
+	})
+	return p
+}
+
+func launch(t *testing.T, version string, brokers int, changes ...func(*lab, *kafka.Options)) *lab {
+	t.Helper()
+	l := newLab(t)
+	o := kafka.Options{Version: version, TieredStorage: kafka.TieredStorageOn, Dir: l.dir, Properties: properties(brokers)}
+	for id := range int32(brokers) {
+		o.Nodes = append(o.Nodes, kafka.NodeOptions{NodeID: id + 1, Role: kafka.RoleBroker, Properties: map[string]string{}})
+	}
+	o.Nodes[0].Role = kafka.RoleCombined
+	for _, change := range changes {
+		change(l, &o)
+	}
+	c, err := replication.Without(stand.Brokers(t, o))
+	l.must(err)
+	l.use(c)
+	return l
+}
+
+func (l *lab) use(c *replication.Cluster) {
+	l.Cluster, l.remote = c, cmp.Or(l.remote, c.RemoteDir())
+	l.t.Cleanup(c.Close)
+	l.t.Cleanup(func() {
+		for _, n := range c.Brokers() {
+			if l.t.Failed() {
+				l.t.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
+			}
+		}
+	})
+	for dir := filepath.Dir(c.RemoteDir()); strings.HasPrefix(filepath.Base(dir), "tiergate-"); dir = filepath.Dir(dir) {
+		l.must(os.Chmod(dir, 0o755))
+	}
+	var err error
+	l.client, err = c.Client(kgo.ProducerLinger(0))
+	l.must(err)
+	l.t.Cleanup(l.client.Close)
+}
+
+// run runs a subtest on the same brokers, unless an earlier one has left them in an unknown state.
+func (l *lab) run(name string, test func(*lab)) {
+	if !l.t.Run(name, func(t *testing.T) {
+		sub := *l
+		sub.t = t
+		test(&sub)
+	}) {
+		l.t.FailNow()
+	}
+}
+
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+func (l *lab) await(what string, condition func(context.Context) error) {
+	l.t.Helper()
+	l.must(replication.Poll(l.ctx, what, condition))
+}
+
+func (l *lab) file(name string, content []byte) string {
+	file := filepath.Join(l.dir, name)
+	l.must(os.WriteFile(file, content, 0o644))
+	return file
+}
+
+// twoLogDirs gives a stopped node two log folders.
+func (l *lab) twoLogDirs(node int32) {
+	n := l.Node(node)
+	l.must(n.SetProperty("log.dirs", n.DataDir()+"/a,"+n.DataDir()+"/b"))
+}
+
+// folders returns the folders of a partition on a node.
+func (l *lab) folders(node int32, partition string) []string {
+	one, _ := filepath.Glob(filepath.Join(l.Node(node).DataDir(), partition))
+	two, _ := filepath.Glob(filepath.Join(l.Node(node).DataDir(), "?", partition))
+	return append(one, two...)
+}
+
+// process is a tiergate that has been started.
+type process struct {
+	l   *lab
+	cmd *exec.Cmd
+	// log is the file with its output.
+	log string
+}
+
+func (l *lab) start(args ...string) *process {
+	l.t.Helper()
+	log, err := os.CreateTemp(l.dir, "output-")
+	l.must(err)
+	defer log.Close()
+	p := &process{l, exec.CommandContext(l.ctx, filepath.Join(l.dir, "tiergate"), args...), log.Name()}
+	if p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, l.dir; os.Geteuid() == 0 {
+		p.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	}
+	l.must(p.cmd.Start())
+	return p
+}
+
+func (p *process) output() string {
+	text, _ := os.ReadFile(p.log)
+	return string(text)
+}
+
+func (p *process) awaitOutput(text string) {
+	p.l.t.Helper()
+	p.l.await(text, func(context.Context) error {
+		if out := p.output(); strings.Contains(out, "tiergate: ") {
+			p.l.t.Fatalf("tiergate has failed:\n%s", out)
+		} else if !strings.Contains(out, text) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// wait returns the output.
+func (p *process) wait(code int) string {
+	p.l.t.Helper()
+	_ = p.cmd.Wait()
+	if got := p.cmd.ProcessState.ExitCode(); got != code {
+		p.l.t.Fatalf("%v: exit code %d, want %d:\n%s", p.cmd.Args[1:], got, code, p.output())
+	}
+	if !slices.Contains(p.cmd.Args, "--json") {
+		p.l.t.Logf("tiergate %s\n%s", p.cmd.Args[1], p.output())
+	}
+	return p.output()
+}
+
+// startPrepare starts `tiergate prepare` for a node, as the owner of its log folders.
+func (l *lab) startPrepare(node int32, flags ...string) *process {
+	l.t.Helper()
+	if os.Geteuid() == 0 { // the brokers are root
+		_ = filepath.WalkDir(l.Node(node).DataDir(), func(path string, _ fs.DirEntry, _ error) error { _ = os.Lchown(path, nobody, nobody); return nil })
+	}
+	return l.start(append([]string{
+		"prepare", l.Node(node).PropertiesPath(), "-b", l.Node(1).ListenerAddress(l.listener), "--min-saving", "1", "--exclude-topic", "alone-*",
+	}, flags...)...)
+}
+
+// row is an element of any list of the result.
+type row struct {
+	Topic, Reason, Group, State string
+	Partition                   int32
+	Start, End                  int64
+	Replaced                    bool
+	MayLead                     bool       `json:"may_lead"`
+	Newest                      *time.Time `json:"newest_record"`
+	Others                      []int32    `json:"other_replicas"`
+	MayHaveMore                 []int32    `json:"may_have_more"`
+	HaveMore                    []int32    `json:"have_more"`
+}
+
+type result struct {
+	End                         string
+	Seconds                     float64
+	Prepared, Restored, Removed []row
+	NotPrepared                 []row `json:"not_prepared"`
+	NotRestored                 []row `json:"not_restored"`
+	Groups                      []row `json:"groups_ahead"`
+	Doubts                      []row `json:"in_doubt"`
+	RemoteRead                  bool  `json:"remote_read"`
+}
+
+func (p *process) result(code int) (res result) {
+	p.l.t.Helper()
+	for line := range strings.Lines(p.wait(code)) {
+		if strings.Contains(line, `"event":"result"`) {
+			p.l.must(json.Unmarshal([]byte(line), &res))
+			return res
+		}
+	}
+	p.l.t.Fatalf("no result:\n%s", p.output())
+	return res
+}
+
+func (l *lab) prepare(node int32, code int, flags ...string) result {
+	l.t.Helper()
+	return l.startPrepare(node, append(flags, "--json")...).result(code)
+}
+
+// find returns the row of a topic, or an empty one.
+func find(rows []row, topic string) row {
+	if i := slices.IndexFunc(rows, func(r row) bool { return r.Topic == topic }); i >= 0 {
+		return rows[i]
+	}
+	return row{}
+}
+
+// intact runs the command that prepare names for after the start.
+func (l *lab) intact(node int32, topics ...string) {
+	l.t.Helper()
+	args := []string{"replicas", "-b", l.Node(1).Address(), "--node", fmt.Sprint(node), "--read"}
+	for _, topic := range topics {
+		args = append(args, "--topic", topic)
+	}
+	l.await("intact replicas", func(context.Context) error { // a broker needs a moment for the metadata of remote segments
+		p := l.start(args...)
+		if err := p.cmd.Wait(); err != nil {
+			return fmt.Errorf("%w:\n%s", err, p.output())
+		}
+		return nil
+	})
+}

@@ -1,0 +1,250 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/cache/tiered"
+	"tiergate/codec"
+	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/tierlog"
+	"tiergate/loadtest/kafka"
+)
+
+func TestRestore(t *testing.T) {
+	l := launch(t, kafka.Kafka41, 3)
+	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })
+}
+
+func TestRestoreVersions(t *testing.T) {
+	long(t)
+	for _, version := range []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
+		t.Run(version, func(t *testing.T) {
+			l := launch(t, version, 4)
+			l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3, 4) })
+			l.run("another replica is only down", onlyDown)
+			l.run("two histories", twoHistories)
+			l.run("Java clients", javaClients)
+		})
+	}
+}
+
+// lose stops nodes in order, and wipes them.
+func (l *lab) lose(nodes ...int32) {
+	for _, node := range nodes {
+		l.must(l.WipeDisk(l.ctx, node))
+	}
+}
+
+// uploadedPart returns what is delivered below an offset. No abort marker from there on is left.
+func uploadedPart(d replication.Delivered, end int64) replication.Delivered {
+	beyond := func(r replication.Record) bool { return r.Offset >= end }
+	return replication.Delivered{Uncommitted: slices.DeleteFunc(slices.Clone(d.Uncommitted), beyond), Committed: slices.DeleteFunc(slices.Clone(d.Committed), beyond)}
+}
+
+func (l *lab) delivers(p *topic, want replication.Delivered) {
+	l.t.Helper()
+	if got := p.reaches(codec.LatestTimestamp, p.start).must().read(); len(want.Uncommitted) == 0 || !reflect.DeepEqual(got, want) {
+		l.t.Errorf("%s delivers\n%v\nwant\n%v", p.name, got, want)
+	}
+}
+
+// beginCopy simulates a copy that is under way: it writes the record with which a leader begins one.
+func (p *topic) beginCopy() *topic {
+	return p.do(func() error {
+		t, err := kafka.TopicMetadata(p.l.ctx, p.l.client, p.name)
+		epoch, _, epochErr := p.l.LeaderEpoch(p.l.ctx, p.name)
+		segment := tierlog.RemoteSegment{
+			Topic: p.name, TopicID: t.TopicID, ID: [16]byte{1}, Start: p.start, End: p.end - 1, Epochs: []tierlog.EpochStart{{Epoch: epoch, Offset: p.start}},
+		}
+		record := &kgo.Record{Topic: codec.RemoteLogMetadata, Partition: tiered.MetadataPartition(t.TopicID, 0, 3), Value: segment.Record()}
+		return cmp.Or(err, epochErr, p.l.client.ProduceSync(p.l.ctx, record).FirstErr())
+	})
+}
+
+func allLost(l *lab, nodes ...int32) {
+	all, local := logs(), logs()["local"]
+	delete(all, "aborted-last")
+	all["aborted-below"] = func(p *topic) *topic { return p.write(1).transaction(2, kgo.TryAbort).write(7).uploaded(10) }
+	all["deleted"] = func(p *topic) *topic { return local(p).deleteRecords(3).remoteCount(2) }
+	all["expired"] = func(p *topic) *topic {
+		return local(p).set("retention.bytes", "8000").reaches(codec.EarliestTimestamp, 3).remoteCount(2)
+	}
+	all["copying"] = func(p *topic) *topic { return local(p).beginCopy() }
+	all["again"] = func(p *topic) *topic {
+		if p.write(16).uploaded(15).delete().err != nil {
+			return p
+		}
+		return local(l.topic(p.name, nodes...))
+	}
+	topics := l.build(all, "", nodes...)
+	topics["aborted"].start = 9
+	topics["single"] = local(l.topic("single", nodes[0])).must()
+	alone := local(l.topic("alone-lost", nodes...)).must()
+	unsent := l.topic("no-upload", nodes[0]).write(2).must()
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("local", 0, 10, -1)
+	offsets.AddOffset("single", 0, 9, -1)
+	l.await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, "ahead", offsets) })
+	want := map[string]replication.Delivered{}
+	for name, p := range topics {
+		want[name] = uploadedPart(p.read(), p.start)
+	}
+	// Its marker was not uploaded.
+	want["aborted"] = replication.Delivered{Uncommitted: want["aborted"].Uncommitted, Committed: want["aborted"].Uncommitted}
+
+	l.lose(nodes...)
+	if out := l.startPrepare(nodes[0]).wait(2); !strings.Contains(out, "A START WOULD LOSE") || !strings.Contains(out, "--restore") {
+		l.t.Error("no warning")
+	}
+	l.startPrepare(nodes[0], "--restore", "--dry-run").wait(2)
+	for _, node := range nodes {
+		res := l.prepare(node, 2, "--restore") // alone-lost is left out
+		for name, p := range topics {
+			got := find(res.Restored, p.name)
+			if slices.Contains(p.replicas, node) && (got.End != p.start || got.Start != want[name].Uncommitted[0].Offset || got.Newest == nil || len(got.Others) != len(p.replicas)-1) {
+				l.t.Errorf("node %d: %s is %+v, %+v", node, name, got, find(res.NotRestored, p.name))
+			}
+		}
+		if why := find(res.NotRestored, unsent.name).Reason; node == nodes[0] && why != "no_segment" {
+			l.t.Errorf("%s: got the reason %q", unsent.name, why)
+		}
+		if len(res.Groups) != 1 || res.Groups[0].Group != "ahead" || res.Groups[0].Topic != "local" {
+			l.t.Errorf("groups: %+v", res.Groups)
+		}
+	}
+	l.must(l.StartNodes(l.ctx))
+	for name, p := range topics {
+		l.delivers(p, want[name])
+	}
+	topics["expired"].set("retention.bytes", "-1").must()
+	l.goesOn(topics)
+	for name, p := range topics {
+		if got := uploadedPart(p.read(), p.start); name != "expired" && !reflect.DeepEqual(got, want[name]) {
+			l.t.Errorf("after more uploads, %s delivers\n%v\nwant\n%v", name, got, want[name])
+		}
+	}
+	for _, node := range nodes {
+		l.must(l.AwaitISR(l.ctx, node, "local"))
+		l.intact(node, names(topics)...)
+	}
+	if got := alone.remoteCount(0).must().read(); len(got.Uncommitted) > 0 {
+		l.t.Errorf("Kafka alone delivers %v", got)
+	}
+	topics["alone"], topics["unsent"] = alone, unsent
+	l.deleteAll(topics)
+}
+
+// remoteCount waits until remote storage has so many segments.
+func (p *topic) remoteCount(want int) *topic {
+	return p.do(func() error {
+		return replication.Poll(p.l.ctx, "remote segments to be deleted", func(context.Context) error {
+			if got := p.remoteSegments(); len(got) != want {
+				return fmt.Errorf("%v", got)
+			}
+			return nil
+		})
+	})
+}
+
+// onlyDown: node 2 is wiped, and node 3 returns with its disk.
+func onlyDown(l *lab) {
+	for _, last := range []int32{3, 2} {
+		p := logs()["local"](l.topic(fmt.Sprint("down-", last), 2, 3)).must()
+		want := p.read()
+		l.must(cmp.Or(l.Node(5-last).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 5-last, p.name), l.Node(last).Stop(l.ctx), l.Node(2).Wipe(l.ctx)))
+		got := find(l.prepare(2, 0, "--restore").Restored, p.name)
+		if !slices.Equal(got.MayHaveMore, []int32{3}) || got.MayLead != (last == 2) {
+			l.t.Errorf("got %+v", got)
+		}
+		if last == 2 { // as the output says
+			l.must(l.Node(3).Start(l.ctx))
+			if out := l.startPrepare(2, "--restore").wait(0); !strings.Contains(out, "HAVE MORE RECORDS") {
+				l.t.Error("no warning")
+			}
+			p.electUncleanly(3).must()
+		} else {
+			l.must(l.Node(2).Start(l.ctx))
+		}
+		l.must(l.StartNodes(l.ctx))
+		p.start = p.end
+		l.delivers(p, want)
+		l.leadsRight(2, map[string]*topic{"": p})
+		p.delete().must()
+	}
+}
+
+// twoHistories: an unclean election has lost the offsets 4 to 15, and their segments are still in remote storage.
+func twoHistories(l *lab) {
+	p := l.topic("histories", 2, 3).write(4).must()
+	l.must(cmp.Or(l.Node(3).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 3, p.name)))
+	p.write(12).uploaded(15).must()
+	l.must(cmp.Or(l.Node(2).Stop(l.ctx), l.Node(3).Start(l.ctx)))
+	want := uploadedPart(p.electUncleanly(3).write(6).uploaded(9).remoteCount(7).must().read(), 9)
+	l.must(l.Node(2).Wipe(l.ctx))
+	l.lose(3)
+	for _, node := range []int32{2, 3} {
+		if got := find(l.prepare(node, 0, "--restore").Restored, p.name); got.End != 9 {
+			l.t.Errorf("got %+v", got)
+		}
+	}
+	l.must(l.StartNodes(l.ctx))
+	// Kafka itself reads a remote segment to its end, also where the log has lost it.
+	got := p.reaches(codec.LatestTimestamp, 9).must().read()
+	if lost := []int{4, 5}; len(got.Committed) == 9 {
+		for _, i := range lost {
+			l.t.Logf("offset %d is that of the log: %v", i, got.Committed[i] == want.Committed[i])
+			got.Committed[i] = want.Committed[i]
+		}
+	}
+	if !slices.Equal(got.Committed, want.Committed) {
+		l.t.Errorf("it delivers\n%v\nwant\n%v", got.Committed, want.Committed)
+	}
+	l.goesOn(map[string]*topic{"": p})
+	l.must(l.AwaitISR(l.ctx, 2, p.name))
+	l.intact(2, p.name)
+	p.delete().must()
+}
+
+// javaClients run through the loss and the restore, without an error. The consumer gets every record that is written afterwards.
+func javaClients(l *lab) {
+	p := l.topic("java", 2).must()
+	source, err := filepath.Abs("testdata/Clients.java")
+	l.must(err)
+	log, err := os.CreateTemp(l.dir, "java-")
+	l.must(err)
+	defer log.Close()
+	cmd := l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir)
+	cmd.Stdout, cmd.Stderr = log, log
+	java, err := kafka.StartProcess(cmd)
+	l.must(err)
+	defer java.Kill()
+	clients := &process{l: l, log: log.Name()}
+	clients.awaitOutput("read 10 ")
+	p.uploaded(9).must()
+	l.lose(2)
+	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.output())
+	l.must(l.Node(2).Start(l.ctx))
+	clients.awaitOutput(fmt.Sprintf("read %d ", end+60))
+	for offset, after := end, clients.output()[before:]; offset < end+50; offset++ {
+		written := regexp.MustCompile(fmt.Sprintf(`(?m)^wrote (%d \d+)$`, offset)).FindStringSubmatch(after)
+		if written == nil || !strings.Contains(after, "read "+written[1]+"\n") || strings.Contains(after, "failed") {
+			l.t.Fatalf("offset %d, after a restore up to %d:\n%s", offset, end, after)
+		}
+	}
+	p.delete().must()
+}
