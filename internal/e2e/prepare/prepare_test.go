@@ -66,7 +66,7 @@ func (l *lab) startsAt(node int32, res result, topics map[string]*topic) {
 
 func TestPrepare(t *testing.T) {
 	l := launch(t, kafka.Kafka41, 2)
-	l.run("wiped", func(l *lab) { wiped(l, func() { l.must(l.WipeDisk(l.ctx, 2)) }, func() {}) })
+	l.run("wiped", wipedDisk)
 }
 
 func TestPlan(t *testing.T) {
@@ -140,12 +140,14 @@ func unformatted(l *lab) {
 	wiped(l, func() {
 		n.Kill()
 		l.must(cmp.Or(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
-	}, func() {
-		r, err := l.Jars().Run(l.ctx, kafka.Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", l.ClusterID(), "-c", n.PropertiesPath()}})
-		if err != nil || r.ExitCode != 0 {
-			l.t.Fatal(err, r)
-		}
-	})
+	}, func() { l.format(2) })
+}
+
+func (l *lab) format(node int32) {
+	r, err := l.Jars().Run(l.ctx, kafka.Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", l.ClusterID(), "-c", l.Node(node).PropertiesPath()}})
+	if err != nil || r.ExitCode != 0 {
+		l.t.Fatal(err, r)
+	}
 }
 
 // plan writes a reassignment to nodes 1 and 2.

@@ -173,7 +173,7 @@ func onlyDown(l *lab) {
 		}
 		if last == 2 { // as the output says
 			l.must(l.Node(3).Start(l.ctx))
-			if out := l.startPrepare(2, "--restore").wait(0); !strings.Contains(out, "HAVE MORE RECORDS") {
+			if out := l.startPrepare(2, "--restore").wait(2); !strings.Contains(out, "HAVE MORE RECORDS") {
 				l.t.Error("no warning")
 			}
 			p.electUncleanly(3).must()
@@ -203,17 +203,7 @@ func twoHistories(l *lab) {
 		}
 	}
 	l.must(l.StartNodes(l.ctx))
-	// Kafka itself reads a remote segment to its end, also where the log has lost it.
-	got := p.reaches(codec.LatestTimestamp, 9).must().read()
-	if lost := []int{4, 5}; len(got.Committed) == 9 {
-		for _, i := range lost {
-			l.t.Logf("offset %d is that of the log: %v", i, got.Committed[i] == want.Committed[i])
-			got.Committed[i] = want.Committed[i]
-		}
-	}
-	if !slices.Equal(got.Committed, want.Committed) {
-		l.t.Errorf("it delivers\n%v\nwant\n%v", got.Committed, want.Committed)
-	}
+	l.delivers(p, want)
 	l.goesOn(map[string]*topic{"": p})
 	l.must(l.AwaitISR(l.ctx, 2, p.name))
 	l.intact(2, p.name)

@@ -31,7 +31,7 @@ const segmentSize, recordSize = 4096, 1200
 
 func (l *lab) configs() map[string]string {
 	size := "segment.bytes"
-	if kafka.AtLeast(l.Jars().Version, 4, 1) {
+	if kafka.AtLeast(l.Node(1).Version(), 4, 1) {
 		size = "internal.segment.bytes" // it may be below 1 MiB
 	}
 	return map[string]string{"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segmentSize), "segment.index.bytes": "4096"}
@@ -289,6 +289,9 @@ func (l *lab) goesOn(topics map[string]*topic) {
 // acknowledged record is delivered.
 func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
 	p := l.topic(name, replicas...).write(10).uploaded(9).must()
+	client, err := l.Client(kgo.ProducerLinger(0))
+	l.must(err)
+	l.t.Cleanup(client.Close)
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -299,7 +302,7 @@ func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
 			case <-l.ctx.Done():
 				return
 			case <-time.After(200 * time.Millisecond):
-				p.do(func() error { return p.writeWith(l.client, 1) })
+				p.do(func() error { return p.writeWith(client, 1) })
 			}
 		}
 	}()

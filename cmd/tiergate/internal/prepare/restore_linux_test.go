@@ -57,7 +57,7 @@ func TestRestore(t *testing.T) {
 			func(*scene, *simLog, [][]byte) {}, 0,
 			`"start":50,"end":400,"newest_record":"1970-01-20T16:13:20Z","may_lead":true,"other_replicas":[2],"may_have_more":[2],"have_more":[]`, atX,
 		},
-		"another has more":       {func(s *scene, _ *simLog, _ [][]byte) { s.down[2] = false }, 0, `"may_have_more":[],"have_more":[2]`, atX},
+		"another has more":       {func(s *scene, _ *simLog, _ [][]byte) { s.down[2] = false }, 2, `"may_have_more":[],"have_more":[2]`, atX},
 		"a dry run":              {func(s *scene, _ *simLog, _ [][]byte) { s.DryRun, s.JSON = true, false }, 0, "Would restore 1 partition", ""},
 		"not requested":          {func(s *scene, _ *simLog, _ [][]byte) { s.Restore, s.JSON = false, false }, 2, "with --restore", ""},
 		"not chosen":             {func(s *scene, _ *simLog, _ [][]byte) { s.Topic = []string{"x"} }, 2, "not_chosen", ""},

@@ -161,7 +161,7 @@ func (r *run) finish(end string, took time.Duration) {
 	res.GroupsComplete = len(res.Restored) > 0 && res.groupsErr == nil
 	switch {
 	case end != endComplete:
-	case len(res.Lost) > 0:
+	case len(res.Lost) > 0, slices.ContainsFunc(res.Restored, func(p restored) bool { return p.MayLead && len(p.HaveMore) > 0 }):
 		res.End = endWouldLose
 	case len(res.Doubts) > 0:
 		res.End = endInDoubt

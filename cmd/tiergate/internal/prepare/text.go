@@ -56,6 +56,8 @@ func (r *run) text(plan []policy.Planned) string {
 	case res.DryRun:
 	case planned:
 		out.WriteString(res.arrivalText(check))
+	case res.End == endComplete && slices.ContainsFunc(res.Restored, func(p restored) bool { return len(p.MayHaveMore) > 0 }):
+		out.WriteString("When the other brokers are dealt with, start this one. Then check that it can read remote storage:\n" + check)
 	case res.End == endComplete:
 		out.WriteString("Start the broker. Then check that it can read remote storage:\n" + check)
 	case res.End != endWouldLose:
@@ -187,25 +189,23 @@ func (res *result) groupsText(bootstrap string) string {
 	return out.String()
 }
 
-func (res *result) lostText() string {
-	if len(res.Lost) == 0 {
-		return ""
-	}
-	var why terminal.Groups
-	leads := 0
+func (res *result) lostText() (text string) {
+	why, count := map[bool]terminal.Groups{true: {}, false: {}}, map[bool]int{}
 	for _, p := range res.Lost {
-		text := remedies[p.Reason]
+		remedy, group := remedies[p.Reason], why[p.MayLead]
 		if p.Detail != "" {
-			text = program.Printable(p.Detail) + ". " + text
+			remedy = program.Printable(p.Detail) + ". " + remedy
 		}
-		if why.Add(text, p.id().String()); p.MayLead {
-			leads++
-		}
+		group.Add(remedy, p.id().String())
+		count[p.MayLead]++
 	}
-	if leads == 0 {
-		return fmt.Sprintf("NO LEADER and no log on node %d, %s. Another broker that is down had the last replica. If that one has lost its disk too:\n%s",
-			res.Node, program.Count(len(res.Lost), "partition"), why)
+	if n := count[false]; n > 0 {
+		text = fmt.Sprintf("NO LEADER, and no log on node %d: %s. Another broker, which is down, had the last replica. If that one has lost its disk too:\n%s",
+			res.Node, program.Count(n, "partition"), why[false])
 	}
-	return fmt.Sprintf("DO NOT START NODE %d YET: A START WOULD LOSE %s. Kafka would lead them with an empty log, and delete their remote segments. "+
-		"These have no leader, and no log here:\n%s", res.Node, strings.ToUpper(program.Count(leads, "partition")), why)
+	if n := count[true]; n > 0 {
+		text += fmt.Sprintf("DO NOT START NODE %d YET: A START WOULD LOSE %s. This broker had the last replica, and has no log now. "+
+			"Kafka would let it lead, and delete the remote segments.\n%s", res.Node, strings.ToUpper(program.Count(n, "partition")), why[true])
+	}
+	return text
 }
