@@ -20,7 +20,7 @@ PREFIX    ?= /usr/local
 .PHONY: help build install uninstall demo test test-all test-tools vet unit unit-unraced real real-main real-rest real-serial real-paired \
 	real-older real-followers real-load real-versions race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross cross-types \
-	fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost \
+	fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -230,6 +230,9 @@ replica-faults: build ## replicas with faults on three versions beside Kafka alo
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 7 -baseline '$(BASELINE)'
+
+buffers: build ## socket buffers, beside HAProxy; needs root; BASELINE may name another tiergate binary
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v ./internal/e2e/buffers -args -rounds 10 -baseline '$(BASELINE)'
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
 	@$(GOTEST) -timeout 40m ./internal/e2e/matrix

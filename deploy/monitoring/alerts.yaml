@@ -197,6 +197,13 @@ groups:
         annotations:
           summary: "The upload monitor of {{ $labels.instance }} leaves out {{ $value }} partitions"
           runbook: docs/alerts.md#tiergateuploadsoverlimit
+      - alert: TiergateTopicsHidden
+        expr: tiergate_monitor_topics_hidden > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The upload monitor of {{ $labels.instance }} may not describe {{ $value }} topics"
+          runbook: docs/alerts.md#tiergatetopicshidden
       # After a leader change, a healthy replica can be suspect for about a minute.
       - alert: TiergateReplicaDamaged
         expr: sum without (state) (tiergate_monitor_replicas{state=~"damaged|suspect"}) > 0

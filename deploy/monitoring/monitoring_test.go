@@ -283,6 +283,7 @@ func TestAlerts(t *testing.T) {
 		"TiergateLocalRetentionOverdue": {`tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
 		"TiergateReplicaHeldBack":       {`tiergate_replicas_held_back{topic="t",reason="no_epochs"}`, "1x5", "_x60 1x60"},
 		"TiergateReplicaDamaged":        {`tiergate_monitor_replicas{state="damaged"}`, still, "0x60 1x60"},
+		"TiergateTopicsHidden":          {`tiergate_monitor_topics_hidden`, still, "0x60 1x60"},
 		"TiergateUploadsOverLimit":      {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}
 	const others = `  tiergate_sessions_limit 1000x121
