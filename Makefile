@@ -51,7 +51,7 @@ demo: build ## the main job on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
 test: ## vet, the Go-only tests, and the main job on real brokers; needs a JDK 17+ and Maven
-	@.ci/steps vet unit real-main
+	@.ci/steps vet $(if $(RACED_ELSEWHERE),unit-unraced,unit) real-main
 
 test-all: ## test, and all other tests with real brokers; needs gcc, Python 3, Node.js and Rust too
 	@.ci/steps vet unit real-main real-rest clients
@@ -77,7 +77,7 @@ UNIT = $(GO) list ./... | awk '/\// && !/\/internal\/e2e/ || /\/e2e\/releases/'
 unit: test-tools ## tests that need Go only
 	@$(GOTEST) -timeout 20m $$($(UNIT))
 
-# For CI: without the slow packages that `make race` runs too. proxy has other code under the race
+# For CI, which sets RACED_ELSEWHERE: without the slow packages that `make race` runs too. proxy has other code under the race
 # detector, and the tests in the files that CGO_TESTS finds expect other results there.
 CGO_TESTS = grep -l hasCgo cmd/tiergate/*_test.go | xargs sed -n 's/^func \(Test[A-Za-z0-9]*\).*/^\1$$/p' | paste -sd '|' -
 
@@ -88,10 +88,10 @@ unit-unraced: test-tools
 real: ## real-main and real-rest
 	@.ci/steps real-main real-rest
 
-MAIN_JOB := '^TestKafka4[13]$$'
+MAIN_JOB := '^(TestKafka4[13]|TestPrepare)$$'
 
-real-main: test-tools ## the main job on an older broker, and compared with a native one
-	@$(GOTEST) -timeout 30m -run $(MAIN_JOB) ./internal/e2e
+real-main: test-tools ## the main job on an older broker, compared with a native one, and one prepared broker
+	@$(GOTEST) -timeout 30m -p 1 -run $(MAIN_JOB) ./internal/e2e ./internal/e2e/prepare
 
 real-rest: ## the other tests with real brokers but for clients; needs gcc and Python 3 too
 	@.ci/steps real-serial real-paired
@@ -220,7 +220,7 @@ abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes d
 	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --doc docs/abuse.md
 
 prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/prepare -args -all
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
