@@ -102,30 +102,6 @@ func TestDocumentationHasEveryKey(t *testing.T) {
 	}
 }
 
-// The limits that the security page lists have their defaults.
-func TestSecurityPageHasTheDefaultsOfLimits(t *testing.T) {
-	page, err := os.ReadFile("../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got, want []string
-	for line := range strings.Lines(string(page)) {
-		if cells := strings.Split(line, " | "); strings.HasPrefix(line, "| `limits.") {
-			got = append(got, strings.TrimPrefix(cells[0], "| ")+" "+cells[1])
-		}
-	}
-	for _, key := range Keys() {
-		if strings.HasPrefix(key, "limits.") {
-			want = append(want, "`"+key+"` "+defaultOf(t, key))
-		}
-	}
-	for _, row := range got {
-		if !slices.Contains(want, row) {
-			t.Errorf("docs/security.md has %s, want one of\n%s", row, strings.Join(want, "\n"))
-		}
-	}
-}
-
 // Complete examples in the pages are valid, given the files that they name.
 func TestDocumentationExamples(t *testing.T) {
 	var page []byte

@@ -125,7 +125,7 @@ func TestRequestOffsets(t *testing.T) {
 		})
 	}
 	refuse(-1, 11)
-	client, err := bootstrap.NewClient(cluster.ListenAddrs(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
+	client, err := bootstrap.Open(t.Context(), cluster.ListenAddrs(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
