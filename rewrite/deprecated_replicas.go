@@ -63,5 +63,5 @@ func (v *Conversation) replicaMachine(r pendingupload.Request) *pendingupload.Ma
 	if v.latest.ReplicaBootstrap == ReplicaBootstrapAlways {
 		served = pendingupload.AlsoEarliestLocal
 	}
-	return pendingupload.NewReplica(r, v.broker.listOffsets, served) //nolint:staticcheck // ListOffsets is deprecated with it
+	return pendingupload.NewReplica(r, v.broker.listOffsets, served)
 }

@@ -32,8 +32,10 @@ type setup struct {
 }
 
 var setups = []setup{
-	{name: "requested", mode: requested}, {name: "always", mode: everyone},
-	{name: "rebuild", mode: requested, moves: true}, {name: "rebuild and always", mode: requested, moves: true, second: true},
+	{name: "requested", mode: requested},
+	{name: "always", mode: everyone},
+	{name: "rebuild", mode: requested, moves: true},
+	{name: "rebuild and always", mode: requested, moves: true, second: true},
 }
 
 // history is one run of a fetcher with a replica that is in sync, and four that are not.

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -243,10 +244,12 @@ func (c *pair) awaitEach(all []*partition) {
 	}
 }
 
+var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow storage with -all")
+
 func slowStorage(c *pair) {
 	n := int32(16)
 	if *allFlag {
-		n = 100
+		n = int32(*slowFlag)
 	}
 	all := c.backlog(n)
 	// One burst has at most three builds, of two downloads each. A write needs two Fetches.

@@ -42,7 +42,6 @@ func NewStorage(ctx context.Context, version, dir string) (*Storage, error) {
 	if err := os.WriteFile(source, faultyStorage, 0o600); err != nil {
 		return nil, err
 	}
-	//nolint:gosec // the paths are ours
 	if out, err := exec.CommandContext(ctx, "javac", "-proc:none", "-cp", jars.ClassPath(), "-d", s.classes(), source).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("javac, of a JDK 17 or later: %w\n%s", err, out)
 	}
@@ -66,7 +65,7 @@ func (s *Storage) Install(n *kafka.NodeOptions) error {
 // Set gives a node's downloads a fault, from the next one on.
 func (s *Storage) Set(node int32, f Fault) error {
 	next := s.file(node) + ".new"
-	if err := os.WriteFile(next, fmt.Appendf(nil, "%d %t", f.Delay.Milliseconds(), f.Fails), 0o644); err != nil { //nolint:gosec // the broker may be another user
+	if err := os.WriteFile(next, fmt.Appendf(nil, "%d %t", f.Delay.Milliseconds(), f.Fails), 0o644); err != nil { // the broker may be another user
 		return err
 	}
 	return os.Rename(next, s.file(node))
