@@ -69,6 +69,8 @@ func (l *leaderLog) at(timestamp int64) *position {
 }
 
 // lookUpLogs sends four requests for all the partitions together. A broker without -5 knows of no upload.
+//
+//nolint:unparam // each caller names the replica id, since another tiergate would serve a follower's
 func lookUpLogs(ctx context.Context, leader kmsg.Requestor, replica int32, all []partitionAt) ([]leaderLog, error) {
 	logs := make([]leaderLog, len(all))
 	for _, timestamp := range []int64{codec.EarliestLocalTimestamp, codec.EarliestTimestamp, codec.LatestTieredTimestamp, codec.LatestTimestamp} {
