@@ -61,13 +61,13 @@ func hasFolder(logDirs []string, p lookup.Partition) bool {
 	})
 }
 
-// dropRestored forgets the losses of which the started broker has a log after all: it begins above 0. Only the first
+// dropRestored forgets the losses of which the broker, now their leader, has a log after all: it begins above 0. Only the first
 // reading counts, since an empty log gets there too.
-func (r *run) dropRestored(ctx context.Context) {
+func (r *run) dropRestored(ctx context.Context, v *placement.View) {
 	var unread []lookup.Partition
-	for p, isUnread := range r.lost {
-		if isUnread {
-			unread = append(unread, p)
+	for _, a := range v.Replicas {
+		if r.lost[a.Partition] && a.Leader == r.broker.ID {
+			unread = append(unread, a.Partition)
 		}
 	}
 	if len(unread) == 0 {

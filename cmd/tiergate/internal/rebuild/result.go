@@ -178,7 +178,7 @@ func (r *run) doubts(v *placement.View, found *findings, unfinished []replica.St
 		doubts[d.partition()] = d
 	}
 	for _, a := range v.Replicas {
-		if r.lost.has(a.Partition) && v.Lists(r.broker.ID) {
+		if unconfirmed, ok := r.lost[a.Partition]; ok && (!unconfirmed || a.Leader == r.broker.ID && v.Lists(r.broker.ID)) {
 			doubts[a.Partition] = doubt{a.Topic, a.Index, stateLost}
 		}
 	}

@@ -216,7 +216,7 @@ func (r *run) look(ctx context.Context) progress {
 	}
 	v := r.view.Load()
 	if r.noteLosses(v, func() bool { return !r.path.brokerRuns() }); v.Lists(r.broker.ID) {
-		r.dropRestored(limited)
+		r.dropRestored(limited, v)
 	}
 	behind := v.Behind()
 	p := progress{

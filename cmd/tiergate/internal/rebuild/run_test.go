@@ -88,10 +88,9 @@ func TestExitCodes(t *testing.T) {
 			w.stoppedAlone()
 			w.script = at(steps{2: func() { w.startAlone(uploaded(1000)) }})
 		}},
-		"another replica comes back": {0, []string{"prepare --restore"}, []string{"lost"}, 2, 2, func(w *world) {
+		"another replica comes back": {0, []string{"prepare --restore"}, []string{"lost"}, 4, 4, func(w *world) {
 			w.stoppedAlone()
-			w.script = at(steps{2: func() {
-				w.runs = true
+			w.script = at(steps{2: func() { w.runs = true; w.change(func() { w.listed = true }) }, 4: func() {
 				w.join(nil)
 				w.change(func() { w.listed, w.partitions[1].Leader, w.partitions[1].Replicas = true, 0, []int32{0, 1, self} })
 			}})
