@@ -112,7 +112,7 @@ func fullDisk(l *lab) {
 	l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "full")))
 	l.intact(2, "full")
 	_, err := l.Admin().DeleteTopic(l.ctx, "full")
-	l.must(err)
+	l.must(cmp.Or(err, l.settle()))
 }
 
 // elections: node 2 is prepared, and each topic has a twin that Kafka rebuilds alone.

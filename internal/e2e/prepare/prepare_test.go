@@ -253,7 +253,7 @@ func replaced(l *lab) {
 		p.set("segment.bytes", "1048576").must()
 	}
 	big := func(p *topic) {
-		for range 4 {
+		for range 8 {
 			l.must(l.client.ProduceSync(l.ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
 		}
 		p.write(1).uploaded(p.end - 2).must()
@@ -263,7 +263,7 @@ func replaced(l *lab) {
 			p.set("internal.segment.bytes", "1048576").must()
 		}
 	}
-	l.topic("alone-barrier", 1).delete().must() // the leader has the configs
+	l.must(l.settle())
 	big(topics["far"])
 	big(topics["kept"])
 	topics["near"].write(1).must()

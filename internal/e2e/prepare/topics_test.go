@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -140,12 +141,30 @@ func (p *topic) set(key, value string) *topic {
 // deleteLocally has the leader delete all but its last segment, which begins at x, and keep all later ones.
 func (p *topic) deleteLocally(x int64) *topic {
 	p.uploaded(x).set("local.retention.bytes", "1").reaches(codec.EarliestLocalTimestamp, x).set("local.retention.bytes", "-2")
-	// A broker applies changes in order, so a log that it creates afterwards shows that it has this one.
-	return p.do(func() error { return p.l.topic(fmt.Sprintf("alone-%s-%d", p.name, x), p.replicas[0]).delete().err })
+	return p.do(p.l.settle)
 }
 
+var serial atomic.Int64
+
+// settle waits until the running brokers have applied all changes. They do so in order, so a new topic shows that.
+func (l *lab) settle() error {
+	for _, n := range l.Brokers() {
+		if name := fmt.Sprint("alone-barrier-", serial.Add(1)); n.Running() {
+			if err := l.CreateAssigned(l.ctx, name, 1, []int32{n.NodeID()}, nil); err != nil {
+				return err
+			}
+			if _, err := l.Admin().DeleteTopic(l.ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// delete waits for the leader. That applies nothing else until it has deleted the remote segments, and would wait
+// for minutes for a replica of the metadata topic that stops meanwhile.
 func (p *topic) delete() *topic {
-	return p.do(func() error { _, err := p.l.Admin().DeleteTopic(p.l.ctx, p.name); return err })
+	return p.do(func() error { _, err := p.l.Admin().DeleteTopic(p.l.ctx, p.name); return err }).do(p.l.settle)
 }
 
 func (p *topic) deleteRecords(before int64) *topic {
@@ -245,7 +264,7 @@ func names(topics map[string]*topic) (all []string) {
 
 func (l *lab) deleteAll(topics map[string]*topic) {
 	_, err := l.Admin().DeleteTopics(l.ctx, names(topics)...)
-	l.must(err)
+	l.must(cmp.Or(err, l.settle()))
 }
 
 // leadsRight lets a node lead. It must deliver what the leader before it did, keep the remote segments, and upload.
