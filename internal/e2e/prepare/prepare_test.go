@@ -248,24 +248,14 @@ func replaced(l *lab) {
 	elr := l.topic("eligible", 1, 2).set("min.insync.replicas", "2").write(2).must()
 	l.must(l.Node(2).Stop(l.ctx))
 	l.must(l.AwaitOutOfISR(l.ctx, 2, names(topics)...))
-	// tiergate reads segment.bytes, and wants a saving of that much.
-	for _, p := range topics {
-		p.set("segment.bytes", "1048576").must()
-	}
-	big := func(p *topic) {
+	// tiergate wants a saving of segment.bytes, which is at least 1 MiB from Kafka 4.1 on.
+	for _, p := range []*topic{topics["far"], topics["kept"]} {
+		p.set("segment.bytes", "1048576").set(l.segmentKey(), "1048576").do(l.settle).must()
 		for range 8 {
 			l.must(l.client.ProduceSync(l.ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
 		}
-		p.write(1).uploaded(p.end - 2).must()
+		p.write(1).uploaded(9).must()
 	}
-	for _, p := range topics {
-		if kafka.AtLeast(l.Jars().Version, 4, 1) {
-			p.set("internal.segment.bytes", "1048576").must()
-		}
-	}
-	l.must(l.settle())
-	big(topics["far"])
-	big(topics["kept"])
 	topics["near"].write(1).must()
 	if res := l.prepare(2, 0); len(res.Prepared) > 0 {
 		l.t.Fatalf("without --replace: %+v", res)
@@ -280,6 +270,9 @@ func replaced(l *lab) {
 	l.must(l.Node(2).Start(l.ctx))
 	topics["kept"].start, topics["near"].start = 0, 0
 	l.startsAt(2, res, topics)
+	for _, p := range topics {
+		p.set(l.segmentKey(), fmt.Sprint(segmentSize)).must()
+	}
 	l.leadsRight(2, topics)
 	l.deleteAll(topics)
 	elr.delete().must()

@@ -30,12 +30,16 @@ import (
 // A segment holds three batches, each of one record.
 const segmentSize, recordSize = 4096, 1200
 
-func (l *lab) configs() map[string]string {
-	size := "segment.bytes"
+// segmentKey is the topic config that may be below 1 MiB.
+func (l *lab) segmentKey() string {
 	if kafka.AtLeast(l.Node(1).Version(), 4, 1) {
-		size = "internal.segment.bytes" // it may be below 1 MiB
+		return "internal.segment.bytes"
 	}
-	return map[string]string{"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segmentSize), "segment.index.bytes": "4096"}
+	return "segment.bytes"
+}
+
+func (l *lab) configs() map[string]string {
+	return map[string]string{"remote.storage.enable": "true", "retention.ms": "-1", l.segmentKey(): strconv.Itoa(segmentSize), "segment.index.bytes": "4096"}
 }
 
 // topic has one partition. Its methods do nothing after an error, so that they can run beside others.
@@ -296,7 +300,10 @@ func (l *lab) goesOn(topics map[string]*topic) {
 	l.t.Helper()
 	var writers sync.WaitGroup
 	for _, p := range topics {
-		writers.Go(func() { p.write(7).reaches(codec.LatestTieredTimestamp, p.end-4) })
+		writers.Go(func() {
+			p.write(7)
+			p.reaches(codec.LatestTieredTimestamp, p.end-4)
+		})
 	}
 	writers.Wait()
 	for _, p := range topics {
