@@ -128,6 +128,10 @@ func rules() []rule {
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
+			folder: "internal/e2e/prepare", ours: []string{"codec", "cache/tiered", "loadtest", "internal/lab", "internal/testkit"}, // it writes a record of the metadata topic
+			others: []string{franz},
+		},
+		{
 			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/lab/tierlog", "internal/testkit"}, // the reader beside the broker's memory
 			others: []string{franz},
 		},
