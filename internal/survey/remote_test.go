@@ -45,11 +45,13 @@ func TestRead(t *testing.T) {
 		"readable": {always(batch()), "intact ok", []int64{0, 1199}},
 		"the oldest fails": {
 			func(_ *cluster, at int64, _ int) fetched { return when(at == 0, failure(kerr.UnknownServerError)) },
-			"unreadable read_fails failed", []int64{0, 0, 0},
+			"unreadable read_fails failed",
+			[]int64{0, 0, 0},
 		},
 		"the newest fails": {
 			func(_ *cluster, at int64, _ int) fetched { return when(at > 0, failure(kerr.OffsetOutOfRange)) },
-			"unreadable read_fails failed", []int64{0, 1199, 1199, 1199},
+			"unreadable read_fails failed",
+			[]int64{0, 1199, 1199, 1199},
 		},
 		"each needs three tries": {
 			func(_ *cluster, _ int64, try int) fetched { return when(try%3 != 0, empty) }, "intact ok", []int64{0, 0, 0, 1199, 1199, 1199},

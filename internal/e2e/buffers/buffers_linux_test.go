@@ -117,7 +117,7 @@ func TestConsumersThatPause(t *testing.T) {
 				conns[n] = dial(near, 9001+i)
 				must(conns[n].Write(fetch()))
 			}
-			time.Sleep(pause)
+			<-time.After(pause)
 			all, own := socketMiB(t, ""), socketMiB(t, fmt.Sprintf("sport = :%d or dport = :%s", 9001+i, broker))
 			for _, c := range conns {
 				_, size, err := discard(c)

@@ -66,7 +66,7 @@ func mirror(t *testing.T) {
 	}()
 	go func() {
 		for p := range link {
-			time.Sleep(time.Until(p.due))
+			time.Sleep(time.Until(p.due)) //nolint:forbidigo // it is the delay of the link
 			_, _ = device.Write(p.data)
 		}
 	}()
@@ -83,7 +83,7 @@ func discard(c net.Conn) (head [8]byte, size int, err error) {
 		for left > 0 {
 			n, _, failure := unix.Recvfrom(int(fd), zeros[:min(left, frameSize)], unix.MSG_TRUNC)
 			switch {
-			case failure == unix.EAGAIN: //nolint:errorlint // of a system call
+			case failure == unix.EAGAIN:
 				return false
 			case failure != nil || n == 0:
 				err = io.ErrUnexpectedEOF
