@@ -13,7 +13,7 @@ from pathlib import Path
 
 import yaml
 from apiserver import ServerTest
-from test_deploy import IMAGE_ROOT, container
+from test_deploy import container
 from tools import PATIENCE, ROOT, blocks
 
 PATCH = ROOT / "deploy/prepare/init-container.yaml"
