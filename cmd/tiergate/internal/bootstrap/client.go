@@ -55,11 +55,6 @@ type Options struct {
 	Timeout            time.Duration
 }
 
-// NewClient is Open for a caller that cannot be stopped.
-func NewClient(servers []string, flags login.Flags, o Options) (*Client, error) {
-	return Open(context.Background(), servers, flags, o)
-}
-
 // Open returns a client that has not connected yet. The caller closes it. It reads the files of the
 // flags until ctx ends, or for o.Timeout.
 func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (_ *Client, err error) {

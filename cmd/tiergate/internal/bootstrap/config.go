@@ -81,7 +81,7 @@ func (c *Cluster) withoutPorts(at Ports) (*config.Config, login.Login, error) {
 	}
 	cfg.Listeners, cfg.Admin.Address.Port, cfg.Upstream.BootstrapServers = nil, 0, nil
 	for _, server := range c.servers {
-		host, port, _ := parse.Address(server) // NewClient has checked it
+		host, port, _ := parse.Address(server) // Open has checked it
 		cfg.Upstream.BootstrapServers = append(cfg.Upstream.BootstrapServers, config.HostPort{Host: host, Port: port})
 	}
 	return cfg, beside, nil
