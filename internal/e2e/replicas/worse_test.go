@@ -10,9 +10,11 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -191,15 +193,15 @@ type waits struct {
 	slowest   time.Duration
 }
 
-// writeOn writes with acks=all until stop is called.
-func (c *pair) writeOn(p *partition) (stop func() waits) {
+// writeOn writes with acks=all until stop is called. downloads counts those that matter.
+func (c *pair) writeOn(p *partition, downloads func() int) (stop func() waits) {
 	stopped, done := make(chan struct{}), make(chan error, 1)
 	var most waits
 	go func() {
 		for {
-			began, before := time.Now(), c.downloads()
+			began, before := time.Now(), downloads()
 			err := c.plainProducer(p).write(1, smallRecord)
-			most = waits{max(most.downloads, c.downloads()-before), max(most.slowest, time.Since(began))}
+			most = waits{max(most.downloads, downloads()-before), max(most.slowest, time.Since(began))}
 			select {
 			case <-time.After(100 * time.Millisecond):
 				if err == nil {
@@ -222,9 +224,12 @@ func (c *pair) writeOn(p *partition) (stop func() waits) {
 func (c *pair) addWith(fault replication.Fault, all []*partition, meanwhile func()) waits {
 	bystander := c.plain(granted + "bystander")
 	c.must(c.storage.Set(2, fault))
-	stop := c.writeOn(bystander)
+	var last atomic.Int64 // of the downloads with the fault
+	last.Store(math.MaxInt32)
+	stop := c.writeOn(bystander, func() int { return min(c.downloads(), int(last.Load())) })
 	c.reassign(all, 1, 2)
 	meanwhile()
+	last.Store(int64(c.downloads()))
 	c.must(c.storage.Set(2, replication.Fault{}))
 	c.awaitEach(all)
 	most := stop()
