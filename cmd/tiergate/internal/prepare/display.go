@@ -61,8 +61,8 @@ func (d *display) slowProgress(step string, done, total int, text func() string)
 	}
 }
 
-// print wraps a text, but not its commands: they are to be copied.
-func (d *display) print(text string) {
+// show wraps a text, but not its commands: they are to be copied.
+func (d *display) show(text string) {
 	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(line, commandIndent) {
 			line = d.size().Wrap(line)
@@ -91,6 +91,6 @@ func (d *display) ready(res *result, plan, bootstrap string) {
 		d.printJSON(map[string]any{"event": "ready", "node": res.Node, "replicas": res.Replicas, "prepared": res.Prepared, "not_prepared": res.NotPrepared})
 		return
 	}
-	d.print(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. Leave this running: it shows the progress, and removes unused folders.\n" +
+	d.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. Leave this running: it shows the progress, and removes unused folders.\n" +
 		command("kafka-reassign-partitions.sh", "--bootstrap-server", bootstrap, "--execute", "--reassignment-json-file", plan))
 }

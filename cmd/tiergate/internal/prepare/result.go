@@ -169,7 +169,7 @@ func (r *run) finish(end string, took time.Duration) {
 		res.End = endIncomplete
 	}
 	if !r.options.JSON {
-		r.display.print(r.text(plan))
+		r.display.show(r.text(plan))
 		return
 	}
 	for _, p := range plan {
