@@ -37,7 +37,7 @@ func (t *Table) Probe(ctx context.Context, l *Listener) error {
 			if err := unix.Fstat(fd, &stat); err != nil {
 				return err
 			}
-			inode = uint32(stat.Ino) //nolint:gosec // those of sockets have 32 bits
+			inode = uint32(stat.Ino)
 			l.probes.Store(inode, arrived)
 			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(t.probe))
 		})

@@ -148,7 +148,7 @@ func rehearseWith(ctx context.Context, k *keys, n codec.Node) error {
 
 // checkFound returns an error if the broker responds although its process was not found. That it is in the broker list
 // is not enough: one that was killed stays there for some seconds.
-func (r *run) checkFound(ctx context.Context, found bool) error {
+func (r *run) checkFound(ctx context.Context, found bool) error { //nolint:revive // found is a fact about the machine, not a mode
 	b := r.broker
 	if found || len(b.LogDirs) == 0 || !r.view.Load().Lists(b.ID) {
 		return nil
