@@ -161,7 +161,8 @@ func (w *world) control(id [16]byte) {
 				return false
 			}
 			one := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Configs: []kmsg.DescribeConfigsResponseResourceConfig{
-				{Name: "inter.broker.listener.name", Value: new("INSIDE")}, {Name: "advertised.listeners", Value: new("INSIDE://" + addresses[node])},
+				{Name: "inter.broker.listener.name", Value: new("INSIDE")},
+				{Name: "advertised.listeners", Value: new("INSIDE://" + addresses[node])},
 				{Name: "replica.lag.time.max.ms", Value: new(w.lag)},
 			}}
 			if int32(node) != fake.CurrentNode() {

@@ -16,9 +16,9 @@ import (
 
 // The budget of a krb5.conf, with all that it includes.
 const (
-	maxFileSize  textfile.MiB = 4
-	maxFiles                  = 100
-	maxRelations              = 50_000
+	maxFileSize  = textfile.MiB(4)
+	maxFiles     = 100
+	maxRelations = 50_000
 )
 
 // node is a section, a subsection or a relation. Those of one name are merged.
