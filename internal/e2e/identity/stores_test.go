@@ -104,7 +104,7 @@ func javaForms() []storeForm {
 		{"provider of files", class + "FileConfigProvider\n" + jaas + `username=alice password="${p:secrets.properties:password}";`, "alice", ""},
 		{"provider of folders", class + "DirectoryConfigProvider\n" + keys("consumer.p12", "ssl.keystore.password=${p:.:store-password}"), "consumer", ""},
 		{"provider of variables", class + "EnvVarConfigProvider\n" + jaas + `username=${p:TEST_USER} password=secret;`, "alice", ""},
-		{"variable not allowed", class + "EnvVarConfigProvider\nconfig.providers.p.param.allowlist.pattern=A.*\n" + jaas + `username="${p:TEST_USER}" password=secret;`, "", "${p:TEST_USER} has no value"},
+		{"variable not allowed", class + "EnvVarConfigProvider\nconfig.providers.p.param.allowlist.pattern=A.*\n" + jaas + `username="${p:TEST_USER}" password=secret;`, "", "${p:TEST_USER}: config.providers.p.param.allowlist.pattern does not allow it"},
 		{"JAAS file", withPlain, "alice", ""},
 	}
 }
