@@ -243,9 +243,9 @@ func unusedPlan(l *lab) {
 // replaced: node 2 was down, and has short logs.
 func replaced(l *lab) {
 	short := func(p *topic) *topic { return p.write(2) }
-	topics := l.build(shapes{"far": short, "kept": short, "near": func(p *topic) *topic { return p.write(8) }}, "", 1, 2)
 	// With fewer than min.insync.replicas, Kafka may elect the replica that has left the ISR.
 	elr := l.topic("eligible", 1, 2).set("min.insync.replicas", "2").write(2).must()
+	topics := l.build(shapes{"far": short, "kept": short, "near": func(p *topic) *topic { return p.write(8) }}, "", 1, 2)
 	l.must(l.Node(2).Stop(l.ctx))
 	l.must(l.AwaitOutOfISR(l.ctx, 2, names(topics)...))
 	// tiergate wants a saving of segment.bytes, which is at least 1 MiB from Kafka 4.1 on.
@@ -264,8 +264,9 @@ func replaced(l *lab) {
 	if len(res.Prepared) != 1 || !find(res.Prepared, "far").Replaced {
 		l.t.Fatalf("got %+v, want only far", res)
 	}
-	if why := find(res.NotPrepared, elr.name).Reason; kafka.AtLeast(l.Jars().Version, 4, 1) && why != "eligible_leader" {
-		l.t.Errorf("%s: got the reason %q", elr.name, why)
+	// Kafka is asked: it has no such list before 4.1, and clears it when a broker reports a replica's log folder late.
+	if why, may := find(res.NotPrepared, elr.name).Reason, elr.mayElect(2); may != (why == "eligible_leader") {
+		l.t.Errorf("%s: got the reason %q; Kafka may elect it: %t", elr.name, why, may)
 	}
 	l.must(l.Node(2).Start(l.ctx))
 	topics["kept"].start, topics["near"].start = 0, 0

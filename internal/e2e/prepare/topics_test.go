@@ -21,6 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/replication"
@@ -146,6 +147,15 @@ func (p *topic) set(key, value string) *topic {
 func (p *topic) deleteLocally(x int64) *topic {
 	p.uploaded(x).set("local.retention.bytes", "1").reaches(codec.EarliestLocalTimestamp, x).set("local.retention.bytes", "-2")
 	return p.do(p.l.settle)
+}
+
+// mayElect reports whether a node is one of the eligible leader replicas.
+func (p *topic) mayElect(node int32) bool {
+	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: p.name}}
+	resp, err := req.RequestWith(p.l.ctx, p.l.client)
+	p.l.must(err)
+	return slices.Contains(resp.Topics[0].Partitions[0].EligibleLeaderReplicas, node)
 }
 
 var serial atomic.Int64
