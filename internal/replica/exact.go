@@ -149,7 +149,7 @@ func (all *exactStarts) readLogs(ctx context.Context) error {
 	for i, s := range all.open {
 		partitions[i] = s.at()
 	}
-	logs, err := lookUpLogs(ctx, all.leader, lookup.AnyReplica, partitions)
+	logs, err := lookUpLogs(ctx, all.leader, partitions)
 	if err != nil {
 		return err
 	}

@@ -69,12 +69,11 @@ func (l *leaderLog) at(timestamp int64) *position {
 }
 
 // lookUpLogs sends four requests for all the partitions together. A broker without -5 knows of no upload.
-//
-//nolint:unparam // each caller names the replica id, since another tiergate would serve a follower's
-func lookUpLogs(ctx context.Context, leader kmsg.Requestor, replica int32, all []partitionAt) ([]leaderLog, error) {
+// They do not have the follower's replica id, which another tiergate on the path would serve.
+func lookUpLogs(ctx context.Context, leader kmsg.Requestor, all []partitionAt) ([]leaderLog, error) {
 	logs := make([]leaderLog, len(all))
 	for _, timestamp := range []int64{codec.EarliestLocalTimestamp, codec.EarliestTimestamp, codec.LatestTieredTimestamp, codec.LatestTimestamp} {
-		offsets, err := lookup.ListOffsets(ctx, leader, replica, rowsOf(all, timestamp))
+		offsets, err := lookup.ListOffsets(ctx, leader, lookup.AnyReplica, rowsOf(all, timestamp))
 		if err != nil && !errors.Is(err, errNoLatestTiered) {
 			return nil, err
 		}

@@ -47,7 +47,7 @@ func (q Question) decide(ctx context.Context, t *topic) Decision {
 		return failure(-1, t.err)
 	}
 	// With the replica's id, a tiergate in front of the leader would return X for -4.
-	logs, err := lookUpLogs(ctx, q.Leader, lookup.AnyReplica, []partitionAt{q.at()})
+	logs, err := lookUpLogs(ctx, q.Leader, []partitionAt{q.at()})
 	if err != nil {
 		return failure(-1, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
 )
 
 const (
@@ -135,7 +134,7 @@ func (f *Follower) decideAt(ctx context.Context, leader *conn, p *partition, at 
 	p.topic = at.topic
 	log := leaderLog{err: t.err}
 	if t.err == nil {
-		if logs, err := lookUpLogs(ctx, leader, lookup.AnyReplica, []partitionAt{at}); err != nil {
+		if logs, err := lookUpLogs(ctx, leader, []partitionAt{at}); err != nil {
 			log.err = err
 		} else {
 			log = logs[0]

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lookup"
 )
 
 const (
@@ -296,7 +295,7 @@ func (r *round) lookUpLogs(ctx context.Context, checks []*check) error {
 	for i, c := range checks {
 		wanted[i] = c.p.partitionAt
 	}
-	logs, err := lookUpLogs(ctx, r.leader, lookup.AnyReplica, wanted)
+	logs, err := lookUpLogs(ctx, r.leader, wanted)
 	for i, log := range logs {
 		checks[i].log, checks[i].err = log, log.err
 	}
