@@ -12,10 +12,10 @@ const (
 	// unauthenticatedBulkBytes is the same for a client that the broker has not accepted: the limit also
 	// enlarges a small buffer.
 	unauthenticatedBulkBytes = 1 << 20
-	// longLink is the round trip that gets all of Options.MaxSocketBufferBytes. Shorter ones get
-	// their share, and at least 1/shortLinkShare.
-	longLink       = 16 * time.Millisecond
-	shortLinkShare = 4
+	// longLink is the round trip that gets all of Options.MaxSocketBufferBytes. Shorter ones get their share,
+	// and at least that of shortLink: with a window of 2 MiB, a large Fetch on loopback costs a fifth more CPU time.
+	longLink  = 16 * time.Millisecond
+	shortLink = 6 * time.Millisecond
 )
 
 // limitBuffers bounds, once, what the kernel keeps of a flow whose receiver pauses. Autotuning mistakes
@@ -40,5 +40,5 @@ func (f *flow) limitBuffers() {
 
 // bufferFor returns the bytes that allow the same throughput on all links up to longLink.
 func bufferFor(most int, roundTrip time.Duration) int {
-	return max(most/shortLinkShare, int(int64(most)*int64(min(roundTrip, longLink))/int64(longLink)))
+	return int(int64(most) * int64(min(max(roundTrip, shortLink), longLink)) / int64(longLink))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestBufferFor(t *testing.T) {
-	for roundTrip, want := range map[time.Duration]int{0: 2 << 20, 4 * time.Millisecond: 2 << 20, 8 * time.Millisecond: 4 << 20, time.Second: 8 << 20, math.MaxInt64: 8 << 20} {
+	for roundTrip, want := range map[time.Duration]int{0: 3 << 20, 6 * time.Millisecond: 3 << 20, 8 * time.Millisecond: 4 << 20, time.Second: 8 << 20, math.MaxInt64: 8 << 20} {
 		if got := bufferFor(8<<20, roundTrip); got != want {
 			t.Errorf("%v: %d bytes, want %d", roundTrip, got, want)
 		}
