@@ -55,12 +55,25 @@ func (p *process) start(t *testing.T) {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	p.awaitReady(t)
+}
+
+func (p *process) awaitReady(t *testing.T) {
+	t.Helper()
 	fixture.Await(t, "readiness", func() bool { return p.get(t, "/readyz") == "200 ready\n" })
 }
 
 // startProcess serves a configuration. It is stopped at the end of the test, and its log
 // shown if the test fails.
 func startProcess(t *testing.T, dir, admin, yaml string) *process {
+	t.Helper()
+	p := launchProcess(t, dir, admin, yaml)
+	p.awaitReady(t)
+	return p
+}
+
+// launchProcess is startProcess without the wait.
+func launchProcess(t *testing.T, dir, admin, yaml string) *process {
 	t.Helper()
 	p := newProcess(t, dir, admin, yaml)
 	t.Cleanup(func() {
@@ -72,7 +85,9 @@ func startProcess(t *testing.T, dir, admin, yaml string) *process {
 		_ = p.cmd.Wait()
 		p.check(t)
 	})
-	p.start(t)
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
 	return p
 }
 

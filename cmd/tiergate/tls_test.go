@@ -9,11 +9,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
-	"os"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -26,12 +22,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/codec"
-	"tiergate/config"
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/sim"
-	"tiergate/internal/program"
 	"tiergate/internal/testkit/fixture"
 )
 
@@ -75,12 +68,11 @@ func (s *secured) write(t *testing.T, files map[string][]byte) {
 	}
 }
 
-// served is a tiergate that runs in the process.
+// served is a tiergate in front of a secured cluster.
 type served struct {
-	bootstrap, admin string
-	node             string
-	log              fixture.LockedBuffer
-	hide             *strings.Replacer
+	*process
+	bootstrap, node string
+	hide            *strings.Replacer
 }
 
 // serve runs tiergate in front of the cluster, with blocks for the upstream and for the
@@ -98,9 +90,9 @@ func (s *secured) serveTo(t *testing.T, server, upstream, listener string) *serv
 		t.Fatal(err)
 	}
 	at := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", first+i) }
-	g := &served{bootstrap: at(0), node: at(1), admin: at(2)}
+	g := &served{bootstrap: at(0), node: at(1)}
 	g.hide = strings.NewReplacer(g.bootstrap, "BOOTSTRAP", g.node, "NODE", s.Addresses()[0], "BROKER", s.dir+"/", "")
-	text := fmt.Appendf(nil, `
+	g.process = launchProcess(t, s.dir, at(2), fmt.Sprintf(`
 upstream:
   bootstrap_servers: [%q]
 %slisteners:
@@ -108,34 +100,9 @@ upstream:
     bootstrap: %q
     nodes: "127.0.0.1:%d-%d"
     advertised_host: 127.0.0.1
-%sadmin: {address: %q}
-`, server, upstream, g.bootstrap, first+1, first+1, listener, g.admin)
-	load := func() (*config.Config, error) { return config.Parse(filepath.Join(s.dir, "tiergate.yaml"), text) }
-	cfg, err := load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var out fixture.LockedBuffer
-	ended := make(chan error, 1)
-	stderr := queued(t, &g.log)
-	changes := make(chan os.Signal, 1)
-	signal.Notify(changes, gateway.SignalReload)
-	t.Cleanup(func() { signal.Stop(changes) })
-	go func() {
-		ended <- serve(cfg, program.Stop{Soon: ctx, Now: ctx}, gateway.Options{Load: load, Out: &out, Err: stderr, Signals: changes})
-	}()
-	t.Cleanup(func() {
-		cancel()
-		var exit *program.Exit
-		if err := <-ended; err != nil && !errors.As(err, &exit) { // a session under way is cut
-			t.Error(err)
-		}
-		if t.Failed() {
-			t.Logf("log of tiergate:\n%s", g.log.String())
-		}
-	})
-	fixture.Await(t, "the map of addresses", func() bool { return out.String() != "" })
+%s`, server, upstream, g.bootstrap, first+1, first+1, listener))
+	// It is not ready if the brokers refuse it.
+	fixture.Await(t, "the map of addresses", func() bool { return g.out.String() != "" })
 	return g
 }
 
@@ -161,27 +128,6 @@ func (g *served) wantWarnings(t *testing.T, want ...string) {
 	if got := strings.Join(g.warnings(), "\n"); got != strings.Join(want, "\n") {
 		t.Errorf("warnings:\n%s\nwant:\n%s", got, strings.Join(want, "\n"))
 	}
-}
-
-// metric returns the value of a line of /metrics.
-func (g *served) metric(t *testing.T, series string) string {
-	t.Helper()
-	resp, err := http.Get("http://" + g.admin + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
-		if value, ok := strings.CutPrefix(line, series+" "); ok {
-			return strings.TrimSuffix(value, "\n")
-		}
-	}
-	t.Fatalf("no line %s in\n%s", series, text)
-	return ""
 }
 
 func metadataRequest() []byte {
@@ -425,7 +371,7 @@ func TestTLSOnBothSidesAndRotation(t *testing.T) {
 	// The listener's certificate, by SIGHUP.
 	second := issue(t, clientCA, loopback("second"))
 	cluster.write(t, map[string][]byte{"tls.crt": second.CertPEM, "tls.key": second.KeyPEM})
-	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
+	if err := g.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	fixture.Await(t, "the new certificate", func() bool { return g.shows(t, client) == "second" })

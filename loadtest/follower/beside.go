@@ -179,7 +179,7 @@ func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []reb
 }
 
 // begin does what the way needs before the broker starts. It returns tiergate if that goes on running.
-func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logger) (*rebuildlab.Process, error) {
+func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logger) (*replication.Command, error) {
 	switch row.Way {
 	case Beside:
 		tiergate, err := l.Rebuild(lostNode, "-b", l.ReplicationAddress(1))
@@ -202,7 +202,7 @@ func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logg
 }
 
 // succeeds waits for the end of tiergate, which must exit with 0.
-func succeeds(ctx context.Context, tiergate *rebuildlab.Process, log *slog.Logger) error {
+func succeeds(ctx context.Context, tiergate *replication.Command, log *slog.Logger) error {
 	if code, err := tiergate.Wait(ctx); err != nil || code != 0 {
 		return errors.Join(err, fmt.Errorf("tiergate has the exit code %d:\n%s", code, tiergate.Output()))
 	}

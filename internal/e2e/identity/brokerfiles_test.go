@@ -21,6 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
@@ -162,19 +163,17 @@ func (o *oracle) stepIn(t *testing.T, flags []string) {
 	second := o.Node(2)
 	words := slices.Concat(withOnly(",+net_admin"), []string{stand.Binary(), "rebuild", "server.properties", "--override", keyStore}, flags)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	log := value(os.Create(o.file("rebuild.log")))(t)
-	defer log.Close()
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = filepath.Dir(second.PropertiesPath()), append(os.Environ(), "KAFKA_OPTS="+strings.Join(brokerOptions(), " ")), log, log
-	must(t, cmd.Start())
+	cmd.Dir, cmd.Env = filepath.Dir(second.PropertiesPath()), append(os.Environ(), "KAFKA_OPTS="+strings.Join(brokerOptions(), " "))
+	tiergate := value(replication.StartCommand(cmd, o.dir))(t)
 	await(t, "the rules", func(context.Context) error {
 		if rules := o.run(t, "nft", "list", "ruleset"); !strings.Contains(rules, "redirect") {
-			return fmt.Errorf("tiergate has printed:\n%s", value(os.ReadFile(log.Name()))(t))
+			return fmt.Errorf("tiergate has printed:\n%s", tiergate.Output())
 		}
 		return nil
 	})
 	must(t, second.Start(ctx))
-	err := cmd.Wait()
-	t.Logf("%s", value(os.ReadFile(log.Name()))(t))
+	err := tiergate.Err()
+	t.Log(tiergate.Output())
 	must(t, err)
 	must(t, second.Stop(ctx))
 	must(t, second.Wipe(ctx))

@@ -56,10 +56,10 @@ func TestKills(t *testing.T) {
 		l.must(l.WipeTopics(l.ctx, 2, "wide"))
 		// A moment of the run is a number of folders, since writing them takes a small part of its time.
 		p, after := l.startPrepare(2), 1+rand.IntN(partitions)
-		for len(l.folders(2, "wide-*")) < after && !strings.Contains(p.output(), "\n    tiergate") && !strings.Contains(p.output(), "tiergate: ") {
+		for len(l.folders(2, "wide-*")) < after && !strings.Contains(p.Output(), "\n    tiergate") && !strings.Contains(p.Output(), "tiergate: ") {
 			runtime.Gosched()
 		}
-		_, _ = p.cmd.Process.Kill(), p.cmd.Wait()
+		p.Kill()
 		if len(l.folders(2, "wide-*-delete")) > 0 {
 			halfway++
 		}

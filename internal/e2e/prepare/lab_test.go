@@ -6,7 +6,6 @@ package prepare
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -162,53 +160,39 @@ func (l *lab) folders(node int32, partition string) []string {
 
 // process is a tiergate that has been started.
 type process struct {
-	l   *lab
-	cmd *exec.Cmd
-	// log is the file with its output.
-	log string
+	*replication.Command
+	l    *lab
+	args []string
 }
 
 func (l *lab) start(args ...string) *process {
 	l.t.Helper()
-	log, err := os.CreateTemp(l.dir, "output-")
-	l.must(err)
-	defer log.Close()
-	p := &process{l, exec.CommandContext(l.ctx, filepath.Join(l.dir, "tiergate"), args...), log.Name()}
-	if p.cmd.Stdout, p.cmd.Stderr, p.cmd.Dir = log, log, l.dir; os.Geteuid() == 0 {
-		p.cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+	words := append([]string{filepath.Join(l.dir, "tiergate")}, args...)
+	if id := strconv.Itoa(nobody); os.Geteuid() == 0 {
+		words = append([]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}, words...)
 	}
-	l.must(p.cmd.Start())
-	return p
-}
-
-func (p *process) output() string {
-	text, _ := os.ReadFile(p.log)
-	return string(text)
+	cmd := exec.CommandContext(l.ctx, words[0], words[1:]...)
+	cmd.Dir = l.dir
+	started, err := replication.StartCommand(cmd, l.dir)
+	l.must(err)
+	return &process{started, l, args}
 }
 
 func (p *process) awaitOutput(text string) {
 	p.l.t.Helper()
-	p.l.await(text, func(context.Context) error {
-		if out := p.output(); strings.Contains(out, "tiergate: ") {
-			p.l.t.Fatalf("tiergate has failed:\n%s", out)
-		} else if !strings.Contains(out, text) {
-			return errors.New(out)
-		}
-		return nil
-	})
+	p.l.must(p.Await(p.l.ctx, text))
 }
 
 // wait returns the output.
 func (p *process) wait(code int) string {
 	p.l.t.Helper()
-	_ = p.cmd.Wait()
-	if got := p.cmd.ProcessState.ExitCode(); got != code {
-		p.l.t.Fatalf("%v: exit code %d, want %d:\n%s", p.cmd.Args[1:], got, code, p.output())
+	if got, err := p.Wait(p.l.ctx); err != nil || got != code {
+		p.l.t.Fatalf("%v: exit code %d, %v; want %d:\n%s", p.args, got, err, code, p.Output())
 	}
-	if !slices.Contains(p.cmd.Args, "--json") {
-		p.l.t.Logf("tiergate %s\n%s", p.cmd.Args[1], p.output())
+	if !slices.Contains(p.args, "--json") {
+		p.l.t.Logf("tiergate %s\n%s", p.args[0], p.Output())
 	}
-	return p.output()
+	return p.Output()
 }
 
 // startPrepare starts `tiergate prepare` for a node, as the owner of its log folders.
@@ -248,13 +232,8 @@ type result struct {
 
 func (p *process) result(code int) (res result) {
 	p.l.t.Helper()
-	for line := range strings.Lines(p.wait(code)) {
-		if strings.Contains(line, `"event":"result"`) {
-			p.l.must(json.Unmarshal([]byte(line), &res))
-			return res
-		}
-	}
-	p.l.t.Fatalf("no result:\n%s", p.output())
+	p.wait(code)
+	p.l.must(p.ReadResult(&res))
 	return res
 }
 
@@ -280,8 +259,8 @@ func (l *lab) intact(node int32, topics ...string) {
 	}
 	l.await("intact replicas", func(context.Context) error { // a broker needs a moment for the metadata of remote segments
 		p := l.start(args...)
-		if err := p.cmd.Wait(); err != nil {
-			return fmt.Errorf("%w:\n%s", err, p.output())
+		if err := p.Err(); err != nil {
+			return fmt.Errorf("%w:\n%s", err, p.Output())
 		}
 		return nil
 	})

@@ -215,7 +215,7 @@ func unusedPlan(l *lab) {
 	if out := l.startPrepare(2, "--plan", plan).wait(1); !strings.Contains(out, "another tiergate prepare") {
 		l.t.Error("a second run is not refused")
 	}
-	l.must(p.cmd.Process.Kill())
+	p.Kill()
 	p.wait(-1)
 	have(3)
 	l.startPrepare(2).wait(1) // the broker runs, and there is no plan
@@ -231,7 +231,7 @@ func unusedPlan(l *lab) {
 		}
 		return nil
 	})
-	l.must(p.cmd.Process.Signal(os.Interrupt))
+	p.Signal(os.Interrupt)
 	p.wait(3)
 	have(1)
 	topics["b"] = l.topic("planned-b", 1).write(4).assign(1, 2).must()

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -215,22 +214,17 @@ func javaClients(l *lab) {
 	p := l.topic("java", 2).must()
 	source, err := filepath.Abs("testdata/Clients.java")
 	l.must(err)
-	log, err := os.CreateTemp(l.dir, "java-")
-	l.must(err)
-	defer log.Close()
-	cmd := l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir)
-	cmd.Stdout, cmd.Stderr = log, log
-	java, err := kafka.StartProcess(cmd)
+	java, err := replication.StartCommand(l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir), l.dir)
 	l.must(err)
 	defer java.Kill()
-	clients := &process{l: l, log: log.Name()}
+	clients := &process{Command: java, l: l}
 	clients.awaitOutput("read 10 ")
 	p.uploaded(9).must()
 	l.lose(2)
-	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.output())
+	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.Output())
 	l.must(l.Node(2).Start(l.ctx))
 	clients.awaitOutput(fmt.Sprintf("read %d ", end+60))
-	for offset, after := end, clients.output()[before:]; offset < end+50; offset++ {
+	for offset, after := end, clients.Output()[before:]; offset < end+50; offset++ {
 		written := regexp.MustCompile(fmt.Sprintf(`(?m)^wrote (%d \d+)$`, offset)).FindStringSubmatch(after)
 		if written == nil || !strings.Contains(after, "read "+written[1]+"\n") || strings.Contains(after, "failed") {
 			l.t.Fatalf("offset %d, after a restore up to %d:\n%s", offset, end, after)

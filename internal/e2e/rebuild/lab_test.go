@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -143,7 +144,7 @@ func (l *lab) await(what string, done func() bool) {
 	}))
 }
 
-func (l *lab) started(p *rebuildlab.Process, err error) *rebuildlab.Process {
+func (l *lab) started(p *replication.Command, err error) *replication.Command {
 	l.t.Helper()
 	l.must(err)
 	t := l.t
@@ -155,13 +156,13 @@ func (l *lab) started(p *rebuildlab.Process, err error) *rebuildlab.Process {
 	return p
 }
 
-func (l *lab) rebuild(flags ...string) *rebuildlab.Process {
+func (l *lab) rebuild(flags ...string) *replication.Command {
 	l.t.Helper()
 	return l.started(l.Rebuild(l.node, flags...))
 }
 
 // ends waits for an exit code, and checks that no rule is left.
-func (l *lab) ends(p *rebuildlab.Process, codes ...int) {
+func (l *lab) ends(p *replication.Command, codes ...int) {
 	l.t.Helper()
 	code, err := p.Wait(l.ctx)
 	if l.must(err); !slices.Contains(codes, code) {
@@ -179,10 +180,10 @@ func (l *lab) rules() string {
 	return rules
 }
 
-func (l *lab) result(p *rebuildlab.Process) rebuildlab.Result {
+func (l *lab) result(p *replication.Command) rebuildlab.Result {
 	l.t.Helper()
-	r, err := p.Result()
-	l.must(err)
+	var r rebuildlab.Result
+	l.must(p.ReadResult(&r))
 	return r
 }
 
@@ -230,7 +231,7 @@ func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
 }
 
 // says checks that tiergate has printed some texts.
-func (l *lab) says(p *rebuildlab.Process, texts ...string) {
+func (l *lab) says(p *replication.Command, texts ...string) {
 	l.t.Helper()
 	for _, text := range texts {
 		if !strings.Contains(p.Output(), text) {
@@ -240,7 +241,7 @@ func (l *lab) says(p *rebuildlab.Process, texts ...string) {
 }
 
 // stepIn starts a tiergate that stays, and waits until the broker replicates through it.
-func (l *lab) stepIn(flags ...string) *rebuildlab.Process {
+func (l *lab) stepIn(flags ...string) *replication.Command {
 	l.t.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
 	l.must(p.Await(l.ctx, "Stepped in"))
@@ -252,7 +253,7 @@ func (l *lab) stepIn(flags ...string) *rebuildlab.Process {
 }
 
 // stepOut sends one Ctrl-C.
-func (l *lab) stepOut(p *rebuildlab.Process, codes ...int) rebuildlab.Result {
+func (l *lab) stepOut(p *replication.Command, codes ...int) rebuildlab.Result {
 	l.t.Helper()
 	p.Signal(syscall.SIGINT)
 	l.ends(p, codes...)

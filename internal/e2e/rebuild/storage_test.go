@@ -79,7 +79,7 @@ func (l *lab) remove(topics ...rebuildlab.Topic) {
 
 func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
 	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
-	var p *rebuildlab.Process
+	var p *replication.Command
 	if with {
 		p = l.stepIn()
 	}
@@ -197,28 +197,30 @@ func (l *lab) intact() {
 type event struct {
 	after time.Duration
 	name  string
-	do    func(l *lab, p *rebuildlab.Process)
+	do    func(l *lab, p *replication.Command)
 }
 
 // draw returns each kind of fault with a chance of its own. p is nil with Kafka alone.
 func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	maybe := func(name string, do func(*lab, *rebuildlab.Process)) {
+	maybe := func(name string, do func(*lab, *replication.Command)) {
 		if after := time.Duration(random.IntN(4000)) * time.Millisecond; random.IntN(5) < 2 {
 			events = append(events, event{after, name, do})
 		}
 	}
-	maybe("slow storage", func(l *lab, _ *rebuildlab.Process) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
-	maybe("silent storage", func(l *lab, _ *rebuildlab.Process) { l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true}) })
+	maybe("slow storage", func(l *lab, _ *replication.Command) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
+	maybe("silent storage", func(l *lab, _ *replication.Command) {
+		l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true})
+	})
 	leader, fetchers := int32(1+random.IntN(2)), strconv.Itoa(1+int(seed%2))
-	maybe("election", func(l *lab, _ *rebuildlab.Process) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
-	maybe(fetchers+" fetchers", func(l *lab, _ *rebuildlab.Process) {
+	maybe("election", func(l *lab, _ *replication.Command) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
+	maybe(fetchers+" fetchers", func(l *lab, _ *replication.Command) {
 		l.must(l.Configure(l.ctx, l.node, "num.replica.fetchers", fetchers))
 	})
-	maybe("firewall", func(l *lab, _ *rebuildlab.Process) { l.closeFirewall() })
-	maybe("resets", func(l *lab, _ *rebuildlab.Process) { l.resetConnections(leader) })
+	maybe("firewall", func(l *lab, _ *replication.Command) { l.closeFirewall() })
+	maybe("resets", func(l *lab, _ *replication.Command) { l.resetConnections(leader) })
 	signal := []syscall.Signal{syscall.SIGINT, syscall.SIGKILL, syscall.SIGSTOP}[random.IntN(3)]
-	maybe(signal.String(), func(_ *lab, p *rebuildlab.Process) {
+	maybe(signal.String(), func(_ *lab, p *replication.Command) {
 		if p != nil {
 			p.Signal(signal)
 		}
@@ -251,7 +253,7 @@ func randomHistories(l *lab) {
 }
 
 func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
-	var p *rebuildlab.Process
+	var p *replication.Command
 	if with {
 		p = l.stepIn()
 	}
