@@ -81,6 +81,8 @@ func TestCostOfTheWay(t *testing.T) {
 			latencies, paced := measure(3000, time.Millisecond)
 			_, full := measure(200_000, 0)
 			process.Kill()
+			longest := slices.Max(latencies)
+			t.Logf("round %2d %-8s the longest wait was %4.0f ms, for record %d", round, w.name, longest, slices.Index(latencies, longest))
 			for k, figure := range []float64{quantile(latencies, 0.5), quantile(latencies, 0.99), paced, full} {
 				if round > 0 { // the first one warms the brokers up
 					w.figures[k] = append(w.figures[k], figure)
