@@ -45,7 +45,8 @@ func (c *ServeCmd) source() (bootstrap.Source, error) {
 // Help returns the text for --help.
 func (c *ServeCmd) Help() string {
 	return `Listens on every address of the configuration and connects clients to their brokers until SIGTERM or SIGINT. ` +
-		`If one address cannot be bound, the command fails. The map of addresses is printed first. tiergate also starts while a cluster ` +
+		`If one address cannot be bound, the command fails; only a port that an outgoing connection holds is logged and waited for. ` +
+		`The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
 With --bootstrap-server it serves what "tiergate init" prints: on 127.0.0.1, with a port for each broker that it finds at the start. ` +

@@ -224,6 +224,11 @@ func (s *Set) Pick() (*Dir, error) {
 	return d, nil
 }
 
+// Formatted reports whether every log folder has the file of kafka-storage format.
+func (s *Set) Formatted() bool {
+	return !slices.ContainsFunc(s.Dirs, func(d *Dir) bool { return !d.formatted })
+}
+
 // Forget notes that a folder is removed.
 func (s *Set) Forget(f *Folder) {
 	delete(s.folders, f.Partition)

@@ -146,6 +146,8 @@ func TestStoppedBroker(t *testing.T) {
 	}{
 		"usual":                       {func(*scene) {}, 0, `"start":400`, atX},
 		"for people":                  {func(s *scene) { s.JSON = false }, 0, " --node 3 --read\n", atX},
+		"not formatted":               {func(s *scene) { s.JSON = false }, 0, "kafka-storage.sh format --ignore-formatted --cluster-id=ours --config /", atX},
+		"formatted":                   {func(s *scene) { s.JSON = false; meta("cluster.id=ours\nnode.id=3")(s) }, 0, " to copy.\nStart the broker.", atX},
 		"a dry run":                   {func(s *scene) { s.DryRun = true }, 0, `"skips":true`, ""},
 		"a dry run without numbers":   {func(s *scene) { s.DryRun, s.end = true, -1 }, 2, `"end":"incomplete"`, ""},
 		"an epoch begins at X":        {func(s *scene) { s.epochs[2].Offset = 400 }, 0, "", atX},

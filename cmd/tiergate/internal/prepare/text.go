@@ -20,6 +20,8 @@ import (
 // maxRows bounds a list that people read. --json has all of it.
 const maxRows = 200
 
+const thenCheck = "When it is in sync, check that it can read remote storage:\n"
+
 var doubtSentences = map[string]string{
 	string(survey.Damaged):    "DAMAGED: as leader it would delete remote data",
 	string(survey.Unreadable): "the broker CANNOT READ it from remote storage: see its log",
@@ -57,13 +59,22 @@ func (r *run) text(plan []policy.Planned) string {
 	case planned:
 		out.WriteString(res.arrivalText(check))
 	case res.End == endComplete && slices.ContainsFunc(res.Restored, func(p restored) bool { return len(p.MayHaveMore) > 0 }):
-		out.WriteString("When the other brokers are dealt with, start this one. Then check that it can read remote storage:\n" + check)
+		out.WriteString(r.formatText() + "When the other brokers are dealt with, start this one. " + thenCheck + check)
 	case res.End == endComplete:
-		out.WriteString("Start the broker. Then check that it can read remote storage:\n" + check)
+		out.WriteString(r.formatText() + "Start the broker. " + thenCheck + check)
 	case res.End != endWouldLose:
 		out.WriteString("The run did not finish. Each folder is whole or absent, and another run does the rest.\n")
 	}
 	return out.String()
+}
+
+// formatText names the step without which Kafka does not start on a new disk, or is "".
+func (r *run) formatText() string {
+	if r.dirs.Formatted() {
+		return ""
+	}
+	return "A log folder is not formatted. Format it, unless the broker's start script does:\n" +
+		command("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id="+r.metadata.clusterID, "--config", r.options.File)
 }
 
 func (res *result) nothingText(o *Options) string {
@@ -177,7 +188,7 @@ func omitted(rows int) string {
 func (res *result) groupsText(bootstrap string) string {
 	var out strings.Builder
 	if len(res.Groups) > 0 {
-		out.WriteString("Consumer groups have committed offsets beyond the new end, and would miss new records. Stop them, start the broker, and run:\n")
+		out.WriteString("Consumer groups have committed offsets beyond the new end, and would miss new records. Stop them now. When the broker is up, run:\n")
 	}
 	for _, g := range res.Groups[:min(len(res.Groups), maxRows)] {
 		out.WriteString(command("kafka-consumer-groups.sh", "--bootstrap-server", bootstrap, "--group", g.Group,

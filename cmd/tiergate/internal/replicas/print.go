@@ -106,7 +106,7 @@ func (r report) reads() string {
 	case !r.read:
 		return ""
 	case counts[""] == len(r.rows):
-		return " Remote storage was not read: no intact replica has records that are only there."
+		return " Remote storage was not read, since no intact replica depends on it."
 	}
 	return fmt.Sprintf(" Reads of remote storage: %d ok, %d failed, %d skipped.", counts[survey.ReadOK], counts[survey.ReadFailed], counts[survey.ReadSkipped])
 }
