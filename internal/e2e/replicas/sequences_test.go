@@ -8,8 +8,10 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -106,11 +108,14 @@ func (c *pair) sequence(random *rand.Rand) {
 	c.elect(added, 2)
 	lost := 0
 	for _, p := range added {
+		// The log start stays 0 if the first local record is of epoch 0 too.
+		epochs, err := os.ReadFile(c.fileOf(p, "leader-epoch-checkpoint"))
+		c.must(err)
 		switch start := c.settle(p); {
-		case start == 0:
+		case start == 0 && strings.Contains(string(epochs), "\n0 0\n"):
 			c.wantRecords(p)
 		case c.mode != replication.Off && (!restarts || !lacksRights):
-			c.t.Errorf("%v: as leader, broker 2 has the log start %d", p, start)
+			c.t.Errorf("%v: as leader, broker 2 has the log start %d, and the epochs %q", p, start, epochs)
 		default:
 			lost++
 		}

@@ -150,7 +150,7 @@ func TestMoreSegmentsThanFitAtOnce(t *testing.T) {
 // BenchmarkRestore restores 1,000 simulated partitions. In the last case, one metadata partition has only their segments.
 func BenchmarkRestore(b *testing.B) {
 	for _, c := range []struct{ records, partitions, sources int }{{1_000_000, 5000, 50}, {5_000_000, 5000, 50}, {5_000_000, 1000, 1}} {
-		b.Run(fmt.Sprintf("records=%d,partitions=%d,sources=%d", c.records, c.partitions, c.sources), func(b *testing.B) {
+		b.Run(fmt.Sprintf("records=%d/partitions=%d/sources=%d", c.records, c.partitions, c.sources), func(b *testing.B) {
 			s, _, _ := lostScene(b)
 			s.manySegments(c.records, c.partitions, 1000, c.sources)
 			for b.Loop() {
