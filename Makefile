@@ -225,11 +225,11 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
 
-replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories; 40 minutes
+replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$|NotWorse' ./internal/e2e/replicas -args -all
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 7 -baseline '$(BASELINE)'
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
 
 buffers: build ## socket buffers, beside HAProxy; needs root; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v ./internal/e2e/buffers -args -rounds 10 -baseline '$(BASELINE)'
