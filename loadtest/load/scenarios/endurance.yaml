@@ -28,7 +28,8 @@ phases:
     workloads:
       - {name: mix, kind: produce-consume, rate: 500, partitions: 12, replicas: 3, consumers: 2, configs: {min.insync.replicas: "2"}}
       - {name: keyed, kind: produce-consume, rate: 100, partitions: 4, replicas: 3, record_size: 500, keys: 1000, compression: lz4, linger: 20ms, configs: {min.insync.replicas: "2"}}
-      - {name: transactions, kind: produce-consume, rate: 100, partitions: 4, replicas: 3, record_size: 500, transaction: 50, abort_share: 0.2, configs: {min.insync.replicas: "2"}}
+      # Transactions follow each other, and one takes up to a second on busy brokers: smaller ones never catch up after a fault.
+      - {name: transactions, kind: produce-consume, rate: 100, partitions: 4, replicas: 3, record_size: 500, transaction: 500, abort_share: 0.2, configs: {min.insync.replicas: "2"}}
       - {name: slow, kind: produce-consume, rate: 50, partitions: 4, replicas: 3, consume_rate: 40, configs: {min.insync.replicas: "2"}}
       - {name: churn, kind: group-churn, rate: 50, partitions: 6, replicas: 3, consumers: 3, every: 10s, configs: {min.insync.replicas: "2"}}
       - {name: catch-up, kind: catch-up, topic: history, consume_rate: 1000}
