@@ -129,7 +129,9 @@ func series(t *testing.T, g *gate.Gate) []string {
 		for _, l := range label.FindAllStringSubmatch(line, -1) {
 			switch name, value := l[1], l[2]; {
 			case name == "le" || value == "": // to Prometheus, an empty label is none
-			case slices.Contains([]string{"version", "revision", "goversion", "topic", "partition"}, name):
+			case name == "revision": // it is empty unless Go has stamped the build with its commit
+			case slices.Contains([]string{"version", "goversion", "topic", "partition"}, name),
+				strings.HasPrefix(metric, "tiergate_monitor_log_dir_"): // not every simulated broker reports a folder
 				fact += " " + name
 			default:
 				fact += " " + name + "=" + value
