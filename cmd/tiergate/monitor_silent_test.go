@@ -45,7 +45,8 @@ limits: {remote_storage_timeout: 2s}`)
 	const healthy = `records_pending{partition="0",topic="clicks"} 400`
 	fixture.Await(t, "a round", func() bool { return has(healthy, "partitions_without_offsets 0") })
 	silent.Store(true)
-	fixture.Await(t, "a round without the silent leader", func() bool { return has(healthy, "partitions_without_offsets 1") })
+	// A Fetch that times out does not count as silence, so the next round may still ask that broker for metadata.
+	p.awaitLines(t, 1, "a broker does not respond")
 	rounds := func() int {
 		n, err := strconv.Atoi(p.metric(t, `tiergate_monitor_rounds_total{result="failed"}`))
 		if err != nil {
@@ -53,6 +54,8 @@ limits: {remote_storage_timeout: 2s}`)
 		}
 		return n
 	}
+	known := rounds() + 2
+	fixture.Await(t, "a round without the silent leader", func() bool { return rounds() >= known && has(healthy, "partitions_without_offsets 1") })
 	last := rounds() + 6
 	fixture.Await(t, "six more rounds", func() bool {
 		if !has(healthy, "partitions_without_offsets 1") {
