@@ -73,7 +73,8 @@ func (r *run) formatText() string {
 	if r.dirs.Formatted() {
 		return ""
 	}
-	return "A log folder is not formatted. Format it, unless the broker's start script does:\n" +
+	return "A log folder is not formatted. If its disk is not mounted, mount it and run this again. " +
+		"Otherwise format it, unless the broker's start script does:\n" +
 		command("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id="+r.metadata.clusterID, "--config", r.options.File)
 }
 
