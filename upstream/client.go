@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -49,6 +50,14 @@ func (c *Client) Close() { c.current.Load().Close() }
 // Broker returns a broker to send requests to. It is invalid after a Metadata request that
 // followed a failed one.
 func (c *Client) Broker(id int) *kgo.Broker { return c.current.Load().Broker(id) }
+
+// Unanswered takes a request to a broker that the caller has given up after some time. kgo goes on
+// waiting for the response, for ListOffsets 30 s longer than for others, and reports nothing until then.
+func (c *Client) Unanswered(nodeID int32, waited time.Duration) {
+	if node, known := c.cluster.nodes.Get(nodeID); known {
+		c.cluster.silent.failed(node.Address(), waited)
+	}
+}
 
 // Request sends a request to any broker. After a Metadata request that failed, the next one goes
 // to the bootstrap servers. If it fails too, the known brokers are next, and so on: the bootstrap

@@ -64,3 +64,24 @@ limits: {remote_storage_timeout: 2s}`)
 		return rounds() >= last
 	})
 }
+
+// kgo goes on waiting for a ListOffsets that the monitor has given up, so its timeout comes too late.
+func TestRoundThatEndsMarksTheSilentBroker(t *testing.T) {
+	wake := make(chan struct{})
+	defer close(wake)
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled, OnRequest: func(node int32, frame []byte) {
+		if node == 1 && codec.RequestKey(frame) == codec.KeyListOffsets {
+			<-wake
+		}
+	}})
+	if err := cluster.MoveLeader("sensors", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [sensors], interval: 1s}
+limits: {remote_storage_timeout: 5m}`)
+	p.awaitLines(t, 1, "the upload monitor has no offsets")
+	lines := p.lines("level=WARN")
+	if len(lines) == 0 || !strings.Contains(lines[0], "a broker does not respond") {
+		t.Errorf("the warnings are %q, want the silent broker first", lines)
+	}
+}

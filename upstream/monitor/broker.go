@@ -26,6 +26,8 @@ var errUnsupported = errors.New("the broker has no tiered offsets (-5), and they
 type broker struct {
 	id   int32
 	node *kgo.Broker
+	// silence is nil if the Client is none.
+	silence silence
 	// segments is the broker itself, except in tests.
 	segments segments
 	talk     rewrite.Conversation
@@ -50,6 +52,11 @@ type broker struct {
 	sweptBelow topicPartition
 	// failed: the last round got no offsets from the broker.
 	failed bool
+}
+
+// silence is a Client that avoids brokers that do not respond.
+type silence interface {
+	Unanswered(nodeID int32, waited time.Duration)
 }
 
 // counted counts the requests that it sends.
@@ -97,8 +104,7 @@ func (b *broker) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) 
 
 // learn requests what the broker supports.
 func (b *broker) learn(ctx context.Context) error {
-	b.requests.Inc()
-	resp, err := b.node.RetriableRequest(ctx, fixed{kmsg.NewPtrApiVersionsRequest(), 0})
+	resp, err := b.request(ctx, fixed{kmsg.NewPtrApiVersionsRequest(), 0})
 	if err != nil {
 		return err
 	}
@@ -163,6 +169,17 @@ type fixed struct {
 // MaxVersion keeps the client from choosing a higher version.
 func (f fixed) MaxVersion() int16 { return f.version }
 
+// request sends a request that a healthy broker responds to at once.
+func (b *broker) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	b.requests.Inc()
+	began := time.Now()
+	resp, err := b.node.RetriableRequest(ctx, req)
+	if b.silence != nil && errors.Is(err, context.DeadlineExceeded) {
+		b.silence.Unanswered(b.id, time.Since(began))
+	}
+	return resp, err
+}
+
 // send sends a request frame with a flexible header, and returns the frame of the response.
 func (b *broker) send(ctx context.Context, frame []byte) ([]byte, error) {
 	key, version := codec.RequestKey(frame), codec.RequestVersion(frame)
@@ -175,8 +192,7 @@ func (b *broker) send(ctx context.Context, frame []byte) ([]byte, error) {
 	if err = req.ReadFrom(frame[body:]); err != nil {
 		return nil, err
 	}
-	b.requests.Inc()
-	resp, err := b.node.RetriableRequest(ctx, fixed{req, version})
+	resp, err := b.request(ctx, fixed{req, version})
 	if err != nil {
 		return nil, err
 	}

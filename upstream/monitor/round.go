@@ -124,6 +124,7 @@ func (m *Monitor) broker(id int32) *broker {
 		if b.segments = b; m.segments != nil {
 			b.segments = m.segments(b)
 		}
+		b.silence, _ = m.opts.Client.(silence)
 		m.brokers[id] = b
 	}
 	b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
