@@ -58,8 +58,9 @@ func attacks() []attack {
 		},
 		{
 			// At this limit the frames above are refused for their size field. These are collected.
+			// The broker drops what HAProxy passes on: collecting a gigabyte would stall the clients in its process.
 			name: "growing frames", words: "120 connections announce 8 MiB each and stop 8 bytes before the end", maxBuffered: 64 * mib,
-			relayed: true, run: halfFrames(120, 8*mib, 8*mib, 0),
+			broker: script{silentAbove: mib}, relayed: true, run: halfFrames(120, 8*mib, 8*mib, 0),
 		},
 		{
 			name: "never read Metadata", words: "100 connections request 20 MB of Metadata 5 times and read nothing", maxBuffered: 64 * mib,
