@@ -23,7 +23,7 @@ import (
 type Options struct {
 	File             string        `arg:"" help:"The broker's server.properties."`
 	BootstrapServers []string      `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Inter-broker listeners of other brokers. Needed while this broker is down."`
-	Plan             string        `placeholder:"FILE" help:"The broker runs: prepare what this reassignment brings to it. JSON of kafka-reassign-partitions."`
+	Plan             []string      `sep:"none" placeholder:"FILE" help:"The broker is running: prepare the replicas that this reassignment plan brings to it."`
 	Restore          bool          `help:"Also prepare partitions that have lost all replicas, from what remote storage has."`
 	Replace          bool          `help:"Also replace logs of a stopped broker that are far behind. Kafka deletes them."`
 	DryRun           bool          `help:"Print what would be prepared, and change nothing."`
@@ -50,7 +50,7 @@ func (o *Options) check() (err error) {
 	switch {
 	case o.File == "":
 		return errors.New(`name the broker's file, as in "tiergate prepare /etc/kafka/server.properties"`)
-	case o.Plan != "" && (o.Restore || o.Replace):
+	case len(o.Plan) > 0 && (o.Restore || o.Replace):
 		return errors.New("--plan is for a broker that runs, and --restore and --replace for one that is stopped")
 	case o.Broker.NodeID != nil && *o.Broker.NodeID < 0:
 		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.Broker.NodeID)

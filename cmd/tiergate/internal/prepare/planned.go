@@ -70,7 +70,7 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 		return err
 	}
 	r.sum()
-	r.display.ready(r.result, r.options.Plan, r.bootstrap())
+	r.display.ready(r.result, r.options.Plan[len(r.options.Plan)-1], r.bootstrap())
 	arrived, err := r.await(ctx, wanted)
 	if err != nil {
 		return err

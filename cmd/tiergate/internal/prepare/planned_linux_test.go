@@ -88,8 +88,8 @@ func TestPlan(t *testing.T) {
 
 func plannedScene(t *testing.T) *scene {
 	s := newScene(t)
-	s.replicas, s.Plan = []int32{1, 2}, filepath.Join(t.TempDir(), "plan.json")
-	s.write(s.Plan, []byte(`{"partitions": [{"topic": "orders", "partition": 0, "replicas": [1, 3]}, {"topic": "other", "partition": 0, "replicas": [1]}]}`))
+	s.replicas, s.Plan = []int32{1, 2}, []string{filepath.Join(t.TempDir(), "plan.json")}
+	s.write(s.Plan[0], []byte(`{"partitions": [{"topic": "orders", "partition": 0, "replicas": [1, 3]}, {"topic": "other", "partition": 0, "replicas": [1]}]}`))
 	s.runs()
 	return s
 }

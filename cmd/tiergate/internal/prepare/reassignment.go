@@ -27,6 +27,9 @@ type move struct {
 
 func (m move) id() lookup.Partition { return lookup.Partition{Topic: m.Topic, Index: *m.Partition} }
 
+// readPlans reads the last of the files.
+func readPlans(files []string) ([]move, error) { return readPlan(files[len(files)-1]) }
+
 func readPlan(file string) ([]move, error) {
 	content, err := textfile.Read(file, maxPlanFile)
 	if err != nil {

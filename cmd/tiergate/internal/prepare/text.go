@@ -35,7 +35,7 @@ var doubtSentences = map[string]string{
 
 // text is the result for people.
 func (r *run) text(plan []policy.Planned) string {
-	res, planned := r.result, r.options.Plan != ""
+	res, planned := r.result, len(r.options.Plan) > 0
 	var out strings.Builder
 	switch {
 	case len(plan)+len(res.Restored)+len(res.Lost) == 0 && res.End == endComplete:
@@ -80,7 +80,7 @@ func (r *run) formatText() string {
 
 func (res *result) nothingText(o *Options) string {
 	switch {
-	case o.Plan != "":
+	case len(o.Plan) > 0:
 		return fmt.Sprintf("Nothing to do: the plan brings no new replica to node %d.\n", res.Node)
 	case res.Replicas == 0:
 		return fmt.Sprintf("Nothing to do: node %d has no replicas. Start it, and then use --plan before a reassignment.\n", res.Node)
