@@ -19,27 +19,41 @@ import (
 	"tiergate/internal/program"
 )
 
-// costlyStore returns PKCS #12 without a MAC, with 100 parts of 10 million iterations.
-func costlyStore() string {
-	der := func(v any) asn1.RawValue {
-		encoded, err := asn1.Marshal(v)
-		if err != nil {
-			panic(err)
-		}
-		return asn1.RawValue{FullBytes: encoded}
+func der(v any) asn1.RawValue {
+	encoded, err := asn1.Marshal(v)
+	if err != nil {
+		panic(err)
 	}
-	tagged := func(content []byte) asn1.RawValue {
-		return asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: content}
-	}
-	pkcs := func(arcs ...int) asn1.ObjectIdentifier {
-		return append(asn1.ObjectIdentifier{1, 2, 840, 113549, 1}, arcs...)
-	}
-	scheme := pkix.AlgorithmIdentifier{Algorithm: pkcs(5, 13), Parameters: der([]pkix.AlgorithmIdentifier{
+	return asn1.RawValue{FullBytes: encoded}
+}
+
+// explicit wraps a value in the tag [0].
+func explicit(v any) asn1.RawValue {
+	return asn1.RawValue{Class: asn1.ClassContextSpecific, IsCompound: true, Bytes: der(v).FullBytes}
+}
+
+func pkcs(arcs ...int) asn1.ObjectIdentifier {
+	return append(asn1.ObjectIdentifier{1, 2, 840, 113549, 1}, arcs...)
+}
+
+// costlyScheme is AES with 10 million iterations of PBKDF2: all that one file may have.
+func costlyScheme() pkix.AlgorithmIdentifier {
+	return pkix.AlgorithmIdentifier{Algorithm: pkcs(5, 13), Parameters: der([]pkix.AlgorithmIdentifier{
 		{Algorithm: pkcs(5, 12), Parameters: der([]any{[]byte("salt"), 10_000_000})},
 		{Algorithm: asn1.ObjectIdentifier{2, 16, 840, 1, 101, 3, 4, 1, 2}, Parameters: der(make([]byte, 16))},
 	})}
-	part := der([]any{pkcs(7, 6), tagged(der([]any{0, []any{pkcs(7, 1), scheme, asn1.RawValue{Class: asn1.ClassContextSpecific, Bytes: make([]byte, 16)}}}).FullBytes)})
-	return string(der([]any{3, []any{pkcs(7, 1), tagged(der(der(slices.Repeat([]asn1.RawValue{part}, 100)).FullBytes).FullBytes)}}).FullBytes)
+}
+
+// costlyStore returns PKCS #12 without a MAC, with encrypted parts and encrypted keys that all have costlyScheme.
+func costlyStore(parts, keys int) string {
+	data := asn1.RawValue{Class: asn1.ClassContextSpecific, Bytes: make([]byte, 16)}
+	part := []any{pkcs(7, 6), explicit([]any{0, []any{pkcs(7, 1), costlyScheme(), data}})}
+	all := slices.Repeat([]any{part}, parts)
+	if keys > 0 {
+		key := []any{pkcs(12, 10, 1, 2), explicit([]any{costlyScheme(), data.Bytes})}
+		all = append(all, []any{pkcs(7, 1), explicit(der(slices.Repeat([]any{key}, keys)).FullBytes)})
+	}
+	return string(der([]any{3, []any{pkcs(7, 1), explicit(der(all).FullBytes)}}).FullBytes)
 }
 
 // Small files that have crashed a command, or kept it busy for minutes, are read or refused with 10 s of
@@ -59,6 +73,9 @@ func TestBudgetsOfFiles(t *testing.T) {
 		files    = "config.providers=f\nconfig.providers.f.class=org.apache.kafka.common.config.provider.FileConfigProvider\n"
 		name     = "\x00\x00\x00\x01\x00\x00\x00\x01\x00\x00\x00\x01R\x00\x00\x00\x01a"
 		jaas     = "KAFKA_OPTS=-Djava.security.auth.login.config=file"
+		keyStore = "security.protocol=SSL\nssl.keystore.location=file\nssl.keystore.password=secret"
+		// slowSHA imitates a processor without SHA instructions, on which one derivation of costlyScheme takes many seconds.
+		slowSHA = "GODEBUG=cpu.sha=off,cpu.avx2=off"
 	)
 	var manyKeys, manyNames strings.Builder
 	for i := range 100_000 {
@@ -70,7 +87,9 @@ func TestBudgetsOfFiles(t *testing.T) {
 	for _, c := range []struct{ file, properties, variable, want string }{
 		{"\x05\x04\x00\x00" + name + name + name + strings.Repeat("\x00", 27) + "\x7f\x00\x00\x00", kerberos, "A=", `"file" is not a ticket cache of kinit`},
 		{strings.Repeat("\n", 4_000_000) + "include file\n", kerberos, "KRB5_CONFIG=file", "its files have more than 4 MiB together"},
-		{costlyStore(), "security.protocol=SSL\nssl.truststore.location=file", "A=", "needs too many iterations"},
+		{costlyStore(100, 0), "security.protocol=SSL\nssl.truststore.location=file", slowSHA, "needs too many iterations"},
+		{costlyStore(0, 100), keyStore, slowSHA, "needs too many iterations"},
+		{costlyStore(1, 1), keyStore, slowSHA, "needs too many iterations"},
 		{manyKeys.String(), files + plain + "sasl.username=" + strings.Repeat("${f:file:key1}", 1000), "A=", "sasl.password is missing"},
 		{manyKeys.String(), files + "a.b=" + manyNames.String(), "A=", "from files of 8 MiB together"},
 		{strings.Repeat("/* ", 100_000), plain, jaas, "has no section KafkaClient"},

@@ -20,14 +20,26 @@ var errBudget = errors.New("needs too many iterations to derive its keys; want f
 	"(openssl has -iter; keytool uses 10,000)")
 
 // budget is the work that one file has caused.
-type budget struct{ hashes int64 }
+type budget struct {
+	hashes int64
+	// dryRun makes spend count a derivation and then refuse it, so that no time is spent.
+	dryRun bool
+}
+
+// covers reports whether the derivations of open fit into what is left. It derives no key: a file
+// that states too many iterations is refused at once, and not after seconds of work.
+func (b *budget) covers(open func(dry *budget)) bool {
+	dry := &budget{hashes: b.hashes, dryRun: true}
+	open(dry)
+	return dry.hashes <= maxHashes
+}
 
 // spend reports whether a key of some length may be derived. Each iteration hashes so many times.
 func (b *budget) spend(digest func() hash.Hash, iterations, length, times int) bool {
 	h := digest()
 	blocks := (length + h.Size() - 1) / h.Size() * h.BlockSize() / 64
 	b.hashes += int64(min(max(iterations, 1), maxHashes+1)) * int64(max(blocks, 1)*times)
-	return b.hashes <= maxHashes
+	return b.hashes <= maxHashes && !b.dryRun
 }
 
 // or returns err, unless the budget is the cause.

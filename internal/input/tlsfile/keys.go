@@ -16,6 +16,8 @@ import (
 // Alias is the name of one key of a store, or empty for all, and the setting that users give it in.
 type Alias struct{ Name, Setting string }
 
+func (a Alias) matches(name string) bool { return a.Name == "" || strings.EqualFold(a.Name, name) }
+
 // Keys are those of one file, at least one, sorted by alias.
 type Keys struct {
 	file, setting string

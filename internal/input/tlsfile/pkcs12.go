@@ -71,8 +71,8 @@ func isPKCS12(content []byte) bool {
 }
 
 // openPKCS12 reads a store as sun.security.pkcs12.PKCS12KeyStore does. Without a password it skips
-// what needs one, and the MAC.
-func openPKCS12(content []byte, password Password) (s store, err error) {
+// what needs one, and the MAC. needed says which keys the caller will open: their work counts too.
+func openPKCS12(content []byte, password Password, needed func(alias string) bool) (s store, err error) {
 	var file pfx
 	var safe []byte
 	var parts []contentInfo
@@ -81,6 +81,21 @@ func openPKCS12(content []byte, password Password) (s store, err error) {
 		return s, errPKCS12
 	}
 	work := new(budget)
+	// The dry run ignores errors: the real one reports them.
+	affordable := work.covers(func(dry *budget) {
+		if password.Text != "" {
+			_ = file.MAC.verify(dry, safe, password)
+		}
+		var visible []safeBag
+		for _, part := range parts {
+			bags, _ := part.bags(dry, password)
+			visible = append(visible, bags...)
+		}
+		countKeys(dry, visible, needed)
+	})
+	if !affordable {
+		return s, errBudget
+	}
 	if password.Text != "" {
 		if err := file.MAC.verify(work, safe, password); err != nil {
 			return s, err
@@ -96,8 +111,26 @@ func openPKCS12(content []byte, password Password) (s store, err error) {
 		}
 		all = append(all, bags...)
 	}
+	// Keys inside encrypted parts have only now shown their iterations.
+	if !work.covers(func(dry *budget) { countKeys(dry, all, needed) }) {
+		return s, errBudget
+	}
 	s.add(work, all)
 	return s, nil
+}
+
+// countKeys adds the work of opening the needed keys to a dry run.
+func countKeys(dry *budget, bags []safeBag, needed func(alias string) bool) {
+	var s store
+	s.add(dry, bags)
+	if len(s.keys) > maxKeys {
+		return // keysOf refuses the store, and opens no key
+	}
+	for _, key := range s.keys {
+		if needed(key.alias) {
+			_, _ = key.open(Password{})
+		}
+	}
 }
 
 func (m macData) verify(work *budget, safe []byte, password Password) error {

@@ -58,12 +58,13 @@ type decrypter interface {
 // files that users have. plain is nil or garbage if the password is wrong.
 func (b *budget) decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password string) (plain []byte, supported bool) {
 	secrets := [][]byte{bmpPassword(password)}
-	if password == "" {
+	isPBES2 := scheme.Algorithm.String() == "1.2.840.113549.1.5.13"
+	if password == "" && !isPBES2 {
 		secrets = append(secrets, nil) // tools disagree on the empty password
 	}
 	for _, secret := range secrets {
 		block, iv := b.pbes1(scheme, password, secret)
-		if scheme.Algorithm.String() == "1.2.840.113549.1.5.13" {
+		if isPBES2 {
 			block, iv = b.pbes2(scheme.Parameters.FullBytes, password)
 		}
 		if block == nil || len(iv) != block.BlockSize() || len(data) == 0 || len(data)%len(iv) != 0 {

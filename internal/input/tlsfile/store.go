@@ -40,19 +40,20 @@ func isJCEKS(content []byte) bool { return bytes.HasPrefix(content, []byte{0xce,
 
 func isStore(content []byte) bool { return isJKS(content) || isPKCS12(content) || isJCEKS(content) }
 
-func openStore(content []byte, password Password) (store, error) {
+// openStore reads the entries of a store. needed says which keys the caller will open.
+func openStore(content []byte, password Password, needed func(alias string) bool) (store, error) {
 	switch {
 	case isJKS(content):
 		return openJKS(content, password)
 	case isJCEKS(content):
 		return store{}, errors.New("is a JCEKS store; want PKCS #12 or JKS (keytool -importkeystore -srcstoretype JCEKS -srckeystore OLD -destkeystore NEW.p12)")
 	}
-	return openPKCS12(content, password)
+	return openPKCS12(content, password, needed)
 }
 
 // trustedOf returns what Java trusts of a store: the trusted entries, and of each key its own certificate.
 func trustedOf(f File, password Password) ([][]byte, error) {
-	s, err := openStore(f.Content, password)
+	s, err := openStore(f.Content, password, func(string) bool { return false })
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func trustedOf(f File, password Password) ([][]byte, error) {
 
 // keysOf returns the keys of a store that can be used, at least one.
 func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKey, error) {
-	s, err := openStore(f.Content, storePassword)
+	s, err := openStore(f.Content, storePassword, alias.matches)
 	switch {
 	case err != nil:
 		return nil, err
@@ -94,7 +95,8 @@ func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKe
 	var faults []error
 	pool, _ := parseCertificates(s.pool) // which can have unrelated ones
 	for _, key := range s.keys {
-		if aliases = append(aliases, key.alias); alias.Name != "" && !strings.EqualFold(alias.Name, key.alias) {
+		aliases = append(aliases, key.alias)
+		if !alias.matches(key.alias) {
 			continue
 		}
 		if pair, err := key.pair(pool, storePassword, keyPassword); errors.Is(err, errBudget) {
