@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package logdir adds partition folders to a broker's log folders, so that the broker can start at any moment: after a
+// Package logdir adds partition folders to a broker's log directories, so that the broker can start at any moment: after a
 // kill, a power cut or a full disk, each folder is whole or absent.
 //
 // A folder is written under a name that Kafka deletes by itself, and then renamed. Kafka opens such a folder before it
@@ -30,7 +30,7 @@ const (
 	metaFile = "meta.properties"
 )
 
-// ErrBusy means that another tiergate has the log folders open.
+// ErrBusy means that another tiergate has the log directories open.
 var ErrBusy = errors.New("another tiergate prepare is running for it")
 
 // Access says what Open may do.
@@ -43,19 +43,23 @@ const (
 	Write
 )
 
-// Set is all log folders of a broker.
+// Set is all log directories of a broker.
 type Set struct {
 	Dirs []*Dir
 	// Running: a broker has locked them.
 	Running bool
 	folders map[lookup.Partition]*Folder
-	umask   int
 }
 
-// Dir is one log folder.
+// Dir is one log directory.
 type Dir struct {
 	Path string
-	// root keeps a link of the broker's user from leading root elsewhere. It is nil for a folder that a dry run would create.
+	// Cordoned says that the broker puts no new partitions here (KIP-1066). The caller sets it.
+	Cordoned bool
+	// mounted says that the directory is on a volume of its own, so it is not the mount point of an absent disk.
+	mounted bool
+	// root confines all access to the directory, so that a symbolic link made by the broker's user cannot redirect a
+	// tiergate that runs as root. It is nil for a directory that a dry run would create.
 	root       *os.Root
 	self, lock *os.File
 	owner      owner
@@ -69,17 +73,27 @@ type Dir struct {
 type Folder struct {
 	lookup.Partition
 	Dir *Dir
-	// Moving: Kafka is copying it to another log folder, or only that copy is left.
+	// Moving: Kafka is copying it to another log directory, or only that copy is left.
 	Moving bool
 }
 
-// Open reads the names in all log folders. The process has no umask until the caller closes them.
+// Open reads the names in all log directories. With Write, it creates one that is missing where that is safe.
 func Open(paths []string, access Access) (*Set, error) {
-	s := &Set{folders: map[lookup.Partition]*Folder{}, umask: unix.Umask(0)} // see mkdir
-	for _, path := range paths {
-		d := &Dir{Path: path}
+	s := &Set{folders: map[lookup.Partition]*Folder{}}
+	all := make([]string, len(paths))
+	for i, path := range paths {
+		all[i] = filepath.Clean(path)
+	}
+	// All paths are checked before the first directory is created.
+	for _, path := range all {
+		if err := checkPath(path, all); err != nil {
+			return nil, fmt.Errorf("log folder %s: %w", path, err)
+		}
+	}
+	for i, path := range paths {
+		d := &Dir{Path: path, mounted: isMountPoint(path) || isOwnVolume(filepath.Dir(all[i]), all)}
 		s.Dirs = append(s.Dirs, d)
-		if err := s.open(d, len(paths), access); err != nil {
+		if err := s.open(d, access); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("log folder %s: %w", path, err)
 		}
@@ -87,17 +101,13 @@ func Open(paths []string, access Access) (*Set, error) {
 	return s, nil
 }
 
-func (s *Set) open(d *Dir, of int, access Access) (err error) {
+func (s *Set) open(d *Dir, access Access) (err error) {
 	d.root, err = os.OpenRoot(d.Path)
-	switch {
-	case !errors.Is(err, fs.ErrNotExist):
-	case of > 1:
-		// Its partitions would be prepared in the other folders, and Kafka does not start with one in two.
-		return errors.New("it does not exist. Mount its disk, or create the folder if the disk is new")
-	case access == Read:
-		_, err = os.Stat(filepath.Dir(filepath.Clean(d.Path)))
-		return err
-	default:
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	if isMissing && access == Read {
+		return nil
+	}
+	if isMissing {
 		d.root, err = create(filepath.Clean(d.Path))
 	}
 	if err != nil {
@@ -121,7 +131,8 @@ func (s *Set) open(d *Dir, of int, access Access) (err error) {
 func (d *Dir) takeLocks(access Access) (running bool, err error) {
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
 	if access == Read {
-		if d.lock, err = d.root.Open(lockFile); errors.Is(err, fs.ErrNotExist) {
+		d.lock, err = d.root.Open(lockFile)
+		if errors.Is(err, fs.ErrNotExist) {
 			return false, nil
 		} else if err != nil {
 			return false, err
@@ -134,7 +145,8 @@ func (d *Dir) takeLocks(access Access) (running bool, err error) {
 	} else if err != nil {
 		return false, fmt.Errorf("flock: %w", err)
 	}
-	if d.lock, err = d.root.OpenFile(lockFile, os.O_RDWR, 0); errors.Is(err, fs.ErrNotExist) {
+	d.lock, err = d.root.OpenFile(lockFile, os.O_RDWR, 0)
+	if errors.Is(err, fs.ErrNotExist) {
 		d.lock, err = d.createLock()
 	}
 	if errors.Is(err, fs.ErrPermission) {
@@ -156,7 +168,8 @@ func (d *Dir) createLock() (*os.File, error) {
 		return nil, err
 	}
 	err := d.root.Link(temporary, lockFile)
-	if _ = d.root.Remove(temporary); err != nil && !errors.Is(err, fs.ErrExist) {
+	_ = d.root.Remove(temporary) // Kafka ignores the file if it stays
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
 	return d.root.OpenFile(lockFile, os.O_RDWR, 0)
@@ -167,8 +180,12 @@ func (s *Set) list(d *Dir) error {
 	if err != nil {
 		return err
 	}
+	if err := d.checkChildren(entries); err != nil {
+		return err
+	}
 	for _, e := range entries {
-		name, moving := e.Name(), strings.HasSuffix(e.Name(), "-future")
+		name := e.Name()
+		moving := strings.HasSuffix(name, "-future")
 		if isStaged(name) {
 			d.staged = append(d.staged, name)
 		}
@@ -193,9 +210,10 @@ func parseName(name string) (lookup.Partition, bool) {
 
 // Close releases the locks.
 func (s *Set) Close() {
-	unix.Umask(s.umask)
 	for _, d := range s.Dirs {
-		_, _ = d.lock.Close(), d.self.Close() // nothing was written to them
+		// Nothing was written through these files, so closing them cannot lose anything.
+		_ = d.lock.Close()
+		_ = d.self.Close()
 		if d.root != nil {
 			_ = d.root.Close()
 		}
@@ -208,23 +226,40 @@ func (s *Set) Folder(p lookup.Partition) *Folder { return s.folders[p] }
 // Folders returns all that were there at Open.
 func (s *Set) Folders() iter.Seq[*Folder] { return maps.Values(s.folders) }
 
-// Pick returns the log folder for one more partition: that with the fewest, as Kafka does.
+// Pick returns the log directory for one more partition. As in Kafka, that is the one with the fewest partitions,
+// and a cordoned one only if there is no other. Beside formatted directories, it picks among the unformatted ones,
+// because the missing partitions were there.
 //
-// An empty folder beside formatted ones may be the mount point of a disk that has the missing partitions. So it gets
-// them all: mounting the disk then hides them, and none is there twice.
+// An unformatted directory beside formatted ones may be the mount point of a disk that is not mounted, and that has the
+// missing partitions. So it gets them all: mounting the disk then hides them, and no partition exists twice.
 func (s *Set) Pick() (*Dir, error) {
-	from := slices.DeleteFunc(slices.Clone(s.Dirs), func(d *Dir) bool { return d.formatted })
-	if len(from) == 0 {
+	unformatted := where(s.Dirs, func(d *Dir) bool { return !d.formatted })
+	suspect := where(unformatted, func(d *Dir) bool { return !d.mounted })
+	var from []*Dir
+	switch {
+	case len(unformatted) == 0 || len(unformatted) == len(s.Dirs):
 		from = s.Dirs
-	} else if len(from) > 1 && len(from) < len(s.Dirs) {
-		return nil, fmt.Errorf("%s and %s are not formatted, but other log folders are: mount their disks, or run kafka-storage format first", from[0].Path, from[1].Path)
+	case len(suspect) == 0:
+		from = unformatted
+	case len(suspect) == 1:
+		from = suspect
+	default:
+		return nil, fmt.Errorf("%s and %s are not formatted, but other log folders are: mount their disks, or run kafka-storage format first",
+			suspect[0].Path, suspect[1].Path)
+	}
+	if open := where(from, func(d *Dir) bool { return !d.Cordoned }); len(open) > 0 {
+		from = open
 	}
 	d := slices.MinFunc(from, func(a, b *Dir) int { return a.partitions - b.partitions })
 	d.partitions++
 	return d, nil
 }
 
-// Formatted reports whether every log folder has the file of kafka-storage format.
+func where(dirs []*Dir, keep func(*Dir) bool) []*Dir {
+	return slices.DeleteFunc(slices.Clone(dirs), func(d *Dir) bool { return !keep(d) })
+}
+
+// Formatted reports whether every log directory has the file of kafka-storage format.
 func (s *Set) Formatted() bool {
 	return !slices.ContainsFunc(s.Dirs, func(d *Dir) bool { return !d.formatted })
 }

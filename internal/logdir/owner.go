@@ -12,7 +12,8 @@ import (
 	"syscall"
 )
 
-// owner is whom new files belong to. With the permissions of the log folder, whoever may write there may write them.
+// owner is the user and group of new files. The files get the mode of the log directory, so that everybody who may
+// write to the directory may also write to them.
 type owner struct {
 	uid, gid int
 	mode     fs.FileMode
@@ -44,7 +45,9 @@ func (d *Dir) findOwner() error {
 // give hands a new file or folder over.
 func (o owner) give(f *os.File, mode fs.FileMode) error {
 	if os.Geteuid() != 0 {
-		_ = f.Chown(-1, o.gid) // it fails for a group that this user is not in, and then does not need
+		// This fails if the user is not in the group. The user then writes here as the directory's owner, like the
+		// broker, so the group does not matter.
+		_ = f.Chown(-1, o.gid)
 	} else if err := f.Chown(o.uid, o.gid); err != nil {
 		return err
 	}
@@ -63,17 +66,17 @@ func create(path string) (*os.Root, error) {
 		return nil, err
 	}
 	d := &Dir{root: parent, owner: ownerOf(info)}
-	d.owner.mode &^= 0o002 // that of /tmp
+	d.owner.mode &^= 0o002 // a parent such as /tmp is writable for everybody
 	if err := d.mkdir(filepath.Base(path)); err != nil {
 		return nil, err
 	}
 	return parent.OpenRoot(filepath.Base(path))
 }
 
-// mkdir makes a folder that everybody may use until it has its owner. Kafka takes a log folder offline if it
-// cannot open a folder in it, also one that it is to delete.
+// mkdir makes a directory that everybody may use until it has its owner, because tiergate may be killed in between.
+// Kafka takes a log directory offline if it cannot open a directory in it, even one that it is about to delete.
 func (d *Dir) mkdir(name string) error {
-	if err := d.root.Mkdir(name, 0o777); err != nil {
+	if err := withoutUmask(func() error { return d.root.Mkdir(name, 0o777) }); err != nil {
 		return err
 	}
 	f, err := d.root.Open(name)
@@ -86,17 +89,23 @@ func (d *Dir) mkdir(name string) error {
 
 // writeFile makes a file that no broker reads yet. Its content is on the disk when it returns.
 func (d *Dir) writeFile(name string, content []byte) error {
-	_ = d.root.Remove(name) // of a run that was killed
+	_ = d.root.Remove(name) // a run that was killed may have left it
 	f, err := d.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	if err = d.owner.give(f, d.owner.mode&0o666|0o600); err == nil && len(content) > 0 {
-		if _, err = f.Write(content); err == nil {
-			err = f.Sync()
-		}
+	err = d.owner.give(f, d.owner.mode&0o666|0o600)
+	if err == nil && len(content) > 0 {
+		err = writeAndSync(f, content)
 	}
 	return cmp.Or(err, f.Close())
+}
+
+func writeAndSync(f *os.File, content []byte) error {
+	if _, err := f.Write(content); err != nil {
+		return err
+	}
+	return f.Sync()
 }
 
 // replaceFile makes a file appear whole, and with its owner.
