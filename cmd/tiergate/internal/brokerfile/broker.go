@@ -4,7 +4,9 @@
 package brokerfile
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,9 +26,12 @@ type Broker struct {
 	ID int32
 	// LogDirs are absolute paths.
 	LogDirs []string
-	// ClusterID is that of its log folders; empty if they are not formatted, or cannot be read.
+	// ClusterID is that of its log directories; empty if they are not formatted, or cannot be read.
 	ClusterID string
-	// File is its server.properties. Without one, Listener, Address and Properties are empty.
+	// ConflictingID is the node.id of the properties, if --node-id differs from it and no log directory says which is right.
+	ConflictingID *int32
+	// File names the source of the properties in messages: a path, or with --image a description. Without a source,
+	// File, Listener, Address and Properties are empty.
 	File string
 	// Listener is the name of the inter-broker listener, and Address where it is advertised.
 	Listener, Address string
@@ -40,6 +45,47 @@ type Broker struct {
 	Names login.Names
 
 	reader *reader
+	// configuredCluster is the cluster id with which the broker's image would format a new log directory, or empty.
+	configuredCluster string
+}
+
+// IsController reports whether the broker is also a KRaft controller.
+func (b *Broker) IsController() bool {
+	return slices.Contains(parse.List(b.Properties["process.roles"]), "controller")
+}
+
+// HasDynamicQuorum reports whether the controllers are not listed in controller.quorum.voters (KIP-853). A controller
+// of such a quorum joins it only if its new disk is formatted with --no-initial-controllers.
+func (b *Broker) HasDynamicQuorum() bool {
+	return properties(b.Properties).get("controller.quorum.voters") == ""
+}
+
+// StartScriptFormats reports whether the broker's container formats new log directories by itself, as the images do
+// and as Strimzi does. Every file of Strimzi declares the config provider strimzienv.
+func (b *Broker) StartScriptFormats() bool {
+	hasImage := b.reader != nil && b.reader.Image != ""
+	return hasImage || slices.Contains(parse.List(b.Properties["config.providers"]), "strimzienv")
+}
+
+// CordonedLogDirs returns the value of cordoned.log.dirs in the properties (KIP-1066). A dynamic config can replace it.
+func (b *Broker) CordonedLogDirs() string { return properties(b.Properties).get("cordoned.log.dirs") }
+
+// CheckCluster returns an error if the broker belongs to another cluster than the one with this id.
+func (b *Broker) CheckCluster(id string) error {
+	switch {
+	case b.ClusterID != "" && b.ClusterID != id:
+		return fmt.Errorf("the log folder belongs to the cluster %q, but the bootstrap servers to %q", b.ClusterID, id)
+	case b.ClusterID == "" && b.configuredCluster != "" && !sameClusterID(b.configuredCluster, id):
+		return fmt.Errorf("%s has the cluster id %q, but the bootstrap servers belong to %q", b.File, b.configuredCluster, id)
+	}
+	return nil
+}
+
+// sameClusterID also accepts two spellings of one UUID, whose last character has four bits that carry nothing.
+func sameClusterID(a, b string) bool {
+	first, errA := base64.RawURLEncoding.DecodeString(strings.TrimRight(a, "="))
+	second, errB := base64.RawURLEncoding.DecodeString(strings.TrimRight(b, "="))
+	return a == b || errA == nil && errB == nil && bytes.Equal(first, second)
 }
 
 // properties are those of a broker. Source of keys and defaults: KafkaConfig, and the classes that it merges.
@@ -54,25 +100,43 @@ func (b *Broker) take(s settings) error {
 	if err := s.fault(tiering, listener, protocol, "listener.security.protocol.map", "process.roles"); err != nil {
 		return fmt.Errorf("%w\n--override KEY=VALUE can replace it", err)
 	}
-	if id := cmp.Or(s.nodeID(), "-1"); b.ID < 0 {
-		n, err := strconv.ParseInt(id, 10, 32)
-		if fault := s.fault("node.id", "broker.id"); err != nil && fault != nil {
-			return fmt.Errorf("%w\n--node-id can replace it", fault)
-		} else if err != nil {
-			return fmt.Errorf("invalid node.id %q: want a number, or give --node-id", id)
-		}
-		b.ID = int32(n)
+	if err := b.takeID(s); err != nil {
+		return err
 	}
 	if roles := s.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
 		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
 	}
 	if !strings.EqualFold(s.get(tiering), "true") {
+		if b.reader.Image != "" {
+			return errors.New(tiering + " is not true: give this container the variables and the mounts of a broker with tiered storage. " +
+				"If a shell command sets that property, give it with --override")
+		}
 		return errors.New(tiering + " is not true: want the file of a broker with tiered storage. " +
 			"If it gets that with --override, give tiergate the same --override")
 	}
 	b.Listener = strings.ToUpper(cmp.Or(s.get(listener), s.get(protocol), "PLAINTEXT"))
-	if b.Address = s.addressOf(b.Listener); strings.Contains(b.Address, "${") { // a variable without a value
-		b.Address = ""
+	if address := s.addressOf(b.Listener); !strings.Contains(address, "${") { // otherwise a placeholder has no value
+		b.Address = address
+	}
+	return nil
+}
+
+// takeID takes the node id of the properties, unless --node-id has given one.
+func (b *Broker) takeID(s settings) error {
+	text := cmp.Or(s.nodeID(), "-1")
+	id, err := strconv.ParseInt(text, 10, 32)
+	fault := s.fault("node.id", "broker.id")
+	switch {
+	case b.ID >= 0:
+		if err == nil && id >= 0 && int32(id) != b.ID {
+			b.ConflictingID = new(int32(id))
+		}
+	case err == nil:
+		b.ID = int32(id)
+	case fault != nil:
+		return fmt.Errorf("%w\n--node-id can replace it", fault)
+	default:
+		return fmt.Errorf("invalid node.id %q: want a number, or give --node-id", text)
 	}
 	return nil
 }
@@ -93,7 +157,7 @@ func (p properties) addressOf(listener string) string {
 	return ""
 }
 
-// readLogDirs compares the broker with what its formatted log folders say.
+// readLogDirs compares the broker with what its formatted log directories say.
 func (b *Broker) readLogDirs() error {
 	for _, dir := range b.LogDirs {
 		file := filepath.Join(dir, "meta.properties")
@@ -112,6 +176,8 @@ func (b *Broker) readLogDirs() error {
 			b.ID = int32(id) // with ZooKeeper, a broker can generate its id
 		case b.ID != int32(id):
 			return fmt.Errorf("the node id is %d, but %s belongs to node %d", b.ID, file, id)
+		default:
+			b.ConflictingID = nil
 		}
 	}
 	return nil
@@ -130,10 +196,12 @@ func (p properties) protocolOf(listener string) (string, error) {
 	return protocol, nil
 }
 
+func listenerPrefix(name string) string { return "listener.name." + strings.ToLower(name) + "." }
+
 // forListener returns the properties, of which those with a listener's prefix replace the others.
 func (p properties) forListener(name string) properties {
 	all := maps.Clone(p)
-	maps.Copy(all, p.below("listener.name."+strings.ToLower(name)+"."))
+	maps.Copy(all, p.below(listenerPrefix(name)))
 	return all
 }
 

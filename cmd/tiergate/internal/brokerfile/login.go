@@ -16,12 +16,12 @@ import (
 )
 
 // takeLogin fills in the TLS and SASL that the flags do not give.
-func (r *reader) takeLogin(b *Broker, p properties) error {
-	protocol, err := p.protocolOf(b.Listener)
+func (r *reader) takeLogin(b *Broker, s settings) error {
+	protocol, err := s.protocolOf(b.Listener)
 	if err != nil {
 		return err
 	}
-	of := fmt.Sprintf(" for the listener %s in %s", b.Listener, r.File)
+	of := fmt.Sprintf(" for the listener %s in %s", b.Listener, b.File)
 	if r.Login.CommandConfig == "" && r.flags.TLS == nil {
 		b.Names.TLS = "--tls, or SSL" + of
 	}
@@ -29,12 +29,12 @@ func (r *reader) takeLogin(b *Broker, p properties) error {
 		b.Names.SASL = "--sasl-mechanism, or the protocol" + of
 	}
 	if strings.HasSuffix(protocol, "SSL") {
-		if err := r.takeTLS(b, p.forListener(b.Listener).without("sasl."), of); err != nil {
+		if err := r.takeTLS(b, s, of); err != nil {
 			return fmt.Errorf("listener %s: %w\nThe --tls flags can replace these settings", b.Listener, r.hinted(err))
 		}
 	}
 	if strings.HasPrefix(protocol, "SASL") && r.flags.SASL == nil && r.Login.CommandConfig == "" {
-		if err := r.takeSASL(b, p); err != nil {
+		if err := r.takeSASL(b, s); err != nil {
 			return fmt.Errorf("listener %s: %w\nThe --sasl flags or --command-config can replace these settings", b.Listener, r.hinted(err))
 		}
 	}
@@ -43,12 +43,15 @@ func (r *reader) takeLogin(b *Broker, p properties) error {
 
 // takeTLS reads the trust store and the key store. For tiergate's own client, a flag replaces the one
 // that it names. The broker's sessions keep the broker's own, unless that cannot be read.
-func (r *reader) takeTLS(b *Broker, p properties, of string) error {
+func (r *reader) takeTLS(b *Broker, s settings, of string) error {
+	p := s.forListener(b.Listener).without("sasl.")
 	p["security.protocol"] = "SSL"
 	java := r.process.java
 	trust, trustErr := java.Login(p.without("ssl.key"))
 	java.System = nil // which names a trust store
 	key, keyErr := java.Login(p.without("ssl.truststore."))
+	trustErr = cmp.Or(s.listenerFault(b.Listener, "ssl.truststore."), trustErr)
+	keyErr = cmp.Or(s.listenerFault(b.Listener, "ssl.key"), keyErr)
 	given := r.flags.TLS
 	if given == nil {
 		if err := cmp.Or(keyErr, trustErr); err != nil {
@@ -56,14 +59,17 @@ func (r *reader) takeTLS(b *Broker, p properties, of string) error {
 		}
 		given = &login.TLS{}
 	}
-	hasTrust, hasKey := len(given.CAs) > 0 || given.Insecure, given.Certificate != nil
+	hasTrust := len(given.CAs) > 0 || given.Insecure
+	hasKey := given.Certificate != nil
 	if trustErr != nil {
-		if trust.TLS = given; !hasTrust {
+		trust.TLS = given
+		if !hasTrust {
 			r.note(fmt.Sprintf("The system's authorities are used, since the broker's cannot be read: %v", trustErr))
 		}
 	}
 	if keyErr != nil {
-		if key.TLS = given; !hasKey {
+		key.TLS = given
+		if !hasKey {
 			r.note(fmt.Sprintf("No client certificate is used, since the broker's cannot be read: %v", keyErr))
 		}
 	}
@@ -85,35 +91,51 @@ func (r *reader) takeTLS(b *Broker, p properties, of string) error {
 		b.Names.Certificate = "the key store" + of
 	}
 	b.Client.TLS = combined(trust.TLS, key.TLS)
-	b.Client.TLS.AnyHost, b.Names.AnyHost = b.TLS.AnyHost, ""
+	b.Client.TLS.AnyHost = b.TLS.AnyHost
+	b.Names.AnyHost = ""
 	return nil
 }
 
 // combined returns the authorities of one with the key of another.
 func combined(trust, key *login.TLS) *login.TLS {
 	t := *key
-	t.CAs, t.CAFile, t.AnyHost, t.Insecure = trust.CAs, trust.CAFile, trust.AnyHost, trust.Insecure
+	t.CAs = trust.CAs
+	t.CAFile = trust.CAFile
+	t.AnyHost = trust.AnyHost
+	t.Insecure = trust.Insecure
 	return &t
 }
 
-func (r *reader) takeSASL(b *Broker, p properties) (err error) {
-	java, mechanism := r.process.java, cmp.Or(p.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
-	client := p.forListener(b.Listener)
+// jaasKey is the property with a listener's login. A broker ignores sasl.jaas.config without these prefixes
+// (JaasContext.loadServerContext).
+func jaasKey(listener, mechanism string) string {
+	return listenerPrefix(listener) + strings.ToLower(mechanism) + ".sasl.jaas.config"
+}
+
+func (r *reader) takeSASL(b *Broker, s settings) error {
+	java := r.process.java
+	mechanism := cmp.Or(s.get("sasl.mechanism.inter.broker.protocol"), "GSSAPI")
+	key := jaasKey(b.Listener, mechanism)
+	if err := s.fault(key); err != nil && r.JAASFile == "" {
+		return err
+	}
+	client := s.forListener(b.Listener)
 	maps.Copy(client, client.below(strings.ToLower(mechanism)+"."))
-	client["security.protocol"], client["sasl.mechanism"] = "SASL_PLAINTEXT", mechanism
-	// A broker ignores this key without its prefixes (JaasContext.loadServerContext).
-	key := "listener.name." + strings.ToLower(b.Listener+"."+mechanism) + ".sasl.jaas.config"
-	client["sasl.jaas.config"] = p.get(key)
-	b.Names.SASL, b.Names.User = "the protocol of the listener "+b.Listener+" in "+r.File, key+" in "+r.File
-	switch file := cmp.Or(r.JAASFile, java.JAASFile()); {
-	case r.JAASFile == "" && p.get(key) != "":
+	client["security.protocol"] = "SASL_PLAINTEXT"
+	client["sasl.mechanism"] = mechanism
+	client["sasl.jaas.config"] = s.get(key)
+	b.Names.SASL = "the protocol of the listener " + b.Listener + " in " + b.File
+	b.Names.User = key + " in " + b.File
+	switch file := cmp.Or(r.JAASFile, s.jaasFile, java.JAASFile()); {
+	case r.JAASFile == "" && s.get(key) != "":
 	case file == "":
 		return fmt.Errorf("%s is missing, so the broker has a JAAS file: give it with --jaas-file", key)
 	default:
 		module, err := java.ReadJAAS(file, login.Mechanism(mechanism), strings.ToLower(b.Listener)+".KafkaServer", "KafkaServer")
 		if err == nil {
-			client["sasl.jaas.config"], b.Names.User = module, "KafkaServer in "+file
-		} else if p.get(key) == "" || errors.As(err, new(*fs.PathError)) { // the file may be for other listeners
+			client["sasl.jaas.config"] = module
+			b.Names.User = "KafkaServer in " + file
+		} else if s.get(key) == "" || errors.As(err, new(*fs.PathError)) { // the file may be for other listeners
 			return err
 		}
 	}
@@ -137,7 +159,8 @@ func (r *reader) hinted(err error) error {
 		return fmt.Errorf("%w\nThat path starts in the broker's working folder: run tiergate there", err)
 	default:
 		if pid := inContainer(file.Path); pid != 0 {
-			return fmt.Errorf("%w\nThe broker with the process id %d has that path in its container: if it is this one, add --broker-pid %[2]d", err, pid)
+			return fmt.Errorf("%w\nThe broker with the process id %d has that path in its container: "+
+				"if it is this one, add --broker-pid %[2]d", err, pid)
 		}
 	}
 	return err

@@ -17,6 +17,9 @@ import (
 // mainClass is that of a broker.
 const mainClass = "kafka.Kafka"
 
+// defaultLogDir is Kafka's default of log.dir.
+const defaultLogDir = "/tmp/kafka-logs"
+
 // process is what a broker's process adds to its file.
 type process struct {
 	// pid is 0 if the broker does not run.
@@ -50,6 +53,8 @@ type settings struct {
 	faults map[string]error
 	// dir is the working folder; empty: unknown.
 	dir string
+	// jaasFile is the JAAS file that the broker's image passes to Java, or empty.
+	jaasFile string
 }
 
 // settings returns those of a file, with the process's overrides, and then with more.
@@ -70,6 +75,19 @@ func (s settings) fault(keys ...string) (err error) {
 	return err
 }
 
+// listenerFault returns the first fault among the keys with a prefix, as they apply to a listener.
+func (s settings) listenerFault(listener, prefix string) error {
+	var keys []string
+	for _, rest := range slices.Sorted(maps.Keys(s.forListener(listener).below(prefix))) {
+		key := listenerPrefix(listener) + prefix + rest
+		if _, isOwn := s.properties[key]; !isOwn {
+			key = prefix + rest
+		}
+		keys = append(keys, key)
+	}
+	return s.fault(keys...)
+}
+
 func (s settings) logDirsKey() string {
 	if s.get("log.dirs") == "" {
 		return "log.dir"
@@ -79,7 +97,7 @@ func (s settings) logDirsKey() string {
 
 // logDirs are relative only if the working folder is unknown.
 func (s settings) logDirs() []string {
-	dirs := parse.List(cmp.Or(s.get(s.logDirsKey()), "/tmp/kafka-logs"))
+	dirs := parse.List(cmp.Or(s.get(s.logDirsKey()), defaultLogDir))
 	for i, dir := range dirs {
 		if !filepath.IsAbs(dir) {
 			dirs[i] = filepath.Join(s.dir, dir)

@@ -114,8 +114,11 @@ func startedWith(file string) (found []process) {
 	}
 	for pid, name := range brokers() {
 		var by syscall.Stat_t
-		if syscall.Stat(procFile(pid, ""), &by) != nil || int(by.Uid) != os.Geteuid() && by.Uid != of.Uid && (by.Gid != of.Gid || by.Gid == 0) ||
-			!sameFile(asSeenBy(pid, name), file) {
+		if syscall.Stat(procFile(pid, ""), &by) != nil {
+			continue
+		}
+		isTrusted := int(by.Uid) == os.Geteuid() || by.Uid == of.Uid || by.Gid == of.Gid && by.Gid != 0
+		if !isTrusted || !sameFile(asSeenBy(pid, name), file) {
 			continue
 		}
 		if p, err := processOf(pid); err == nil {

@@ -166,9 +166,9 @@ listener.name.replication-9091.ssl.truststore.certificates=${secrets:kafka/clust
 		"listener.name.replication-9091.ssl.keystore.certificate.chain=", "listener.name.replication-9091.ssl.keystore.key=", "ssl.keystore.location=" + home + "/keys.pem",
 		"listener.name.replication-9091.ssl.truststore.certificates=", "ssl.truststore.location=" + home + "/ca.pem",
 	}}
-	wantOutcome(t, home, Source{}, "or the value itself\nThe --tls flags can replace these settings")
+	wantOutcome(t, home, Source{}, "give --secrets-dir DIR\nThe --tls flags can replace these settings")
 	wantOutcome(t, home, Source{Login: login.Flags{TLSCA: ca, TLSCert: cert}}, "1 [/data] flag trusts others flag trusts others")
-	wantOutcome(t, home, Source{Login: login.Flags{TLSCA: ca}}, "or the value itself\n1 [/data] trusts others trusts others")
+	wantOutcome(t, home, Source{Login: login.Flags{TLSCA: ca}}, "give --secrets-dir DIR\n1 [/data] trusts others trusts others")
 	wantOutcome(t, home, Source{Flags: readable, Login: login.Flags{TLSCA: ca}}, "1 [/data] own trusts brokers own trusts others")
 	wantOutcome(t, home, Source{Flags: readable, Login: login.Flags{TLSCert: cert}}, "1 [/data] own trusts brokers flag trusts brokers")
 }

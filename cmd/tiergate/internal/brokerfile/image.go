@@ -1,0 +1,206 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package brokerfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"tiergate/internal/input/textfile"
+	"tiergate/upstream/login"
+)
+
+// maxSecretFile bounds a file with a password or a certificate. It is the size limit of a Kubernetes Secret.
+const maxSecretFile textfile.MiB = 1
+
+// configuration is what a broker is started with, before overrides and placeholders are applied.
+type configuration struct {
+	properties properties
+	// faults say, by key, why a value could not be derived. A fault matters only if tiergate needs that key.
+	faults map[string]error
+	// clusterID is the id with which the image formats a new log directory. It is empty if no variable names it.
+	clusterID string
+	// jaasFile is the JAAS file that the image passes to Java, or empty.
+	jaasFile string
+}
+
+// container is what the start script of an image sees.
+type container struct {
+	variables map[string]string
+	// file replaces the path at which the image looks for a mounted server.properties.
+	file string
+	// root is in front of the image's own paths. Only tests set it.
+	root string
+}
+
+// images has the start script of each value of --image.
+var images = map[string]func(container) (configuration, error){
+	"apache":    container.apache,
+	"confluent": container.confluent,
+	"bitnami":   container.bitnami,
+}
+
+func environment() map[string]string {
+	variables := map[string]string{}
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		variables[name] = value
+	}
+	return variables
+}
+
+// apache follows docker/resources/common-scripts/configure and KafkaDockerWrapper in apache/kafka.
+func (c container) apache() (configuration, error) {
+	config := c.kafkaVariables(apacheKey)
+	file := cmp.Or(c.file, c.firstExisting("/mnt/shared/config/server.properties"))
+	if file == "" {
+		return config, nil
+	}
+	mounted, err := login.ReadUnresolved(file)
+	if err != nil {
+		return configuration{}, err
+	}
+	maps.Copy(mounted, config.properties)
+	config.properties = mounted
+	return config, nil
+}
+
+// confluent follows kafka/include/etc/confluent/docker in confluentinc/kafka-images.
+func (c container) confluent() (configuration, error) {
+	config := c.kafkaVariables(confluentKey)
+	if config.properties.get("log.dirs") == "" {
+		config.properties["log.dirs"] = c.root + "/var/lib/kafka/data"
+	}
+	return config, nil
+}
+
+// apacheKey removes the prefix wherever it occurs in the name, as KafkaDockerWrapper does.
+func apacheKey(variable string) string { return dotted(strings.ReplaceAll(variable, "KAFKA_", "")) }
+
+func confluentKey(variable string) string { return dotted(strings.TrimPrefix(variable, "KAFKA_")) }
+
+var underscores = strings.NewReplacer("___", "-", "__", "_", "_", ".")
+
+func dotted(name string) string { return underscores.Replace(strings.ToLower(name)) }
+
+// kafkaVariables applies the rules that the images of Apache and Confluent share. The images leave out a few
+// variables, such as KAFKA_OPTS. Those are kept here, because none of them maps to a property that tiergate reads.
+func (c container) kafkaVariables(keyOf func(variable string) string) configuration {
+	config := configuration{properties: c.propertiesOf("KAFKA_", keyOf), faults: map[string]error{}, clusterID: c.variables["CLUSTER_ID"]}
+
+	// The script looks for "SSL://" in the advertised listeners. If a shell command computes those, the listeners
+	// have the same names.
+	listeners := cmp.Or(c.variables["KAFKA_ADVERTISED_LISTENERS"], c.variables["KAFKA_LISTENERS"])
+	if listeners != "" && !strings.Contains(listeners, "SSL://") {
+		return config
+	}
+	c.setLocation(config, "ssl.keystore.location", "KAFKA_SSL_KEYSTORE_FILENAME")
+	c.setPassword(config, "ssl.keystore.password", "KAFKA_SSL_KEYSTORE_CREDENTIALS")
+	c.setPassword(config, "ssl.key.password", "KAFKA_SSL_KEY_CREDENTIALS")
+	if auth := c.variables["KAFKA_SSL_CLIENT_AUTH"]; strings.Contains(auth, "required") || strings.Contains(auth, "requested") {
+		c.setLocation(config, "ssl.truststore.location", "KAFKA_SSL_TRUSTSTORE_FILENAME")
+		c.setPassword(config, "ssl.truststore.password", "KAFKA_SSL_TRUSTSTORE_CREDENTIALS")
+	}
+	return config
+}
+
+// secretsPath is where the images of Apache and Confluent expect key stores and credentials files.
+const secretsPath = "/etc/kafka/secrets/"
+
+func (c container) setLocation(config configuration, key, variable string) {
+	if name := c.variables[variable]; name != "" {
+		config.properties[key] = c.root + secretsPath + name
+	}
+}
+
+func (c container) setPassword(config configuration, key, variable string) {
+	name := c.variables[variable]
+	if name == "" {
+		return
+	}
+	password, err := substitute(c.root + secretsPath + name)
+	if err != nil {
+		config.faults[key] = fmt.Errorf("%s: %w", variable, err)
+	}
+	config.properties[key] = propertyValue(password)
+}
+
+// substitute returns what a shell makes of $(cat file).
+func substitute(file string) (string, error) {
+	content, err := textfile.ReadRegular(file, maxSecretFile)
+	return strings.TrimRight(string(content), "\n"), err
+}
+
+// propertiesOf returns a property for each variable that has the prefix.
+func (c container) propertiesOf(prefix string, keyOf func(variable string) string) properties {
+	found := properties{}
+	for _, name := range slices.Sorted(maps.Keys(c.variables)) {
+		if strings.HasPrefix(name, prefix) {
+			found[keyOf(name)] = propertyValue(c.variables[name])
+		}
+	}
+	return found
+}
+
+// firstExisting returns the first of the image's paths that exists, or "". A path that may not be examined counts
+// as existing, so that reading it reports the cause.
+func (c container) firstExisting(paths ...string) string {
+	for _, path := range paths {
+		path = filepath.Join(c.root, path)
+		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
+			return path
+		}
+	}
+	return ""
+}
+
+var (
+	// logicalLine ends at the first line break that has no backslash in front of it.
+	logicalLine = regexp.MustCompile(`^(?:[^\\\r\n]|\\\r\n|\\(?s:.))*`)
+	// continuation is a backslash at the end of a line, with the indentation of the next line, or an escaped backslash.
+	continuation = regexp.MustCompile(`\\\\|\\(?:\r\n|\r|\n)[ \t\f]*`)
+	escape       = regexp.MustCompile(`\\u[[:xdigit:]]{4}|\\.`)
+)
+
+// propertyValue returns what Kafka reads when an image has written a text after "key=" without quoting it. For
+// example, the two characters \n in a PEM certificate become a line break. Source: java.util.Properties.load.
+func propertyValue(text string) string {
+	joined := continuation.ReplaceAllStringFunc(logicalLine.FindString(text), func(match string) string {
+		if match == `\\` {
+			return match
+		}
+		return ""
+	})
+	var latin1 strings.Builder // the images write UTF-8, but Kafka reads ISO 8859-1
+	for _, b := range []byte(strings.TrimLeft(joined, " \t\f")) {
+		latin1.WriteRune(rune(b))
+	}
+	return escape.ReplaceAllStringFunc(latin1.String(), unescape)
+}
+
+func unescape(sequence string) string {
+	switch sequence {
+	case `\n`:
+		return "\n"
+	case `\r`:
+		return "\r"
+	case `\t`:
+		return "\t"
+	case `\f`:
+		return "\f"
+	}
+	if code, err := strconv.ParseUint(strings.TrimPrefix(sequence, `\u`), 16, 16); err == nil {
+		return string(rune(code))
+	}
+	return sequence[1:]
+}
