@@ -23,11 +23,13 @@ const removalsPerCheck = 100
 // removeLeftovers removes what a killed run has left. At a running broker an unused folder is not harmless: a later
 // topic of that name could not use it, and its replica would stay out of sync.
 func (r *run) removeLeftovers(ctx context.Context) error {
-	// A broker that is starting opens every folder. One that is stopped sets aside those that are not its own.
 	if r.options.DryRun {
 		return nil
 	}
-	if r.dirs.RemoveStaged(); !r.dirs.Running || !r.metadata.lists(r.broker.ID) {
+	r.dirs.RemoveStaged()
+	// A broker that is starting opens every directory, so none may vanish. A stopped broker sets aside, at its start,
+	// the directories that are not its replicas.
+	if !r.dirs.Running || !r.metadata.lists(r.broker.ID) {
 		return nil
 	}
 	var folders []*logdir.Folder
@@ -59,9 +61,11 @@ func (r *run) remove(ctx context.Context, folders []*logdir.Folder) error {
 			if coming[f.Partition] {
 				continue
 			}
-			if removed, err := f.Remove(); err != nil {
+			removed, err := f.Remove()
+			if err != nil {
 				return err
-			} else if removed {
+			}
+			if removed {
 				r.dirs.Forget(f)
 				r.result.Removed = append(r.result.Removed, nameOf(f.Partition))
 			}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -29,25 +28,31 @@ const (
 // arrival is a replica that the plan brings to the broker.
 type arrival struct {
 	*partition
-	// folder is nil unless it was prepared. assigned: the reassignment was seen to have begun.
-	folder   *logdir.Folder
+	// folder is nil unless the replica was prepared.
+	folder *logdir.Folder
+	// assigned says that the reassignment was seen to have begun.
 	assigned bool
 }
 
 // planned prepares what a plan brings to a running broker, and watches it arrive.
 func (r *run) planned(stop program.Stop, plan []move) (err error) {
-	ctx, self := stop.Soon, r.broker.ID
+	ctx := stop.Soon
+	self := r.broker.ID
 	if !r.metadata.lists(self) {
 		return fmt.Errorf("node %d is not in the broker list: wait until it has started", self)
 	}
 	if err := r.removeLeftovers(ctx); err != nil {
 		return err
 	}
+	if err := r.cordonAsReported(ctx); err != nil {
+		return err
+	}
 	wanted, dirs, err := r.readMoves(plan)
 	if err != nil {
 		return err
 	}
-	if r.result.Replicas = len(wanted); len(wanted) == 0 {
+	r.result.Replicas = len(wanted)
+	if len(wanted) == 0 {
 		return nil
 	}
 	if err := r.checkCluster(ctx, wanted); err != nil {
@@ -57,11 +62,13 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 		limited, cancel := context.WithTimeout(stop.Now, cleanUpTimeout)
 		defer cancel()
 		if failed := r.remove(limited, r.unusedFolders()); failed != nil {
-			err = errors.Join(uncanceled(err), errors.New(failed.Error())) // as text: it is shown also if its cause is a signal
+			// Only the text is kept, because an error that wraps context.Canceled would not be printed.
+			err = errors.Join(uncanceled(err), errors.New(failed.Error()))
 		}
 	}()
 	err = r.prepareAll(ctx, wanted, func(c *candidate) error {
-		if c.dir = dirs[c.Partition]; r.metadata.partitions[c.Partition].isOn(self) || r.dirs.Folder(c.Partition) != nil {
+		c.dir = dirs[c.Partition]
+		if r.metadata.partitions[c.Partition].isOn(self) || r.dirs.Folder(c.Partition) != nil {
 			c.why = hasFolder
 		}
 		return nil
@@ -79,27 +86,35 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 }
 
 // readMoves returns the partitions that the plan puts on the broker and that are not in sync there, with the log
-// folders that it names.
+// directories that it names.
 func (r *run) readMoves(plan []move) ([]*partition, map[lookup.Partition]*logdir.Dir, error) {
-	wanted, dirs := map[lookup.Partition]bool{}, map[lookup.Partition]*logdir.Dir{}
+	wanted := map[lookup.Partition]bool{}
+	dirs := map[lookup.Partition]*logdir.Dir{}
 	for _, m := range plan {
 		i := slices.Index(m.Replicas, r.broker.ID)
 		if i < 0 {
 			continue
 		}
-		if wanted[m.id()] = true; r.metadata.partitions[m.id()] == nil {
+		p := r.metadata.partitions[m.id()]
+		if p == nil {
 			return nil, nil, fmt.Errorf("--plan: the cluster has no partition %q, or the principal lacks DESCRIBE on its topic", m.id())
 		}
-		if len(m.LogDirs) == 0 || m.LogDirs[i] == "any" || len(r.dirs.Dirs) == 1 {
-			continue
+		wanted[m.id()] = !slices.Contains(p.isr, r.broker.ID)
+		if len(m.LogDirs) > 0 && m.LogDirs[i] != "any" && len(r.dirs.Dirs) > 1 {
+			at := slices.IndexFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return hasPath(d, m.LogDirs[i]) })
+			if at < 0 {
+				return nil, nil, fmt.Errorf("--plan: invalid log folder %q for %q: want any, or one of %s",
+					m.LogDirs[i], m.id(), terminal.Listed(r.broker.LogDirs))
+			}
+			dirs[m.id()] = r.dirs.Dirs[at]
 		}
-		at := slices.IndexFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return filepath.Clean(d.Path) == filepath.Clean(m.LogDirs[i]) })
-		if at < 0 {
-			return nil, nil, fmt.Errorf("--plan: invalid log folder %q for %q: want any, or one of %s", m.LogDirs[i], m.id(), terminal.Listed(r.broker.LogDirs))
+		if !p.isOn(r.broker.ID) {
+			if err := r.checkCordon(m, dirs[m.id()]); err != nil {
+				return nil, nil, err
+			}
 		}
-		dirs[m.id()] = r.dirs.Dirs[at]
 	}
-	return r.metadata.where(func(p *partition) bool { return wanted[p.Partition] && !slices.Contains(p.isr, r.broker.ID) }), dirs, nil
+	return r.metadata.where(func(p *partition) bool { return wanted[p.Partition] }), dirs, nil
 }
 
 func (r *run) unusedFolders() (folders []*logdir.Folder) {
@@ -127,12 +142,14 @@ func (r *run) await(ctx context.Context, wanted []*partition) (arrived []*partit
 		m, err := describe(ctx, r.cluster.Client.Broker(int(r.broker.ID)), topicsOf(open))
 		if err != nil && ctx.Err() == nil {
 			r.display.progress("silent", len(arrived), len(wanted), fmt.Sprintf("Node %d does not respond.", r.broker.ID))
-			_, _ = describe(ctx, r.cluster.Client, []string{}) // the client finds it again
+			_, _ = describe(ctx, r.cluster.Client, []string{}) // this makes the client look up the broker's address again
 		} else if err == nil {
-			if open, arrived, err = r.advance(ctx, m, open, arrived); err != nil {
+			open, arrived, err = r.advance(ctx, m, open, arrived)
+			if err != nil {
 				return nil, err
 			}
-			if r.result.InSync = new(len(arrived)); len(open) == 0 {
+			r.result.InSync = new(len(arrived))
+			if len(open) == 0 {
 				return arrived, nil
 			}
 			if slices.ContainsFunc(open, func(a *arrival) bool { return a.assigned }) || len(arrived) > 0 {
@@ -186,8 +203,10 @@ func (r *run) prove(ctx context.Context, arrived []*partition) error {
 	options := survey.Options{Node: &r.broker.ID, Read: true, Only: func(topic string, index int32) bool {
 		return states[lookup.Partition{Topic: topic, Index: index}] != ""
 	}}
-	defer program.Waiting(r.display.stderr, func() string { return "the proof" })()
-	for deadline, open := time.Now().Add(proofPatience), true; open && len(states) > 0 && time.Now().Before(deadline); {
+	stopWaiting := program.Waiting(r.display.stderr, func() string { return "the proof" })
+	defer stopWaiting()
+	deadline := time.Now().Add(proofPatience)
+	for len(states) > 0 && time.Now().Before(deadline) {
 		limited, cancel := context.WithTimeout(ctx, proofPatience)
 		partitions, _ := survey.Take(limited, r.cluster.Client, topics, options) // what is missing stays unknown
 		cancel()
@@ -197,13 +216,14 @@ func (r *run) prove(ctx context.Context, arrived []*partition) error {
 				r.result.RemoteRead = r.result.RemoteRead || own.Read == survey.ReadOK
 			}
 		}
-		open = slices.ContainsFunc(slices.Collect(maps.Values(states)), func(s survey.State) bool {
+		isOpen := slices.ContainsFunc(slices.Collect(maps.Values(states)), func(s survey.State) bool {
 			return s != survey.Intact && s != survey.Damaged && s != survey.Unreadable
 		})
-		if open {
-			if err := sleep(ctx, 2*lookEvery); err != nil {
-				return err
-			}
+		if !isOpen {
+			break
+		}
+		if err := sleep(ctx, 2*lookEvery); err != nil {
+			return err
 		}
 	}
 	for _, p := range slices.SortedFunc(maps.Keys(states), lookup.Partition.Compare) {
