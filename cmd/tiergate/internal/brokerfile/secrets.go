@@ -23,23 +23,18 @@ import (
 // secretProvider is the config provider with which a broker of Strimzi reads Secrets from the Kubernetes API.
 const secretProvider = "io.strimzi.kafka.KubernetesSecretConfigProvider"
 
-// The budget of one broker's placeholders for Secrets.
-const (
-	maxSecretPlaceholders              = 1000
-	maxSecrets            textfile.MiB = 16
-)
+// maxSecrets bounds the values of all placeholders for Secrets together. Java.Resolve bounds their number.
+const maxSecrets textfile.MiB = 16
 
-var errSecretsBudget = fmt.Errorf("too many placeholders for Secrets, or too large ones: want at most %d, with %d MiB together",
-	maxSecretPlaceholders, maxSecrets)
+var errSecretsBudget = fmt.Errorf("the placeholders for Secrets are too large: want at most %d MiB together", maxSecrets)
 
 // placeholder is ${provider:path:key}. Source: ConfigTransformer.
 var placeholder = regexp.MustCompile(`\$\{([^}:]*):([^}:]*):([^}]*)\}`)
 
 // secrets reads Secrets that are mounted below a directory, each in a directory with its name.
 type secrets struct {
-	dir          string
-	placeholders int
-	size         int64
+	dir  string
+	size int64
 }
 
 // secretProviders returns the names under which a broker uses secretProvider.
@@ -86,13 +81,12 @@ func (s settings) replaceSecrets(dir string) error {
 }
 
 func (s *secrets) exhausted() bool {
-	return s.placeholders > maxSecretPlaceholders || maxSecrets.Check(s.size) != nil
+	return maxSecrets.Check(s.size) != nil
 }
 
 // get returns the values of the keys that match a pattern, in the order of the keys. secret is NAMESPACE/NAME or NAME.
 // Source: AbstractKubernetesConfigProvider in strimzi/kafka-kubernetes-config-provider.
 func (s *secrets) get(secret, pattern, separator string) (string, error) {
-	s.placeholders++
 	name := path.Base(secret)
 	switch {
 	case s.dir == "":

@@ -60,6 +60,7 @@ func TestStrimziSecrets(t *testing.T) {
 		"ca.crt": strings.TrimSpace(string(ca.PEM())), "ca-2026.crt": strings.TrimSpace(string(oldCA.PEM())), "ca.password": "x",
 	})
 	mountSecret(t, dir+"/optional", nil)
+	mountSecret(t, dir+"/large", map[string]string{"a": strings.Repeat("a", 1<<19)})
 	const trust = "listener.name.replication-9091.ssl.truststore.certificates=${strimzisecrets:"
 	for added, want := range map[string]string{
 		"":                                "node 3 in [/var/lib/kafka/data-0/kafka-log3 /var/lib/kafka/data-1/kafka-log3] as kafka-3 with 2 CAs.",
@@ -70,7 +71,7 @@ func TestStrimziSecrets(t *testing.T) {
 		trust + "kafka/pool-3:../ca.crt}": "has no file ../ca.crt",
 		trust + "kafka/pool-3:[}":         "syntax error in pattern",
 
-		"many=" + strings.Repeat("${strimzisecrets:pool-3:none}", maxSecretPlaceholders): "too many placeholders",
+		"many=" + strings.Repeat("${strimzisecrets:large:a}", 40): "Secrets are too large",
 	} {
 		source := Source{File: write(t, "server.config", strimziFile+added), Flags: Flags{SecretsDir: dir}}
 		if got := summary(source); !strings.Contains(got, want) {

@@ -77,12 +77,25 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 		return err
 	}
 	r.sum()
-	r.display.ready(r.result, r.options.Plan[len(r.options.Plan)-1], r.bootstrap())
+	r.sayReady(plan)
 	arrived, err := r.await(ctx, wanted)
 	if err != nil {
 		return err
 	}
 	return r.prove(ctx, arrived)
+}
+
+// sayReady tells the operator that the plans may be executed now, and how.
+func (r *run) sayReady(plan []move) {
+	res := r.result
+	if r.options.JSON {
+		r.display.printJSON(map[string]any{
+			"event": "ready", "node": res.Node, "replicas": res.Replicas, "prepared": res.Prepared, "not_prepared": res.NotPrepared,
+		})
+		return
+	}
+	r.display.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. " +
+		"Leave this running: it shows the progress, and removes unused folders.\n" + howToExecute(plan, r.bootstrap()))
 }
 
 // readMoves returns the partitions that the plan puts on the broker and that are not in sync there, with the log
