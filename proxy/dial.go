@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
@@ -34,18 +35,48 @@ type ShortageError interface{ LocalShortage() bool }
 // ReportedError is an error of Dial that reports whether it was logged already.
 type ReportedError interface{ Reported() bool }
 
+// brokerLink is a broker connection that is ready for a loop, with what its dialer has said of it.
+type brokerLink struct {
+	socket reactor.Socket
+	// conn is what Dial returned. It is closed, and kept only for its optional methods.
+	conn net.Conn
+}
+
 // dial opens the broker connection off the loop. certificate is for Endpoint.Identities.
 func (s *session) dial(certificate *tls.Certificate) {
-	name := s.serverName()
-	var socket reactor.Socket
-	var refused func()
-	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
-		socket, refused, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate)
-		return err
-	}, func(err error) {
-		s.brokerRefused = refused
-		s.dialed(socket, err)
+	s.dialOffLoop(certificate, func(link brokerLink, err error) {
+		if err == nil && s.state != stateEnded {
+			s.brokerRefused = refusedOf(link.conn)
+			s.joinNode(link.conn)
+			s.armFailover(link.conn, certificate)
+		}
+		s.dialed(link.socket, err)
 	})
+}
+
+// dialOffLoop opens a broker connection, and calls done on the loop.
+func (s *session) dialOffLoop(certificate *tls.Certificate, done func(brokerLink, error)) {
+	name := s.serverName()
+	var link brokerLink
+	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
+		// A broker may be silent during the TLS handshake already.
+		for range maxFailovers {
+			link, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate, silentHandshake)
+			if !errors.Is(err, errSilentBroker) {
+				return err
+			}
+		}
+		link, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate, 0)
+		return err
+	}, func(err error) { done(link, err) })
+}
+
+// refusedOf returns the function to call if the broker refuses TLS, or nil.
+func refusedOf(c net.Conn) func() {
+	if node, ok := c.(NodeConn); ok {
+		return node.Refused()
+	}
+	return nil
 }
 
 // serverName is the name that decides about the broker; empty where none does.
@@ -108,10 +139,10 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 	}
 }
 
-// dialBroker opens a broker connection: PROXY protocol header and TLS included. refused is what to
-// call if the broker refuses TLS later; it may be nil.
-func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate) (
-	socket reactor.Socket, refused func(), err error,
+// dialBroker opens a broker connection: PROXY protocol header and TLS included. If patience is not 0 and
+// another broker will do, a TLS handshake that takes longer ends with errSilentBroker.
+func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate, patience time.Duration) (
+	link brokerLink, err error,
 ) {
 	dial := e.Dial
 	if e.DialName != nil {
@@ -119,20 +150,18 @@ func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverN
 	}
 	c, err := dial(ctx)
 	if err != nil {
-		return socket, nil, err
+		return link, err
 	}
+	link.conn = c
 	if e.SendProxy != SendProxyOff {
 		if err = sendHeader(ctx, c, e.SendProxy, peer, local); err != nil {
 			_ = c.Close()
-			return socket, nil, fmt.Errorf("send PROXY protocol header: %w", err)
+			return link, fmt.Errorf("send PROXY protocol header: %w", err)
 		}
 	}
 	if e.BrokerTLS == nil {
-		socket, err = reactor.Detach(c, nil)
-		return socket, nil, err
-	}
-	if node, ok := c.(NodeConn); ok {
-		refused = node.Refused()
+		link.socket, err = reactor.Detach(c, nil)
+		return link, err
 	}
 	name := ""
 	if named, ok := c.(NamedConn); ok {
@@ -140,15 +169,25 @@ func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverN
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
 	defer cancel()
-	at := c.RemoteAddr()
-	if socket, err = e.brokerHandshake(ctx, c, name, certificate); err != nil {
-		// A client that has left says nothing about the broker.
-		if refused != nil && !errors.Is(ctx.Err(), context.Canceled) {
-			refused()
-		}
-		return socket, nil, fmt.Errorf("%v: %w", at, err)
+	silent := silentOf(c)
+	if silent != nil && patience != 0 {
+		ctx, cancel = context.WithTimeoutCause(ctx, patience, errSilentBroker)
+		defer cancel()
 	}
-	return socket, refused, nil
+	at := c.RemoteAddr()
+	link.socket, err = e.brokerHandshake(ctx, c, name, certificate)
+	if err == nil {
+		return link, nil
+	}
+	if errors.Is(context.Cause(ctx), errSilentBroker) {
+		silent()
+		return link, errSilentBroker
+	}
+	// A client that has left says nothing about the broker.
+	if refused := refusedOf(c); refused != nil && !errors.Is(ctx.Err(), context.Canceled) {
+		refused()
+	}
+	return link, fmt.Errorf("%v: %w", at, err)
 }
 
 // brokerHandshake runs the TLS handshake with a broker, as the client where identities are passed on.

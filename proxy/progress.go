@@ -160,9 +160,11 @@ func (s *session) tick() {
 		return
 	}
 	s.expireReplica()
+	s.endIfMoved()
 	if s.state != stateOpen {
 		return
 	}
+	s.failOverIfSilent()
 	if s.endpoint.route.expired(s.loop.now) {
 		s.end(reasonDrained, nil)
 		return

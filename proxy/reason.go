@@ -21,6 +21,7 @@ const (
 	reasonShutdown
 	reasonLinger
 	reasonIdle
+	reasonMoved
 	reasonDial
 	reasonShortage
 	reasonTLS
@@ -55,7 +56,7 @@ func (r reason) isError() bool { return r >= reasonDial }
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // all others are no refusals
 	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout,
-		reasonRevoked, reasonThrottled:
+		reasonRevoked, reasonThrottled, reasonMoved:
 		return true
 	default:
 		return false
@@ -69,6 +70,7 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonShutdown:      {"shutdown", "the proxy shut down"},
 	reasonLinger:        {"linger", "one side had closed and the other did not within linger_timeout"},
 	reasonIdle:          {"idle", "nothing was sent for idle_timeout"},
+	reasonMoved:         {"broker_moved", "the node is no longer at the address of the session"},
 	reasonDial:          {"dial_failed", "the broker cannot be reached"},
 	reasonShortage:      {"local_shortage", "this machine has no file descriptor, local port or memory left for a connection to the broker"},
 	reasonTLS:           {"tls_alert", "the other side ended TLS with an alert"},

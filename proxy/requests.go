@@ -34,6 +34,9 @@ func (s requestHandler) open(head []byte) (part, error) {
 		return 0, err
 	}
 	e := exchangeOf(head)
+	if s.failover != nil && s.failover.awaits(e.key, head) {
+		return 0, errNeedMore
+	}
 	if e.key == apiVersionsKey || !s.requests.begun {
 		s.identify(head)
 	}
@@ -49,6 +52,9 @@ func (s requestHandler) open(head []byte) (part, error) {
 	case rewrite.Walk:
 		e.handling = handleWalk
 	case rewrite.Opaque:
+	}
+	if s.failover != nil {
+		s.keepForFailover(e.key, head)
 	}
 	if request == rewrite.Hold {
 		s.requested(e, head)

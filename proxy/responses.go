@@ -24,6 +24,7 @@ type responseHandler struct{ *session }
 
 // open matches the response with the oldest exchange.
 func (s responseHandler) open(head []byte) (part, error) {
+	s.failover = nil
 	e := s.exchanges.oldest()
 	if e != nil && e.maybe {
 		if err := s.responses.least(head, codec.ResponseFixedLen); err != nil {

@@ -49,6 +49,10 @@ type session struct {
 	client, broker reactor.Conn
 	// brokerRefused is the result of NodeConn.Refused; it may be nil.
 	brokerRefused func()
+	// node is set if the broker connection is for one node, and failover while another broker may
+	// still take the place of a silent one.
+	node     *nodeRoute
+	failover *failover
 	// requests flow from client to broker, responses the other way.
 	requests, responses flow
 	exchanges           exchanges

@@ -197,6 +197,7 @@ func (s *session) end(why reason, err error) {
 	}
 	s.state = stateEnded
 	s.cancel()
+	s.leaveNode()
 	if !s.seen.served && !why.refusal() {
 		// Only refusals reset the client, as a broker that is down does: it then tries again.
 		s.client.EndOnClose()

@@ -41,6 +41,7 @@ type Cluster struct {
 	silent  *silence
 	nodes   cache.Nodes
 	missing missingNodes
+	routes  *routes
 	tiered  map[string]struct{} // Options.TieredTopics
 
 	lists     *cache.Loading[listKind, error]
@@ -51,9 +52,10 @@ type Cluster struct {
 
 	tieredReader *tieredReader // nil: Options.TieredOffsets are off
 
-	nextServer atomic.Uint32         // where the next DialBootstrap begins
-	refusedBy  atomic.Pointer[error] // the last refresh, if it failed
-	countedAt  time.Time             // the last list that counts for brokers that are not in it; only loadBrokerList uses it
+	id         atomic.Pointer[string] // the cluster id in the last broker list
+	nextServer atomic.Uint32          // where the next DialBootstrap begins
+	refusedBy  atomic.Pointer[error]  // the last refresh, if it failed
+	countedAt  time.Time              // the last list that counts for brokers that are not in it; only loadBrokerList uses it
 
 	startOnce sync.Once
 	closeOnce sync.Once
@@ -85,6 +87,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	}
 	c.dialer = &dialer{opts: &c.opts, now: now, failed: newFailures(now), prefer: preference{now: now}}
 	c.silent = &silence{cluster: c, addresses: map[string]bool{}}
+	c.routes = newRoutes(c)
 	c.running, c.stop = context.WithCancel(context.Background())
 	if c.client, err = c.NewClient(); err != nil {
 		return nil, fmt.Errorf("upstream: service client: %w", err)
@@ -131,6 +134,7 @@ func (c *Cluster) Start(ctx context.Context) {
 func (c *Cluster) Close() {
 	c.closeOnce.Do(func() {
 		c.stop()
+		c.routes.unshare(c)
 		c.client.Close() // first: it ends the requests that the loads wait for
 		c.lists.Close()
 		c.statuses.Close()
@@ -148,7 +152,22 @@ func (c *Cluster) Nodes() []codec.Node { return c.nodes.Snapshot() }
 // ObserveNodes learns the brokers that one response to a client names, with their real
 // addresses. It never blocks: loops call it. What names no broker (node id -1, no host)
 // is ignored.
-func (c *Cluster) ObserveNodes(named ...codec.Node) { c.nodes.Observe(named...) }
+func (c *Cluster) ObserveNodes(named ...codec.Node) {
+	if c.nodes.Observe(named...) {
+		c.routes.mapChanged()
+	}
+	c.routes.named(named)
+}
+
+// syncNodes gives the node map a whole broker list, and reports whether the map has changed.
+func (c *Cluster) syncNodes(live []codec.Node, counts int) bool {
+	changed := c.nodes.Sync(live, counts)
+	if changed {
+		c.routes.mapChanged()
+	}
+	c.routes.named(live)
+	return changed
+}
 
 // Ready returns nil when some broker was reached within the last two refresh
 // intervals: a connection was opened, or one responded to the service client. Else it

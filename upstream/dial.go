@@ -8,9 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"tiergate/codec"
 )
@@ -25,7 +27,8 @@ const (
 // DialBootstrap opens a connection to any of the bootstrap servers. Each call starts
 // with the next server of the list, and goes on to the others, then to brokers that the cluster has
 // now, and to every address that their names have, when one fails or takes long. A server that
-// another one had to stand in for is tried last for 30 s. The error names every address tried and
+// another one had to stand in for is tried last for 30 s. So is one whose broker is known to be
+// silent, or is missing from the cluster's broker list. The error names every address tried and
 // why it failed.
 //
 // All Dial methods may be called concurrently, but not on a loop: they block until ctx ends. The
@@ -40,11 +43,25 @@ func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
 		return nil, fmt.Errorf("no bootstrap server can be reached: %w", listed(errs))
 	}
 	c.dialer.prefer.reached(servers, winner)
+	if broker, ok := conn.(*brokerConn); ok && (len(servers) > 1 || broker.otherIPs) {
+		broker.silent = c.onSilence(servers[winner], broker.ip)
+	}
 	return conn, nil
 }
 
+// onSilence returns the function that has later dials avoid a server, both its name and its IP address.
+func (c *Cluster) onSilence(address string, ip netip.Addr) func() {
+	_, port, _ := splitAddress(address) // it has been dialed
+	resolved := netip.AddrPortFrom(ip, port).String()
+	return func() {
+		c.dialer.prefer.silent(address)
+		c.dialer.prefer.silent(resolved)
+	}
+}
+
 // firstBrokers returns the bootstrap servers, and behind them a few brokers that are in the cluster's
-// list now: over the years all servers of a configuration may be replaced.
+// list now: over the years all servers of a configuration may be replaced. Servers that are known to be
+// silent or missing come last.
 func (c *Cluster) firstBrokers() []string {
 	turn := int(c.nextServer.Add(1) - 1)
 	servers := rotate(c.opts.BootstrapServers, turn)
@@ -52,18 +69,42 @@ func (c *Cluster) firstBrokers() []string {
 	known := c.nodes.Snapshot() // of thousands maybe: it is not copied for each client
 	for i := 0; i < len(known) && len(servers) < configured+maxStandIns; i++ {
 		n := known[(turn+i)%len(known)]
-		if c.nodes.Missed(n.NodeID) == 0 && !slices.Contains(servers, n.Address()) {
+		if c.nodes.Missed(n.NodeID) == 0 && !slices.Contains(servers, n.Address()) && c.silent.refusal(n.Address()) == nil {
 			servers = append(servers, n.Address())
 		}
 	}
-	return c.dialer.prefer.order(servers)
+	var responding, doubtful []string
+	missing := c.missingAddresses()
+	for _, address := range servers {
+		if missing[address] || c.silent.refusal(address) != nil {
+			doubtful = append(doubtful, address)
+		} else {
+			responding = append(responding, address)
+		}
+	}
+	return slices.Concat(c.dialer.prefer.order(responding), doubtful)
+}
+
+// missingAddresses returns the addresses of the brokers that the last broker list did not name. Such
+// a broker is down or fenced, yet its port may still accept connections.
+func (c *Cluster) missingAddresses() map[string]bool {
+	addresses := map[string]bool{}
+	for _, n := range c.nodes.Snapshot() {
+		if c.nodes.Missed(n.NodeID) > 0 {
+			addresses[n.Address()] = true
+		}
+	}
+	for _, m := range c.Missing() {
+		addresses[m.Address()] = true
+	}
+	return addresses
 }
 
 // DialNode opens a connection to the broker with the given node id at the address
 // that the node map has now. A node that is not in the map makes it request the
 // broker list first, once for all who wait and at most once a second. So does one that
 // cannot be reached, ten times a second at most, and when it has moved it is dialed
-// where it is now.
+// where it is now. A dial that is under way when the node moves does not wait for the old address.
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 	node, known := c.nodes.Get(nodeID)
 	if !known {
@@ -75,10 +116,11 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 			return nil, c.unknownNode(nodeID, err)
 		}
 	}
-	conn, err := c.dialer.dial(ctx, node.Address(), targetNode)
+	conn, err := c.dialUntilMoved(ctx, node)
 	if err != nil {
 		if now, moved := c.movedTo(ctx, node); moved {
-			conn, err = c.dialer.dial(ctx, now.Address(), targetNode)
+			node = now
+			conn, err = c.dialUntilMoved(ctx, node)
 		}
 	}
 	if err != nil && calledOff(ctx) {
@@ -94,8 +136,43 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 	}
 	if broker, ok := conn.(*brokerConn); ok {
 		broker.refused = func() { c.metrics.nodeFailed(nodeID) }
+		way := route{nodeID: nodeID, address: node.Address(), ip: broker.ip}
+		broker.join = func() (context.Context, func()) { return c.routes.join(way) }
 	}
 	return conn, nil
+}
+
+// dialUntilMoved dials a node, and gives up as soon as the node map has another address for it. The
+// old host may be gone, and then nothing would refuse the connection.
+func (c *Cluster) dialUntilMoved(ctx context.Context, node codec.Node) (net.Conn, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// Most dials end before the timer starts its goroutine.
+	watch := time.AfterFunc(recheckEvery, func() {
+		defer cancel()
+		c.awaitMove(ctx, node)
+	})
+	defer watch.Stop()
+	conn, err := c.dialer.dial(ctx, node.Address(), targetNode)
+	if err != nil && ctx.Err() == nil {
+		c.routes.unreachable(node.Address())
+	}
+	return conn, err
+}
+
+// awaitMove returns when the node map has another address for a node, or when ctx ends.
+func (c *Cluster) awaitMove(ctx context.Context, node codec.Node) {
+	for {
+		changed := c.routes.nextChange()
+		if now, known := c.nodes.Get(node.NodeID); known && now.Address() != node.Address() {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // calledOff reports whether the caller of a dial gave up, as when the client has closed its

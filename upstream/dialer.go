@@ -89,6 +89,10 @@ func (d *dialer) dialHost(ctx context.Context, host string, port uint16, own Own
 	})
 	if conn != nil {
 		d.prefer.reached(addresses, winner)
+		if broker, ok := conn.(*brokerConn); ok {
+			broker.ip = netip.MustParseAddrPort(addresses[winner]).Addr()
+			broker.otherIPs = len(addresses) > 1
+		}
 		return conn, nil
 	}
 	failed := &dialError{address: address}

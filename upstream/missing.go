@@ -51,10 +51,12 @@ func (c *Cluster) Missing() []Missing {
 }
 
 // Inherit copies the node map and the missing brokers of another client of the same cluster. A
-// broker that is down when a client starts is in no broker list that this client reads. Call it
-// before Start.
+// broker that is down when a client starts is in no broker list that this client reads. Once the
+// other client is closed, c also watches the sessions that it has dialed. Call it before Start.
 func (c *Cluster) Inherit(from *Cluster) {
 	c.nodes.CopyFrom(&from.nodes)
+	c.routes = from.routes
+	c.routes.share(c)
 	from.missing.mu.Lock()
 	defer from.missing.mu.Unlock()
 	c.missing.byID = maps.Clone(from.missing.byID)

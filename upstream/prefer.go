@@ -54,9 +54,20 @@ func (p *preference) reached(ordered []string, winner int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.last, ordered[winner])
-	if winner == 0 {
-		return
+	if winner > 0 {
+		p.tryLast(ordered[:winner])
 	}
+}
+
+// silent is given an address that connects, but whose broker does not respond.
+func (p *preference) silent(address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.tryLast([]string{address})
+}
+
+// tryLast needs p.mu.
+func (p *preference) tryLast(addresses []string) {
 	now := p.now()
 	if len(p.last) >= manyFailures {
 		for address, until := range p.last {
@@ -68,7 +79,7 @@ func (p *preference) reached(ordered []string, winner int) {
 	if p.last == nil {
 		p.last = map[string]time.Time{}
 	}
-	for _, address := range ordered[:winner] {
+	for _, address := range addresses {
 		p.last[address] = now.Add(retryLast)
 	}
 }

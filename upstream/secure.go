@@ -48,6 +48,7 @@ type brokerConn struct {
 	*net.TCPConn
 	serverName string
 	refused    func()
+	origin
 }
 
 func (c *brokerConn) ServerName() string { return c.serverName }

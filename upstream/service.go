@@ -135,7 +135,7 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 		if now := c.now(); kind == listRegular && now.Sub(c.countedAt) >= c.opts.MetadataRefresh/2 {
 			c.countedAt, counts = now, 1
 		}
-		changed := c.nodes.Sync(live, counts)
+		changed := c.syncNodes(live, counts)
 		c.noteMissing(live)
 		if last := c.refusedBy.Swap(nil); last != nil || changed {
 			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
@@ -150,17 +150,41 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 }
 
 func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
+	list, err := c.listBrokers(ctx, c.client)
+	if list.clusterID != "" {
+		c.id.Store(&list.clusterID)
+	}
+	return list.nodes, err
+}
+
+// brokerListOf returns the broker list as the broker at one address has it.
+func (c *Cluster) brokerListOf(ctx context.Context, address string) (listedBrokers, error) {
+	client, err := c.newServiceClient(address)
+	if err != nil {
+		return listedBrokers{}, err
+	}
+	defer client.Close()
+	return c.listBrokers(ctx, client.SeedBrokers()[0])
+}
+
+// listedBrokers is what a Metadata response says of the brokers. clusterID is empty if it has none.
+type listedBrokers struct {
+	clusterID string
+	nodes     []codec.Node
+}
+
+func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{} // empty: no topics; null would be all of them
-	resp, err := req.RequestWith(ctx, c.client)
+	resp, err := req.RequestWith(ctx, from)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("no broker list: %w", c.explain(err))
+		return listedBrokers{}, fmt.Errorf("no broker list: %w", c.explain(err))
 	}
 	if len(resp.Brokers) == 0 {
-		return nil, errors.New("no broker list: the response to a Metadata request names no broker")
+		return listedBrokers{}, errors.New("no broker list: the response to a Metadata request names no broker")
 	}
 	live := make([]codec.Node, len(resp.Brokers))
 	for i, b := range resp.Brokers {
@@ -169,7 +193,11 @@ func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 			live[i].Rack = *b.Rack
 		}
 	}
-	return live, nil
+	list := listedBrokers{nodes: live}
+	if resp.ClusterID != nil {
+		list.clusterID = *resp.ClusterID
+	}
+	return list, nil
 }
 
 // explain says why no broker could be reached, of all of them: the service client
