@@ -148,7 +148,8 @@ func TestNumbersForPeople(t *testing.T) {
 		{duration(600), "10m0s"},
 		{clock(65.4), "1:05"},
 		{Spread{1, 0.5, 2, 3, nil}.text(ratioText), "1.00× (0.50 to 2.00)"},
-		{Spread{1e8, 1e7, 2e8, 3, nil}.text(FigureThroughput.Text), "100 MB/s (10.0 to 200)"},
+		{Spread{1e8, 1e7, 2e8, 3, nil}.text(FigureThroughput.Text), "100 MB/s (10.0 to 200 MB/s)"},
+		{Spread{162, -1e6, 1e4, 9, &Interval{-901e3, 3700}}.estimate(FigureP50.Text), "0.162 ms [-901 to 3.70 ms]"},
 		{Spread{1e6, 1e5, 2e6, 3, nil}.text(FigureRate.Text), "1,000,000/s (100,000 to 2,000,000)"},
 		{Spread{1, 1, 1, 1, nil}.text(ratioText), "1.00×"},
 		{Spread{1, 0.5, 2, 3, nil}.estimate(ratioText), "1.00× (0.50 to 2.00)"},
@@ -162,7 +163,7 @@ func TestNumbersForPeople(t *testing.T) {
 func TestColumnsOfNumbers(t *testing.T) {
 	for cell, want := range map[string]bool{
 		"1,234": true, "–": true, "0.95×": true, "0.95× (0.90 to 1.00)": true, "+0.100 (-0.100 to +0.100)": true, "1:05": true,
-		"150 MB/s (10.0 to 200)": true, "1,000/s": true,
+		"150 MB/s (10.0 to 200 MB/s)": true, "> 1.5": true, "1,000/s": true,
 		"": false, "to": false, "20 ms more": false, "3 connections": false, "at least 0.95×": false, "held": false,
 	} {
 		if numeric(cell) != want {

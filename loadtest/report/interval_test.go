@@ -57,7 +57,7 @@ func TestVerdicts(t *testing.T) {
 	f(Bound{By: ByRatio, AtMost: new(1.0)}, nine, "0.95× [0.90 to 1.00]; at most 1.00×; held", Held, Passed)
 	f(Bound{By: ByRatio, AtMost: new(0.89)}, nine, "0.95× [0.90 to 1.00]; at most 0.89×; missed", Missed, Failed)
 	f(Bound{By: ByRatio, AtLeast: new(0.93), AtMost: new(0.97)}, nine, "0.95× [0.90 to 1.00]; at least 0.93× and at most 0.97×; cannot tell", CannotTell, Passed)
-	f(Bound{By: ByDifference, AtMost: new(1.0)}, nine, "-0.240 MB/s [-0.250 to 0.00]; at most 0.000 MB/s; held", Held, Passed)
+	f(Bound{By: ByDifference, AtMost: new(1.0)}, nine, "-0.240 MB/s [-0.250 to 0.00 MB/s]; at most 0.000 MB/s; held", Held, Passed)
 	f(Bound{By: ByRatio, AtLeast: new(0.1)}, nine[:5], "0.92×; at least 0.10×; cannot tell", CannotTell, Passed)
 	f(Bound{By: ByValue, AtLeast: new(1e6)}, nine[:1], "0.500 MB/s; at least 1.00 MB/s; missed", Missed, Failed)
 	f(Bound{By: ByValue, AtMost: new(1e6)}, nine[:1], "0.500 MB/s; at most 1.00 MB/s; held", Held, Passed)

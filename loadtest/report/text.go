@@ -92,7 +92,7 @@ func numeric(cell string) bool {
 	digits := false
 	for _, word := range strings.Fields(cell) {
 		switch word = strings.Trim(word, "([+-])×"); word {
-		case none, "to", "s", "ms", "MB/s", "MiB":
+		case none, "to", ">", "s", "ms", "MB/s", "MiB":
 			digits = digits || word == none
 		default:
 			if strings.Trim(strings.TrimSuffix(word, "/s"), "0123456789.,:") != "" {

@@ -61,7 +61,7 @@ func ratioText(v float64) string {
 	return strconv.FormatFloat(v, 'f', 2, 64) + "×"
 }
 
-// text shows the median and then, without units, the least and the most.
+// text shows the median, and then the least and the most.
 func (s Spread) text(show func(float64) string) string {
 	if s.Rounds < 2 || !s.Known() {
 		return show(s.Median)
@@ -77,13 +77,12 @@ func (s Spread) estimate(show func(float64) string) string {
 	return fmt.Sprintf("%s [%s]", show(s.Median), span(s.Interval.Low, s.Interval.High, show))
 }
 
-// span shows two values without units.
+// span shows two values, and their unit once at the end. Ratios and rates have no prefix that a
+// reader could mistake, so their signs are left out.
 func span(from, to float64, show func(float64) string) string {
-	bare := func(v float64) string {
-		text, _, _ := strings.Cut(show(v), " ")
-		return strings.TrimRight(text, "×/s")
-	}
-	return bare(from) + " to " + bare(to)
+	low, _, _ := strings.Cut(show(from), " ")
+	high, unit, _ := strings.Cut(show(to), " ")
+	return strings.TrimSpace(strings.TrimRight(low, "×/s") + " to " + strings.TrimRight(high, "×/s") + " " + unit)
 }
 
 // duration shows seconds as a time.
