@@ -21,14 +21,15 @@ type Env struct {
 }
 
 type cli struct {
-	Demo      DemoCmd      `cmd:"" help:"Show what tiergate does, on a simulated cluster, without Kafka."`
-	Prepare   PrepareCmd   `cmd:"" help:"Show a wiped real broker with \"tiergate prepare\", beside Kafka alone."`
-	Run       RunCmd       `cmd:"" help:"Run a scenario, and report."`
-	Scenarios ScenariosCmd `cmd:"" help:"List the built-in scenarios, or show one."`
-	Compare   CompareCmd   `cmd:"" help:"Compare two reports, and name the figures that became worse."`
-	Follower  FollowerCmd  `cmd:"" help:"Measure what -6 saves replicas that catch up (KIP-1023)."`
-	Abuse     AbuseCmd     `cmd:"" help:"Attack tiergate and HAProxy: memory, CPU, and whether other clients are served."`
-	Version   VersionCmd   `cmd:"" help:"Print the version."`
+	Demo           DemoCmd           `cmd:"" help:"Show what tiergate does, on a simulated cluster, without Kafka."`
+	Prepare        PrepareCmd        `cmd:"" help:"Show a wiped real broker with \"tiergate prepare\", beside Kafka alone."`
+	Run            RunCmd            `cmd:"" help:"Run a scenario, and report."`
+	Scenarios      ScenariosCmd      `cmd:"" help:"List the built-in scenarios, or show one."`
+	Compare        CompareCmd        `cmd:"" help:"Compare two reports, and name the figures that became worse."`
+	Follower       FollowerCmd       `cmd:"" help:"Measure what -6 saves replicas that catch up (KIP-1023)."`
+	Abuse          AbuseCmd          `cmd:"" help:"Attack tiergate and HAProxy: memory, CPU, and whether other clients are served."`
+	ClientRecovery ClientRecoveryCmd `cmd:"" help:"Compare how clients recover from broker faults, directly and through tiergate."`
+	Version        VersionCmd        `cmd:"" help:"Print the version."`
 }
 
 const description = `Puts load on Kafka through tiergate, through other proxies and directly, verifies every record, and reports what each proxy costs.

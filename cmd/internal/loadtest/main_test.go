@@ -84,6 +84,11 @@ func TestCommandLine(t *testing.T) {
 	f("run quick --dry-run --target x", 1, "", `scenario quick has no target "x"`)
 	f("prepare --kafka 3.8.1", 64, "", "invalid --kafka=3.8.1: want 3.9.0 or later")
 	f("follower --segments 2", 64, "", "invalid --segments=2: want 3 to 36")
+	f("client-recovery --help", 0, "reused-address", "")
+	f("client-recovery --event swop", 64, "", `unknown event "swop": want one of swap, `)
+	f("client-recovery --client sarama", 64, "", `unknown client "sarama": want one of java, librdkafka, franz-go`)
+	f("client-recovery --listener direct", 64, "", `unknown listener "direct": want one of nodes, sni`)
+	f("client-recovery --copies 0", 64, "", "invalid --copies=0: want 1 to 32")
 	f("compare a b", 64, "", "a")
 	f("abuse --attack flood --tiergate /bin/true --out "+t.TempDir(), 1, "", `unknown attack "flood": want one of half frames, `)
 }

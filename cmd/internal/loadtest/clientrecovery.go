@@ -1,0 +1,119 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package loadtest
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"tiergate/internal/lab/clientrecovery"
+	"tiergate/internal/program"
+	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/report"
+)
+
+// ClientRecoveryCmd is `tiergate-loadtest client-recovery`.
+type ClientRecoveryCmd struct {
+	Event       []string `help:"Play only these events. May be repeated." placeholder:"NAME"`
+	Client      []string `help:"Run only these clients: java, librdkafka or franz-go. May be repeated." placeholder:"NAME"`
+	Listener    []string `help:"Use only this kind of listener: nodes or sni." placeholder:"KIND"`
+	Copies      int      `help:"Number of equal clients on each route." default:"1" placeholder:"N"`
+	Rounds      int      `help:"How often each event is played." default:"1" placeholder:"N"`
+	ExtraRounds int      `help:"Most rounds that are added while a pause through tiergate is too long." default:"3" placeholder:"N"`
+	Kafka       string   `help:"Version of the brokers and of the Java clients, 3.9.0 or later. Default: 4.1.1." placeholder:"VERSION"`
+	BinaryFlag  `embed:""`
+	Out         string `help:"Directory for report.json, report.html and report.md, and for configurations and logs." default:"bin/client-recovery" placeholder:"DIR"`
+}
+
+// Limits of the flags. Each copy is six processes of kcat.
+const (
+	maxCopies = 32
+	maxRounds = 100
+)
+
+// Help returns the text for --help.
+func (c *ClientRecoveryCmd) Help() string {
+	var events strings.Builder
+	for _, event := range clientrecovery.Events() {
+		fmt.Fprintf(&events, "    %-16s %s\n", event[0], event[1])
+	}
+	return `Starts two real brokers, and runs the same producers and consumers directly and through tiergate, at the same time. ` +
+		`It then plays each event, and reports the longest pause of each client. ` +
+		`It needs Linux, a JDK 17 or later, Maven, kcat and unshare. docs/loadtest.md explains the comparison.
+
+Events:
+
+` + events.String() + `
+Examples:
+
+    tiergate-loadtest client-recovery
+    tiergate-loadtest client-recovery --event swap --client librdkafka --copies 16 --rounds 10
+
+Exit codes:
+
+    0   through tiergate, no client was stuck, no record was lost, and no pause was over 2 s longer than directly
+    1   the run could not start, or failed
+    2   one of these conditions does not hold
+    64  invalid command line`
+}
+
+// Validate is called by kong when the flags are parsed.
+func (c *ClientRecoveryCmd) Validate() error {
+	switch {
+	case c.Copies < 1 || c.Copies > maxCopies:
+		return fmt.Errorf("invalid --copies=%d: want 1 to %d", c.Copies, maxCopies)
+	case c.Rounds < 1 || c.Rounds > maxRounds:
+		return fmt.Errorf("invalid --rounds=%d: want 1 to %d", c.Rounds, maxRounds)
+	case c.ExtraRounds < 0 || c.ExtraRounds > maxRounds:
+		return fmt.Errorf("invalid --extra-rounds=%d: want 0 to %d", c.ExtraRounds, maxRounds)
+	case c.Kafka != "" && !kafka.AtLeast(c.Kafka, 3, 9):
+		return fmt.Errorf("invalid --kafka=%s: want 3.9.0 or later", c.Kafka)
+	}
+	return c.options().Validate()
+}
+
+func (c *ClientRecoveryCmd) options() clientrecovery.Options {
+	return clientrecovery.Options{
+		Version:     cmp.Or(c.Kafka, kafka.Kafka41),
+		Events:      c.Event,
+		Libraries:   c.Client,
+		Listeners:   c.Listener,
+		Copies:      c.Copies,
+		Rounds:      c.Rounds,
+		ExtraRounds: c.ExtraRounds,
+	}
+}
+
+// Run plays the events and writes the report. After SIGINT or SIGTERM, the report has the events that were complete.
+func (c *ClientRecoveryCmd) Run(stop program.Stop, env *Env) error {
+	options := c.options()
+	options.Progress = env.Err
+	_, err := kafka.Fetch(stop.Soon, options.Version, slog.New(slog.NewTextHandler(env.Err, nil)))
+	if err != nil {
+		return err
+	}
+	options.Dir, err = logFolder(c.Out, env)
+	if err != nil {
+		return err
+	}
+	options.Binary, err = c.binary(stop.Soon, options.Dir)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	results, runErr := clientrecovery.Run(stop.Soon, options)
+	if len(results) == 0 {
+		return runErr
+	}
+	all, faults := clientrecovery.Tables(results)
+	r := tables(env, "client-recovery", began, faults, all)
+	if runErr != nil {
+		r.Missing = []string{"the run ended before all events were played"}
+		r.Result = report.Evaluate(r)
+	}
+	return write(r, c.Out, "", env, runErr)
+}

@@ -1,0 +1,149 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clientrecovery
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// The client libraries.
+const (
+	Java       = "java"
+	Librdkafka = "librdkafka"
+	FranzGo    = "franz-go"
+)
+
+// The roles of clients.
+const (
+	Producer = "producer"
+	Consumer = "consumer"
+	// Lister requests the metadata once, as `kcat -L` does.
+	Lister = "lister"
+)
+
+// Outcome is how one client fared in one round of an event.
+type Outcome struct {
+	Library, Role, Route string
+	// Pause is the longest time that a record took. If the client is stuck, its real pause is longer.
+	Pause time.Duration
+	// Stuck is set if the client had not caught up when the round ended.
+	Stuck bool
+	// Records were acknowledged or consumed.
+	Records int
+	// Lost records were acknowledged and are not in the log, or were skipped by a consumer.
+	Lost int
+	// Duplicated records are in the log twice, or were consumed twice.
+	Duplicated int
+	// Error is the first error that the library did not handle itself.
+	Error string
+}
+
+// client follows the progress of one producer or consumer. Its methods are safe for concurrent use.
+type client struct {
+	// id is unique in a scene. It is the client.id, and the name of the client's files.
+	id            string
+	library, role string
+	route         route
+	schedule      *schedule
+
+	mutex sync.Mutex
+	// began is when the measurement began. Earlier waiting does not count.
+	began time.Time
+	// next is the number of the first record of each partition that is not acknowledged or consumed yet.
+	next    [partitions]int
+	outcome Outcome
+}
+
+// begin starts the measurement.
+func (c *client) begin(now time.Time) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.began = now
+	c.outcome.Pause = 0
+}
+
+// acknowledged notes that the next record of a partition was acknowledged. Idempotent producers keep the order.
+func (c *client) acknowledged(partition int, now time.Time) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	c.advance(partition, now)
+}
+
+// consumed notes that a record arrived. Its offset is its number, since the topic has one idempotent producer.
+func (c *client) consumed(partition, offset int, now time.Time) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if offset < c.next[partition] {
+		c.outcome.Duplicated++
+		return
+	}
+	c.outcome.Lost += offset - c.next[partition]
+	c.next[partition] = offset
+	c.advance(partition, now)
+}
+
+func (c *client) advance(partition int, now time.Time) {
+	c.outcome.Pause = max(c.outcome.Pause, c.waited(partition, now))
+	c.outcome.Records++
+	c.next[partition]++
+}
+
+// waited returns how long the next record of a partition has been due.
+func (c *client) waited(partition int, now time.Time) time.Duration {
+	due, isDue := c.schedule.dueAt(c.next[partition])
+	if !isDue {
+		return 0
+	}
+	return min(now.Sub(due), now.Sub(c.began))
+}
+
+// fail notes an error that reached the application.
+func (c *client) fail(format string, args ...any) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if c.outcome.Error == "" {
+		c.outcome.Error = fmt.Sprintf(format, args...)
+	}
+}
+
+// reached reports whether the client has passed that many records in every partition.
+func (c *client) reached(count int) bool {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	return slices.Min(c.next[:]) >= count
+}
+
+// finish returns the outcome of a client that should have reached count, and how far it is in each partition.
+func (c *client) finish(count int, now time.Time) (Outcome, [partitions]int) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	outcome := c.outcome
+	outcome.Library = c.library
+	outcome.Role = c.role
+	outcome.Route = c.route.name
+	for partition, next := range c.next {
+		if next < count {
+			outcome.Stuck = true
+			outcome.Pause = max(outcome.Pause, c.waited(partition, now))
+		}
+	}
+	return outcome, c.next
+}
+
+// verify counts the acknowledged records of a producer that are not in the log exactly once.
+func (o *Outcome) verify(producer string, acknowledged [partitions]int, log map[record]int) {
+	for partition, count := range acknowledged {
+		for number := range count {
+			copies := log[record{producer, int32(partition), number}]
+			if copies == 0 {
+				o.Lost++
+			} else {
+				o.Duplicated += copies - 1
+			}
+		}
+	}
+}

@@ -1,0 +1,195 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clientrecovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/loadtest/kafka"
+)
+
+const (
+	// partitions is the number of partitions of each topic. Partition 0 prefers node 1 as its leader, and partition 1 node 2.
+	partitions = 2
+	// sessionTimeout is how long the controller waits before it fences a silent broker.
+	sessionTimeout = 4 * time.Second
+	// largeRecord is more than the socket buffers between a broker and a client can hold.
+	largeRecord = 16 << 20
+	// maxFetch is the limit for a batch and for a Fetch response.
+	maxFetch = largeRecord + 1<<20
+)
+
+// broker is a node and the place of its listener for clients.
+//
+// Like pods, all brokers have the same port for clients and differ in their IP address. Their listener for replication, which
+// the scene's own requests use too, never moves.
+type broker struct {
+	*kafka.Node
+	ip string
+	// name is advertised instead of ip, unless it is empty.
+	name string
+}
+
+// cluster is a controller and two brokers.
+type cluster struct {
+	*kafka.Cluster
+	one, two *broker
+	port     int
+	lastIP   int
+}
+
+func launch(ctx context.Context, version string) (*cluster, error) {
+	ports, err := kafka.FreePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{port: ports[0]}
+	c.one = &broker{ip: c.newIP()}
+	c.two = &broker{ip: c.newIP()}
+	// At first a broker has both listeners at one IP address, which is all that the launcher offers.
+	clients := []kafka.Listener{{Name: "CLIENTS", Port: c.port}}
+	nodes := []kafka.NodeOptions{
+		{NodeID: 0, Role: kafka.RoleController},
+		{NodeID: 1, Role: kafka.RoleBroker, Host: c.one.ip, Listeners: clients},
+		{NodeID: 2, Role: kafka.RoleBroker, Host: c.two.ip, Listeners: clients},
+	}
+	c.Cluster, err = kafka.Launch(ctx, kafka.Options{
+		Version: version,
+		Nodes:   nodes,
+		HeapMiB: 256,
+		Properties: map[string]string{
+			"broker.session.timeout.ms":    milliseconds(sessionTimeout),
+			"auto.leader.rebalance.enable": "false",
+			"message.max.bytes":            strconv.Itoa(maxFetch),
+			// A follower that was refused after an election would otherwise delay acks=all for a second, for all clients alike.
+			"replica.fetch.backoff.ms": "100",
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.one.Node = c.Node(1)
+	c.two.Node = c.Node(2)
+	return c, nil
+}
+
+func (c *cluster) brokers() []*broker { return []*broker{c.one, c.two} }
+
+// newIP returns a loopback address that no broker has had lately.
+func (c *cluster) newIP() string {
+	c.lastIP++
+	return fmt.Sprintf("127.0.0.%d", 100+c.lastIP%100)
+}
+
+// advertised returns the address that a broker gives to clients.
+func (c *cluster) advertised(b *broker) string {
+	return net.JoinHostPort(cmp.Or(b.name, b.ip), strconv.Itoa(c.port))
+}
+
+// listen returns the properties that give a broker its two listeners. The launcher's own would bind both to one IP address.
+func (c *cluster) listen(b *broker) map[string]string {
+	replication := "PLAINTEXT://" + b.Address()
+	return map[string]string{
+		"listeners":            replication + ",CLIENTS://" + net.JoinHostPort(b.ip, strconv.Itoa(c.port)),
+		"advertised.listeners": replication + ",CLIENTS://" + c.advertised(b),
+	}
+}
+
+// start starts brokers at the same time, each at the address that it has now.
+func (c *cluster) start(ctx context.Context, brokers ...*broker) error {
+	return together(brokers, func(b *broker) error {
+		for name, value := range c.listen(b) {
+			if err := b.SetProperty(name, value); err != nil {
+				return err
+			}
+		}
+		return b.Start(ctx)
+	})
+}
+
+// stop shuts brokers down at the same time.
+func (c *cluster) stop(ctx context.Context, brokers ...*broker) error {
+	return together(brokers, func(b *broker) error { return b.Stop(ctx) })
+}
+
+func together(brokers []*broker, action func(*broker) error) error {
+	errs := make([]error, len(brokers))
+	var group sync.WaitGroup
+	for i, b := range brokers {
+		group.Go(func() { errs[i] = action(b) })
+	}
+	group.Wait()
+	return errors.Join(errs...)
+}
+
+// signal sends a signal to a broker that is running.
+func (b *broker) signal(signal syscall.Signal) error {
+	pid := b.PID()
+	if pid == 0 {
+		return fmt.Errorf("node %d has ended:\n%s", b.NodeID(), b.LogTail())
+	}
+	return syscall.Kill(pid, signal)
+}
+
+// request sends a request to one broker. A client with retries might choose a broker that is frozen.
+func (b *broker) request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	conn, err := kafka.Dial(ctx, b.Address(), "client-recovery")
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return conn.Request(ctx, request)
+}
+
+// await waits until the broker's metadata of all topics meets a condition.
+func (b *broker) await(ctx context.Context, what string, condition func(*kmsg.MetadataResponse) error) error {
+	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
+	defer cancel()
+	return kafka.Poll(ctx, what, func(ctx context.Context) error {
+		request := kmsg.NewPtrMetadataRequest()
+		request.Version = 9
+		response, err := b.request(ctx, request)
+		if err != nil {
+			return err
+		}
+		return condition(response.(*kmsg.MetadataResponse))
+	})
+}
+
+// awaitFenced waits until node 1 no longer lists node 2.
+func (c *cluster) awaitFenced(ctx context.Context) error {
+	return c.one.await(ctx, "node 2 to be fenced", func(metadata *kmsg.MetadataResponse) error {
+		if slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 2 }) {
+			return errors.New("node 1 lists it")
+		}
+		return nil
+	})
+}
+
+// unregister removes node 2 from the cluster for good. The node must be down.
+func (c *cluster) unregister(ctx context.Context) error {
+	request := kmsg.NewPtrUnregisterBrokerRequest()
+	request.BrokerID = 2
+	response, err := c.one.request(ctx, request)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.(*kmsg.UnregisterBrokerResponse).ErrorCode)
+}
+
+func milliseconds(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }

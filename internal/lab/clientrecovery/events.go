@@ -1,0 +1,247 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clientrecovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"tiergate/loadtest/kafka"
+)
+
+const (
+	// absence is the longest time that a broker stays away after it is fenced. It returns sooner if all clients work without it.
+	absence = 20 * time.Second
+	// consumerPause is long enough for TCP's retransmission timer to double several times.
+	consumerPause = 15 * time.Second
+	// listers is how often `kcat -L` runs on each route.
+	listers = 10
+)
+
+// event is something that happens to the cluster or to the clients. After play, the scene restores the preferred leaders,
+// so that every client needs each running broker again.
+type event struct {
+	name, about string
+	play        func(context.Context, *scene) error
+	// names is set if the brokers advertise names instead of IP addresses.
+	names bool
+	// startsClients is set if play starts the clients itself.
+	startsClients bool
+	// pausesConsumers is set if play stops the consumers for longer than their usual timeouts. No producers run then.
+	pausesConsumers bool
+}
+
+// events returns all events in the order of a run. The last one needs a restart of the brokers first.
+func events() []event {
+	return []event{
+		{name: "swap", about: "both brokers restart together, each at the other's address", play: swap},
+		{name: "new-address", about: "a broker restarts at a new address", play: newAddress},
+		{name: "reused-address", about: "a broker stops, the other one takes its address, and it returns at a new one", play: reusedAddress},
+		{name: "reload", about: "the brokers swap addresses, and tiergate reloads between their starts", play: swapAcross((*proxy).reload)},
+		{name: "upgrade", about: "the brokers swap addresses, and tiergate is upgraded between their starts", play: swapAcross((*proxy).upgrade)},
+		{name: "bootstrap", about: "new clients start while a broker is frozen and fenced", play: bootstrap, startsClients: true},
+		{name: "pause", about: "consumers stop for 15 s while Fetch responses of 16 MiB are in flight", play: pause, pausesConsumers: true},
+		{name: "rolling-restart", about: "the brokers restart one after the other", play: rollingRestart},
+		{name: "kill", about: "a broker gets SIGKILL, and starts again after it is fenced", play: kill},
+		{name: "freeze", about: "a broker gets SIGSTOP, and continues after it is fenced", play: freeze},
+		{name: "removal", about: "a broker loses its replicas, stops, and is unregistered", play: removal},
+		{name: "name", about: "the brokers keep their advertised names, and swap the addresses behind them", play: swap, names: true},
+	}
+}
+
+// requestTimeout is how long the clients wait for a response. A client that gives up on a frozen broker finds it fenced already.
+func (e event) requestTimeout() time.Duration {
+	if e.pausesConsumers {
+		return kafka.WaitTimeout
+	}
+	return sessionTimeout + time.Second
+}
+
+// fetchWait is how long a broker may delay a Fetch that finds no records.
+func (e event) fetchWait() time.Duration {
+	if e.pausesConsumers {
+		return time.Minute
+	}
+	return 500 * time.Millisecond
+}
+
+// stopAndSwap stops both brokers, and gives each the other's address.
+func (s *scene) stopAndSwap(ctx context.Context) error {
+	c := s.cluster
+	if err := c.stop(ctx, c.one, c.two); err != nil {
+		return err
+	}
+	c.one.ip, c.two.ip = c.two.ip, c.one.ip
+	return s.publishNames()
+}
+
+func swap(ctx context.Context, s *scene) error {
+	if err := s.stopAndSwap(ctx); err != nil {
+		return err
+	}
+	return s.cluster.start(ctx, s.cluster.one, s.cluster.two)
+}
+
+// swapAcross returns a swap in which tiergate changes while it can know the new address of only one broker.
+func swapAcross(change func(*proxy, context.Context) error) func(context.Context, *scene) error {
+	return func(ctx context.Context, s *scene) error {
+		if err := s.stopAndSwap(ctx); err != nil {
+			return err
+		}
+		if err := s.cluster.start(ctx, s.cluster.one); err != nil {
+			return err
+		}
+		if err := change(s.proxy, ctx); err != nil {
+			return err
+		}
+		return s.cluster.start(ctx, s.cluster.two)
+	}
+}
+
+func newAddress(ctx context.Context, s *scene) error {
+	c := s.cluster
+	if err := c.stop(ctx, c.two); err != nil {
+		return err
+	}
+	c.two.ip = c.newIP()
+	return c.start(ctx, c.two)
+}
+
+func reusedAddress(ctx context.Context, s *scene) error {
+	c := s.cluster
+	if err := c.stop(ctx, c.two); err != nil {
+		return err
+	}
+	if err := c.stop(ctx, c.one); err != nil {
+		return err
+	}
+	c.one.ip = c.two.ip
+	c.two.ip = c.newIP()
+	if err := c.start(ctx, c.one); err != nil {
+		return err
+	}
+	return c.start(ctx, c.two)
+}
+
+func rollingRestart(ctx context.Context, s *scene) error {
+	for _, b := range s.cluster.brokers() {
+		if err := s.cluster.stop(ctx, b); err != nil {
+			return err
+		}
+		if err := s.cluster.start(ctx, b); err != nil {
+			return err
+		}
+		if err := s.restoreLeaders(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func kill(ctx context.Context, s *scene) error {
+	s.cluster.two.Kill()
+	if err := s.cluster.awaitFenced(ctx); err != nil {
+		return err
+	}
+	if _, err := s.awaitClients(ctx, absence); err != nil {
+		return err
+	}
+	return s.cluster.start(ctx, s.cluster.two)
+}
+
+func freeze(ctx context.Context, s *scene) error {
+	return s.whileFrozen(ctx, func() error {
+		_, err := s.awaitClients(ctx, absence)
+		return err
+	})
+}
+
+// whileFrozen freezes node 2, calls action once the node is fenced, and lets the node continue.
+func (s *scene) whileFrozen(ctx context.Context, action func() error) error {
+	if err := s.cluster.two.signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	err := s.cluster.awaitFenced(ctx)
+	if err == nil {
+		err = action()
+	}
+	return errors.Join(err, s.cluster.two.signal(syscall.SIGCONT))
+}
+
+func bootstrap(ctx context.Context, s *scene) error {
+	return s.whileFrozen(ctx, func() error {
+		// There are no clients yet, so this waits for the feeder.
+		if _, err := s.awaitClients(ctx, absence); err != nil {
+			return err
+		}
+		if slices.Contains(s.options.Libraries, Librdkafka) {
+			s.listOnEveryRoute(ctx)
+		}
+		if err := s.startClients(ctx); err != nil {
+			return err
+		}
+		_, err := s.awaitClients(ctx, absence)
+		return err
+	})
+}
+
+func (s *scene) listOnEveryRoute(ctx context.Context) {
+	routes := s.proxy.routes
+	s.listers = make([]Outcome, listers*len(routes))
+	var group sync.WaitGroup
+	for i := range s.listers {
+		group.Go(func() { s.listers[i] = s.list(ctx, routes[i%len(routes)], i/len(routes)+1) })
+	}
+	group.Wait()
+}
+
+func removal(ctx context.Context, s *scene) error {
+	if err := s.cluster.emptyNodeTwo(ctx, s.produced, s.consumed); err != nil {
+		return err
+	}
+	if err := s.cluster.stop(ctx, s.cluster.two); err != nil {
+		return err
+	}
+	if err := s.cluster.unregister(ctx); err != nil {
+		return fmt.Errorf("unregister node 2: %w", err)
+	}
+	return nil
+}
+
+// pause lets every consumer wait in a Fetch, stops the consumers, and then has the brokers respond with one large record.
+func pause(ctx context.Context, s *scene) error {
+	release := s.schedule.hold()
+	defer release()
+	count := s.schedule.count()
+	if err := s.awaitAll(ctx, s.clients, count, kafka.WaitTimeout); err != nil {
+		return err
+	}
+	// Nothing shows that a consumer has sent its next Fetch. It does so right after a response.
+	if err := sleep(ctx, time.Second); err != nil {
+		return err
+	}
+	s.paused.Lock()
+	defer s.paused.Unlock()
+	s.signalClients(syscall.SIGSTOP)
+	defer s.signalClients(syscall.SIGCONT)
+	s.largeNumber.Store(int64(count))
+	s.schedule.add(time.Now())
+	if err := s.awaitAll(ctx, []*client{s.feeder}, count+1, kafka.WaitTimeout); err != nil {
+		return err
+	}
+	return sleep(ctx, consumerPause)
+}
+
+func (s *scene) signalClients(signal syscall.Signal) {
+	for _, process := range s.processes {
+		if process.Running() {
+			_ = syscall.Kill(process.PID(), signal) // If the program has just ended, the outcome of its clients says so.
+		}
+	}
+}

@@ -1,0 +1,130 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clientrecovery
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// startFranz runs a client of franz-go in this process, until the scene ends.
+func (s *scene) startFranz(ctx context.Context, c *client) error {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(c.route.bootstrap...),
+		kgo.ClientID(c.id),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return s.dial(ctx, c.route, address) }),
+		kgo.RetryBackoffFn(func(int) time.Duration { return s.options.Backoff }),
+		kgo.MetadataMinAge(s.options.Backoff),
+		kgo.RequestTimeoutOverhead(s.event.requestTimeout()),
+	}
+	if c.role == Producer {
+		return s.produce(ctx, c, s.produced, options, func(number int) []byte { return []byte(value(c.id, number)) })
+	}
+	consumer, err := kgo.NewClient(append(options,
+		kgo.ConsumeTopics(s.consumed),
+		kgo.FetchMaxWait(s.event.fetchWait()),
+		kgo.FetchMaxPartitionBytes(maxFetch),
+	)...)
+	if err != nil {
+		return err
+	}
+	s.group.Go(func() {
+		defer consumer.Close()
+		for {
+			fetches := consumer.PollFetches(ctx)
+			if ctx.Err() != nil {
+				return
+			}
+			fetches.EachError(func(_ string, _ int32, err error) { c.fail("%v", err) })
+			fetches.EachRecord(func(r *kgo.Record) { c.consumed(int(r.Partition), int(r.Offset), time.Now()) })
+		}
+	})
+	return nil
+}
+
+// startFeeder fills the consumers' topic. The feeder uses the brokers' listeners that never move, and gives up on a broker
+// sooner than any client, so that the consumers do not wait for it longer than they must.
+func (s *scene) startFeeder(ctx context.Context) error {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(s.cluster.BootstrapServers()...),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
+		kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.RequestTimeoutOverhead(s.event.requestTimeout() / 5),
+		kgo.ProducerBatchMaxBytes(maxFetch),
+	}
+	return s.produce(ctx, s.feeder, s.consumed, options, func(number int) []byte {
+		if int64(number) == s.largeNumber.Load() {
+			return make([]byte, largeRecord)
+		}
+		return []byte(value(s.feeder.id, number))
+	})
+}
+
+// produce sends every record of the schedule to each partition of a topic.
+func (s *scene) produce(ctx context.Context, c *client, topic string, options []kgo.Opt, valueOf func(number int) []byte) error {
+	producer, err := kgo.NewClient(append(options,
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerLinger(0),
+		kgo.ProduceRequestTimeout(time.Second), // The client waits for this time plus the overhead.
+		kgo.UnknownTopicRetries(-1),
+	)...)
+	if err != nil {
+		return err
+	}
+	done := func(r *kgo.Record, err error) {
+		if err != nil {
+			c.fail("%v", err)
+			return
+		}
+		c.acknowledged(int(r.Partition), time.Now())
+	}
+	s.group.Go(func() {
+		defer producer.Close()
+		s.schedule.follow(ctx, func(number int) error {
+			for partition := range int32(partitions) {
+				producer.Produce(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: valueOf(number)}, done)
+			}
+			return nil
+		})
+	})
+	return nil
+}
+
+// dial connects a client of this process.
+func (s *scene) dial(ctx context.Context, r route, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.event.requestTimeout())
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.hosts.resolve(address))
+	if err != nil {
+		return nil, err
+	}
+	conn = pausable{conn, s}
+	if r.roots == nil {
+		return conn, nil
+	}
+	name, _, _ := net.SplitHostPort(address) // The dial has checked the address.
+	secure := tls.Client(conn, &tls.Config{RootCAs: r.roots, ServerName: name})
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
+}
+
+// pausable is a connection that is not read while the clients are paused. It does for this process what SIGSTOP does for the others.
+type pausable struct {
+	net.Conn
+	scene *scene
+}
+
+func (p pausable) Read(b []byte) (int, error) {
+	p.scene.paused.RLock()
+	p.scene.paused.RUnlock() //nolint:staticcheck // The lock is only waited for: a blocked Read must not hold it.
+	return p.Conn.Read(b)
+}

@@ -1,0 +1,186 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package clientrecovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"tiergate/loadtest/kafka"
+)
+
+// Options describe a run. Binary and Dir are required.
+type Options struct {
+	// Binary is the path of tiergate.
+	Binary string
+	// Dir is the absolute path of an empty directory. It gets a directory with configurations and logs for each round of each event.
+	Dir string
+	// Version is that of the brokers and of the Java clients. The default is kafka.Kafka41.
+	Version string
+	// Events, Libraries and Listeners select some by name. The default is all of them.
+	Events, Libraries, Listeners []string
+	// ConsumersOnly leaves the producers out.
+	ConsumersOnly bool
+	// Copies is the number of equal clients on each route. The default is 1.
+	Copies int
+	// Rounds is how often each event is played. The default is 1.
+	Rounds int
+	// ExtraRounds is how many rounds may be added while a pause through tiergate exceeds the margin; see Result.
+	ExtraRounds int
+	// Backoff is the longest time that a client waits before it tries again. The default is 200 ms.
+	Backoff time.Duration
+	// Patience is how long a client may stay behind after an event before it counts as stuck. The default is a minute.
+	Patience time.Duration
+	// Progress gets a line for each step. The default is none.
+	Progress io.Writer
+}
+
+// Events returns the name and the description of every event.
+func Events() [][2]string {
+	var all [][2]string
+	for _, e := range events() {
+		all = append(all, [2]string{e.name, e.about})
+	}
+	return all
+}
+
+// Validate returns an error if the options name an event, a library or a listener that does not exist.
+func (o Options) Validate() error {
+	all := Options{}.withDefaults()
+	return cmp.Or(among("event", o.Events, all.Events), among("client", o.Libraries, all.Libraries), among("listener", o.Listeners, all.Listeners))
+}
+
+func among(kind string, names, known []string) error {
+	for _, name := range names {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("unknown %s %q: want one of %s", kind, name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+func (o Options) withDefaults() Options {
+	var names []string
+	for _, e := range events() {
+		names = append(names, e.name)
+	}
+	o.Events = selected(names, o.Events)
+	o.Libraries = selected([]string{Java, Librdkafka, FranzGo}, o.Libraries)
+	o.Listeners = selected([]string{Nodes, SNI}, o.Listeners)
+	o.Version = cmp.Or(o.Version, kafka.Kafka41)
+	o.Copies = cmp.Or(o.Copies, 1)
+	o.Rounds = cmp.Or(o.Rounds, 1)
+	o.Backoff = cmp.Or(o.Backoff, 200*time.Millisecond)
+	o.Patience = cmp.Or(o.Patience, time.Minute)
+	o.Progress = cmp.Or(o.Progress, io.Discard)
+	return o
+}
+
+// selected returns the chosen names once each and in the order of all. If none is chosen, it returns all.
+func selected(all, chosen []string) []string {
+	return slices.DeleteFunc(all, func(name string) bool { return len(chosen) > 0 && !slices.Contains(chosen, name) })
+}
+
+// lab is what all events of a run share.
+type lab struct {
+	options Options
+	cluster *cluster
+	hosts   *hosts
+}
+
+// Run starts a cluster and plays the events. After an error, it also returns the results that it has so far.
+func Run(ctx context.Context, options Options) ([]Result, error) {
+	if err := options.Validate(); err != nil {
+		return nil, err
+	}
+	options = options.withDefaults()
+	chosen := slices.DeleteFunc(events(), func(e event) bool { return !slices.Contains(options.Events, e.name) })
+	l, err := newLab(ctx, options, chosen)
+	if err != nil {
+		return nil, err
+	}
+	defer l.cluster.Close()
+	var results []Result
+	for i, e := range chosen {
+		fmt.Fprintf(options.Progress, "event %d of %d, %s: %s\n", i+1, len(chosen), e.name, e.about)
+		result, err := l.repeat(ctx, e)
+		if result.Rounds > 0 {
+			results = append(results, result)
+		}
+		if err != nil {
+			return results, fmt.Errorf("event %s: %w", e.name, err)
+		}
+	}
+	return results, nil
+}
+
+func newLab(ctx context.Context, options Options, chosen []event) (*lab, error) {
+	if err := checkMachine(options.Libraries); err != nil {
+		return nil, err
+	}
+	l := &lab{options: options, hosts: &hosts{}}
+	var err error
+	if slices.Contains(options.Listeners, SNI) || slices.ContainsFunc(chosen, func(e event) bool { return e.names }) {
+		l.hosts, err = newHosts(ctx, options.Dir)
+		if err != nil {
+			return nil, err
+		}
+	}
+	fmt.Fprintf(options.Progress, "starting a controller and two brokers of Kafka %s\n", options.Version)
+	l.cluster, err = launch(ctx, options.Version)
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(options.Libraries, Java) {
+		if err := compileJava(ctx, l.cluster.Jars(), options.Dir); err != nil {
+			l.cluster.Close()
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// checkMachine returns an error that names what the machine lacks for the clients.
+func checkMachine(libraries []string) error {
+	if runtime.GOOS != "linux" {
+		return errors.New("the brokers need several loopback addresses, so this command needs Linux")
+	}
+	programs := map[string]string{Java: "javac", Librdkafka: "kcat"}
+	for _, library := range libraries {
+		program, needed := programs[library]
+		if !needed {
+			continue
+		}
+		if _, err := exec.LookPath(program); err != nil {
+			return fmt.Errorf("the client %s needs %s, which is not in PATH: install it, or select other clients with --client", library, program)
+		}
+	}
+	return nil
+}
+
+// repeat plays all rounds of an event.
+func (l *lab) repeat(ctx context.Context, e event) (Result, error) {
+	result := Result{Event: e.name}
+	for result.Rounds < l.options.Rounds || result.Rounds < l.options.Rounds+l.options.ExtraRounds && len(result.Slower()) > 0 {
+		outcomes, err := l.play(ctx, e, result.Rounds+1)
+		if err != nil {
+			return result, err
+		}
+		result.Rounds++
+		result.Outcomes = append(result.Outcomes, outcomes...)
+		fmt.Fprintf(l.options.Progress, "  round %d: %s\n", result.Rounds, summary(outcomes))
+		if len(result.Failures()) > 0 && result.Rounds >= l.options.Rounds {
+			break // No further round can change the verdict.
+		}
+	}
+	return result, nil
+}
