@@ -14,13 +14,14 @@ FUZZTIME  ?= 30s
 PROFILE   := cmd/tiergate/default.pgo
 # Tools are pinned here and run through the module proxy; they are not in go.mod.
 GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 # Where `make install` puts the files. DESTDIR is put in front of it.
 PREFIX    ?= /usr/local
 
 .PHONY: help build install uninstall demo test test-all test-tools vet unit unit-unraced real real-main real-rest real-serial real-paired \
 	real-older real-followers real-load real-versions race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross cross-types \
-	fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
+	release-check identity lint-workflows fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -53,7 +54,7 @@ demo: build ## the main job on a simulated cluster; needs Go only
 test: ## vet, the Go-only tests, and the main job on real brokers; needs a JDK 17+ and Maven
 	@.ci/steps vet $(if $(RACED_ELSEWHERE),unit-unraced,unit) real-main
 
-test-all: ## test, and all other tests with real brokers; needs gcc, Python 3, Node.js and Rust too
+test-all: ## test, and the other tests with real brokers that CI runs; needs gcc, Python 3, Node.js and Rust too
 	@.ci/steps vet unit real-main real-rest clients
 
 vet:
@@ -126,7 +127,7 @@ real-versions: build test-tools ## the main job on 3.9, an isolated controller o
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/lab/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/survey -e /internal/lab/sim -e /loadtest/fault)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@CGO_ENABLED=1 $(GOTEST) -race -timeout 20m $(RACE)
@@ -141,7 +142,7 @@ stress: ## the largest tests at full size, with and without the race detector
 	TIERGATE_HANDOVERS=20 TIERGATE_CONNECTIONS=10000 $(GO) test -count 1 -run UpgradeWithoutOutage ./cmd/tiergate
 
 lint: ## Go, Python and shell code, and the tests of the repository: imports, docs, licences
-	@.ci/steps lint-go lint-repository lint-scripts
+	@.ci/steps lint-go lint-repository lint-scripts lint-workflows
 
 lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
@@ -151,6 +152,9 @@ lint-repository: test-tools
 
 lint-scripts: .cache/lint/installed
 	@.ci/lint-scripts .cache/lint/bin
+
+lint-workflows:
+	$(GO) run $(ACTIONLINT) .github/workflows/*.yml
 
 .cache/lint/installed: .ci/requirements.txt
 	python3 -m venv .cache/lint
@@ -225,6 +229,9 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
 
+identity: build ## certificates, key stores and Kerberos in all forms, beside a real broker
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/identity -args -all
+
 replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$|NotWorse' ./internal/e2e/replicas -args -all
 
@@ -286,6 +293,9 @@ ci-packages: ## installs the Debian packages that CI needs, as root
 
 check: ## what a change must pass: the same as CI
 	.ci/run
+
+release-check: ## all that a release must pass, and dist; fails if a part cannot run; takes hours
+	.ci/release
 
 clean:
 	rm -rf bin dist
