@@ -21,7 +21,7 @@ PREFIX    ?= /usr/local
 .PHONY: help build install uninstall demo test test-all test-tools vet unit unit-unraced real real-main real-rest real-serial real-paired \
 	real-older real-followers real-load real-versions race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross cross-types \
-	release-check identity lint-workflows fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
+	release-check identity client-recovery recovery lint-workflows fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -231,6 +231,12 @@ rebuild: build ## tiergate rebuild on other versions and protocols, with faults 
 
 identity: build ## certificates, key stores and Kerberos in all forms, beside a real broker
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/identity -args -all
+
+recovery: build ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all
+
+client-recovery: build ## Java's client, librdkafka and franz-go while brokers move, hang and restart, directly and through tiergate
+	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate
 
 replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$|NotWorse' ./internal/e2e/replicas -args -all

@@ -77,13 +77,20 @@ func rules() []rule {
 		{folder: "internal/lookup", ours: []string{"codec"}, others: []string{franz + "kmsg", franz + "kerr"}}, // for all but cores
 		{folder: "internal/logdir", others: []string{"golang.org/x/sys"}},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
-		{folder: "internal/replica", ours: []string{"codec", "rewrite"}, others: []string{franz + "kmsg", franz + "kerr"}},
-		{folder: "internal/survey", ours: []string{"codec"}, others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"}},
+		{folder: "internal/replica", ours: []string{"codec", "rewrite", "cache/tiered"}, others: []string{franz + "kmsg", franz + "kerr"}},
+		{
+			folder: "internal/survey", ours: []string{"codec", "cache/tiered"},
+			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"},
+		},
 		{folder: "internal/redirect", others: []string{"github.com/google/nftables", "github.com/mdlayher/netlink", "golang.org/x/sys"}},
 		{folder: "internal/netns", others: []string{"golang.org/x/sys"}},
 		{
 			folder: "internal/lab/rebuildlab", ours: []string{"codec", "internal/netns", "internal/lab/replication", "internal/lab/authority", "loadtest/kafka"},
 			others: []string{franz, "golang.org/x/sync"},
+		},
+		{
+			folder: "internal/lab/clientrecovery", ours: []string{"internal/lab/authority", "loadtest/gate", "loadtest/kafka", "loadtest/report"},
+			others: []string{franz},
 		},
 		{folder: "internal/identity"},
 		{folder: "internal/limits"},
@@ -118,18 +125,19 @@ func rules() []rule {
 		command("internal/policy", inner+"brokerfile", inner+"placement", inner+"terminal"),
 		command("internal/rebuild", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
 		command("internal/prepare", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
+		{folder: inner + "prepare/internal/recovery", core: true},
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{
 				"codec", "loadtest", "internal/lab/replication", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority", "internal/testkit",
-				"internal/netns", "internal/lab/rebuildlab", "internal/redirect", "internal/logdir",
+				"internal/netns", "internal/lab/rebuildlab", "internal/redirect", "internal/logdir", "internal/lab/clientrecovery",
 				"rewrite", // its list of addresses beside Kafka's definitions
 			},
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
 		},
 		{
 			folder: "internal/e2e/prepare", ours: []string{"codec", "cache/tiered", "loadtest", "internal/lab", "internal/testkit"}, // it writes a record of the metadata topic
-			others: []string{franz},
+			others: []string{franz}, tests: []string{"upstream/login"}, // it reads the files that Kafka's image writes
 		},
 		{
 			folder: "internal/e2e/oldbrokers", ours: []string{"codec", "cache/tiered", "upstream", "loadtest", "internal/lab/tierlog", "internal/testkit"}, // the reader beside the broker's memory
@@ -139,7 +147,7 @@ func rules() []rule {
 		{folder: "cmd/tiergate-loadtest", ours: []string{"cmd/internal/loadtest"}},
 		{
 			// The harness is a client of the product, as users are.
-			folder: "cmd/internal/loadtest", ours: append([]string{"loadtest", "upstream/login", "internal/program"}, input()...),
+			folder: "cmd/internal/loadtest", ours: append([]string{"loadtest", "upstream/login", "internal/program", "internal/lab/clientrecovery"}, input()...),
 		},
 		{folder: "internal/lab/authority"},
 		{folder: "internal/lab/tierlog", ours: []string{"codec"}, others: []string{franz}},

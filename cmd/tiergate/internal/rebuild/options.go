@@ -45,7 +45,12 @@ type CertificateFlags struct {
 
 func (o *Options) readBroker(ctx context.Context, note func(string)) (*brokerfile.Broker, error) {
 	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags, ReadOnly: true}
-	return program.Read(ctx, func() (*brokerfile.Broker, error) { return source.Read(note) })
+	return program.Read(ctx, func() (*brokerfile.Broker, error) {
+		if err := source.Enter(note); err != nil {
+			return nil, err
+		}
+		return source.Read(note)
+	})
 }
 
 func (o *Options) readLeaders(ctx context.Context) (certificates, error) {
@@ -61,7 +66,8 @@ func (o *Options) check() (err error) {
 		return err
 	}
 	switch {
-	case o.File == "" && (o.Broker.NodeID == nil || len(o.BootstrapServers) == 0 || len(o.Broker.LogDir) == 0 && !o.DryRun):
+	case o.File == "" && o.Broker.Image == "" &&
+		(o.Broker.NodeID == nil || len(o.BootstrapServers) == 0 || len(o.Broker.LogDir) == 0 && !o.DryRun):
 		return errors.New("name the broker's file, as in \"tiergate rebuild /etc/kafka/server.properties\", or give --node-id, --log-dir and -b")
 	case o.Broker.NodeID != nil && *o.Broker.NodeID < 0:
 		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.Broker.NodeID)
