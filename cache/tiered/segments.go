@@ -119,6 +119,8 @@ type Log struct {
 	End int64
 	// MaxTimestamp is that of the newest record, in milliseconds; below 0: none has one.
 	MaxTimestamp int64
+	// FirstSegmentEnd is the offset after the oldest segment.
+	FirstSegmentEnd int64
 }
 
 // Log follows the newest leader epoch back through the segments whose copy has finished. After an unclean election,
@@ -165,6 +167,7 @@ func (x *Segments) Log(topic UUID, partition int32) (Log, error) {
 // prepend adds the part of a segment below an offset. The epochs are in reverse order.
 func (log *Log) prepend(s *remoteSegment, below int64) {
 	log.MaxTimestamp = max(log.MaxTimestamp, s.maxTimestamp)
+	log.FirstSegmentEnd = s.end + 1
 	for _, e := range slices.Backward(s.epochs) {
 		switch last := len(log.Epochs) - 1; {
 		case e.Offset >= below:

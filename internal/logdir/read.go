@@ -4,17 +4,13 @@
 package logdir
 
 import (
-	"bytes"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
 	"slices"
 	"sort"
-	"strconv"
-	"strings"
 
 	"tiergate/internal/lookup"
 )
@@ -46,15 +42,7 @@ func (d *Dir) unused(name string) bool {
 }
 
 // HasTopic reports whether the folder is known to be of the topic with that id.
-func (f *Folder) HasTopic(id [16]byte) bool {
-	file, err := f.Dir.root.Open(filepath.Join(f.String(), idFile))
-	if err != nil {
-		return false
-	}
-	defer file.Close()
-	content, _ := io.ReadAll(io.LimitReader(file, 1<<10)) // a part of it does not match
-	return bytes.Equal(bytes.TrimSpace(content), idFileOf(id))
-}
+func (f *Folder) HasTopic(id [16]byte) bool { return f.checkTopic(id) == nil }
 
 // Measure returns the offset after the last record of a stopped broker's log, and the size of its segments.
 func (f *Folder) Measure() (end, size int64, err error) {
@@ -64,30 +52,36 @@ func (f *Folder) Measure() (end, size int64, err error) {
 	}
 	last := int64(-1)
 	for _, e := range entries {
-		base, err := strconv.ParseInt(strings.TrimSuffix(e.Name(), ".log"), 10, 64)
-		if err != nil {
-			continue // not a segment
+		base, isSegment := baseOf(e.Name())
+		if !isSegment {
+			continue
 		}
 		info, err := f.Dir.root.Stat(filepath.Join(f.String(), e.Name()))
 		if err != nil {
 			return 0, 0, err
 		}
-		last, size = max(last, base), size+info.Size()
+		last = max(last, base)
+		size += info.Size()
 	}
 	if last < 0 {
 		return 0, 0, nil
 	}
-	name := filepath.Join(f.String(), fmt.Sprintf("%020d", last))
-	segment, err := f.Dir.root.Open(name + ".log")
+	end, err = f.endOfSegment(last)
+	return end, size, err
+}
+
+// endOfSegment returns the offset after a segment's last batch. It reads only the heads of the last few batches.
+func (f *Folder) endOfSegment(base int64) (int64, error) {
+	file, err := f.open(segmentName(base) + ".log")
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
-	defer segment.Close()
-	end, found := scan(segment, f.Dir.lastIndexed(name+".index"), last)
-	if !found { // after a crash, the index can be ahead of the segment
-		end, _ = scan(segment, 0, last)
+	defer file.Close()
+	end, found := scan(file, f.Dir.lastIndexed(filepath.Join(f.String(), segmentName(base)+".index")), base)
+	if !found { // After a crash, the index can be ahead of the segment.
+		end, _ = scan(file, 0, base)
 	}
-	return end, size, nil
+	return end, nil
 }
 
 // scan follows the batches from a position, and returns the offset after the last one.
@@ -99,7 +93,8 @@ func scan(segment io.ReaderAt, position, base int64) (end int64, found bool) {
 		if !ok || batch.First < end {
 			return end, found
 		}
-		end, position = batch.Last+1, position+batch.Size
+		end = batch.Last + 1
+		position += batch.Size
 	}
 }
 

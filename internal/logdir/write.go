@@ -35,11 +35,15 @@ func isStaged(name string) bool {
 	return strings.HasSuffix(name, "-delete") && stagedName.MatchString(name)
 }
 
-// deletedName returns a new name under which Kafka deletes a folder. id has up to 32 hex digits. Source: LocalLog.logDeleteDirName.
+// deletedName returns a new name under which Kafka deletes a directory. id has up to 32 hex digits.
+// Source: LocalLog.logDeleteDirName.
+//
+// Kafka opens the directory first, and registers its metrics under the topic and partition in its name. So the name is that
+// of another topic: otherwise the metrics of the real log would show this one.
 func deletedName(p lookup.Partition, id string) string {
 	random := make([]byte, 16-len(id)/2)
 	_, _ = rand.Read(random) // it never fails
-	suffix := fmt.Sprintf("-%d.%s%x-delete", p.Index, id, random)
+	suffix := fmt.Sprintf(".tiergate-%d.%s%x-delete", p.Index, id, random)
 	return p.Topic[:min(len(p.Topic), maxName-len(suffix))] + suffix
 }
 
@@ -83,7 +87,7 @@ func (l Log) files() []file {
 	for _, e := range l.Epochs {
 		epochs = fmt.Appendf(epochs, "%d %d\n", e.Epoch, e.Offset)
 	}
-	segment := fmt.Sprintf("%020d", l.End)
+	segment := segmentName(l.End)
 	return []file{{idFile, idFileOf(l.TopicID)}, {epochsFile, epochs}, {segment + ".index", nil}, {segment + ".timeindex", nil}, {segment + ".log", nil}}
 }
 
@@ -128,12 +132,7 @@ func (d *Dir) stage(name string, l Log) error {
 			return err
 		}
 	}
-	folder, err := d.root.Open(name)
-	if err != nil {
-		return err
-	}
-	defer folder.Close()
-	return folder.Sync()
+	return d.syncDir(name)
 }
 
 // Sync makes the added folders outlast a power cut.

@@ -59,6 +59,19 @@ func (l *simLog) epochAt(offset int64) int32 {
 	return epoch
 }
 
+// endOfEpoch returns a replica's highest epoch up to the requested one, and its end.
+func (l *simLog) endOfEpoch(node, requested int32) (epoch int32, end int64) {
+	epoch = requested
+	end = l.offset(node, codec.LatestTimestamp)
+	for _, e := range l.epochs {
+		if e.Epoch > requested {
+			return epoch, min(e.Offset, end)
+		}
+		epoch = e.Epoch
+	}
+	return epoch, end
+}
+
 // simCluster is brokers on loopback that know what this command requests.
 type simCluster struct {
 	tb        testing.TB
@@ -207,14 +220,8 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 			got := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				l, code := c.find(t.Topic, p.Partition, p.CurrentLeaderEpoch)
-				row := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, ErrorCode: code, LeaderEpoch: p.LeaderEpoch, EndOffset: l.end}
-				for _, e := range l.epochs {
-					if e.Epoch > p.LeaderEpoch {
-						row.EndOffset = e.Offset
-						break
-					}
-					row.LeaderEpoch = e.Epoch
-				}
+				row := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, ErrorCode: code}
+				row.LeaderEpoch, row.EndOffset = l.endOfEpoch(node, p.LeaderEpoch)
 				got.Partitions = append(got.Partitions, row)
 			}
 			resp.Topics = append(resp.Topics, got)
@@ -226,6 +233,10 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 			for _, p := range t.Partitions {
 				l, code := c.find(t.Topic, p.Partition, p.CurrentLeaderEpoch)
 				row := l.fetch(p, first)
+				if p.LastFetchedEpoch >= 0 {
+					row.RecordBatches = nil
+					row.DivergingEpoch.Epoch, row.DivergingEpoch.EndOffset = l.endOfEpoch(node, p.LastFetchedEpoch)
+				}
 				row.ErrorCode, first = code, first && len(row.RecordBatches) == 0
 				got.Partitions = append(got.Partitions, row)
 			}

@@ -44,7 +44,9 @@ func (d *display) progress(step string, done, total int, text string) {
 	if text == d.last || time.Since(d.printed) < lineEvery && d.last != "" {
 		return
 	}
-	if d.last, d.printed = text, time.Now(); d.json {
+	d.last = text
+	d.printed = time.Now()
+	if d.json {
 		d.printJSON(map[string]any{"event": "progress", "step": step, "done": done, "total": total})
 	} else {
 		fmt.Fprintln(d.stderr, text)
@@ -75,22 +77,32 @@ const commandIndent = "    "
 
 var plainWord = regexp.MustCompile(`^[a-zA-Z0-9_./:,=@+-]+$`)
 
-// command returns a line that a shell splits into these words.
-func command(words ...string) string {
+// command returns a command as an indented line of the output.
+func command(words ...string) string { return commandIndent + shellLine(words...) + "\n" }
+
+// shellLine returns a text that a shell splits into these words.
+func shellLine(words ...string) string {
 	for i, word := range words {
 		if !plainWord.MatchString(word) {
 			words[i] = "'" + strings.ReplaceAll(program.Printable(word), "'", `'\''`) + "'"
 		}
 	}
-	return commandIndent + strings.Join(words, " ") + "\n"
+	return strings.Join(words, " ")
 }
 
-// ready says that the plan may be executed.
+// ready says that one plan may be executed.
 func (d *display) ready(res *result, plan, bootstrap string) {
+	d.readyToExecute(res, command("kafka-reassign-partitions.sh", "--bootstrap-server", bootstrap, "--execute", "--reassignment-json-file", plan))
+}
+
+// readyToExecute says that the plans may be executed, and how.
+func (d *display) readyToExecute(res *result, howToExecute string) {
 	if d.json {
-		d.printJSON(map[string]any{"event": "ready", "node": res.Node, "replicas": res.Replicas, "prepared": res.Prepared, "not_prepared": res.NotPrepared})
+		d.printJSON(map[string]any{
+			"event": "ready", "node": res.Node, "replicas": res.Replicas, "prepared": res.Prepared, "not_prepared": res.NotPrepared,
+		})
 		return
 	}
-	d.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. Leave this running: it shows the progress, and removes unused folders.\n" +
-		command("kafka-reassign-partitions.sh", "--bootstrap-server", bootstrap, "--execute", "--reassignment-json-file", plan))
+	d.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. " +
+		"Leave this running: it shows the progress, and removes unused directories.\n" + howToExecute)
 }

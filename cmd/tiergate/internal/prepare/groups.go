@@ -13,78 +13,148 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/prepare/internal/recovery"
 	"tiergate/internal/lookup"
 )
 
 // groupsPerRequest bounds one OffsetFetch.
 const groupsPerRequest = 100
 
+// The types of groups that have offsets, as ListGroups names their protocols.
+const (
+	consumerGroup = "consumer"
+	shareGroup    = "share"
+	streamsGroup  = "streams"
+)
+
 // groupAhead is a committed offset beyond the end of a restored partition. The group would miss the next records.
 type groupAhead struct {
 	Group string `json:"group"`
+	Type  string `json:"type"`
 	name
 	Committed int64 `json:"committed"`
 	End       int64 `json:"end"`
 }
 
-// groupsAhead returns those that it can find. With an error there may be more.
-func (r *run) groupsAhead(ctx context.Context) ([]groupAhead, error) {
-	ends := map[lookup.Partition]int64{}
-	var topics []kmsg.OffsetFetchRequestGroupTopic
-	for _, p := range r.result.Restored { // sorted
-		if n := len(topics); n == 0 || topics[n-1].Topic != p.Topic {
-			topics = append(topics, kmsg.OffsetFetchRequestGroupTopic{Topic: p.Topic, TopicID: r.metadata.partitions[p.id()].topicID})
-		}
-		t := &topics[len(topics)-1]
-		t.Partitions, ends[p.id()] = append(t.Partitions, p.Partition), p.End
-	}
-	groups, failed := r.listGroups(ctx)
-	ahead := []groupAhead{}
-	for some := range slices.Chunk(groups, groupsPerRequest) {
-		req := kmsg.NewPtrOffsetFetchRequest()
-		for _, group := range some {
-			req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: group, MemberEpoch: -1, Topics: topics})
-		}
-		resp, err := req.RequestWith(ctx, r.cluster.Client) // both, if only some coordinators respond
-		if failed = cmp.Or(failed, err); resp == nil {
-			continue
-		}
-		for _, g := range resp.Groups {
-			failed = cmp.Or(failed, kerr.ErrorForCode(g.ErrorCode))
-			for _, t := range g.Topics {
-				if i := slices.IndexFunc(topics, func(w kmsg.OffsetFetchRequestGroupTopic) bool { return w.TopicID == t.TopicID }); t.Topic == "" && i >= 0 {
-					t.Topic = topics[i].Topic // version 10 has only the id
-				}
-				for _, p := range t.Partitions {
-					id := lookup.Partition{Topic: t.Topic, Index: p.Partition}
-					if failed = cmp.Or(failed, kerr.ErrorForCode(p.ErrorCode)); p.Offset > ends[id] {
-						ahead = append(ahead, groupAhead{g.Group, nameOf(id), p.Offset, ends[id]})
-					}
-				}
-			}
-		}
-	}
-	slices.SortFunc(ahead, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
-	return ahead, failed
+// groupSearch collects the groups that are ahead. It goes on after an error, and keeps the first one.
+type groupSearch struct {
+	*run
+	// topics are the restored partitions, and ends their new ends.
+	topics []kmsg.OffsetFetchRequestGroupTopic
+	ends   map[lookup.Partition]int64
+	// types has the type of each group.
+	types map[string]string
+	ahead []groupAhead
+	err   error
 }
 
-func (r *run) listGroups(ctx context.Context) (groups []string, failed error) {
-	if offline := r.metadata.where(func(p *partition) bool { return p.Topic == "__consumer_offsets" && p.leader < 0 }); len(offline) > 0 {
-		failed = fmt.Errorf("%s has no leader", offline[0])
+// findGroupsAhead adds the groups to the result whose offsets are beyond the end of a restored partition.
+func (r *run) findGroupsAhead(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	s := &groupSearch{run: r, ends: map[lookup.Partition]int64{}, types: map[string]string{}, ahead: []groupAhead{}}
+	for _, j := range r.judgmentsWhere(func(j *judgment) bool { return j.done && j.Action == recovery.Restore }) {
+		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
+			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
+		}
+		topic := &s.topics[len(s.topics)-1]
+		topic.Partitions = append(topic.Partitions, j.Index)
+		s.ends[j.Partition] = j.remote.End
 	}
-	for _, n := range r.metadata.brokers {
-		resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, r.cluster.Client.Broker(int(n.NodeID)))
+	s.listGroups(ctx)
+	var committing []string
+	for group, groupType := range s.types {
+		if groupType == shareGroup {
+			s.readShareOffsets(ctx, group)
+		} else {
+			committing = append(committing, group)
+		}
+	}
+	for some := range slices.Chunk(committing, groupsPerRequest) {
+		s.readOffsets(ctx, some)
+	}
+	slices.SortFunc(s.ahead, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
+	r.result.Groups = s.ahead
+	r.result.groupsErr = s.err
+}
+
+func (s *groupSearch) fail(err error) { s.err = cmp.Or(s.err, err) }
+
+func (s *groupSearch) listGroups(ctx context.Context) {
+	if offline := s.metadata.where(func(p *partition) bool { return p.Topic == "__consumer_offsets" && p.leader < 0 }); len(offline) > 0 {
+		s.fail(fmt.Errorf("%s has no leader", offline[0]))
+	}
+	for _, n := range s.metadata.brokers {
+		resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, s.cluster.Client.Broker(int(n.NodeID)))
 		if err != nil {
-			failed = cmp.Or(failed, err)
+			s.fail(err)
 			continue
 		}
-		failed = cmp.Or(failed, kerr.ErrorForCode(resp.ErrorCode))
+		s.fail(kerr.ErrorForCode(resp.ErrorCode))
 		for _, g := range resp.Groups {
-			if g.ProtocolType == "" || g.ProtocolType == "consumer" {
-				groups = append(groups, g.Group)
+			// A group that only commits offsets has no protocol.
+			if groupType := cmp.Or(g.ProtocolType, consumerGroup); slices.Contains([]string{consumerGroup, shareGroup, streamsGroup}, groupType) {
+				s.types[g.Group] = groupType
 			}
 		}
 	}
-	slices.Sort(groups)
-	return slices.Compact(groups), failed
+}
+
+func (s *groupSearch) readOffsets(ctx context.Context, groups []string) {
+	req := kmsg.NewPtrOffsetFetchRequest()
+	for _, group := range groups {
+		req.Groups = append(req.Groups, kmsg.OffsetFetchRequestGroup{Group: group, MemberEpoch: -1, Topics: s.topics})
+	}
+	resp, err := req.RequestWith(ctx, s.cluster.Client) // If only some coordinators respond, there is both a response and an error.
+	s.fail(err)
+	if resp == nil {
+		return
+	}
+	for _, g := range resp.Groups {
+		s.fail(kerr.ErrorForCode(g.ErrorCode))
+		for _, t := range g.Topics {
+			topic := cmp.Or(t.Topic, s.topicWithID(t.TopicID)) // Version 10 has only the id.
+			for _, p := range t.Partitions {
+				s.compare(g.Group, lookup.Partition{Topic: topic, Index: p.Partition}, p.Offset, p.ErrorCode)
+			}
+		}
+	}
+}
+
+func (s *groupSearch) topicWithID(id [16]byte) string {
+	for _, t := range s.topics {
+		if t.TopicID == id {
+			return t.Topic
+		}
+	}
+	return ""
+}
+
+func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
+	wanted := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}
+	for _, t := range s.topics {
+		wanted.Topics = append(wanted.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
+	}
+	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	req.Groups = append(req.Groups, wanted)
+	resp, err := req.RequestWith(ctx, s.cluster.Client)
+	s.fail(err)
+	if resp == nil {
+		return
+	}
+	for _, g := range resp.Groups {
+		s.fail(kerr.ErrorForCode(g.ErrorCode))
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				s.compare(group, lookup.Partition{Topic: t.Topic, Index: p.Partition}, p.StartOffset, p.ErrorCode)
+			}
+		}
+	}
+}
+
+func (s *groupSearch) compare(group string, p lookup.Partition, offset int64, errorCode int16) {
+	s.fail(kerr.ErrorForCode(errorCode))
+	if end, restored := s.ends[p]; restored && errorCode == 0 && offset > end {
+		s.ahead = append(s.ahead, groupAhead{Group: group, Type: s.types[group], name: nameOf(p), Committed: offset, End: end})
+	}
 }

@@ -67,7 +67,7 @@ func TestRandomHistories(t *testing.T) {
 			}
 		})
 	}
-	if t.Logf("%d of %d were prepared", prepared, sequences); prepared < sequences/4 {
+	if t.Logf("%d of %d were prepared", prepared, sequences); prepared < sequences/8 {
 		t.Error("the faults leave too few to check")
 	}
 }

@@ -115,11 +115,21 @@ func topicsOf[T named](all []T) []string {
 	return slices.Compact(topics)
 }
 
-// eligible returns the partitions of topics that Kafka may let a node lead although it is not in their ISR (KIP-966).
-func eligible(ctx context.Context, from kmsg.Requestor, node int32, topics []string) (map[lookup.Partition]bool, error) {
-	found := map[lookup.Partition]bool{}
+// eligibleReplicas are those that Kafka may elect although they are not in the ISR (KIP-966).
+type eligibleReplicas struct {
+	// lastKnown has the last leader, whom Kafka elects once current is empty.
+	current, lastKnown []int32
+}
+
+func (e eligibleReplicas) has(node int32) bool {
+	return slices.Contains(e.current, node) || slices.Contains(e.lastKnown, node)
+}
+
+// describeEligible returns the eligible leader replicas of sorted topics.
+func describeEligible(ctx context.Context, from kmsg.Requestor, topics []string) (map[lookup.Partition]eligibleReplicas, error) {
+	found := map[lookup.Partition]eligibleReplicas{}
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
-	for more := len(topics) > 0; more; {
+	for len(topics) > 0 {
 		req.Topics = nil
 		for _, topic := range topics {
 			if req.Cursor == nil || topic >= req.Cursor.Topic {
@@ -135,14 +145,14 @@ func eligible(ctx context.Context, from kmsg.Requestor, node int32, topics []str
 				return nil, fmt.Errorf("eligible leader replicas: %w", err)
 			}
 			for _, p := range t.Partitions {
-				if slices.Contains(p.EligibleLeaderReplicas, node) || slices.Contains(p.LastKnownELR, node) {
-					found[lookup.Partition{Topic: *cmp.Or(t.Topic, new("")), Index: p.Partition}] = true
-				}
+				id := lookup.Partition{Topic: *cmp.Or(t.Topic, new("")), Index: p.Partition}
+				found[id] = eligibleReplicas{current: p.EligibleLeaderReplicas, lastKnown: p.LastKnownELR}
 			}
 		}
-		if more = resp.NextCursor != nil; more {
-			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
+		if resp.NextCursor == nil {
+			break
 		}
+		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic, Partition: resp.NextCursor.Partition}
 	}
 	return found, nil
 }

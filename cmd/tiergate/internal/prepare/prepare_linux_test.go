@@ -131,7 +131,6 @@ func on[R kmsg.Response](s *scene, change func(node int32, req kmsg.Request, res
 const atX = "400: 1 50, 4 200"
 
 func TestStoppedBroker(t *testing.T) {
-	aborts := func(spans ...[2]int64) func(*scene) { return func(s *scene) { s.aborted = spans } }
 	keeps := func(value string) func(*scene) { return func(s *scene) { s.KeepLocal.UnmarshalText([]byte(value)) } }
 	replaces := func(change func(*scene)) func(*scene) {
 		return func(s *scene) { s.hasLog(120); s.Replace = true; change(s) }
@@ -147,18 +146,12 @@ func TestStoppedBroker(t *testing.T) {
 		"usual":                       {func(*scene) {}, 0, `"start":400`, atX},
 		"for people":                  {func(s *scene) { s.JSON = false }, 0, " --node 3 --read\n", atX},
 		"not formatted":               {func(s *scene) { s.JSON = false }, 0, "kafka-storage.sh format --ignore-formatted --cluster-id=ours --config /", atX},
-		"formatted":                   {func(s *scene) { s.JSON = false; meta("cluster.id=ours\nnode.id=3")(s) }, 0, " to copy.\nStart the broker.", atX},
+		"formatted":                   {func(s *scene) { s.JSON = false; meta("cluster.id=ours\nnode.id=3")(s) }, 0, " to copy.\nNext:\n1. Start the broker.", atX},
 		"a dry run":                   {func(s *scene) { s.DryRun = true }, 0, `"skips":true`, ""},
 		"a dry run without numbers":   {func(s *scene) { s.DryRun, s.end = true, -1 }, 2, `"end":"incomplete"`, ""},
-		"an epoch begins at X":        {func(s *scene) { s.epochs[2].Offset = 400 }, 0, "", atX},
 		"an epoch begins below X":     {func(s *scene) { s.epochs[2].Offset = 390 }, 0, "", atX + ", 7 390"},
 		"epoch 0":                     {func(s *scene) { s.start, s.epochs = 0, []logdir.Epoch{{}} }, 0, "", "400: 0 0"},
 		"a leader without epochs":     {func(s *scene) { s.epochs = s.epochs[1:] }, 0, "leader_damaged", ""},
-		"an abort across X":           {aborts([2]int64{300, 420}), 0, "", "300: 1 50, 4 200"},
-		"an abort across that start":  {aborts([2]int64{150, 310}, [2]int64{300, 420}), 0, "", "150: 1 50"},
-		"an abort down to L":          {aborts([2]int64{100, 420}), 0, "aborted_transaction", ""},
-		"aborts beside X":             {aborts([2]int64{150, 390}, [2]int64{400, 420}), 0, "", atX},
-		"an open transaction at X":    {func(s *scene) { s.stable, s.aborted = 400, [][2]int64{{300, 420}} }, 0, "", "300: 1 50, 4 200"},
 		"an open transaction below X": {func(s *scene) { s.stable = 395 }, 0, `"failed"`, ""},
 		"no list of aborts": {func(s *scene) {
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.FetchResponse) {
@@ -169,17 +162,16 @@ func TestStoppedBroker(t *testing.T) {
 		"retention meanwhile": {func(s *scene) {
 			on(s, func(int32, kmsg.Request, *kmsg.FetchResponse) { s.epochs = []logdir.Epoch{{Epoch: 4, Offset: 250}} })
 		}, 0, `"failed"`, ""},
-		"copying is disabled":       {func(s *scene) { s.configs["remote.log.copy.disable"] = "true" }, 0, "copy_disabled", ""},
-		"unclean elections":         {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, 0, "unclean_election", ""},
-		"not tiered":                {func(s *scene) { s.configs["remote.storage.enable"] = "false" }, 0, "not_tiered", ""},
-		"another replica lags":      {func(s *scene) { s.isr, s.followers = []int32{1}, map[int32]int64{2: 399} }, 0, "lagging_replica", ""},
-		"another has reached X":     {func(s *scene) { s.isr, s.followers = []int32{1}, map[int32]int64{2: 400} }, 0, "", atX},
-		"another is down":           {func(s *scene) { s.isr, s.down[2] = []int32{1}, true }, 0, "lagging_replica", ""},
-		"a size is kept":            {keeps("205MiB"), 0, "", "290: 1 50, 4 200"},
-		"a time is kept":            {keeps("305m"), 0, "", "190: 1 50"},
-		"less than is pending":      {keeps("1MiB"), 0, "", atX},
-		"all is kept":               {keeps("1TiB"), 0, "kept_local", ""},
-		"the rest saves too little": {func(s *scene) { s.aborted, s.MinSaving = [][2]int64{{110, 420}}, 20<<20 }, 0, "small_saving", ""},
+		"copying is disabled":   {func(s *scene) { s.configs["remote.log.copy.disable"] = "true" }, 0, "copy_disabled", ""},
+		"unclean elections":     {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, 0, "unclean_election", ""},
+		"not tiered":            {func(s *scene) { s.configs["remote.storage.enable"] = "false" }, 0, "not_tiered", ""},
+		"another replica lags":  {func(s *scene) { s.isr, s.followers = []int32{1}, map[int32]int64{2: 399} }, 0, "lagging_replica", ""},
+		"another has reached X": {func(s *scene) { s.isr, s.followers = []int32{1}, map[int32]int64{2: 400} }, 0, "", atX},
+		"another is down":       {func(s *scene) { s.isr, s.down[2] = []int32{1}, true }, 0, "lagging_replica", ""},
+		"a size is kept":        {keeps("205MiB"), 0, "", "290: 1 50, 4 200"},
+		"a time is kept":        {keeps("305m"), 0, "", "190: 1 50"},
+		"less than is pending":  {keeps("1MiB"), 0, "", atX},
+		"all is kept":           {keeps("1TiB"), 0, "kept_local", ""},
 		"a new leader": {func(s *scene) {
 			s.pending, s.Wait = 0, time.Hour
 			on(s, func(int32, kmsg.Request, *kmsg.DescribeConfigsResponse) {
@@ -263,10 +255,16 @@ func TestRequestsAreBatchedByLeader(t *testing.T) {
 			t.Errorf("%s has %d of 100 folders", dir, len(got))
 		}
 	}
-	clear(s.sent)
+}
+
+func TestNothingToDoNeedsOnlyMetadata(t *testing.T) {
+	s := newScene(t)
+	s.hasLog(120)
 	s.JSON = false
-	if s.expect(t.Context(), 0, "Nothing to do", ""); len(s.sent) != 2 {
-		t.Errorf("with nothing to do, it sent %v; want only ApiVersions and Metadata", s.sent)
+	s.Protect = true
+	s.expect(t.Context(), 0, "Nothing to do", "120: ")
+	if len(s.sent) != 2 {
+		t.Errorf("it sent %v; want only ApiVersions and Metadata", s.sent)
 	}
 }
 

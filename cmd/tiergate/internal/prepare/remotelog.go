@@ -8,8 +8,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -30,8 +30,9 @@ const (
 )
 
 var (
-	errUnreadable = errors.New("a record cannot be read")
-	errHeadLost   = errors.New("its first records are deleted")
+	errUnreadable      = errors.New("a record cannot be read")
+	errNoMetadataTopic = fmt.Errorf("the cluster has no topic %s, or the principal may not describe it", codec.RemoteLogMetadata)
+	errHeadLost        = errors.New("its first records are deleted")
 )
 
 // remoteLog is what remote storage has of a partition, or why that is not known.
@@ -40,8 +41,8 @@ type remoteLog struct {
 	err error
 }
 
-// metadataReader reads __remote_log_metadata once, a partition at a time. The proxy's reader follows all of its
-// partitions for good and needs each of them, while some may be offline here.
+// metadataReader reads __remote_log_metadata once, a partition at a time. The proxy's reader cannot be used for this: it
+// needs every partition of that topic, and some may be offline here.
 type metadataReader struct {
 	*run
 	maxSegments int
@@ -50,7 +51,7 @@ type metadataReader struct {
 	logs        map[lookup.Partition]remoteLog
 }
 
-// readRemoteLogs has a result for each partition, unless ctx ends.
+// readRemoteLogs has a result for each partition.
 func (r *run) readRemoteLogs(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
 	return (&metadataReader{run: r, maxSegments: maxSegments}).readAll(ctx, wanted)
 }
@@ -59,7 +60,7 @@ func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[l
 	m.logs = map[lookup.Partition]remoteLog{}
 	sources := m.metadata.where(func(p *partition) bool { return p.Topic == codec.RemoteLogMetadata })
 	if len(sources) == 0 {
-		m.fail(wanted, fmt.Errorf("the cluster has no topic %s, or the principal may not describe it", codec.RemoteLogMetadata))
+		m.fail(wanted, errNoMetadataTopic)
 		return m.logs
 	}
 	bySource := make([][]*partition, len(sources))
@@ -67,15 +68,23 @@ func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[l
 		i := tiered.MetadataPartition(p.topicID, p.Index, len(sources))
 		bySource[i] = append(bySource[i], p)
 	}
-	ends, errs := make([]int64, len(sources)), make([]error, len(sources))
+	ends := make([]int64, len(sources))
+	errs := make([]error, len(sources))
+	var lookups sync.WaitGroup
 	for i, source := range sources {
-		if len(bySource[i]) > 0 {
+		if len(bySource[i]) == 0 {
+			continue
+		}
+		lookups.Go(func() {
 			errs[i] = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
-				ends[i], err = endOf(ctx, leader, source.Partition)
+				ends[i], err = committedEnd(ctx, leader, source.Partition)
 				return err
 			})
-			m.total += int(ends[i])
-		}
+		})
+	}
+	lookups.Wait()
+	for _, end := range ends {
+		m.total += int(end)
 	}
 	for i, source := range sources {
 		if errs[i] != nil {
@@ -102,8 +111,8 @@ func (m *metadataReader) retry(ctx context.Context, source *partition, f func(co
 		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 		err := f(limited, m.cluster.Client.Broker(int(source.leader)))
 		cancel()
-		final := errors.Is(err, errHeadLost) || errors.Is(err, errUnreadable) || errors.Is(err, tiered.ErrFull) || errors.Is(err, kerr.TopicAuthorizationFailed)
-		if err == nil || final || try == fetchTries || sleep(ctx, 2*lookEvery) != nil {
+		mayPass := refusalOf(err) == metadataOffline || refusalOf(err) == metadataStalled
+		if !mayPass || try == fetchTries || sleep(ctx, 2*lookEvery) != nil {
 			return err
 		}
 		if now, err := describe(ctx, m.cluster.Client, []string{source.Topic}); err == nil && now.partitions[source.Partition] != nil {
@@ -112,10 +121,11 @@ func (m *metadataReader) retry(ctx context.Context, source *partition, f func(co
 	}
 }
 
-// endOf returns the leader's log end. Its high watermark can stand still below records that were acknowledged.
-func endOf(ctx context.Context, leader kmsg.Requestor, source lookup.Partition) (int64, error) {
+// committedEnd returns the high watermark. No broker has acted on the records above it, since they were not acknowledged.
+// A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
+func committedEnd(ctx context.Context, leader kmsg.Requestor, source lookup.Partition) (int64, error) {
 	offset := func(timestamp int64) (int64, error) {
-		found, err := lookup.ListOffsets(ctx, leader, lookup.AnyReplica, lookup.Rows([]lookup.Partition{source}, timestamp))
+		found, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows([]lookup.Partition{source}, timestamp))
 		if err != nil {
 			return 0, err
 		}

@@ -45,7 +45,7 @@ func TestRestore(t *testing.T) {
 		return func(s *scene, _ *simLog, _ [][]byte) {
 			dirs, _ := logdir.Open(s.dirs, logdir.Write)
 			defer dirs.Close()
-			dirs.Dirs[0].Add(logdir.Log{Partition: orders, TopicID: s.topicID, End: end, Epochs: s.epochs[:1]})
+			dirs.Dirs[0].Add(logdir.Log{Partition: orders, TopicID: s.topicID, End: end, Epochs: s.epochs[:min(2, end/200)]})
 		}
 	}
 	for name, c := range map[string]struct {
@@ -62,9 +62,9 @@ func TestRestore(t *testing.T) {
 		"not requested":          {func(s *scene, _ *simLog, _ [][]byte) { s.Restore, s.JSON = false, false }, 2, "with --restore", ""},
 		"not chosen":             {func(s *scene, _ *simLog, _ [][]byte) { s.Topic = []string{"x"} }, 2, "not_chosen", ""},
 		"not tiered":             {func(s *scene, _ *simLog, _ [][]byte) { s.configs["remote.storage.enable"] = "false" }, 2, "not_tiered", ""},
-		"it has its own log":     {func(s *scene, _ *simLog, _ [][]byte) { s.hasLog(120) }, 0, `"restored":[]`, "120: "},
+		"another history":        {func(s *scene, _ *simLog, _ [][]byte) { s.hasLog(120) }, 2, `"reason":"diverged"`, "120: "},
 		"an older empty log":     {empty(200), 0, `"end":400`, atX},
-		"a further empty log":    {empty(450), 0, `"restored":[]`, "450: 1 50"},
+		"a further empty log":    {empty(450), 0, `"restored":[]`, "450: 1 50, 4 200"},
 		"made again":             {func(s *scene, _ *simLog, _ [][]byte) { s.topicID[1] = 1 }, 2, "no_segment", ""},
 		"a gap":                  {func(_ *scene, _ *simLog, r [][]byte) { r[2] = remoteSegment(2, 300, 399, 4).Record() }, 2, `"gap"`, ""},
 		"a record of the future": {func(_ *scene, _ *simLog, r [][]byte) { r[3] = []byte{1, 9, 0} }, 2, "unreadable_record", ""},

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/cmd/tiergate/internal/prepare/internal/recovery"
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 )
@@ -27,8 +27,13 @@ const (
 )
 
 var exitCodes = map[string]int{
-	endComplete: program.ExitOK, endFailed: program.ExitFault, endStopped: program.ExitCutShort,
-	endWouldLose: program.ExitIncomplete, endInDoubt: program.ExitIncomplete, endIncomplete: program.ExitIncomplete, endTimeout: program.ExitIncomplete,
+	endComplete:   program.ExitOK,
+	endFailed:     program.ExitFault,
+	endStopped:    program.ExitCutShort,
+	endWouldLose:  program.ExitIncomplete,
+	endInDoubt:    program.ExitIncomplete,
+	endIncomplete: program.ExitIncomplete,
+	endTimeout:    program.ExitIncomplete,
 }
 
 // result is the last line of --json. A nil number is unknown.
@@ -45,7 +50,16 @@ type result struct {
 	Prepared    []prepared `json:"prepared"`
 	NotPrepared []left     `json:"not_prepared"`
 
+	// HeldBack means that a start would lose records. Excused means that only a flag makes the exit code 0.
+	HeldBack bool   `json:"held_back"`
+	Excused  bool   `json:"excused"`
+	Next     []step `json:"next"`
+	// finished means that no error or signal has cut the run short.
+	finished bool
+
 	// These are of partitions without a leader.
+	StartOrder     int          `json:"start_order"`
+	Recovery       []judged     `json:"recovery"`
 	Restored       []restored   `json:"restored"`
 	Lost           []lost       `json:"not_restored"`
 	Groups         []groupAhead `json:"groups_ahead"`
@@ -60,7 +74,11 @@ type result struct {
 }
 
 func newResult(node int32) *result {
-	return &result{Event: "result", Node: node, Restored: []restored{}, Lost: []lost{}, Groups: []groupAhead{}, Doubts: []doubt{}, Removed: []name{}}
+	// In JSON, an empty list is [] and not null.
+	return &result{
+		Event: "result", Node: node,
+		Recovery: []judged{}, Restored: []restored{}, Lost: []lost{}, Groups: []groupAhead{}, Doubts: []doubt{}, Removed: []name{},
+	}
 }
 
 type name struct {
@@ -84,38 +102,7 @@ type left struct {
 	Reason policy.Reason `json:"reason"`
 }
 
-type restored struct {
-	name
-	// Start is the first offset that comes back, and End the one after the last.
-	Start  int64      `json:"start"`
-	End    int64      `json:"end"`
-	Newest *time.Time `json:"newest_record"`
-	// MayLead: Kafka may elect this broker as soon as it starts.
-	MayLead     bool    `json:"may_lead"`
-	Others      []int32 `json:"other_replicas"`
-	MayHaveMore []int32 `json:"may_have_more"`
-	HaveMore    []int32 `json:"have_more"`
-}
-
-func restoredOf(p *partition, log tiered.Log, self int32, leads func(*partition) bool) restored {
-	r := restored{
-		name: nameOf(p.Partition), Start: log.Epochs[0].Offset, End: log.End, MayLead: leads(p), MayHaveMore: []int32{}, HaveMore: []int32{},
-		Others: slices.DeleteFunc(slices.Clone(p.replicas), func(id int32) bool { return id == self }),
-	}
-	if newest := time.UnixMilli(log.MaxTimestamp).UTC(); log.MaxTimestamp >= 0 && newest.Year() <= 9999 { // producers choose it
-		r.Newest = &newest
-	}
-	return r
-}
-
-type lost struct {
-	name
-	Reason  refusal `json:"reason"`
-	Detail  string  `json:"detail,omitempty"`
-	MayLead bool    `json:"may_lead"`
-}
-
-// doubt is a replica of a plan that is not in sync and proven. State is a survey.State, or one of the constants.
+// doubt is a replica of a plan that is not in sync and verified. State is a survey.State, or one of the constants.
 type doubt struct {
 	name
 	State string `json:"state"`
@@ -135,17 +122,22 @@ func (res *result) doubt(p lookup.Partition, state string) {
 func (r *run) sum() []policy.Planned {
 	slices.SortFunc(r.candidates, func(a, b *candidate) int { return a.Compare(b.Partition) })
 	res := r.result
-	res.Prepared, res.NotPrepared, res.SavedBytes, res.CopiedBytes = []prepared{}, []left{}, 0, new(int64)
+	res.Prepared = []prepared{}
+	res.NotPrepared = []left{}
+	res.SavedBytes = 0
+	res.CopiedBytes = new(int64)
 	plan := make([]policy.Planned, len(r.candidates))
 	for i, c := range r.candidates {
 		if c.why == "" && (c.dir == nil || c.folder == nil && !r.options.DryRun) {
 			c.why = notWritten
 		}
-		plan[i] = policy.Planned{Event: "plan", Topic: c.Topic, Partition: c.Index, Skips: c.why == "", Reason: c.why, Amounts: policy.AmountsOf(c.ToGo(), 0, 0)}
+		plan[i] = policy.Planned{Event: "plan", Topic: c.Topic, Partition: c.Index, Skips: c.why == "", Reason: c.why}
 		if c.why == "" {
 			plan[i].Amounts = policy.AmountsOf(c.ToGo()-c.Saved(), c.Saved(), c.OwnBytes)
-			res.Prepared, res.SavedBytes = append(res.Prepared, prepared{nameOf(c.Partition), c.log.End, c.dir.Path, c.old != nil}), res.SavedBytes+c.Saved()
+			res.Prepared = append(res.Prepared, prepared{nameOf(c.Partition), c.log.End, c.dir.Path, c.old != nil})
+			res.SavedBytes += c.Saved()
 		} else {
+			plan[i].Amounts = policy.AmountsOf(c.ToGo(), 0, 0)
 			res.NotPrepared = append(res.NotPrepared, left{nameOf(c.Partition), c.why})
 		}
 		res.CopiedBytes = policy.Plus(res.CopiedBytes, *cmp.Or(plan[i].Copied, new(int64(placement.Unknown))))
@@ -153,29 +145,50 @@ func (r *run) sum() []policy.Planned {
 	return plan
 }
 
-// finish completes the result, and prints it.
-func (r *run) finish(end string, took time.Duration) {
-	res, plan := r.result, r.sum()
-	slices.SortFunc(res.Lost, func(a, b lost) int { return a.id().Compare(b.id()) })
-	res.End, res.DryRun, res.Seconds = end, r.options.DryRun, took.Round(100*time.Millisecond).Seconds()
-	res.GroupsComplete = len(res.Restored) > 0 && res.groupsErr == nil
-	switch {
-	case end != endComplete:
-	case len(res.Lost) > 0, slices.ContainsFunc(res.Restored, func(p restored) bool { return p.MayLead && len(p.HaveMore) > 0 }):
-		res.End = endWouldLose
-	case len(res.Doubts) > 0:
-		res.End = endInDoubt
-	case res.DryRun && res.CopiedBytes == nil:
-		res.End = endIncomplete
-	}
+// finish completes the result, and prints it. end says how the work has ended.
+func (r *run) finish(end string) {
+	res := r.result
+	plan := r.sum()
+	r.sumJudgments()
+	res.DryRun = r.options.DryRun
+	res.Seconds = time.Since(r.began).Round(100 * time.Millisecond).Seconds()
+	res.finished = end == endComplete
+	res.End = r.outcome(end)
+	res.Excused = r.excuse(exitCodes[res.End], nil) != ""
+	res.Next = r.nextSteps()
+	r.summary = r.text(plan)
 	if !r.options.JSON {
-		r.display.show(r.text(plan))
+		r.display.show(r.summary)
 		return
 	}
-	for _, p := range plan {
-		if res.DryRun {
+	if res.DryRun {
+		for _, p := range plan {
 			r.display.printJSON(p)
 		}
 	}
 	r.display.printJSON(res)
+}
+
+// outcome returns the end that the result reports.
+func (r *run) outcome(end string) string {
+	res := r.result
+	var missing, unverified bool
+	for _, j := range r.judgmentsWhere((*judgment).isLost) {
+		missing = missing || j.State == recovery.Absent
+		unverified = unverified || j.State != recovery.Absent
+	}
+	switch {
+	case res.HeldBack && r.options.Protect:
+		return endWouldLose
+	case end != endComplete:
+		return end
+	// A missing log that Kafka cannot elect is worth the attention of a person, but it is no reason to delay a start.
+	case res.HeldBack, missing && !r.options.Protect:
+		return endWouldLose
+	case unverified, len(res.Doubts) > 0:
+		return endInDoubt
+	case res.DryRun && res.CopiedBytes == nil:
+		return endIncomplete
+	}
+	return endComplete
 }

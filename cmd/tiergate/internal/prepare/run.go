@@ -4,9 +4,9 @@
 package prepare
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/brokerfile"
@@ -27,50 +27,69 @@ type run struct {
 	options  *Options
 	software string
 	display  *display
+	began    time.Time
 	broker   *brokerfile.Broker
 	dirs     *logdir.Set
 	cluster  *placement.Cluster
 	// metadata is the latest of all topics.
 	metadata *metadata
-	// candidates are the replicas that have been decided.
+	// warnedOfVersion means that the brokers' versions were compared with the tested ones.
+	warnedOfVersion bool
+	// candidates are the replicas for which it has been decided whether they skip.
 	candidates []*candidate
-	result     *result
+	// judgments are the replicas that could lose records at the broker's start. judged means that none is missing.
+	judgments []*judgment
+	judged    bool
+	// result is nil until the broker is open. summary is its text.
+	result  *result
+	summary string
 }
 
-// run returns the exit code, and what has not been printed yet.
+// run returns the exit code, and an error that has not been printed yet.
 func (r *run) run(stop program.Stop) (code int, err error) {
-	began := time.Now()
 	defer r.close()
-	var plan []move
-	if len(r.options.Plan) > 0 {
-		plan, err = program.Read(stop.Soon, func() ([]move, error) { return readPlans(r.options.Plan) })
+	defer r.markHeldBack()
+	end, err := endOf(stop.Soon, r.work(stop))
+	if r.options.Protect && !r.judged {
+		r.protectUnjudged()
 	}
-	if err == nil {
-		err = r.open(stop.Soon)
-	}
-	if err == nil {
-		r.result = newResult(r.broker.ID)
-		if len(r.options.Plan) > 0 {
-			err = r.planned(stop, plan)
-		} else {
-			err = r.stopped(stop.Soon)
-		}
-	}
-	end := endComplete
-	switch cause := context.Cause(stop.Soon); {
-	case err == nil:
-	case errors.Is(cause, errTimeout):
-		end, err = endTimeout, errors.Join(cause, uncanceled(err))
-	case cause != nil:
-		end, err = endStopped, uncanceled(err)
-	default:
-		end = endFailed
-	}
-	if r.result == nil || end == endFailed && len(r.candidates)+len(r.result.Lost)+len(r.result.Removed) == 0 {
+	hasNews := r.result != nil && (end != endFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
+	if !hasNews && !r.options.Protect {
 		return exitCodes[end], err
 	}
-	r.finish(end, time.Since(began))
+	r.finish(end)
 	return exitCodes[r.result.End], err
+}
+
+func (r *run) work(stop program.Stop) error {
+	var plan []move
+	if len(r.options.Plan) > 0 {
+		var err error
+		if plan, err = program.Read(stop.Soon, func() ([]move, error) { return readPlans(r.options.Plan) }); err != nil {
+			return err
+		}
+	}
+	if err := r.openPatiently(stop.Soon); err != nil {
+		return err
+	}
+	r.result = newResult(r.broker.ID)
+	if len(r.options.Plan) > 0 {
+		return r.planned(stop, plan)
+	}
+	return r.stopped(stop.Soon)
+}
+
+// endOf returns how a run has ended, and the error to print.
+func endOf(ctx context.Context, err error) (string, error) {
+	switch cause := context.Cause(ctx); {
+	case err == nil:
+		return endComplete, nil
+	case errors.Is(cause, errTimeout):
+		return endTimeout, errors.Join(cause, uncanceled(err))
+	case cause != nil:
+		return endStopped, uncanceled(err)
+	}
+	return endFailed, err
 }
 
 // uncanceled drops an error that only repeats that the run was stopped.
@@ -84,10 +103,20 @@ func uncanceled(err error) error {
 func (r *run) close() {
 	if r.cluster != nil {
 		r.cluster.Close()
+		r.cluster = nil
 	}
 	if r.dirs != nil {
 		r.dirs.Close()
+		r.dirs = nil
 	}
+}
+
+// lookAfter waits, and then reads the metadata again.
+func (r *run) lookAfter(ctx context.Context, pause time.Duration) error {
+	if err := sleep(ctx, pause); err != nil {
+		return err
+	}
+	return r.look(ctx)
 }
 
 func (r *run) look(ctx context.Context) error {
@@ -98,21 +127,24 @@ func (r *run) look(ctx context.Context) error {
 	return err
 }
 
-// checkCluster returns an error if the brokers are too old, or the client lacks a right for the partitions.
+// checkCluster returns an error if the brokers are too old, or the client lacks a permission for the partitions.
 func (r *run) checkCluster(ctx context.Context, partitions []*partition) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	v, p := r.metadata.view(r.broker.ID, partitions), r.options.policy()
+	p := r.options.policy()
 	for _, note := range p.Unmatched(r.broker.ID, topicsOf(partitions)) {
 		r.display.note(note)
 	}
-	return cmp.Or(r.cluster.CheckVersions(ctx), r.cluster.CheckRights(ctx, v, p.Chosen))
+	if err := r.cluster.CheckVersions(ctx); err != nil {
+		return err
+	}
+	return r.cluster.CheckRights(ctx, r.metadata.view(r.broker.ID, partitions), p.Chosen)
 }
 
-// bootstrap returns an address for the commands that the output suggests.
+// bootstrap returns the addresses for the commands that the output suggests. Any one of them may be of a stopped broker.
 func (r *run) bootstrap() string {
 	if servers := r.options.BootstrapServers; len(servers) > 0 {
-		return servers[0]
+		return strings.Join(servers, ",")
 	}
 	return r.broker.Address
 }

@@ -11,91 +11,119 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/internal/terminal"
-	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 )
 
-// stopped prepares the replicas of a broker that does not run.
+// stopped prepares the replicas of a broker that does not run, and finds out whether the broker may start.
 func (r *run) stopped(ctx context.Context) error {
-	o, self := r.options, r.broker.ID
 	if err := r.removeLeftovers(ctx); err != nil {
 		return err
 	}
 	if r.dirs.Running {
-		return fmt.Errorf("node %d is running. Give --plan before a reassignment, or use \"tiergate rebuild\" for a copy that is under way", self)
+		return fmt.Errorf("node %d is running. Give --plan before a reassignment, or use \"tiergate rebuild\" for a copy that is under way",
+			r.broker.ID)
 	}
-	open := func(p *partition) bool {
-		if !p.isOn(self) {
-			return false
+	r.result.Replicas = len(r.replicas(func(*partition) bool { return true }))
+	lacking := r.replicas(r.lacksLog)
+	var unfit error
+	// Without any replica in sight, the check finds topics that the principal may not see.
+	if len(lacking) > 0 || r.result.Replicas == 0 {
+		unfit = r.checkCluster(ctx, lacking)
+	}
+	if unfit != nil && !r.options.Protect {
+		return unfit
+	}
+	if len(lacking) > 0 || r.options.Restore || len(r.replicas(r.leadsWithoutLog)) > 0 {
+		if err := r.awaitFenced(ctx); err != nil {
+			return err
 		}
-		f := r.dirs.Folder(p.Partition)
-		return f == nil || o.Replace && r.replaceable(p) || o.Restore && p.leader < 0 && f.Unused()
 	}
-	r.result.Replicas = len(r.metadata.where(func(p *partition) bool { return p.isOn(self) }))
-	partitions := r.metadata.where(open)
-	if len(partitions) == 0 && r.result.Replicas > 0 {
-		return nil
+	// This comes first, so that a timeout while replicas are prepared cannot leave the start unchecked.
+	if err := r.recoverLogs(ctx); err != nil || unfit != nil {
+		return cmp.Or(err, unfit)
 	}
-	// Without any replica in sight, this finds topics that the principal may not see.
-	if err := r.checkCluster(ctx, partitions); err != nil || len(partitions) == 0 {
-		return err
-	}
-	if err := r.awaitFenced(ctx); err != nil {
-		return err
-	}
-	led := r.metadata.where(func(p *partition) bool { return open(p) && p.leader >= 0 })
+	return r.prepareFollowers(ctx)
+}
+
+// prepareFollowers prepares the replicas that have a leader.
+func (r *run) prepareFollowers(ctx context.Context) error {
+	led := r.replicas(func(p *partition) bool { return p.leader >= 0 && r.lacksLog(p) })
 	place, err := r.placeStopped(ctx, led)
-	if err == nil {
-		err = r.prepareAll(ctx, led, place)
-	}
 	if err != nil {
 		return err
 	}
-	// A leader may have died meanwhile.
-	r.candidates = slices.DeleteFunc(r.candidates, func(c *candidate) bool { return c.why == noLeader && c.old == nil })
-	prepared := map[lookup.Partition]bool{}
-	for _, c := range r.candidates {
-		prepared[c.Partition] = c.why == ""
+	if err := r.prepareAll(ctx, led, place); err != nil {
+		return err
 	}
-	return r.leaderless(ctx, r.metadata.where(func(p *partition) bool { return open(p) && p.leader < 0 && !prepared[p.Partition] }))
+	// If a leader has died meanwhile, its partitions are judged too.
+	before := len(r.candidates)
+	r.candidates = slices.DeleteFunc(r.candidates, func(c *candidate) bool { return c.why == noLeader && c.old == nil })
+	if len(r.candidates) == before {
+		return nil
+	}
+	return r.recoverLogs(ctx)
 }
 
-// replaceable reports whether a replica's folder may be given up. Whether Kafka may elect it is checked later.
-func (r *run) replaceable(p *partition) bool {
+// replicas returns the partitions of the broker for which keep is true, sorted.
+func (r *run) replicas(keep func(*partition) bool) []*partition {
+	return r.metadata.where(func(p *partition) bool { return p.isOn(r.broker.ID) && keep(p) })
+}
+
+// lacksLog reports whether a replica has no directory, or one that --replace may give up. Whether Kafka may elect the
+// replica is checked later.
+func (r *run) lacksLog(p *partition) bool {
 	f := r.dirs.Folder(p.Partition)
-	return p.leader >= 0 && !slices.Contains(p.isr, r.broker.ID) && !f.Moving && f.HasTopic(p.topicID)
+	if f == nil {
+		return true
+	}
+	return r.options.Replace && p.leader >= 0 && !slices.Contains(p.isr, r.broker.ID) && !f.Moving && f.HasTopic(p.topicID)
+}
+
+// leadsWithoutLog reports whether the cluster still takes the broker for the leader of a partition whose log may be lost.
+func (r *run) leadsWithoutLog(p *partition) bool {
+	f := r.dirs.Folder(p.Partition)
+	if p.leader != r.broker.ID || f == nil || f.Moving {
+		return false
+	}
+	end, recordless := f.Recordless()
+	return recordless && end == 0 || !f.HasTopic(p.topicID)
 }
 
 // awaitFenced waits until the cluster has noticed that the broker is down. Until then it leads, and is in sync.
 func (r *run) awaitFenced(ctx context.Context) error {
-	for deadline := time.Now().Add(r.options.Wait); r.metadata.lists(r.broker.ID); {
+	deadline := time.Now().Add(r.options.Wait)
+	for r.metadata.lists(r.broker.ID) {
 		if !time.Now().Before(deadline) {
 			return fmt.Errorf("node %d is still in the broker list after %s, but no process has locked %s. "+
-				"If it runs, these are not its log folders. If it has just died, run this again, or raise --wait",
+				"If it runs, these are not its log directories. If it has just died, run this again, or raise --wait",
 				r.broker.ID, number.Duration(r.options.Wait), terminal.Listed(r.broker.LogDirs))
 		}
 		r.display.progress("fencing", 0, 1, fmt.Sprintf("Waiting for the cluster to notice that node %d is down.", r.broker.ID))
-		if err := cmp.Or(sleep(ctx, lookEvery), r.look(ctx)); err != nil {
+		if err := r.lookAfter(ctx, lookEvery); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// placeStopped returns what gives a candidate the log that it would replace.
+// placeStopped returns a function that gives a candidate the log that it would replace.
 func (r *run) placeStopped(ctx context.Context, partitions []*partition) (func(*candidate) error, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	withFolder := slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return r.dirs.Folder(p.Partition) == nil })
-	electable, err := eligible(ctx, r.cluster.Client, r.broker.ID, topicsOf(withFolder))
+	withLog := slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return r.dirs.Folder(p.Partition) == nil })
+	eligible, err := describeEligible(ctx, r.cluster.Client, topicsOf(withLog))
+	if err != nil {
+		return nil, err
+	}
 	return func(c *candidate) (err error) {
-		switch c.old = r.dirs.Folder(c.Partition); {
+		c.old = r.dirs.Folder(c.Partition)
+		switch {
 		case c.old == nil:
-		case electable[c.Partition]:
+		case eligible[c.Partition].has(r.broker.ID):
 			c.why = mayLead
 		default:
 			c.End, c.OwnBytes, err = c.old.Measure()
 		}
 		return err
-	}, err
+	}, nil
 }

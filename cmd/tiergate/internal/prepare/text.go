@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"tiergate/cmd/tiergate/internal/policy"
+	"tiergate/cmd/tiergate/internal/prepare/internal/recovery"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
@@ -20,8 +20,6 @@ import (
 // maxRows bounds a list that people read. --json has all of it.
 const maxRows = 200
 
-const thenCheck = "When it is in sync, check that it can read remote storage:\n"
-
 var doubtSentences = map[string]string{
 	string(survey.Damaged):    "DAMAGED: as leader it would delete remote data",
 	string(survey.Unreadable): "the broker CANNOT READ it from remote storage: see its log",
@@ -30,52 +28,47 @@ var doubtSentences = map[string]string{
 	string(survey.Unknown):    "its state could not be read",
 	canceled:                  "its reassignment was canceled",
 	topicDeleted:              "its topic was deleted",
-	wrongTopic:                "its topic was deleted and made again, and the broker has opened the old folder: restart the broker",
+	wrongTopic:                "its topic was deleted and created again, and the broker has opened the old directory: restart the broker",
 }
 
-// text is the result for people.
+// text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
 func (r *run) text(plan []policy.Planned) string {
-	res, planned := r.result, len(r.options.Plan) > 0
-	var out strings.Builder
+	res := r.result
+	problems := r.problemsText()
+	details := res.restoredText() + r.localLogsText() + r.changesText()
 	switch {
-	case len(plan)+len(res.Restored)+len(res.Lost) == 0 && res.End == endComplete:
-		return res.nothingText(r.options)
 	case res.DryRun && len(plan) > 0:
-		out.WriteString(policy.PlanText(res.Node, plan, r.display.size(), sentence))
+		details = policy.PlanText(res.Node, plan, r.display.size(), sentence) + details
 	case len(plan) > 0 && res.InSync == nil:
-		out.WriteString(res.preparedText())
+		details = res.preparedText() + details
 	}
-	out.WriteString(res.restoredText() + res.groupsText(r.bootstrap()) + res.lostText())
-	check := command("tiergate", "replicas", "-b", r.bootstrap(), "--node", fmt.Sprint(res.Node), "--read")
-	if login := r.options.CommandConfig; login != "" {
-		check = strings.TrimSuffix(check, "\n") + " " + strings.TrimSpace(command("--command-config", login)) + "\n"
-	} else if r.broker.Client.TLS != nil || r.broker.Client.SASL != nil {
-		check = strings.TrimSuffix(check, "\n") + " --command-config client.properties\n"
+	if res.DryRun && len(plan) == 0 && problems+details != "" {
+		details += "Nothing was changed.\n"
 	}
+	isIdle := len(plan) == 0 && problems+details == ""
 	switch {
-	case res.DryRun && len(plan) == 0:
-		out.WriteString("Nothing was changed.\n")
-	case res.DryRun:
-	case planned:
-		out.WriteString(res.arrivalText(check))
-	case res.End == endComplete && slices.ContainsFunc(res.Restored, func(p restored) bool { return len(p.MayHaveMore) > 0 }):
-		out.WriteString(r.formatText() + "When the other brokers are dealt with, start this one. " + thenCheck + check)
-	case res.End == endComplete:
-		out.WriteString(r.formatText() + "Start the broker. " + thenCheck + check)
-	case res.End != endWouldLose:
-		out.WriteString("The run did not finish. Each folder is whole or absent, and another run does the rest.\n")
+	case isIdle && res.End == endComplete && (!r.options.Restore || len(r.judgments) == 0):
+		return res.nothingText(r.options) + r.uncomparedText()
+	case len(r.options.Plan) > 0 && !res.DryRun:
+		return details + res.arrivalText(commandIndent+r.checkCommand()+"\n")
+	case res.HeldBack && r.inPod():
+		return problems + r.stepsText() + details
+	case res.finished || res.HeldBack:
+		return details + problems + r.stepsText()
+	case isIdle && r.options.Protect:
+		return "" // The error says all.
 	}
-	return out.String()
+	return details + problems + "The run did not finish. Each partition directory is whole or absent, and another run does the rest.\n"
 }
 
-// formatText names the step without which Kafka does not start on a new disk, or is "".
-func (r *run) formatText() string {
-	if r.dirs.Formatted() {
+// uncomparedText admits that logs without a leader were trusted, as is normal while a whole cluster starts.
+func (r *run) uncomparedText() string {
+	trusted := r.judgmentsWhere(func(j *judgment) bool { return j.State == recovery.Unverified })
+	if len(trusted) == 0 {
 		return ""
 	}
-	return "A log folder is not formatted. If its disk is not mounted, mount it and run this again. " +
-		"Otherwise format it, unless the broker's start script does:\n" +
-		command("kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id="+r.metadata.clusterID, "--config", r.options.File)
+	return fmt.Sprintf("%s without a leader could not be compared with remote storage, whose metadata is not available.\n",
+		program.Count(len(trusted), "log"))
 }
 
 func (res *result) nothingText(o *Options) string {
@@ -99,7 +92,8 @@ func (res *result) preparedText() string {
 	if res.CopiedBytes != nil {
 		text += fmt.Sprintf(". About %s remain to copy", number.Bytes(*res.CopiedBytes))
 	}
-	if text += ".\n"; len(res.NotPrepared) == 0 {
+	text += ".\n"
+	if len(res.NotPrepared) == 0 {
 		return text
 	}
 	var why terminal.Groups
@@ -112,7 +106,8 @@ func (res *result) preparedText() string {
 func (res *result) arrivalText(check string) string {
 	var out strings.Builder
 	if res.InSync != nil {
-		fmt.Fprintf(&out, "Node %d has %d of %s in sync, after %.1f s.\n", res.Node, *res.InSync, program.Count(res.Replicas, "new replica"), res.Seconds)
+		fmt.Fprintf(&out, "Node %d has %d of %s in sync, after %.1f s.\n",
+			res.Node, *res.InSync, program.Count(res.Replicas, "new replica"), res.Seconds)
 	}
 	if n := len(res.Removed); n > 0 {
 		fmt.Fprintf(&out, "Removed %s.\n", program.Count(n, "unused folder"))
@@ -132,92 +127,4 @@ func (res *result) arrivalText(check string) string {
 		out.WriteString("None of them has records that are only in remote storage.\n")
 	}
 	return out.String()
-}
-
-func nodes(ids []int32) string {
-	if len(ids) == 0 {
-		return "-"
-	}
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Compact(slices.Sorted(slices.Values(ids)))), "[]"), " ", ",")
-}
-
-func (res *result) restoredText() string {
-	if len(res.Restored) == 0 {
-		return ""
-	}
-	table := terminal.Table{Lines: [][]string{{"PARTITION", "FIRST", "LAST", "NEWEST RECORD", "OTHER REPLICAS"}}, Numbers: 1}
-	var down, more, atRisk []int32
-	for i, p := range res.Restored {
-		newest := "unknown"
-		if p.Newest != nil {
-			newest = p.Newest.Format(time.RFC3339)
-		}
-		if i < maxRows {
-			table.Lines = append(table.Lines, []string{p.id().String(), fmt.Sprint(p.Start), fmt.Sprint(p.End - 1), newest, nodes(p.Others)})
-		}
-		if down, more = append(down, p.MayHaveMore...), append(more, p.HaveMore...); p.MayLead {
-			atRisk = slices.Concat(atRisk, p.MayHaveMore, p.HaveMore)
-		}
-	}
-	verb := "Restored"
-	if res.DryRun {
-		verb = "Would restore"
-	}
-	rows, _ := terminal.Size{}.Fit(table)
-	text := fmt.Sprintf("%s %s from remote storage:\n%s%s", verb, program.Count(len(res.Restored), "partition"), rows, omitted(len(res.Restored))) +
-		"Records after LAST were not uploaded and do not come back. Their offsets are given out again.\n"
-	if len(down) > 0 {
-		text += fmt.Sprintf("Other replicas may have more, on node %s. If such a broker has lost its disk too, run this command there BEFORE ANY OF THEM STARTS.\n", nodes(down))
-	}
-	if len(more) > 0 {
-		text += fmt.Sprintf("Replicas on node %s are running and HAVE MORE RECORDS.\n", nodes(more))
-	}
-	if len(atRisk) > 0 {
-		text += fmt.Sprintf("Kafka may elect node %d as soon as it starts, and the others then drop what they have beyond LAST. "+
-			"To keep that, first start node %s with its disk, and elect it with kafka-leader-election.sh --election-type unclean.\n", res.Node, nodes(atRisk))
-	}
-	return text
-}
-
-func omitted(rows int) string {
-	if rows <= maxRows {
-		return ""
-	}
-	return fmt.Sprintf("... and %d more; --json has all\n", rows-maxRows)
-}
-
-func (res *result) groupsText(bootstrap string) string {
-	var out strings.Builder
-	if len(res.Groups) > 0 {
-		out.WriteString("Consumer groups have committed offsets beyond the new end, and would miss new records. Stop them now. When the broker is up, run:\n")
-	}
-	for _, g := range res.Groups[:min(len(res.Groups), maxRows)] {
-		out.WriteString(command("kafka-consumer-groups.sh", "--bootstrap-server", bootstrap, "--group", g.Group,
-			"--topic", fmt.Sprintf("%s:%d", g.Topic, g.Partition), "--reset-offsets", "--to-offset", fmt.Sprint(g.End), "--execute"))
-	}
-	if out.WriteString(omitted(len(res.Groups))); res.groupsErr != nil {
-		fmt.Fprintf(&out, "Not all consumer groups could be checked for offsets beyond the new end: %s\n", program.Printable(res.groupsErr.Error()))
-	}
-	return out.String()
-}
-
-func (res *result) lostText() (text string) {
-	why, count := map[bool]terminal.Groups{true: {}, false: {}}, map[bool]int{}
-	for _, p := range res.Lost {
-		remedy, group := remedies[p.Reason], why[p.MayLead]
-		if p.Detail != "" {
-			remedy = program.Printable(p.Detail) + ". " + remedy
-		}
-		group.Add(remedy, p.id().String())
-		count[p.MayLead]++
-	}
-	if n := count[false]; n > 0 {
-		text = fmt.Sprintf("NO LEADER, and no log on node %d: %s. Another broker, which is down, had the last replica. If that one has lost its disk too:\n%s",
-			res.Node, program.Count(n, "partition"), why[false])
-	}
-	if n := count[true]; n > 0 {
-		text += fmt.Sprintf("DO NOT START NODE %d YET: A START WOULD LOSE %s. This broker had the last replica, and has no log now. "+
-			"Kafka would let it lead, and delete the remote segments.\n%s", res.Node, strings.ToUpper(program.Count(n, "partition")), why[true])
-	}
-	return text
 }

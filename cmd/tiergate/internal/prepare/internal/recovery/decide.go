@@ -1,0 +1,286 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+// Action is what tiergate does to the partition directory.
+type Action string
+
+// The values are those of the JSON output.
+const (
+	None Action = "none"
+	// Restore puts a log that ends at X in the place of the local log.
+	Restore Action = "restore"
+	// SetAside removes the local log from Kafka's sight, so that the replica is copied from its leader.
+	SetAside Action = "set_aside"
+)
+
+// Problem is what is wrong with a partition.
+type Problem uint8
+
+// Each problem has one remedy.
+const (
+	NoProblem Problem = iota
+	// NeedsRestore means that the local log lacks a part of the remote log, and no restore was requested.
+	NeedsRestore
+	// NoRemoteLog means that the local log is missing or doubtful, and that the remote log is unknown or has no segments.
+	NoRemoteLog
+	// NeedsChoice means that a restore would drop records that only this disk has.
+	NeedsChoice
+	// LongerReplica means that the running replica in Nodes has more records, and should be elected.
+	LongerReplica
+	// BadReplica means that the running replicas in Nodes must be stopped and restored: Kafka may elect them although
+	// they end below X, or they have another history than remote storage.
+	BadReplica
+	// ForkedReplica means that the running replicas in Nodes have other records above X than this broker.
+	ForkedReplica
+	// SilentReplica means that the running replicas in Nodes did not say what they have.
+	SilentReplica
+	// UncleanElection means that Kafka would elect whichever stopped replica starts first.
+	UncleanElection
+	// LeaderBehind means that the leader lacks the end of the local log.
+	LeaderBehind
+)
+
+// The order in which stopped brokers start.
+const (
+	// StartFirst is for a broker that Kafka cannot elect.
+	StartFirst = 1
+	// StartNext is for a broker that can be elected, and has more than remote storage.
+	StartNext = 2
+	// StartLast is for any other broker that can be elected.
+	StartLast = 3
+)
+
+// Decision is the action and the advice for one replica.
+type Decision struct {
+	State   State
+	Action  Action
+	Problem Problem
+	// Hold means that the broker must not start. A problem without it is only reported.
+	Hold bool
+	// Nodes are the other brokers that the problem is about.
+	Nodes      []int32
+	StartOrder int
+}
+
+// Decide returns the decision for a partition without a leader.
+func Decide(f Facts) Decision {
+	d := Decision{State: f.State(), Action: None, StartOrder: f.startOrder()}
+	if f.restores() {
+		d.Action = Restore
+	} else {
+		d.Problem, d.Hold = f.ownProblem()
+	}
+	// Another replica matters if the local log is fine, or if its election is the remedy for the local log.
+	problem, nodes := f.problemOfOthers()
+	electionHelps := problem == LongerReplica && (d.Problem == NeedsRestore || d.Problem == NoRemoteLog)
+	if problem != NoProblem && (!d.Hold || electionHelps) {
+		d.Problem = problem
+		d.Nodes = nodes
+		d.Hold = true
+	}
+	if f.AcceptLoss {
+		d.Problem = NoProblem
+		d.Nodes = nil
+		d.Hold = false
+	}
+	return d
+}
+
+func (f Facts) startOrder() int {
+	switch state := f.State(); {
+	case !f.MayLead():
+		return StartFirst
+	case state == Longer || state == Unverified:
+		return StartNext
+	}
+	return StartLast
+}
+
+// ownProblem judges a local log that stays as it is.
+func (f Facts) ownProblem() (problem Problem, hold bool) {
+	state := f.State()
+	switch {
+	case state == Complete || state == Longer:
+		return NoProblem, false
+	case state != Absent && !f.Restore && !f.MayLead():
+		return NoProblem, false // It will follow a leader, as with Kafka alone.
+	case f.Remote.Knowledge != Known:
+		return f.problemWithoutRemoteLog()
+	case f.Restore:
+		return NeedsChoice, true
+	case f.clusterHasMovedOn():
+		return NoProblem, false
+	}
+	return NeedsRestore, f.MayLead()
+}
+
+func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
+	mayPass := f.Remote.Knowledge == Unavailable
+	switch state := f.State(); {
+	case state == Absent:
+		return NoRemoteLog, f.MayLead()
+	case f.Remote.Knowledge == NoSegments:
+		return NoProblem, false
+	case state == Empty && mayPass:
+		return NoRemoteLog, f.MayLead() && !f.LeadsMetadata
+	case state == Empty:
+		return NoRemoteLog, f.MayLead() && f.Restore
+	case f.Restore:
+		return NoRemoteLog, f.MayLead() && mayPass && !f.HasMetadata
+	}
+	return NoProblem, false
+}
+
+// clusterHasMovedOn reports whether a local log differs from the remote log because of something that Kafka has done
+// already, so that a start loses nothing more.
+func (f Facts) clusterHasMovedOn() bool {
+	local, remote := f.Local, f.Remote
+	if local.Presence != Found || f.Claim == NoClaim {
+		return false
+	}
+	if local.LogStart >= remote.End {
+		return true // All uploaded records have expired, and their segments are about to be deleted.
+	}
+	// After an unclean election, the newer history continues a part of the remote log.
+	offset, forked := local.Fork(remote.History)
+	return forked && offset > max(local.Start(), remote.Start()) && local.epochAt(offset) > remote.epochAt(offset)
+}
+
+// problemOfOthers returns what makes a start harmful because of other replicas. Each such problem holds the broker back.
+func (f Facts) problemOfOthers() (Problem, []int32) {
+	if nodes := f.running(f.wouldLeadBadly); len(nodes) > 0 {
+		return BadReplica, nodes
+	}
+	// Outside a restore, Kafka's choice of a replica with records stands: what others have beyond it was not committed.
+	if !f.MayLead() || !f.Restore && (f.Local.hasRecords() && f.State() != Short || f.Local.Presence == CannotRead) {
+		return NoProblem, nil
+	}
+	if nodes := f.running(func(r Replica) bool { return !r.Responded }); len(nodes) > 0 && f.Restore {
+		return SilentReplica, nodes
+	}
+	if f.Restore && f.Remote.Knowledge == Known {
+		if nodes := f.running(f.contradictsRemote); len(nodes) > 0 {
+			return BadReplica, nodes
+		}
+		if nodes := f.running(f.hasForked); len(nodes) > 0 {
+			return ForkedReplica, nodes
+		}
+	}
+	if node, found := f.longestReplica(); found {
+		return LongerReplica, []int32{node}
+	}
+	if f.Restore && f.Unclean && f.Remote.Knowledge == Known && f.State() != Longer && len(f.Stopped()) > 0 {
+		return UncleanElection, nil
+	}
+	return NoProblem, nil
+}
+
+// Stopped returns the other brokers that do not run.
+func (f Facts) Stopped() []int32 {
+	var nodes []int32
+	for _, r := range f.Others {
+		if !r.Running {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+func (f Facts) running(matches func(Replica) bool) []int32 {
+	var nodes []int32
+	for _, r := range f.Others {
+		if r.Running && matches(r) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+// wouldLeadBadly reports whether Kafka may elect a replica that lacks the remote log, in place of this broker.
+func (f Facts) wouldLeadBadly(r Replica) bool {
+	if f.Remote.Knowledge != Known || r.Claim == NoClaim && !f.Unclean {
+		return false
+	}
+	if !r.Responded {
+		return f.Restore && f.Claim != InSync
+	}
+	if f.hasRemoteLog(r) {
+		return false
+	}
+	switch {
+	case f.Unclean:
+		return f.Restore // Kafka's next periodic election takes it, whether or not this broker starts.
+	case f.Claim == InSync:
+		return false
+	}
+	// If this broker leaves the eligible leader replicas, the last known leader is elected.
+	return f.Restore || f.Claim == Eligible && !f.Local.CleanShutdown && r.End < f.Remote.End
+}
+
+// hasRemoteLog reports whether a replica, as leader, would serve the whole remote log.
+func (f Facts) hasRemoteLog(r Replica) bool {
+	if f.Remote.Knowledge != Known {
+		return true
+	}
+	return r.HasEpochs && r.LogStart < f.Remote.FirstSegmentEnd && f.Result().sharedWith(r.EpochEnd) >= f.Remote.End
+}
+
+// contradictsRemote reports whether a replica has records of its own, but cannot lead because it lacks the remote log.
+func (f Facts) contradictsRemote(r Replica) bool {
+	return r.Responded && !f.hasRemoteLog(r) && r.End > max(r.LogStart, f.Result().sharedWith(r.EpochEnd))
+}
+
+// hasForked reports whether a replica and this broker each have records that the other lacks.
+func (f Facts) hasForked(r Replica) bool {
+	own := f.Result()
+	shared := own.sharedWith(r.EpochEnd)
+	return r.Responded && shared < own.End && max(shared, r.LogStart) < r.End
+}
+
+// longestReplica returns the running replica that has all that this broker will have, and most beyond that.
+func (f Facts) longestReplica() (node int32, found bool) {
+	if f.Remote.Knowledge == Unavailable {
+		return 0, false // It may end below X.
+	}
+	own := f.Result()
+	longest := f.Local.End
+	if f.restores() {
+		longest = f.Remote.End
+	}
+	for _, r := range f.Others {
+		continues := len(own.Epochs) == 0 || own.sharedWith(r.EpochEnd) >= own.End
+		if r.Running && r.Responded && r.End > longest && continues && f.hasRemoteLog(r) {
+			node = r.Node
+			longest = r.End
+			found = true
+		}
+	}
+	return node, found
+}
+
+// Follow returns the decision for a partition whose leader is another broker. leader is the leader's response for the last
+// epoch of the local log, or nil if it gave none.
+func Follow(flags Flags, local Local, leader *EpochEnd) Decision {
+	d := Decision{State: Longer, Action: None, StartOrder: StartFirst}
+	protectsRecords := flags.Restore && !flags.AcceptLoss
+	switch {
+	case local.Presence != Found || len(local.Epochs) == 0:
+	case leader == nil:
+		if protectsRecords {
+			d.State = Unverified
+			d.Problem = SilentReplica
+			d.Hold = true
+		}
+	case local.sharedWith(*leader) >= local.End:
+	case !local.hasRecords(), flags.Restore && flags.DiscardLocal:
+		d.Action = SetAside
+	case protectsRecords:
+		d.Problem = LeaderBehind
+		d.Hold = true
+	case flags.Restore && local.sharedWith(*leader) < local.FirstRecord:
+		d.Action = SetAside // The loss is accepted, but the truncation would also cost the replica its leader epochs.
+	}
+	return d
+}

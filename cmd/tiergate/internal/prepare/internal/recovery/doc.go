@@ -1,0 +1,52 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package recovery decides what happens to one replica of a stopped broker: whether it is restored from remote storage,
+// and whether the broker may start. It has no I/O. This comment is the whole argument for its safety.
+//
+// X is the offset after the last upload. The local log is what Kafka will have after it has loaded the directory.
+//
+// # How a start loses records
+//
+//  1. A leader deletes the remote segments that are older than its first leader epoch, or below its log start. A leader
+//     that ends below X hides the rest of the remote log, and gives its offsets out again.
+//  2. Followers truncate what the leader lacks.
+//  3. A follower that truncates below its first segment loses all leader epochs, and causes (1) when it leads. A restored
+//     log has its first segment at X, so it must never follow a leader that ends below X.
+//
+// So nothing is lost if the first leader has the whole remote history, and no other replica has more.
+//
+// # Who leads first
+//
+// Kafka elects a member of the ISR; if that is empty, an eligible leader replica (ELR); if there is none, the last known
+// leader. A broker that did not stop cleanly leaves the ELR when it registers, so its start can elect another replica. An
+// unclean election takes the first live replica of the assignment, not the longest. Kafka never compares the logs.
+//
+// # The rules for a partition without a leader (Decide)
+//
+//   - A log that lacks a part of the remote history is restored, or else it must not be elected: the broker is held back.
+//   - A log with records that remote storage lacks is never replaced, unless the operator says so.
+//   - A broker that can be elected is held back while a running replica has more, or does not say what it has. The advice
+//     is to elect that replica, but only if its end was read and it has the whole remote history.
+//   - A broker is held back while a running replica that ends below X can be elected in its place.
+//   - Nothing is known of a stopped replica. Brokers that cannot be elected start first, since that is harmless and lets
+//     them be asked. Unclean elections would make it harmful, so a restore requires that they are turned off.
+//
+// # The rule for a partition with a leader (Follow)
+//
+// If the leader lacks the end of the local log, a log without records is removed, because of (3). During a restore, a log
+// with records holds the broker back, because of (2).
+//
+// # A healthy cluster always starts
+//
+// When a whole cluster starts, partitions have no leader, and the metadata of remote segments cannot be read yet. Outside
+// a restore, a log with records is then trusted, as Kafka trusts it. An empty log may be that of a wiped broker, so it
+// waits for the metadata, unless the metadata waits for this broker. So no two intact brokers wait for each other.
+//
+// # What is not covered
+//
+// Kafka may elect a stopped in-sync replica whose disk was wiped or rolled back. Only a run on that broker can see that.
+//
+// Sources: PartitionChangeBuilder, ReplicationControlManager.handleBrokerShutdown, UnifiedLog.truncateTo,
+// RemoteLogManager.cleanupExpiredRemoteLogSegments.
+package recovery

@@ -1,0 +1,204 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+// Presence says what Kafka will find of a log.
+type Presence uint8
+
+// The zero value is the one that permits least.
+const (
+	// CannotRead means that the directory is there, but tiergate cannot tell what Kafka will make of it.
+	CannotRead Presence = iota
+	// NotFound means that there is no directory, or one that Kafka discards.
+	NotFound
+	// Found means that the other fields of Local are valid.
+	Found
+)
+
+// Local is the log of the stopped broker, as Kafka will have it after loading.
+type Local struct {
+	Presence Presence
+	History
+	// LogStart is the log start offset, and FirstRecord the first offset that is on the disk.
+	LogStart, FirstRecord int64
+	// Unused means that tiergate has written the directory, and no broker has opened it.
+	Unused bool
+	// CleanShutdown means that the broker keeps its place among the eligible leader replicas.
+	CleanShutdown bool
+}
+
+func (l Local) hasRecords() bool { return l.Presence == Found && l.FirstRecord < l.End }
+
+// Knowledge says how much is known of the remote log.
+type Knowledge uint8
+
+// The zero value is the one that permits least.
+const (
+	// Unavailable means that the metadata cannot be read now, but may be later.
+	Unavailable Knowledge = iota
+	// Unusable means that waiting does not help, as when the metadata has a gap.
+	Unusable
+	// NoSegments means that remote storage has nothing of the partition.
+	NoSegments
+	// Known means that the other fields of Remote are valid.
+	Known
+)
+
+// Remote is what remote storage has.
+type Remote struct {
+	Knowledge Knowledge
+	History
+	// FirstSegmentEnd is the offset after the oldest segment. A leader whose log starts there deletes that segment.
+	FirstSegmentEnd int64
+}
+
+// Claim is the reason why Kafka may elect a replica without an unclean election.
+type Claim uint8
+
+// The claims, from the weakest to the strongest.
+const (
+	NoClaim Claim = iota
+	LastKnownLeader
+	Eligible
+	InSync
+)
+
+// Replica is a replica on another broker.
+type Replica struct {
+	Node    int32
+	Claim   Claim
+	Running bool
+	// Responded means that the other fields are valid.
+	Responded bool
+	// LogStart and End are its offsets. HasEpochs means that it knows the leader epoch of its log start.
+	LogStart, End int64
+	HasEpochs     bool
+	// EpochEnd is its response for the last epoch of Facts.Result.
+	EpochEnd EpochEnd
+}
+
+// Flags are what the operator has allowed for a partition.
+type Flags struct {
+	Restore, DiscardLocal, AcceptLoss bool
+}
+
+// Facts are all that is known of a partition without a leader.
+type Facts struct {
+	Flags
+	Local  Local
+	Remote Remote
+	Claim  Claim
+	// Unclean means that the topic allows unclean elections, or that its config is unknown.
+	Unclean bool
+	// Others are in the order of the assignment.
+	Others []Replica
+	// HasMetadata means that the broker has a log of a partition of __remote_log_metadata that has no leader.
+	// LeadsMetadata means that Kafka can also elect it for such a partition.
+	HasMetadata, LeadsMetadata bool
+}
+
+// MayLead reports whether Kafka may elect the broker as soon as it starts.
+func (f Facts) MayLead() bool { return f.Claim != NoClaim || f.Unclean }
+
+// State is the result of comparing the local log with the remote log.
+type State string
+
+// The values are those of the JSON output.
+const (
+	Absent State = "absent"
+	// Empty is a log without records, and without a history.
+	Empty State = "empty"
+	// Short, Complete and Longer are in the remote log's history, and end below X, at X, and above X.
+	Short    State = "short"
+	Complete State = "complete"
+	Longer   State = "longer"
+	// Diverged is a log with another history.
+	Diverged State = "diverged"
+	// EpochsMissing is a log that does not know the start of the remote log.
+	EpochsMissing State = "epochs_missing"
+	Unreadable    State = "unreadable"
+	// Unverified is a log that could not be compared.
+	Unverified State = "unverified"
+)
+
+// State compares the local log with the remote log.
+func (f Facts) State() State {
+	local, remote := f.Local, f.Remote
+	_, forked := local.Fork(remote.History)
+	switch {
+	case local.Presence == CannotRead:
+		return Unreadable
+	case local.Presence == NotFound:
+		return Absent
+	case local.End == 0:
+		return Empty
+	case remote.Knowledge == NoSegments:
+		return Longer
+	case remote.Knowledge != Known:
+		return Unverified
+	case len(local.Epochs) == 0 && !local.hasRecords():
+		return Empty
+	case len(local.Epochs) == 0:
+		return EpochsMissing
+	case forked:
+		return Diverged
+	case local.End < remote.End:
+		return Short
+	case f.lacksRemoteStart():
+		return EpochsMissing
+	case local.End == remote.End:
+		return Complete
+	}
+	return Longer
+}
+
+// lacksRemoteStart reports whether the local log, as leader, would delete or hide the oldest remote segment.
+func (f Facts) lacksRemoteStart() bool {
+	local, remote := f.Local, f.Remote
+	// Retention and DeleteRecords raise the log start before they delete segments, so that is suspect only in a restore.
+	if f.Restore && local.LogStart >= remote.FirstSegmentEnd {
+		return true
+	}
+	first := local.Epochs[0]
+	if first.Offset <= max(local.LogStart, remote.Start()) {
+		return false
+	}
+	return first.Offset >= remote.FirstSegmentEnd || first.Epoch > remote.Epochs[0].Epoch
+}
+
+// hasOwnRecords reports whether the local log has, or may have, records that a restore would not bring back.
+func (f Facts) hasOwnRecords() bool {
+	switch f.State() {
+	case Absent, Empty:
+		return false
+	case Short:
+		return f.Local.hasRecords() && max(f.Local.FirstRecord, f.Local.LogStart) < f.Remote.Start()
+	case Diverged, EpochsMissing:
+		return f.Local.hasRecords() || f.Local.End > f.Remote.End
+	}
+	return true
+}
+
+// restores reports whether the local log is replaced by the remote log.
+func (f Facts) restores() bool {
+	if !f.Restore || f.Remote.Knowledge != Known {
+		return false
+	}
+	switch f.State() {
+	case Longer:
+		return false
+	case Complete:
+		return f.Local.Unused // A second run then reports what the first one did.
+	}
+	return f.DiscardLocal || !f.hasOwnRecords()
+}
+
+// Result returns the history with which other replicas are compared: the one that the broker will have, or should have.
+// It does not depend on Others.
+func (f Facts) Result() History {
+	if state := f.State(); f.Remote.Knowledge == Known && state != Complete && state != Longer {
+		return f.Remote.History
+	}
+	return f.Local.History
+}

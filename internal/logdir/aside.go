@@ -1,0 +1,76 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package logdir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+const (
+	// keptDir holds the logs that were set aside. Kafka does not start if a directory is not named like a log. It takes this
+	// one for an empty stray log, which it never deletes, and does not look at the directories in it.
+	keptDir = "tiergate-kept-0." + stagedMark + "0000000000000000-stray"
+	// heldFile says that the last run has held the broker back. Kafka ignores files that it does not know.
+	heldFile = "tiergate-held-back"
+)
+
+// SetAside takes the directory of a stopped broker out of Kafka's sight. If the directory has records, it is kept on the
+// same disk, and its new path is returned. Otherwise Kafka deletes it.
+func (f *Folder) SetAside() (kept string, err error) {
+	d := f.Dir
+	if _, recordless := f.Recordless(); recordless {
+		return "", d.rename(f.String(), deletedName(f.Partition, ""))
+	}
+	// The name of a partition can be as long as a file name, so the time gets a directory of its own.
+	parent := filepath.Join(keptDir, time.Now().UTC().Format("20060102T150405Z"))
+	for _, name := range []string{keptDir, parent} {
+		if err := d.mkdir(name); err != nil && !errors.Is(err, fs.ErrExist) {
+			return "", fmt.Errorf("log directory %s: %w", d.Path, err)
+		}
+	}
+	name := filepath.Join(parent, f.String())
+	if err := d.root.Rename(f.String(), name); err != nil {
+		return "", fmt.Errorf("log directory %s: %w", d.Path, err)
+	}
+	return filepath.Join(d.Path, name), cmp.Or(d.syncDir(parent), d.syncDir(keptDir))
+}
+
+func (d *Dir) syncDir(name string) error {
+	dir, err := d.root.Open(name)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Sync()
+}
+
+// HeldBack reports whether an earlier run has left its mark with SetHeldBack.
+func (s *Set) HeldBack() bool {
+	for _, d := range s.Dirs {
+		if _, err := os.Lstat(filepath.Join(d.Path, heldFile)); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// SetHeldBack adds or removes the mark which says that the broker must not start.
+func (s *Set) SetHeldBack(held bool) error {
+	if held {
+		const text = "tiergate prepare has held this broker back, because its start would lose a partition.\n"
+		return cmp.Or(s.Dirs[0].writeFile(heldFile, []byte(text)), s.Dirs[0].self.Sync())
+	}
+	for _, d := range s.Dirs {
+		if err := d.root.Remove(heldFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
