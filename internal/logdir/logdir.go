@@ -244,7 +244,8 @@ func (s *Set) Pick() (*Dir, error) {
 	case len(suspect) == 1:
 		from = suspect
 	default:
-		return nil, fmt.Errorf("%s and %s are not formatted, but other log folders are: mount their disks, or run kafka-storage format first",
+		return nil, fmt.Errorf("%s and %s are not formatted, but other log folders are: "+
+			"mount their disks, or run kafka-storage format first",
 			suspect[0].Path, suspect[1].Path)
 	}
 	if open := where(from, func(d *Dir) bool { return !d.Cordoned }); len(open) > 0 {

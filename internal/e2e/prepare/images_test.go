@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,12 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/loadtest/kafka"
-	"tiergate/upstream/login"
 )
 
 // dockerWrapper runs the program with which Apache's image writes server.properties and formats the log directories.
-// It returns the properties of that file.
-func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[string]string) (map[string]string, kafka.Result) {
+// It returns the path of that file.
+func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[string]string) (string, kafka.Result) {
 	l.t.Helper()
 	mountedDir := l.t.TempDir()
 	finalDir := l.t.TempDir()
@@ -37,11 +37,25 @@ func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[strin
 	}
 	result, err := jars.Run(l.ctx, tool)
 	l.must(err)
-	written, err := login.ReadUnresolved(filepath.Join(finalDir, "server.properties"))
-	if err != nil {
+	return filepath.Join(finalDir, "server.properties"), result
+}
+
+// loadProperties returns what Kafka reads from a file.
+func (l *lab) loadProperties(jars kafka.Jars, file string) map[string]string {
+	l.t.Helper()
+	source, err := filepath.Abs("testdata/PrintProperties.java")
+	l.must(err)
+	result, err := jars.Run(l.ctx, kafka.Tool{Class: source, Args: []string{file}})
+	if err != nil || result.ExitCode != 0 {
 		l.t.Fatal(err, result)
 	}
-	return written, result
+	query, err := url.ParseQuery(result.Stdout)
+	l.must(err)
+	loaded := map[string]string{}
+	for key := range query {
+		loaded[key] = query.Get(key)
+	}
+	return loaded
 }
 
 // TestDockerWrapper verifies the sample with which the package brokerfile tests its rules for variables.
@@ -58,8 +72,8 @@ func TestDockerWrapper(t *testing.T) {
 	l.must(err)
 	sample.Variables["LC_ALL"] = "C.UTF-8" // the image has a UTF-8 locale
 	// Without CLUSTER_ID, the wrapper fails after it has written the file, and formats nothing.
-	got, _ := l.dockerWrapper(jars, sample.Mounted, sample.Variables)
-	if !maps.Equal(got, sample.Properties) {
+	file, _ := l.dockerWrapper(jars, sample.Mounted, sample.Variables)
+	if got := l.loadProperties(jars, file); !maps.Equal(got, sample.Properties) {
 		t.Errorf("Kafka writes\n%q, and the sample has\n%q", got, sample.Properties)
 	}
 }
@@ -84,8 +98,7 @@ func fourLogs() shapes {
 func configuredByVariables(l *lab) {
 	n := l.Node(2)
 	topics := l.build(fourLogs(), "", 1, 2)
-	written, err := login.ReadUnresolved(n.PropertiesPath())
-	l.must(err)
+	written := l.loadProperties(l.Jars(), n.PropertiesPath())
 	variables := map[string]string{"CLUSTER_ID": l.ClusterID()}
 	for key, value := range written {
 		variables["KAFKA_"+strings.ToUpper(strings.NewReplacer(".", "_", "_", "__", "-", "___").Replace(key))] = value

@@ -61,7 +61,7 @@ func environment() map[string]string {
 
 // apache follows docker/resources/common-scripts/configure and KafkaDockerWrapper in apache/kafka.
 func (c container) apache() (configuration, error) {
-	config := c.kafkaVariables(apacheKey)
+	config := c.kafkaVariables()
 	file := cmp.Or(c.file, c.firstExisting("/mnt/shared/config/server.properties"))
 	if file == "" {
 		return config, nil
@@ -77,26 +77,24 @@ func (c container) apache() (configuration, error) {
 
 // confluent follows kafka/include/etc/confluent/docker in confluentinc/kafka-images.
 func (c container) confluent() (configuration, error) {
-	config := c.kafkaVariables(confluentKey)
+	config := c.kafkaVariables()
 	if config.properties.get("log.dirs") == "" {
 		config.properties["log.dirs"] = c.root + "/var/lib/kafka/data"
 	}
 	return config, nil
 }
 
-// apacheKey removes the prefix wherever it occurs in the name, as KafkaDockerWrapper does.
-func apacheKey(variable string) string { return dotted(strings.ReplaceAll(variable, "KAFKA_", "")) }
-
-func confluentKey(variable string) string { return dotted(strings.TrimPrefix(variable, "KAFKA_")) }
-
 var underscores = strings.NewReplacer("___", "-", "__", "_", "_", ".")
 
-func dotted(name string) string { return underscores.Replace(strings.ToLower(name)) }
+// kafkaKey returns the property for a variable of the images of Apache and Confluent.
+func kafkaKey(variable string) string {
+	return underscores.Replace(strings.ToLower(strings.TrimPrefix(variable, "KAFKA_")))
+}
 
 // kafkaVariables applies the rules that the images of Apache and Confluent share. The images leave out a few
 // variables, such as KAFKA_OPTS. Those are kept here, because none of them maps to a property that tiergate reads.
-func (c container) kafkaVariables(keyOf func(variable string) string) configuration {
-	config := configuration{properties: c.propertiesOf("KAFKA_", keyOf), faults: map[string]error{}, clusterID: c.variables["CLUSTER_ID"]}
+func (c container) kafkaVariables() configuration {
+	config := configuration{properties: c.propertiesOf("KAFKA_", kafkaKey), faults: map[string]error{}, clusterID: c.variables["CLUSTER_ID"]}
 
 	// The script looks for "SSL://" in the advertised listeners. If a shell command computes those, the listeners
 	// have the same names.

@@ -125,7 +125,9 @@ func TestImages(t *testing.T) {
 		},
 		{
 			name: "bitnami with a JAAS file", variables: bitnamiSASL, want: "as j/k.",
-			files: map[string]string{"bitnami/kafka/config/kafka_jaas.conf": `KafkaServer { a.PlainLoginModule required username="j" password="k"; };`},
+			files: map[string]string{
+				"bitnami/kafka/config/kafka_jaas.conf": `KafkaServer { a.PlainLoginModule required username="j" password="k"; };`,
+			},
 		},
 		{
 			name: "bitnami with PEM", variables: bitnami + "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SSL KAFKA_TLS_TYPE=PEM",

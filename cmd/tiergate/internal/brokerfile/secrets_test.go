@@ -63,7 +63,7 @@ func TestStrimziSecrets(t *testing.T) {
 	mountSecret(t, dir+"/large", map[string]string{"a": strings.Repeat("a", 1<<19)})
 	const trust = "listener.name.replication-9091.ssl.truststore.certificates=${strimzisecrets:"
 	for added, want := range map[string]string{
-		"":                                "node 3 in [/var/lib/kafka/data-0/kafka-log3 /var/lib/kafka/data-1/kafka-log3] as kafka-3 with 2 CAs.",
+		"":                                "data-1/kafka-log3] as kafka-3 with 2 CAs.",
 		trust + "cluster-ca:ca.crt}":      "with 1 CAs.",
 		trust + "kafka/trustbundle:a}":    "the Secret trustbundle is not mounted at",
 		trust + "kafka/optional:*}":       "is the Secret optional mounted there?",

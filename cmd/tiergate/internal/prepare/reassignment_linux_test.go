@@ -46,7 +46,8 @@ func TestSeveralPlans(t *testing.T) {
 	}
 	text := howToExecute(moves, "kafka:9092")
 	for _, want := range []string{
-		"--execute --reassignment-json-file a.json\n", "--execute --additional --reassignment-json-file b.json\n", "-file FILE\n", "dryrun=false",
+		"--execute --reassignment-json-file a.json\n", "--execute --additional --reassignment-json-file b.json\n",
+		"-file FILE\n", "dryrun=false",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in\n%s", want, text)
@@ -95,7 +96,8 @@ func TestCordonedLogDirs(t *testing.T) {
 	s.expect(ctx, 3, fmt.Sprintf(`"log_dir":%q`, s.dirs[1]), "")
 
 	s = cordoned(1)
-	s.write(s.Plan[0], fmt.Appendf(nil, `{"partitions": [{"topic": "orders", "partition": 0, "replicas": [3], "log_dirs": [%q]}]}`, s.dirs[0]))
+	const plan = `{"partitions": [{"topic": "orders", "partition": 0, "replicas": [3], "log_dirs": [%q]}]}`
+	s.write(s.Plan[0], fmt.Appendf(nil, plan, s.dirs[0]))
 	s.expect(t.Context(), 1, "name another log directory", "")
 
 	cordoned(2).expect(t.Context(), 1, "uncordon one first", "")
