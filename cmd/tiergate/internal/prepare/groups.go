@@ -34,14 +34,16 @@ type groupAhead struct {
 	name
 	Committed int64 `json:"committed"`
 	End       int64 `json:"end"`
+	// newestRecord is the highest timestamp of the restored records, in milliseconds.
+	newestRecord int64
 }
 
 // groupSearch collects the groups that are ahead. It goes on after an error, and keeps the first one.
 type groupSearch struct {
 	*run
-	// topics are the restored partitions, and ends their new ends.
+	// topics are the restored partitions, and logs their remote logs.
 	topics []kmsg.OffsetFetchRequestGroupTopic
-	ends   map[lookup.Partition]int64
+	logs   map[lookup.Partition]remoteLog
 	// types has the type of each group.
 	types map[string]string
 	ahead []groupAhead
@@ -52,14 +54,14 @@ type groupSearch struct {
 func (r *run) findGroupsAhead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	s := &groupSearch{run: r, ends: map[lookup.Partition]int64{}, types: map[string]string{}, ahead: []groupAhead{}}
+	s := &groupSearch{run: r, logs: map[lookup.Partition]remoteLog{}, types: map[string]string{}, ahead: []groupAhead{}}
 	for _, j := range r.judgmentsWhere(func(j *judgment) bool { return j.done && j.Action == recovery.Restore }) {
 		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
 			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
 		}
 		topic := &s.topics[len(s.topics)-1]
 		topic.Partitions = append(topic.Partitions, j.Index)
-		s.ends[j.Partition] = j.remote.End
+		s.logs[j.Partition] = j.remote
 	}
 	s.listGroups(ctx)
 	var committing []string
@@ -154,7 +156,9 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 
 func (s *groupSearch) compare(group string, p lookup.Partition, offset int64, errorCode int16) {
 	s.fail(kerr.ErrorForCode(errorCode))
-	if end, restored := s.ends[p]; restored && errorCode == 0 && offset > end {
-		s.ahead = append(s.ahead, groupAhead{Group: group, Type: s.types[group], name: nameOf(p), Committed: offset, End: end})
+	if log, restored := s.logs[p]; restored && errorCode == 0 && offset > log.End {
+		s.ahead = append(s.ahead, groupAhead{
+			Group: group, Type: s.types[group], name: nameOf(p), Committed: offset, End: log.End, newestRecord: log.MaxTimestamp,
+		})
 	}
 }

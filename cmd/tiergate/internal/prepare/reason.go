@@ -77,7 +77,7 @@ var explanations = map[reason]string{
 	epochsMissing:   "The local log does not know the start of the remote log, so as leader it would delete or hide remote segments.",
 	unreadableLog:   "tiergate cannot tell what Kafka will make of the local log.",
 	longerReplica:   "Running replicas HAVE MORE RECORDS. If this broker led, they would drop them.",
-	shortReplica:    "A running replica lacks records of remote storage, and Kafka may elect it or truncate it.",
+	shortReplica:    "A running replica lacks records that remote storage or this broker has. Kafka may elect it, or truncate it.",
 	divergedReplica: "A running replica has other records after the end of remote storage. If this broker leads, the replica drops them.",
 	unknownReplica:  "A running broker did not say what it has of the partition. It may be starting, or the principal may lack READ.",
 	uncleanElection: "Unclean elections are enabled. If a shorter replica starts first, it leads, and the restored replica is damaged.",

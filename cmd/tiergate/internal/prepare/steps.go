@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"tiergate/cmd/tiergate/internal/prepare/internal/recovery"
 	"tiergate/codec"
@@ -255,9 +256,11 @@ func (r *run) electUncleanly(partitions []name) string {
 func (r *run) resetCommand(g groupAhead) string {
 	words := []string{"kafka-consumer-groups.sh", "--bootstrap-server", r.bootstrap(), "--group", g.Group}
 	switch g.Type {
-	case shareGroup: // Its tool has no --to-offset. The log ends at the restored end until producers write.
+	case shareGroup:
+		// Its tool has no --to-offset. A time after all restored records finds the first new one, or else the log end.
+		after := time.UnixMilli(max(g.newestRecord+1, 0)).UTC().Format("2006-01-02T15:04:05.000Z")
 		words[0] = "kafka-share-groups.sh"
-		words = append(words, "--topic", patternOf(g.id()), "--reset-offsets", "--to-latest", "--execute")
+		words = append(words, "--topic", patternOf(g.id()), "--reset-offsets", "--to-datetime", after, "--execute")
 	case streamsGroup:
 		words[0] = "kafka-streams-groups.sh"
 		words = append(words, "--input-topic", patternOf(g.id()), "--reset-offsets", "--to-offset", fmt.Sprint(g.End), "--execute")

@@ -64,7 +64,7 @@ func (r *run) writeTerminationLog(code int, err error, excuse string) {
 	case excuse != "" && held:
 		message = "NOT CHECKED: the broker starts because of " + excuse + ", ALTHOUGH THAT CAN LOSE PARTITIONS.\n"
 	case excuse != "":
-		message = "NOT CHECKED: tiergate did not finish its work, and the broker starts because of " + excuse + ".\n"
+		message = "NOT CHECKED: tiergate could not check or prepare everything, and the broker starts because of " + excuse + ".\n"
 	case held:
 		message = "HELD BACK: "
 	case code != program.ExitOK:

@@ -30,7 +30,7 @@ const (
 	// LongerReplica means that the running replica in Nodes has more records, and should be elected.
 	LongerReplica
 	// BadReplica means that the running replicas in Nodes must be stopped and restored: Kafka may elect them although
-	// they end below X, or they have another history than remote storage.
+	// they have less than remote storage or this broker, or they have another history than remote storage.
 	BadReplica
 	// ForkedReplica means that the running replicas in Nodes have other records above X than this broker.
 	ForkedReplica
@@ -160,19 +160,19 @@ func (f Facts) problemOfOthers() (Problem, []int32) {
 	if nodes := f.running(func(r Replica) bool { return !r.Responded }); len(nodes) > 0 && f.Restore {
 		return SilentReplica, nodes
 	}
-	if f.Restore && f.Remote.Knowledge == Known {
-		if nodes := f.running(f.contradictsRemote); len(nodes) > 0 {
-			return BadReplica, nodes
-		}
-		if nodes := f.running(f.hasForked); len(nodes) > 0 {
-			return ForkedReplica, nodes
-		}
+	restoring := f.Restore && f.Remote.Knowledge == Known
+	if nodes := f.running(f.contradictsRemote); restoring && len(nodes) > 0 {
+		return BadReplica, nodes
 	}
 	if node, found := f.longestReplica(); found {
 		return LongerReplica, []int32{node}
 	}
-	if f.Restore && f.Unclean && f.Remote.Knowledge == Known && f.State() != Longer && len(f.Stopped()) > 0 {
+	if restoring && f.Unclean && len(f.Stopped()) > 0 {
 		return UncleanElection, nil
+	}
+	// This comes last, because its only remedy, to accept the loss, also overrides all other problems.
+	if nodes := f.running(f.hasForked); restoring && len(nodes) > 0 {
+		return ForkedReplica, nodes
 	}
 	return NoProblem, nil
 }
@@ -198,7 +198,7 @@ func (f Facts) running(matches func(Replica) bool) []int32 {
 	return nodes
 }
 
-// wouldLeadBadly reports whether Kafka may elect a replica that lacks the remote log, in place of this broker.
+// wouldLeadBadly reports whether Kafka may elect a replica that lacks records, in place of this broker.
 func (f Facts) wouldLeadBadly(r Replica) bool {
 	if f.Remote.Knowledge != Known || r.Claim == NoClaim && !f.Unclean {
 		return false
@@ -207,7 +207,8 @@ func (f Facts) wouldLeadBadly(r Replica) bool {
 		return f.Restore && f.Claim != InSync
 	}
 	if f.hasRemoteLog(r) {
-		return false
+		// If this broker leaves the eligible leader replicas at its start, the last known leader is elected.
+		return f.Restore && f.Claim == Eligible && r.Claim != NoClaim && r.End < f.Result().End
 	}
 	switch {
 	case f.Unclean:
@@ -215,7 +216,6 @@ func (f Facts) wouldLeadBadly(r Replica) bool {
 	case f.Claim == InSync:
 		return false
 	}
-	// If this broker leaves the eligible leader replicas, the last known leader is elected.
 	return f.Restore || f.Claim == Eligible && !f.Local.CleanShutdown && r.End < f.Remote.End
 }
 

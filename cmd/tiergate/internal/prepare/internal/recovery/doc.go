@@ -28,7 +28,7 @@
 //   - A log with records that remote storage lacks is never replaced, unless the operator says so.
 //   - A broker that can be elected is held back while a running replica has more, or does not say what it has. The advice
 //     is to elect that replica, but only if its end was read and it has the whole remote history.
-//   - A broker is held back while a running replica that ends below X can be elected in its place.
+//   - A broker is held back while Kafka could elect a running replica in its place that has less.
 //   - Nothing is known of a stopped replica. Brokers that cannot be elected start first, since that is harmless and lets
 //     them be asked. Unclean elections would make it harmful, so a restore requires that they are turned off.
 //

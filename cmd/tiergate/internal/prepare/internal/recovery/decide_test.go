@@ -1,0 +1,237 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+var orders = [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
+
+// operator follows the procedure of docs/restore.md until the partition has a leader. Where the output leaves a choice, the
+// operator chooses the history of remote storage. ties orders brokers with the same start order.
+type operator struct {
+	*testing.T
+	cluster
+	ties  [3]int
+	flags [3]Flags
+}
+
+func (o *operator) restore() {
+	var startOrders [3]int
+	for node := range 3 {
+		o.flags[node].Restore = true
+		startOrders[node] = o.prepare(node, o.flags[node]).StartOrder
+	}
+	queue := o.ties[:]
+	slices.SortStableFunc(queue, func(a, b int) int {
+		if startOrders[a] == StartNext && startOrders[b] == StartNext {
+			return len(o.disks[b].records) - len(o.disks[a].records)
+		}
+		return startOrders[a] - startOrders[b]
+	})
+	for steps := 0; o.leader < 0; steps++ {
+		if steps > 20 || len(queue) == 0 {
+			o.Fatalf("%v: the procedure does not end", o.cluster)
+		}
+		node := queue[0]
+		if d := o.prepare(node, o.flags[node]); d.Hold {
+			queue = append(queue, o.follow(node, d)...)
+		} else {
+			o.start(node)
+			queue = queue[1:]
+		}
+	}
+}
+
+// follow does what the output says for a hold, and returns the brokers that it has stopped.
+func (o *operator) follow(node int, d Decision) (stopped []int) {
+	switch d.Problem {
+	case NeedsChoice:
+		o.flags[node].DiscardLocal = true
+	case ForkedReplica:
+		o.flags[node].AcceptLoss = true
+	case UncleanElection:
+		o.unclean = false
+	case LongerReplica:
+		for inFront := range d.Nodes[0] {
+			o.running[inFront] = false
+		}
+		o.elect(true)
+	case BadReplica:
+		for _, other := range d.Nodes {
+			o.running[other] = false
+			o.prepare(int(other), o.flags[other])
+			stopped = append(stopped, int(other))
+		}
+	default:
+		o.Fatalf("%v: node %d has no way out of %+v", o.cluster, node, d)
+	}
+	return stopped
+}
+
+func TestWhoFollowsTheOutputLosesNothing(t *testing.T) {
+	cases := 0
+	for c := range clusters {
+		for _, ties := range [][3]int{orders[0], orders[5]} {
+			cases++
+			o := &operator{T: t, cluster: c, ties: ties}
+			o.restore()
+			leader := o.disks[o.leader]
+			if !leader.servesRemote() {
+				t.Fatalf("%v: node %d leads with %q", c, o.leader, leader.records)
+			}
+			for node, d := range c.disks {
+				if d.servesRemote() && len(d.records) > len(leader.records) && strings.HasPrefix(d.records, leader.records) {
+					t.Fatalf("%v: node %d leads with %q, but node %d has %q", c, o.leader, leader.records, node, d.records)
+				}
+			}
+		}
+	}
+	t.Logf("%d cases", cases)
+}
+
+// If every start goes through --protect, then no order of starts elects a log that lacks the remote log.
+func TestNoProtectedStartLosesTheRemoteLog(t *testing.T) {
+	cases := 0
+	for initial := range clusters {
+		for _, order := range orders {
+			cases++
+			c := initial
+			for _, node := range order {
+				if c.leader < 0 && !c.prepare(node, Flags{}).Hold {
+					c.start(node)
+				}
+			}
+			if c.leader < 0 || c.disks[c.leader].servesRemote() {
+				continue
+			}
+			// Kafka had chosen this history before, by an unclean election.
+			if c.names[c.leader] != "newer fork" || initial.claims[c.leader] == NoClaim {
+				t.Fatalf("%v: in the order %v, node %d leads", initial, order, c.leader)
+			}
+		}
+	}
+	t.Logf("%d cases", cases)
+}
+
+// allFacts yields the facts for node 0 with every flag, set of running brokers, and knowledge of the remote log.
+func allFacts(yield func(cluster, Facts) bool) {
+	for c := range clusters {
+		if c.names[2] != "long" && c.names[2] != "empty" { // The third disk adds nothing that the second does not.
+			continue
+		}
+		for variant := range 8 * 4 * 4 {
+			c.running = [3]bool{false, variant&8 != 0, variant&16 != 0}
+			f := c.facts(0, Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0})
+			if knowledge := Knowledge(variant >> 5); knowledge != Known {
+				f.Remote = Remote{Knowledge: knowledge}
+			}
+			if !yield(c, f) {
+				return
+			}
+		}
+	}
+}
+
+func TestEveryDecision(t *testing.T) {
+	for c, f := range allFacts {
+		d := Decide(f)
+		own := c.disks[0]
+		hasOwnRecords := own.unusable || !strings.HasPrefix(uploaded, own.records)
+		var broken string
+		switch {
+		case d.Action != None && (!f.Restore || f.Remote.Knowledge != Known):
+			broken = "it restores without --restore, or without a remote log"
+		case d.Action != None && hasOwnRecords && !f.DiscardLocal:
+			broken = "it replaces records that only this disk has"
+		case d.Action != None && own.servesRemote() && len(own.records) > len(uploaded):
+			broken = "it replaces a log that has more than remote storage"
+		case d.Hold && (d.Problem == NoProblem || f.AcceptLoss):
+			broken = "it holds the broker back without a reason, or despite --accept-loss"
+		case d.Problem == LongerReplica && (!c.running[d.Nodes[0]] || f.Remote.Knowledge == Unavailable):
+			broken = "it advises an election without knowing both ends"
+		case d.Problem == LongerReplica && f.Remote.Knowledge == Known && !c.disks[d.Nodes[0]].servesRemote():
+			broken = "it advises to elect a replica that lacks the remote log"
+		case !d.Hold && !f.AcceptLoss && f.MayLead() && d.Action == None && own.absent:
+			broken = "it lets a broker without a log lead"
+		case !d.Hold && !f.AcceptLoss && f.MayLead() && f.Remote.Knowledge == Unavailable && c.names[0] == "empty":
+			broken = "it lets an empty log lead although the remote log is unknown"
+		case d.Problem == NoProblem && f.Restore && !f.AcceptLoss && f.Remote.Knowledge < NoSegments:
+			broken = "a restore does not report that the remote log is unknown"
+		case d.Hold && !f.Restore && f.Remote.Knowledge != Known && f.Local.hasRecords():
+			broken = "it holds a log with records back because the remote log is unknown"
+		}
+		if broken != "" {
+			t.Fatalf("%v, %+v, remote %d: %s: %+v", c, f.Flags, f.Remote.Knowledge, broken, d)
+		}
+	}
+}
+
+func TestAStartThatWouldElectAShorterReplica(t *testing.T) {
+	c := cluster{
+		disks: [3]disk{disks["longest"], disks["long"], disks["absent"]}, claims: [3]Claim{Eligible, LastKnownLeader}, running: [3]bool{1: true},
+	}
+	if d := c.prepare(0, Flags{Restore: true}); !d.Hold || d.Problem != BadReplica || !slices.Equal(d.Nodes, []int32{1}) {
+		t.Errorf("got %+v, want that node 1 is stopped first", d)
+	}
+}
+
+func TestAnEmptyLogDoesNotWaitForItsOwnBroker(t *testing.T) {
+	f := Facts{Local: disks["empty"].local(), Claim: InSync, HasMetadata: true, LeadsMetadata: true}
+	if d := Decide(f); d.Hold || d.Problem != NoRemoteLog {
+		t.Errorf("got %+v, want a report without a hold", d)
+	}
+}
+
+func TestLogStartsThatKafkaHasRaised(t *testing.T) {
+	long := func(logStart int64) Local {
+		return Local{Presence: Found, LogStart: logStart, FirstRecord: logStart, History: History{End: 9, Epochs: []Epoch{{2, logStart}}}}
+	}
+	for name, c := range map[string]struct {
+		local   Local
+		restore bool
+		hold    bool
+	}{
+		"segments wait for their deletion":  {local: long(3)},
+		"a restore does not assume that":    {local: long(3), restore: true, hold: true},
+		"all records have expired":          {local: Local{Presence: Found, LogStart: 4, FirstRecord: 4, History: History{End: 4}}},
+		"the log start is inside a segment": {local: Local{Presence: Found, LogStart: 1, History: History{End: 9, Epochs: []Epoch{{0, 1}, {2, 2}}}}, restore: true},
+	} {
+		f := Facts{Flags: Flags{Restore: c.restore}, Local: c.local, Remote: knownRemote, Claim: InSync}
+		if d := Decide(f); d.Hold != c.hold || d.Action != None {
+			t.Errorf("%s: got %+v, want hold %t", name, d, c.hold)
+		}
+	}
+}
+
+func TestFollow(t *testing.T) {
+	for ownName, own := range disks {
+		for leaderName, leader := range disks {
+			for variant := range 8 {
+				flags := Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0}
+				local := own.local()
+				d := Follow(flags, local, new(leader.epochEnd(local.LastEpoch())))
+				truncated := !strings.HasPrefix(leader.records, own.records)
+				chosen := flags.Restore && (flags.DiscardLocal || flags.AcceptLoss)
+				var ok bool
+				switch {
+				case !truncated:
+					ok = d.Action == None && !d.Hold
+				case !local.hasRecords():
+					ok = d.Action == SetAside && !d.Hold
+				case chosen:
+					ok = !d.Hold
+				default:
+					ok = d.Action == None && d.Hold == flags.Restore
+				}
+				if !ok {
+					t.Errorf("%s follows %s with %+v: got %+v", ownName, leaderName, flags, d)
+				}
+			}
+		}
+	}
+}

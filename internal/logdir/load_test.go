@@ -1,0 +1,129 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package logdir
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"tiergate/internal/lookup"
+)
+
+var loaded = lookup.Partition{Topic: "t"}
+
+// validBatch has ten offsets and 100 bytes.
+func validBatch(first int64, epoch int32) []byte {
+	b := make([]byte, 100)
+	binary.BigEndian.PutUint64(b, uint64(first))
+	binary.BigEndian.PutUint32(b[8:], 88)
+	binary.BigEndian.PutUint32(b[epochPosition:], uint32(epoch))
+	b[16] = 2
+	binary.BigEndian.PutUint32(b[23:], 9)
+	binary.BigEndian.PutUint32(b[checksumPosition:], crc32.Checksum(b[checkedPosition:], crc32.MakeTable(crc32.Castagnoli)))
+	return b
+}
+
+// files are the contents of a log directory, by their paths.
+type files map[string]string
+
+const (
+	older  = "t-0/00000000000000000020"
+	newer  = "t-0/00000000000000000040"
+	epochs = "t-0/" + epochsFile
+)
+
+// killedLog has the offsets 20 to 59 in two segments, of a broker that did not stop cleanly.
+func killedLog() files {
+	return files{
+		older + ".log": string(validBatch(20, 1)) + string(validBatch(30, 1)), older + ".index": "",
+		newer + ".log": string(validBatch(40, 1)) + string(validBatch(50, 3)), newer + ".index": "",
+		epochs: "0\n2\n1 0\n3 50\n", "t-0/" + idFile: string(idFileOf(sample.TopicID)),
+	}
+}
+
+func (f files) open(t *testing.T) *Set {
+	t.Helper()
+	dir := t.TempDir()
+	for name, content := range f {
+		path := filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return open(t, dir)
+}
+
+func (f files) damage(name string) { f[name] = f[name][:150] + "x" + f[name][151:] }
+
+func TestLoad(t *testing.T) {
+	const whole = "{0 20 60 [{1 0} {3 50}] false}"
+	for name, c := range map[string]struct {
+		change func(files)
+		want   string
+	}{
+		"intact":                    {func(files) {}, whole},
+		"a torn batch":              {func(f files) { f[newer+".log"] = f[newer+".log"][:199] }, "{0 20 50 [{1 0}] false}"},
+		"zeros after the last":      {func(f files) { f[newer+".log"] += strings.Repeat("\x00", 500) }, whole},
+		"damage in an old segment":  {func(f files) { f.damage(older + ".log") }, "{0 20 30 [{1 0}] false}"},
+		"damage that was flushed":   {func(f files) { f.damage(older + ".log"); f[string(RecoveryPoints)] = "0\n1\nt 0 40\n" }, whole},
+		"damage after a clean stop": {func(f files) { f.damage(older + ".log"); f[cleanShutdownFile] = "" }, "{0 20 60 [{1 0} {3 50}] true}"},
+		"damage without an index": {func(f files) {
+			f.damage(older + ".log")
+			f[cleanShutdownFile] = ""
+			delete(f, older+".index")
+		}, "has a gap"},
+		"no epochs after a kill":       {func(f files) { delete(f, epochs) }, "{0 20 60 [{1 20} {3 50}] false}"},
+		"no epochs after a clean stop": {func(f files) { delete(f, epochs); f[cleanShutdownFile] = "" }, "{0 20 60 [] true}"},
+		"invalid epochs":               {func(f files) { f[epochs] = "0\n3\n1 0\n" }, "invalid content"},
+		"an epoch without records":     {func(f files) { f[epochs] = "0\n3\n1 0\n3 50\n4 60\n" }, whole},
+		"a log start":                  {func(f files) { f[startsFile] = "0\n1\nt 0 55\n" }, "{55 20 60 [{3 55}] false}"},
+		"a log start above the end":    {func(f files) { f[startsFile] = "0\n1\nt 0 70\n" }, "{70 70 70 [] false}"},
+		"an invalid checkpoint":        {func(f files) { f[startsFile] = "nonsense" }, whole},
+		"files that Kafka deletes": {func(f files) {
+			f["t-0/00000000000000000000.log.deleted"] = string(validBatch(0, 1))
+			f["t-0/00000000000000000060.log.cleaned"] = string(validBatch(60, 3))
+		}, whole},
+		"a swap file":        {func(f files) { f[older+".log.swap"] = "" }, "interrupted compaction"},
+		"no segment":         {func(f files) { delete(f, older+".log"); delete(f, newer+".log") }, ErrDiscarded.Error()},
+		"no topic id":        {func(f files) { delete(f, "t-0/"+idFile) }, ErrDiscarded.Error()},
+		"another topic id":   {func(f files) { f["t-0/"+idFile] = string(idFileOf([16]byte{7})) }, ErrDiscarded.Error()},
+		"a future directory": {func(f files) { f["t-0.0123-future/x"] = "" }, whole},
+		"only a future one":  {func(f files) { clear(f); f["t-0.0123-future/x"] = "" }, "only a -future"},
+	} {
+		f := killedLog()
+		c.change(f)
+		s := f.open(t)
+		log, err := s.Loader().Load(t.Context(), s.Folder(loaded), sample.TopicID, math.MaxInt64)
+		if got := fmt.Sprint(log, err); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestSetAsideKeepsRecords(t *testing.T) {
+	s := killedLog().open(t)
+	before := tree(filepath.Join(s.Dirs[0].Path, "t-0"))
+	kept, err := s.Folder(loaded).SetAside()
+	if err != nil || tree(kept) != before {
+		t.Fatalf("got %v, and in %s:\n%s", err, kept, tree(kept))
+	}
+	s.Close()
+	for f := range open(t, s.Dirs[0].Path).Folders() {
+		t.Errorf("the next run finds %s", f)
+	}
+}
+
+// Kafka registers the metrics of a directory that it is to delete under the partition in its name.
+func TestADeletedDirectoryIsNotNamedAfterItsPartition(t *testing.T) {
+	if name := deletedName(loaded, ""); strings.HasPrefix(name, "t-0.") {
+		t.Errorf("got %s", name)
+	}
+}
