@@ -61,13 +61,20 @@ func commands(page string) []string {
 	return all
 }
 
-// Every command that a page shows is one that the binaries and the Makefile have, with all its
-// flags. What the commands do, testdata/script of cmd/tiergate and the tests of each show.
-func TestCommandsOfPages(t *testing.T) {
+// buildPrograms returns a directory with both programs.
+func buildPrograms(t *testing.T) string {
+	t.Helper()
 	bin := t.TempDir()
 	if text, err := exec.Command("go", "build", "-pgo=off", "-o", bin, "./cmd/tiergate", "./cmd/tiergate-loadtest").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, text)
 	}
+	return bin
+}
+
+// Every command that a page shows is one that the binaries and the Makefile have, with all its
+// flags. What the commands do, testdata/script of cmd/tiergate and the tests of each show.
+func TestCommandsOfPages(t *testing.T) {
+	bin := buildPrograms(t)
 	tried := make(map[string]bool)
 	for _, page := range pages(t) {
 		if page == "CHANGELOG.md" {

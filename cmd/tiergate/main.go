@@ -27,38 +27,36 @@ type Streams struct {
 }
 
 type cli struct {
-	Prepare    PrepareCmd    `cmd:"" help:"Let a broker start without copying what is in remote storage, or restore lost partitions from there."`
-	Rebuild    RebuildCmd    `cmd:"" help:"Shorten a copy that the broker of this machine has begun already."`
-	Replicas   ReplicasCmd   `cmd:"" help:"List the replicas of tiered partitions, and find those that would delete remote data as leader."`
-	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, EARLIEST_PENDING_UPLOAD among them."`
 	Serve      ServeCmd      `cmd:"" help:"Run the proxy."`
 	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
 	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
-	Reload     ReloadCmd     `cmd:"" help:"Let a running tiergate read its configuration again."`
-	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running tiergate by a new process, without an outage."`
-	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try tiergate in front of a simulated cluster, without Kafka."`
+	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, including the earliest pending upload."`
+	Reload     ReloadCmd     `cmd:"" help:"Make a running proxy read its configuration again."`
+	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running proxy by a new process, without an outage."`
+	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try the proxy in front of a simulated cluster, without Kafka."`
+	Prepare    PrepareCmd    `cmd:"" help:"Let a broker start without copying what is in remote storage, or restore lost partitions from there."`
+	Rebuild    RebuildCmd    `cmd:"" help:"Shorten a copy that the broker on this machine has begun already."`
+	Replicas   ReplicasCmd   `cmd:"" help:"Check the replicas of tiered partitions, and find those that would delete remote data as leader."`
 	Version    VersionCmd    `cmd:"" help:"Print the version."`
 	Completion CompletionCmd `cmd:"" help:"Print the completion script of a shell."`
 	Help       HelpCmd       `cmd:"" help:"Print the help of a command."`
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
-const description = `Tools and a proxy for Kafka clusters with tiered storage.
+const description = `A Kafka proxy that adds ListOffsets timestamp -6, the earliest pending upload offset (KIP-1023), to Kafka 3.6 to 4.1.
 
-Begin with "tiergate demo", or with a cluster of yours. Rebuild a broker without copying what is uploaded, or restore lost partitions:
-
-    tiergate prepare server.properties -b kafka-1:9093 --dry-run
-
-Find damaged replicas and late uploads:
-
-    tiergate replicas -b kafka:9092
-    tiergate offsets -b kafka:9092
-
-Serve EARLIEST_PENDING_UPLOAD (ListOffsets timestamp -6, KIP-1023) for brokers of Kafka 3.6 to 4.1, and pass everything else through:
+Begin with "tiergate demo", or with a cluster of yours:
 
     tiergate check -b kafka:9092                  # what do its brokers support?
-    tiergate serve -b kafka:9092                  # serve it on 127.0.0.1:9192
-    tiergate init -b kafka:9092 > tiergate.yaml   # a file for more than that`
+    tiergate serve -b kafka:9092                  # serve -6 on 127.0.0.1:9192
+    tiergate offsets -b 127.0.0.1:9192            # how far are the uploads?
+    tiergate init -b kafka:9092 > tiergate.yaml   # write a configuration
+
+These tools are built on the same offset, and need no proxy. The first rebuilds a broker without copying what is uploaded, or restores lost partitions. ` +
+	`The second finds damaged replicas.
+
+    tiergate prepare server.properties -b kafka-1:9093 --dry-run
+    tiergate replicas -b kafka:9092`
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
@@ -78,6 +76,7 @@ func run(args []string, stop program.Stop, stdout, stderr io.Writer) int {
 	if slices.Equal(args, []string{"-v"}) {
 		args = []string{"version"}
 	}
+	args = withoutEmptyFlags(args)
 	p := program.Program{Name: "tiergate", Description: description, Commands: &cli{}, Streams: streams}
 	return p.Run(args, stop, streams.Out, streams.Err)
 }

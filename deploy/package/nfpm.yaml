@@ -10,9 +10,9 @@ section: net
 license: Apache-2.0
 maintainer: the tiergate authors
 description: |
-  Tools and a proxy for Kafka with tiered storage
-  tiergate shortens the rebuild of a broker, finds damaged replicas and late uploads, and serves
-  the ListOffsets timestamp -6 (KIP-1023) in front of Kafka 3.6 to 4.1.
+  A proxy and tools for Kafka with tiered storage
+  tiergate adds the ListOffsets timestamp -6 (KIP-1023) to Kafka 3.6 to 4.1. It also shortens
+  the rebuild of a broker, and finds damaged replicas and late uploads.
 contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
   - {src: "dist/tiergate-loadtest-linux-${GOARCH}", dst: /usr/bin/tiergate-loadtest, expand: true, file_info: {mode: 0755}}
