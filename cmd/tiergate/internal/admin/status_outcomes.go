@@ -63,6 +63,7 @@ var replicaMeanings = map[string]string{
 	"copy_disabled":       "The topic has remote.log.copy.disable, so the replica copies all local records.",
 	"lagging_replica":     "Another replica ends below the pending records, or its end is unknown, so the replica copies all local records.",
 	"no_safe_start":       "An aborted transaction also spans the leader's local start. As leader, the replica can deliver aborted records, as with Kafka alone.",
+	"metadata_at_risk":    "__remote_log_metadata has a single replica, or none in sync on another broker, so the replica copies all local records.",
 	"not_built":           "The replica did not manage to start at the pending records in time, so it copies all local records.",
 }
 
