@@ -114,7 +114,7 @@ func newMetrics(c *Cluster) *metrics {
 	return m
 }
 
-// cacheMetrics are read from the node map and the statuses in memory.
+// cacheMetrics are read from the node map, the logins and the statuses in memory.
 func cacheMetrics(c *Cluster) []prometheus.Collector {
 	gauge := func(name, help string, read func() float64) prometheus.Collector {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Namespace: "tiergate", Subsystem: "upstream", Name: name, Help: help}, read)
@@ -127,6 +127,13 @@ func cacheMetrics(c *Cluster) []prometheus.Collector {
 		gauge("nodes", "Brokers in the node map.", func() float64 { return float64(len(c.nodes.Snapshot())) }),
 		gauge("missing_nodes", "Brokers that the cluster's broker list does not name any more: they are down, or were removed less than an hour ago.",
 			func() float64 { return float64(len(c.Missing())) }),
+		gauge("login_paused", "1 while tiergate does not send its secret because a broker, the KDC or the token endpoint has refused it.",
+			func() float64 {
+				if c.opts.logins.paused() {
+					return 1
+				}
+				return 0
+			}),
 		gauge("remote_storage_cache_entries", "Topics whose remote storage status is in memory.", func() float64 { return float64(c.statuses.Len()) }),
 		counter("remote_storage_cache_hits_total", "Remote storage statuses that were needed and found in memory.", func(n cache.Counts) uint64 { return n.Hits }),
 		counter("remote_storage_cache_misses_total", "Remote storage statuses that were needed and not in memory, or too old.", func(n cache.Counts) uint64 { return n.Misses }),

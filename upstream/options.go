@@ -78,6 +78,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Registerer gets the metrics. Default: none are registered.
 	Registerer prometheus.Registerer
+
+	// logins is shared by the cluster's clients and its dialer. withDefaults sets it.
+	logins *logins
 }
 
 // withDefaults returns the options complete and checked; all errors at once.
@@ -115,6 +118,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o.BootstrapServers = slices.Clone(o.BootstrapServers)
+	o.logins = new(logins)
 	return o, o.check()
 }
 

@@ -275,9 +275,10 @@ func TestServiceClientRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			log := &logged{}
+			began := time.Now()
 			cluster := newTestCluster(t, Options{
 				BootstrapServers: []string{c.server}, Security: c.security, Logger: log.logger(), RequestTimeout: 10 * time.Second,
-			}, time.Now)
+			}, func() time.Time { return began }) // the first result does not expire, so the later calls share it
 			_ = cluster.BrokerList(testContext(t))
 			lines := log.lines("no broker list")
 			if len(lines) != 1 || !strings.Contains(lines[0], fmt.Sprintf("error=%q", "no broker list: "+c.want)) {

@@ -42,7 +42,7 @@ func (c *Cluster) newServiceClient(servers ...string) (*kgo.Client, error) {
 
 // serviceOptions are those of every client of our own.
 func (c *Cluster) serviceOptions(servers ...string) ([]kgo.Opt, error) {
-	authentication, err := login.Login{SASL: c.opts.SASL}.Options() // dialService does TLS
+	authentication, err := c.authentication() // dialService does TLS
 	return append(c.anonymousOptions(servers...), authentication...), err
 }
 
@@ -75,10 +75,13 @@ func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, 
 	if err == nil {
 		conn, err = d.secure(ctx, conn, address)
 	}
-	if err != nil && ctx.Err() == nil {
+	switch {
+	case err == nil:
+		return d.opts.logins.dialed(conn, address), nil
+	case ctx.Err() == nil:
 		return nil, brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: errors.New(err.Error())}}
 	}
-	return conn, err
+	return nil, err
 }
 
 // brokerDialError tells a failed dial of dialService from others, such as that of a token endpoint.

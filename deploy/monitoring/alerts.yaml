@@ -112,6 +112,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not read __remote_log_metadata to its end"
           runbook: docs/alerts.md#tiergatemetadatatopicunread
+      # The range bridges the moment between two pauses. A single pause of 5 minutes does not fire.
+      - alert: TiergateLoginRefused
+        expr: max_over_time(tiergate_upstream_login_paused[2m]) > 0
+        for: 8m
+        labels: {severity: warning}
+        annotations:
+          summary: "The secret of {{ $labels.instance }} is refused, so it has paused its logins"
+          runbook: docs/alerts.md#tiergateloginrefused
       - alert: TiergateReloadFailed
         expr: tiergate_config_last_reload_successful == 0
         for: 5m

@@ -220,12 +220,13 @@ func TestAllBrokersLost(t *testing.T) {
 }
 
 // Nobody is called for what is over: a broker that restarts within 3 minutes, 2 of them with clients
-// that dial it, 3 minutes without any broker, or 2 minutes in which connections are refused and sessions
-// fail.
+// that dial it, 3 minutes without any broker, one pause of logins, or 2 minutes in which
+// connections are refused and sessions fail.
 func TestShortFaults(t *testing.T) {
 	const load = `load 30s
   tiergate_upstream_node_dial_failures_total{node="3"} 0x60 0+5x4 20x60
   tiergate_upstream_missing_nodes 0x60 1x6 0x60
+  tiergate_upstream_login_paused 0x60 1x9 0x60
   tiergate_connections_refused_total{reason="handshake"} 0x60 0+5x4 20x60
   tiergate_sessions_ended_total{reason="malformed"} 0x60 0+5x4 20x60
   tiergate_upstream_broker_list_requests_total{result="ok"} 0+1x60 60x5 61+1x60
@@ -270,6 +271,7 @@ func TestAlerts(t *testing.T) {
 		"TiergateUnmappedNodes":         {`tiergate_unmapped_nodes_total{listener="clients"}`, still, growing},
 		"TiergatePendingUploadUnknown":  {`tiergate_pending_upload_partitions_total{outcome="none_unknown_remote_storage"}`, still, growing},
 		"TiergateMetadataTopicUnread":   {`tiergate_upstream_tiered_ready`, "1x121", "1x60 0x60"},
+		"TiergateLoginRefused":          {`tiergate_upstream_login_paused`, still, "0x60 1x60"},
 		"TiergateReloadFailed":          {`tiergate_config_last_reload_successful`, "1x121", "1x60 0x60"},
 		"TiergateCertificateExpires":    {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "9999999x121", "9999999x60 1213200x60"},
 		"TiergateCertificateExpired":    {`tiergate_certificate_expiry_timestamp_seconds{file="cert.pem"}`, "1213200x121", "1213200x60 3600x60"},

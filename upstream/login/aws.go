@@ -4,13 +4,20 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/aws"
 )
+
+// awsCredentialsFile is the one source of AWS credentials that an operator can replace while tiergate runs.
+func awsCredentialsFile() string {
+	return cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename())
+}
 
 // mskIAM returns AWS_MSK_IAM with the credentials that AWS's own tools would use: those of the
 // environment, of the shared files, or of the role of the pod, container or instance. The SDK

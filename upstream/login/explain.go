@@ -77,13 +77,13 @@ func (e Explainer) Principal() string {
 
 // refusal is an error code with a shorter text.
 type refusal struct {
-	code *kerr.Error
-	text string
+	cause error
+	text  string
 }
 
 func (r refusal) Error() string { return r.text }
 
-func (r refusal) Unwrap() error { return r.code }
+func (r refusal) Unwrap() error { return r.cause }
 
 // brokersWords reduces an error with a code to the code's name and the broker's message.
 func brokersWords(err error) error {
@@ -92,7 +92,7 @@ func brokersWords(err error) error {
 		return err
 	}
 	_, message, _ := strings.Cut(err.Error(), code.Error())
-	return refusal{code, code.Message + message}
+	return refusal{err, code.Message + message}
 }
 
 // oddPassword names a likely cause of a refusal that an editor does not show. It is empty or begins with a comma.

@@ -24,6 +24,15 @@ func TestKerberosFaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer kdc.Close()
+	// The client gives up once it has reached the KDC, however long that takes on this machine.
+	connected, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	go func() {
+		if conn, err := kdc.Accept(); err == nil {
+			context.AfterFunc(t.Context(), func() { conn.Close() })
+			giveUp()
+		}
+	}()
 	keys := keytab.New()
 	if err := keys.AddEntry("tool", "A.TEST", "secret", time.Now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96); err != nil {
 		t.Fatal(err)
@@ -32,7 +41,7 @@ func TestKerberosFaults(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"keytab": string(content), "cut": string(content[:len(content)-9]), "loop.conf": "include " + dir + "/loop.conf\n", "tickets": "\x05\x04\x00",
-		"krb5.conf": "[libdefaults]\ndefault_realm = A.TEST\nudp_preference_limit = 1\n[realms]\nA.TEST = {\nkdc = " + kdc.Addr().String() + "\n}\n",
+		"krb5.conf": "[libdefaults]\ndefault_realm = A.TEST\nudp_preference_limit = 1\n[realms]\nA.TEST = {\nkdc = tcp/" + kdc.Addr().String() + "\n}\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -50,9 +59,7 @@ func TestKerberosFaults(t *testing.T) {
 	} {
 		mechanism, err := (&SASL{Mechanism: GSSAPI, Username: "tool", Kerberos: &k}).Authenticator()
 		if err == nil {
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-			_, _, err = mechanism.Authenticate(ctx, "127.0.0.1:1")
-			cancel()
+			_, _, err = mechanism.Authenticate(connected, "127.0.0.1:1")
 		}
 		if got := fmt.Sprint(err); !strings.HasSuffix(got, want) {
 			t.Errorf("%+v:\ngot  %s\nwant %s", k, got, want)

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"tiergate/internal/input/parse"
+	"tiergate/internal/lockout"
 )
 
 // Mechanism is a SASL mechanism, by the name that brokers have for it.
@@ -93,7 +94,45 @@ func (s *SASL) String() string {
 }
 
 // Authenticator returns the client's side of the mechanism. An error says what is missing.
+//
+// If a KDC or a token endpoint refuses a secret, no mechanism of this process sends that secret
+// there again until it changes or some minutes have passed.
 func (s *SASL) Authenticator() (sasl.Mechanism, error) {
+	mechanism, err := s.mechanism()
+	if err != nil {
+		return nil, err
+	}
+	// Kafka itself locks no account, but PLAIN is often checked by a directory that does.
+	pauses := lockout.Short()
+	if s.Mechanism == Plain {
+		pauses = lockout.Long()
+	}
+	fingerprint := s.fingerprint
+	if kerberos, ok := mechanism.(gssapi); ok {
+		fingerprint = kerberos.client.Fingerprint
+	}
+	return lockout.Mechanism{Mechanism: mechanism, Fingerprint: fingerprint, Pauses: pauses}, nil
+}
+
+// fingerprint reads the secret. If that fails, the login fails too, and reports why.
+func (s *SASL) fingerprint() lockout.Fingerprint {
+	read := s.Password
+	switch {
+	case s.Mechanism == AWSMSKIAM:
+		read = SecretFile(awsCredentialsFile())
+	case s.Mechanism == OAuthBearer && s.TokenFile != "":
+		read = SecretFile(s.TokenFile)
+	}
+	secret, _ := read()
+	return s.fingerprintOf(secret)
+}
+
+// fingerprintOf includes each setting whose change can turn a refusal into a success.
+func (s *SASL) fingerprintOf(secret string) lockout.Fingerprint {
+	return lockout.FingerprintOf(s.Mechanism, s.Username, secret, s.DelegationToken, s.TokenEndpoint, s.Scopes, s.Extensions)
+}
+
+func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	switch s.Mechanism {
 	case Plain:
 		return plain.Plain(func(context.Context) (plain.Auth, error) {
@@ -177,14 +216,46 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
 	defer cancel()
 	client := clientcredentials.Config{ClientID: e.of.Username, ClientSecret: secret, TokenURL: e.of.TokenEndpoint, Scopes: e.of.Scopes}
-	token, err := client.Token(ctx)
-	if err != nil {
-		return nil, e.explain(err, secret)
+	var token *oauth2.Token
+	var pauses lockout.Pauses
+	request := func() (err error) {
+		token, err = client.Token(ctx)
+		if err != nil {
+			pauses = endpointPauses(err) // explain drops the response
+			return e.explain(err, secret)
+		}
+		return nil
+	}
+	guarded := lockout.Secret{Fingerprint: e.of.fingerprintOf(secret), Reread: e.of.fingerprint}
+	if err := guarded.Login(ctx, request, func(error) lockout.Pauses { return pauses }); err != nil {
+		return nil, err
 	}
 	if token.Expiry.IsZero() {
 		token.Expiry = time.Now() // zero would mean that it never expires
 	}
 	return token, nil
+}
+
+// endpointPauses returns nil unless the endpoint has refused the client (RFC 6749, section 5.2).
+// After a failure oauth2 sends the secret again in another form, and returns only the second response.
+// So an error such as invalid_request can hide a wrong secret.
+func endpointPauses(err error) lockout.Pauses {
+	refused, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok {
+		return nil
+	}
+	status := refused.Response.StatusCode
+	switch code := refused.ErrorCode; {
+	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests:
+		return nil
+	case code == "temporarily_unavailable", code == "server_error":
+		return nil
+	case code == "invalid_scope":
+		return lockout.Short()
+	case code != "", status == http.StatusUnauthorized:
+		return lockout.Long()
+	}
+	return nil
 }
 
 // maxEndpointText bounds each text of a token endpoint in an error, in bytes.

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -29,18 +30,22 @@ func TestRevocationAndKerberos(t *testing.T) {
 	if _, err := exec.LookPath("kadmin.local"); err == nil {
 		kdc = value(security.StartMIT(t.Context(), o.file("kdc"), "kafka/localhost", "tool", "brief"))(t)
 		t.Cleanup(kdc.Close)
-		properties, jvm = kdc.GSSAPIProperties(bySASL, "kafka/localhost"), append(jvm, kdc.JVM()...)
-		properties["listener.name.sasl.sasl.enabled.mechanisms"], properties["listener.name.sasl.connections.max.reauth.ms"] = "GSSAPI", "2000"
+		jvm = append(jvm, kdc.JVM()...)
+		maps.Copy(properties, kdc.GSSAPIProperties(bySASL, "kafka/localhost"))
+		properties["listener.name.sasl.sasl.enabled.mechanisms"] = "GSSAPI,SCRAM-SHA-512"
+		properties["listener.name.sasl.connections.max.reauth.ms"] = "2000"
 		properties["sasl.kerberos.principal.to.local.rules"] = "RULE:[1:$1],DEFAULT" // of any realm
 	}
 	o.launch(t, properties, jvm...)
 	t.Run("revocation", o.revocation)
+	t.Run("wrong password", o.wrongPassword)
 	t.Run("Kerberos", func(t *testing.T) {
 		need(t, "kadmin.local", "krb5-admin-server")
 		o.ownTopics(t, "tool", "brief")
 		t.Run("commands", func(t *testing.T) { o.kerberosCommands(t, kdc) })
 		t.Run("forms", func(t *testing.T) { o.kerberosForms(t, kdc) })
 		t.Run("end of tickets", func(t *testing.T) { o.endOfTickets(t, kdc) })
+		t.Run("outdated keytab", func(t *testing.T) { o.outdatedKeytab(t, kdc) })
 	})
 }
 

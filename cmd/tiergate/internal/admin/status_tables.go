@@ -30,9 +30,10 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 	}
 	now, of := time.Now(), s.gateway.Snapshot()
 	found, at := s.brokers(ctx, of.Set)
+	report := check.Report{Clusters: found, Certificates: of.TLS.Lives()}
 	p := status.Page{
 		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,
-		Problems: check.Report{Clusters: found, Certificates: of.TLS.Lives()}.Problems(),
+		Problems: slices.Concat(report.PausedLogins(), report.Problems()),
 		Facts: []status.Fact{
 			{Name: "Sessions", Value: number.Grouped(total)},
 			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},

@@ -13,6 +13,8 @@ import (
 	"errors"
 	"net"
 	"strings"
+
+	"tiergate/internal/lockout"
 )
 
 // maxHosts bounds the tickets in memory. Further hosts cost a request to the KDC for each connection.
@@ -53,6 +55,9 @@ func New(o Options) (_ *Client, err error) {
 	}
 	return c, nil
 }
+
+// Fingerprint identifies the keys or tickets that the files have now.
+func (c *Client) Fingerprint() lockout.Fingerprint { return fingerprintOf(c.options) }
 
 // Start begins an authentication at a host, and returns its first token. A silent KDC is waited for until ctx ends.
 func (c *Client) Start(ctx context.Context, host string) (exchange *Exchange, token []byte, err error) {

@@ -156,9 +156,7 @@ func typesOf(name string) []int32 {
 		etypeID.AES256_CTS_HMAC_SHA1_96, etypeID.AES128_CTS_HMAC_SHA1_96, etypeID.AES256_CTS_HMAC_SHA384_192, etypeID.AES128_CTS_HMAC_SHA256_128,
 	}
 	switch name {
-	case "default":
-		return append(aes, etypeID.DES3_CBC_SHA1_KD, etypeID.RC4_HMAC)
-	case "aes":
+	case "default", "aes": // RC4 and 3DES are weak (RFC 8429), so they are offered only if they are named
 		return aes
 	case "aes-sha1":
 		return aes[:2]

@@ -107,7 +107,7 @@ func TestRealmsOfConfig(t *testing.T) {
 
 func TestEncryptionTypes(t *testing.T) {
 	for text, want := range map[string]string{
-		"": "[18 17 20 19 16 23] [18 17 20 19 16 23]",
+		"": "[18 17 20 19] [18 17 20 19]",
 		"permitted_enctypes = aes-sha2, camellia +RC4":                                            "[20 19 23] [20 19 23]",
 		"default_tkt_enctypes = DEFAULT -des3 -rc4 -aes128-cts\npermitted_enctypes = aes256-sha1": "[18 20 19] [18]",
 	} {

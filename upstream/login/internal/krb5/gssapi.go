@@ -4,6 +4,7 @@
 package krb5
 
 import (
+	"crypto/rand"
 	"encoding/asn1"
 	"errors"
 	"fmt"
@@ -17,7 +18,11 @@ import (
 )
 
 // Exchange is one authentication with the SASL mechanism GSSAPI (RFC 4752).
-type Exchange struct{ key types.EncryptionKey }
+type Exchange struct {
+	// key is a subkey that only this exchange has. A ticket's session key serves many connections,
+	// so a proof that the broker made with it could be recorded and replayed.
+	key types.EncryptionKey
+}
 
 // newExchange returns the initial context token (RFC 4121, section 4.1).
 func newExchange(t *ticket) (*Exchange, []byte, error) {
@@ -26,7 +31,9 @@ func newExchange(t *ticket) (*Exchange, []byte, error) {
 	}
 	// The length of the channel bindings, none of them, and the flags.
 	sum := []byte{0: 16, 20: gssapi.ContextFlagInteg | gssapi.ContextFlagConf, 23: 0}
-	request, err := t.present(types.Checksum{CksumType: chksumtype.GSSAPI, Checksum: sum})
+	subkey := types.EncryptionKey{KeyType: t.key.KeyType, KeyValue: make([]byte, len(t.key.KeyValue))}
+	rand.Read(subkey.KeyValue)
+	request, err := t.present(types.Checksum{CksumType: chksumtype.GSSAPI, Checksum: sum}, subkey)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -35,10 +42,10 @@ func newExchange(t *ticket) (*Exchange, []byte, error) {
 		return nil, nil, err
 	}
 	token, err := asn1.Marshal(asn1.RawValue{Class: asn1.ClassApplication, IsCompound: true, Bytes: slices.Concat(mechanism, []byte{1, 0}, request)})
-	return &Exchange{t.key}, token, err
+	return &Exchange{subkey}, token, err
 }
 
-// Challenge verifies that the server has the session key, and accepts its offer of security layers. It is the last step.
+// Challenge verifies that the server could read the subkey, and accepts its offer of security layers. It is the last step.
 func (e *Exchange) Challenge(challenge []byte) (done bool, response []byte, err error) {
 	err = guarded(func() error {
 		var offer gssapi.WrapToken

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
@@ -19,10 +20,36 @@ import (
 	"github.com/jcmturner/gokrb5/v8/iana/patype"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"tiergate/internal/lockout"
 )
 
-// login gets a ticket-granting ticket with the keys of the keytab (RFC 4120, section 3.1).
+// login gets a ticket-granting ticket with the keys of the keytab, unless the KDC has refused them recently.
 func (s *session) login(ctx context.Context) (t *ticket, err error) {
+	keys := lockout.Secret{Fingerprint: s.fingerprint(), Reread: func() lockout.Fingerprint { return fingerprintOf(s.options) }}
+	err = keys.Login(ctx, func() (err error) {
+		t, err = s.requestLogin(ctx)
+		return err
+	}, pausesAfter)
+	return t, err
+}
+
+// pausesAfter returns nil unless the KDC has refused the client. Only a wrong proof of the key counts
+// towards a lockout. After the other refusals, tiergate should soon notice an administrator's fix.
+func pausesAfter(err error) lockout.Pauses {
+	switch {
+	case refusedWith(err, errorcode.KDC_ERR_PREAUTH_FAILED, errorcode.KRB_AP_ERR_BAD_INTEGRITY):
+		return lockout.Long()
+	case errors.Is(err, errOldKey),
+		refusedWith(err, errorcode.KDC_ERR_CLIENT_REVOKED, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN),
+		refusedWith(err, errorcode.KDC_ERR_KEY_EXPIRED, errorcode.KDC_ERR_NAME_EXP):
+		return lockout.Short()
+	}
+	return nil
+}
+
+// requestLogin is the exchange of RFC 4120, section 3.1.
+func (s *session) requestLogin(ctx context.Context) (t *ticket, err error) {
 	client := s.client
 	for range maxHops {
 		t, err = s.loginAt(ctx, client, nil)
@@ -145,10 +172,22 @@ func (s *session) openLogin(req *messages.ASReq, response []byte) (*ticket, erro
 			continue
 		}
 		t, err := ticketOf(&req.KDCReqFields, &reply.KDCRepFields, plain)
-		if err == nil && (!t.server.isKDC() || !t.client.equal(client) && !s.config.isOn("canonicalize")) {
+		if err == nil && !s.isLoginOf(client, t) {
 			return nil, fmt.Errorf("the KDC has issued a ticket of %q for %q, which is not the requested one", t.client, t.server)
 		}
 		return t, err
 	}
 	return nil, fmt.Errorf("%w of %q", errOldKey, client)
+}
+
+// isLoginOf reports whether a ticket is the one that a client's login has requested. With canonicalize,
+// the KDC may spell the client and its realm in another way (RFC 6806, section 6). Even then
+// the ticket must be for the ticket-granting service of the client's own realm.
+func (s *session) isLoginOf(client principal, t *ticket) bool {
+	if s.config.isOn("canonicalize") {
+		client = t.client
+	}
+	// Active Directory returns the realm in upper case, whatever the request had.
+	return t.client.equal(client) && t.server.isKDC() &&
+		strings.EqualFold(t.server.realm, client.realm) && strings.EqualFold(t.grantsIn(), client.realm)
 }

@@ -22,6 +22,8 @@ import (
 	"github.com/jcmturner/gokrb5/v8/iana/patype"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/types"
+
+	"tiergate/internal/lockout"
 )
 
 // maxHops bounds the realms on the way to a service.
@@ -31,6 +33,7 @@ var errResponse = errors.New("the KDC's response is damaged, or not that to the 
 
 // session is one reading of the files, and the ticket-granting ticket that was got with them.
 type session struct {
+	options   Options
 	config    *config
 	transport *transport
 	client    principal
@@ -42,7 +45,7 @@ type session struct {
 }
 
 func newSession(o Options, t *transport) (s *session, err error) {
-	s = &session{transport: t}
+	s = &session{options: o, transport: t}
 	if s.config, err = readConfig(o); err != nil {
 		return nil, err
 	}
@@ -55,6 +58,28 @@ func newSession(o Options, t *transport) (s *session, err error) {
 	}
 	s.keys, err = readKeytab(o.Keytab, s.client)
 	return s, err
+}
+
+// fingerprintOf reads the files. If that fails, the login fails too, and reports why.
+func fingerprintOf(o Options) lockout.Fingerprint {
+	s, err := newSession(o, nil)
+	if err != nil {
+		return lockout.Fingerprint{}
+	}
+	return s.fingerprint()
+}
+
+// fingerprint has the client's keys, and each setting whose change can turn a refusal into a success.
+// It stays the same if a keytab is written again with the same keys, or gets those of another principal.
+func (s *session) fingerprint() lockout.Fingerprint {
+	parts := []any{s.client.String(), s.config.root.at("realms", s.client.realm, "kdc").values, s.config.loginTypes}
+	for _, k := range s.keys {
+		parts = append(parts, k.KeyValue)
+	}
+	for _, t := range s.cached {
+		parts = append(parts, t.key.KeyValue)
+	}
+	return lockout.FingerprintOf(parts...)
 }
 
 // ticketFor returns a ticket for a service at a host. Without an entry in domain_realm, the service
@@ -142,7 +167,7 @@ func (s *session) grant(ctx context.Context, granting *ticket, server principal)
 		if err != nil {
 			return nil, err
 		}
-		proof, err := granting.present(types.Checksum{CksumType: encryption.GetHashID(), Checksum: sum})
+		proof, err := granting.present(types.Checksum{CksumType: encryption.GetHashID(), Checksum: sum}, types.EncryptionKey{})
 		if err != nil {
 			return nil, err
 		}

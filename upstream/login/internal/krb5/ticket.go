@@ -81,13 +81,14 @@ func (t *ticket) lasts() bool {
 	return t != nil && time.Until(t.end) > min(t.end.Sub(t.start)/5, time.Minute)
 }
 
-// present returns an AP-REQ (RFC 4120, section 3.2).
-func (t *ticket) present(sum types.Checksum) ([]byte, error) {
+// present returns an AP-REQ (RFC 4120, section 3.2). The subkey may be empty.
+func (t *ticket) present(sum types.Checksum, subkey types.EncryptionKey) ([]byte, error) {
 	authenticator, err := types.NewAuthenticator(t.client.realm, t.client.typed(nametype.KRB_NT_PRINCIPAL))
 	if err != nil {
 		return nil, err
 	}
 	authenticator.Cksum = sum
+	authenticator.SubKey = subkey
 	req, err := messages.NewAPReq(t.Ticket, t.key, authenticator)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,189 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package lockout
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// maxTurn is how long a broker that does not respond to a login delays the next login.
+	maxTurn = 2 * time.Second
+	// maxWait bounds the wait for a turn.
+	maxWait = 10 * time.Second
+	// maxResponse bounds a response to SaslAuthenticate that is examined. A refusal has about 100 bytes.
+	maxResponse = 64 << 10
+)
+
+// conn applies pauses to the logins on one connection of kgo, the repeated ones of KIP-368 included.
+//
+// It reads the protocol because kgo does not tell a SASL mechanism that the broker has refused it.
+// It relies on two habits of kgo: each write begins with a request, and no other request is in
+// flight during a login.
+type conn struct {
+	net.Conn
+	guard   *Guard
+	address string
+	closed  context.Context
+	cancel  context.CancelFunc
+
+	mu sync.Mutex
+	// secret is that of the last SaslHandshake.
+	secret Secret
+	// login is nil unless the secret has been sent, and the outcome is not known yet.
+	login *brokerLogin
+}
+
+type brokerLogin struct {
+	endTurn func()
+	// response has what was read since the last SaslAuthenticate request, which had this version.
+	response []byte
+	version  int16
+}
+
+func (c *conn) Write(request []byte) (int, error) {
+	head := kbin.Reader{Src: request}
+	head.Int32() // the size
+	key := kmsg.Key(head.Int16())
+	version := head.Int16()
+	var err error
+	switch key {
+	case kmsg.SASLHandshake:
+		err = c.handshake()
+	case kmsg.SASLAuthenticate:
+		err = c.authenticate(version)
+	default:
+		c.accepted() // kgo sends other requests only after the login has succeeded
+	}
+	if err != nil {
+		return 0, err
+	}
+	return c.Conn.Write(request)
+}
+
+// handshake comes before the mechanism reads its secret, and before it requests a ticket or a token.
+func (c *conn) handshake() error {
+	secret := c.guard.secret()
+	c.mu.Lock()
+	c.secret = secret
+	c.mu.Unlock()
+	return c.withhold(secret)
+}
+
+// withhold returns an error if the secret is paused for this broker.
+func (c *conn) withhold(secret Secret) error {
+	paused := secret.paused(c.address)
+	if paused == nil {
+		return nil
+	}
+	c.guard.note(paused)
+	if secret.state().pausesAll() {
+		return paused
+	}
+	return brokerError{&net.OpError{Op: "write", Net: "tcp", Err: paused}}
+}
+
+// brokerError is about one broker. After a net.OpError, kgo sends the request to the next broker.
+type brokerError struct{ op *net.OpError }
+
+func (e brokerError) Error() string { return e.op.Err.Error() }
+func (e brokerError) Unwrap() error { return e.op }
+
+// authenticate comes before each step of a login. The first step waits for its turn.
+func (c *conn) authenticate(version int16) error {
+	c.mu.Lock()
+	secret := c.secret
+	laterStep := c.login != nil
+	if laterStep {
+		c.login.response = nil
+	}
+	c.mu.Unlock()
+	if laterStep {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.closed, maxWait)
+	defer cancel()
+	endTurn, err := secret.state().awaitTurn(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.withhold(secret); err != nil {
+		endTurn()
+		return err
+	}
+	time.AfterFunc(maxTurn, endTurn)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.login = &brokerLogin{endTurn: endTurn, version: version}
+	return nil
+}
+
+func (c *conn) accepted() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.login != nil {
+		c.secret.state().accepted(c.address)
+		c.endLogin()
+	}
+}
+
+// endLogin needs c.mu.
+func (c *conn) endLogin() {
+	c.login.endTurn()
+	c.login = nil
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.login == nil || len(c.login.response) > maxResponse {
+		return n, err
+	}
+	c.login.response = append(c.login.response, b[:n]...)
+	if cause := refusalIn(c.login.response, c.login.version); cause != nil {
+		c.guard.brokerRefusals.Add(1)
+		c.guard.note(c.secret.refused(c.address, cause, c.guard.mechanism.Pauses))
+		c.endLogin()
+	}
+	return n, err
+}
+
+// refusalIn returns an error if frame is a whole response to SaslAuthenticate that refuses the login.
+func refusalIn(frame []byte, version int16) error {
+	r := kbin.Reader{Src: frame}
+	if size := r.Int32(); int(size) > len(r.Src) {
+		return nil
+	}
+	r.Int32() // the correlation id
+	resp := kmsg.SASLAuthenticateResponse{Version: version}
+	if resp.IsFlexible() {
+		kmsg.SkipTags(&r)
+	}
+	if resp.ReadFrom(r.Src) != nil || resp.ErrorCode != kerr.SaslAuthenticationFailed.Code {
+		return nil
+	}
+	if resp.ErrorMessage == nil {
+		return kerr.SaslAuthenticationFailed
+	}
+	return fmt.Errorf("%w: %s", kerr.SaslAuthenticationFailed, *resp.ErrorMessage)
+}
+
+func (c *conn) Close() error {
+	c.cancel()
+	c.mu.Lock()
+	if c.login != nil {
+		c.endLogin()
+	}
+	c.mu.Unlock()
+	return c.Conn.Close()
+}

@@ -1,0 +1,180 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package lockout
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
+// watchEvery is how often the file of a paused secret is read.
+const watchEvery = time.Second
+
+// Mechanism is a SASL mechanism with what a Guard needs to know about its secret.
+type Mechanism struct {
+	sasl.Mechanism
+	// Fingerprint reads the secret that the next login would use.
+	Fingerprint func() Fingerprint
+	// Pauses follow the refusals of brokers.
+	Pauses Pauses
+}
+
+// Events are the calls of a Guard. They must not block. Either may be nil.
+type Events struct {
+	// Refused reports a refusal that has begun a pause.
+	Refused func(*Error)
+	// Resumed reports that a pause has ended, or that the secret has changed.
+	Resumed func()
+}
+
+// Guard applies pauses to the logins at the brokers of one cluster, and knows whether any login is paused.
+// Its clients need both Dialed and NewMechanism. It is safe for concurrent use.
+type Guard struct {
+	running   context.Context
+	mechanism Mechanism
+	cluster   []string
+	events    Events
+
+	brokerRefusals atomic.Int64
+
+	mu sync.Mutex
+	// pauses has the last error of each paused server. While it has one, watch is running.
+	pauses map[string]*Error
+}
+
+// NewGuard returns a guard that works until ctx ends. The bootstrap servers identify the cluster:
+// the same user and password can be wrong in one cluster and right in another.
+func NewGuard(ctx context.Context, m Mechanism, bootstrapServers []string, events Events) *Guard {
+	cluster := slices.Sorted(slices.Values(bootstrapServers))
+	return &Guard{running: ctx, mechanism: m, cluster: cluster, events: events, pauses: map[string]*Error{}}
+}
+
+// Dialed wraps a connection to the broker at an address. If there is TLS, c is the connection above it.
+func (g *Guard) Dialed(c net.Conn, address string) net.Conn {
+	closed, cancel := context.WithCancel(g.running)
+	return &conn{Conn: c, guard: g, address: address, closed: closed, cancel: cancel}
+}
+
+// NewMechanism returns the mechanism for one client. Through it, the guard also learns of the refusals of
+// a KDC or a token endpoint.
+//
+// After a broker's refusal, build is called again. That discards cached tickets and tokens: they may be
+// outdated although the secret is right, and would then cause one pause after the other.
+func (g *Guard) NewMechanism(build func() (sasl.Mechanism, error)) (sasl.Mechanism, error) {
+	m := &clientMechanism{guard: g, build: build}
+	if _, err := m.current(); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+type clientMechanism struct {
+	guard *Guard
+	build func() (sasl.Mechanism, error)
+
+	mu    sync.Mutex
+	built sasl.Mechanism
+	// refusals is the guard's count at the time of the build.
+	refusals int64
+}
+
+func (m *clientMechanism) Name() string { return m.guard.mechanism.Name() }
+
+func (m *clientMechanism) current() (sasl.Mechanism, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	refusals := m.guard.brokerRefusals.Load()
+	if m.built != nil && m.refusals == refusals {
+		return m.built, nil
+	}
+	built, err := m.build()
+	if err != nil {
+		return nil, err
+	}
+	m.built = built
+	m.refusals = refusals
+	return built, nil
+}
+
+func (m *clientMechanism) Authenticate(ctx context.Context, address string) (sasl.Session, []byte, error) {
+	mechanism, err := m.current()
+	if err != nil {
+		return nil, nil, err
+	}
+	session, first, err := mechanism.Authenticate(ctx, address)
+	if refused, ok := errors.AsType[*Error](err); ok {
+		m.guard.note(refused)
+	}
+	return session, first, err
+}
+
+// Paused reports whether logins are paused, at one broker or at all. It does not block.
+func (g *Guard) Paused() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.pauses) > 0
+}
+
+func (g *Guard) secret() Secret {
+	read := func() Fingerprint { return FingerprintOf(g.cluster, g.mechanism.Fingerprint()) }
+	return Secret{Fingerprint: read(), Reread: read}
+}
+
+// note takes the error of a login that was refused or withheld.
+func (g *Guard) note(e *Error) {
+	if !e.Withheld && g.events.Refused != nil {
+		g.events.Refused(e)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.pauses) == 0 {
+		go g.watch()
+	}
+	if _, known := g.pauses[e.server]; known || len(g.pauses) < maxRefusers {
+		g.pauses[e.server] = e
+	}
+}
+
+// watch runs until no pause is left.
+func (g *Guard) watch() {
+	ticker := time.NewTicker(watchEvery)
+	defer ticker.Stop()
+	for left := true; left; {
+		select {
+		case <-g.running.Done():
+			return
+		case <-ticker.C:
+		}
+		left = g.dropEnded()
+	}
+}
+
+// dropEnded forgets the pauses that have ended, and reports whether any is left.
+func (g *Guard) dropEnded() bool {
+	g.mu.Lock()
+	pauses := slices.Collect(maps.Values(g.pauses))
+	g.mu.Unlock()
+	ended := slices.DeleteFunc(pauses, (*Error).stillPaused) // reads files, so it runs without the lock
+
+	g.mu.Lock()
+	for _, e := range ended {
+		if g.pauses[e.server] == e {
+			delete(g.pauses, e.server)
+		}
+	}
+	left := len(g.pauses) > 0
+	g.mu.Unlock()
+	if len(ended) > 0 && g.events.Resumed != nil {
+		g.events.Resumed()
+	}
+	return left
+}

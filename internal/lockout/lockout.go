@@ -1,0 +1,144 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package lockout keeps tiergate from locking its own account. KDCs, token endpoints and the
+// directories behind PLAIN count failed logins, and tiergate opens many connections. So a secret
+// that was refused is not sent again until it changes, or until a pause has passed.
+//
+// The state of a secret belongs to the process, because the server counts the failures of all
+// clients together: those of several clusters, and those from before a reload. Only hashes of
+// secrets are kept.
+//
+// A refusal is an explicit response. A server that is down, silent or hangs up causes no pause.
+package lockout
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+)
+
+// maxSecrets bounds the states in memory. A token file gets a new one with each token.
+const maxSecrets = 1000
+
+// Fingerprint identifies a secret together with its account.
+type Fingerprint [sha256.Size]byte
+
+// FingerprintOf hashes the printed form of its arguments.
+func FingerprintOf(parts ...any) Fingerprint {
+	return sha256.Sum256(fmt.Appendf(nil, "%#v", parts))
+}
+
+// process has the states of the secrets that this process has used.
+var process struct {
+	sync.Mutex
+	states map[Fingerprint]*state
+}
+
+// Secret is one version of a password, key or token.
+type Secret struct {
+	// Fingerprint must be taken before the secret is read for a login, or from the same reading.
+	// Otherwise the refusal of an old secret could be held against its replacement.
+	Fingerprint Fingerprint
+	// Reread returns the fingerprint of what the secret's file has now.
+	Reread func() Fingerprint
+}
+
+func (s Secret) state() *state {
+	process.Lock()
+	defer process.Unlock()
+	if found, ok := process.states[s.Fingerprint]; ok {
+		return found
+	}
+	if len(process.states) >= maxSecrets {
+		maps.DeleteFunc(process.states, func(_ Fingerprint, st *state) bool { return st.isIdle() })
+	}
+	if process.states == nil || len(process.states) >= maxSecrets {
+		process.states = map[Fingerprint]*state{}
+	}
+	process.states[s.Fingerprint] = newState()
+	return process.states[s.Fingerprint]
+}
+
+// issuer is the name of the one server of Login. Replicas of a KDC share their count of failures.
+const issuer = ""
+
+// Login sends the secret to a KDC or a token endpoint by calling login, unless the secret is paused.
+// pauses says whether an error of login is a refusal: for any other error, it returns nil.
+// Both a refusal and a pause give an *Error.
+func (s Secret) Login(ctx context.Context, login func() error, pauses func(error) Pauses) error {
+	endTurn, err := s.state().awaitTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
+	if paused := s.paused(issuer); paused != nil {
+		return paused
+	}
+	err = login()
+	if err == nil {
+		s.state().accepted(issuer)
+		return nil
+	}
+	if schedule := pauses(err); schedule != nil {
+		return s.refused(issuer, err, schedule)
+	}
+	return err
+}
+
+// paused returns an error if the secret may not be sent to a server now, or else nil.
+func (s Secret) paused(server string) *Error {
+	last, until := s.state().pauseOf(server)
+	if !time.Now().Before(until) {
+		return nil
+	}
+	cause := last.cause
+	if last.server != server {
+		cause = fmt.Errorf("%w (from %s)", cause, last.server)
+	}
+	return &Error{Until: until, Withheld: true, cause: cause, secret: s, server: server}
+}
+
+// refused begins a pause.
+func (s Secret) refused(server string, cause error, pauses Pauses) *Error {
+	st := s.state()
+	st.refused(refusal{server, cause}, pauses)
+	_, until := st.pauseOf(server)
+	return &Error{Until: until, cause: cause, secret: s, server: server}
+}
+
+// errBusy ends the wait for a turn.
+var errBusy = errors.New("no response yet to an earlier login with the same secret")
+
+// Error is a login that was refused, or one that was not tried because of an earlier refusal.
+type Error struct {
+	// Until is the end of the pause.
+	Until time.Time
+	// Withheld says that the secret was not sent. The cause is then the earlier refusal.
+	Withheld bool
+
+	cause  error
+	secret Secret
+	server string
+}
+
+func (e *Error) Error() string {
+	if !e.Withheld {
+		return e.cause.Error()
+	}
+	return fmt.Sprintf("%v; logins are paused until %s UTC, or until the secret changes", e.cause, e.Until.UTC().Format(time.TimeOnly))
+}
+
+func (e *Error) Unwrap() error { return e.cause }
+
+// Broker returns the address of the broker, or "" if the login was at a KDC or a token endpoint.
+func (e *Error) Broker() string { return e.server }
+
+// stillPaused reports whether a login would be withheld now. It reads the secret's file.
+func (e *Error) stillPaused() bool {
+	return e.secret.paused(e.server) != nil && e.secret.Reread() == e.secret.Fingerprint
+}

@@ -1,0 +1,57 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"net"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/lockout"
+)
+
+// logins has the guard that keeps tiergate's own clients of a cluster from repeating a refused secret.
+type logins struct {
+	// guard is set with the first client, which New creates, and does not change after that. It is nil without SASL.
+	guard *lockout.Guard
+}
+
+// authentication returns the options with which a client logs in.
+func (c *Cluster) authentication() ([]kgo.Opt, error) {
+	if c.opts.SASL == nil {
+		return nil, nil
+	}
+	if c.opts.logins.guard == nil {
+		mechanism, err := c.opts.SASL.Authenticator()
+		if err != nil {
+			return nil, err
+		}
+		events := lockout.Events{Refused: c.logRefusal, Resumed: c.wantRefresh}
+		c.opts.logins.guard = lockout.NewGuard(c.running, mechanism.(lockout.Mechanism), c.opts.BootstrapServers, events)
+	}
+	mechanism, err := c.opts.logins.guard.NewMechanism(c.opts.SASL.Authenticator)
+	if err != nil {
+		return nil, err
+	}
+	return []kgo.Opt{kgo.SASL(mechanism)}, nil
+}
+
+func (c *Cluster) logRefusal(refused *lockout.Error) {
+	attributes := []any{"until", refused.Until.UTC().Format(time.RFC3339), "error", c.plain(refused)}
+	if broker := refused.Broker(); broker != "" {
+		attributes = append(attributes, "address", broker)
+	}
+	c.opts.Logger.Warn("a login was refused; tiergate pauses its logins, and tries again at once if the secret changes", attributes...)
+}
+
+// dialed wraps a connection of tiergate's own clients.
+func (l *logins) dialed(conn net.Conn, address string) net.Conn {
+	if l == nil || l.guard == nil {
+		return conn
+	}
+	return l.guard.Dialed(conn, address)
+}
+
+func (l *logins) paused() bool { return l.guard != nil && l.guard.Paused() }

@@ -1,0 +1,168 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package upstream
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/upstream/login"
+)
+
+// refuseLogins makes simulated brokers respond as SaslAuthenticate does to a wrong secret, and counts those responses.
+// kfake itself only hangs up.
+func refuseLogins(k *kafka, refuses func(node int32, message string) bool) *atomic.Int32 {
+	refusals := new(atomic.Int32)
+	k.ControlKey(int16(kmsg.SASLHandshake), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		if req.(*kmsg.SASLHandshakeRequest).Mechanism != string(login.OAuthBearer) {
+			return nil, nil, false
+		}
+		return req.ResponseKind(), nil, true // kfake lacks this mechanism
+	})
+	k.ControlKey(int16(kmsg.SASLAuthenticate), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		if !refuses(k.CurrentNode(), string(req.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes)) {
+			return nil, nil, false
+		}
+		refusals.Add(1)
+		resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
+		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
+		return resp, nil, true
+	})
+	return refusals
+}
+
+func saslKafka(t *testing.T) *kafka {
+	return newKafka(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret"))
+}
+
+func clusterWith(t *testing.T, k *kafka, sasl *login.SASL) *Cluster {
+	return newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), Security: Security{SASL: sasl}, RequestTimeout: time.Minute}, time.Now)
+}
+
+// Many connections begin together, twice, as before and after a reload. Two brokers get the secret, once each.
+func TestRefusedSecretIsPaused(t *testing.T) {
+	token := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(token, []byte("wrong"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, sasl := range []*login.SASL{
+		{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")},
+		{Mechanism: login.ScramSHA256, Username: "tiergate", Password: password("wrong")},
+		{Mechanism: login.ScramSHA512, Username: "id", Password: password("wrong"), DelegationToken: true},
+		{Mechanism: login.OAuthBearer, TokenFile: token},
+	} {
+		t.Run(sasl.String(), func(t *testing.T) {
+			k := saslKafka(t)
+			refusals := refuseLogins(k, func(int32, string) bool { return true })
+			for range 2 {
+				c := clusterWith(t, k, sasl)
+				var logins sync.WaitGroup
+				for i := range 12 {
+					logins.Go(func() {
+						if err := c.CapabilityOf(testContext(t), k.ListenAddrs()[i%3]).Err; !errors.Is(err, kerr.SaslAuthenticationFailed) {
+							t.Errorf("got %v, want a refusal", err)
+						}
+					})
+				}
+				logins.Wait()
+				if err := c.BrokerList(testContext(t)); !strings.Contains(fmt.Sprint(err), "logins are paused until") {
+					t.Errorf("got %v, want a pause", err)
+				}
+				if !c.opts.logins.paused() {
+					t.Error("the metric shows no pause")
+				}
+			}
+			if got := refusals.Load(); got != 2 {
+				t.Errorf("%d refusals, want 2", got)
+			}
+		})
+	}
+}
+
+func TestChangedSecretIsTriedAtOnce(t *testing.T) {
+	k := saslKafka(t)
+	refuseLogins(k, func(_ int32, message string) bool { return strings.HasSuffix(message, "wrong") })
+	var secret atomic.Value
+	secret.Store("wrong")
+	read := func() (string, error) { return secret.Load().(string), nil }
+	c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: read})
+	c.Capabilities(testContext(t))
+	if !c.opts.logins.paused() {
+		t.Fatal("no pause")
+	}
+	secret.Store("secret")
+	if err := c.CapabilityOf(testContext(t), k.ListenAddrs()[0]).Err; err != nil {
+		t.Errorf("with the new secret: %v", err)
+	}
+	eventually(t, "the wish for a new broker list", func() bool { return len(c.wanted) == 1 && !c.opts.logins.paused() })
+}
+
+func TestOneBrokerRefuses(t *testing.T) {
+	k := saslKafka(t)
+	refuseLogins(k, func(node int32, _ string) bool { return node == 0 })
+	sasl := &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("secret")}
+	for range 3 {
+		c := clusterWith(t, k, sasl)
+		for node, address := range k.ListenAddrs() {
+			err := c.CapabilityOf(testContext(t), address).Err
+			if (err != nil) != (node == 0) {
+				t.Errorf("node %d: %v", node, err)
+			}
+		}
+		if err := c.BrokerList(testContext(t)); err != nil { // the request passes over the paused broker
+			t.Error(err)
+		}
+	}
+}
+
+func TestHangingUpIsNoRefusal(t *testing.T) {
+	k := saslKafka(t)
+	c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")})
+	for _, address := range k.ListenAddrs() {
+		if err := c.CapabilityOf(testContext(t), address).Err; err == nil || c.opts.logins.paused() {
+			t.Errorf("got %v; paused: %v", err, c.opts.logins.paused())
+		}
+	}
+}
+
+// A broker can refuse a token although the client secret is right, for example after the issuer has changed its keys.
+func TestRefusedTokenIsNotUsedAgain(t *testing.T) {
+	var issued atomic.Int32
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"access_token":"token-%d","expires_in":3600}`, issued.Add(1))
+	}))
+	defer endpoint.Close()
+	k := saslKafka(t)
+	refuseLogins(k, func(int32, string) bool { return true })
+	c := clusterWith(t, k, &login.SASL{Mechanism: login.OAuthBearer, Username: "id", Password: password("s"), TokenEndpoint: endpoint.URL})
+	client, err := c.newServiceClient(k.ListenAddrs()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, broker := range client.SeedBrokers() {
+		if _, err := broker.Request(testContext(t), kmsg.NewPtrMetadataRequest()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	}
+	if got := issued.Load(); got != 2 {
+		t.Errorf("%d tokens, want one for each of two brokers, and none during the pause", got)
+	}
+}
