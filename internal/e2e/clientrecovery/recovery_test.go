@@ -14,13 +14,12 @@ import (
 	"tiergate/loadtest/gate"
 )
 
-var rounds = flag.Int("rounds", 1, "how often TestKcat plays each event")
+var rounds = flag.Int("rounds", 1, "how often the brokers swap their addresses in TestSwap")
 
-// Sixteen consumers read on after two brokers have swapped their addresses. While a broker is frozen, ten of ten `kcat -L`
-// succeed at the bootstrap port, and new consumers start.
-func TestKcat(t *testing.T) {
+// Sixteen kcat consumers read on after two brokers have restarted together, each at the other's address.
+func TestSwap(t *testing.T) {
 	results := run(t, lab.Options{
-		Events:        []string{"swap", "bootstrap"},
+		Events:        []string{"swap"},
 		Libraries:     []string{lab.Librdkafka},
 		Listeners:     []string{lab.Nodes},
 		ConsumersOnly: true,
@@ -28,16 +27,19 @@ func TestKcat(t *testing.T) {
 		Backoff:       time.Second,
 		Rounds:        *rounds,
 	})
-	wantRecovered(t, results[0], lab.Consumer, 16**rounds)
-	wantRecovered(t, results[1], lab.Consumer, 16**rounds)
-	wantRecovered(t, results[1], lab.Lister, 10**rounds)
+	wantServed(t, results[0], lab.Consumer, 16*(*rounds))
 }
 
 // Producers and consumers of three libraries, on both kinds of listeners, follow a broker that takes the address of another one.
-func TestEveryLibrary(t *testing.T) {
-	results := run(t, lab.Options{Events: []string{"reused-address"}})
-	wantRecovered(t, results[0], lab.Producer, 3*2)
-	wantRecovered(t, results[0], lab.Consumer, 3*2)
+// While a broker is frozen, ten of ten `kcat -L` succeed on each listener, and new clients start.
+func TestReusedAddressAndFrozenBroker(t *testing.T) {
+	const libraries, listeners = 3, 2
+	results := run(t, lab.Options{Events: []string{"reused-address", "bootstrap"}})
+	for _, result := range results {
+		wantServed(t, result, lab.Producer, libraries*listeners)
+		wantServed(t, result, lab.Consumer, libraries*listeners)
+	}
+	wantServed(t, results[1], lab.Lister, 10*listeners)
 }
 
 func run(t *testing.T, options lab.Options) []lab.Result {
@@ -69,8 +71,8 @@ func run(t *testing.T, options lab.Options) []lab.Result {
 	return results
 }
 
-// wantRecovered checks how many clients of a role caught up behind tiergate, so that a run without them cannot pass.
-func wantRecovered(t *testing.T, result lab.Result, role string, want int) {
+// wantServed checks how many clients of a role caught up behind tiergate, so that a run without them cannot pass.
+func wantServed(t *testing.T, result lab.Result, role string, want int) {
 	t.Helper()
 	recovered := 0
 	for _, o := range result.Outcomes {

@@ -38,7 +38,7 @@ type Outcome struct {
 	Lost int
 	// Duplicated records are in the log twice, or were consumed twice.
 	Duplicated int
-	// Error is the first error that the library did not handle itself.
+	// Error is why a record failed or the client ended.
 	Error string
 }
 
@@ -101,7 +101,7 @@ func (c *client) waited(partition int, now time.Time) time.Duration {
 	return min(now.Sub(due), now.Sub(c.began))
 }
 
-// fail notes an error that reached the application.
+// fail notes that a record has failed, or that the client has ended.
 func (c *client) fail(format string, args ...any) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()

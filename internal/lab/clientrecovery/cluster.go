@@ -26,8 +26,8 @@ const (
 	partitions = 2
 	// sessionTimeout is how long the controller waits before it fences a silent broker.
 	sessionTimeout = 4 * time.Second
-	// largeRecord is more than the socket buffers between a broker and a client can hold.
-	largeRecord = 16 << 20
+	// largeRecord is large enough to fill the socket buffers between a broker and a client that does not read.
+	largeRecord = 8 << 20
 	// maxFetch is the limit for a batch and for a Fetch response.
 	maxFetch = largeRecord + 1<<20
 )

@@ -33,6 +33,8 @@ type event struct {
 	names bool
 	// startsClients is set if play starts the clients itself.
 	startsClients bool
+	// freezesLeader is set if a broker hangs while the clients still take it for a member of the cluster.
+	freezesLeader bool
 	// pausesConsumers is set if play stops the consumers for longer than their usual timeouts. No producers run then.
 	pausesConsumers bool
 }
@@ -46,10 +48,10 @@ func events() []event {
 		{name: "reload", about: "the brokers swap addresses, and tiergate reloads between their starts", play: swapAcross((*proxy).reload)},
 		{name: "upgrade", about: "the brokers swap addresses, and tiergate is upgraded between their starts", play: swapAcross((*proxy).upgrade)},
 		{name: "bootstrap", about: "new clients start while a broker is frozen and fenced", play: bootstrap, startsClients: true},
-		{name: "pause", about: "consumers stop for 15 s while Fetch responses of 16 MiB are in flight", play: pause, pausesConsumers: true},
+		{name: "pause", about: "consumers stop for 15 s while Fetch responses of 8 MiB are in flight", play: pause, pausesConsumers: true},
 		{name: "rolling-restart", about: "the brokers restart one after the other", play: rollingRestart},
 		{name: "kill", about: "a broker gets SIGKILL, and starts again after it is fenced", play: kill},
-		{name: "freeze", about: "a broker gets SIGSTOP, and continues after it is fenced", play: freeze},
+		{name: "freeze", about: "a broker gets SIGSTOP, and continues after it is fenced", play: freeze, freezesLeader: true},
 		{name: "removal", about: "a broker loses its replicas, stops, and is unregistered", play: removal},
 		{name: "name", about: "the brokers keep their advertised names, and swap the addresses behind them", play: swap, names: true},
 	}

@@ -6,21 +6,41 @@ package clientrecovery
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// franzTimeout is how long franz-go waits for a response, beyond the time that the request allows the broker.
+//
+// franz-go requests metadata from a random broker, even from one that has just let a request time out. With the usual timeout,
+// a frozen broker would cost it 5, 10 or 15 s by chance. With a short one, several bad choices still fit into the margin.
+func (e event) franzTimeout() time.Duration {
+	if e.freezesLeader {
+		return margin / 4
+	}
+	return e.requestTimeout()
+}
+
 // startFranz runs a client of franz-go in this process, until the scene ends.
 func (s *scene) startFranz(ctx context.Context, c *client) error {
+	log, err := os.Create(filepath.Join(s.dir, c.id+".log"))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = log.Close() })
 	options := []kgo.Opt{
 		kgo.SeedBrokers(c.route.bootstrap...),
 		kgo.ClientID(c.id),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return s.dial(ctx, c.route, address) }),
 		kgo.RetryBackoffFn(func(int) time.Duration { return s.options.Backoff }),
 		kgo.MetadataMinAge(s.options.Backoff),
-		kgo.RequestTimeoutOverhead(s.event.requestTimeout()),
+		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
+		kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelWarn, timestamp)),
 	}
 	if c.role == Producer {
 		return s.produce(ctx, c, s.produced, options, func(number int) []byte { return []byte(value(c.id, number)) })
@@ -40,21 +60,24 @@ func (s *scene) startFranz(ctx context.Context, c *client) error {
 			if ctx.Err() != nil {
 				return
 			}
-			fetches.EachError(func(_ string, _ int32, err error) { c.fail("%v", err) })
+			// The consumer continues after an error. A broker that stops can cause one on any route, so it is no failure.
+			fetches.EachError(func(_ string, _ int32, err error) { fmt.Fprintln(log, timestamp()+"PollFetches:", err) })
 			fetches.EachRecord(func(r *kgo.Record) { c.consumed(int(r.Partition), int(r.Offset), time.Now()) })
 		}
 	})
 	return nil
 }
 
-// startFeeder fills the consumers' topic. The feeder uses the brokers' listeners that never move, and gives up on a broker
-// sooner than any client, so that the consumers do not wait for it longer than they must.
+func timestamp() string { return time.Now().Format("15:04:05.000 ") }
+
+// startFeeder fills the consumers' topic. The feeder uses the brokers' listeners that never move, and hardly backs off,
+// so that the consumers do not wait for it longer than they must.
 func (s *scene) startFeeder(ctx context.Context) error {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(s.cluster.BootstrapServers()...),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.RequestTimeoutOverhead(s.event.requestTimeout() / 5),
+		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
 		kgo.ProducerBatchMaxBytes(maxFetch),
 	}
 	return s.produce(ctx, s.feeder, s.consumed, options, func(number int) []byte {

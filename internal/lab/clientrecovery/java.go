@@ -80,8 +80,14 @@ func (s *scene) javaProperties(c *client) []string {
 		"enable.metrics.push=false",
 	}
 	if c.route.caFile != "" {
-		// The process runs in the directory of the file, whose path may have characters that need an escape.
-		properties = append(properties, "security.protocol=SSL", "ssl.truststore.type=PEM", "ssl.truststore.location="+filepath.Base(c.route.caFile))
+		properties = append(properties,
+			"security.protocol=SSL",
+			"ssl.truststore.type=PEM",
+			// The process runs in the directory of the file, whose path may have characters that need an escape.
+			"ssl.truststore.location="+filepath.Base(c.route.caFile),
+			// A Java that has just started decrypts AES so slowly that large records would use up the margin.
+			"ssl.cipher.suites=TLS_CHACHA20_POLY1305_SHA256",
+		)
 	}
 	if c.role == Producer {
 		never := milliseconds(time.Hour)
