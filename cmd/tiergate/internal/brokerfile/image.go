@@ -112,12 +112,12 @@ func (c container) kafkaVariables() configuration {
 	return config
 }
 
-// secretsPath is where the images of Apache and Confluent expect key stores and credentials files.
-const secretsPath = "/etc/kafka/secrets/"
+// storesDir is where the images of Apache and Confluent expect key stores and credentials files.
+const storesDir = "/etc/kafka/secrets/"
 
 func (c container) setLocation(config configuration, key, variable string) {
 	if name := c.variables[variable]; name != "" {
-		config.properties[key] = c.root + secretsPath + name
+		config.properties[key] = c.root + storesDir + name
 	}
 }
 
@@ -126,7 +126,7 @@ func (c container) setPassword(config configuration, key, variable string) {
 	if name == "" {
 		return
 	}
-	password, err := substitute(c.root + secretsPath + name)
+	password, err := substitute(c.root + storesDir + name)
 	if err != nil {
 		config.faults[key] = fmt.Errorf("%s: %w", variable, err)
 	}

@@ -20,8 +20,8 @@ import (
 	"tiergate/internal/input/textfile"
 )
 
-// secretProvider is the config provider with which a broker of Strimzi reads Secrets from the Kubernetes API.
-const secretProvider = "io.strimzi.kafka.KubernetesSecretConfigProvider"
+// strimziProvider is the config provider with which a broker of Strimzi reads Secrets from the Kubernetes API.
+const strimziProvider = "io.strimzi.kafka.KubernetesSecretConfigProvider"
 
 // maxSecrets bounds the values of all placeholders for Secrets together. Java.Resolve bounds their number.
 const maxSecrets textfile.MiB = 16
@@ -37,10 +37,10 @@ type secrets struct {
 	size int64
 }
 
-// secretProviders returns the names under which a broker uses secretProvider.
+// secretProviders returns the names under which a broker uses strimziProvider.
 func (p properties) secretProviders() []string {
 	return slices.DeleteFunc(parse.List(p.get("config.providers")), func(name string) bool {
-		return p.get("config.providers."+name+".class") != secretProvider
+		return p.get("config.providers."+name+".class") != strimziProvider
 	})
 }
 
