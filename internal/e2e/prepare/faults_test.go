@@ -60,13 +60,13 @@ func TestKills(t *testing.T) {
 			runtime.Gosched()
 		}
 		p.Kill()
-		if len(l.folders(2, "wide-*-delete")) > 0 {
+		if len(l.folders(2, "wide.tiergate-*-delete")) > 0 {
 			halfway++
 		}
 		l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "wide")))
 		l.intact(2, "wide")
 		l.await("Kafka to delete what was half written", func(context.Context) error {
-			if left := l.folders(2, "wide-*-delete"); len(left) > 0 {
+			if left := l.folders(2, "wide.tiergate-*-delete"); len(left) > 0 {
 				return fmt.Errorf("%v", left)
 			}
 			return nil

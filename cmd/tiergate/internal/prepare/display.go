@@ -90,11 +90,6 @@ func shellLine(words ...string) string {
 	return strings.Join(words, " ")
 }
 
-// ready says that one plan may be executed.
-func (d *display) ready(res *result, plan, bootstrap string) {
-	d.readyToExecute(res, command("kafka-reassign-partitions.sh", "--bootstrap-server", bootstrap, "--execute", "--reassignment-json-file", plan))
-}
-
 // readyToExecute says that the plans may be executed, and how.
 func (d *display) readyToExecute(res *result, howToExecute string) {
 	if d.json {

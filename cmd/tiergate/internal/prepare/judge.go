@@ -78,7 +78,7 @@ func (r *run) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []
 	r.addClaims(ctx, all)
 	// Outside a restore, an existing log matters only if Kafka may elect it.
 	all = slices.DeleteFunc(all, func(j *judgment) bool { return j.folder != nil && !j.facts.Restore && !j.facts.MayLead() })
-	r.addRemoteLogs(ctx, all)
+	r.addRemoteLogs(ctx, loader, all)
 	r.addLocalLogs(ctx, loader, all)
 	r.askOthers(ctx, all)
 	for _, j := range all {
@@ -156,7 +156,7 @@ func (r *run) refuseByConfig(j *judgment, config placement.TopicConfig) {
 }
 
 // addRemoteLogs reads the remote logs that can change a decision.
-func (r *run) addRemoteLogs(ctx context.Context, all []*judgment) {
+func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
 	var wanted []*partition
 	routine := true
 	for _, j := range all {
@@ -170,12 +170,15 @@ func (r *run) addRemoteLogs(ctx context.Context, all []*judgment) {
 			routine = routine && !j.facts.Restore && j.folder != nil && hasRecords(j.folder)
 		}
 	}
+	reader := &metadataReader{run: r, maxSegments: maxSegments}
 	if routine {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, routineTimeout)
 		defer cancel()
+	} else {
+		reader.own = ownMetadata(ctx, loader, all)
 	}
-	logs := r.readRemoteLogs(ctx, wanted)
+	logs := reader.readAll(ctx, wanted)
 	for _, j := range all {
 		if j.refusal == "" {
 			j.remote = logs[j.Partition]
@@ -187,6 +190,23 @@ func (r *run) addRemoteLogs(ctx context.Context, all []*judgment) {
 			j.facts.Remote.Epochs = append(j.facts.Remote.Epochs, recovery.Epoch(e))
 		}
 	}
+}
+
+// ownMetadata returns the broker's own logs of the metadata topic that Kafka is waiting for. They have all committed records,
+// and no other broker can serve them before this one has started.
+func ownMetadata(ctx context.Context, loader *logdir.Loader, all []*judgment) map[lookup.Partition]*judgment {
+	own := map[lookup.Partition]*judgment{}
+	for _, j := range all {
+		if j.Topic != codec.RemoteLogMetadata || j.facts.Claim < recovery.Eligible || j.folder == nil || j.folder.Moving {
+			continue
+		}
+		j.load(ctx, loader, math.MaxInt64)
+		// An empty log may be that of a wiped broker, and says nothing.
+		if local := j.facts.Local; local.End > 0 && local.LogStart == 0 && local.FirstRecord == 0 {
+			own[j.Partition] = j
+		}
+	}
+	return own
 }
 
 func hasRecords(f *logdir.Folder) bool {

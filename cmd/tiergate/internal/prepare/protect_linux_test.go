@@ -175,3 +175,25 @@ func TestATerminationMessageFits(t *testing.T) {
 		t.Errorf("got %d bytes:\n%s", len(got), got)
 	}
 }
+
+func TestTheMetadataIsReadFromTheBrokersOwnDisk(t *testing.T) {
+	s, metadata, _ := lostScene(t)
+	metadata.topicID = s.topicID
+	metadata.leader = -1
+	metadata.replicas = []int32{self}
+	dir := s.dirs[0] + "/__remote_log_metadata-0/"
+	s.write(dir+"00000000000000000000.log", slices.Concat(batchOf(0, 1, metadata.record), batchOf(1, 2, metadata.record)))
+	s.write(dir+"00000000000000000003.log", batchOf(3, 1, metadata.record))
+	s.write(dir+"partition.metadata", []byte("version: 0\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA"))
+	s.expect(t.Context(), 0, `"start":50,"end":400`, atX)
+}
+
+func TestAPodIsToldItsAnnotation(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.Restore = false
+	s.JSON = false
+	s.TerminationLog = filepath.Join(t.TempDir(), "message")
+	t.Setenv("TIERGATE_POD", "kafka-1")
+	t.Setenv("TIERGATE_NAMESPACE", "kafka")
+	s.expect(t.Context(), 2, "\n    kubectl -n kafka annotate pod kafka-1 --overwrite tiergate/restore=true\n", "")
+}

@@ -150,8 +150,8 @@ func (r *run) stepsText() string {
 			hasCommands = true
 			out.WriteString(commandIndent + s.Command + "\n")
 		}
-		if s.Do == doChoose {
-			out.WriteString(r.choicesText(s.Flags))
+		if s.Do == doChoose || s.Do == doAgain && r.inPod() {
+			out.WriteString(r.flagsText(s.Flags))
 		}
 	}
 	if hasCommands && r.needsLoginFile() {
@@ -160,12 +160,13 @@ func (r *run) stepsText() string {
 	return out.String()
 }
 
-func (r *run) choicesText(flags []string) (text string) {
+func (r *run) flagsText(flags []string) (text string) {
 	for _, flag := range flags {
 		if r.inPod() {
-			flag = asVariable(flag)
+			text += flagInPod(flag)
+		} else {
+			text += command(flag)
 		}
-		text += command(flag)
 	}
 	return text
 }

@@ -46,16 +46,14 @@ type remoteLog struct {
 type metadataReader struct {
 	*run
 	maxSegments int
+	// own are the partitions of the metadata topic that are read from the broker's disk.
+	own map[lookup.Partition]*judgment
 	// read and total count records, for the progress.
 	read, total int
 	logs        map[lookup.Partition]remoteLog
 }
 
-// readRemoteLogs has a result for each partition.
-func (r *run) readRemoteLogs(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
-	return (&metadataReader{run: r, maxSegments: maxSegments}).readAll(ctx, wanted)
-}
-
+// readAll returns a result for each partition.
 func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
 	m.logs = map[lookup.Partition]remoteLog{}
 	sources := m.metadata.where(func(p *partition) bool { return p.Topic == codec.RemoteLogMetadata })
@@ -73,6 +71,10 @@ func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[l
 	var lookups sync.WaitGroup
 	for i, source := range sources {
 		if len(bySource[i]) == 0 {
+			continue
+		}
+		if own := m.own[source.Partition]; own != nil {
+			ends[i] = own.facts.Local.End
 			continue
 		}
 		lookups.Go(func() {
@@ -150,22 +152,15 @@ func (m *metadataReader) readFor(ctx context.Context, source *partition, end int
 	for _, p := range partitions {
 		segments.Choose(p.topicID, p.Index)
 	}
-	var next int64
-	var err error
-	for next < end && err == nil {
-		from := next
-		err = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
-			next, err = fetchInto(ctx, leader, source, next, segments)
-			return err
-		})
-		m.read += int(min(next, end) - from)
-		m.display.slowProgress("reading", m.read, m.total, func() string {
-			return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(m.read), number.Grouped(m.total), codec.RemoteLogMetadata)
-		})
+	read := m.fetchAll
+	if m.own[source.Partition] != nil {
+		read = m.readOwn
 	}
+	before := m.read
+	err := read(ctx, source, end, segments)
 	switch half := len(partitions) / 2; {
 	case errors.Is(err, tiered.ErrFull) && half > 0:
-		m.total += int(end + next)
+		m.total += int(end) + m.read - before
 		m.readFor(ctx, source, end, partitions[:half])
 		m.readFor(ctx, source, end, partitions[half:])
 	case err != nil:
@@ -178,6 +173,35 @@ func (m *metadataReader) readFor(ctx context.Context, source *partition, end int
 	}
 }
 
+func (m *metadataReader) fetchAll(ctx context.Context, source *partition, end int64, segments *tiered.Segments) (err error) {
+	for next := int64(0); next < end && err == nil; {
+		from := next
+		err = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
+			next, err = fetchInto(ctx, leader, source, next, segments)
+			return err
+		})
+		m.advance(min(next, end) - from)
+	}
+	return err
+}
+
+func (m *metadataReader) readOwn(ctx context.Context, source *partition, end int64, segments *tiered.Segments) error {
+	var next int64
+	return m.own[source.Partition].folder.ReadBatches(end, func(batch []byte) (err error) {
+		from := next
+		next, err = apply(&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, from, segments)
+		m.advance(next - from)
+		return cmp.Or(err, ctx.Err())
+	})
+}
+
+func (m *metadataReader) advance(records int64) {
+	m.read += int(records)
+	m.display.slowProgress("reading", m.read, m.total, func() string {
+		return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(m.read), number.Grouped(m.total), codec.RemoteLogMetadata)
+	})
+}
+
 // fetchInto applies the records of one response, and returns the offset after them.
 func fetchInto(ctx context.Context, leader kmsg.Requestor, source *partition, from int64, segments *tiered.Segments) (int64, error) {
 	rows := lookup.Rows([]lookup.Partition{source.Partition}, from)
@@ -188,13 +212,18 @@ func fetchInto(ctx context.Context, leader kmsg.Requestor, source *partition, fr
 	if err != nil {
 		return from, err
 	}
-	options := kgo.ProcessFetchPartitionOpts{Offset: from, Topic: source.Topic, Partition: source.Index}
-	got, next := kgo.ProcessFetchPartition(options, &fetched[0].FetchResponseTopicPartition, kgo.DefaultDecompressor(), nil)
+	next, err := apply(&fetched[0].FetchResponseTopicPartition, from, segments)
+	if err == nil && next <= from {
+		err = fmt.Errorf("its leader delivers nothing from offset %d on", from)
+	}
+	return max(next, from), err
+}
+
+// apply applies the records from an offset on, and returns the offset after them.
+func apply(batches *kmsg.FetchResponseTopicPartition, from int64, segments *tiered.Segments) (int64, error) {
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, batches, kgo.DefaultDecompressor(), nil)
 	if got.Err != nil {
 		return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, next, got.Err)
-	}
-	if next <= from {
-		return from, fmt.Errorf("its leader delivers nothing from offset %d on: too few of its replicas may be in sync", from)
 	}
 	for _, record := range got.Records {
 		if err := segments.Apply(record.Value); errors.Is(err, tiered.ErrFull) {

@@ -175,7 +175,10 @@ func (r *run) choiceSteps() []step {
 	}
 	if len(twoWays) > 0 {
 		steps = append(steps, step{
-			Do: doChoose, Flags: []string{"--discard-local=" + patternsOf(twoWays), "--accept-loss=" + patternsOf(twoWays)},
+			Do: doChoose, Flags: []string{
+				"--discard-local=" + patternsOf(r.options.DiscardLocal, twoWays),
+				"--accept-loss=" + patternsOf(r.options.AcceptLoss, twoWays),
+			},
 			Text: "Choose. The first setting moves the local logs aside, where they stay on the disk. " +
 				"The second leaves them to Kafka, which can delete the remote segments or the local records.",
 		})
@@ -186,7 +189,7 @@ func (r *run) choiceSteps() []step {
 	})
 	if len(oneWay) > 0 {
 		steps = append(steps, step{
-			Do: doChoose, Flags: []string{"--accept-loss=" + patternsOf(oneWay)},
+			Do: doChoose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
 			Text: "If no other broker can bring these partitions back, accept the loss:",
 		})
 	}
@@ -294,12 +297,13 @@ func stoppedOthers(all []*judgment) []int32 {
 	return sortedNodes(nodes)
 }
 
-func patternsOf(all []*judgment) string {
-	patterns := make([]string, len(all))
-	for i, j := range all {
-		patterns[i] = patternOf(j.Partition)
+// patternsOf returns the value of a flag. It repeats the patterns that were given, since a new value replaces a pod's old one.
+func patternsOf(given []string, all []*judgment) string {
+	patterns := slices.Clone(given)
+	for _, j := range all {
+		patterns = append(patterns, patternOf(j.Partition))
 	}
-	return strings.Join(patterns, ",")
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(patterns))), ",")
 }
 
 func sortedNodes(nodes []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(nodes))) }

@@ -23,7 +23,7 @@ func (r *run) inPod() bool { return r.options.TerminationLog != "" }
 
 func (r *run) againText() string {
 	if r.inPod() {
-		return "Wait until Kubernetes runs this container again, or delete the pod."
+		return "Wait until Kubernetes runs this container again, which it does within five minutes."
 	}
 	return "Run this command again."
 }
@@ -37,21 +37,29 @@ func (r *run) restoreText(stopped []int32) string {
 	if len(stopped) > 0 {
 		text = fmt.Sprintf("Records that were not uploaded may still be on %s, so first let the other pods start. ", nodeNames(stopped))
 	}
-	// The chart sets this variable, and passes the annotation as a flag.
-	if os.Getenv("TIERGATE_PREPARE_MODE") == "" {
-		return text + "To restore: add --restore, or the variable TIERGATE_RESTORE=true, to this container until the broker has started."
+	if hasAnnotations() {
+		return text + "To restore, run:"
 	}
-	pod, err := os.Hostname()
-	if err != nil {
-		pod = "POD"
-	}
-	return text + "To restore: kubectl annotate pod " + pod + " --overwrite tiergate/prepare=restore (docs/kubernetes.md#a-pod-is-held-back)"
+	return text + "To restore, give this container the following variable until the broker has started:"
 }
 
-// asVariable turns --accept-loss=a into TIERGATE_ACCEPT_LOSS=a.
-func asVariable(flag string) string {
-	name, value, _ := strings.Cut(strings.TrimPrefix(flag, "--"), "=")
-	return "TIERGATE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value
+// hasAnnotations reports whether the flags' variables are filled from the pod's annotations. The chart does that, and sets
+// these two variables too.
+func hasAnnotations() bool {
+	return os.Getenv("TIERGATE_POD") != "" && os.Getenv("TIERGATE_NAMESPACE") != ""
+}
+
+// flagInPod returns the line that gives a flag such as --restore or --accept-loss=orders:0 to this container.
+func flagInPod(flag string) string {
+	name, value, hasValue := strings.Cut(strings.TrimPrefix(flag, "--"), "=")
+	if !hasValue {
+		value = "true"
+	}
+	if !hasAnnotations() {
+		return command("TIERGATE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value)
+	}
+	return command("kubectl", "-n", os.Getenv("TIERGATE_NAMESPACE"), "annotate", "pod", os.Getenv("TIERGATE_POD"),
+		"--overwrite", "tiergate/"+name+"="+value)
 }
 
 // writeTerminationLog writes the outcome for `kubectl describe pod`. Its first words tell the four outcomes apart.
