@@ -20,17 +20,19 @@ func (c *ReplicasCmd) Help() string {
 
 States:
 
-    damaged    as leader it deletes remote data
-    unreadable its broker fails to read its remote segments; only --read finds that
-    suspect    its log start is above the leader's; as leader it deletes the records between
-    unknown    it could not be checked: its broker is down, it is offline, or a right is missing
-    building   it is empty and not in sync, and has not downloaded the leader epochs yet
-    intact     it has the leader epochs of the whole log
+    damaged       as leader it deletes remote data
+    unreadable    its broker fails to read its remote segments, or lacks their metadata (needs --read)
+    inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
+    suspect       its log start is above the leader's; as leader it deletes the records between
+    unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
+    building      it is empty and not in sync, and has not downloaded the leader epochs yet
+    intact        it has the leader epochs of the whole log
 
 With --json, each line is an object with the keys topic, partition, replica, leader, in_sync, log_start, local_log_start, end, lag, ` +
-		`state and damaged. What is not known is null. A replica that is not intact also has reason, and maybe error. ` +
-		`With --read, one with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
-		`A damaged one has repair, unless no intact replica is in sync: the replicas of two reassignments, without and restored.
+		`state and damaged. A value that is not known is null, and so is leader if the partition has none. ` +
+		`A replica that is not intact also has reason, and may have error. An inconsistent replica has transaction_offset. ` +
+		`With --read, a replica with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
+		`A replica that must and can be rebuilt has repair: the replicas of two reassignments, without and restored.
 
 Examples:
 
@@ -42,7 +44,7 @@ Exit codes:
 
     0   no problem; replicas may be building or not in sync
     1   no broker can be reached, or a topic or the node does not exist
-    2   a replica is damaged, unreadable, suspect or unknown; or this user may not describe all topics
+    2   a replica is neither intact nor building, a partition has no leader, or this user may not describe all topics
     64  invalid command line`
 }
 

@@ -60,7 +60,7 @@ func TopicConfigs(ctx context.Context, broker kmsg.Requestor, topics []string, n
 	return all, err
 }
 
-// LogDirs returns a broker's log folders with the given partitions; nil: with all.
+// LogDirs returns a broker's log directories with the given partitions, or with all if partitions is nil.
 func LogDirs(ctx context.Context, broker kmsg.Requestor, partitions []Partition) ([]kmsg.DescribeLogDirsResponseDir, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	if partitions != nil {
@@ -84,7 +84,7 @@ func LogDirs(ctx context.Context, broker kmsg.Requestor, partitions []Partition)
 }
 
 // Sizes returns the bytes that a broker has locally of partitions; nil: of all. A copy that is under way between
-// two of its log folders does not count.
+// two of its log directories does not count.
 func Sizes(ctx context.Context, broker kmsg.Requestor, partitions []Partition) (map[Partition]int64, error) {
 	dirs, err := LogDirs(ctx, broker, partitions)
 	if err != nil {

@@ -31,7 +31,7 @@ type Partition struct {
 	Index int32
 }
 
-// String returns Kafka's form, which is also the name of the partition's folder.
+// String returns Kafka's form, which is also the name of the partition's directory.
 func (p Partition) String() string { return p.Topic + "-" + strconv.Itoa(int(p.Index)) }
 
 // Compare orders by topic and number.

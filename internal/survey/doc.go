@@ -23,4 +23,7 @@
 //
 // A leader without epochs is found like a follower. A leader whose log start is too high is not:
 // its followers adopt that log start with their next Fetch, and it then looks like DeleteRecords.
+//
+// Offsets do not show everything. Options.Read finds a broker that cannot read the remote log (remote.go), and
+// Options.Transactions finds replicas that disagree about a transaction (transactions.go). repair.go has the remedies.
 package survey

@@ -35,7 +35,7 @@ func (h Hidden) Any() bool { return len(h.Topics) > 0 || h.Unlisted != nil }
 // describe those in seen. Plain names are ignored, since Metadata returns an error for them. Of opts, it uses Timeout,
 // OnRequest and Node.
 //
-// With DESCRIBE on the cluster, the brokers' log folders name all topics. Without it, a made-up name shows
+// With DESCRIBE on the cluster, the brokers' log directories name all topics. Without it, a made-up name shows
 // whether the principal may describe any topic that matches; an ACL that denies single topics goes unnoticed.
 func FindHidden(ctx context.Context, client Client, patterns, seen []string, opts Options) (Hidden, error) {
 	return surveyOf(client, opts).findHidden(ctx, patterns, seen)
@@ -45,7 +45,8 @@ func (s *survey) findHidden(ctx context.Context, patterns, seen []string) (hidde
 	if len(patterns) == 0 {
 		patterns = []string{"*"}
 	}
-	if patterns = slices.DeleteFunc(slices.Clone(patterns), func(name string) bool { return !strings.ContainsAny(name, "*?[") }); len(patterns) == 0 {
+	patterns = slices.DeleteFunc(slices.Clone(patterns), func(name string) bool { return !strings.ContainsAny(name, "*?[") })
+	if len(patterns) == 0 {
 		return hidden, nil
 	}
 	var madeUp []string
@@ -82,7 +83,7 @@ func (s *survey) denied(ctx context.Context, topics []string) (denied []string, 
 	}
 	resp, err := s.metadata(ctx, topics)
 	if err != nil {
-		return nil, fmt.Errorf("rights on topics: %w", err)
+		return nil, fmt.Errorf("permissions on topics: %w", err)
 	}
 	for _, t := range resp.Topics {
 		if t.Topic != nil && t.ErrorCode == kerr.TopicAuthorizationFailed.Code {
@@ -93,7 +94,7 @@ func (s *survey) denied(ctx context.Context, topics []string) (denied []string, 
 	return denied, nil
 }
 
-// topicsOnDisk returns the topics in the brokers' log folders, and the error of the lowest node that has one.
+// topicsOnDisk returns the topics in the brokers' log directories, and the error of the lowest node that has one.
 func (s *survey) topicsOnDisk(ctx context.Context) (map[string]bool, error) {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(s.nodes)), func(id int32) bool { return s.opts.Node != nil && id != *s.opts.Node })
 	dirs, errs := make([][]kmsg.DescribeLogDirsResponseDir, len(ids)), make([]error, len(ids))
@@ -106,7 +107,7 @@ func (s *survey) topicsOnDisk(ctx context.Context) (map[string]bool, error) {
 	var first error
 	for i, id := range ids {
 		if errs[i] == nil && len(dirs[i]) == 0 { // how a denial looks before version 3
-			errs[i] = errors.New("it lists no log folder")
+			errs[i] = errors.New("it lists no log directory")
 		}
 		if errs[i] != nil && first == nil {
 			first = fmt.Errorf("node %d: %w", id, errs[i])

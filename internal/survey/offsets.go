@@ -74,7 +74,8 @@ func (s *survey) readOffsets(ctx context.Context, partitions []*Partition) {
 		}
 		s.lookUp(ctx, queries)
 		for _, q := range queries {
-			if q.replica.Err = q.got.Err; q.got.Err == nil {
+			q.replica.Err = q.got.Err
+			if q.got.Err == nil {
 				set(q.replica, q.got)
 			}
 		}

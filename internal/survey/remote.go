@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
 )
@@ -69,7 +70,8 @@ func (s *survey) readRemote(ctx context.Context, partitions []*Partition) {
 				}
 				return over
 			})
-			if byNode[id] = trials; len(trials) == 0 {
+			byNode[id] = trials
+			if len(trials) == 0 {
 				delete(byNode, id)
 			}
 		}
@@ -111,7 +113,7 @@ func (s *survey) sample(partitions []*Partition) map[int32][]*trial {
 // try reads the offsets that remain, up to the first failure. A try that the end of ctx cuts short does not count.
 func (t *trial) try(ctx context.Context, n *node) {
 	for len(t.offsets) > 0 {
-		err := n.readBatch(ctx, t.partition, t.offsets[0])
+		_, err := n.readBatch(ctx, t.partition, t.offsets[0], readUncommitted)
 		switch {
 		case err == nil:
 			t.offsets, t.err, t.tries = t.offsets[1:], nil, 0
@@ -125,28 +127,35 @@ func (t *trial) try(ctx context.Context, n *node) {
 	}
 }
 
+// The isolation levels of a Fetch. With readCommitted, a broker downloads the transaction index of every later segment.
+const (
+	readUncommitted int8 = 0
+	readCommitted   int8 = 1
+)
+
 // readBatch fetches one batch. It is a request of its own, since brokers before Kafka 4.2 read remote
 // storage for only one partition of a Fetch.
-func (n *node) readBatch(ctx context.Context, p *Partition, offset int64) error {
+func (n *node) readBatch(ctx context.Context, p *Partition, offset int64, isolation int8) (lookup.Fetched, error) {
 	patient := requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-		// With read_committed the broker would download the transaction index of every later segment.
-		// Before Kafka 3.8, the wait of the Fetch bounds the download.
 		fetch := req.(*kmsg.FetchRequest)
-		fetch.IsolationLevel, fetch.MinBytes, fetch.MaxWaitMillis = 0, 1, int32(min(n.opts.Timeout.Milliseconds()/2, 60_000))
+		fetch.IsolationLevel = isolation
+		// Before Kafka 3.8, the wait of the Fetch bounds the download.
+		fetch.MinBytes = 1
+		fetch.MaxWaitMillis = int32(min(n.opts.Timeout.Milliseconds()/2, 60_000))
 		return n.Request(ctx, fetch)
 	})
 	got, err := lookup.FetchOneBatch(ctx, patient, p.topicID, p.row(offset))
 	switch {
 	case errors.Is(err, lookup.ErrOmitted):
-		return errNoRecords
+		return got, errNoRecords
 	case err != nil:
-		return err
+		return got, err
 	case len(got.RecordBatches) > 0:
-		return nil
+		return got, nil
 	case got.PreferredReadReplica >= 0:
-		return errSentAway
+		return got, errSentAway
 	}
-	return errNoRecords
+	return got, errNoRecords
 }
 
 // excuseDeleted does not count a failure if the leader's log start has passed the offset meanwhile.
@@ -181,19 +190,50 @@ func (s *survey) excuseDeleted(ctx context.Context, byNode map[int32][]*trial) {
 func (t *trial) conclude() {
 	r := t.replica
 	if len(t.offsets) == 0 {
-		if r.Read = ReadOK; t.err != nil {
-			r.Read = "" // all that was only remote is deleted
+		r.Read = ReadOK
+		if t.err != nil {
+			r.Read = "" // all records that were only remote have been deleted
 		}
 		return
 	}
-	r.State, r.Reason, r.Read, r.Err = Unknown, NotRead, ReadFailed, fmt.Errorf("offset %d: %w", t.offsets[0], t.err)
-	if t.tries == triesPerBatch && isFaultOfStorage(t.err) {
+	r.Read = ReadFailed
+	r.Err = fmt.Errorf("offset %d: %w", t.offsets[0], t.err)
+	// An exception of the plug-in has no error code of its own. An offset for which the broker's metadata has no
+	// segment is out of range, and the plug-in is not called at all (RemoteLogManager.read).
+	switch confirmed := t.tries == triesPerBatch; {
+	case confirmed && errors.Is(t.err, kerr.OffsetOutOfRange):
+		r.State, r.Reason = Unreadable, NoMetadata
+	case confirmed && (errors.Is(t.err, kerr.UnknownServerError) || errors.Is(t.err, kerr.CorruptMessage)):
 		r.State, r.Reason = Unreadable, RemoteReadFails
+	default:
+		r.State, r.Reason = Unknown, NotRead
 	}
 }
 
-// isFaultOfStorage: an exception of the plug-in has no error code of its own, and a segment that the
-// broker's metadata lacks is out of range (RemoteLogManager.read).
-func isFaultOfStorage(err error) bool {
-	return errors.Is(err, kerr.UnknownServerError) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, kerr.CorruptMessage)
+// explainFailedReads blames the metadata topic where it is offline. A broker that has started meanwhile has not loaded the
+// metadata of its remote segments, and its errors look like those of the plug-in.
+func (s *survey) explainFailedReads(ctx context.Context, all []*Partition) {
+	failed := func(r *Replica) bool { return r.Read == ReadFailed && !errors.Is(r.Err, kerr.TopicAuthorizationFailed) }
+	partitions := having(all, failed)
+	if len(partitions) == 0 {
+		return
+	}
+	resp, err := s.metadata(ctx, []string{codec.RemoteLogMetadata})
+	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) == 0 {
+		return // the reasons stay as the reads have shown them
+	}
+	offline := map[int32]bool{}
+	for _, m := range resp.Topics[0].Partitions {
+		offline[m.Partition] = m.Leader < 0
+	}
+	for _, p := range partitions {
+		if !offline[tiered.MetadataPartition(p.topicID, p.Partition, len(offline))] {
+			continue
+		}
+		for _, r := range p.Replicas {
+			if failed(r) {
+				r.Reason = MetadataOffline
+			}
+		}
+	}
 }

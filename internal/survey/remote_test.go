@@ -50,7 +50,7 @@ func TestRead(t *testing.T) {
 		},
 		"the newest fails": {
 			func(_ *cluster, at int64, _ int) fetched { return when(at > 0, failure(kerr.OffsetOutOfRange)) },
-			"unreadable read_fails failed",
+			"unreadable no_metadata failed",
 			[]int64{0, 1199, 1199, 1199},
 		},
 		"each needs three tries": {

@@ -4,7 +4,6 @@
 package survey
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
@@ -21,6 +20,9 @@ const (
 	Damaged State = "damaged"
 	// Unreadable: its broker fails to read its remote log. Only Options.Read finds that.
 	Unreadable State = "unreadable"
+	// Inconsistent: as leader it gives read_committed consumers other records than another replica does.
+	// Only Options.Transactions finds that.
+	Inconsistent State = "inconsistent"
 	// Suspect: its log start is above the leader's, and the cause is not known. As leader it drops the records between.
 	Suspect State = "suspect"
 	// Unknown: it could not be checked.
@@ -31,7 +33,7 @@ const (
 	Intact State = "intact"
 )
 
-// States returns all states, the worst first.
+// States returns the states of a survey without Options.Transactions, the worst first.
 func States() []State { return []State{Damaged, Unreadable, Suspect, Unknown, Building, Intact} }
 
 // Reason is why a replica is not Intact.
@@ -44,7 +46,7 @@ const (
 	StartAboveLeader Reason = "start_above_leader"
 	// NoOffsets: its broker is down, does not respond, or returns an error.
 	NoOffsets Reason = "no_offsets"
-	// Offline: its broker runs, and its log folder has failed.
+	// Offline: its broker runs, and its log directory has failed.
 	Offline Reason = "offline"
 	// NoLeader: there is no log start of a leader to compare with.
 	NoLeader Reason = "no_leader"
@@ -54,8 +56,16 @@ const (
 	NoConfig Reason = "no_config"
 	// RemoteReadFails: each try to read a batch through its broker returned an error of remote storage.
 	RemoteReadFails Reason = "read_fails"
-	// NotRead: the read failed for another cause, such as a missing right, or returned no records.
+	// NoMetadata: its broker knows of no remote segment for records that the replica does not have locally.
+	NoMetadata Reason = "no_metadata"
+	// MetadataOffline: the read failed, and the partition of __remote_log_metadata that describes the segments has no leader.
+	MetadataOffline Reason = "metadata_offline"
+	// NotRead: the read failed for another cause, such as a missing permission, or returned no records.
 	NotRead Reason = "not_read"
+	// StuckTransaction: its last stable offset stays at a transaction that has ended on another replica.
+	StuckTransaction Reason = "stuck_transaction"
+	// DeliversAborted: it does not know that a transaction was aborted, so it delivers the records of that transaction.
+	DeliversAborted Reason = "delivers_aborted"
 )
 
 // Read is the outcome of Options.Read for an otherwise intact replica with records that are only remote.
@@ -86,6 +96,10 @@ type Replica struct {
 	// Err is the error of the request that is the Reason, if there is one.
 	Err  error
 	Read Read
+	// Transaction is the first offset of the transaction that makes it Inconsistent.
+	Transaction int64
+	// TransactionsErr is why Options.Transactions could not check it.
+	TransactionsErr error
 
 	// startEpoch and localEpoch are the leader epochs of LogStart and LocalStart; -1: it knows none.
 	startEpoch, localEpoch int32
@@ -158,41 +172,4 @@ func (p *Partition) classify() {
 			r.State, r.Reason = Suspect, StartAboveLeader
 		}
 	}
-}
-
-// Repair is two reassignments that rebuild the damaged replicas of a partition. A broker deletes
-// its log when it loses the replica, and builds it from remote storage when it gets it back.
-type Repair struct {
-	// Without has the replicas that are in sync and not damaged: a reassignment ends only when all
-	// of its replicas are in sync. The first is Intact, and leads if the leader is removed.
-	Without []int32
-	// Restored has all replicas. The damaged ones are last, so that none is the preferred leader.
-	Restored []int32
-}
-
-// Repair returns the repair. ok is false if no replica is damaged, or if none is both intact and in sync.
-func (p *Partition) Repair() (_ Repair, ok bool) {
-	rank := func(r *Replica) int {
-		switch {
-		case r.State == Damaged:
-			return 3
-		case !r.InSync:
-			return 2
-		case r.State != Intact:
-			return 1
-		}
-		return 0
-	}
-	ranked := slices.SortedStableFunc(slices.Values(p.Replicas), func(a, b *Replica) int { return cmp.Compare(rank(a), rank(b)) })
-	if len(ranked) == 0 || rank(ranked[0]) != 0 || ranked[len(ranked)-1].State != Damaged {
-		return Repair{}, false
-	}
-	var repair Repair
-	for _, r := range ranked {
-		if r.InSync && r.State != Damaged {
-			repair.Without = append(repair.Without, r.Node)
-		}
-		repair.Restored = append(repair.Restored, r.Node)
-	}
-	return repair, true
 }

@@ -21,9 +21,9 @@ import (
 // topic gets no warning. The error says what could not be checked.
 func RestoreRisks(ctx context.Context, client kmsg.Requestor) (warnings []string, _ error) {
 	const topic = codec.RemoteLogMetadata
-	unchecked := func(what, right string, err error) error {
+	unchecked := func(what, permission string, err error) error {
 		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			return fmt.Errorf("the %s of %s could not be checked: that needs %s on it", what, topic, right)
+			return fmt.Errorf("the %s of %s could not be checked: that needs %s on it", what, topic, permission)
 		}
 		return fmt.Errorf("the %s of %s could not be checked: %w", what, topic, err)
 	}
@@ -40,11 +40,19 @@ func RestoreRisks(ctx context.Context, client kmsg.Requestor) (warnings []string
 	if err != nil {
 		return nil, unchecked("replicas and retention", "DESCRIBE and DESCRIBE_CONFIGS", err)
 	}
-	single, partitions := 0, resp.Topics[0].Partitions
+	var single, leaderless int
+	partitions := resp.Topics[0].Partitions
 	for _, p := range partitions {
 		if len(p.Replicas) < 2 {
 			single++
 		}
+		if p.Leader < 0 {
+			leaderless++
+		}
+	}
+	if leaderless > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s has no leader in %d of %d partitions. Uploads wait for it, and brokers that start "+
+			"meanwhile cannot read remote storage. Start a broker that still has those partitions on its disk.", topic, leaderless, len(partitions)))
 	}
 	if single > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s has a single replica in %d of %d partitions. If that disk is lost, "+

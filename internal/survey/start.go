@@ -90,7 +90,7 @@ func (s *survey) startsEpoch(ctx context.Context, p *Partition, r *Replica) bool
 	return err == nil && ends[0].Offset == r.LogStart
 }
 
-// requireRemoteStorage decides about replicas without epochs in partitions that are wholly local. Callers
+// requireRemoteStorage decides about replicas without epochs in partitions that are entirely local. Callers
 // pass topics whose config they cannot read, and without remote storage that state is harmless.
 func (s *survey) requireRemoteStorage(ctx context.Context, all []*Partition) {
 	lacksEpochs := func(r *Replica) bool { return r.State == Damaged && r.Reason == NoEpochs }

@@ -45,6 +45,9 @@ type Options struct {
 	Read bool
 	// Sample is the most replicas that one broker reads. Default: DefaultSample.
 	Sample int
+	// Transactions compares what the replicas of a partition tell a read_committed consumer. It needs READ on the
+	// topics, and costs each broker a Fetch without records.
+	Transactions bool
 }
 
 // Take returns the partitions of topics, sorted by topic and number. It needs DESCRIBE on them.
@@ -99,6 +102,10 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 	s.explainStarts(ctx, all)
 	if s.opts.Read {
 		s.readRemote(ctx, all)
+		s.explainFailedReads(ctx, all)
+	}
+	if s.opts.Transactions {
+		s.checkTransactions(ctx, all)
 	}
 	return all, err
 }

@@ -5,7 +5,6 @@ package replicas
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
@@ -23,36 +24,8 @@ const namesListed = 10
 
 // advice returns the problems and what to do about them, or "".
 func (r report) advice(size terminal.Size) string {
-	type group struct {
-		node  int32
-		state survey.State
-		why   string
-	}
-	var lines []string
-	var groups []group
-	members := map[group][]row{}
-	for _, one := range r.rows {
-		switch {
-		case one.State == survey.Unknown || one.State == survey.Unreadable:
-			g := group{one.Node, one.State, one.why()}
-			if members[g] = append(members[g], one); len(members[g]) == 1 {
-				groups = append(groups, g)
-			}
-		case one.isProblem():
-			lines = append(lines, fmt.Sprintf("PROBLEM: %s-%d on node %d %s", one.of.Topic, one.of.Partition, one.Node, one.finding()))
-		}
-	}
-	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(a.node, b.node) })
-	for _, g := range groups {
-		count, first := program.Count(len(members[g]), "replica"), members[g][0]
-		if g.state == survey.Unknown {
-			lines = append(lines, fmt.Sprintf("PROBLEM: unknown state of %s on node %d: %s", count, g.node, g.why))
-			continue
-		}
-		lines = append(lines, fmt.Sprintf("PROBLEM: node %d cannot read remote storage for %s, such as %s-%d at %s. %s",
-			g.node, count, first.of.Topic, first.of.Partition, sentence(first.Err), g.why))
-	}
-	if lines = append(lines, r.notices()...); len(lines) == 0 {
+	lines := slices.Concat(r.findings(), r.problemsOfNodes(), r.notices())
+	if len(lines) == 0 {
 		return ""
 	}
 	var text strings.Builder
@@ -62,8 +35,112 @@ func (r report) advice(size terminal.Size) string {
 	return text.String() + "\n" + r.repairs(size)
 }
 
+// findings returns a line for each replica that has a problem of its own.
+func (r report) findings() (lines []string) {
+	for _, one := range r.rows {
+		if one.isProblem() && !one.sharesCause() {
+			lines = append(lines, fmt.Sprintf("PROBLEM: %s on node %d %s", name(one.of), one.Node, one.finding()))
+		}
+	}
+	if skipped := r.countReads()[survey.ReadSkipped]; skipped > 0 && slices.ContainsFunc(r.rows, row.lacksMetadata) {
+		lines = append(lines, fmt.Sprintf("WARNING: %s outside the sample may lack metadata too. To read them all, add --sample %d.",
+			program.Count(skipped, "replica"), len(r.rows)))
+	}
+	return lines
+}
+
+// sharesCause reports whether the problem is one of the broker, which its other replicas are likely to have too.
+func (r row) sharesCause() bool {
+	return r.State == survey.Unknown || r.State == survey.Unreadable && !r.lacksMetadata()
+}
+
+// problemsOfNodes returns a line for each node and cause.
+func (r report) problemsOfNodes() (lines []string) {
+	type group struct {
+		node  int32
+		state survey.State
+		why   string
+	}
+	var groups []group
+	members := map[group][]row{}
+	for _, one := range r.rows {
+		if !one.sharesCause() {
+			continue
+		}
+		g := group{one.Node, one.State, one.why()}
+		if members[g] == nil {
+			groups = append(groups, g)
+		}
+		members[g] = append(members[g], one)
+	}
+	slices.SortStableFunc(groups, func(a, b group) int { return cmp.Compare(a.node, b.node) })
+	for _, g := range groups {
+		count := program.Count(len(members[g]), "replica")
+		if g.state == survey.Unknown {
+			lines = append(lines, fmt.Sprintf("PROBLEM: unknown state of %s on node %d: %s", count, g.node, g.why))
+			continue
+		}
+		first := members[g][0]
+		lines = append(lines, fmt.Sprintf("PROBLEM: node %d cannot read remote storage for %s, such as %s at %s. %s",
+			g.node, count, name(first.of), sentence(first.Err), g.why))
+	}
+	return lines
+}
+
+func name(p *survey.Partition) string {
+	return lookup.Partition{Topic: p.Topic, Index: p.Partition}.String()
+}
+
+// leaderless returns a line for each cause of partitions without a leader.
+func (r report) leaderless() (lines []string) {
+	var causes []string
+	names := map[string][]string{}
+	for _, p := range r.partitionsWith(row.lacksLeader) {
+		cause := whyNoLeader(p)
+		if names[cause] == nil {
+			causes = append(causes, cause)
+		}
+		names[cause] = append(names[cause], name(p))
+	}
+	for _, cause := range causes {
+		count := program.Count(len(names[cause]), "partition")
+		lines = append(lines, fmt.Sprintf("PROBLEM: no leader for %s: %s. %s", count, terminal.Listed(names[cause]), cause))
+	}
+	return lines
+}
+
+func whyNoLeader(p *survey.Partition) string {
+	switch verdict, node := p.Election(); verdict {
+	case survey.ElectionSafe:
+		return "A complete replica is running, but the controller has not elected it. That can happen after a broker starts on a new disk. " +
+			"Run a preferred leader election."
+	case survey.CandidateIncomplete:
+		return fmt.Sprintf("DO NOT ELECT a leader: Kafka could choose node %d, whose log is empty or incomplete, and records would be lost. "+
+			"Stop that broker before you start any other, and run tiergate prepare --restore on each broker of the partition.", node)
+	default:
+		return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
+			"If its disk is lost, run tiergate prepare --restore on it before it starts.", node)
+	}
+}
+
+// uncheckedTransactions returns a warning if the transactions of some replicas could not be compared.
+func (r report) uncheckedTransactions() []string {
+	unchecked := slices.DeleteFunc(slices.Clone(r.rows), func(one row) bool { return one.TransactionsErr == nil })
+	if len(unchecked) == 0 {
+		return nil
+	}
+	first := unchecked[0]
+	cause := sentence(first.TransactionsErr)
+	if errors.Is(first.TransactionsErr, kerr.TopicAuthorizationFailed) {
+		cause = "that needs READ on the topic"
+	}
+	return []string{fmt.Sprintf("WARNING: the transactions of %s could not be checked, such as %s on node %d: %s.",
+		program.Count(len(unchecked), "replica"), name(first.of), first.Node, cause)}
+}
+
 // notices are the problems and warnings that are not about one replica.
-func (r report) notices() (lines []string) {
+func (r report) notices() []string {
+	lines := slices.Concat(r.leaderless(), r.uncheckedTransactions())
 	if topics := r.hidden.Topics; len(topics) > 0 {
 		names := strings.Join(topics[:min(len(topics), namesListed)], ", ")
 		if len(topics) > namesListed {
@@ -87,10 +164,14 @@ func sentence(err error) string { return strings.TrimSuffix(err.Error(), ".") }
 // why explains an unknown or unreadable replica. It is the same for all with one cause.
 func (r row) why() string {
 	switch {
+	case r.Reason == survey.MetadataOffline:
+		return "The partition of " + codec.RemoteLogMetadata + " that describes the remote segments has no leader. " +
+			"Start a broker that still has that partition on its disk."
 	case r.State == survey.Unreadable:
-		return "As leader it would not deliver those records. Its log has the cause: compare its plug-in's bucket, credentials and keys with the other brokers'."
+		return "As leader it would not deliver those records. The broker's log has the cause. " +
+			"Compare the bucket, credentials and keys of its plug-in with those of the other brokers."
 	case r.Reason == survey.Offline:
-		return "offline, although the broker runs: a log folder has failed. Replace that disk, and restart the broker."
+		return "offline, although the broker runs: a log directory has failed. Replace that disk, and restart the broker."
 	case r.Reason == survey.NoConfig:
 		return "leader epochs are missing, which is damage only with remote storage, and the topic's config could not be read (" + sentence(r.Err) + "). That needs DESCRIBE_CONFIGS."
 	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.TopicAuthorizationFailed):
@@ -105,8 +186,52 @@ func (r row) why() string {
 	return "a finding could not be confirmed. Run this command again, if need be with a longer --timeout."
 }
 
-// finding describes a damaged or suspect replica.
+// finding describes a replica that has a problem of its own.
 func (r row) finding() string {
+	switch r.Reason {
+	case survey.NoMetadata:
+		return r.missingMetadata()
+	case survey.StuckTransaction:
+		return r.stuckTransaction()
+	case survey.DeliversAborted:
+		return r.abortedRecords()
+	default:
+		return r.damage()
+	}
+}
+
+func (r row) missingMetadata() string {
+	text := fmt.Sprintf("is unreadable: its local log starts at %d, and its broker finds no metadata for the remote segments below. "+
+		"The bucket is not the cause: %s has lost records, as it does when the disk with its only replica is replaced. "+
+		"If this replica leads, the older records can be deleted on every replica.", r.LocalStart, codec.RemoteLogMetadata)
+	if _, ok := r.of.Repair(); !ok {
+		text += " It cannot be rebuilt, since the other replicas are not in sync or do not have all records on disk. " +
+			"If the leader still delivers the records, copy them to another topic now, before any restart or election."
+	}
+	return text
+}
+
+func (r row) stuckTransaction() string {
+	text := fmt.Sprintf("is inconsistent: its last stable offset is stuck at %d, at a transaction that is not open on another replica. "+
+		"A truncation has probably removed the marker of that transaction. "+
+		"While this replica leads, read_committed consumers stop at that offset, and so do uploads.", r.Transaction)
+	if _, ok := r.of.Repair(); !ok {
+		text += " No intact replica is in sync, so do not remove it yet. Run this command again when one is."
+	}
+	return text
+}
+
+func (r row) abortedRecords() string {
+	text := fmt.Sprintf("is inconsistent: it was built at offset %d, inside a transaction that began at %d and was aborted. "+
+		"While this replica leads, read_committed consumers get the aborted records.", r.LocalStart, r.Transaction)
+	if _, ok := r.of.Demotion(); !ok {
+		text += " No intact replica is in sync. Run this command again when one is."
+	}
+	return text
+}
+
+// damage describes a damaged or suspect replica.
+func (r row) damage() string {
 	what := fmt.Sprintf("it lacks the leader epochs from its log start %d on", r.LogStart)
 	if r.Reason == survey.StartAboveLeader {
 		what = fmt.Sprintf("its log start %d is above the leader's %d", r.LogStart, r.of.Replica(r.of.Leader).LogStart)
@@ -128,46 +253,4 @@ func (r row) finding() string {
 			"start or add another replica, and run this command again when that one is in sync."
 	}
 	return "is damaged: " + what + ". " + harm
-}
-
-// plan is a file for kafka-reassign-partitions.sh.
-type plan struct {
-	Version    int          `json:"version"`
-	Partitions []assignment `json:"partitions"`
-}
-
-type assignment struct {
-	Topic     string  `json:"topic"`
-	Partition int32   `json:"partition"`
-	Replicas  []int32 `json:"replicas"`
-}
-
-// line is never wrapped, so that it can be copied.
-func (p plan) line() string {
-	text, _ := json.Marshal(p) // it has only numbers and strings
-	return program.Printable(string(text)) + "\n"
-}
-
-// repairs returns the steps that rebuild the damaged replicas, or "".
-func (r report) repairs(size terminal.Size) string {
-	without, restored, seen := plan{Version: 1}, plan{Version: 1}, map[*survey.Partition]bool{}
-	for _, one := range r.rows {
-		if one.State != survey.Damaged || seen[one.of] {
-			continue
-		}
-		seen[one.of] = true
-		if repair, ok := one.of.Repair(); ok {
-			without.Partitions = append(without.Partitions, assignment{one.of.Topic, one.of.Partition, repair.Without})
-			restored.Partitions = append(restored.Partitions, assignment{one.of.Topic, one.of.Partition, repair.Restored})
-		}
-	}
-	if len(without.Partitions) == 0 {
-		return ""
-	}
-	return size.Wrap("To repair them, run two reassignments. Until the first has ended, do not restart these partitions' leaders or elect others.\n"+
-		"Save each plan in a file, and run: kafka-reassign-partitions.sh --bootstrap-server HOST:PORT --reassignment-json-file FILE --execute\n"+
-		"1. Remove the damaged replicas, and those that are not in sync. Their brokers delete their logs. "+
-		"Writes with acks=all fail if fewer than min.insync.replicas remain; to avoid that, add another replica first.") + without.line() +
-		size.Wrap("2. When --verify reports the end, and remote storage works, add them again. They are last, so that none is the preferred leader.") + restored.line() +
-		size.Wrap("3. When they are in sync, run this command again. If they are intact, you can restore the old order.") + "\n"
 }

@@ -75,7 +75,7 @@ func (r report) summary() string {
 		}
 	}
 	var parts []string
-	for _, state := range survey.States() {
+	for _, state := range states() {
 		if counts[state] > 0 {
 			parts = append(parts, fmt.Sprint(counts[state], " ", state))
 		}
@@ -93,15 +93,24 @@ func (r report) summary() string {
 	if len(parts) == 0 {
 		return "No topic with remote storage was found" + on + "." + unseen
 	}
-	return fmt.Sprintf("%s%s: %s; %d not in sync.", program.Count(len(r.rows), "replica"), on, strings.Join(parts, ", "), behind) + r.reads() + unseen
+	text := fmt.Sprintf("%s%s: %s; %d not in sync.", program.Count(len(r.rows), "replica"), on, strings.Join(parts, ", "), behind)
+	if n := len(r.partitionsWith(row.lacksLeader)); n > 0 {
+		text += fmt.Sprintf(" No leader: %s.", program.Count(n, "partition"))
+	}
+	return text + r.reads() + unseen
 }
 
-// reads says how much --read has shown.
-func (r report) reads() string {
+func (r report) countReads() map[survey.Read]int {
 	counts := map[survey.Read]int{}
 	for _, one := range r.rows {
 		counts[one.Read]++
 	}
+	return counts
+}
+
+// reads says how much --read has shown.
+func (r report) reads() string {
+	counts := r.countReads()
 	switch {
 	case !r.read:
 		return ""
@@ -113,21 +122,22 @@ func (r report) reads() string {
 
 // replicaJSON is one line of --json. Its keys are documented in the help.
 type replicaJSON struct {
-	Topic      string        `json:"topic"`
-	Partition  int32         `json:"partition"`
-	Replica    int32         `json:"replica"`
-	Leader     *int64        `json:"leader"`
-	InSync     bool          `json:"in_sync"`
-	LogStart   *int64        `json:"log_start"`
-	LocalStart *int64        `json:"local_log_start"`
-	End        *int64        `json:"end"`
-	Lag        *int64        `json:"lag"`
-	State      survey.State  `json:"state"`
-	Damaged    *bool         `json:"damaged"`
-	Reason     survey.Reason `json:"reason,omitempty"`
-	Read       survey.Read   `json:"read,omitempty"`
-	Error      string        `json:"error,omitempty"`
-	Repair     *repairJSON   `json:"repair,omitempty"`
+	Topic       string        `json:"topic"`
+	Partition   int32         `json:"partition"`
+	Replica     int32         `json:"replica"`
+	Leader      *int64        `json:"leader"`
+	InSync      bool          `json:"in_sync"`
+	LogStart    *int64        `json:"log_start"`
+	LocalStart  *int64        `json:"local_log_start"`
+	End         *int64        `json:"end"`
+	Lag         *int64        `json:"lag"`
+	State       survey.State  `json:"state"`
+	Damaged     *bool         `json:"damaged"`
+	Reason      survey.Reason `json:"reason,omitempty"`
+	Read        survey.Read   `json:"read,omitempty"`
+	Transaction *int64        `json:"transaction_offset,omitempty"`
+	Error       string        `json:"error,omitempty"`
+	Repair      *repairJSON   `json:"repair,omitempty"`
 }
 
 type repairJSON struct {
@@ -153,15 +163,14 @@ func (r report) printJSON(w, stderr io.Writer) error {
 			LogStart: known(one.LogStart), LocalStart: known(one.LocalStart), End: known(one.End), Lag: known(one.Lag),
 			State: one.State, Reason: one.Reason, Read: one.Read,
 		}
-		switch one.State {
-		case survey.Damaged:
-			line.Damaged = new(true)
-			if repair, ok := one.of.Repair(); ok {
-				line.Repair = new(repairJSON(repair))
-			}
-		case survey.Intact, survey.Building, survey.Unreadable:
-			line.Damaged = new(false)
-		case survey.Suspect, survey.Unknown:
+		if one.State != survey.Suspect && one.State != survey.Unknown {
+			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata())
+		}
+		if repair, ok := one.of.Repair(); ok && one.NeedsRebuild() {
+			line.Repair = new(repairJSON(repair))
+		}
+		if one.State == survey.Inconsistent {
+			line.Transaction = &one.Transaction
 		}
 		if one.Err != nil {
 			line.Error = one.Err.Error()

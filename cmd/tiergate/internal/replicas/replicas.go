@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
 	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
-	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker. Needs READ on the topics."`
+	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, and compare the replicas' transactions. Needs READ on the topics."`
 	Sample           int           `default:"10" placeholder:"N" help:"Most replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
@@ -45,6 +46,16 @@ type row struct {
 
 func (r row) isProblem() bool { return r.State != survey.Intact && r.State != survey.Building }
 
+func (r row) lacksLeader() bool { return r.of.Leader < 0 }
+
+func (r row) lacksMetadata() bool { return r.Reason == survey.NoMetadata }
+
+// states returns the states that this command can report, the worst first.
+func states() []survey.State {
+	all := survey.States()
+	return slices.Insert(all, slices.Index(all, survey.Suspect), survey.Inconsistent)
+}
+
 // report is the result of one survey.
 type report struct {
 	// rows have the worst replicas first.
@@ -54,10 +65,11 @@ type report struct {
 	warnings []string
 	node     *int32
 	read     bool
+	tools    tools
 }
 
 func (r report) isComplete() bool {
-	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, row.isProblem)
+	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, row.isProblem) && !slices.ContainsFunc(r.rows, row.lacksLeader)
 }
 
 // Validate implements kong's hook.
@@ -102,7 +114,8 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	found, opts := report{node: c.Node, read: c.Read}, survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample}
+	found := report{node: c.Node, read: c.Read, tools: tools{strings.Join(c.BootstrapServers, ","), c.CommandConfig}}
+	opts := survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample, Transactions: c.Read}
 	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {
 		return report{}, client.Explain(err)
@@ -136,12 +149,12 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report
 			return report{}, err
 		}
 	}
-	states := survey.States()
+	order := states()
 	rank := func(r row) int {
 		if r.State == survey.Intact && r.InSync {
-			return len(states)
+			return len(order)
 		}
-		return slices.Index(states, r.State)
+		return slices.Index(order, r.State)
 	}
 	slices.SortStableFunc(found.rows, func(a, b row) int { return cmp.Compare(rank(a), rank(b)) })
 	return found, nil

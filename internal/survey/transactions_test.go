@@ -1,0 +1,141 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+)
+
+func stableAt(lastStable, highWatermark int64, aborted ...abortedTransaction) fetched {
+	got := batch()
+	got.LastStableOffset, got.HighWatermark = lastStable, highWatermark
+	got.AbortedTransactions = append([]abortedTransaction{}, aborted...)
+	return got
+}
+
+// Each case says how node 3 responds. The others end at 3000, and know an aborted transaction across their local start, 1200.
+func TestTransactions(t *testing.T) {
+	const healthy, stuck, leaks = "intact", "inconsistent stuck_transaction", "inconsistent delivers_aborted"
+	abort := abortedTransaction{ProducerID: 7, FirstOffset: 1100}
+	usual := stableAt(3000, 3000, abort)
+	for name, c := range map[string]struct {
+		// first is the response of the first reading, and later that of the second. remote is that for offset 1100.
+		first, later, remote fetched
+		want                 string
+		unchecked            bool
+	}{
+		"the same":                      {first: usual, want: healthy},
+		"stuck":                         {first: stableAt(1100, 3000), later: stableAt(1100, 3000), want: stuck},
+		"the marker arrives":            {first: stableAt(2900, 2950, abort), later: usual, want: healthy},
+		"the next transaction is open":  {first: stableAt(2900, 2950, abort), later: stableAt(3000, 3100, abort), want: healthy},
+		"it lags behind the marker":     {first: stableAt(2900, 2950, abort), later: stableAt(2900, 2999, abort), want: healthy},
+		"it lacks the abort":            {first: stableAt(3000, 3000), remote: stableAt(3000, 3000), want: leaks},
+		"it knows only a later record":  {first: stableAt(3000, 3000, abortedTransaction{ProducerID: 7, FirstOffset: 1250}), remote: batch(), want: leaks},
+		"remote storage has the abort":  {first: stableAt(3000, 3000), remote: usual, want: healthy},
+		"remote storage cannot be read": {first: stableAt(3000, 3000), remote: failure(kerr.UnknownServerError), want: healthy, unchecked: true},
+		"denied":                        {first: failure(kerr.TopicAuthorizationFailed), want: healthy, unchecked: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				of, began := newCluster(), time.Now()
+				of.fetch = func(node int32, offset int64) fetched {
+					switch {
+					case node != 3:
+						return usual
+					case offset == abort.FirstOffset:
+						return c.remote
+					case time.Since(began) > 0:
+						return c.later
+					}
+					return c.first
+				}
+				if got, want := of.statesWith(t, t.Context(), Options{Transactions: true}), "intact, intact, "+c.want; got != want {
+					t.Errorf("got %s, want %s", got, want)
+				}
+				began = time.Now()
+				all, _ := newSurvey(of.broker(1), of.broker, Options{Transactions: true}).take(t.Context(), []string{"t"})
+				if err := all[0].Replica(3).TransactionsErr; (err != nil) != c.unchecked {
+					t.Errorf("got the error %v, want one: %t", err, c.unchecked)
+				}
+			})
+		})
+	}
+}
+
+func TestATransactionThatIsOpenEverywhereIsNoFinding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		of := newCluster()
+		of.fetch = func(int32, int64) fetched { return stableAt(1100, 3000) }
+		if got, want := of.statesWith(t, t.Context(), Options{Transactions: true}), "intact, intact, intact"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
+func TestAnOfflineMetadataTopicExplainsFailedReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		of := newCluster()
+		of.fetch = func(node int32, _ int64) fetched {
+			if node == 3 {
+				return failure(kerr.UnknownServerError)
+			}
+			return batch()
+		}
+		of.edit = func(_ int32, req kmsg.Request, resp kmsg.Response) {
+			if req, ok := req.(*kmsg.MetadataRequest); ok && *req.Topics[0].Topic == codec.RemoteLogMetadata {
+				resp.(*kmsg.MetadataResponse).Topics[0].Partitions[0].Leader = -1
+			}
+		}
+		if got, want := of.statesWith(t, t.Context(), Options{Read: true}), "intact ok, intact ok, unreadable metadata_offline failed"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
+}
+
+func TestRepairWithoutMetadataNeedsLocalCopies(t *testing.T) {
+	source := &Replica{Node: 1, State: Intact, InSync: true, End: 100}
+	p := &Partition{Replicas: []*Replica{{Node: 2, State: Unreadable, Reason: NoMetadata, InSync: true, LocalStart: 90, End: 100}, source}}
+	if got, _ := p.Repair(); !reflect.DeepEqual(got, Repair{[]int32{1}, []int32{1, 2}}) {
+		t.Errorf("got %v, want a rebuild of node 2", got)
+	}
+	source.LocalStart = 30
+	if got, ok := p.Repair(); ok {
+		t.Errorf("got %v, although node 1 lacks records locally", got)
+	}
+}
+
+func TestElection(t *testing.T) {
+	in := func(end int64) *Replica { return &Replica{InSync: true, End: end} }
+	out := func(end int64) *Replica { return &Replica{End: end} }
+	const down = -1
+	for name, c := range map[string]struct {
+		replicas []*Replica
+		want     Election
+		node     int32
+	}{
+		"the last replica runs":           {[]*Replica{out(down), in(100), out(0)}, ElectionSafe, -1},
+		"it is down":                      {[]*Replica{out(100), in(down)}, CandidateUnknown, 2},
+		"it is empty":                     {[]*Replica{in(0), out(down)}, CandidateIncomplete, 1},
+		"it is shorter":                   {[]*Replica{out(100), in(90)}, CandidateIncomplete, 2},
+		"it lacks its epochs":             {[]*Replica{{InSync: true, End: 100, Reason: NoEpochs}}, CandidateIncomplete, 1},
+		"no ISR, and all are equal":       {[]*Replica{out(100), out(100)}, ElectionSafe, -1},
+		"no ISR, and one is down":         {[]*Replica{out(100), out(down)}, CandidateUnknown, 2},
+		"no ISR, one down, and one empty": {[]*Replica{out(down), out(0)}, CandidateIncomplete, 2},
+	} {
+		for i, r := range c.replicas {
+			r.Node = int32(i + 1)
+		}
+		if got, node := (&Partition{Replicas: c.replicas}).Election(); got != c.want || node != c.node {
+			t.Errorf("%s: got %d because of node %d, want %d because of %d", name, got, node, c.want, c.node)
+		}
+	}
+}
