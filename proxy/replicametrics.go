@@ -30,6 +30,8 @@ type replicaMetrics struct {
 	suppressed atomic.Int64
 	denials    logLimiter
 	noRights   logLimiter
+	// metadataDenials limits the warning that __remote_log_metadata may not be described.
+	metadataDenials logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -97,6 +99,12 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 		if d.ConfigDenied {
 			if _, ok := r.denials.allow(); ok {
 				s.log.Warn("a replica skips although copying may be disabled for its topic; grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
+			}
+		}
+		if d.MetadataDenied {
+			if _, ok := r.metadataDenials.allow(); ok {
+				s.log.Warn("a replica skips although __remote_log_metadata may have a single replica; "+
+					"grant DESCRIBE on that topic to the brokers or to tiergate", fields...)
 			}
 		}
 		if d.Outcome == replica.NoSafeStart {

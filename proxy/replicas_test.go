@@ -79,7 +79,7 @@ func (l *leader) respondUnlessGuard(frame []byte) []byte {
 			Partitions: []kmsg.MetadataResponseTopicPartition{{LeaderEpoch: 3, Replicas: []int32{1, l.follower.Load()}, ISR: []int32{1}}},
 		}}})
 	case kmsg.DescribeConfigs:
-		return responseFrame(id, &kmsg.DescribeConfigsResponse{Version: version, Resources: []kmsg.DescribeConfigsResponseResource{{}}})
+		return responseFrame(id, &kmsg.DescribeConfigsResponse{Version: version, Resources: []kmsg.DescribeConfigsResponseResource{{ResourceName: "t"}}})
 	case kmsg.Fetch:
 		if version == codec.FetchGuard {
 			return nil

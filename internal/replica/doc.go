@@ -39,6 +39,32 @@
 // but the follower starts at the end of whichever segment it finds. So its first Fetch after the build is checked
 // too, and it is rewound if it began elsewhere.
 //
+// # The skipped records stay findable (metadata.go)
+//
+// A replica that has skipped finds its older records only through one partition of __remote_log_metadata. If that
+// partition is lost and the replica then leads, it raises the log start to its own local start, and every other replica
+// deletes its copy of the older records. With Kafka alone the replica would have had a copy itself. The leader's -5 proves
+// nothing here, since the leader keeps it in memory. So that partition must have a leader, and an in-sync replica on
+// another broker. It must also have two replicas, or the next disk that is replaced could have the same effect.
+//
+// If the topic does not exist, the cluster has another metadata manager, of which tiergate knows nothing. If no client
+// may describe the topic, a follower skips with a warning: it can start at X only if it has just read the metadata
+// itself. A prepared replica gives no such evidence, so it does not skip unless its broker names another manager.
+//
+// # The next rebuild is safe too (exact.go, exact_aborted.go)
+//
+// Once a replica that has skipped leads, its start is L, and Kafka builds the next follower at the end of the remote
+// segment that holds L-1. That may happen without tiergate, so the first skip has to check that offset too:
+//
+//   - For a start in the last remote segment, or at its end, that offset is X. So the conditions on X hold for every start:
+//     no aborted transaction spans X, and no leader epoch begins there. Moving the start in front of the transaction
+//     would protect this replica, but not the next.
+//   - For an earlier start, it is the end of an earlier segment. A transaction that spans that end but not X has its
+//     abort in remote storage, where the next follower finds it.
+//
+// One case remains. A replica whose segments end elsewhere may later upload one that covers both L-1 and X, which moves
+// the next follower beyond X. tiergate replicas finds that follower if it begins inside an aborted transaction.
+//
 // # Followers get in sync
 //
 // A follower may not see the segment before X for a while, or ever. So it gets the same X at each retry, which

@@ -6,38 +6,47 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/codec"
 	"tiergate/internal/lookup"
 )
 
-// A replica whose folder is written before its broker opens it starts at exactly the offset in that folder, with the
-// leader epochs in it. So the rule loses what only a download needs: an epoch may begin at X, and a start inside an
-// aborted transaction moves back in front of it.
+// This file applies the rule for tiergate prepare, which writes a partition directory before the broker opens it. Such a
+// replica starts at exactly the offset that was written, with the leader epochs that were written, so it can also start below X.
 
 const (
 	// rowsPerRequest bounds the partitions of one lookup.
 	rowsPerRequest = 2000
-	// batchesPerRequest and batchLimit bound a Fetch for records. A larger batch needs a request of its own.
-	batchesPerRequest = 64
-	batchLimit        = 64 << 10
-	// maxStepsBack bounds how often a start moves back, and maxEpochs the leader epochs of a log.
-	maxStepsBack = 100
-	maxEpochs    = 10_000
+	// maxEpochs bounds the leader epochs of a log.
+	maxEpochs = 10_000
 )
 
-// ErrLeaderLacksEpochs is a leader that would pass its own damage on.
-var ErrLeaderLacksEpochs = errors.New("the leader lacks the leader epochs of its remote log")
+var (
+	// ErrLeaderLacksEpochs is a leader that would pass its own damage on.
+	ErrLeaderLacksEpochs = errors.New("the leader lacks the leader epochs of its remote log")
+	// ErrMetadataDenied is a metadata topic that may not be described. A follower cannot skip unless it finds the metadata,
+	// but a prepared replica can, so DecideExact does not take that risk.
+	ErrMetadataDenied = fmt.Errorf("%s: %w", codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed)
+)
 
 // Wanted is a replica that has no log yet.
 type Wanted struct {
 	lookup.Partition
 	// Latest is the highest offset at which it may start.
 	Latest int64
+}
+
+// Target is the broker whose replicas are prepared.
+type Target struct {
+	Node int32
+	// OtherMetadataManager is set if the broker does not keep the metadata of remote segments in __remote_log_metadata.
+	OtherMetadataManager bool
 }
 
 // EpochStart is the first offset of a leader epoch.
@@ -63,7 +72,9 @@ type exactStart struct {
 	Question
 	topic *topic
 	log   leaderLog
-	// result has the start so far. It is final once its Outcome is not Skipped.
+	// latest is Wanted.Latest.
+	latest int64
+	// result has the start so far. It is final once its Outcome is no longer Undecided.
 	result *Exact
 	// onBatch: the start is known to begin a batch. checked: no aborted transaction spans it.
 	onBatch, checked bool
@@ -73,41 +84,55 @@ func (s *exactStart) fail(err error) { *s.result = Exact{Outcome: failure(-1, er
 
 func (s *exactStart) refuse(why Outcome) { *s.result = Exact{Outcome: why} }
 
+func (s *exactStart) decided() bool { return s.result.Outcome != Undecided }
+
 // exactStarts are partitions of one leader.
 type exactStarts struct {
-	leader  kmsg.Requestor
-	brokers Brokers
-	open    []*exactStart
+	leaderID int32
+	leader   kmsg.Requestor
+	brokers  Brokers
+	target   Target
+	// open are the partitions that have met every condition so far.
+	open []*exactStart
 }
 
 // DecideExact applies the rule to partitions of one leader, and returns the results in their order. The number of
 // requests grows with the epochs of a log, and hardly with the partitions.
-func DecideExact(ctx context.Context, brokers Brokers, leader, replica int32, wanted []Wanted) []Exact {
+func DecideExact(ctx context.Context, brokers Brokers, leader int32, target Target, wanted []Wanted) []Exact {
 	results := make([]Exact, len(wanted))
 	for first := 0; first < len(wanted); first += rowsPerRequest {
-		all := &exactStarts{leader: node{brokers, leader}, brokers: brokers}
+		all := &exactStarts{leaderID: leader, leader: node{brokers, leader}, brokers: brokers, target: target}
 		for i := first; i < min(first+rowsPerRequest, len(wanted)); i++ {
-			q := Question{Leader: all.leader, Brokers: brokers, Topic: wanted[i].Topic, Partition: wanted[i].Index, Replica: replica}
-			results[i].Start = wanted[i].Latest
-			all.open = append(all.open, &exactStart{Question: q, result: &results[i]})
+			q := Question{Leader: all.leader, Brokers: brokers, Topic: wanted[i].Topic, Partition: wanted[i].Index, Replica: target.Node}
+			all.open = append(all.open, &exactStart{Question: q, latest: wanted[i].Latest, result: &results[i]})
 		}
-		for _, step := range []func(context.Context) error{
-			func(ctx context.Context) error { return all.describe(ctx, leader) },
-			all.readLogs, all.readConfigs, all.avoidAborted, all.checkOthers, all.readEpochs,
-		} {
-			if len(all.open) == 0 {
-				break
-			}
-			err := step(ctx)
-			all.open = slices.DeleteFunc(all.open, func(s *exactStart) bool {
-				if err != nil && s.result.Outcome == Skipped {
-					s.fail(err)
-				}
-				return s.result.Outcome != Skipped
-			})
-		}
+		all.decide(ctx)
 	}
 	return results
+}
+
+// decide runs the steps of the rule. A partition skips only if no step refuses it or fails.
+func (all *exactStarts) decide(ctx context.Context) {
+	steps := []func(context.Context) error{
+		all.describe, all.readLogs, all.readConfigs, all.checkMetadata, all.checkEpochAtPending,
+		all.checkAbortedAtPending, all.moveBelowPending, all.checkOthers, all.readEpochs,
+	}
+	for _, step := range steps {
+		err := step(ctx)
+		all.open = slices.DeleteFunc(all.open, (*exactStart).decided)
+		if err != nil {
+			for _, s := range all.open {
+				s.fail(err)
+			}
+			return
+		}
+		if len(all.open) == 0 {
+			return
+		}
+	}
+	for _, s := range all.open {
+		s.result.Outcome = Skipped
+	}
 }
 
 func (all *exactStarts) topics() []string {
@@ -119,7 +144,7 @@ func (all *exactStarts) topics() []string {
 }
 
 // describe finds the leader epochs. All later lookups carry them, so that their responses are of one log.
-func (all *exactStarts) describe(ctx context.Context, leader int32) error {
+func (all *exactStarts) describe(ctx context.Context) error {
 	names := all.topics()
 	wanted := make([]kmsg.MetadataRequestTopic, len(names))
 	for i := range names {
@@ -131,11 +156,12 @@ func (all *exactStarts) describe(ctx context.Context, leader int32) error {
 	}
 	for _, s := range all.open {
 		i, _ := slices.BinarySearch(names, s.Topic)
-		s.topic, s.result.TopicID = topics[i], topics[i].id
+		s.topic = topics[i]
+		s.result.TopicID = s.topic.id
 		switch p, err := s.topic.partition(s.Partition, -1); {
 		case err != nil:
 			s.fail(err)
-		case p.Leader != leader:
+		case p.Leader != all.leaderID:
 			s.fail(kerr.NotLeaderForPartition)
 		default:
 			s.LeaderEpoch = p.LeaderEpoch
@@ -156,11 +182,12 @@ func (all *exactStarts) readLogs(ctx context.Context) error {
 	for i, s := range all.open {
 		s.log = logs[i]
 		x := s.log.pending()
-		s.result.LogStart, s.result.Start, s.onBatch = s.log.start.offset, min(s.result.Start, x), s.result.Start >= x
+		s.result.LogStart = s.log.start.offset
+		s.result.Start = x
 		switch {
 		case s.log.err != nil:
 			s.fail(s.log.err)
-		case s.result.Start <= max(s.log.local.offset, s.log.start.offset) || x > s.log.end.offset:
+		case min(s.latest, x) <= max(s.log.local.offset, s.log.start.offset) || x > s.log.end.offset:
 			s.refuse(NothingToSkip)
 		case s.log.start.epoch < 0 || s.log.tiered.epoch < s.log.start.epoch:
 			s.fail(ErrLeaderLacksEpochs)
@@ -182,113 +209,52 @@ func (all *exactStarts) readConfigs(ctx context.Context) error {
 	return err
 }
 
-// avoidAborted moves each start back until it begins a batch, and no aborted transaction spans it. The replica reads
-// its own segments from there on, so it does not help if the abort is uploaded.
-func (all *exactStarts) avoidAborted(ctx context.Context) error {
-	unchecked := slices.Clone(all.open)
-	for range maxStepsBack {
-		if err := all.checkWithoutRecords(ctx, unchecked); err != nil {
-			return err
-		}
-		if unchecked = slices.DeleteFunc(unchecked, (*exactStart).settled); len(unchecked) == 0 {
-			return nil
-		}
+func (all *exactStarts) checkMetadata(ctx context.Context) error {
+	if all.target.OtherMetadataManager {
+		return nil
 	}
-	for _, s := range unchecked {
-		s.refuse(AbortedTransaction)
-	}
-	return nil
-}
-
-func (s *exactStart) settled() bool { return s.checked || s.result.Outcome != Skipped }
-
-// moveTo takes the result of a check: the start itself, or the lower offset that is to be checked next.
-func (s *exactStart) moveTo(offset int64, why Outcome) {
-	s.checked, s.onBatch, s.result.Start = offset == s.result.Start, true, offset
-	if offset <= s.log.local.offset {
-		s.refuse(why)
-	}
-}
-
-// checkWithoutRecords checks each start once. For a limit of 0 bytes, a broker lists the aborted transactions at an
-// offset and sends no records (LocalLog.read). At the last stable offset it does not search, and the list is empty.
-func (all *exactStarts) checkWithoutRecords(ctx context.Context, starts []*exactStart) error {
-	var known, needRecords []*exactStart
-	for _, s := range starts {
-		if s.onBatch {
-			known = append(known, s)
-		} else {
-			needRecords = append(needRecords, s)
-		}
-	}
-	fetched, err := all.fetch(ctx, known, 0, 0)
+	metadata, err := describeMetadataTopic(ctx, all.leader, nil)
 	if err != nil {
 		return err
 	}
-	for i, s := range known {
-		first, err := firstAbortedIn(fetched[i], s.result.Start)
-		switch {
-		case fetched[i].Err != nil:
-			s.fail(fetched[i].Err)
-		case err != nil || fetched[i].LastStableOffset == s.result.Start:
-			needRecords = append(needRecords, s)
-		default:
-			s.moveTo(first, AbortedTransaction)
-		}
+	if metadata.denied {
+		return ErrMetadataDenied
 	}
-	return all.checkWithRecords(ctx, needRecords)
-}
-
-// checkWithRecords checks each start once, with the batch that has the offset before it.
-func (all *exactStarts) checkWithRecords(ctx context.Context, starts []*exactStart) error {
-	for len(starts) > 0 {
-		some := starts[:min(len(starts), batchesPerRequest)]
-		fetched, err := all.fetch(ctx, some, -1, batchLimit)
-		if err != nil {
-			return err
+	for _, s := range all.open {
+		if metadata.atRisk(s.topic.id, s.Partition, s.Replica) {
+			s.refuse(MetadataAtRisk)
 		}
-		var tooLarge []*exactStart
-		for i, s := range some {
-			if fetched[i].Err == nil && len(fetched[i].RecordBatches) == 0 && i > 0 {
-				tooLarge = append(tooLarge, s)
-			} else if err := s.checkBatch(fetched[i]); err != nil {
-				s.fail(err)
-			}
-		}
-		starts = append(tooLarge, starts[len(some):]...)
 	}
 	return nil
 }
 
-func (s *exactStart) checkBatch(p lookup.Fetched) error {
-	if p.Err != nil {
-		return p.Err
+// checkEpochAtPending refuses a log in which a leader epoch begins at X. After an unclean election, the last remote
+// segment of such a log goes on beyond X, and the next follower would start at the end of that segment.
+func (all *exactStarts) checkEpochAtPending(ctx context.Context) error {
+	var older []*exactStart
+	var rows []lookup.Row
+	for _, s := range all.open {
+		if !s.log.uploadedInCurrentEpoch() {
+			older = append(older, s)
+			rows = append(rows, s.at().row(int64(s.log.tiered.epoch)))
+		}
 	}
-	batch, ok := lookup.ReadBatchHead(p.RecordBatches)
-	if !ok {
-		return errNoList
-	}
-	if start := s.result.Start; batch.First < start && batch.Last >= start {
-		s.moveTo(batch.First, NothingToSkip)
+	if len(rows) == 0 {
 		return nil
 	}
-	first, err := firstAbortedIn(p, s.result.Start)
-	if err == nil {
-		s.moveTo(first, AbortedTransaction)
+	ends, err := lookup.EpochEnds(ctx, all.leader, rows)
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// fetch reads at a distance from each start.
-func (all *exactStarts) fetch(ctx context.Context, starts []*exactStart, distance int64, limit int32) ([]lookup.Fetched, error) {
-	if len(starts) == 0 {
-		return nil, nil
+	for i, s := range older {
+		switch {
+		case ends[i].Err != nil:
+			s.fail(ends[i].Err)
+		case !s.log.epochReachesPending(ends[i]):
+			s.refuse(EpochBoundary)
+		}
 	}
-	rows, ids := make([]lookup.Row, len(starts)), map[string][16]byte{}
-	for i, s := range starts {
-		rows[i], ids[s.Topic] = s.at().row(s.result.Start+distance), s.topic.id
-	}
-	return lookup.Fetch(ctx, all.leader, func(topic string) [16]byte { return ids[topic] }, rows, limit)
+	return nil
 }
 
 // checkOthers is the rule's condition on the other replicas, with two requests to each broker that has one out of sync.
@@ -311,9 +277,10 @@ func (all *exactStarts) checkOthers(ctx context.Context) error {
 	}
 	for _, s := range all.open {
 		logOf := func(_ context.Context, id int32) followerLog { return logs[id][s.at().row(0).Partition] }
-		if lags, err := s.otherEndsBelow(ctx, s.topic, s.result.Start, logOf); err != nil {
+		switch lags, err := s.otherEndsBelow(ctx, s.topic, s.result.Start, logOf); {
+		case err != nil:
 			s.fail(err)
-		} else if lags {
+		case lags:
 			s.refuse(LaggingReplica)
 		}
 	}

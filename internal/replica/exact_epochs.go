@@ -34,7 +34,8 @@ func (all *exactStarts) readEpochs(ctx context.Context) error {
 		searches[i] = &epochSearch{s, s.log.tiered.epoch, s.log.pending()}
 	}
 	for range maxEpochs {
-		if searches = slices.DeleteFunc(searches, (*epochSearch).finish); len(searches) == 0 {
+		searches = slices.DeleteFunc(searches, (*epochSearch).finish)
+		if len(searches) == 0 {
 			return nil
 		}
 		rows := make([]lookup.Row, len(searches))
@@ -72,7 +73,7 @@ func (s *epochSearch) take(before lookup.Offset) {
 
 // finish reports whether the search is over, and then completes its result.
 func (s *epochSearch) finish() bool {
-	if s.result.Outcome != Skipped {
+	if s.decided() {
 		return true
 	}
 	if s.epoch != s.log.start.epoch {

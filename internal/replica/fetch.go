@@ -107,7 +107,8 @@ func walkFetch(frame []byte, f func(row), forget func(topic []byte, index int32)
 		}
 		return c.String()
 	}
-	if replicaID = -1; version < fetchReplicaState {
+	replicaID = -1
+	if version < fetchReplicaState {
 		replicaID = c.Int32()
 	}
 	c.Skip(headLen)
@@ -118,7 +119,8 @@ func walkFetch(frame []byte, f func(row), forget func(topic []byte, index int32)
 		}
 		for partitions := c.ArrayLen(rowLen + 1); partitions > 0; partitions-- {
 			fields := c.Skip(rowLen)
-			if c.Tags(); c.Err() != nil {
+			c.Tags()
+			if c.Err() != nil {
 				return -1
 			}
 			f(row{name, fields})

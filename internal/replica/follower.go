@@ -79,7 +79,7 @@ type partition struct {
 	move moveState
 	// emptied: it was rewound for a move that has not succeeded.
 	emptied bool
-	// nextLook is when a Mover sees it again, and unseen why it could not at the last look; Skipped if it could.
+	// nextLook is when a Mover sees it again, and unseen why it could not at the last look; Undecided if it could.
 	nextLook time.Time
 	unseen   Outcome
 	// failures counts its slow builds that have failed in a row.
@@ -122,7 +122,8 @@ func (f *Follower) identify(p *partition, t *topic) {
 	if t.err != nil {
 		return
 	}
-	if p.topicID = string(t.id[:]); p.topic == "" {
+	p.topicID = string(t.id[:])
+	if p.topic == "" {
 		if p.reason != 0 {
 			f.opts.Board.post(f.statusKey(p), 0, f.opts.Now()) // it was there by its id
 		}

@@ -168,7 +168,7 @@ func TestRetriesCostNoLookups(t *testing.T) {
 	for _, aborted := range [][]span{nil, {{390, 410}}} {
 		w := newWorld(usualLeader(), everyone, nil)
 		w.blind, w.aborted = true, aborted
-		if w.steps(5); w.builds != 5 || w.sent[kmsg.Fetch] != 1 || w.sent[kmsg.ListOffsets] != 5+4 || w.sent[kmsg.Metadata] != 1 {
+		if w.steps(5); w.builds != 5 || w.sent[kmsg.Fetch] != 1 || w.sent[kmsg.ListOffsets] != 5+4 || w.sent[kmsg.Metadata] != 2 {
 			t.Errorf("%d tries cost %v", w.builds, w.sent)
 		}
 	}

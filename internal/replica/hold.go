@@ -203,7 +203,7 @@ func (r *round) settleUnknown(c *check, err error) {
 	}
 }
 
-// rewindEmpty rewinds a replica whose log is proven to be empty.
+// rewindEmpty rewinds a replica whose log is known to be empty.
 func (r *round) rewindEmpty(c *check) {
 	p := c.p
 	if p.rewound.Compare(p.doubted) >= 0 && !r.now.Before(p.deadline) {

@@ -40,6 +40,8 @@ type leader struct {
 	// thirdLog is the log start and end of the third replica; nil while that is offline.
 	thirdLog *span
 	removing []int32
+	// metadata is __remote_log_metadata, without its name.
+	metadata kmsg.MetadataResponseTopic
 	// change may alter each response, and sent counts the requests by key.
 	change func(kmsg.Response)
 	sent   map[kmsg.Key]int
@@ -49,7 +51,8 @@ type leader struct {
 func usualLeader() *leader {
 	return &leader{
 		local: 100, tiered: 399, end: 450, epoch: 1, isr: []int32{1, third}, highest: 10, sent: map[kmsg.Key]int{},
-		remote: []span{{0, 99}, {100, 199}, {200, 299}, {300, 399}},
+		remote:   []span{{0, 99}, {100, 199}, {200, 299}, {300, 399}},
+		metadata: metadataOn(1, []int32{1, third}, []int32{1, third}),
 	}
 }
 
@@ -73,9 +76,19 @@ func (l *leader) refuses(epoch int32) int16 {
 	return 0
 }
 
+func wantsMetadataTopic(request kmsg.Request) bool {
+	req, ok := request.(*kmsg.MetadataRequest)
+	return ok && len(req.Topics) == 1 && req.Topics[0].Topic != nil && *req.Topics[0].Topic == codec.RemoteLogMetadata
+}
+
 // Request implements kmsg.Requestor for all but the Fetch of a follower.
 func (l *leader) Request(_ context.Context, request kmsg.Request) (kmsg.Response, error) {
 	l.sent[kmsg.Key(request.Key())]++
+	if wantsMetadataTopic(request) {
+		topic := l.metadata
+		topic.Topic = new(codec.RemoteLogMetadata)
+		return &kmsg.MetadataResponse{Version: request.GetVersion(), Topics: []kmsg.MetadataResponseTopic{topic}}, nil
+	}
 	response := request.ResponseKind()
 	switch resp := response.(type) {
 	case *kmsg.ApiVersionsResponse:
@@ -93,7 +106,10 @@ func (l *leader) Request(_ context.Context, request kmsg.Request) (kmsg.Response
 			{Name: "remote.storage.enable", Value: new(fmt.Sprint(!l.untiered))},
 		}}}
 	case *kmsg.OffsetForLeaderEpochResponse:
-		resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: l.epochStart}}}}
+		resp.Topics = []kmsg.OffsetForLeaderEpochResponseTopic{{
+			Topic:      request.(*kmsg.OffsetForLeaderEpochRequest).Topics[0].Topic,
+			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: l.epochStart}},
+		}}
 	case *kmsg.ListOffsetsResponse:
 		if request.GetVersion() > l.highest {
 			return nil, errors.New("unsupported version")
@@ -138,6 +154,7 @@ func (c ownClient) Request(_ context.Context, _ int32, request kmsg.Request) (km
 		}}}, nil
 	}
 	return &kmsg.DescribeConfigsResponse{Resources: []kmsg.DescribeConfigsResponseResource{{
-		Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(c.copyDisabled))}},
+		ResourceName: "t",
+		Configs:      []kmsg.DescribeConfigsResponseResourceConfig{{Name: "remote.log.copy.disable", Value: new(fmt.Sprint(c.copyDisabled))}},
 	}}}, nil
 }

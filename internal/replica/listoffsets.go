@@ -131,7 +131,8 @@ func (f *Follower) Serve(ctx context.Context, send RoundTrip, l *ListOffsets) ([
 			k := key{t.Topic, got.Partition}
 			switch wanted, p := requested[k], f.byName[k]; {
 			case f.rewound(t.Topic, wanted) && got.ErrorCode == 0:
-				if got.Offset = 0; p != nil {
+				got.Offset = 0
+				if p != nil {
 					p.endDoubt()
 				}
 			case f.paces(l, p, wanted.Timestamp) && served < maxServed:

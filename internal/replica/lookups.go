@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -117,23 +116,4 @@ func lookUpFollower(ctx context.Context, brokers Brokers, id int32, partitions [
 		logs[i] = followerLog{starts[i].Offset, end.Offset, starts[i].Err == nil && end.Known()}
 	}
 	return logs
-}
-
-// lookUpEpochEnd returns the highest epoch up to the given one, and where it ends.
-func lookUpEpochEnd(ctx context.Context, leader kmsg.Requestor, p partitionAt, epoch int32) (position, error) {
-	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.Version, req.ReplicaID = codec.OffsetForLeaderEpochLookup, -1
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
-		Topic:      p.topic,
-		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{Partition: p.index, CurrentLeaderEpoch: p.leaderEpoch, LeaderEpoch: epoch}},
-	}}
-	resp, err := req.RequestWith(ctx, leader)
-	if err != nil {
-		return position{}, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return position{}, lookup.ErrOmitted
-	}
-	row := resp.Topics[0].Partitions[0]
-	return position{row.EndOffset, row.LeaderEpoch}, kerr.ErrorForCode(row.ErrorCode)
 }

@@ -89,7 +89,8 @@ func (r *round) move(ctx context.Context, checks []*check) {
 			r.refuse(c, NotBuilt) // else it might never finish its copy
 		case choices[i] == Wait, room == 0, late, c.servedByLeader() && emptied >= maxEmptied:
 			r.hide(c.row, c.p)
-			if c.p.move.becomeWaiting(); c.p.move.forward() {
+			c.p.move.becomeWaiting()
+			if c.p.move.forward() {
 				r.post(c.p, Moving)
 			}
 		case !r.allows(ctx, c):
@@ -135,7 +136,7 @@ func (r *round) settleUnseen(c *check) (settled bool) {
 	case c.offset() >= c.log.end.offset:
 		r.copy(c)
 	default:
-		p.unseen = Skipped
+		p.unseen = Undecided
 		return false
 	}
 	return true
@@ -168,7 +169,8 @@ func (r *round) allows(ctx context.Context, c *check) bool {
 		r.report(p, Event{Decision: Decision{Outcome: NotBuilt, Start: c.log.local.offset, Local: c.log.local.offset}})
 		return false
 	}
-	if r.decide(ctx, r.leader, p, c.topic, c.log); !p.skips() {
+	r.decide(ctx, r.leader, p, c.topic, c.log)
+	if !p.skips() {
 		p.nextLook = now.Add(lookAfterRefusal)
 	}
 	r.report(p, Event{Decision: p.decision})

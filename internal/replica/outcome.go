@@ -15,8 +15,10 @@ import (
 type Outcome uint8
 
 const (
+	// Undecided is the zero value, so that a forgotten assignment cannot allow a skip. It is never reported.
+	Undecided Outcome = iota
 	// Skipped: the replica starts at the earliest pending upload offset, X.
-	Skipped Outcome = iota
+	Skipped
 	// NothingToSkip: the leader knows of no uploaded record that is local, or none is pending.
 	NothingToSkip
 	// AbortedTransaction: an aborted transaction begins below X and reaches it.
@@ -25,7 +27,7 @@ const (
 	EpochBoundary
 	// SegmentOverlap: the follower has twice started above the offset that was checked.
 	SegmentOverlap
-	// Denied: a lookup lacks a right.
+	// Denied: a lookup lacks a permission.
 	Denied
 	// Failed: a lookup had an error, was throttled, or proves nothing.
 	Failed
@@ -41,19 +43,44 @@ const (
 	NoSafeStart
 	// NotBuilt: the follower has not managed to start at X in time.
 	NotBuilt
-	// Outcomes is the number of outcomes without a Mover. Only its moves have those that follow.
-	Outcomes
-	// SlowStorage: the follower's builds hold up its other partitions for too long.
+	// MetadataAtRisk: the partition of __remote_log_metadata that describes the remote segments has a single
+	// replica, no leader, or no in-sync replica on another broker.
+	MetadataAtRisk
+	// SlowStorage: the follower's builds hold up its other partitions for too long. Only a Mover gets this outcome and the next.
 	SlowStorage
 	// OldFollower: the cluster's metadata.version is below 3.5, so the follower cannot request a start.
 	OldFollower
 )
 
+// Outcomes yields the outcomes that a Follower without a Mover reports.
+func Outcomes(yield func(Outcome) bool) {
+	for o := Skipped; o < SlowStorage; o++ {
+		if !yield(o) {
+			return
+		}
+	}
+}
+
 // String returns the name that logs and metrics use.
 func (o Outcome) String() string {
 	return [...]string{
-		"skipped", "nothing_to_skip", "aborted_transaction", "epoch_boundary", "segment_overlap", "denied", "failed", "timeout", "broker_error",
-		"copy_disabled", "lagging_replica", "no_safe_start", "not_built", SlowStorage: "slow_storage", OldFollower: "old_follower",
+		Undecided:          "undecided",
+		Skipped:            "skipped",
+		NothingToSkip:      "nothing_to_skip",
+		AbortedTransaction: "aborted_transaction",
+		EpochBoundary:      "epoch_boundary",
+		SegmentOverlap:     "segment_overlap",
+		Denied:             "denied",
+		Failed:             "failed",
+		Timeout:            "timeout",
+		BrokerError:        "broker_error",
+		CopyDisabled:       "copy_disabled",
+		LaggingReplica:     "lagging_replica",
+		NoSafeStart:        "no_safe_start",
+		NotBuilt:           "not_built",
+		MetadataAtRisk:     "metadata_at_risk",
+		SlowStorage:        "slow_storage",
+		OldFollower:        "old_follower",
 	}[o]
 }
 
@@ -66,6 +93,8 @@ type Decision struct {
 	ErrorCode int16
 	// ConfigDenied: it skips although the topic's config may not be read, so copying may be disabled.
 	ConfigDenied bool
+	// MetadataDenied: it skips although __remote_log_metadata may not be described, so that topic may be at risk.
+	MetadataDenied bool
 }
 
 // failure returns the decision after a lookup that failed.

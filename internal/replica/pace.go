@@ -93,7 +93,8 @@ func (p *pace) fail(now time.Time) {
 	if r == nil {
 		return
 	}
-	if p.end(now); p.slow > 0 {
+	p.end(now)
+	if p.slow > 0 {
 		r.failures++
 		p.restEnd = now.Add(min(restPerFailure*p.took, maxRest))
 	}
@@ -101,7 +102,8 @@ func (p *pace) fail(now time.Time) {
 
 func (p *pace) end(now time.Time) {
 	p.building, p.took = nil, max(now.Sub(p.began), time.Millisecond)
-	if p.slow++; p.took <= slowBuild {
+	p.slow++
+	if p.took <= slowBuild {
 		p.slow = 0
 	}
 	if p.slow > 1 || p.took > silentBuild {

@@ -149,6 +149,9 @@ func (w *world) Request(ctx context.Context, request kmsg.Request) (kmsg.Respons
 }
 
 func (f *fetcher) request(ctx context.Context, request kmsg.Request, denies func(*world) bool) (kmsg.Response, error) {
+	if wantsMetadataTopic(request) {
+		return f.replicas[0].Request(ctx, request)
+	}
 	denial := kerr.TopicAuthorizationFailed.Code
 	switch req := request.(type) {
 	case *kmsg.MetadataRequest:

@@ -63,7 +63,10 @@ func (q Question) decideFor(ctx context.Context, t *topic, log leaderLog) Decisi
 	case err != nil:
 		return failure(log.local.offset, err)
 	case outcome == Skipped:
-		return Decision{Outcome: Skipped, Start: log.pending(), Local: log.local.offset, ConfigDenied: t.configDenied}
+		return Decision{
+			Outcome: Skipped, Start: log.pending(), Local: log.local.offset,
+			ConfigDenied: t.configDenied, MetadataDenied: t.metadata.denied,
+		}
 	}
 	return Decision{Outcome: outcome, Start: log.local.offset, Local: log.local.offset}
 }
@@ -88,9 +91,14 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 		return EpochBoundary, err
 	}
 
-	// That is the first step out of tiered storage. After the next one, a replica has only its local records.
+	// Disabling the copy is the first step out of tiered storage. After the next one, a replica has only its local records.
 	if disabled, err := t.copyDisabled(ctx, q.Leader, q.Brokers); err != nil || disabled {
 		return CopyDisabled, err
+	}
+
+	// The skipped records can be found only through the metadata topic, whereas a copy would not depend on it.
+	if atRisk, err := q.metadataAtRisk(ctx, t); err != nil || atRisk {
+		return MetadataAtRisk, err
 	}
 
 	// If such a replica becomes leader, this one truncates below its first segment, and loses its epochs.
@@ -114,11 +122,25 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 
 // epochContinues reports whether X has the leader epoch of the offset before it.
 func (q Question) epochContinues(ctx context.Context, log leaderLog) (bool, error) {
-	if epoch := log.tiered.epoch; epoch < 0 || epoch == log.end.epoch { // the leader's own reaches to the log end
-		return epoch >= 0, nil
+	if log.tiered.epoch < 0 {
+		return false, nil
 	}
-	end, err := lookUpEpochEnd(ctx, q.Leader, q.at(), log.tiered.epoch)
-	return end.epoch == log.tiered.epoch && end.offset > log.pending(), err
+	if log.uploadedInCurrentEpoch() {
+		return true, nil
+	}
+	ends, err := lookup.EpochEnds(ctx, q.Leader, []lookup.Row{q.at().row(int64(log.tiered.epoch))})
+	if err != nil {
+		return false, err
+	}
+	return log.epochReachesPending(ends[0]), ends[0].Err
+}
+
+// uploadedInCurrentEpoch reports whether the last uploaded offset has the leader's own epoch, which reaches to the log end.
+func (l leaderLog) uploadedInCurrentEpoch() bool { return l.tiered.epoch == l.end.epoch }
+
+// epochReachesPending takes the leader's response to OffsetForLeaderEpoch for the epoch of the last uploaded offset.
+func (l leaderLog) epochReachesPending(end lookup.Offset) bool {
+	return end.Epoch == l.tiered.epoch && end.Offset > l.pending()
 }
 
 // otherEndsBelow reports whether another replica may have records and end below x. Those in the ISR do not.

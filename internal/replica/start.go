@@ -70,7 +70,8 @@ func (f *Follower) decide(ctx context.Context, leader *conn, p *partition, t *to
 	case f.opts.Board.paused(f.pause(Timeout), f.opts.Now()):
 		d.Outcome = Timeout
 	default:
-		if d = q.decideFor(ctx, t, log); d.Outcome == Timeout {
+		d = q.decideFor(ctx, t, log)
+		if d.Outcome == Timeout {
 			f.opts.Board.pause(f.pause(Timeout), f.opts.Now().Add(timeoutPause))
 		}
 	}

@@ -5,7 +5,6 @@ package replica
 
 import (
 	"context"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,6 +27,7 @@ type topic struct {
 	copyDisable  *bool
 	configDenied bool
 	removed      map[int32][]int32
+	metadata     *metadataTopic
 }
 
 // describe returns the topics in the order of wanted, which has names or ids.
@@ -54,7 +54,8 @@ func describe(ctx context.Context, leader kmsg.Requestor, wanted []kmsg.Metadata
 	}
 	topics := make([]*topic, len(wanted))
 	for i, w := range wanted {
-		if topics[i] = byID[w.TopicID]; w.Topic != nil {
+		topics[i] = byID[w.TopicID]
+		if w.Topic != nil {
 			topics[i] = byName[*w.Topic]
 		}
 		if topics[i] == nil {
@@ -79,7 +80,7 @@ func (t *topic) partition(index, leaderEpoch int32) (kmsg.MetadataResponseTopicP
 }
 
 // copyDisabled returns remote.log.copy.disable. If neither the follower nor tiergate may read it, the result is
-// false and configDenied is set: the rights that were enough for a skip stay enough.
+// false and configDenied is set: the permissions that were enough for a skip stay enough.
 func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers Brokers) (bool, error) {
 	if t.copyDisable != nil {
 		return *t.copyDisable, nil
@@ -88,7 +89,8 @@ func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers
 	if denied(err) && brokers != nil {
 		disabled, err = t.lookUpCopyDisable(ctx, node{brokers, -1})
 	}
-	if t.configDenied = denied(err); t.configDenied {
+	t.configDenied = denied(err)
+	if t.configDenied {
 		disabled, err = false, nil
 	}
 	if err == nil {
@@ -98,20 +100,9 @@ func (t *topic) copyDisabled(ctx context.Context, leader kmsg.Requestor, brokers
 }
 
 func (t *topic) lookUpCopyDisable(ctx context.Context, broker kmsg.Requestor) (bool, error) {
-	const name, version = copyDisableConfig, 4
-	req := &kmsg.DescribeConfigsRequest{Version: version, Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.name, ConfigNames: []string{name}},
-	}}
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil {
-		return false, err
-	}
-	if len(resp.Resources) != 1 {
-		return false, lookup.ErrOmitted
-	}
-	return slices.ContainsFunc(resp.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-		return c.Name == name && c.Value != nil && *c.Value == "true"
-	}), kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+	configs, _ := lookup.TopicConfigs(ctx, broker, []string{t.name}, copyDisableConfig) // each topic has the error too
+	config := configs[t.name]
+	return config.Values[copyDisableConfig] == "true", config.Err
 }
 
 // removing returns the replicas of a partition that a reassignment is known to remove.

@@ -72,7 +72,8 @@ func (f *Follower) Passes(frame []byte) bool {
 	if f.opts.Mover != nil {
 		f.opts.Mover.Observe(Event{Kind: Fetched})
 	}
-	if f.rewinds = nil; awake {
+	f.rewinds = nil
+	if awake {
 		f.pace.fetch(now)
 	} else {
 		f.pace.wake(now)
@@ -105,7 +106,8 @@ func (f *Follower) Fetch(ctx context.Context, send RoundTrip, frame []byte) (*Ed
 	}
 	defer r.restLookups()
 	checks := slices.DeleteFunc(r.unsettled(frame), r.settleAtOnce)
-	if r.lookUp(ctx, checks); f.untieredLeader() {
+	r.lookUp(ctx, checks)
+	if f.untieredLeader() {
 		return nil, nil
 	}
 	r.move(ctx, r.holdBack(ctx, checks))

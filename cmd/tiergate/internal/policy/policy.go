@@ -53,7 +53,7 @@ var sentences = map[Reason]string{
 	NotSeen:       "the broker did not fetch it through tiergate",
 	NoProgress:    "it made no progress, so tiergate let go of it",
 	SlowStorage:   "a download from remote storage held up replicas that were in sync",
-	Offline:       "offline: its log folder has failed",
+	Offline:       "offline: its log directory has failed",
 	OnlyReplica:   "no other replica is in sync, so there is nothing to copy from",
 
 	Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload",
@@ -62,6 +62,7 @@ var sentences = map[Reason]string{
 	Reason(replica.SegmentOverlap.String()):     "remote segments overlap at the end of the upload",
 	Reason(replica.CopyDisabled.String()):       "the topic has remote.log.copy.disable",
 	Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, and could destroy the remote log as leader; to add several, start tiergate on each broker before the reassignment",
+	Reason(replica.MetadataAtRisk.String()):     "__remote_log_metadata has a single replica, or none in sync on another broker; skipped records cannot be found without it",
 	Reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
 	Reason(replica.OldFollower.String()):        "metadata.version is below 3.5, so the broker cannot start from remote storage",
 	Reason(replica.Denied.String()):             "the broker's principal lacks DESCRIBE or READ on the topic",

@@ -57,8 +57,8 @@ func TestPolicy(t *testing.T) {
 }
 
 func TestEveryOutcomeHasASentence(t *testing.T) {
-	for o := replica.Skipped + 1; o < replica.Outcomes; o++ {
-		if sentences[Reason(o.String())] == "" {
+	for o := range replica.Outcomes {
+		if o != replica.Skipped && sentences[Reason(o.String())] == "" {
 			t.Errorf("%s has none", o)
 		}
 	}

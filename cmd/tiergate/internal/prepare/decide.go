@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 const (
 	noLeader       policy.Reason = "no_leader"
 	leaderDamaged  policy.Reason = "leader_damaged"
+	metadataHidden policy.Reason = "metadata_denied"
 	keptLocal      policy.Reason = "kept_local"
 	mayLead        policy.Reason = "eligible_leader"
 	hasFolder      policy.Reason = "has_folder"
@@ -38,7 +40,8 @@ var sentences = map[policy.Reason]string{
 	hasFolder:      "the broker has a folder for it",
 	notWritten:     "the run ended before its folder was written",
 	noLogDirChoice: "the broker did not accept a log folder for it",
-	policy.Reason(replica.AbortedTransaction.String()): "aborted transactions span every start that would save something",
+	metadataHidden: "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
+	policy.Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload, or each start that --keep-local allows",
 }
 
 func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }
@@ -112,7 +115,8 @@ func (r *run) decide(ctx context.Context, partitions []*partition, place func(*c
 		if err := place(c); err != nil {
 			return nil, err
 		}
-		if all[i] = c; c.why == "" {
+		all[i] = c
+		if c.why == "" {
 			r.applyPolicy(c)
 		}
 		if c.why == "" {
@@ -128,7 +132,8 @@ func (r *run) decide(ctx context.Context, partitions []*partition, place func(*c
 }
 
 func (r *run) applyPolicy(c *candidate) {
-	switch c.why = r.options.policy().Against(&c.Facts); {
+	c.why = r.options.policy().Against(&c.Facts)
+	switch {
 	case c.why == policy.NotKnown && c.Leader < 0:
 		c.why = noLeader
 	case c.why == policy.NotKnown:
@@ -136,6 +141,13 @@ func (r *run) applyPolicy(c *candidate) {
 	case c.why == policy.NoUploadKnown: // a leader that has just started knows of none for up to 30 s
 		c.again = c.LocalStart > c.LogStart || c.LeaderBytes > c.Config.SegmentBytes
 	}
+}
+
+// target describes the broker to the safety rule.
+func (r *run) target() replica.Target {
+	const topicBased = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
+	manager := strings.TrimSpace(r.broker.Properties["remote.log.metadata.manager.class.name"])
+	return replica.Target{Node: r.broker.ID, OtherMetadataManager: manager != "" && manager != topicBased}
 }
 
 // findStarts applies --keep-local and the safety rule to the candidates of one leader.
@@ -153,10 +165,12 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 			open, wanted = append(open, c), append(wanted, replica.Wanted{Partition: c.Partition, Latest: c.Pending})
 		}
 	}
-	for i, found := range replica.DecideExact(ctx, r.cluster.Cluster, leader, r.broker.ID, wanted) {
+	for i, found := range replica.DecideExact(ctx, r.cluster.Cluster, leader, r.target(), wanted) {
 		switch c := open[i]; {
 		case errors.Is(found.Err, replica.ErrLeaderLacksEpochs):
 			c.why = leaderDamaged
+		case errors.Is(found.Err, replica.ErrMetadataDenied):
+			c.why = metadataHidden
 		case found.Outcome != replica.Skipped:
 			c.why, c.again = policy.Reason(found.Outcome.String()), found.Outcome == replica.Failed || found.Outcome == replica.Timeout
 		default:
