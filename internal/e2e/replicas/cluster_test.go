@@ -38,6 +38,8 @@ type cluster struct {
 	mode   replication.Mode
 	// remote is the folder of remote storage, if it is not the launcher's.
 	remote string
+	// keepsTopics is for tests that stop brokers. A leader that is deleting a topic would wait for the stopped ones.
+	keepsTopics bool
 }
 
 func launch(t *testing.T, o replication.Options) *cluster {

@@ -11,4 +11,7 @@
 // docs/replicas.md has recipes. Most of that runs only with -all.
 //
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.
+//
+// TestReplacedDisks and TestEveryDiskInTurn replace one disk after another, with tiergate prepare and without. The first
+// also runs each repair that tiergate replicas prints.
 package replicas

@@ -103,7 +103,7 @@ func (c *cluster) createTopic(name string, partitions int32, segment int, replic
 	c.must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 	c.must(kafka.AwaitLeaders(c.ctx, c.client, []string{name}, partitions))
 	c.t.Cleanup(func() {
-		if !c.t.Failed() {
+		if !c.t.Failed() && !c.keepsTopics {
 			_, err := c.Admin().DeleteTopic(c.ctx, name)
 			c.must(err)
 		}
