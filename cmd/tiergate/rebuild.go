@@ -13,26 +13,30 @@ type RebuildCmd struct{ rebuild.Options }
 
 // Help returns the text for --help.
 func (c *RebuildCmd) Help() string {
-	return `Run it beside a broker that has to copy replicas: a wiped one, a new one, or the target of a reassignment. ` +
-		`The replicas then start where the upload to remote storage ends, and copy only the rest. No broker is restarted or reconfigured.
+	return `Run this command on the machine of a broker that has to copy replicas: a wiped broker, a new one, or the target of a reassignment. ` +
+		`The replicas then skip the records that are in remote storage, and copy only the rest. No broker is restarted or reconfigured.
 
-It redirects the broker's connections to the other brokers through itself, with nftables, and ends when all replicas are in sync and proven whole. ` +
-		`After Ctrl-C, a kill or a freeze, the broker replicates directly again within seconds. It steps out by itself if the broker does not get through, or falls behind. ` +
-		`It needs Linux 5.13 or later, Kafka 3.9 to 4.4, and the broker's user with NET_ADMIN, or root.
+tiergate uses nftables to redirect the broker's connections to other brokers through itself. ` +
+		`It ends when all replicas are in sync and verified. After Ctrl-C, a kill or a freeze, the broker replicates directly again within seconds. ` +
+		`If the broker cannot get through or falls behind, tiergate stops redirecting. ` +
+		`It needs Linux 5.13 or later and Kafka 3.9 to 4.4. Run it as the broker's user, with the capability NET_ADMIN.
 
-A replica skips only if it is out of sync, saves at least a segment, and drops at most four times that of its own log. ` +
+A replica skips only if it is out of sync, saves at least a segment, and drops at most four times as much of its own log. ` +
 		`Topics with unclean elections never skip. A replica that has skipped reads older records from remote storage when it leads. ` +
-		`docs/rebuild.md has the rules, the keys of --json, and what remains unprotected.
+		`docs/skipping.md has the rules, and docs/rebuild.md the keys of --json and the risks that remain.
 
 Examples:
 
     tiergate rebuild /etc/kafka/server.properties --dry-run
-    sudo tiergate rebuild /etc/kafka/server.properties
-    sudo tiergate rebuild server.properties -b kafka-1:9093   # before it starts
+    sudo setpriv --reuid kafka --regid kafka --init-groups \
+      --inh-caps +net_admin --ambient-caps +net_admin \
+      tiergate rebuild /etc/kafka/server.properties
+
+If the broker has not started yet, add -b with the inter-broker listener of another broker.
 
 Exit codes:
 
-    0   all replicas are in sync and proven whole, or a dry run is complete
+    0   all replicas are in sync and verified, or a dry run is complete
     1   something is missing and nothing was changed, or the run failed
     2   a replica is in doubt, --timeout is over, or a plan is incomplete
     3   stopped before all were in sync; no replica is in doubt

@@ -128,7 +128,7 @@ func failedLogFolder(l *lab) {
 	})
 	plan := l.rebuild("--dry-run")
 	l.ends(plan, 2)
-	l.says(plan, "offline: its log folder has failed")
+	l.says(plan, "offline: its log directory has failed")
 	p := l.rebuild("--json")
 	l.ends(p, 2)
 	l.doubts(l.result(p), 1, "offline")

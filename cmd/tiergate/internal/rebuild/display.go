@@ -146,7 +146,8 @@ func (d *display) progress(p progress) {
 	if counts == d.counts && (time.Since(d.printed) < lineEvery || p.waitsFor() != "") {
 		return
 	}
-	if d.counts, d.printed = counts, time.Now(); d.options.JSON {
+	d.counts, d.printed = counts, time.Now()
+	if d.options.JSON {
 		d.printJSON(p)
 	} else {
 		d.print(p.line())
@@ -154,7 +155,8 @@ func (d *display) progress(p progress) {
 }
 
 func (d *display) result(res *result) {
-	if d.flush(); d.options.JSON {
+	d.flush()
+	if d.options.JSON {
 		d.printJSON(res)
 	} else {
 		d.print(res.text())
@@ -206,7 +208,7 @@ func (p progress) block() string {
 		text += "  held back  " + program.Printable(terminal.Listed(p.heldBack)) + ": can the broker read remote storage?\n"
 	}
 	if p.Offline > 0 {
-		text += "  offline    " + program.Printable(terminal.Listed(p.offline)) + ": has a log folder failed?\n"
+		text += "  offline    " + program.Printable(terminal.Listed(p.offline)) + ": has a log directory failed?\n"
 	}
 	return text
 }

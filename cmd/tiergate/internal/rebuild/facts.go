@@ -72,7 +72,8 @@ func (s *factSource) refresh(ctx context.Context, all []*policy.Facts) (needed [
 	done := make(chan struct{})
 	for _, f := range all {
 		k := cmp.Or(s.known[f.Partition], &knownFacts{})
-		if s.known[f.Partition] = k; k.pending == nil && time.Since(k.at) >= factsRefresh {
+		s.known[f.Partition] = k
+		if k.pending == nil && time.Since(k.at) >= factsRefresh {
 			k.pending, due = done, append(due, new(*f))
 		}
 		if k.pending != nil && time.Since(k.at) >= factsTTL-factsPatience {
@@ -116,7 +117,8 @@ func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
 	replicas := slices.DeleteFunc(v.Replicas, func(a placement.Assigned) bool { return byID[a.Partition] == nil })
 	var kept []lookup.Partition
 	for _, a := range replicas {
-		if byID[a.Partition].Assigned = a; byID[a.Partition].KeepsLog() {
+		byID[a.Partition].Assigned = a
+		if byID[a.Partition].KeepsLog() {
 			kept = append(kept, a.Partition)
 		}
 	}

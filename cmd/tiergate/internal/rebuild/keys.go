@@ -126,7 +126,8 @@ func (k *keys) secure(ctx context.Context, e *proxy.Endpoint, conn net.Conn, hos
 		return expires, err
 	}
 	front := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*shown}, SessionTicketsDisabled: true}
-	if expires = shown.Leaf.NotAfter; key != nil {
+	expires = shown.Leaf.NotAfter
+	if key != nil {
 		front.ClientAuth, front.ClientCAs = tls.RequireAndVerifyClientCert, probe.RootCAs
 		e.Identities, err = onlyFor(key, probe.RootCAs)
 		if key.Leaf.NotAfter.Before(expires) {

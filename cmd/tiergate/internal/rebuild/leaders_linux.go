@@ -81,7 +81,7 @@ func (p *redirection) follow(ctx context.Context) error {
 	return nil
 }
 
-// update is route, with the checks that were made before tiergate stepped in.
+// update is route, with the checks that were made before the redirect began.
 func (p *redirection) update(ctx context.Context, brokers []codec.Node) error {
 	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()

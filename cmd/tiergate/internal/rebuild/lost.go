@@ -19,31 +19,39 @@ import (
 	"tiergate/internal/lookup"
 )
 
-// losses are the replicas that a stopped broker has no folder for, and that no other broker can send it. Kafka lets
-// it lead them with an empty log, and then deletes their remote segments. A value is true until the started broker has
-// confirmed the loss.
-type losses map[lookup.Partition]bool
+// losses are the replicas that a stopped broker has no directory for, and that no other broker can send it. Kafka lets
+// it lead them with an empty log, and then deletes their remote segments.
+type losses map[lookup.Partition]lossState
 
-// noteLosses updates them with a view. While the broker is down, its folders can still be restored.
+type lossState uint8
+
+const (
+	// lossExpected: the broker would lose the partition if it started now.
+	lossExpected lossState = iota + 1
+	// lossConfirmed: the broker has started, and leads the partition with an empty log.
+	lossConfirmed
+)
+
+// noteLosses updates them with a view. While the broker is down, its partitions can still be restored.
 func (r *run) noteLosses(v *placement.View, down func() bool) {
 	if down() {
 		found := losses{}
 		for _, a := range v.Replicas {
 			if a.Alone && !hasFolder(r.broker.LogDirs, a.Partition) {
-				found[a.Partition] = true
+				found[a.Partition] = lossExpected
 			}
 		}
-		if down() { // else it may have made the folders just now
-			maps.DeleteFunc(r.lost, func(_ lookup.Partition, unconfirmed bool) bool { return unconfirmed })
+		if down() { // else it may have made the directories just now
+			maps.DeleteFunc(r.lost, func(_ lookup.Partition, s lossState) bool { return s == lossExpected })
 			maps.Copy(r.lost, found)
 		}
 	}
 	var names []string
 	for _, a := range v.Replicas {
-		if a.Leader >= 0 && a.Leader != r.broker.ID && r.lost[a.Partition] {
+		if a.Leader >= 0 && a.Leader != r.broker.ID && r.lost[a.Partition] == lossExpected {
 			delete(r.lost, a.Partition) // another replica has come back
 		}
-		if r.lost[a.Partition] {
+		if r.lost[a.Partition] == lossExpected {
 			names = append(names, a.String())
 		}
 	}
@@ -66,7 +74,7 @@ func hasFolder(logDirs []string, p lookup.Partition) bool {
 func (r *run) dropRestored(ctx context.Context, v *placement.View) {
 	var unread []lookup.Partition
 	for _, a := range v.Replicas {
-		if r.lost[a.Partition] && a.Leader == r.broker.ID {
+		if r.lost[a.Partition] == lossExpected && a.Leader == r.broker.ID {
 			unread = append(unread, a.Partition)
 		}
 	}
@@ -74,8 +82,10 @@ func (r *run) dropRestored(ctx context.Context, v *placement.View) {
 		return
 	}
 	for p, start := range r.cluster.Offsets(ctx, r.broker.ID, unread, codec.EarliestLocalTimestamp) {
-		if r.lost[p] = false; start > 0 {
+		if start > 0 {
 			delete(r.lost, p)
+		} else {
+			r.lost[p] = lossConfirmed
 		}
 	}
 }

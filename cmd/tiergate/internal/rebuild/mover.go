@@ -33,78 +33,117 @@ const (
 	maxPause   = time.Hour
 )
 
-// fate is what has become of one replica.
-type fate struct {
-	// why it was last copied, unless it skipped.
+// history is what has become of one replica.
+type history struct {
+	// why is the reason for which the replica was last left to copy.
 	why policy.Reason
-	// chosen: it was sent to X, and the result is not known. expected is what that saves and drops.
+	// chosen is set from the decision for a skip until its result is known. expected is what that skip saves and drops.
 	chosen   bool
 	expected saving
-	// held: it was last told to wait or to move. That was at the time asked, when its log ended at end.
+	// held is set if the replica was last told to wait or to move. That was at the time asked, when its log ended at end.
 	held  bool
 	asked time.Time
 	end   int64
-	// free is the time until which it is left to Kafka, since it made no progress.
+	// free is the time until which the replica is left to Kafka, because it made no progress.
 	free time.Time
-	// start is the offset of its last skip, 0 without one, and total what its skips saved and dropped.
+	// start is the offset of its last skip, or 0. total is what its skips have saved and dropped.
 	start int64
 	total saving
+}
+
+// release notes that no skip of the replica is under way any longer.
+func (h *history) release() {
+	h.chosen = false
+	h.held = false
 }
 
 // saving has estimates, in bytes.
 type saving struct{ saved, dropped int64 }
 
-func (s *saving) add(t saving) { s.saved, s.dropped = s.saved+t.saved, s.dropped+t.dropped }
+func (s *saving) add(t saving) {
+	s.saved += t.saved
+	s.dropped += t.dropped
+}
 
-// mover is the replica.Mover of a run. A follower drops its log before it reads remote storage, so
-// one replica goes first, and the others follow when it has proved that the broker can.
+// proofState says how far the broker has shown that it can read remote storage.
+//
+//	proofNeeded ──► proofPending ──► proofGiven ──► (a download fails or is slow) proofNeeded
+//	                     ╰──► proofFailed ──╯
+type proofState uint8
+
+const (
+	// proofNeeded: only the first replica may skip.
+	proofNeeded proofState = iota
+	// proofPending: the first replica has skipped, and its skipped records have not been read yet.
+	proofPending
+	// proofFailed: the broker could not deliver those records. They are read again from time to time.
+	proofFailed
+	// proofGiven: all replicas may skip.
+	proofGiven
+)
+
+// mover is the replica.Mover of a run. A follower drops its log before it reads remote storage. So one
+// replica goes first, and the others follow once the broker has delivered that replica's skipped records.
 type mover struct {
 	policy policy.Policy
 	self   int32
-	// lookUp completes facts that have only their offsets, and returns those that it will have only later.
+	// lookUp completes facts that have only their offsets. It returns the partitions whose facts are not available yet.
 	lookUp func(context.Context, []*policy.Facts) (late map[lookup.Partition]bool)
 	note   func(string)
 	now    func() time.Time
 
-	mu      sync.Mutex
-	fates   map[lookup.Partition]*fate
-	proven  bool
+	mu        sync.Mutex
+	histories map[lookup.Partition]*history
+	// leaving is set once the run is ending.
 	leaving bool
-	// denied: the broker's principal may not look up a topic, not even its name.
+	// denied is set if the broker's principal may not look up a topic, not even its name.
 	denied bool
 	// moved is when a replica was last chosen, and built when one last completed its skip.
 	moved, built time.Time
-	// first is the replica that is to prove it, and firstSeen its last Fetch; zero without one.
+
+	proof proofState
+	// first is the replica that gives the proof, and firstSeen the time of its last Fetch. Both are zero if there is none.
 	first     lookup.Partition
 	firstSeen time.Time
-	// readAt is when the records that the first has skipped are to be read; zero before its skip.
-	readAt     time.Time
-	unreadable bool
-	// The others wait until waitEnd, which is zero before the first try.
-	waitEnd time.Time
-	// startEnd is when they stop waiting for the broker's start; zero unless it is starting.
-	startEnd time.Time
+	// readAt is when the skipped records of the first replica are read, in the states proofPending and proofFailed.
+	readAt time.Time
+	// refusals counts the first replicas that the rule did not allow to skip.
 	refusals int
+	// The other replicas wait for the proof until waitEnd, which is zero before the first try.
+	waitEnd time.Time
+	// Replicas wait for the broker's start until startEnd, which is zero unless the broker is starting.
+	startEnd time.Time
+
+	// No replica skips before pauseEnd, for the reason pauseWhy. pause is the length of the last pause.
 	pause    time.Duration
 	pauseEnd time.Time
 	pauseWhy policy.Reason
 }
 
+func (m *mover) firstHasSkipped() bool { return m.proof == proofPending || m.proof == proofFailed }
+
+func (m *mover) forgetFirst() {
+	m.first = lookup.Partition{}
+	m.firstSeen = time.Time{}
+}
+
 func newMover(p policy.Policy, self int32, facts *factSource, note func(string), now func() time.Time) *mover {
-	return &mover{policy: p, self: self, lookUp: facts.fill, note: note, now: now, fates: map[lookup.Partition]*fate{}}
+	return &mover{policy: p, self: self, lookUp: facts.fill, note: note, now: now, histories: map[lookup.Partition]*history{}}
 }
 
-func (m *mover) fate(p lookup.Partition) *fate {
-	if m.fates[p] == nil {
-		m.fates[p] = &fate{}
+func (m *mover) history(p lookup.Partition) *history {
+	if m.histories[p] == nil {
+		m.histories[p] = &history{}
 	}
-	return m.fates[p]
+	return m.histories[p]
 }
 
-// copied notes a reason. Each copy ends with little to go, which does not replace why it was needed.
-func (f *fate) copied(why policy.Reason) {
-	if late := why == policy.InSync || why == policy.NothingToSkip || why == policy.SmallSaving || why == policy.LargeLocalLog; !late || f.why == "" {
-		f.why = why
+// copied records why the replica is copied. Near its end, every copy has too little left to skip, so such a
+// reason does not replace an earlier one.
+func (h *history) copied(why policy.Reason) {
+	nearEnd := why == policy.InSync || why == policy.NothingToSkip || why == policy.SmallSaving || why == policy.LargeLocalLog
+	if !nearEnd || h.why == "" {
+		h.why = why
 	}
 }
 
@@ -117,7 +156,8 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 			Assigned: placement.Assigned{Partition: lookup.Partition{Topic: c.Topic, Index: c.Partition}},
 			End:      c.End, LogStart: c.LogStart, LocalStart: c.LocalStart, Pending: c.Pending, LeaderEnd: c.LeaderEnd,
 		}
-		if reasons[i] = m.policy.ByOffsets(&all[i]); c.Replica != m.self {
+		reasons[i] = m.policy.ByOffsets(&all[i])
+		if c.Replica != m.self {
 			reasons[i] = policy.NotChosen
 		}
 		if reasons[i] == "" {
@@ -138,7 +178,8 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 		case late[p]:
 			reasons[i] = m.against(p)
 		default:
-			if reasons[i] = cmp.Or(m.policy.Against(&all[i]), m.against(all[i].Partition)); reasons[i] == "" {
+			reasons[i] = cmp.Or(m.policy.Against(&all[i]), m.against(all[i].Partition))
+			if reasons[i] == "" {
 				wanted = append(wanted, &all[i])
 			}
 		}
@@ -149,28 +190,34 @@ func (m *mover) Choose(ctx context.Context, candidates []replica.Candidate) []re
 	}
 	choices := make([]replica.Choice, len(all))
 	for i := range all {
-		f, fate := &all[i], m.fate(all[i].Partition)
+		f := &all[i]
+		h := m.history(f.Partition)
 		switch {
 		case m.leaving:
 		case reasons[i] != "":
-			fate.copied(reasons[i])
+			h.copied(reasons[i])
 		case late[f.Partition]:
 			// It ends below X, so it is not in sync. One that copies for a reason goes on with that.
-			if fate.held || fate.why == "" {
+			if h.held || h.why == "" {
 				choices[i] = replica.Wait
 			}
 		case starting:
 			choices[i] = replica.Wait
-		case m.proven || f.Partition == m.first && m.readAt.IsZero():
+		case m.proof == proofGiven, m.proof == proofNeeded && f.Partition == m.first:
 			// At a retry the replica may have dropped its log already.
-			fate.expected = saving{f.Saved(), max(f.Dropped(), fate.expected.dropped)}
-			choices[i], fate.chosen, m.moved = replica.Move, true, m.now()
+			h.expected = saving{f.Saved(), max(f.Dropped(), h.expected.dropped)}
+			h.chosen = true
+			m.moved = m.now()
+			choices[i] = replica.Move
 		default:
-			if fate.why = cmp.Or(fate.why, policy.Unproven); m.now().Before(m.waitEnd) {
+			h.why = cmp.Or(h.why, policy.Unproven)
+			if m.now().Before(m.waitEnd) {
 				choices[i] = replica.Wait
 			}
 		}
-		fate.held, fate.asked, fate.end = choices[i] != replica.Copy, m.now(), f.End
+		h.held = choices[i] != replica.Copy
+		h.asked = m.now()
+		h.end = f.End
 	}
 	return choices
 }
@@ -180,8 +227,8 @@ func (m *mover) against(p lookup.Partition) policy.Reason {
 	switch now := m.now(); {
 	case now.Before(m.pauseEnd):
 		return m.pauseWhy
-	case now.Before(m.fate(p).free):
-		return cmp.Or(m.fate(p).why, policy.NoProgress)
+	case now.Before(m.history(p).free):
+		return cmp.Or(m.history(p).why, policy.NoProgress)
 	}
 	return ""
 }
@@ -203,7 +250,7 @@ func (m *mover) starting(wanted []*policy.Facts) bool {
 func (m *mover) pickFirst(wanted []*policy.Facts) {
 	now := m.now()
 	switch {
-	case m.proven || len(wanted) == 0 || !m.readAt.IsZero():
+	case m.proof != proofNeeded || len(wanted) == 0:
 		return
 	case slices.ContainsFunc(wanted, func(f *policy.Facts) bool { return f.Partition == m.first }):
 	case now.Sub(m.firstSeen) < firstLost:
@@ -211,7 +258,8 @@ func (m *mover) pickFirst(wanted []*policy.Facts) {
 	default:
 		m.first = slices.MinFunc(wanted, func(a, b *policy.Facts) int { return int(a.Dropped() - b.Dropped()) }).Partition
 	}
-	if m.firstSeen = now; m.waitEnd.IsZero() {
+	m.firstSeen = now
+	if m.waitEnd.IsZero() {
 		m.waitEnd = now.Add(proofPatience)
 	}
 }
@@ -220,55 +268,81 @@ func (m *mover) pickFirst(wanted []*policy.Facts) {
 func (m *mover) Observe(e replica.Event) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	p, now := lookup.Partition{Topic: e.Topic, Index: e.Partition}, m.now()
-	f := m.fates[p]
-	switch outcome := e.Decision.Outcome; {
+	p := lookup.Partition{Topic: e.Topic, Index: e.Partition}
+	h := m.histories[p]
+	switch {
 	case e.Replica != m.self:
-	case f == nil || !f.chosen:
-		// A replica whose lookups fail never gets to Choose.
-		if e.Kind != replica.Decided || outcome != replica.Denied && outcome != replica.Failed {
-			return
-		}
-		if e.Topic != "" {
-			m.fate(p).copied(policy.Reason(outcome.String()))
-		}
-		m.denied = m.denied || e.Topic == "" && outcome == replica.Denied
+	case h == nil || !h.chosen:
+		m.observeFailedLookup(p, e)
 	case e.Kind == replica.Built:
-		f.total.add(f.expected)
-		f.start, f.chosen, f.held, f.expected, m.built = e.Decision.Start, false, false, saving{}, now
-		if !m.proven && m.readAt.IsZero() {
-			m.first, m.readAt = p, now
-		}
+		m.observeSkip(p, h, e.Decision.Start)
 	case e.Kind == replica.HeldBack && e.Reason == replica.NoEpochs:
-		f.why, f.chosen, f.held, f.expected = policy.Unproven, false, false, saving{}
+		h.release()
+		h.why = policy.Unproven
+		h.expected = saving{}
 		m.pauseSkips(policy.Unproven, fmt.Sprintf("The broker could not read the leader epochs of %s from remote storage: see its log.", p))
 	case e.Kind == replica.Decided && e.Decision.Outcome == replica.NotBuilt:
+		h.why = policy.Reason(replica.NotBuilt.String())
+		h.held = false
 		// Its next Fetch may show that it has dropped its log, so no other replica goes first yet.
-		if f.why, f.held = policy.Reason(e.Decision.Outcome.String()), false; p == m.first {
-			m.firstSeen = now
+		if p == m.first {
+			m.firstSeen = m.now()
 		}
 	case e.Kind == replica.Decided && e.Decision.Outcome != replica.Skipped:
-		f.copied(policy.Reason(e.Decision.Outcome.String()))
-		if f.chosen, f.held = false, false; p != m.first || !m.readAt.IsZero() {
-			return
-		}
-		m.first, m.firstSeen = lookup.Partition{}, time.Time{}
-		if m.refusals++; m.refusals >= maxRefusals {
-			m.waitEnd = now
-		}
+		m.observeRefusal(p, h, e.Decision.Outcome)
 	}
 }
 
-// pauseSkips leaves all replicas to Kafka for a while. Afterwards one goes first again.
+// observeFailedLookup records the reason for a replica whose lookups fail, since Choose never gets to see it.
+func (m *mover) observeFailedLookup(p lookup.Partition, e replica.Event) {
+	switch outcome := e.Decision.Outcome; {
+	case e.Kind != replica.Decided, outcome != replica.Denied && outcome != replica.Failed:
+	case p.Topic != "":
+		m.history(p).copied(policy.Reason(outcome.String()))
+	case outcome == replica.Denied:
+		m.denied = true
+	}
+}
+
+func (m *mover) observeSkip(p lookup.Partition, h *history, start int64) {
+	h.release()
+	h.start = start
+	h.total.add(h.expected)
+	h.expected = saving{}
+	m.built = m.now()
+	if m.proof == proofNeeded {
+		m.proof = proofPending
+		m.first = p
+		m.readAt = m.built
+	}
+}
+
+func (m *mover) observeRefusal(p lookup.Partition, h *history, why replica.Outcome) {
+	h.release()
+	h.copied(policy.Reason(why.String()))
+	if p != m.first || m.firstHasSkipped() {
+		return
+	}
+	m.forgetFirst()
+	m.refusals++
+	if m.refusals >= maxRefusals {
+		m.waitEnd = m.now()
+	}
+}
+
+// pauseSkips leaves all replicas to Kafka for a while. Afterwards one replica goes first again.
 func (m *mover) pauseSkips(why policy.Reason, cause string) {
 	now := m.now()
 	if now.Before(m.pauseEnd) {
 		return // the same outage
 	}
 	m.pause = min(max(2*m.pause, firstPause), maxPause)
-	m.proven, m.waitEnd, m.pauseEnd, m.pauseWhy = false, now, now.Add(m.pause), why
-	if m.readAt.IsZero() {
-		m.first, m.firstSeen = lookup.Partition{}, time.Time{}
+	m.pauseEnd = now.Add(m.pause)
+	m.pauseWhy = why
+	m.waitEnd = now
+	if !m.firstHasSkipped() {
+		m.proof = proofNeeded
+		m.forgetFirst()
 	}
 	m.note(fmt.Sprintf("%s Nothing skips for %s.", cause, number.Duration(m.pause)))
 }
@@ -289,8 +363,10 @@ func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
 	var names []string
 	now := m.now()
 	for _, p := range replicas {
-		if f := m.fate(p); !now.Before(f.free) {
-			f.free, m.waitEnd, names = now.Add(d), now, append(names, p.String())
+		if f := m.history(p); !now.Before(f.free) {
+			f.free = now.Add(d)
+			m.waitEnd = now
+			names = append(names, p.String())
 			if f.chosen {
 				f.why = policy.NoProgress
 			}
@@ -305,7 +381,7 @@ func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
 func (m *mover) toRead() (lookup.Partition, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.first, !m.readAt.IsZero() && !m.now().Before(m.readAt)
+	return m.first, m.firstHasSkipped() && !m.now().Before(m.readAt)
 }
 
 // wasRead takes the result for toRead. A read that shows nothing does not stop the skips, and does not resume them.
@@ -315,17 +391,20 @@ func (m *mover) wasRead(s *survey.Replica) {
 	switch now := m.now(); {
 	case s.Read == survey.ReadOK:
 		m.note(fmt.Sprintf("%s has skipped, and the broker delivers its records from remote storage.", m.first))
-	case s.State == survey.Unreadable || m.unreadable:
-		if !m.unreadable {
+	case s.State == survey.Unreadable || m.proof == proofFailed:
+		if m.proof != proofFailed {
 			m.note(fmt.Sprintf("%s has skipped, but the broker cannot read its records from remote storage (%v): see its log. "+
 				"No other replica skips until it can.", m.first, s.Err))
 		}
-		m.unreadable, m.waitEnd, m.readAt = true, now, now.Add(firstPause)
+		m.proof = proofFailed
+		m.waitEnd = now
+		m.readAt = now.Add(firstPause)
 		return
 	default:
 		m.note(fmt.Sprintf("%s has skipped, so the broker can read leader epochs from remote storage. Its records are read at the end.", m.first))
 	}
-	m.proven, m.unreadable, m.first, m.firstSeen, m.readAt = true, false, lookup.Partition{}, time.Time{}, time.Time{}
+	m.proof = proofGiven
+	m.forgetFirst()
 }
 
 func (m *mover) lastBuilt() time.Time {
@@ -353,12 +432,12 @@ func (m *mover) choseWithin(d time.Duration) bool {
 	return m.now().Sub(m.moved) < d
 }
 
-// snapshot returns a copy of the fates.
-func (m *mover) snapshot() map[lookup.Partition]fate {
+// snapshot returns a copy of the histories.
+func (m *mover) snapshot() map[lookup.Partition]history {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	all := make(map[lookup.Partition]fate, len(m.fates))
-	for p, f := range m.fates {
+	all := make(map[lookup.Partition]history, len(m.histories))
+	for p, f := range m.histories {
 		all[p] = *f
 	}
 	return all

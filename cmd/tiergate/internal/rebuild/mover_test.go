@@ -28,7 +28,7 @@ type moves struct {
 
 func newMoves(t *testing.T) *moves {
 	m := &moves{t: t, clock: time.Unix(1e9, 0)}
-	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, fates: map[lookup.Partition]*fate{}}
+	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, histories: map[lookup.Partition]*history{}}
 	m.lookUp = func(_ context.Context, all []*policy.Facts) map[lookup.Partition]bool {
 		for _, f := range all {
 			f.Config, f.LeaderBytes, f.OwnBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib, (f.End-f.LocalStart)*mib
@@ -155,7 +155,7 @@ func TestASlowLookupHoldsNoFetchUp(t *testing.T) {
 		quick(ctx, all)
 	}}
 	m.lookUp = facts.fill
-	m.fate(lookup.Partition{Topic: "orders", Index: 2}).why = policy.LargeLocalLog
+	m.history(lookup.Partition{Topic: "orders", Index: 2}).why = policy.LargeLocalLog
 	m.expect(0, "WWC")
 	m.expect(0, "WWC")
 	close(release)

@@ -26,7 +26,7 @@ type Options struct {
 	ExcludeTopic     []string         `placeholder:"TOPIC" help:"These topics are copied as usual; may be repeated."`
 	MinSaving        policy.Size      `default:"1MiB" placeholder:"SIZE" help:"A partition skips only if that saves so much (${default})."`
 	KeepWaiting      bool             `help:"Stay when all replicas are in sync, for further reassignments, until Ctrl-C."`
-	Timeout          time.Duration    `placeholder:"DURATION" help:"Step out after this time, with exit code 2. Default: no limit."`
+	Timeout          time.Duration    `placeholder:"DURATION" help:"Stop redirecting after this time, with exit code 2. Default: no limit."`
 	JSON             bool             `name:"json" help:"Print one JSON object per line."`
 	Verbose          bool             `help:"Also print each decision of the proxy."`
 	Broker           brokerfile.Flags `embed:"" group:"In place of the broker's file"`
@@ -38,7 +38,7 @@ type Options struct {
 type CertificateFlags struct {
 	LeaderCert         []string `placeholder:"FILE" help:"Certificate and key for the names of other brokers: PEM, PKCS #12 or JKS; may be repeated."`
 	LeaderKey          []string `placeholder:"FILE" help:"Private key of a --leader-cert that has none, PEM; may be repeated."`
-	IssuerCert         string   `placeholder:"FILE" help:"An authority that the broker trusts. tiergate issues the certificates with it, in memory."`
+	IssuerCert         string   `placeholder:"FILE" help:"A CA that the broker trusts. tiergate issues the certificates with it, in memory."`
 	IssuerKey          string   `placeholder:"FILE" help:"Private key of --issuer-cert, PEM. Default: the key in that file."`
 	LeaderPasswordFile string   `placeholder:"FILE" help:"Contains the password of these files."`
 }

@@ -45,7 +45,7 @@ type replicationPath interface {
 	explain(ctx context.Context, leader int32) error
 	// received returns the bytes that the leaders have sent through tiergate.
 	received() int64
-	// close steps out. The end of ctx cuts requests off.
+	// close ends the redirect. The end of ctx cuts requests off.
 	close(ctx context.Context)
 }
 

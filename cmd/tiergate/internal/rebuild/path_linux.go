@@ -28,7 +28,7 @@ const (
 	// lease is how long the redirect outlasts a tiergate that hangs.
 	lease      = 5 * time.Second
 	renewEvery = time.Second
-	// watchEvery is the time between two looks for the broker's process. It locks its folders more
+	// watchEvery is the time between two looks for the broker's process. It locks its log directories more
 	// than a second before it fetches.
 	watchEvery = 100 * time.Millisecond
 	// drainTimeout is how long requests may take to finish at the end. A follower's Fetch waits for 500 ms.
@@ -68,7 +68,7 @@ func openPath(node int32, proc *os.Root) (replicationPath, func(string, string, 
 	switch {
 	case errors.Is(err, redirect.ErrPrivilege):
 		return nil, nil, notHereError{
-			fmt.Errorf("%w: run it with sudo, or give it the capability NET_ADMIN. --dry-run needs no privilege", err), "that needs the capability NET_ADMIN",
+			fmt.Errorf("%w: give tiergate the capability NET_ADMIN, as \"tiergate rebuild --help\" shows. --dry-run needs no privilege", err), "that needs the capability NET_ADMIN",
 		}
 	case errors.Is(err, redirect.ErrInUse):
 		return nil, nil, notHereError{
@@ -112,7 +112,8 @@ func (p *redirection) probe(ctx context.Context, l *leader) (err error) {
 	for range 2 {
 		limited, cancel := context.WithTimeout(ctx, probeTimeout/2)
 		err = p.table.Probe(limited, l.listener)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return nil
 		}
 	}
@@ -162,7 +163,7 @@ func (p *redirection) findBroker() error {
 		return errors.New("the broker is in another PID namespace: run tiergate in that one, or on the host")
 	case errors.Is(err, fs.ErrPermission):
 		if again, _ := brokerfile.LockHolder(p.logDirs); again == pid { // else it is just ending
-			return fmt.Errorf("cannot tell the broker's sockets from others: %w\nRun it with sudo, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
+			return fmt.Errorf("cannot tell the broker's sockets from others: %w\nRun tiergate as the broker's user, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
 		}
 		found = nil
 	case errors.Is(err, os.ErrNotExist):

@@ -38,7 +38,7 @@ const (
 )
 
 const (
-	// lastLookTimeout bounds the lookups after tiergate has stepped out.
+	// lastLookTimeout bounds the lookups after the redirect has ended.
 	lastLookTimeout = 20 * time.Second
 	// lastSurveys is how often a replica is surveyed then that Kafka is building.
 	lastSurveys = 3
@@ -82,7 +82,7 @@ type copied struct {
 	Reason    policy.Reason `json:"reason"`
 }
 
-// doubt is a replica that is not proven whole. State is a key of doubtSentences.
+// doubt is a replica that could not be verified. State is a key of doubtSentences.
 type doubt struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -93,7 +93,7 @@ var doubtSentences = map[string]string{
 	string(survey.Damaged):          "DAMAGED: as leader it would delete remote data",
 	string(survey.Unreadable):       "UNREADABLE: the broker fails to read its records from remote storage; check the plug-in's credentials and keys",
 	string(survey.NotRead):          "it is not shown that the broker can read its records from remote storage",
-	stateOffline:                    "offline: its log folder has failed",
+	stateOffline:                    "offline: its log directory has failed",
 	stateLost:                       "LOST: the broker had the only copy, and has started with an empty log",
 	string(survey.Suspect):          "its log start is above the leader's",
 	string(survey.Building):         "it has not read its leader epochs from remote storage",
@@ -108,14 +108,14 @@ func (r *run) result(ctx context.Context, found *findings, unfinished []replica.
 	ctx, cancel := context.WithTimeout(ctx, lastLookTimeout)
 	defer cancel()
 	res := &result{Event: "result", Node: r.broker.ID, Skipped: []skip{}, Copied: []copied{}, current: found != nil}
-	v, fates := r.view.Load(), r.mover.snapshot()
+	v, histories := r.view.Load(), r.mover.snapshot()
 	if found == nil {
 		if last, err := r.cluster.Describe(ctx, r.cluster.Client, nil); err == nil {
 			v, res.current = last, true
 		}
 		// Of a broker that is down, only what tiergate has touched is in doubt.
 		found = r.lastSurvey(ctx, slices.DeleteFunc(slices.Clone(v.Replicas), func(a placement.Assigned) bool {
-			return !a.InSync && !v.Lists(r.broker.ID) && !fates[a.Partition].chosen
+			return !a.InSync && !v.Lists(r.broker.ID) && !histories[a.Partition].chosen
 		}))
 	}
 	res.Replicas, res.InSync, res.Read = len(v.Replicas), len(v.Replicas)-len(v.Behind()), found.read
@@ -125,7 +125,7 @@ func (r *run) result(ctx context.Context, found *findings, unfinished []replica.
 	}
 	configs := r.cluster.Configs(ctx, placement.TopicsOf(v.Replicas))
 	for _, a := range v.Replicas {
-		f := fates[a.Partition]
+		f := histories[a.Partition]
 		res.SavedBytes, res.DroppedBytes = res.SavedBytes+f.total.saved, res.DroppedBytes+f.total.dropped
 		if f.start > 0 {
 			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, f.start})
@@ -178,7 +178,7 @@ func (r *run) doubts(v *placement.View, found *findings, unfinished []replica.St
 		doubts[d.partition()] = d
 	}
 	for _, a := range v.Replicas {
-		if unconfirmed, ok := r.lost[a.Partition]; ok && (!unconfirmed || a.Leader == r.broker.ID && v.Lists(r.broker.ID)) {
+		if loss, ok := r.lost[a.Partition]; ok && (loss == lossConfirmed || a.Leader == r.broker.ID && v.Lists(r.broker.ID)) {
 			doubts[a.Partition] = doubt{a.Topic, a.Index, stateLost}
 		}
 	}
@@ -190,7 +190,7 @@ func (r *run) doubts(v *placement.View, found *findings, unfinished []replica.St
 }
 
 // whyCopied returns the reason for a replica that was out of sync, and has not skipped.
-func (r *run) whyCopied(a placement.Assigned, f fate, config placement.TopicConfig, counts map[int32]traffic) policy.Reason {
+func (r *run) whyCopied(a placement.Assigned, f history, config placement.TopicConfig, counts map[int32]traffic) policy.Reason {
 	switch {
 	case a.Offline:
 		return policy.Offline

@@ -60,7 +60,7 @@ type run struct {
 	mover   *mover
 	path    replicationPath
 
-	// view is the latest one, and failure the first cause to step out. The watch uses both beside the run.
+	// view is the latest one, and failure the first cause to stop redirecting. The watch uses both beside the run.
 	view    atomic.Pointer[placement.View]
 	failure atomic.Pointer[error]
 
@@ -124,7 +124,7 @@ func (r *run) close() {
 	r.display.close()
 }
 
-// rebuild steps in, waits, and steps out.
+// rebuild starts the redirect, waits for the replicas, and ends the redirect.
 func (r *run) rebuild(stop program.Stop) error {
 	began := r.clock.now()
 	ctx, cancel := context.WithCancelCause(stop.Soon)
@@ -215,7 +215,8 @@ func (r *run) look(ctx context.Context) progress {
 		r.display.noteOnce(err.Error())
 	}
 	v := r.view.Load()
-	if r.noteLosses(v, func() bool { return !r.path.brokerRuns() }); v.Lists(r.broker.ID) {
+	r.noteLosses(v, func() bool { return !r.path.brokerRuns() })
+	if v.Lists(r.broker.ID) {
 		r.dropRestored(limited, v)
 	}
 	behind := v.Behind()
@@ -224,9 +225,9 @@ func (r *run) look(ctx context.Context) progress {
 		ReceivedBytes: r.path.received(), BytesToGo: new(int64),
 	}
 	var stalled []string
-	now, fates := r.clock.now(), r.mover.snapshot()
+	now, histories := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
-		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 || fates[f.Partition].held { // the watch has those
+		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 || histories[f.Partition].held { // the watch has those
 			r.wasBehind[f.Partition] = standing{f.End, now}
 		} else if now.Sub(before.since) > stalledAfter {
 			stalled = append(stalled, f.String())
@@ -242,8 +243,9 @@ func (r *run) look(ctx context.Context) progress {
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
 			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
 	}
-	for _, f := range fates {
-		if p.SavedBytes += f.total.saved; f.start > 0 {
+	for _, f := range histories {
+		p.SavedBytes += f.total.saved
+		if f.start > 0 {
 			p.Skipped++
 		}
 	}

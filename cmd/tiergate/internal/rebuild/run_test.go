@@ -129,7 +129,7 @@ func TestExitCodes(t *testing.T) {
 				other := replica.Candidate{Topic: topic, Partition: 9, Replica: self}
 				w.mover.Choose(w.t.Context(), []replica.Candidate{other})
 				m := w.mover.(*mover)
-				m.fates[lookup.Partition{Topic: topic, Index: 9}].chosen = true
+				m.histories[lookup.Partition{Topic: topic, Index: 9}].chosen = true
 				if m.Observe(replica.Event{Kind: replica.Built, Topic: topic, Partition: 9, Replica: self}); second == 40 {
 					w.join(nil)
 				}

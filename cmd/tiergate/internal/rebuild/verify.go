@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// doubtPatience is how long replicas that are in sync may take to be proven whole.
+	// doubtPatience is how long replicas that are in sync may take to be verified.
 	doubtPatience = 30 * time.Second
 	// maxRead bounds the replicas whose remote records are read through the broker, at the end.
 	maxRead = 32
@@ -64,12 +64,12 @@ func (r *run) survey(ctx context.Context, replicas []placement.Assigned) *findin
 		tiered[topic] = true
 	}
 	// The sample is of the replicas that have skipped, if there are any: they depend on remote storage because of this run.
-	fates, skipped, inSync := r.mover.snapshot(), map[lookup.Partition]bool{}, map[lookup.Partition]bool{}
+	histories, skipped, inSync := r.mover.snapshot(), map[lookup.Partition]bool{}, map[lookup.Partition]bool{}
 	for _, a := range replicas {
 		if s := states[a.Partition]; s == nil || s.State != survey.Intact {
 			continue
 		}
-		if fates[a.Partition].start > 0 {
+		if histories[a.Partition].start > 0 {
 			skipped[a.Partition] = true
 		} else if a.InSync && r.policy.Chosen(a.Topic) { // tiergate's client need not have READ on the others
 			inSync[a.Partition] = true

@@ -87,14 +87,15 @@ type reading struct {
 	responded map[int32]bool
 }
 
-// round returns why tiergate must step out, or nil.
+// round returns why tiergate must stop redirecting, or nil.
 func (w *watch) round(ctx context.Context) error {
 	v, runs, now := w.view.Load(), w.path.brokerRuns(), w.clock.now()
 	active := runs && v.Lists(w.broker.ID)
 	if !active || now.Sub(w.last) > maxWatchGap {
 		w.leaders, w.followers, w.held = map[int32]*leaderWatch{}, nil, nil
 	}
-	if w.last = now; !active {
+	w.last = now
+	if !active {
 		return w.checkFound(ctx, runs)
 	}
 	followed := slices.DeleteFunc(slices.Clone(v.Replicas), func(a placement.Assigned) bool {
@@ -140,7 +141,8 @@ func (w *watch) noteTraffic(r reading, followed []placement.Assigned) (moving ma
 	for id, responded := range r.responded {
 		now := counts[id]
 		l := cmp.Or(w.leaders[id], &leaderWatch{traffic: now})
-		if l.fetching = now.fetches != l.fetches; l.fetching || !responded || r.now.Sub(l.dialed) > dialGap {
+		l.fetching = now.fetches != l.fetches
+		if l.fetching || !responded || r.now.Sub(l.dialed) > dialGap {
 			l.vainDials = 0
 		}
 		if now.dials != l.dials && !l.fetching && responded {
@@ -212,7 +214,8 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 		}
 		next[a.Partition] = f
 	}
-	if w.followers = next; len(waiting) > 0 {
+	w.followers = next
+	if len(waiting) > 0 {
 		w.mover.slow(fmt.Sprintf("%s fell behind while the broker waited for remote storage.", terminal.Listed(waiting)))
 	}
 	switch {
@@ -228,11 +231,11 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 // checkHeld finds replicas that stand still while tiergate lets them wait or skip. One that is kept out of the ISR
 // for lack of leader epochs is not among them: leaving would let it in.
 func (w *watch) checkHeld(r reading, followed []placement.Assigned, moving map[lookup.Partition]bool) error {
-	next, fates, built := map[lookup.Partition]standing{}, w.mover.snapshot(), w.mover.lastBuilt()
+	next, histories, built := map[lookup.Partition]standing{}, w.mover.snapshot(), w.mover.lastBuilt()
 	var still []lookup.Partition
 	var stuck []string
 	for _, a := range followed {
-		f, end := fates[a.Partition], r.own.Of(a.Partition)
+		f, end := histories[a.Partition], r.own.Of(a.Partition)
 		if a.InSync || end < 0 || !f.held && !moving[a.Partition] {
 			continue
 		}
@@ -255,7 +258,8 @@ func (w *watch) checkHeld(r reading, followed []placement.Assigned, moving map[l
 		}
 	}
 	w.held = next
-	if w.mover.letGo(still, w.lag.letGo()); len(stuck) > 0 {
+	w.mover.letGo(still, w.lag.letGo())
+	if len(stuck) > 0 {
 		return fmt.Errorf("replicas that tiergate has let go of still make no progress: %s", terminal.Listed(stuck))
 	}
 	return nil

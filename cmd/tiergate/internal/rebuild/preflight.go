@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// prepareTimeout bounds the checks before tiergate steps in.
+	// prepareTimeout bounds the checks before the redirect begins.
 	prepareTimeout = 2 * time.Minute
 	// The replica.lag.time.max.ms by which tiergate goes: Kafka's default, and the bounds of what the leaders report.
 	defaultLag, minLag, maxLag = 30 * time.Second, 9 * time.Second, time.Minute
@@ -65,7 +65,8 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 	for _, note := range r.policy.Unmatched(b.ID, placement.TopicsOf(v.Replicas)) {
 		r.display.note(note)
 	}
-	if r.lag = r.readLag(ctx, v); b.File != "" {
+	r.lag = r.readLag(ctx, v)
+	if b.File != "" {
 		if err := r.checkBackoff(v); err != nil {
 			return err
 		}
@@ -114,7 +115,8 @@ func (r *run) rehearse(ctx context.Context, v *placement.View) error {
 		if n.NodeID == r.broker.ID {
 			continue
 		}
-		switch err = rehearseWith(ctx, k, n); {
+		err = rehearseWith(ctx, k, n)
+		switch {
 		case errors.Is(err, errUnreachable):
 			r.display.note(err.Error())
 		case err != nil:
@@ -159,7 +161,7 @@ func (r *run) checkFound(ctx context.Context, found bool) error { //nolint:reviv
 		return nil //nolint:nilerr // it is down
 	}
 	return fmt.Errorf("node %d is running, but no process here has locked %s\n"+
-		"Run tiergate on its machine. If its log folders are others than its file names, give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
+		"Run tiergate on its machine. If it uses other log directories than those in its file, give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
 }
 
 // readLag returns the least replica.lag.time.max.ms of the other brokers.
@@ -169,7 +171,8 @@ func (r *run) readLag(ctx context.Context, v *placement.View) lagTime {
 	lags := make([]time.Duration, len(v.Brokers))
 	var all sync.WaitGroup
 	for i, n := range v.Brokers {
-		if lags[i] = maxLag; n.NodeID != r.broker.ID {
+		lags[i] = maxLag
+		if n.NodeID != r.broker.ID {
 			all.Go(func() { lags[i] = lagOf(ctx, r.cluster.Client.Broker(int(n.NodeID)), n.NodeID) })
 		}
 	}
@@ -194,13 +197,13 @@ func lagOf(ctx context.Context, broker kmsg.Requestor, id int32) time.Duration {
 	return defaultLag
 }
 
-// checkBackoff refuses a broker whose replicas in the ISR would fall behind because tiergate steps in.
+// checkBackoff refuses a broker whose replicas in the ISR would fall behind when the redirect closes its connections.
 func (r *run) checkBackoff(v *placement.View) error {
 	const name = "replica.fetch.backoff.ms"
 	ms, _ := strconv.ParseInt(strings.TrimSpace(r.broker.Properties[name]), 10, 32) // the default is short
 	follows := slices.ContainsFunc(v.Replicas, func(a placement.Assigned) bool { return a.InSync && a.Leader != r.broker.ID })
 	if pause := time.Duration(ms) * time.Millisecond; follows && pause >= r.lag.behind() {
-		return fmt.Errorf("%s is %d: writes to the broker's partitions would wait for %s when tiergate steps in, and again when it steps out",
+		return fmt.Errorf("%s is %d: writes to the broker's partitions would wait for %s when the redirect begins, and again when it ends",
 			name, ms, number.Duration(pause))
 	}
 	return nil

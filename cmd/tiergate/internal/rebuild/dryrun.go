@@ -49,7 +49,8 @@ func (r *run) plan(ctx context.Context) error {
 	decisions.SetLimit(decisionsAtOnce)
 	for i := range all {
 		f := &all[i]
-		if f.Config = configs[f.Topic]; down {
+		f.Config = configs[f.Topic]
+		if down {
 			f.End, f.InSync = 0, false
 		}
 		decisions.Go(func() error { plan[i] = r.planFor(limited, f); return nil })
@@ -58,7 +59,8 @@ func (r *run) plan(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return &program.Exit{Code: program.ExitCutShort}
 	}
-	if r.display.flush(); r.options.JSON {
+	r.display.flush()
+	if r.options.JSON {
 		for _, p := range plan {
 			r.display.printJSON(p)
 		}
@@ -84,7 +86,8 @@ func (r *run) planFor(ctx context.Context, f *policy.Facts) policy.Planned {
 		d := replica.Decide(ctx, replica.Question{
 			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster, Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
 		})
-		if p.Skips = d.Outcome == replica.Skipped; !p.Skips {
+		p.Skips = d.Outcome == replica.Skipped
+		if !p.Skips {
 			p.Reason = policy.Reason(d.Outcome.String())
 		}
 	}
