@@ -30,8 +30,8 @@ type replicaMetrics struct {
 	suppressed atomic.Int64
 	denials    logLimiter
 	noRights   logLimiter
-	// metadataDenials limits the warning that __remote_log_metadata may not be described.
-	metadataDenials logLimiter
+	// metadataRisks limits the warnings about __remote_log_metadata, which would be the same for every partition.
+	metadataRisks logLimiter
 }
 
 func newReplicaMetrics() *replicaMetrics {
@@ -101,12 +101,7 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 				s.log.Warn("a replica skips although copying may be disabled for its topic; grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
 			}
 		}
-		if d.MetadataDenied {
-			if _, ok := r.metadataDenials.allow(); ok {
-				s.log.Warn("a replica skips although __remote_log_metadata may have a single replica; "+
-					"grant DESCRIBE on that topic to the brokers or to tiergate", fields...)
-			}
-		}
+		r.warnOfMetadata(s, d, fields)
 		if d.Outcome == replica.NoSafeStart {
 			s.log.Warn("a replica starts inside an aborted transaction, as it does without tiergate; rebuild it after the next uploads, "+
 				"or as leader it can deliver aborted records", fields...)
@@ -121,6 +116,21 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 	case replica.Unchecked:
 		r.warnUnchecked(s, e.Reason, append(fields, "reason", e.Reason.String()))
 	case replica.Fetched:
+	}
+}
+
+func (r *replicaMetrics) warnOfMetadata(s *Server, d replica.Decision, fields []any) {
+	var msg string
+	switch {
+	case d.Outcome == replica.MetadataAtRisk:
+		msg = "a replica does not skip, because __remote_log_metadata has a single replica or none in sync on another broker"
+	case d.MetadataDenied:
+		msg = "a replica skips although __remote_log_metadata may have a single replica; grant DESCRIBE on it to the brokers or to tiergate"
+	default:
+		return
+	}
+	if n, ok := r.metadataRisks.allow(); ok {
+		s.log.Warn(msg, append(fields, "similar", n)...)
 	}
 }
 

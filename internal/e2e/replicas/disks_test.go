@@ -270,4 +270,7 @@ func proxyCopies(c *cluster) {
 	c.awaitISR([]*partition{p}, 1, 3)
 	c.wantDecision(p, 3, "metadata_at_risk", 40)
 	c.must(c.SetMode(c.ctx, replication.Off))
+	if c.logged(1, p, `"level":"WARN"`, "a replica does not skip") == 0 {
+		c.t.Error("the proxy has not warned")
+	}
 }

@@ -1,0 +1,78 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/survey"
+)
+
+// reportOf returns the report of orders-0, whose replicas get the node ids from 1 on.
+func reportOf(leader int32, replicas ...*survey.Replica) report {
+	p := &survey.Partition{Topic: "orders", Leader: leader, Replicas: replicas}
+	r := report{tools: tools{bootstrap: "kafka:9092"}}
+	for i, replica := range replicas {
+		replica.Node = int32(i + 1)
+		r.rows = append(r.rows, row{replica, p})
+	}
+	return r
+}
+
+func TestAdvice(t *testing.T) {
+	intact := func(localStart, end int64) *survey.Replica {
+		return &survey.Replica{State: survey.Intact, InSync: true, LocalStart: localStart, End: end}
+	}
+	with := func(state survey.State, reason survey.Reason) *survey.Replica {
+		return &survey.Replica{State: state, Reason: reason, InSync: true, LocalStart: 90, End: 100, Err: kerr.OffsetOutOfRange}
+	}
+	const election, reassignment = "kafka-leader-election.sh", "kafka-reassign-partitions.sh"
+	for name, c := range map[string]struct {
+		report         report
+		want, unwanted string
+	}{
+		"no leader":                      {reportOf(-1, intact(0, 100)), election, "DO NOT ELECT"},
+		"no leader and an empty replica": {reportOf(-1, intact(0, 0)), "DO NOT ELECT", election},
+		"lost metadata":                  {reportOf(1, intact(0, 100), with(survey.Unreadable, survey.NoMetadata)), reassignment, "credentials"},
+		"lost metadata and no local copy": {
+			reportOf(1, intact(30, 100), with(survey.Unreadable, survey.NoMetadata)), "copy them to another topic now", reassignment,
+		},
+		"offline metadata":            {reportOf(1, with(survey.Unreadable, survey.MetadataOffline)), "segments has no leader", "credentials"},
+		"stuck and no intact replica": {reportOf(1, with(survey.Inconsistent, survey.StuckTransaction)), "do not remove it yet", reassignment},
+		"aborted records":             {reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove"},
+	} {
+		text := c.report.text(terminal.Size{})
+		if c.report.isComplete() || !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
+			t.Errorf("%s: complete: %t, with the text\n%s\nwant a problem with %q and without %q", name, c.report.isComplete(), text, c.want, c.unwanted)
+		}
+	}
+}
+
+func TestJSONOfAStuckReplica(t *testing.T) {
+	r := reportOf(1,
+		&survey.Replica{State: survey.Inconsistent, Reason: survey.StuckTransaction, InSync: true, Transaction: 70},
+		&survey.Replica{State: survey.Intact, InSync: true})
+	var out bytes.Buffer
+	if err := r.printJSON(&out, &out); err != nil {
+		t.Fatal(err)
+	}
+	const want = `"state":"inconsistent","damaged":false,"reason":"stuck_transaction","transaction_offset":70,"repair":{"without":[2],"restored":[2,1]}}`
+	if !strings.Contains(out.String(), want) {
+		t.Errorf("got\n%swant %s", &out, want)
+	}
+}
+
+// Topic names come from brokers, and the commands are pasted into a shell.
+func TestCommandsQuoteTheirArguments(t *testing.T) {
+	got := tools{bootstrap: "[::1]:9092", commandConfig: "my client.properties"}.keepLocal("a'$(b)")
+	const want = `kafka-configs.sh --bootstrap-server '[::1]:9092' --command-config 'my client.properties' --alter --topic 'a'\''$(b)' `
+	if !strings.HasPrefix(got, want) {
+		t.Errorf("got  %swant %s", got, want)
+	}
+}
