@@ -48,7 +48,7 @@ type Source struct {
 // process, for good. The files that flags name are read first, because they are out of reach afterwards. Without
 // --broker-pid, Enter does nothing.
 func (o *Source) Enter(note func(string)) error {
-	if o.BrokerPID == 0 || o.entered != nil {
+	if o.BrokerPID == 0 {
 		return nil
 	}
 	r, err := o.newReader(note)
@@ -69,11 +69,11 @@ func (o *Source) Enter(note func(string)) error {
 
 // Read returns the broker. With --broker-pid, call Enter first. Both can wait for a pipe or a file server: see program.Read.
 func (o *Source) Read(note func(string)) (*Broker, error) {
-	if err := o.Enter(note); err != nil { // for "tiergate rebuild", which does not call it yet
-		return nil, err
-	}
 	if o.entered != nil {
 		return o.entered.read()
+	}
+	if o.BrokerPID != 0 {
+		return nil, errors.New("brokerfile: Read with --broker-pid needs Enter first")
 	}
 	r, err := o.newReader(note)
 	if err != nil {
