@@ -45,7 +45,7 @@ func TestPausesGrow(t *testing.T) {
 				tries = append(tries, time.Since(began))
 				return errWrong
 			}, longIfWrong)
-			time.Sleep(time.Minute)
+			<-time.After(time.Minute)
 		}
 		if got, want := fmt.Sprint(tries), "[0s 5m0s 35m0s 2h35m0s 8h35m0s 14h35m0s 20h35m0s]"; got != want {
 			t.Errorf("tries in a day: %s, want %s", got, want)
@@ -81,7 +81,7 @@ func TestLoginsThatBeginTogether(t *testing.T) {
 			var logins sync.WaitGroup
 			login := func() error {
 				tries.Add(1)
-				time.Sleep(time.Second)
+				<-time.After(time.Second)
 				return c.outcome
 			}
 			for range 8 {
@@ -122,7 +122,7 @@ func TestPausesOfBrokers(t *testing.T) {
 				broker, _ := step.(string)
 				switch {
 				case broker == "":
-					time.Sleep(step.(time.Duration))
+					<-time.After(step.(time.Duration))
 				case broker[0] == '+':
 					secret.state().accepted(broker[1:])
 				default:

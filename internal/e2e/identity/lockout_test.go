@@ -88,7 +88,9 @@ func (o *oracle) outdatedKeytab(t *testing.T, kdc *security.MIT) {
 	must(t, kdc.Run(ctx, "kadmin.local", "ktadd", "-k", keytab, "locks"))
 	must(t, kdc.Run(ctx, "kadmin.local", "ktadd", "-k", current, "locks"))
 	outdated := o.write(t, "outdated.keytab", value(os.ReadFile(keytab))(t))
-	kinit := func(keytab string) error { return kdc.Run(ctx, "kinit", "-k", "-t", keytab, "-c", o.file("locks.tickets"), "locks") }
+	kinit := func(keytab string) error {
+		return kdc.Run(ctx, "kinit", "-k", "-t", keytab, "-c", o.file("locks.tickets"), "locks")
+	}
 	failures := func() (n int) {
 		for line := range bytes.Lines(kdc.Log()) {
 			if bytes.Contains(line, []byte("PREAUTH_FAILED: locks@")) {
