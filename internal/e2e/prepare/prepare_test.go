@@ -23,18 +23,21 @@ import (
 func logs() shapes {
 	local := func(p *topic) *topic { return p.write(10).uploaded(9) }
 	return shapes{
-		"local":   local,
-		"remote":  func(p *topic) *topic { return p.write(7).deleteLocally(6).write(6).uploaded(12) },
-		"epochs":  func(p *topic) *topic { return p.write(2).newEpoch().write(3).newEpoch().write(5).uploaded(9) },
-		"epoch-x": func(p *topic) *topic { return p.write(4).newEpoch().write(5).newEpoch().write(1).uploaded(9) },
+		"local":  local,
+		"remote": func(p *topic) *topic { return p.write(7).deleteLocally(6).write(6).uploaded(12) },
+		"epochs": func(p *topic) *topic { return p.write(2).newEpoch().write(3).newEpoch().write(5).uploaded(9) },
+		"epoch-x": func(p *topic) *topic {
+			p.write(4).newEpoch().write(5).newEpoch().write(1).uploaded(9).start = 0
+			return p
+		},
 		"deleted": func(p *topic) *topic { return local(p).deleteRecords(2) },
 		"aborted": func(p *topic) *topic {
-			p.write(7).transaction(3, kgo.TryAbort).uploaded(9).start = 7
+			p.write(7).transaction(3, kgo.TryAbort).uploaded(9).start = 0
 			return p
 		},
 		// The transaction is one record, and the last one that is uploaded.
 		"aborted-last": func(p *topic) *topic {
-			p.write(8).do(func() error { return p.abortAround(1) }).uploaded(9).start = 8
+			p.write(8).do(func() error { return p.abortAround(1) }).uploaded(9).start = 0
 			return p
 		},
 		"committed": func(p *topic) *topic { return p.write(7).transaction(3, kgo.TryCommit).uploaded(9) },

@@ -91,7 +91,9 @@ func allLost(l *lab, nodes ...int32) {
 		return local(l.topic(p.name, nodes...))
 	}
 	topics := l.build(all, "", nodes...)
+	// These would be left to Kafka if they had a leader.
 	topics["aborted"].start = 9
+	topics["epoch-x"].start = 9
 	topics["single"] = local(l.topic("single", nodes[0])).must()
 	alone := local(l.topic("alone-lost", nodes...)).must()
 	unsent := l.topic("no-upload", nodes[0]).write(2).must()

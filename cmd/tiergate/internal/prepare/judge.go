@@ -265,7 +265,7 @@ func (r *run) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*
 	for _, j := range all {
 		response := responses[j.Partition]
 		j.leaderHasWritten = response.hasWritten
-		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, response.epochEnd) })
+		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, response.leader) })
 		j.Nodes = []int32{j.leader}
 	}
 	return slices.DeleteFunc(all, func(j *judgment) bool { return j.Action == recovery.None && j.Problem == recovery.NoProblem })

@@ -130,9 +130,9 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 	}
 }
 
-// leaderResponse is what a leader says of the last epoch of the local log. epochEnd is nil if it did not respond.
+// leaderResponse is what a leader says of the last epoch of the local log. leader is nil if it did not respond.
 type leaderResponse struct {
-	epochEnd *recovery.EpochEnd
+	leader *recovery.Leader
 	// hasWritten means that the leader has records after that epoch, or may have.
 	hasWritten bool
 }
@@ -158,15 +158,21 @@ func (r *run) askLeaders(ctx context.Context, all []*judgment) map[lookup.Partit
 				rows[i] = j.row(int64(j.facts.Local.LastEpoch()))
 			}
 			epochEnds, _ := lookup.EpochEnds(ctx, r.cluster.Client.Broker(int(leader)), rows) // After an error there are none.
-			var logEnds placement.Numbers
+			var logEnds, localStarts placement.Numbers
 			if r.options.Restore {
 				logEnds = r.cluster.Offsets(ctx, leader, partitionsOf(led), codec.LatestTimestamp)
+				localStarts = r.cluster.Offsets(ctx, leader, partitionsOf(led), codec.EarliestLocalTimestamp)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			for i, end := range epochEnds {
-				if p := led[i].Partition; end.Known() {
-					responses[p] = leaderResponse{&recovery.EpochEnd{Epoch: end.Epoch, End: end.Offset}, logEnds.Of(p) != end.Offset}
+				p := led[i].Partition
+				if !end.Known() || r.options.Restore && localStarts.Of(p) == placement.Unknown {
+					continue
+				}
+				responses[p] = leaderResponse{
+					leader:     &recovery.Leader{EpochEnd: recovery.EpochEnd{Epoch: end.Epoch, End: end.Offset}, FirstRecord: localStarts.Of(p)},
+					hasWritten: logEnds.Of(p) != end.Offset,
 				}
 			}
 		})

@@ -55,7 +55,7 @@ func (r *run) sumJudgments() {
 		}
 		res.Recovery = append(res.Recovery, r.judgedOf(j))
 		res.HeldBack = res.HeldBack || j.Hold
-		res.StartOrder = max(res.StartOrder, j.StartOrder)
+		res.StartOrder = recovery.BrokerOrder(res.StartOrder, j.StartOrder)
 		switch {
 		case j.Action == recovery.Restore:
 			res.Restored = append(res.Restored, restoredOf(j))

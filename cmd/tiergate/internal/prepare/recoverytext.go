@@ -101,10 +101,14 @@ func (r *run) localLogsText() string {
 
 // changesText names the directories that were set aside, and the partitions whose loss was accepted.
 func (r *run) changesText() string {
-	var setAside, keptIn, accepted []string
+	var contradicted, notNeeded, keptIn, accepted []string
 	for _, j := range r.judgments {
-		if j.Action == recovery.SetAside && j.done {
-			setAside = append(setAside, j.String())
+		switch {
+		case j.Action != recovery.SetAside:
+		case j.leader >= 0 && j.State == recovery.Longer:
+			contradicted = append(contradicted, j.String())
+		default:
+			notNeeded = append(notNeeded, j.String())
 		}
 		if j.keptIn != "" {
 			keptIn = append(keptIn, filepath.Dir(j.keptIn))
@@ -114,9 +118,12 @@ func (r *run) changesText() string {
 		}
 	}
 	var out strings.Builder
-	if len(setAside) > 0 {
+	if len(notNeeded) > 0 {
+		fmt.Fprintf(&out, "Another replica has more than remote storage, so these need no restore: %s.\n", terminal.Listed(notNeeded))
+	}
+	if len(contradicted) > 0 {
 		fmt.Fprintf(&out, "The leader lacks the end of these logs, so they are copied from it anew: %s. "+
-			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/restore.md.\n", terminal.Listed(setAside))
+			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/restore.md.\n", terminal.Listed(contradicted))
 	}
 	if len(keptIn) > 0 {
 		fmt.Fprintf(&out, "The old directories are kept in %s. Delete them when you have checked the partitions.\n",

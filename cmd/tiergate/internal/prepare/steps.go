@@ -227,9 +227,10 @@ func (r *run) stepsToStart() []step {
 }
 
 var startOrderSentences = map[int]string{
-	recovery.StartFirst: "Kafka cannot elect it, and once it runs, the other brokers can compare their logs with its logs.",
-	recovery.StartNext:  "Kafka can elect it, and it has more than remote storage.",
-	recovery.StartLast:  "Kafka can elect it, and the others would then drop what they have beyond remote storage.",
+	recovery.StartToBeAsked: "Kafka cannot elect it, and once it runs, the other brokers can compare their logs with its logs.",
+	recovery.StartToLead:    "Kafka can elect it, and it has more than remote storage.",
+	recovery.StartRestored:  "Kafka can elect it, and the others would then drop what they have beyond remote storage.",
+	recovery.StartToFollow:  "Kafka cannot elect it, and it has nothing beyond remote storage.",
 }
 
 func (r *run) formatCommand() string {

@@ -44,13 +44,24 @@ const (
 
 // The order in which stopped brokers start.
 const (
-	// StartFirst is for a broker that Kafka cannot elect.
-	StartFirst = 1
-	// StartNext is for a broker that can be elected, and has more than remote storage.
-	StartNext = 2
-	// StartLast is for any other broker that can be elected.
-	StartLast = 3
+	// StartToBeAsked is for a broker that Kafka cannot elect, and that has a log.
+	StartToBeAsked = 1
+	// StartToLead is for a broker that can be elected, and has more than remote storage.
+	StartToLead = 2
+	// StartRestored is for any other broker that can be elected.
+	StartRestored = 3
+	// StartToFollow is for a broker that Kafka cannot elect, and that has nothing of its own.
+	StartToFollow = 4
 )
+
+// BrokerOrder combines the start orders of two partitions of a broker. 0 stands for none. A start that is too early can
+// lose records, except for StartToFollow, whose broker merely need not hurry.
+func BrokerOrder(a, b int) int {
+	if min(a, b) > 0 && max(a, b) == StartToFollow {
+		return min(a, b)
+	}
+	return max(a, b)
+}
 
 // Decision is the action and the advice for one replica.
 type Decision struct {
@@ -67,10 +78,14 @@ type Decision struct {
 // Decide returns the decision for a partition without a leader.
 func Decide(f Facts) Decision {
 	d := Decision{State: f.State(), Action: None, StartOrder: f.startOrder()}
-	if f.restores() {
-		d.Action = Restore
-	} else {
+	_, hasBetterSource := f.longestReplica()
+	switch {
+	case !f.restores():
 		d.Problem, d.Hold = f.ownProblem()
+	case f.MayLead() || !hasBetterSource:
+		d.Action = Restore
+	case f.Local.Unused || f.hasOwnRecords():
+		d.Action = SetAside // It will be copied from the longer replica, because of (4).
 	}
 	// Another replica matters if the local log is fine, or if its election is the remedy for the local log.
 	problem, nodes := f.problemOfOthers()
@@ -90,12 +105,14 @@ func Decide(f Facts) Decision {
 
 func (f Facts) startOrder() int {
 	switch state := f.State(); {
+	case !f.MayLead() && (f.restores() || state == Absent || state == Empty):
+		return StartToFollow
 	case !f.MayLead():
-		return StartFirst
+		return StartToBeAsked
 	case state == Longer || state == Unverified:
-		return StartNext
+		return StartToLead
 	}
-	return StartLast
+	return StartRestored
 }
 
 // ownProblem judges a local log that stays as it is.
@@ -260,10 +277,17 @@ func (f Facts) longestReplica() (node int32, found bool) {
 	return node, found
 }
 
-// Follow returns the decision for a partition whose leader is another broker. leader is the leader's response for the last
-// epoch of the local log, or nil if it gave none.
-func Follow(flags Flags, local Local, leader *EpochEnd) Decision {
-	d := Decision{State: Longer, Action: None, StartOrder: StartFirst}
+// Leader is what a leader has said of its log.
+type Leader struct {
+	// EpochEnd is its response for the last epoch of the local log.
+	EpochEnd
+	// FirstRecord is the first offset on its disk. It is needed only in a restore.
+	FirstRecord int64
+}
+
+// Follow returns the decision for a partition whose leader is another broker. leader is nil if it did not respond.
+func Follow(flags Flags, local Local, leader *Leader) Decision {
+	d := Decision{State: Longer, Action: None}
 	protectsRecords := flags.Restore && !flags.AcceptLoss
 	switch {
 	case local.Presence != Found || len(local.Epochs) == 0:
@@ -273,13 +297,18 @@ func Follow(flags Flags, local Local, leader *EpochEnd) Decision {
 			d.Problem = SilentReplica
 			d.Hold = true
 		}
-	case local.sharedWith(*leader) >= local.End:
+	case local.sharedWith(leader.EpochEnd) >= local.End:
+		// A leader that was not restored itself knows the transactions across X. See (4).
+		if flags.Restore && local.Unused && (leader.End > local.End || leader.FirstRecord < local.End) {
+			d.State = Complete
+			d.Action = SetAside
+		}
 	case !local.hasRecords(), flags.Restore && flags.DiscardLocal:
 		d.Action = SetAside
 	case protectsRecords:
 		d.Problem = LeaderBehind
 		d.Hold = true
-	case flags.Restore && local.sharedWith(*leader) < local.FirstRecord:
+	case flags.Restore && local.sharedWith(leader.EpochEnd) < local.FirstRecord:
 		d.Action = SetAside // The loss is accepted, but the truncation would also cost the replica its leader epochs.
 	}
 	return d

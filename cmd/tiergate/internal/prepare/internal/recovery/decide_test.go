@@ -28,7 +28,7 @@ func (o *operator) restore() {
 	}
 	queue := o.ties[:]
 	slices.SortStableFunc(queue, func(a, b int) int {
-		if startOrders[a] == StartNext && startOrders[b] == StartNext {
+		if startOrders[a] == StartToLead && startOrders[b] == StartToLead {
 			return len(o.disks[b].records) - len(o.disks[a].records)
 		}
 		return startOrders[a] - startOrders[b]
@@ -180,6 +180,23 @@ func TestAStartThatWouldElectAShorterReplica(t *testing.T) {
 	}
 }
 
+func TestARestoredLogGivesWayToALongerReplica(t *testing.T) {
+	c := cluster{disks: [3]disk{restoredDisk, disks["long"], restoredDisk}, claims: [3]Claim{2: InSync}, running: [3]bool{1: true}}
+	for _, want := range []Action{SetAside, None} {
+		if d := c.prepare(0, Flags{Restore: true}); d.Hold || d.Problem != NoProblem || d.Action != want {
+			t.Errorf("got %+v, want the action %s", d, want)
+		}
+	}
+}
+
+func TestBrokerOrder(t *testing.T) {
+	for _, c := range [][3]int{{0, 4, 4}, {4, 4, 4}, {4, 3, 3}, {1, 4, 1}, {1, 2, 2}, {3, 1, 3}, {2, 0, 2}} {
+		if got := BrokerOrder(c[0], c[1]); got != c[2] {
+			t.Errorf("%v: got %d", c, got)
+		}
+	}
+}
+
 func TestAnEmptyLogDoesNotWaitForItsOwnBroker(t *testing.T) {
 	f := Facts{Local: disks["empty"].local(), Claim: InSync, HasMetadata: true, LeadsMetadata: true}
 	if d := Decide(f); d.Hold || d.Problem != NoRemoteLog {
@@ -214,11 +231,13 @@ func TestFollow(t *testing.T) {
 			for variant := range 8 {
 				flags := Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0}
 				local := own.local()
-				d := Follow(flags, local, new(leader.epochEnd(local.LastEpoch())))
+				d := Follow(flags, local, &Leader{EpochEnd: leader.epochEnd(local.LastEpoch()), FirstRecord: int64(leader.first)})
 				truncated := !strings.HasPrefix(leader.records, own.records)
 				chosen := flags.Restore && (flags.DiscardLocal || flags.AcceptLoss)
 				var ok bool
 				switch {
+				case !truncated && own.unused && flags.Restore:
+					ok = (d.Action == None) == leader.unused && !d.Hold
 				case !truncated:
 					ok = d.Action == None && !d.Hold
 				case !local.hasRecords():

@@ -13,6 +13,8 @@
 //  2. Followers truncate what the leader lacks.
 //  3. A follower that truncates below its first segment loses all leader epochs, and causes (1) when it leads. A restored
 //     log has its first segment at X, so it must never follow a leader that ends below X.
+//  4. A restored log knows no transaction that is open at X. If it follows a leader that has the abort marker, it does not
+//     note the abort, and delivers the aborted records when it leads. So a replica is restored only while that is needed.
 //
 // So nothing is lost if the first leader has the whole remote history, and no other replica has more.
 //
@@ -29,13 +31,14 @@
 //   - A broker that can be elected is held back while a running replica has more, or does not say what it has. The advice
 //     is to elect that replica, but only if its end was read and it has the whole remote history.
 //   - A broker is held back while Kafka could elect a running replica in its place that has less.
-//   - Nothing is known of a stopped replica. Brokers that cannot be elected start first, since that is harmless and lets
-//     them be asked. Unclean elections would make it harmful, so a restore requires that they are turned off.
+//   - Nothing is known of a stopped replica. Brokers that have logs but cannot be elected start first, since that is
+//     harmless and lets them be asked. Unclean elections would make it harmful, so a restore requires that they are off.
+//     Restored brokers that cannot be elected start last, when their directories can be checked against the leader.
 //
 // # The rule for a partition with a leader (Follow)
 //
 // If the leader lacks the end of the local log, a log without records is removed, because of (3). During a restore, a log
-// with records holds the broker back, because of (2).
+// with records holds the broker back, because of (2), and a restored log gives way to a leader that has more, because of (4).
 //
 // # A healthy cluster always starts
 //

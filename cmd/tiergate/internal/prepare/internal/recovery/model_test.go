@@ -163,6 +163,9 @@ func (c *cluster) prepare(node int, flags Flags) Decision {
 	if d.Action == Restore {
 		c.disks[node] = restoredDisk
 	}
+	if d.Action == SetAside {
+		c.disks[node] = disks["absent"]
+	}
 	return d
 }
 
