@@ -98,7 +98,8 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 		s.log.Info("replica bootstrap", fields...)
 		if d.ConfigDenied {
 			if _, ok := r.denials.allow(); ok {
-				s.log.Warn("a replica skips although copying may be disabled for its topic; grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
+				s.log.Warn("a replica skips although copying may be disabled for its topic; "+
+					"grant DESCRIBE_CONFIGS on it to the brokers or to tiergate", fields...)
 			}
 		}
 		r.warnOfMetadata(s, d, fields)
@@ -109,7 +110,8 @@ func (r *replicaMetrics) observe(s *Server, listener string, e replica.Event) {
 	case replica.Built:
 		s.log.Debug("replica built", append(fields, "start", d.Start)...)
 	case replica.HeldBack:
-		s.log.Warn("replica held back: it stays out of the ISR until it has built its leader epochs; check that its broker can read remote storage",
+		s.log.Warn("replica held back: it stays out of the ISR until it has built its leader epochs; "+
+			"check that its broker can read remote storage",
 			append(fields, "reason", e.Reason.String())...)
 	case replica.Released:
 		s.log.Info("replica released", append(fields, "reason", e.Reason.String())...)

@@ -35,7 +35,9 @@ func ListOffsets(ctx context.Context, broker kmsg.Requestor, replica int32, rows
 	for _, topic := range byTopic(rows) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic[0].Topic}
 		for _, row := range topic {
-			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: row.Index, CurrentLeaderEpoch: row.LeaderEpoch, Timestamp: row.At})
+			t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{
+				Partition: row.Index, CurrentLeaderEpoch: row.LeaderEpoch, Timestamp: row.At,
+			})
 			needed = max(needed, versionFor(row.At))
 		}
 		req.Topics = append(req.Topics, t)

@@ -63,7 +63,8 @@ func (b *Board) List(now time.Time) []Status {
 		all = append(all, Status{k.listener, k.topic, k.partition, k.replica, p.reason, p.since})
 	}
 	slices.SortFunc(all, func(a, b Status) int {
-		return cmp.Or(cmp.Compare(a.Listener, b.Listener), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Replica, b.Replica))
+		return cmp.Or(cmp.Compare(a.Listener, b.Listener), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Replica, b.Replica))
 	})
 	return all
 }

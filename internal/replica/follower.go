@@ -110,7 +110,9 @@ func (f *Follower) partition(in map[key]*partition, k key, replica, leaderEpoch 
 		}
 	case p.leaderEpoch != leaderEpoch || p.replica != replica:
 		// What is on the board stays there until a Fetch shows that it is over.
-		*p = partition{partitionAt: partitionAt{p.topic, p.index, leaderEpoch}, topicID: p.topicID, replica: replica, watch: watch{reason: p.reason}}
+		*p = partition{
+			partitionAt: partitionAt{p.topic, p.index, leaderEpoch}, topicID: p.topicID, replica: replica, watch: watch{reason: p.reason},
+		}
 	}
 	p.seen = f.opts.Now()
 	return p

@@ -32,7 +32,9 @@ type ListOffsets struct {
 
 // Take takes each ListOffsets request of the replica first. It returns nil for one that is treated as any client's.
 func (f *Follower) Take(frame []byte, mode rewrite.ReplicaBootstrap) *ListOffsets {
-	l := &ListOffsets{req: kmsg.ListOffsetsRequest{Version: codec.RequestVersion(frame)}, mode: mode, correlationID: codec.RequestCorrelationID(frame)}
+	l := &ListOffsets{
+		req: kmsg.ListOffsetsRequest{Version: codec.RequestVersion(frame)}, mode: mode, correlationID: codec.RequestCorrelationID(frame),
+	}
 	clientID, body, err := codec.RequestBody(frame, codec.Flexible)
 	if err != nil || l.req.ReadFrom(frame[body:]) != nil || l.req.ReplicaID < 0 {
 		return nil
@@ -166,12 +168,15 @@ func (f *Follower) ownRequest(l *ListOffsets) *kmsg.ListOffsetsRequest {
 }
 
 // begin lets the build of a replica begin, or puts it off. got is the leader's response.
-func (f *Follower) begin(ctx context.Context, leader *conn, l *ListOffsets, at partitionAt, timestamp int64, got *kmsg.ListOffsetsResponseTopicPartition) {
+func (f *Follower) begin(
+	ctx context.Context, leader *conn, l *ListOffsets, at partitionAt, timestamp int64, got *kmsg.ListOffsetsResponseTopicPartition,
+) {
 	k := key{at.topic, at.index}
 	serves := f.serves(l, f.byName[k], timestamp)
 	if got.ErrorCode != 0 || got.Offset < 0 {
 		if serves {
-			f.report(&partition{partitionAt: at, replica: l.req.ReplicaID}, Event{Decision: Decision{Outcome: BrokerError, Start: -1, Local: -1, ErrorCode: got.ErrorCode}})
+			refusal := Decision{Outcome: BrokerError, Start: -1, Local: -1, ErrorCode: got.ErrorCode}
+			f.report(&partition{partitionAt: at, replica: l.req.ReplicaID}, Event{Decision: refusal})
 		}
 		return
 	}

@@ -71,7 +71,8 @@ func (l *leaderLog) at(timestamp int64) *position {
 // They do not have the follower's replica id, which another tiergate on the path would serve.
 func lookUpLogs(ctx context.Context, leader kmsg.Requestor, all []partitionAt) ([]leaderLog, error) {
 	logs := make([]leaderLog, len(all))
-	for _, timestamp := range []int64{codec.EarliestLocalTimestamp, codec.EarliestTimestamp, codec.LatestTieredTimestamp, codec.LatestTimestamp} {
+	timestamps := []int64{codec.EarliestLocalTimestamp, codec.EarliestTimestamp, codec.LatestTieredTimestamp, codec.LatestTimestamp}
+	for _, timestamp := range timestamps {
 		offsets, err := lookup.ListOffsets(ctx, leader, lookup.AnyReplica, rowsOf(all, timestamp))
 		if err != nil && !errors.Is(err, errNoLatestTiered) {
 			return nil, err
@@ -111,7 +112,8 @@ func lookUpFollower(ctx context.Context, brokers Brokers, id int32, partitions [
 	if err != nil {
 		return logs
 	}
-	ends, _ := lookup.ListOffsets(ctx, node{brokers, id}, lookup.AnyReplica, lookup.Rows(partitions, codec.LatestTimestamp)) // they stay unknown
+	// After an error there are no ends, so the logs stay unknown.
+	ends, _ := lookup.ListOffsets(ctx, node{brokers, id}, lookup.AnyReplica, lookup.Rows(partitions, codec.LatestTimestamp))
 	for i, end := range ends {
 		logs[i] = followerLog{starts[i].Offset, end.Offset, starts[i].Err == nil && end.Known()}
 	}

@@ -144,7 +144,7 @@ func (l leaderLog) epochReachesPending(end lookup.Offset) bool {
 }
 
 // otherEndsBelow reports whether another replica may have records and end below x. Those in the ISR do not.
-func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64, logOf func(ctx context.Context, id int32) followerLog) (bool, error) {
+func (q Question) otherEndsBelow(ctx context.Context, t *topic, x int64, logOf func(context.Context, int32) followerLog) (bool, error) {
 	p, err := t.partition(q.Partition, q.LeaderEpoch)
 	if err != nil {
 		return false, err

@@ -79,7 +79,9 @@ func (f *Follower) decide(ctx context.Context, leader *conn, p *partition, t *to
 }
 
 // serve changes the leader's response to -4 for one partition.
-func (f *Follower) serve(ctx context.Context, leader *conn, p *partition, at partitionAt, timestamp int64, got *kmsg.ListOffsetsResponseTopicPartition) {
+func (f *Follower) serve(
+	ctx context.Context, leader *conn, p *partition, at partitionAt, timestamp int64, got *kmsg.ListOffsetsResponseTopicPartition,
+) {
 	before, local := p.decision, got.Offset
 	fresh := !f.keepsDecision(p, local)
 	if fresh {

@@ -43,7 +43,9 @@ func describe(ctx context.Context, leader kmsg.Requestor, wanted []kmsg.Metadata
 	}
 	byName, byID := map[string]*topic{}, map[[16]byte]*topic{}
 	for _, got := range resp.Topics {
-		t := &topic{id: got.TopicID, partitions: map[int32]kmsg.MetadataResponseTopicPartition{}, brokers: brokers, err: kerr.ErrorForCode(got.ErrorCode)}
+		t := &topic{
+			id: got.TopicID, partitions: map[int32]kmsg.MetadataResponseTopicPartition{}, brokers: brokers, err: kerr.ErrorForCode(got.ErrorCode),
+		}
 		if got.Topic != nil {
 			t.name = *got.Topic
 		}

@@ -56,7 +56,8 @@ func RestoreRisks(ctx context.Context, client kmsg.Requestor) (warnings []string
 	}
 	if single > 0 {
 		warnings = append(warnings, fmt.Sprintf("%s has a single replica in %d of %d partitions. If that disk is lost, "+
-			"the remote segments that it describes cannot be read or restored. Add replicas with kafka-reassign-partitions.sh.", topic, single, len(partitions)))
+			"the remote segments that it describes cannot be read or restored. Add replicas with kafka-reassign-partitions.sh.",
+			topic, single, len(partitions)))
 	}
 	configs, _ := lookup.TopicConfigs(ctx, client, []string{topic}, "retention.ms", "retention.bytes", "cleanup.policy")
 	config := configs[topic]

@@ -190,10 +190,13 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 			continue
 		}
 		for _, described := range t.Partitions {
-			if s.opts.Node != nil && !slices.Contains(described.Replicas, *s.opts.Node) || s.opts.Only != nil && !s.opts.Only(name, described.Partition) {
+			if s.opts.Node != nil && !slices.Contains(described.Replicas, *s.opts.Node) ||
+				s.opts.Only != nil && !s.opts.Only(name, described.Partition) {
 				continue
 			}
-			p := &Partition{Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, topicID: t.TopicID}
+			p := &Partition{
+				Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, topicID: t.TopicID,
+			}
 			for _, id := range described.Replicas {
 				offline := listed[id] && slices.Contains(described.OfflineReplicas, id)
 				p.Replicas = append(p.Replicas, &Replica{Node: id, InSync: slices.Contains(described.ISR, id), Lag: -1, offline: offline})

@@ -33,13 +33,15 @@ func TestTransactions(t *testing.T) {
 		want                 string
 		unchecked            bool
 	}{
-		"the same":                      {first: usual, want: healthy},
-		"stuck":                         {first: stableAt(1100, 3000), later: stableAt(1100, 3000), want: stuck},
-		"the marker arrives":            {first: stableAt(2900, 2950, abort), later: usual, want: healthy},
-		"the next transaction is open":  {first: stableAt(2900, 2950, abort), later: stableAt(3000, 3100, abort), want: healthy},
-		"it lags behind the marker":     {first: stableAt(2900, 2950, abort), later: stableAt(2900, 2999, abort), want: healthy},
-		"it lacks the abort":            {first: stableAt(3000, 3000), remote: stableAt(3000, 3000), want: leaks},
-		"it knows only a later record":  {first: stableAt(3000, 3000, abortedTransaction{ProducerID: 7, FirstOffset: 1250}), remote: batch(), want: leaks},
+		"the same":                     {first: usual, want: healthy},
+		"stuck":                        {first: stableAt(1100, 3000), later: stableAt(1100, 3000), want: stuck},
+		"the marker arrives":           {first: stableAt(2900, 2950, abort), later: usual, want: healthy},
+		"the next transaction is open": {first: stableAt(2900, 2950, abort), later: stableAt(3000, 3100, abort), want: healthy},
+		"it lags behind the marker":    {first: stableAt(2900, 2950, abort), later: stableAt(2900, 2999, abort), want: healthy},
+		"it lacks the abort":           {first: stableAt(3000, 3000), remote: stableAt(3000, 3000), want: leaks},
+		"it knows only a later record": {
+			first: stableAt(3000, 3000, abortedTransaction{ProducerID: 7, FirstOffset: 1250}), remote: batch(), want: leaks,
+		},
 		"remote storage has the abort":  {first: stableAt(3000, 3000), remote: usual, want: healthy},
 		"remote storage cannot be read": {first: stableAt(3000, 3000), remote: failure(kerr.UnknownServerError), want: healthy, unchecked: true},
 		"denied":                        {first: failure(kerr.TopicAuthorizationFailed), want: healthy, unchecked: true},
@@ -95,7 +97,8 @@ func TestAnOfflineMetadataTopicExplainsFailedReads(t *testing.T) {
 				resp.(*kmsg.MetadataResponse).Topics[0].Partitions[0].Leader = -1
 			}
 		}
-		if got, want := of.statesWith(t, t.Context(), Options{Read: true}), "intact ok, intact ok, unreadable metadata_offline failed"; got != want {
+		const want = "intact ok, intact ok, unreadable metadata_offline failed"
+		if got := of.statesWith(t, t.Context(), Options{Read: true}); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	})

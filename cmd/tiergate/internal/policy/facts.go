@@ -73,16 +73,23 @@ func Gather(ctx context.Context, c *placement.Cluster, v *placement.View, replic
 		places[a.Partition] = i
 		all[i] = Facts{
 			Assigned: a, LeaderBytes: placement.Unknown, OwnBytes: own.Of(a.Partition),
-			End: ends.Of(a.Partition), LogStart: placement.Unknown, LocalStart: placement.Unknown, Pending: placement.Unknown, LeaderEnd: placement.Unknown,
+			End:      ends.Of(a.Partition),
+			LogStart: placement.Unknown, LocalStart: placement.Unknown, Pending: placement.Unknown, LeaderEnd: placement.Unknown,
 		}
 	}
 	placement.EachLeader(replicas, func(leader int32, partitions []lookup.Partition) {
 		list := func(timestamp int64) placement.Numbers { return c.Offsets(ctx, leader, partitions, timestamp) }
-		start, local, tiered, end := list(codec.EarliestTimestamp), list(codec.EarliestLocalTimestamp), list(codec.LatestTieredTimestamp), list(codec.LatestTimestamp)
+		start := list(codec.EarliestTimestamp)
+		local := list(codec.EarliestLocalTimestamp)
+		tiered := list(codec.LatestTieredTimestamp)
+		end := list(codec.LatestTimestamp)
 		sizes, _ := c.Sizes(ctx, leader, partitions) // they stay unknown
 		for _, p := range partitions {
 			f := &all[places[p]]
-			f.LogStart, f.LocalStart, f.LeaderEnd, f.LeaderBytes = start.Of(p), local.Of(p), end.Of(p), sizes.Of(p)
+			f.LogStart = start.Of(p)
+			f.LocalStart = local.Of(p)
+			f.LeaderEnd = end.Of(p)
+			f.LeaderBytes = sizes.Of(p)
 			if last, ok := tiered[p]; ok {
 				f.Pending = last + 1
 			}

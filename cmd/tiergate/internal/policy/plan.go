@@ -69,7 +69,8 @@ func PlanText(node int32, plan []Planned, size terminal.Size, sentence func(Reas
 	if why.Len() > 0 {
 		text += size.Wrap("\nThese would not skip:\n" + why.String())
 	}
-	return text + size.Wrap(fmt.Sprintf("\nBytes are estimates. DROPPED is what node %d would delete locally; remote storage has it. Nothing was changed.\n", node))
+	return text + size.Wrap(fmt.Sprintf("\nBytes are estimates. DROPPED is what node %d would delete locally; "+
+		"remote storage has it. Nothing was changed.\n", node))
 }
 
 func planLine(name string, plan []Planned) []string {
@@ -91,6 +92,8 @@ func planLine(name string, plan []Planned) []string {
 	}
 	return []string{
 		name, strconv.Itoa(len(plan)), strconv.Itoa(skips),
-		total(func(p Planned) *int64 { return p.Copied }), total(func(p Planned) *int64 { return p.Skipped }), total(func(p Planned) *int64 { return p.Dropped }),
+		total(func(p Planned) *int64 { return p.Copied }),
+		total(func(p Planned) *int64 { return p.Skipped }),
+		total(func(p Planned) *int64 { return p.Dropped }),
 	}
 }

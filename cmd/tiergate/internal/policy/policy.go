@@ -61,14 +61,16 @@ var sentences = map[Reason]string{
 	Reason(replica.EpochBoundary.String()):      "a leader epoch ends where the upload ends",
 	Reason(replica.SegmentOverlap.String()):     "remote segments overlap at the end of the upload",
 	Reason(replica.CopyDisabled.String()):       "the topic has remote.log.copy.disable",
-	Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, and could destroy the remote log as leader; to add several, start tiergate on each broker before the reassignment",
-	Reason(replica.MetadataAtRisk.String()):     "__remote_log_metadata has a single replica, or none in sync on another broker; skipped records cannot be found without it",
-	Reason(replica.NotBuilt.String()):           "the broker did not build it from remote storage in time",
-	Reason(replica.OldFollower.String()):        "metadata.version is below 3.5, so the broker cannot start from remote storage",
-	Reason(replica.Denied.String()):             "the broker's principal lacks DESCRIBE or READ on the topic",
-	Reason(replica.Failed.String()):             "a lookup at the leader failed",
-	Reason(replica.Timeout.String()):            "the lookups at the leader took too long",
-	Reason(replica.BrokerError.String()):        "the leader returned an error",
+	Reason(replica.LaggingReplica.String()): "another replica is down or still copying, and could destroy the remote log as leader; " +
+		"to add several, start tiergate on each broker before the reassignment",
+	Reason(replica.MetadataAtRisk.String()): "__remote_log_metadata has a single replica, or none in sync on another broker; " +
+		"skipped records cannot be found without it",
+	Reason(replica.NotBuilt.String()):    "the broker did not build it from remote storage in time",
+	Reason(replica.OldFollower.String()): "metadata.version is below 3.5, so the broker cannot start from remote storage",
+	Reason(replica.Denied.String()):      "the broker's principal lacks DESCRIBE or READ on the topic",
+	Reason(replica.Failed.String()):      "a lookup at the leader failed",
+	Reason(replica.Timeout.String()):     "the lookups at the leader took too long",
+	Reason(replica.BrokerError.String()): "the leader returned an error",
 }
 
 // Sentence returns the reason for people.
@@ -95,7 +97,8 @@ func (p Policy) Check() error {
 func (p Policy) Unmatched(node int32, topics []string) (notes []string) {
 	for _, pattern := range slices.Concat(p.Topics, p.Excluded) {
 		if len(topics) > 0 && !slices.ContainsFunc(topics, func(topic string) bool { matched, _ := path.Match(pattern, topic); return matched }) {
-			notes = append(notes, fmt.Sprintf("%q matches no topic of node %d. In a pattern, * stands for any text and ? for any character.", pattern, node))
+			notes = append(notes, fmt.Sprintf("%q matches no topic of node %d. "+
+				"In a pattern, * stands for any text and ? for any character.", pattern, node))
 		}
 	}
 	return notes

@@ -41,7 +41,8 @@ var sentences = map[policy.Reason]string{
 	notWritten:     "the run ended before its folder was written",
 	noLogDirChoice: "the broker did not accept a log folder for it",
 	metadataHidden: "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
-	policy.Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload, or each start that --keep-local allows",
+	policy.Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload, " +
+		"or each start that --keep-local allows",
 }
 
 func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }
@@ -87,7 +88,8 @@ func (r *run) prepareAll(ctx context.Context, partitions []*partition, place fun
 			return err
 		}
 		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
-			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"), sentence(again[0].why)))
+			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
+				sentence(again[0].why)))
 		if err := cmp.Or(sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
 			return err
 		}
@@ -174,7 +176,9 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 		case found.Outcome != replica.Skipped:
 			c.why, c.again = policy.Reason(found.Outcome.String()), found.Outcome == replica.Failed || found.Outcome == replica.Timeout
 		default:
-			c.Pending, c.log = found.Start, logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start, Epochs: make([]logdir.Epoch, len(found.Epochs))}
+			c.Pending = found.Start
+			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start}
+			c.log.Epochs = make([]logdir.Epoch, len(found.Epochs))
 			for i, e := range found.Epochs {
 				c.log.Epochs[i] = logdir.Epoch(e)
 			}

@@ -55,8 +55,9 @@ func (k Keep) lower(ctx context.Context, leader kmsg.Requestor, all []*candidate
 	if k.time == 0 {
 		return
 	}
+	since := max(time.Now().Add(-k.time).UnixMilli(), 0)
 	for some := range slices.Chunk(all, timestampsPerRequest) {
-		offsets, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows(partitionsOf(some), max(time.Now().Add(-k.time).UnixMilli(), 0)))
+		offsets, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows(partitionsOf(some), since))
 		for i, c := range some {
 			switch {
 			case err != nil || offsets[i].Err != nil:

@@ -171,7 +171,9 @@ func issue(issuer *tls.Certificate, host string) (*tls.Certificate, error) {
 
 // onlyFor returns identities that admit the subject of the broker's key, and present that key.
 func onlyFor(key *tls.Certificate, roots *x509.CertPool) (*identity.Forwarder, error) {
-	options := x509.VerifyOptions{Roots: roots, Intermediates: tlsfile.Pool(chainOf(key)[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	options := x509.VerifyOptions{
+		Roots: roots, Intermediates: tlsfile.Pool(chainOf(key)[1:]), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
 	if _, err := key.Leaf.Verify(options); err != nil {
 		return nil, fmt.Errorf("the broker's trust store does not accept its own certificate, so tiergate cannot recognise it: %w", err)
 	}

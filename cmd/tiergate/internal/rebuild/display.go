@@ -198,7 +198,8 @@ func (p progress) line() string {
 
 func (p progress) block() string {
 	full := barWidth * p.InSync / max(p.Replicas, 1)
-	text := fmt.Sprintf("\nNode %d  [%s%s]  %d of %d replicas in sync\n", p.Node, strings.Repeat("#", full), strings.Repeat(".", barWidth-full), p.InSync, p.Replicas)
+	text := fmt.Sprintf("\nNode %d  [%s%s]  %d of %d replicas in sync\n",
+		p.Node, strings.Repeat("#", full), strings.Repeat(".", barWidth-full), p.InSync, p.Replicas)
 	if what := p.waitsFor(); what != "" {
 		return text + "  " + what + "\n"
 	}

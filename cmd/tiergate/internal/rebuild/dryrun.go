@@ -84,7 +84,8 @@ func (r *run) planFor(ctx context.Context, f *policy.Facts) policy.Planned {
 		return p
 	case p.Reason == "":
 		d := replica.Decide(ctx, replica.Question{
-			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster, Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
+			Leader: r.cluster.Client.Broker(int(f.Leader)), Brokers: r.cluster.Cluster,
+			Topic: f.Topic, Partition: f.Index, Replica: r.broker.ID, LeaderEpoch: -1,
 		})
 		p.Skips = d.Outcome == replica.Skipped
 		if !p.Skips {

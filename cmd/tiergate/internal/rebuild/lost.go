@@ -56,8 +56,10 @@ func (r *run) noteLosses(v *placement.View, down func() bool) {
 		}
 	}
 	if len(names) > 0 && down() {
-		r.display.noteOnce(fmt.Sprintf("WARNING: do not start node %d yet. It has no log of %s, and no other replica is in sync. It would lead with an empty log, "+
-			"and Kafka would then delete the remote segments. \"tiergate prepare --restore\" keeps what is uploaded.", r.broker.ID, terminal.Listed(names)))
+		r.display.noteOnce(fmt.Sprintf("WARNING: do not start node %d yet. It has no log of %s, "+
+			"and no other replica is in sync. It would lead with an empty log, "+
+			"and Kafka would then delete the remote segments. \"tiergate prepare --restore\" keeps what is uploaded.",
+			r.broker.ID, terminal.Listed(names)))
 	}
 }
 

@@ -38,7 +38,8 @@ const (
 	refusedWindow = 30 * time.Second
 )
 
-var errHandshakes = errors.New("the broker's TLS handshakes with tiergate fail: it may use other stores than its file names, or a plugin has another certificate")
+var errHandshakes = errors.New("the broker's TLS handshakes with tiergate fail: " +
+	"it may use other stores than its file names, or a plugin has another certificate")
 
 // redirection is the way of the broker's replication through the proxy.
 type redirection struct {
@@ -68,16 +69,21 @@ func openPath(node int32, proc *os.Root) (replicationPath, func(string, string, 
 	switch {
 	case errors.Is(err, redirect.ErrPrivilege):
 		return nil, nil, notHereError{
-			fmt.Errorf("%w: give tiergate the capability NET_ADMIN, as \"tiergate rebuild --help\" shows. --dry-run needs no privilege", err), "that needs the capability NET_ADMIN",
+			fmt.Errorf("%w: give tiergate the capability NET_ADMIN, as \"tiergate rebuild --help\" shows. --dry-run needs no privilege", err),
+			"that needs the capability NET_ADMIN",
 		}
 	case errors.Is(err, redirect.ErrInUse):
 		return nil, nil, notHereError{
-			fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", node), "another tiergate rebuild runs",
+			fmt.Errorf("another tiergate rebuild runs for node %d: \"nft list table inet tiergate_rebuild_%[1]d\" shows its rules", node),
+			"another tiergate rebuild runs",
 		}
 	case err != nil:
-		return nil, nil, fmt.Errorf("%w\nIt needs Linux 5.13 or later, with the modules nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_inet", err)
+		return nil, nil, fmt.Errorf("%w\nIt needs Linux 5.13 or later, "+
+			"with the modules nf_tables, nft_chain_nat, nft_ct, nft_redir and nft_reject_inet", err)
 	}
-	return &redirection{node: node, proc: proc, table: table, leaders: map[netip.AddrPort]*leader{}, resolved: map[codec.Node]time.Time{}}, redirect.Exempt, nil
+	return &redirection{
+		node: node, proc: proc, table: table, leaders: map[netip.AddrPort]*leader{}, resolved: map[codec.Node]time.Time{},
+	}, redirect.Exempt, nil
 }
 
 func (p *redirection) check(ctx context.Context, o pathOptions, brokers []codec.Node) error {
@@ -163,7 +169,8 @@ func (p *redirection) findBroker() error {
 		return errors.New("the broker is in another PID namespace: run tiergate in that one, or on the host")
 	case errors.Is(err, fs.ErrPermission):
 		if again, _ := brokerfile.LockHolder(p.logDirs); again == pid { // else it is just ending
-			return fmt.Errorf("cannot tell the broker's sockets from others: %w\nRun tiergate as the broker's user, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
+			return fmt.Errorf("cannot tell the broker's sockets from others: %w\n"+
+				"Run tiergate as the broker's user, or give it the capabilities SYS_PTRACE and DAC_READ_SEARCH", err)
 		}
 		found = nil
 	case errors.Is(err, os.ErrNotExist):
@@ -209,7 +216,8 @@ func (p *redirection) keep(ctx context.Context) error {
 		if process != current {
 			p.display.note(fmt.Sprintf("Stepped in: process %d replicates through tiergate.", process.PID))
 		} else if pause := time.Since(renewed); pause > lease {
-			p.display.note(fmt.Sprintf("tiergate did not run for %s, and the broker replicated directly. Stepped in again.", pause.Round(time.Second)))
+			p.display.note(fmt.Sprintf("tiergate did not run for %s, and the broker replicated directly. Stepped in again.",
+				pause.Round(time.Second)))
 		}
 		current, renewed = process, now
 		switch total := p.server.Totals().RefusedHandshakes; {

@@ -75,10 +75,12 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 		return r.rehearse(ctx, v)
 	}
 	facts := &factSource{
-		lookUp: func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) }, patience: r.factsPatience, known: map[lookup.Partition]*knownFacts{},
+		lookUp:   func(ctx context.Context, all []*policy.Facts) { complete(ctx, c, all) },
+		patience: r.factsPatience, known: map[lookup.Partition]*knownFacts{},
 	}
 	r.mover = newMover(r.policy, b.ID, facts, r.display.note, r.clock.now)
-	if err := r.path.check(ctx, pathOptions{logDirs: b.LogDirs, cluster: c, keys: r.keys, mover: r.mover, display: r.display}, v.Brokers); err != nil {
+	options := pathOptions{logDirs: b.LogDirs, cluster: c, keys: r.keys, mover: r.mover, display: r.display}
+	if err := r.path.check(ctx, options, v.Brokers); err != nil {
 		return err
 	}
 	return r.checkFound(ctx, r.path.brokerRuns())
@@ -161,7 +163,8 @@ func (r *run) checkFound(ctx context.Context, found bool) error { //nolint:reviv
 		return nil //nolint:nilerr // it is down
 	}
 	return fmt.Errorf("node %d is running, but no process here has locked %s\n"+
-		"Run tiergate on its machine. If it uses other log directories than those in its file, give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
+		"Run tiergate on its machine. If it uses other log directories than those in its file, "+
+		"give --log-dir, --override or --broker-pid", b.ID, terminal.Listed(b.LogDirs))
 }
 
 // readLag returns the least replica.lag.time.max.ms of the other brokers.

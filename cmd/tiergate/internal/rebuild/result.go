@@ -90,8 +90,9 @@ type doubt struct {
 }
 
 var doubtSentences = map[string]string{
-	string(survey.Damaged):          "DAMAGED: as leader it would delete remote data",
-	string(survey.Unreadable):       "UNREADABLE: the broker fails to read its records from remote storage; check the plug-in's credentials and keys",
+	string(survey.Damaged): "DAMAGED: as leader it would delete remote data",
+	string(survey.Unreadable): "UNREADABLE: the broker fails to read its records from remote storage; " +
+		"\"tiergate replicas --read\" shows the cause",
 	string(survey.NotRead):          "it is not shown that the broker can read its records from remote storage",
 	stateOffline:                    "offline: its log directory has failed",
 	stateLost:                       "LOST: the broker had the only copy, and has started with an empty log",
@@ -232,7 +233,8 @@ func (res *result) text() string {
 		fmt.Fprintf(&out, "Node %d is in sync: %s, proven whole, after %.1f s.\n", res.Node, program.Count(res.Replicas, "replica"), res.Seconds)
 	} else {
 		how := map[string]string{endInDoubt: "Ended", endTimeout: "Timed out", endStopped: "Stopped", endFailed: "Failed"}[res.End]
-		fmt.Fprintf(&out, "%s after %.1f s. Node %d had %d of %s in sync.\n", how, res.Seconds, res.Node, res.InSync, program.Count(res.Replicas, "replica"))
+		fmt.Fprintf(&out, "%s after %.1f s. Node %d had %d of %s in sync.\n",
+			how, res.Seconds, res.Node, res.InSync, program.Count(res.Replicas, "replica"))
 	}
 	if len(res.Skipped) > 0 {
 		fmt.Fprintf(&out, "%s skipped: an estimated %s saved", program.Count(len(res.Skipped), "partition"), number.Bytes(res.SavedBytes))
@@ -262,7 +264,8 @@ func (res *result) text() string {
 		fmt.Fprintf(&out, "IN DOUBT, %s:\n%s", program.Count(len(res.Doubts), "partition"), why)
 	}
 	if slices.ContainsFunc(res.Doubts, func(d doubt) bool { return d.State != stateOffline && d.State != stateLost }) {
-		fmt.Fprintf(&out, "Do not let node %d lead them yet. \"tiergate replicas -b %s\" shows whether they are damaged, and how to repair them.\n",
+		fmt.Fprintf(&out, "Do not let node %d lead them yet. "+
+			"\"tiergate replicas -b %s\" shows whether they are damaged, and how to repair them.\n",
 			res.Node, program.Printable(res.bootstrap))
 	}
 	out.WriteString("The broker replicates directly, and no rule is left.\n")

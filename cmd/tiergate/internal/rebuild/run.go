@@ -172,7 +172,8 @@ func (r *run) rebuild(stop program.Stop) error {
 		res.End = endStopped
 	}
 	if res.End == endComplete && !r.options.KeepWaiting {
-		r.display.note(fmt.Sprintf("Replicas that node %d gets later are copied as usual. If it is filled in batches, use --keep-waiting.", r.broker.ID))
+		r.display.note(fmt.Sprintf("Replicas that node %d gets later are copied as usual. "+
+			"If it is filled in batches, use --keep-waiting.", r.broker.ID))
 	}
 	r.display.result(res)
 	if code := res.exitCode(); code != program.ExitOK {

@@ -220,7 +220,8 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 	}
 	switch {
 	case len(behind) > 0:
-		return fmt.Errorf("replicas in the ISR have been behind their leaders for %s: %s", number.Duration(w.lag.behind()), terminal.Listed(behind))
+		return fmt.Errorf("replicas in the ISR have been behind their leaders for %s: %s",
+			number.Duration(w.lag.behind()), terminal.Listed(behind))
 	case len(unseen) > 0:
 		return fmt.Errorf("tiergate's client has got no offsets for %s, so it cannot tell whether replicas in the ISR keep up: %s",
 			number.Duration(w.lag.giveUp()), terminal.Listed(unseen))

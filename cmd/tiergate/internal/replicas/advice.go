@@ -110,17 +110,18 @@ func (r report) leaderless() (lines []string) {
 }
 
 func whyNoLeader(p *survey.Partition) string {
-	switch verdict, node := p.Election(); verdict {
+	verdict, node := p.Election()
+	switch verdict {
 	case survey.ElectionSafe:
 		return "A complete replica is running, but the controller has not elected it. That can happen after a broker starts on a new disk. " +
 			"Run a preferred leader election."
 	case survey.CandidateIncomplete:
 		return fmt.Sprintf("DO NOT ELECT a leader: Kafka could choose node %d, whose log is empty or incomplete, and records would be lost. "+
 			"Stop that broker before you start any other, and run tiergate prepare --restore on each broker of the partition.", node)
-	default:
-		return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
-			"If its disk is lost, run tiergate prepare --restore on it before it starts.", node)
+	case survey.CandidateUnknown:
 	}
+	return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
+		"If its disk is lost, run tiergate prepare --restore on it before it starts.", node)
 }
 
 // uncheckedTransactions returns a warning if the transactions of some replicas could not be compared.
@@ -146,7 +147,8 @@ func (r report) notices() []string {
 		if len(topics) > namesListed {
 			names += fmt.Sprintf(" and %d more", len(topics)-namesListed)
 		}
-		lines = append(lines, fmt.Sprintf("PROBLEM: this user may not describe %s: %s. Grant DESCRIBE, or choose topics with --topic.", program.Count(len(topics), "topic"), names))
+		lines = append(lines, fmt.Sprintf("PROBLEM: this user may not describe %s: %s. Grant DESCRIBE, or choose topics with --topic.",
+			program.Count(len(topics), "topic"), names))
 	}
 	if err := r.hidden.Unlisted; err != nil {
 		lines = append(lines, fmt.Sprintf("PROBLEM: this user may not describe all topics, and could not list the others (%s). "+
@@ -173,7 +175,8 @@ func (r row) why() string {
 	case r.Reason == survey.Offline:
 		return "offline, although the broker runs: a log directory has failed. Replace that disk, and restart the broker."
 	case r.Reason == survey.NoConfig:
-		return "leader epochs are missing, which is damage only with remote storage, and the topic's config could not be read (" + sentence(r.Err) + "). That needs DESCRIBE_CONFIGS."
+		return "leader epochs are missing, which is damage only with remote storage, " +
+			"and the topic's config could not be read (" + sentence(r.Err) + "). That needs DESCRIBE_CONFIGS."
 	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.TopicAuthorizationFailed):
 		return "--read needs READ on the topic."
 	case r.Reason == survey.NotRead:
@@ -188,16 +191,15 @@ func (r row) why() string {
 
 // finding describes a replica that has a problem of its own.
 func (r row) finding() string {
-	switch r.Reason {
-	case survey.NoMetadata:
+	switch {
+	case r.lacksMetadata():
 		return r.missingMetadata()
-	case survey.StuckTransaction:
+	case r.Reason == survey.StuckTransaction:
 		return r.stuckTransaction()
-	case survey.DeliversAborted:
+	case r.Reason == survey.DeliversAborted:
 		return r.abortedRecords()
-	default:
-		return r.damage()
 	}
+	return r.damage()
 }
 
 func (r row) missingMetadata() string {

@@ -45,11 +45,14 @@ func TestAdvice(t *testing.T) {
 		},
 		"offline metadata":            {reportOf(1, with(survey.Unreadable, survey.MetadataOffline)), "segments has no leader", "credentials"},
 		"stuck and no intact replica": {reportOf(1, with(survey.Inconsistent, survey.StuckTransaction)), "do not remove it yet", reassignment},
-		"aborted records":             {reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove"},
+		"aborted records": {
+			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove",
+		},
 	} {
 		text := c.report.text(terminal.Size{})
 		if c.report.isComplete() || !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
-			t.Errorf("%s: complete: %t, with the text\n%s\nwant a problem with %q and without %q", name, c.report.isComplete(), text, c.want, c.unwanted)
+			t.Errorf("%s: complete: %t, with the text\n%s\nwant a problem with %q and without %q",
+				name, c.report.isComplete(), text, c.want, c.unwanted)
 		}
 	}
 }
@@ -62,7 +65,8 @@ func TestJSONOfAStuckReplica(t *testing.T) {
 	if err := r.printJSON(&out, &out); err != nil {
 		t.Fatal(err)
 	}
-	const want = `"state":"inconsistent","damaged":false,"reason":"stuck_transaction","transaction_offset":70,"repair":{"without":[2],"restored":[2,1]}}`
+	const want = `"state":"inconsistent","damaged":false,"reason":"stuck_transaction","transaction_offset":70,` +
+		`"repair":{"without":[2],"restored":[2,1]}}`
 	if !strings.Contains(out.String(), want) {
 		t.Errorf("got\n%swant %s", &out, want)
 	}

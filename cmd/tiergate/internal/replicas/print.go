@@ -117,7 +117,8 @@ func (r report) reads() string {
 	case counts[""] == len(r.rows):
 		return " Remote storage was not read, since no intact replica depends on it."
 	}
-	return fmt.Sprintf(" Reads of remote storage: %d ok, %d failed, %d skipped.", counts[survey.ReadOK], counts[survey.ReadFailed], counts[survey.ReadSkipped])
+	return fmt.Sprintf(" Reads of remote storage: %d ok, %d failed, %d skipped.",
+		counts[survey.ReadOK], counts[survey.ReadFailed], counts[survey.ReadSkipped])
 }
 
 // replicaJSON is one line of --json. Its keys are documented in the help.

@@ -85,7 +85,8 @@ func (c *Options) Validate() error {
 
 // List surveys the replicas and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
-	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags, bootstrap.Options{ClientID: "tiergate-replicas", Software: software, Timeout: c.Timeout})
+	options := bootstrap.Options{ClientID: "tiergate-replicas", Software: software, Timeout: c.Timeout}
+	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags, options)
 	if err != nil {
 		return err
 	}
