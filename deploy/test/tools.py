@@ -10,6 +10,8 @@ import re
 import shutil
 import subprocess
 import textwrap
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +19,7 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/chart"
-PACKAGES = ("etcd=3.4.16", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0")
+PACKAGES = ("etcd=3.4.16", "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2.0", "coredns=1.8.4")
 PROGRAMS = ("etcd", "kube-apiserver", "kubectl", "helm")
 # Seconds after which something counts as hanging, also on an overloaded machine.
 PATIENCE = 600
@@ -88,6 +90,23 @@ class Shell:
             (self.folder / f"values-{i}.yaml").write_text(textwrap.dedent(text))
             command += f" --values values-{i}.yaml"
         return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(self.run(command)) if o}
+
+
+def wait_for(what: str, condition: Callable[[], object], seconds: int = PATIENCE) -> None:
+    """Waits until a condition is true. A command that fails in the condition counts as "not yet"."""
+    deadline = time.monotonic() + seconds
+    pause = 0.2
+    while True:
+        failure = None
+        try:
+            if condition():
+                return
+        except CommandError as error:
+            failure = error
+        if time.monotonic() > deadline:
+            raise AssertionError(f"waited {seconds} s in vain until {what}") from failure
+        time.sleep(pause)
+        pause = min(2 * pause, 3)
 
 
 def releases() -> list[str]:
