@@ -1,14 +1,37 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 #
-# docs/deployment.md shows how to use this chart; examples/ has a file for each shape.
+# docs/deployment.md and docs/kubernetes.md show how to use this chart; examples/ has a file for each shape.
 
 # Required: the image that was built from deploy/Containerfile, where the cluster can pull it.
 image: ""
-imagePullPolicy: ""
+imagePullPolicy: "" # for prepare, the default is IfNotPresent
 
-# Required: tiergate.yaml, with the keys of docs/configuration.md. The chart reads from it the
-# ports of the Service and of the probes, and the time that a pod has to stop.
+# Adds `tiergate prepare` as an init container to the brokers' pods in the release's namespace, so
+# that a broker with a new volume skips what is in remote storage. docs/kubernetes.md has the steps.
+prepare:
+  # How the brokers are deployed. Empty: no pod is changed.
+  # strimzi: by the Strimzi operator, 0.49 or later.
+  # apache, confluent, bitnami: with that image, or with Bitnami's chart.
+  # file: in any other way, with a server.properties in a volume.
+  kind: ""
+  # The name of Strimzi's Kafka resource, or of the release of Bitnami's chart. It gives the next two values a default.
+  cluster: ""
+  selector: {} # labels of the brokers' pods
+  bootstrapServers: [] # the brokers' Service and their inter-broker port, e.g. [kafka:9094]
+  file: "" # for the kind file: the path of server.properties in the broker's container
+  container: "" # the broker's container; the default is "kafka", or else the first one
+  # The numeric user of the broker's image, for pods without runAsUser. Only the kind file has no default.
+  imageUser: null
+  # Set it if a start script computes node.id from the pod's name: the node id of the pod with index 0.
+  firstNodeId: null
+  timeout: 1m # the longest time for which tiergate runs
+  extraArgs: [] # more flags of `tiergate prepare`, e.g. [--keep-local=6h]
+  # What changes the pods. kubernetes: a MutatingAdmissionPolicy. kyverno: a MutatingPolicy of Kyverno.
+  engine: kubernetes
+
+# Required, unless the release is only for prepare: tiergate.yaml, with the keys of docs/configuration.md.
+# The chart reads from it the ports of the Service and of the probes, and the time that a pod has to stop.
 config:
   admin:
     address: "0.0.0.0:9644" # so that probes and Prometheus reach it
@@ -86,7 +109,7 @@ serviceAccount:
 
 podLabels: {}
 podAnnotations: {}
-imagePullSecrets: []
+imagePullSecrets: [] # prepare adds them to the brokers' pods too
 nodeSelector: {}
 tolerations: []
 affinity: {}

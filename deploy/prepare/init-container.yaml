@@ -2,31 +2,38 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # A patch for the brokers' StatefulSet: tiergate prepare runs before each start of a broker.
-# docs/deployment.md has the steps.
+# It is for clusters in which the chart cannot add the container. docs/kubernetes.md has the steps.
 spec:
   template:
     spec:
       initContainers:
         - name: tiergate-prepare
-          image: registry.example.com/tiergate:latest
+          image: registry.example.com/tiergate:0.3.0
+          imagePullPolicy: IfNotPresent # an image that cannot be pulled keeps the broker down
           args:
             - prepare
-            - /etc/kafka/server.properties
-            - --node-id=$(NODE_ID) # leave it out if the file has node.id
+            - --image=apache # or confluent, or bitnami; for any other image, the path of server.properties instead
             - --bootstrap-servers=kafka:9094 # the brokers' Service, and their inter-broker port
-            - --timeout=1m # the longest delay of a start, as when all brokers are down
-            - --best-effort # the broker starts whatever went wrong
+            - --protect # the broker starts whatever went wrong, unless its start would lose a partition
+            - --termination-log=/dev/termination-log # `kubectl describe pod` shows the result
+            - --timeout=1m
+          # Replace these with the envFrom and env of the broker's container.
+          envFrom: [{configMapRef: {name: kafka}}]
           env:
-            - name: NODE_ID
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-          # The broker's own mounts, at the same paths. Add those of its keys and passwords.
+            - {name: KAFKA_NODE_ID, valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}}
+            # Keep the variables below. With them, annotations tell a pod that is held back what to do.
+            - {name: TIERGATE_POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: TIERGATE_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: TIERGATE_RESTORE, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/restore']"}}}
+            - {name: TIERGATE_DISCARD_LOCAL, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/discard-local']"}}}
+            - {name: TIERGATE_ACCEPT_LOSS, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/accept-loss']"}}}
+          # Replace these with the mounts of the broker's container, at the same paths. Include those of its keys and files.
           volumeMounts:
-            - {name: config, mountPath: /etc/kafka, readOnly: true}
-            - {name: data, mountPath: /var/lib/kafka}
+            - {name: data, mountPath: /var/lib/kafka/data}
           resources:
             requests: {cpu: 100m, memory: 256Mi}
           securityContext:
-            runAsUser: 1000 # the broker's user and group
+            runAsUser: 1000 # the broker's user and group; Bitnami's image has 1001
             runAsGroup: 1000
             runAsNonRoot: true
             readOnlyRootFilesystem: true

@@ -55,7 +55,8 @@ API_SERVER = """kube-apiserver --etcd-servers unix://localhost:1 --watch-cache=f
     --tls-cert-file tls.crt --tls-private-key-file tls.key --token-auth-file tokens --anonymous-auth=false
     --authorization-mode AlwaysAllow --enable-priority-and-fairness=false --request-timeout 10m
     --service-account-issuer https://{host} --service-account-key-file tls.crt --service-account-signing-key-file tls.key
-    --service-cluster-ip-range 10.96.0.0/16"""
+    --service-cluster-ip-range 10.96.0.0/16
+    --feature-gates MutatingAdmissionPolicy=true --runtime-config admissionregistration.k8s.io/v1beta1=true"""
 
 
 @contextlib.contextmanager

@@ -24,7 +24,7 @@ class KubernetesTest(ServerTest):
         return self.shell.run(command)
 
     def test_gateways_are_installed_upgraded_and_removed(self) -> None:
-        cases = {name: yaml.safe_load(example(name)) for name in examples() if name != "sidecar"}
+        cases = {name: yaml.safe_load(example(name)) for name in examples() if not name.startswith(("sidecar", "prepare"))}
         usual = yaml.safe_load((TESTDATA / "usual-values.yaml").read_text())
         cases["usual values"] = cases["gateway"] | usual | {"config": cases["gateway"]["config"] | usual["config"]}
         cases["monitor alone"] = {"image": "a", "config": {"upstream": {"bootstrap_servers": ["a:9092"]}, "monitor": {}}}

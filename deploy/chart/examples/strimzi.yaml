@@ -1,10 +1,10 @@
 # A gateway for the Strimzi cluster "my-cluster", whose listener at 9093 has TLS and scram-sha-512.
 # docs/recipes.md has the steps.
-image: registry.example.com/tiergate:0.2.0
+image: registry.example.com/tiergate:0.3.0
 config:
   upstream:
     bootstrap_servers: ["my-cluster-kafka-bootstrap:9093"]
-    tls: {ca_file: /secrets/my-cluster-cluster-ca-cert} # the folder: while Strimzi replaces the key, it has both authorities
+    tls: {ca_file: /secrets/my-cluster-cluster-ca-cert} # the directory: while Strimzi replaces the key, it has both CAs
     sasl: {mechanism: SCRAM-SHA-512, username: tiergate, password_file: /secrets/tiergate/password}
   listeners:
     - name: clients

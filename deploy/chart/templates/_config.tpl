@@ -78,7 +78,7 @@ of the Service. advertised is the port in responses to clients, if any.
 {{- end }}
 
 {{- /*
-The sets of pods, as a map with the keys proxy and monitor; one of them may be absent. Each has a
+The sets of pods, as a map with the keys proxy and monitor; either may be absent. Each has a
 name and a config.
 */ -}}
 {{- define "tiergate.workloads" -}}
@@ -98,6 +98,7 @@ name and a config.
   {{- $_ := set $workloads "monitor" $monitor }}
   {{- if not $served }}{{ $_ := unset $workloads "proxy" }}{{ end }}
 {{- end }}
+{{- if and (.Values.prepare).kind (not (or $served .Values.sidecarOf)) }}{{ $_ := unset $workloads "proxy" }}{{ end }}
 {{- toJson $workloads }}
 {{- end }}
 

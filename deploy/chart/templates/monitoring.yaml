@@ -1,4 +1,4 @@
-{{- if .Values.serviceMonitor.enabled }}
+{{- if and .Values.serviceMonitor.enabled (include "tiergate.workloads" . | fromJson) }}
 {{- range $role, $pods := include "tiergate.workloads" . | fromJson }}
 {{- $name := eq $role "proxy" | ternary (printf "%s-admin" .name) .name }}
 # The admin port has a Service of its own, so that clients do not reach it.

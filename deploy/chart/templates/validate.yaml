@@ -5,8 +5,14 @@
 {{- /* The probes and mounts of a container of the value pod are not checked. */}}
 {{- $own := include "tiergate.replaced" (dict "root" . "key" "containers") }}
 
-{{- if not (or $ports $workloads.monitor) }}
-  {{- fail "config: no listeners: want at least one, or without sidecarOf a monitor; see the chart's examples" }}
+{{- with $values.prepare }}
+  {{- if and (not .kind) (or .cluster .selector .bootstrapServers .file) }}
+    {{- fail "prepare.kind is missing: want strimzi, apache, confluent, bitnami or file" }}
+  {{- end }}
+{{- end }}
+
+{{- if not (or $ports $workloads.monitor (and ($values.prepare).kind (not $values.sidecarOf))) }}
+  {{- fail "config: no listeners: want at least one, or without sidecarOf a monitor or prepare.kind; see the chart's examples" }}
 {{- end }}
 
 {{- /* Probes. */}}
