@@ -21,7 +21,7 @@ PREFIX    ?= /usr/local
 .PHONY: help build install uninstall demo test test-all test-tools vet unit unit-unraced real real-main real-rest real-serial real-paired \
 	real-older real-followers real-load real-versions race stress \
 	lint lint-go lint-repository lint-scripts vuln previous previous-api previous-upgrade previous-admin cross cross-types \
-	release-check identity client-recovery recovery lint-workflows fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
+	node-images node podtest podtest-all release-check identity client-recovery recovery lint-workflows fuzz microbench bench load profile storm instances endurance day abuse prepare rebuild replica-faults replica-cost buffers \
 	clients matrix faults dist image-root deploytest manifests alerttest soak ci-packages check clean
 
 help: ## list the targets
@@ -127,7 +127,7 @@ real-versions: build test-tools ## the main job on 3.9, an isolated controller o
 # Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/survey -e /internal/lab/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@CGO_ENABLED=1 $(GOTEST) -race -timeout 20m $(RACE)
@@ -238,8 +238,8 @@ recovery: build ## every state of a lost partition's replicas, restored and with
 client-recovery: build ## Java's client, librdkafka and franz-go while brokers move, hang and restart, directly and through tiergate
 	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate
 
-replica-faults: build ## replicas with faults on three versions beside Kafka alone, and 210 random histories
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$|NotWorse' ./internal/e2e/replicas -args -all
+replica-faults: build ## replicas with faults on three versions beside Kafka alone, 210 random histories, and every disk replaced in turn
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v -run 'Faults$$|NotWorse|EveryDisk' ./internal/e2e/replicas -args -all
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
@@ -284,6 +284,24 @@ DEPLOY_PYTHON := .cache/deploy/bin/python
 
 deploytest: .cache/deploy/installed image-root ## the chart, the manifests, the image and the unit
 	IMAGE_ROOT=$(IMAGE_ROOT) $(DEPLOY_PYTHON) deploy/test/test_deploy.py
+
+# The test node has namespaces of its own. Each module of deploy/test/pods gets a new one.
+ON_NODE = IMAGE_ROOT=$(IMAGE_ROOT) PYTHONPATH=deploy/test:deploy/test/pods PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/pods/node.py
+POD_TESTS ?= $(basename $(notdir $(wildcard deploy/test/pods/test_*.py)))
+
+node-images: .cache/deploy/installed image-root
+	$(GO) build -pgo=off -o bin/test/ ./internal/testkit/podclient
+
+node: node-images ## a shell on a Kubernetes node in which pods run; needs root
+	$(ON_NODE)
+
+podtest: node-images ## a broker's volume is replaced, in real pods; needs root
+	$(ON_NODE) $(DEPLOY_PYTHON) -m unittest -v test_volume
+
+podtest-all: node-images ## all tests in real pods, or those of POD_TESTS; needs root
+	@failed=; for module in $(POD_TESTS); do \
+	  $(ON_NODE) $(DEPLOY_PYTHON) -m unittest -v $$module || failed="$$failed $$module"; \
+	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 alerttest: ## alerts and dashboard, with Prometheus' own packages
 	cd deploy/monitoring && $(GO) test -count 1 ./... && $(GO) test -tags soak -run '^$$' ./soak # it compiles

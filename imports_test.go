@@ -54,14 +54,14 @@ func rules() []rule {
 		{folder: "cache", ours: []string{"codec"}, others: []string{"github.com/hashicorp/golang-lru/v2"}},
 		{folder: "cache/tiered", ours: []string{"codec"}, core: true},
 		{
-			folder: "upstream/login", ours: []string{"internal/input/parse", "internal/input/textfile", "internal/input/tlsfile"},
+			folder: "upstream/login", ours: []string{"internal/input/parse", "internal/input/textfile", "internal/input/tlsfile", "internal/lockout"},
 			others: []string{
 				franz + "kgo", franz + "kmsg", franz + "kerr", franz + "sasl", "golang.org/x/oauth2", "github.com/aws/aws-sdk-go-v2/config",
 				"github.com/magiconair/properties", "github.com/jcmturner/gokrb5/v8",
 			},
 		},
 		{
-			folder: "upstream", ours: []string{"cache", "codec", "upstream/login", "internal/limits", "internal/tcp"},
+			folder: "upstream", ours: []string{"cache", "codec", "upstream/login", "internal/limits", "internal/lockout", "internal/tcp"},
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, "golang.org/x/sync"},
 		},
 		{
@@ -94,6 +94,7 @@ func rules() []rule {
 		},
 		{folder: "internal/identity"},
 		{folder: "internal/limits"},
+		{folder: "internal/lockout", others: []string{franz + "kbin", franz + "kerr", franz + "kmsg", franz + "sasl"}},
 		{folder: "internal/number"},
 		{folder: "internal/tcp"},
 		{folder: "internal/input/parse"},
@@ -183,7 +184,7 @@ func command(folder string, application ...string) rule {
 		ours: slices.Concat(application, input(), []string{
 			"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate/certs", "cmd/tiergate/output", "cmd/tiergate/status",
 			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload", "internal/replica",
-			"internal/survey", "internal/redirect", "internal/logdir",
+			"internal/survey", "internal/redirect", "internal/logdir", "internal/lockout",
 		}),
 		others: []string{
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",

@@ -24,6 +24,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/lockout"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
@@ -68,13 +69,10 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 		if c.login, c.Note, err = flags.Login(); err != nil {
 			return nil, err
 		}
-		return login.Login{SASL: c.login.SASL}.Options()
+		return c.loginOptions(ctx)
 	})
 	if err != nil {
 		return nil, err
-	}
-	if c.login.TLS != nil {
-		opts = append(opts, kgo.Dialer(c.dialTLS))
 	}
 	c.Client, err = kgo.NewClient(append(opts,
 		kgo.SeedBrokers(c.servers...),
@@ -87,6 +85,35 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 		kgo.RequestTimeoutOverhead(min(max(o.Timeout/4, time.Second), 10*time.Second)),
 	)...)
 	return c, err
+}
+
+// loginOptions returns the options for TLS and SASL. A command that continues after errors, such as
+// offsets --watch, must not send a refused secret in every round.
+func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
+	dial := (&net.Dialer{Timeout: dialTime}).DialContext
+	if c.login.TLS != nil {
+		dial = c.dialTLS
+	}
+	if c.login.SASL == nil {
+		return []kgo.Opt{kgo.Dialer(dial)}, nil
+	}
+	first, err := c.login.SASL.Authenticator()
+	if err != nil {
+		return nil, err
+	}
+	guard := lockout.NewGuard(context.WithoutCancel(ctx), first.(lockout.Mechanism), c.servers, lockout.Events{})
+	mechanism, err := guard.NewMechanism(c.login.SASL.Authenticator)
+	if err != nil {
+		return nil, err
+	}
+	guarded := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		return guard.Dialed(conn, address), nil
+	}
+	return []kgo.Opt{kgo.Dialer(guarded), kgo.SASL(mechanism)}, nil
 }
 
 // dialTLS checks the broker's name as Java does.
