@@ -160,7 +160,7 @@ type Limits struct {
 	MaxInflight int `yaml:"max_inflight"`
 	// MaxPipes bounds the kernel pipes for large frames; 0: none.
 	MaxPipes int `yaml:"max_pipes"`
-	// MaxSocketBufferBytes bounds what the kernel receives ahead on one socket; 0: no bound.
+	// MaxSocketBufferBytes limits the receive buffer of a socket, and its unsent bytes to half as much; 0: no limit.
 	MaxSocketBufferBytes Size `yaml:"max_socket_buffer_bytes"`
 	// MaxSessions bounds the connections of all clients; 0: as many as descriptors allow.
 	MaxSessions int `yaml:"max_sessions"`

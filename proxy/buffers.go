@@ -3,42 +3,76 @@
 
 package proxy
 
-import "time"
+// While the reader of a flow pauses, the kernel keeps bytes in both sockets. Autotuning mistakes one large splice for
+// the rate of a fast link, and lets the receiving socket hold tens of megabytes. A few hundred such sessions exhaust
+// the memory that TCP has for the whole machine.
+//
+// Linux can stop autotuning only by locking the buffer, and a locked buffer drops packets when it is full. So
+// autotuning stays on, and the flow takes back what it adds beyond Options.MaxSocketBufferBytes. Autotuning acts only
+// during a read, so the flow looks at the buffer after reading.
 
 const (
-	// bulkBytes is the traffic from which a flow's socket buffers are limited. Most connections never have
-	// so much, and save the system calls. It must be before autotuning has opened the window beyond the limit.
-	bulkBytes = 64 << 10
-	// unauthenticatedBulkBytes is the same for a client that the broker has not accepted: the limit also
-	// enlarges a small buffer.
-	unauthenticatedBulkBytes = 1 << 20
-	// longLink is the round trip that gets all of Options.MaxSocketBufferBytes. Shorter ones get their share,
-	// and at least that of shortLink: with a window of 2 MiB, a large Fetch on loopback costs a fifth more CPU time.
-	longLink  = 16 * time.Millisecond
-	shortLink = 6 * time.Millisecond
+	// bufferCheckBytes is how many bytes a flow receives between two looks at its receive buffer. The window opens
+	// by twice the bytes that arrive, so it cannot get far beyond the limit meanwhile.
+	bufferCheckBytes = 256 << 10
+	// A socket may hold a part of the limit unsent: an eighth at first, and half after its peer has taken twice the
+	// limit. The sooner a new flow stops at a reader that does not read, the less autotuning has to go on. A reader
+	// that keeps up gets the room that saves wake-ups.
+	firstUnsentShare, laterUnsentShare = 8, 2
 )
 
-// limitBuffers bounds, once, what the kernel keeps of a flow whose receiver pauses. Autotuning mistakes
-// one large splice for the rate of a fast link, and would grow the sender's socket to tens of megabytes.
-func (f *flow) limitBuffers() {
-	if f.limited {
+// socketBuffers is how far a flow has limited the buffers of its sockets.
+type socketBuffers struct {
+	// limit is Options.MaxSocketBufferBytes, or 0 until the flow has received bufferCheckBytes. Most flows never
+	// do, and save the system calls.
+	limit int
+	// unsent is the limit that the sending socket has.
+	unsent int
+	// unchecked is how many bytes were received since the last look.
+	unchecked int
+}
+
+// limitBuffersAfterRead is called after n bytes were received.
+func (f *flow) limitBuffersAfterRead(n int) {
+	f.buffers.unchecked += n
+	if f.buffers.unchecked < bufferCheckBytes {
 		return
 	}
-	if f.sender == PeerClient && !f.session.seen.authenticated {
-		f.limited = f.input.bytes >= unauthenticatedBulkBytes
-	} else {
-		f.limited = int64(f.input.bytes)+f.frame.left >= bulkBytes
+	if f.buffers.limit == 0 {
+		f.buffers.limit = f.session.opts().MaxSocketBufferBytes
 	}
-	if !f.limited {
-		return
-	}
-	if most := f.session.opts().MaxSocketBufferBytes; most > 0 {
-		f.from.FixWindow(bufferFor(most, f.from.RoundTrip()))
-		f.to.LimitUnsent(bufferFor(most, f.to.RoundTrip()) / 2)
+	f.limitBuffers()
+}
+
+// limitBuffersForPause is called when the flow stops reading: its last read may have enlarged the buffer that now fills.
+func (f *flow) limitBuffersForPause() {
+	if f.buffers.limit != 0 && f.buffers.unchecked > 0 {
+		f.limitBuffers()
 	}
 }
 
-// bufferFor returns the bytes that allow the same throughput on all links up to longLink.
-func bufferFor(most int, roundTrip time.Duration) int {
-	return int(int64(most) * int64(min(max(roundTrip, shortLink), longLink)) / int64(longLink))
+func (f *flow) limitBuffers() {
+	b := &f.buffers
+	b.unchecked = 0
+	if b.limit < 0 {
+		return
+	}
+	f.from.TrimReceiveBuffer(b.limit)
+	unsent := b.limit / firstUnsentShare
+	if f.to.Taken() >= 2*uint64(b.limit) {
+		unsent = b.limit / laterUnsentShare
+	}
+	if unsent != b.unsent {
+		b.unsent = unsent
+		f.to.LimitUnsent(unsent)
+	}
+}
+
+// largestMark returns the largest low-water mark that stays within the limit. The kernel enlarges a
+// receive buffer to up to twice its mark (tcp_set_rcvlowat).
+func (b *socketBuffers) largestMark() int64 {
+	if b.limit <= 0 {
+		return maxLowWater
+	}
+	return int64(b.limit / 2)
 }

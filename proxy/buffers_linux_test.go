@@ -4,27 +4,18 @@
 package proxy
 
 import (
-	"math"
+	"slices"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"tiergate/rewrite"
 )
 
-func TestBufferFor(t *testing.T) {
-	for roundTrip, want := range map[time.Duration]int{0: 3 << 20, 6 * time.Millisecond: 3 << 20, 8 * time.Millisecond: 4 << 20, time.Second: 8 << 20, math.MaxInt64: 8 << 20} {
-		if got := bufferFor(8<<20, roundTrip); got != want {
-			t.Errorf("%v: %d bytes, want %d", roundTrip, got, want)
-		}
-	}
-}
-
-// A client reads some large responses, so that autotuning would grow the buffers, and then pauses.
+// A client reads some large responses, so that autotuning grows the buffers, and then pauses.
 func TestKernelBuffersOfAClientThatPauses(t *testing.T) {
-	const most, size = 2 << 20, 32 << 20
-	s := newServer(t, newBroker(t, bodyOf(size)).dial, rewrite.Rules{}, func(o *Options) { o.MaxSocketBufferBytes = most })
+	const limit, size = 2 << 20, 64 << 20
+	s := newServer(t, newBroker(t, bodyOf(size)).dial, rewrite.Rules{}, func(o *Options) { o.MaxSocketBufferBytes = limit })
 	c := connect(t, s)
 	onSocket(t, c, func(fd int) error {
 		if _, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK); err != nil {
@@ -32,52 +23,98 @@ func TestKernelBuffersOfAClientThatPauses(t *testing.T) {
 		}
 		return nil
 	})
-	for id := range int32(2) {
-		mustWrite(t, c, request(30, 1, id))
-		mustRead(t, c)
-	}
+	mustWrite(t, c, request(30, 1, 0))
+	mustRead(t, c)
 	_ = c.SetReadBuffer(64 << 10)
-	mustWrite(t, c, request(30, 1, 2))
-	var buffer, unsent, locks int
+	mustWrite(t, c, request(30, 1, 1))
+	var unsent, locks int
 	awaitSession(t, s, "the client's socket is full", func(se *session) bool {
-		broker, client := se.broker.State().Descriptor, se.client.State().Descriptor
-		buffer, _ = unix.GetsockoptInt(broker, unix.SOL_SOCKET, unix.SO_RCVBUF)
-		locks, _ = unix.GetsockoptInt(broker, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
-		unsent, _ = unix.IoctlGetInt(client, unix.SIOCOUTQNSD)
-		return se.responses.input.frames == 3 && se.client.HasUnsent()
+		locks, _ = unix.GetsockoptInt(se.broker.State().Descriptor, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
+		unsent, _ = unix.IoctlGetInt(se.client.State().Descriptor, unix.SIOCOUTQNSD)
+		return se.responses.input.frames == 2 && se.client.HasUnsent()
 	})
-	if locks == 0 || buffer > most || unsent > most/2 {
-		t.Errorf("a receive buffer of %d bytes with the locks %d, and %d unsent bytes; want it locked, and at most %d and %d", buffer, locks, unsent, most, most/2)
+	if locks != 0 {
+		t.Errorf("the broker's socket has the locks %d, want none: a locked buffer drops packets", locks)
+	}
+	// The kernel completes the packet that reaches the limit.
+	if most := limit/laterUnsentShare + 128<<10; unsent > most {
+		t.Errorf("%d unsent bytes, want at most %d", unsent, most)
 	}
 	if got := len(mustRead(t, c)); got < size {
 		t.Errorf("a response of %d bytes after the pause, want %d", got, size)
 	}
 }
 
-func TestOnlyBulkTrafficFixesAWindow(t *testing.T) {
-	for _, most := range []int{0, -1} {
-		f, s, client, broker := oneSession(t, 4<<20, func(o *Options) { o.MaxSocketBufferBytes = most })
-		fixed := 0
-		s.sys.FixWindow = func(int, int, int) error { fixed++; return nil }
-		pass := func(from, to *fakeSocket, frame []byte, want int) {
-			t.Helper()
-			f.trickle(from, frame)
-			compare(t, "what the peer got", to.read(4<<20), frame)
-			if most < 0 {
-				want = 0
-			}
-			if fixed != want {
-				t.Errorf("limit %d: %d windows were fixed, want %d", most, fixed, want)
-			}
+// bufferCalls is a session without sockets, and the calls that have limited its buffers.
+type bufferCalls struct {
+	system         *fakeSystem
+	client, broker *fakeSocket
+	trims          int
+	unsentLimits   []int
+}
+
+// newBufferCalls opens a session whose client takes room bytes.
+func newBufferCalls(t *testing.T, limit, room int) *bufferCalls {
+	f, s, client, broker := oneSession(t, room, func(o *Options) { o.MaxSocketBufferBytes = limit })
+	calls := &bufferCalls{system: f, client: client, broker: broker}
+	s.sys.TrimReceiveBuffer = func(_, bytes int) {
+		calls.trims++
+		if bytes != limit {
+			t.Errorf("a buffer was trimmed to %d bytes, want %d", bytes, limit)
 		}
-		body := make([]byte, 2*bulkBytes)
-		pass(client, broker, request(1, 11, 1, body...), 0) // the client is not authenticated yet
-		client.arrive(request(1, 11, 2))
-		broker.arrive(response(1))
-		f.round()
-		_, _ = client.read(4<<20), broker.read(4<<20)
-		pass(client, broker, request(1, 11, 3), 1)
-		pass(broker, client, response(2, body...), 2)
-		pass(client, broker, request(1, 11, 4, body...), 2)
+	}
+	s.sys.LimitUnsent = func(_, bytes int) { calls.unsentLimits = append(calls.unsentLimits, bytes) }
+	return calls
+}
+
+// fetch passes a small request, and a response with a body of size bytes.
+func (c *bufferCalls) fetch(t *testing.T, id int32, size int) {
+	t.Helper()
+	c.system.trickle(c.client, request(1, 11, id))
+	c.broker.read(1 << 20)
+	frame := response(id, make([]byte, size)...)
+	c.system.trickle(c.broker, frame)
+	compare(t, "what the client got", c.client.read(len(frame)), frame)
+}
+
+func TestBuffersAreLimitedAsBytesPass(t *testing.T) {
+	const limit = 1 << 20
+	calls := newBufferCalls(t, limit, 4<<20)
+	for id, step := range []struct {
+		size, mostTrims int
+		unsentLimits    []int
+	}{
+		{bufferCheckBytes / 2, 0, nil},
+		{limit, 4, []int{limit / 8}},
+		{2 * limit, 12, []int{limit / 8, limit / 2}},
+	} {
+		before := calls.trims
+		calls.fetch(t, int32(id), step.size)
+		if calls.trims > step.mostTrims || step.mostTrims > 0 && calls.trims == before {
+			t.Errorf("response %d: %d trims, want more than %d and at most %d", id, calls.trims, before, step.mostTrims)
+		}
+		if !slices.Equal(calls.unsentLimits, step.unsentLimits) {
+			t.Errorf("response %d: the limits of unsent bytes were %v, want %v", id, calls.unsentLimits, step.unsentLimits)
+		}
+	}
+}
+
+func TestBufferIsTrimmedBeforeAPause(t *testing.T) {
+	const room = bufferCheckBytes + 4096
+	calls := newBufferCalls(t, 1<<20, room)
+	calls.system.trickle(calls.client, request(1, 11, 1))
+	calls.system.trickle(calls.client, request(1, 11, 2))
+	calls.system.trickle(calls.broker, response(1, make([]byte, bufferCheckBytes)...))
+	calls.system.trickle(calls.broker, response(2, make([]byte, 8192)...)) // The client has no room for it.
+	if calls.trims != 2 {
+		t.Errorf("%d trims, want one after %d bytes, and one after the last read", calls.trims, bufferCheckBytes)
+	}
+}
+
+func TestNoLimitLeavesBuffersAlone(t *testing.T) {
+	calls := newBufferCalls(t, -1, 4<<20)
+	calls.fetch(t, 1, 2<<20)
+	if calls.trims != 0 || len(calls.unsentLimits) != 0 {
+		t.Errorf("%d trims and the limits %v, want none", calls.trims, calls.unsentLimits)
 	}
 }

@@ -82,17 +82,16 @@ type flow struct {
 	// bulk: the present frame, or the one before, is large enough to be spliced. The next may be
 	// too, so only its head is read at first.
 	bulk bool
-	// limited: limitBuffers has been applied.
-	limited bool
 	// carry are bytes that were read and not scanned: an incomplete head (then starved is set), or
 	// what was read when the flow stalled.
 	starved bool
 	carry   []byte
 
-	frame  frameState
-	input  input
-	output output
-	wait   memoryWait
+	frame   frameState
+	buffers socketBuffers
+	input   input
+	output  output
+	wait    memoryWait
 }
 
 // frameState is a flow's position in its present frame.
@@ -167,7 +166,6 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		case f.stall != stallNone, moved >= limit:
 			return moved, nil
 		}
-		f.limitBuffers()
 		if f.splices() {
 			n, ok, err := f.splice()
 			if moved += n; err != nil {
@@ -251,6 +249,7 @@ func (f *flow) watch() error {
 		return err
 	}
 	if f.blocked() {
+		f.limitBuffersForPause()
 		return f.from.Pause()
 	}
 	return f.from.Watch()
@@ -345,4 +344,5 @@ func (f *flow) received(n int) {
 	f.input.at = l.watch.time()
 	f.input.bytes += uint64(n)
 	l.count.bytes[f.sender] += uint64(n)
+	f.limitBuffersAfterRead(n)
 }

@@ -54,5 +54,5 @@ func (f *flow) lowWater() int {
 	if !f.from.CanRead() {
 		f.input.pace.since, f.input.pace.received = f.input.at, f.input.bytes
 	}
-	return int(min(f.frame.left, f.input.pace.limit()))
+	return int(min(f.frame.left, f.input.pace.limit(), f.buffers.largestMark()))
 }

@@ -5,45 +5,87 @@ package reactor
 
 import (
 	"math"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// rcvbufLock is SOCK_RCVBUF_LOCK of linux/socket.h.
-const rcvbufLock = 2
-
+// addBuffers adds the calls that limit socket buffers.
 func (s *System) addBuffers() {
-	s.RoundTrip = roundTrip
 	s.LimitUnsent = func(fd, bytes int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
-	if s.LowWater != nil {
-		s.FixWindow = fixWindow
-	}
+	settable := largestSettableBuffer()
+	s.TrimReceiveBuffer = func(fd, limit int) { trimReceiveBuffer(fd, limit, settable) }
+	s.addDeprecated()
 }
 
-func roundTrip(fd int) time.Duration {
-	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-	if err != nil || info.Min_rtt == 0 { // without a sample it is 71 minutes
-		return math.MaxInt64
+// largestSettableBuffer returns the largest size that setReceiveBuffer can give, which is twice
+// net.core.rmem_max. It returns 0 if that function does not work, as before Linux 5.14.
+func largestSettableBuffer() int {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0
 	}
-	return time.Duration(info.Min_rtt) * time.Microsecond
-}
-
-// fixWindow ends the autotuning of a receive buffer, at the size for a window.
-//
-// SO_RCVBUF would be capped by net.core.rmem_max, which is 208 KiB on most machines, and autotuning
-// overwrites TCP_WINDOW_CLAMP. But a low-water mark grows the buffer to fit (tcp_set_rcvlowat), and
-// SO_BUF_LOCK keeps it there. Autotuning stays on without that option (before Linux 5.14), and if the
-// buffer does not grow so far: net.ipv4.tcp_rmem is then the lower limit.
-func fixWindow(fd, bytes, mark int) error {
-	locks, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
-	if err != nil || locks&rcvbufLock != 0 || setLowWater(fd, bytes) != nil {
-		return nil //nolint:nilerr // the socket is unchanged
+	defer unix.Close(fd)
+	if setReceiveBuffer(fd, math.MaxInt32) != nil {
+		return 0
 	}
-	granted, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT)
 	size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
-	if min(granted, size) >= bytes {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks|rcvbufLock)
+	return size
+}
+
+// setReceiveBuffer sets the size of a receive buffer, and leaves the kernel free to enlarge it.
+//
+// The window is only an estimate of how many bytes will fit, because packets need varying amounts of memory. If a
+// full window overflows the buffer, the kernel enlarges the buffer (tcp_clamp_window). But SO_RCVBUF locks the size,
+// and a locked buffer drops the packets. Their sender then waits for a retransmission timer that doubles for as long
+// as the reader pauses. So the lock is removed at once.
+func setReceiveBuffer(fd, size int) error {
+	err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, size/2) // The kernel doubles the value.
+	if err != nil {
+		return err
 	}
-	return setLowWater(fd, mark)
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
+}
+
+// trimReceiveBuffer is System.TrimReceiveBuffer. settable is the result of largestSettableBuffer. With a limit above
+// that, it does nothing, and net.ipv4.tcp_rmem limits the buffer.
+func trimReceiveBuffer(fd, limit, settable int) {
+	if limit > settable {
+		return
+	}
+	// What the kernel adds after an overflow is small, and would come back.
+	tolerated := limit + limit/8
+	size, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+	if err != nil || size <= tolerated {
+		return
+	}
+	committed, err := committedMemory(fd)
+	if err != nil {
+		return
+	}
+	needed := max(limit, committed)
+	if needed < size && needed <= settable {
+		_ = setReceiveBuffer(fd, needed)
+		size = needed
+	}
+	// If the buffer is still too large, a smaller window lets a later call finish the job. The clamp cannot
+	// replace the trimming: it limits the bytes in flight, but not the queue that they join.
+	window := limit
+	if size > tolerated {
+		window = limit / 2
+	}
+	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, window)
+}
+
+// committedMemory returns the bytes that a socket has queued, and those that its advertised window still
+// allows the peer to send. Kernels before 6.2 do not report the window.
+func committedMemory(fd int) (int, error) {
+	queued, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MEMINFO) // The first field is SK_MEMINFO_RMEM_ALLOC.
+	if err != nil {
+		return 0, err
+	}
+	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0, err
+	}
+	return queued + int(info.Rcv_wnd), nil
 }

@@ -4,38 +4,95 @@
 package reactor
 
 import (
-	"fmt"
+	"net"
 	"os"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// Any window up to half of tcp_rmem is fixed, whatever net.core.rmem_max is. Above that, autotuning stays on.
-func TestFixWindow(t *testing.T) {
-	var least, first, most int
-	text, err := os.ReadFile("/proc/sys/net/ipv4/tcp_rmem")
-	if _, scanErr := fmt.Sscan(string(text), &least, &first, &most); err != nil || scanErr != nil {
-		t.Fatal(err, scanErr)
+// grownSocket returns a connected socket whose receive buffer has the given size, as after autotuning, and its peer.
+func grownSocket(t *testing.T, size int) (fd int, peer net.Conn) {
+	t.Helper()
+	if largestSettableBuffer() < size {
+		const needs = "needs Linux 5.14, and a net.core.rmem_max of at least 192 KiB"
+		if os.Getenv("CI") == "true" {
+			t.Fatal(needs)
+		}
+		t.Skip(needs)
 	}
-	for window, wantLocks := range map[int]int{most / 2: rcvbufLock, most/2 + 1: 0} {
-		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
-		if err != nil {
-			t.Fatal(err)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	peer, err = net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { peer.Close() })
+	conn, err := listener.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	fd, err = detach(conn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Close(fd) })
+	if err := setReceiveBuffer(fd, size); err != nil {
+		t.Fatal(err)
+	}
+	return fd, peer
+}
+
+func socketOption(t *testing.T, fd, option int) int {
+	t.Helper()
+	value, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, option)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+func TestTrimReceiveBuffer(t *testing.T) {
+	const grown = 384 << 10
+	for _, test := range []struct {
+		name                  string
+		limit, settable, want int
+	}{
+		{"above the limit", 256 << 10, grown, 256 << 10},
+		{"slightly above the limit", 360 << 10, grown, grown},
+		{"below the limit", 2 * grown, 2 * grown, grown},
+		{"the kernel would set less than the limit", 256 << 10, 128 << 10, grown},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			fd, _ := grownSocket(t, grown)
+			trimReceiveBuffer(fd, test.limit, test.settable)
+			if size := socketOption(t, fd, unix.SO_RCVBUF); size != test.want {
+				t.Errorf("a buffer of %d bytes, want %d", size, test.want)
+			}
+			if locks := socketOption(t, fd, unix.SO_BUF_LOCK); locks != 0 {
+				t.Errorf("the buffer has the locks %d, want none", locks)
+			}
+		})
+	}
+}
+
+func TestTrimmingKeepsRoomForWhatWasReceived(t *testing.T) {
+	const grown, limit, sent = 384 << 10, 16 << 10, 48 << 10
+	fd, peer := grownSocket(t, grown)
+	if _, err := peer.Write(make([]byte, sent)); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); socketOption(t, fd, unix.SO_MEMINFO) < sent; <-time.After(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the bytes did not arrive")
 		}
-		t.Cleanup(func() { _ = unix.Close(fd) })
-		const mark = 4096
-		if err := fixWindow(fd, window, mark); err != nil {
-			t.Fatal(err)
-		}
-		locks, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
-		if err != nil {
-			t.Skip("SO_BUF_LOCK needs Linux 5.14:", err)
-		}
-		size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
-		left, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT)
-		if locks != wantLocks || size < most/2 || left != mark {
-			t.Errorf("a window of %d: locks %d, a buffer of %d, the mark %d; want %d, at least %d, and %d", window, locks, size, left, wantLocks, most/2, mark)
-		}
+	}
+	trimReceiveBuffer(fd, limit, grown)
+	if size := socketOption(t, fd, unix.SO_RCVBUF); size < sent || size >= grown {
+		t.Errorf("a buffer of %d bytes, want less than %d, with room for the %d in it", size, grown, sent)
 	}
 }

@@ -4,9 +4,7 @@
 package reactor
 
 import (
-	"math"
 	"os"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -214,18 +212,11 @@ func (c *Conn) SetLowWater(bytes int) error {
 	return os.NewSyscallError(call, err)
 }
 
-// RoundTrip returns the shortest round trip so far, or a very long one if that is unknown.
-func (c *Conn) RoundTrip() time.Duration {
-	if c.loop.sys.RoundTrip == nil {
-		return math.MaxInt64
-	}
-	return c.loop.sys.RoundTrip(c.fd)
-}
-
-// FixWindow bounds what the socket receives ahead of its reader.
-func (c *Conn) FixWindow(bytes int) {
-	if fix := c.loop.sys.FixWindow; fix != nil && !c.ended && fix(c.fd, bytes, c.lowWater) != nil {
-		c.lowWater = bytes // SetLowWater tries again, and returns the error
+// TrimReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet.
+// The next read may let the kernel enlarge the buffer again. It costs a system call.
+func (c *Conn) TrimReceiveBuffer(limit int) {
+	if c.loop.sys.TrimReceiveBuffer != nil && !c.ended {
+		c.loop.sys.TrimReceiveBuffer(c.fd, limit)
 	}
 }
 

@@ -22,14 +22,14 @@ type System struct {
 	// LowWater sets SO_RCVLOWAT. The poller reports a socket that has so many bytes already. It is
 	// nil on systems that do not promise that.
 	LowWater func(fd, bytes int) error
-	// RoundTrip returns a socket's shortest round trip so far, or a very long one if that is unknown.
-	// It and the next two are nil on systems without them.
-	RoundTrip func(fd int) time.Duration
-	// FixWindow ends the autotuning of a socket's receive buffer, at the size for a window, where the
-	// system can. mark is the socket's low-water mark. After an error that is bytes instead.
-	FixWindow func(fd, bytes, mark int) error
+	// TrimReceiveBuffer takes back what autotuning has added to a socket's receive buffer beyond limit bytes.
+	// It and LimitUnsent are nil on systems without them.
+	TrimReceiveBuffer func(fd, limit int)
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
+	// RoundTrip and FixWindow serve the deprecated methods of Conn with these names, and may be nil.
+	RoundTrip func(fd int) time.Duration
+	FixWindow func(fd, bytes, mark int) error
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
 	// A FIN counts as one. It returns 0 if the system does not say.
 	Unacknowledged func(fd int) int
