@@ -1,10 +1,14 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package buffers measures what the kernel buffers for tiergate's sessions, beside HAProxy, and what the
-// limit costs in CPU time and throughput. Its broker and clients are simulated; the kernel is real.
+// Package buffers tests what happens in the kernel when a peer of tiergate pauses, and what the limit of socket
+// buffers costs. It needs Linux and root, because it runs in network namespaces of its own.
 //
-// It runs only with -rounds, as root, in a network namespace of its own:
+// By default it runs one short test with a real broker: a consumer or a broker that pauses must stop its sender
+// by the TCP window, without a dropped packet. With -rounds, it also compares tiergate with direct connections
+// and with HAProxy: pauses of up to a minute, socket memory, and CPU time. That is `make buffers`:
 //
 //	go test ./internal/e2e/buffers -v -args -rounds 10 -baseline /path/to/an/older/tiergate
+//
+// Only TestLongLink has a simulated broker.
 package buffers
