@@ -62,7 +62,8 @@ func (f *flow) limitBuffers() {
 	if f.to.Taken() >= 2*uint64(b.limit) {
 		unsent = b.limit / laterUnsentShare
 	}
-	if unsent != b.unsent {
+	if !f.limited || unsent != b.unsent {
+		f.limited = true
 		b.unsent = unsent
 		f.to.LimitUnsent(unsent)
 	}

@@ -82,6 +82,8 @@ type flow struct {
 	// bulk: the present frame, or the one before, is large enough to be spliced. The next may be
 	// too, so only its head is read at first.
 	bulk bool
+	// limited: the sending socket has the limit buffers.unsent. Whoever replaces that socket clears it.
+	limited bool
 	// carry are bytes that were read and not scanned: an incomplete head (then starved is set), or
 	// what was read when the flow stalled.
 	starved bool
