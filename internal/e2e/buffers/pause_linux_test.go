@@ -159,28 +159,26 @@ func (c *comparison) report(t *testing.T) {
 func TestConsumersPause(t *testing.T) {
 	needRounds(t)
 	c := newComparison(t, realBroker(t))
-	groups := make([][]*client, len(pauses))
-	for i := range groups {
-		experienced := c.connect(t, 1)
-		together(t, experienced, func(c *client) error { return c.fetch(pausedFetch, 1) })
-		groups[i] = append(c.connect(t, 1), experienced...)
+	begin := func(pause time.Duration) (consumers []*client, end time.Time) {
+		consumers = c.connect(t, 1)
+		together(t, consumers, func(c *client) error { return c.fetch(pausedFetch, 1) })
+		consumers = append(consumers, c.connect(t, 1)...)
+		together(t, consumers, func(c *client) error { return c.request(pausedFetch) })
+		return consumers, time.Now().Add(pause)
 	}
-	// The longest pause begins first, and the others take place during it.
-	request := func(i int) time.Time {
-		together(t, groups[i], func(c *client) error { return c.request(pausedFetch) })
-		return time.Now().Add(pauses[i])
-	}
-	last := len(pauses) - 1
-	lastEnd := request(last)
-	for i, group := range groups {
-		end := lastEnd
-		if i < last {
-			end = request(i)
-		}
+	resume := func(consumers []*client, end time.Time) {
 		c.sleepUntil(t, end)
-		together(t, group, func(c *client) error { return c.receive(pausedFetch) })
-		c.record(group)
+		together(t, consumers, func(c *client) error { return c.receive(pausedFetch) })
+		c.record(consumers)
+		closeAll(consumers)
 	}
+	// The shorter pauses take place during the longest one.
+	last := len(pauses) - 1
+	longest, end := begin(pauses[last])
+	for _, pause := range pauses[:last] {
+		resume(begin(pause))
+	}
+	resume(longest, end)
 	c.report(t)
 }
 

@@ -194,12 +194,14 @@ func (r *route) connectWith(t *testing.T, n int, dialer net.Dialer) []*client {
 		} else {
 			dial()
 		}
+		t.Cleanup(func() { conn.Close() })
 		check(t, conn.SetDeadline(time.Now().Add(10*time.Minute)))
 		clients[i] = &client{conn: conn, route: r, buffer: make([]byte, 64<<10)}
 		if r.tls != nil {
-			clients[i].conn = tls.Client(conn, r.tls)
+			secure := tls.Client(conn, r.tls)
+			check(t, secure.HandshakeContext(t.Context()))
+			clients[i].conn = secure
 		}
-		t.Cleanup(func() { conn.Close() })
 	}
 	return clients
 }
