@@ -51,7 +51,7 @@ func (d *Dir) syncDir(name string) error {
 	return dir.Sync()
 }
 
-// HeldBack reports whether an earlier run has left its mark with SetHeldBack.
+// HeldBack reports whether an earlier run has called MarkHeldBack.
 func (s *Set) HeldBack() bool {
 	for _, d := range s.Dirs {
 		if _, err := os.Lstat(filepath.Join(d.Path, heldFile)); err == nil {
@@ -61,12 +61,14 @@ func (s *Set) HeldBack() bool {
 	return false
 }
 
-// SetHeldBack adds or removes the mark which says that the broker must not start.
-func (s *Set) SetHeldBack(held bool) error {
-	if held {
-		const text = "tiergate prepare has held this broker back, because its start would lose a partition.\n"
-		return cmp.Or(s.Dirs[0].writeFile(heldFile, []byte(text)), s.Dirs[0].self.Sync())
-	}
+// MarkHeldBack leaves a mark which says that the broker must not start.
+func (s *Set) MarkHeldBack() error {
+	const text = "tiergate prepare has held this broker back, because its start would lose a partition.\n"
+	return cmp.Or(s.Dirs[0].writeFile(heldFile, []byte(text)), s.Dirs[0].self.Sync())
+}
+
+// ClearHeldBack removes that mark, if there is one.
+func (s *Set) ClearHeldBack() error {
 	for _, d := range s.Dirs {
 		if err := d.root.Remove(heldFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

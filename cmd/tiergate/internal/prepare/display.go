@@ -63,6 +63,9 @@ func (d *display) slowProgress(step string, done, total int, text func() string)
 	}
 }
 
+// beginStep keeps slowProgress from counting the time that has passed before.
+func (d *display) beginStep() { d.printed = time.Now() }
+
 // show wraps a text, but not its commands: they are to be copied.
 func (d *display) show(text string) {
 	for line := range strings.Lines(text) {
@@ -88,16 +91,4 @@ func shellLine(words ...string) string {
 		}
 	}
 	return strings.Join(words, " ")
-}
-
-// readyToExecute says that the plans may be executed, and how.
-func (d *display) readyToExecute(res *result, howToExecute string) {
-	if d.json {
-		d.printJSON(map[string]any{
-			"event": "ready", "node": res.Node, "replicas": res.Replicas, "prepared": res.Prepared, "not_prepared": res.NotPrepared,
-		})
-		return
-	}
-	d.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. " +
-		"Leave this running: it shows the progress, and removes unused directories.\n" + howToExecute)
 }

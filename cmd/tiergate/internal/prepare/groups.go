@@ -132,25 +132,41 @@ func (s *groupSearch) topicWithID(id [16]byte) string {
 	return ""
 }
 
+// readShareOffsets asks the share coordinators, as a broker does. DescribeShareGroupOffsets cannot be used: it also computes
+// the lag, and so fails for a partition without a leader. Each partition of a group has its own coordinator, and one request
+// to every broker is simpler than finding them.
 func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
-	wanted := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: group}
+	req := kmsg.NewPtrReadShareGroupStateSummaryRequest()
+	req.GroupID = group
 	for _, t := range s.topics {
-		wanted.Topics = append(wanted.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
+		topic := kmsg.ReadShareGroupStateSummaryRequestTopic{TopicID: t.TopicID}
+		for _, index := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, kmsg.ReadShareGroupStateSummaryRequestTopicPartition{Partition: index, LeaderEpoch: -1})
+		}
+		req.Topics = append(req.Topics, topic)
 	}
-	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	req.Groups = append(req.Groups, wanted)
-	resp, err := req.RequestWith(ctx, s.cluster.Client)
-	s.fail(err)
-	if resp == nil {
-		return
-	}
-	for _, g := range resp.Groups {
-		s.fail(kerr.ErrorForCode(g.ErrorCode))
-		for _, t := range g.Topics {
+	read := map[lookup.Partition]bool{}
+	var cause error
+	for _, n := range s.metadata.brokers {
+		resp, err := req.RequestWith(ctx, s.cluster.Client.Broker(int(n.NodeID)))
+		if err != nil {
+			cause = err
+			continue
+		}
+		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				s.compare(group, lookup.Partition{Topic: t.Topic, Index: p.Partition}, p.StartOffset, p.ErrorCode)
+				id := lookup.Partition{Topic: s.topicWithID(t.TopicID), Index: p.Partition}
+				if p.ErrorCode == 0 && !read[id] {
+					read[id] = true
+					s.compare(group, id, p.StartOffset, 0)
+				} else if p.ErrorCode != kerr.NotCoordinator.Code {
+					cause = cmp.Or(cause, kerr.ErrorForCode(p.ErrorCode))
+				}
 			}
 		}
+	}
+	if len(read) < len(s.logs) {
+		s.fail(fmt.Errorf("share group %s: %w", group, cmp.Or[error](cause, kerr.CoordinatorNotAvailable)))
 	}
 }
 

@@ -39,8 +39,8 @@ type judgment struct {
 	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
 	remote  remoteLog
 	refusal reason
-	// leaderHasWritten means that a leader which lacks the end of the local log has records of its own.
-	leaderHasWritten bool
+	// leaderSays is valid if the partition has a leader.
+	leaderSays leaderResponse
 	// done means that the action was carried out. keptIn is where the old directory went.
 	done   bool
 	keptIn string
@@ -263,9 +263,8 @@ func (r *run) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*
 	all = slices.DeleteFunc(all, func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
 	responses := r.askLeaders(ctx, all)
 	for _, j := range all {
-		response := responses[j.Partition]
-		j.leaderHasWritten = response.hasWritten
-		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, response.leader) })
+		j.leaderSays = responses[j.Partition]
+		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })
 		j.Nodes = []int32{j.leader}
 	}
 	return slices.DeleteFunc(all, func(j *judgment) bool { return j.Action == recovery.None && j.Problem == recovery.NoProblem })

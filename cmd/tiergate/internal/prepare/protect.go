@@ -133,9 +133,9 @@ func (r *run) markHeldBack() {
 	var err error
 	switch {
 	case r.options.BestEffort, r.judged && !held:
-		err = r.dirs.SetHeldBack(false)
+		err = r.dirs.ClearHeldBack()
 	case r.options.Protect && held:
-		err = r.dirs.SetHeldBack(true)
+		err = r.dirs.MarkHeldBack()
 	}
 	if err != nil {
 		r.display.note(fmt.Sprintf("The log directory does not record whether the broker is held back: %v", err))

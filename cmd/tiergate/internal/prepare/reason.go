@@ -5,6 +5,8 @@ package prepare
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -112,16 +114,16 @@ func refusalOf(err error) reason {
 }
 
 func knowledgeOf(refusal reason) recovery.Knowledge {
-	switch refusal {
-	case "":
+	lasting := []reason{otherManager, gap, ambiguous, unreadable, metadataCut, metadataMissing, tooManySegments}
+	switch {
+	case refusal == "":
 		return recovery.Known
-	case notTiered, noSegment:
+	case refusal == notTiered || refusal == noSegment:
 		return recovery.NoSegments
-	case otherManager, gap, ambiguous, unreadable, metadataCut, metadataMissing, tooManySegments:
+	case slices.Contains(lasting, refusal):
 		return recovery.Unusable
-	default:
-		return recovery.Unavailable
 	}
+	return recovery.Unavailable
 }
 
 // reasonOf names the problem of a judgment, or returns "".
@@ -152,21 +154,23 @@ func (r *run) reasonOf(j *judgment) reason {
 }
 
 func choiceReason(state recovery.State) reason {
-	switch state {
-	case recovery.Unreadable:
+	if state == recovery.Unreadable {
 		return unreadableLog
-	case recovery.EpochsMissing:
-		return epochsMissing
-	default:
-		return diverged
 	}
+	if state == recovery.EpochsMissing {
+		return epochsMissing
+	}
+	return diverged
 }
 
-// detail returns the error behind the problem of a judgment, or "".
+// detail returns the error or the offsets behind the problem of a judgment, or "".
 func (j *judgment) detail() string {
 	switch {
 	case j.Problem == recovery.NoRemoteLog && j.remote.err != nil:
 		return j.remote.err.Error()
+	case j.Problem == recovery.LeaderBehind:
+		return fmt.Sprintf("%s ends at offset %d here, and node %d has that history up to %d",
+			j.Partition, j.facts.Local.End, j.leader, j.leaderSays.leader.End)
 	case j.Problem != recovery.NoProblem && j.loadErr != nil:
 		return j.loadErr.Error()
 	}

@@ -63,6 +63,7 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 		if err := r.lookAfter(ctx, 4*lookEvery); err != nil {
 			return last, err
 		}
+		r.display.beginStep()
 	}
 }
 

@@ -127,8 +127,8 @@ func (r *run) electionSteps() []step {
 	for _, key := range slices.Sorted(maps.Keys(elections)) {
 		e := elections[key]
 		if len(e.inFront) > 0 {
-			steps = append(steps, step{Do: doStop, Nodes: e.inFront,
-				Text: fmt.Sprintf("Stop %s, or the next election would take a shorter replica.", nodeNames(e.inFront))})
+			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica.", nodeNames(e.inFront))
+			steps = append(steps, step{Do: doStop, Nodes: e.inFront, Text: text})
 		}
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
 			steps = append(steps, step{Do: doRun, Text: "Elect the running replicas that have most records:", Command: r.electUncleanly(some)})
@@ -146,7 +146,7 @@ func (r *run) stopSteps() []step {
 		short = append(short, j.Nodes...)
 	}
 	for _, j := range r.holding(leaderBehind) {
-		if !j.leaderHasWritten {
+		if !j.leaderSays.hasWritten {
 			leading = append(leading, j.isr...) // Any of them would take over.
 		}
 	}
@@ -169,7 +169,7 @@ func (r *run) choiceSteps() []step {
 	var steps []step
 	twoWays := r.holding(diverged, epochsMissing, unreadableLog)
 	for _, j := range r.holding(leaderBehind) {
-		if j.leaderHasWritten {
+		if j.leaderSays.hasWritten {
 			twoWays = append(twoWays, j)
 		}
 	}

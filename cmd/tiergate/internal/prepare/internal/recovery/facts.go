@@ -176,6 +176,7 @@ func (f Facts) hasOwnRecords() bool {
 		return f.Local.hasRecords() && max(f.Local.FirstRecord, f.Local.LogStart) < f.Remote.Start()
 	case Diverged, EpochsMissing:
 		return f.Local.hasRecords() || f.Local.End > f.Remote.End
+	case Complete, Longer, Unreadable, Unverified:
 	}
 	return true
 }
@@ -185,13 +186,11 @@ func (f Facts) restores() bool {
 	if !f.Restore || f.Remote.Knowledge != Known {
 		return false
 	}
-	switch f.State() {
-	case Longer:
-		return false
-	case Complete:
+	state := f.State()
+	if state == Complete {
 		return f.Local.Unused // A second run then reports what the first one did.
 	}
-	return f.DiscardLocal || !f.hasOwnRecords()
+	return state != Longer && (f.DiscardLocal || !f.hasOwnRecords())
 }
 
 // Result returns the history with which other replicas are compared: the one that the broker will have, or should have.
