@@ -7,9 +7,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -158,5 +160,28 @@ func TestSessionsEndWithTheirRoute(t *testing.T) {
 	awaitOnLoop(t, s, "both ends are counted", func(l *loop) bool { return l.count.reasons[reasonMoved] == 2 })
 	if got := left.Load(); got != 2 {
 		t.Errorf("%d sessions have left the route, want 2", got)
+	}
+}
+
+// Clients retry after a reset. They take an ordinary end before the first response for missing SASL.
+func TestEndOfTheBrokerBeforeItsFirstResponse(t *testing.T) {
+	for name, tc := range map[string]struct {
+		end  func(*net.TCPConn)
+		want error
+	}{
+		"a reset": {reset, syscall.ECONNRESET},
+		"a close": {func(c *net.TCPConn) { c.Close() }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBroker(t, func(c *net.TCPConn) {
+				readFrame(c)
+				tc.end(c)
+			})
+			client := connect(t, newServer(t, b.dial, rewrite.Rules{}))
+			mustWrite(t, client, request(apiVersionsKey, 0, 1))
+			if err := ending(t, client); !errors.Is(err, tc.want) {
+				t.Errorf("the client's connection ended with %v, want %v", err, tc.want)
+			}
+		})
 	}
 }

@@ -185,6 +185,9 @@ func (f *flow) pump(limit int) (moved int, err error) {
 			continue
 		}
 		window, err := f.fill()
+		if err != nil && f.resetEarly(err) {
+			return moved, errBrokerReset
+		}
 		if err != nil {
 			f.finish(err)
 			continue

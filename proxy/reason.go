@@ -105,6 +105,8 @@ func reasonOf(err error) reason {
 		return reasonUnrewritable
 	case errors.Is(err, replica.ErrMuted):
 		return reasonThrottled
+	case errors.Is(err, errBrokerReset):
+		return reasonBrokerClosed
 	case errors.Is(err, errPanic):
 		return reasonPanic
 	case errors.Is(err, errOrder):

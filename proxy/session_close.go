@@ -6,6 +6,7 @@ package proxy
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"time"
 
 	"tiergate/internal/identity"
@@ -29,6 +30,16 @@ type closeState struct {
 // closingTimeout is how long peers have to close their side in stateClosing. A peer that has not
 // received its last bytes gets longer: see delivering.
 const closingTimeout = 2 * time.Second
+
+// errBrokerReset ends a session whose client must get a reset too.
+var errBrokerReset = errors.New("connection reset")
+
+// resetEarly reports whether a failed read is the broker's reset before the session was served, as when
+// a broker is killed. The client would mistake an ordinary end for missing TLS or SASL.
+func (f *flow) resetEarly(err error) bool {
+	s := f.session
+	return f.sender == PeerBroker && !s.seen.served && s.state == stateOpen && errors.Is(err, syscall.ECONNRESET)
+}
 
 // fail ends the session after a protocol error in a flow. As at a broker, the requests in front of
 // the invalid bytes are still served.
@@ -198,7 +209,7 @@ func (s *session) end(why reason, err error) {
 	s.state = stateEnded
 	s.cancel()
 	s.leaveNode()
-	if !s.seen.served && !why.refusal() {
+	if !s.seen.served && !why.refusal() && !errors.Is(err, errBrokerReset) {
 		// Only refusals reset the client, as a broker that is down does: it then tries again.
 		s.client.EndOnClose()
 	}
