@@ -237,6 +237,9 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 					row.RecordBatches = nil
 					row.DivergingEpoch.Epoch, row.DivergingEpoch.EndOffset = l.endOfEpoch(node, p.LastFetchedEpoch)
 				}
+				if p.LastFetchedEpoch > l.epochAt(l.offset(node, codec.LatestTimestamp)-1) {
+					code = kerr.OffsetOutOfRange.Code
+				}
 				row.ErrorCode, first = code, first && len(row.RecordBatches) == 0
 				got.Partitions = append(got.Partitions, row)
 			}

@@ -66,28 +66,27 @@ func askBroker(ctx context.Context, broker kmsg.Requestor, replicas []otherRepli
 		replica.HasEpochs = starts[i].Epoch >= 0
 		replica.End = ends[i].Offset
 		replica.EpochEnd = recovery.EpochEnd{Epoch: -1}
-		// A broker has no response for an epoch above its latest one.
-		if epoch := min(replica.of.facts.Result().LastEpoch(), ends[i].Epoch); epoch >= 0 {
-			probes = append(probes, epochProbe{replica, epoch})
+		if epochs := replica.of.facts.EpochsToAsk(replica.End); len(epochs) > 0 {
+			probes = append(probes, epochProbe{replica, epochs})
 			// Without a remote log, the history only decides whether an election is advised, and that can be left out.
 			replica.Responded = replica.of.facts.Remote.Knowledge != recovery.Known
 		}
 	}
-	probeEpochs(ctx, broker, probes)
+	for len(probes) > 0 {
+		probes = probeEpochs(ctx, broker, probes)
+	}
 }
 
-// epochProbe asks where a leader epoch ends in a replica's log.
+// epochProbe asks where the first of some leader epochs ends in a replica's log.
 type epochProbe struct {
 	otherReplica
-	epoch int32
+	epochs []int32
 }
 
 // probeEpochs does what OffsetForLeaderEpoch does, to which only a leader responds. Any replica responds to a Fetch beyond
 // its log end with the end of the request's last fetched epoch, and with no record. Source: Partition.readRecords.
-func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe) {
-	if len(probes) == 0 {
-		return
-	}
+// It returns the probes that need their next epoch.
+func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe) (again []epochProbe) {
 	type key struct {
 		topic string
 		id    [16]byte
@@ -96,7 +95,7 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = codec.FetchGuard
 	open := map[key]epochProbe{}
-	for _, probe := range probes { // They are sorted.
+	for _, probe := range probes {
 		p := probe.of.partition
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
@@ -104,7 +103,7 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 		row := kmsg.NewFetchRequestTopicPartition()
 		row.Partition = p.Index
 		row.FetchOffset = probe.End + 1
-		row.LastFetchedEpoch = probe.epoch
+		row.LastFetchedEpoch = probe.epochs[0]
 		topic := &req.Topics[len(req.Topics)-1]
 		topic.Partitions = append(topic.Partitions, row)
 		// A response names the topic, or from version 13 on has its id.
@@ -113,14 +112,16 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 	}
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
-		return
+		return nil
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			probe, found := open[key{t.Topic, t.TopicID, p.Partition}]
 			switch err := kerr.ErrorForCode(p.ErrorCode); {
 			case !found:
-			case errors.Is(err, kerr.OffsetOutOfRange): // The replica knows no such epoch.
+			case errors.Is(err, kerr.OffsetOutOfRange) && len(probe.epochs) > 1: // The replica's latest epoch is lower.
+				again = append(again, epochProbe{probe.otherReplica, probe.epochs[1:]})
+			case errors.Is(err, kerr.OffsetOutOfRange):
 				probe.Responded = true
 			case err == nil && p.DivergingEpoch.EndOffset >= 0:
 				probe.Responded = true
@@ -128,6 +129,7 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 			}
 		}
 	}
+	return again
 }
 
 // leaderResponse is what a leader says of the last epoch of the local log. leader is nil if it did not respond.

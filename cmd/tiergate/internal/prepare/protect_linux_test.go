@@ -197,3 +197,12 @@ func TestAPodIsToldItsAnnotation(t *testing.T) {
 	t.Setenv("TIERGATE_NAMESPACE", "kafka")
 	s.expect(t.Context(), 2, "\n    kubectl -n kafka annotate pod kafka-1 --overwrite tiergate/restore=true\n", "")
 }
+
+// Kafka has no response for a leader epoch above a replica's latest one. Such a replica is short, and nothing worse.
+func TestARunningReplicaInAnOlderEpoch(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.down[2] = false
+	s.followers = map[int32]int64{2: 150}
+	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) { r.Topics[0].Partitions[0].LeaderEpoch = s.leaderEpoch })
+	s.expect(t.Context(), 0, `"may_have_more":[],"have_more":[]`, atX)
+}

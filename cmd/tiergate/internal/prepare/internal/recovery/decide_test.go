@@ -189,6 +189,13 @@ func TestARestoredLogGivesWayToALongerReplica(t *testing.T) {
 	}
 }
 
+func TestAReplicaThatEndsInAnOlderEpochIsNoObstacle(t *testing.T) {
+	c := cluster{disks: [3]disk{disks["longest"], restoredDisk, disks["short"]}, claims: [3]Claim{InSync}, running: [3]bool{false, true, true}}
+	if d := c.prepare(0, Flags{Restore: true}); d.Hold {
+		t.Errorf("got %+v", d)
+	}
+}
+
 func TestBrokerOrder(t *testing.T) {
 	for _, c := range [][3]int{{0, 4, 4}, {4, 4, 4}, {4, 3, 3}, {1, 4, 1}, {1, 2, 2}, {3, 1, 3}, {2, 0, 2}} {
 		if got := BrokerOrder(c[0], c[1]); got != c[2] {

@@ -74,7 +74,7 @@ type Replica struct {
 	// LogStart and End are its offsets. HasEpochs means that it knows the leader epoch of its log start.
 	LogStart, End int64
 	HasEpochs     bool
-	// EpochEnd is its response for the last epoch of Facts.Result.
+	// EpochEnd is its first response for Facts.EpochsToAsk. Without any, it is the epoch -1 at offset 0.
 	EpochEnd EpochEnd
 }
 
@@ -200,4 +200,19 @@ func (f Facts) Result() History {
 		return f.Remote.History
 	}
 	return f.Local.History
+}
+
+// EpochsToAsk returns the leader epochs whose end is to be requested from a replica that ends at end. The first response
+// counts: a replica has none for an epoch above its latest one. The first epoch is the one in which the replica ends if it
+// has the same history. If it has not, the second one shows whether it has the remote log all the same.
+func (f Facts) EpochsToAsk(end int64) []int32 {
+	own := f.Result()
+	first := own.epochAt(min(end, own.End) - 1)
+	if first < 0 {
+		return nil
+	}
+	if second := f.Remote.LastEpoch(); second >= 0 && second < first {
+		return []int32{first, second}
+	}
+	return []int32{first}
 }

@@ -45,7 +45,7 @@ type EpochEnd struct {
 	End   int64
 }
 
-// sharedWith returns the offset up to which a replica has the same records, given its response for LastEpoch.
+// sharedWith returns the offset up to which a replica has the same records, given its response for one of the epochs.
 // Source: AbstractFetcherThread.getOffsetTruncationState.
 func (h History) sharedWith(other EpochEnd) int64 {
 	for _, e := range h.Epochs {

@@ -150,7 +150,13 @@ func (c *cluster) facts(node int, flags Flags) Facts {
 		if other.Running {
 			other.End = int64(len(d.records))
 			other.HasEpochs = d.known == 0 && d.records != ""
-			other.EpochEnd = d.epochEnd(f.Result().LastEpoch())
+			other.EpochEnd = EpochEnd{Epoch: -1}
+			for _, epoch := range f.EpochsToAsk(other.End) {
+				if epoch <= d.history().LastEpoch() { // Source: LeaderEpochFileCache.endOffsetFor.
+					other.EpochEnd = d.epochEnd(epoch)
+					break
+				}
+			}
 		}
 		f.Others = append(f.Others, other)
 	}
