@@ -29,6 +29,9 @@ const (
 type event struct {
 	name, about string
 	play        func(context.Context, *scene) error
+	// replicas is 2 if the clients must follow a new leader. It is 1 if brokers move, so that only the right broker can serve
+	// a client. A follower would serve a consumer of librdkafka 2.0 too (KIP-392), and hide a connection to the wrong broker.
+	replicas int
 	// names is set if the brokers advertise names instead of IP addresses.
 	names bool
 	// startsClients is set if play starts the clients itself.
@@ -42,18 +45,54 @@ type event struct {
 // events returns all events in the order of a run. The last one needs a restart of the brokers first.
 func events() []event {
 	return []event{
-		{name: "swap", about: "both brokers restart together, each at the other's address", play: swap},
-		{name: "new-address", about: "a broker restarts at a new address", play: newAddress},
-		{name: "reused-address", about: "a broker stops, the other one takes its address, and it returns at a new one", play: reusedAddress},
-		{name: "reload", about: "the brokers swap addresses, and tiergate reloads between their starts", play: swapAcross((*proxy).reload)},
-		{name: "upgrade", about: "the brokers swap addresses, and tiergate is upgraded between their starts", play: swapAcross((*proxy).upgrade)},
-		{name: "bootstrap", about: "new clients start while a broker is frozen and fenced", play: bootstrap, startsClients: true},
-		{name: "pause", about: "consumers stop for 15 s while Fetch responses of 8 MiB are in flight", play: pause, pausesConsumers: true},
-		{name: "rolling-restart", about: "the brokers restart one after the other", play: rollingRestart},
-		{name: "kill", about: "a broker gets SIGKILL, and starts again after it is fenced", play: kill},
-		{name: "freeze", about: "a broker gets SIGSTOP, and continues after it is fenced", play: freeze, freezesLeader: true},
-		{name: "removal", about: "a broker loses its replicas, stops, and is unregistered", play: removal},
-		{name: "name", about: "the brokers keep their advertised names, and swap the addresses behind them", play: swap, names: true},
+		{
+			name: "swap", replicas: 1, play: swap,
+			about: "both brokers restart together, each at the other's address",
+		},
+		{
+			name: "new-address", replicas: 1, play: newAddress,
+			about: "a broker restarts at a new address",
+		},
+		{
+			name: "reused-address", replicas: 1, play: reusedAddress,
+			about: "a broker stops, the other one takes its address, and it returns at a new one",
+		},
+		{
+			name: "reload", replicas: 1, play: swapAcross((*proxy).reload),
+			about: "the brokers swap addresses, and tiergate reloads between their starts",
+		},
+		{
+			name: "upgrade", replicas: 1, play: swapAcross((*proxy).upgrade),
+			about: "the brokers swap addresses, and tiergate is upgraded between their starts",
+		},
+		{
+			name: "bootstrap", replicas: 2, play: bootstrap, startsClients: true,
+			about: "new clients start while a broker is frozen and fenced",
+		},
+		{
+			name: "pause", replicas: 1, play: pause, pausesConsumers: true,
+			about: "consumers stop for 15 s while Fetch responses of 8 MiB are in flight",
+		},
+		{
+			name: "rolling-restart", replicas: 2, play: rollingRestart,
+			about: "the brokers restart one after the other",
+		},
+		{
+			name: "kill", replicas: 2, play: kill,
+			about: "a broker gets SIGKILL, and starts again after it is fenced",
+		},
+		{
+			name: "freeze", replicas: 2, play: freeze, freezesLeader: true,
+			about: "a broker gets SIGSTOP, and continues after it is fenced",
+		},
+		{
+			name: "removal", replicas: 2, play: removal,
+			about: "a broker loses its replicas, stops, and is unregistered",
+		},
+		{
+			name: "name", replicas: 1, play: swap, names: true,
+			about: "the brokers keep their advertised names, and swap the addresses behind them",
+		},
 	}
 }
 

@@ -99,7 +99,7 @@ func (s *scene) prepareCluster(ctx context.Context) error {
 	if err := s.cluster.start(ctx, down...); err != nil {
 		return err
 	}
-	return s.cluster.createTopics(ctx, s.produced, s.consumed)
+	return s.cluster.createTopics(ctx, s.event.replicas, s.produced, s.consumed)
 }
 
 // publishNames makes the names of the brokers resolve to the addresses that they have now.

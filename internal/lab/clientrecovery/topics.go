@@ -19,8 +19,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// createTopics creates topics with a replica of each partition on both brokers.
-func (c *cluster) createTopics(ctx context.Context, names ...string) error {
+// createTopics creates topics with one or two replicas of each partition.
+func (c *cluster) createTopics(ctx context.Context, replicas int, names ...string) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.Version = 5
 	for _, name := range names {
@@ -29,8 +29,8 @@ func (c *cluster) createTopics(ctx context.Context, names ...string) error {
 			NumPartitions:     -1,
 			ReplicationFactor: -1,
 			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{
-				{Partition: 0, Replicas: []int32{1, 2}},
-				{Partition: 1, Replicas: []int32{2, 1}},
+				{Partition: 0, Replicas: []int32{1, 2}[:replicas]},
+				{Partition: 1, Replicas: []int32{2, 1}[:replicas]},
 			},
 		})
 	}
