@@ -15,10 +15,10 @@ const (
 	// bufferCheckBytes is how many bytes a flow receives between two looks at its receive buffer. The window opens
 	// by twice the bytes that arrive, so it cannot get far beyond the limit meanwhile.
 	bufferCheckBytes = 256 << 10
-	// A socket may hold a part of the limit unsent: an eighth at first, and half after its peer has taken twice the
-	// limit. The sooner a new flow stops at a reader that does not read, the less autotuning has to go on. A reader
-	// that keeps up gets the room that saves wake-ups.
-	firstUnsentShare, laterUnsentShare = 8, 2
+	// A socket may hold a share of the limit unsent: 1/32 at first, and half after it has taken twice the limit.
+	// The less a new flow reads for a peer that does not read, the less autotuning enlarges its receive buffer.
+	// A peer that keeps up gets the room that saves wake-ups.
+	firstUnsentShare, laterUnsentShare = 32, 2
 )
 
 // socketBuffers is how far a flow has limited the buffers of its sockets.
