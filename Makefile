@@ -244,7 +244,7 @@ replica-faults: build ## replicas with faults on three versions beside Kafka alo
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
 
-buffers: build ## socket buffers, beside HAProxy; needs root; BASELINE may name another tiergate binary
+buffers: build ## pauses, socket memory and CPU time with a real broker, beside HAProxy; needs root; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v ./internal/e2e/buffers -args -rounds 10 -baseline '$(BASELINE)'
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs

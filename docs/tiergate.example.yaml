@@ -165,7 +165,7 @@ limits:
   # max_inflight: 1024
   # Kernel pipes of 512 KiB for large frames; 0 for none.
   # max_pipes: 128
-  # What the kernel receives ahead on one socket of a long link; 3/8 on a short one. 0: no limit.
+  # The largest receive buffer of one socket; half as much may be unsent. 0: no limit.
   # max_socket_buffer_bytes: 8MiB
   # Open connections of all clients (0: as many as ulimit -n allows), and of one client address (0: no limit).
   # max_sessions: 0

@@ -145,7 +145,7 @@ type Options struct {
 	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over all loops
 	// (Linux only). Without a pipe, bytes are copied. Negative means none.
 	MaxPipes int
-	// MaxSocketBufferBytes bounds the receive window of a socket on a long link: see limitBuffers
+	// MaxSocketBufferBytes limits the receive buffer of a socket, and its unsent bytes to half as much
 	// (Linux only). Negative leaves the buffers to the kernel.
 	MaxSocketBufferBytes int
 	// DialTimeout bounds opening the broker side, all addresses together.

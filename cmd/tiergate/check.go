@@ -39,7 +39,7 @@ func (c *CheckCmd) Help() string {
 
 With --bootstrap-server it checks only the brokers.
 
-With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure and notes.
+With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure, warnings and notes.
 
 Examples:
 

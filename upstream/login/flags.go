@@ -17,7 +17,7 @@ import (
 type Flags struct {
 	CommandConfig     string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. Instead of the flags below."`
 	TLS               bool      `name:"tls" help:"Connect with TLS. Implied by the other --tls flags."`
-	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"Authorities of the brokers' certificates: PEM, PKCS #12, JKS or a folder. Default: the system's."`
+	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"CA certificates that verify the brokers: PEM, PKCS #12, JKS or a directory. Default: the system's."`
 	TLSCert           string    `name:"tls-cert" placeholder:"FILE" help:"Client certificate with its chain: PEM, PKCS #12 or JKS."`
 	TLSKey            string    `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert, PEM. Default: the key in that file."`
 	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use, if --tls-cert is a store with several. Default: that whose authority the broker names."`

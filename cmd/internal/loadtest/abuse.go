@@ -20,7 +20,7 @@ type AbuseCmd struct {
 	Clients    int           `help:"Number of well-behaved clients." default:"50" placeholder:"N"`
 	Strict     bool          `help:"Exit with 2 also if the result is incomplete."`
 	BinaryFlag `embed:""`
-	Out        string `help:"Folder for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/abuse" placeholder:"DIR"`
+	Out        string `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/abuse" placeholder:"DIR"`
 	Doc        string `help:"Also write the table into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 

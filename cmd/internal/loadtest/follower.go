@@ -26,7 +26,7 @@ type FollowerCmd struct {
 	Only             string   `help:"all: the next three; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate; rebuild: tiergate prepare and rebuild beside Kafka's own ways, as root." enum:"all,table,headline,cost,rebuild" default:"all"`
 	Segments         int      `help:"With --only rebuild, the uploaded segments of 4 MiB in each of the 60 partitions." default:"24" placeholder:"N"`
 	BinaryFlag       `embed:""`
-	Out              string `help:"Folder for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
+	Out              string `help:"Directory for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
 	OldFollowerFlags `embed:""`
 }
 

@@ -23,7 +23,7 @@ type RunCmd struct {
 	Duration    time.Duration `help:"Overrides the measured time of every phase." placeholder:"TIME"`
 	Rounds      int           `help:"Overrides the rounds of every phase." placeholder:"N"`
 	Phase       []string      `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
-	Out         string        `help:"Folder for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
+	Out         string        `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
 	Profile     bool          `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
 	DryRun      bool          `help:"Only check the scenario and the flags, and print what a run would do."`
 	Doc         string        `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
