@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// franzTimeout is how long franz-go waits for a response, beyond the time that the request allows the broker.
+// franzTimeout is how long franz-go waits for a connection, and for a response beyond the time that the request allows the broker.
 //
 // franz-go requests metadata from a random broker, even from one that has just let a request time out. With the usual timeout,
 // a frozen broker would cost it 5, 10 or 15 s by chance. With a short one, several bad choices still fit into the margin.
@@ -78,6 +78,7 @@ func (s *scene) startFeeder(ctx context.Context) error {
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
+		kgo.DialTimeout(s.event.franzTimeout()),
 		kgo.ProducerBatchMaxBytes(maxFetch),
 	}
 	return s.produce(ctx, s.feeder, s.consumed, options, func(number int) []byte {
@@ -121,7 +122,7 @@ func (s *scene) produce(ctx context.Context, c *client, topic string, options []
 
 // dial connects a client of this process.
 func (s *scene) dial(ctx context.Context, r route, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.event.requestTimeout())
+	ctx, cancel := context.WithTimeout(ctx, s.event.franzTimeout())
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.hosts.resolve(address))
 	if err != nil {
