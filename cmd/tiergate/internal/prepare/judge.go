@@ -222,6 +222,7 @@ func (r *run) notRestoredBecause() reason {
 }
 
 func (r *run) addLocalLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
+	r.display.beginStep()
 	for i, j := range all {
 		r.display.slowProgress("loading", i, len(all), func() string { return "Reading " + program.Count(len(all)-i, "more local log") + "." })
 		// Outside a restore, only damage below the end of the remote log changes a decision.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/internal/prepare/internal/recovery"
+	"tiergate/codec"
 	"tiergate/internal/logdir"
 	"tiergate/internal/lookup"
 	"tiergate/internal/number"
@@ -46,7 +47,7 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 		if j.Problem == recovery.SilentReplica && time.Now().Before(silentUntil) {
 			return true
 		}
-		return j.Hold && r.isPatient() && (len(j.facts.Stopped()) > 0 || j.refusal == metadataOffline)
+		return j.Hold && r.isPatient() && (len(j.facts.Stopped()) > 0 || j.refusal == metadataOffline && r.metadataMayReturn())
 	}
 	var last []*judgment
 	for {
@@ -65,6 +66,14 @@ func (r *run) judgePatiently(ctx context.Context, isOpen func(*partition) bool) 
 		}
 		r.display.beginStep()
 	}
+}
+
+// metadataMayReturn reports whether a partition of the metadata topic without a leader has another replica that is down.
+func (r *run) metadataMayReturn() bool {
+	isDown := func(node int32) bool { return node != r.broker.ID && !r.metadata.lists(node) }
+	return len(r.metadata.where(func(p *partition) bool {
+		return p.Topic == codec.RemoteLogMetadata && p.leader < 0 && slices.ContainsFunc(p.replicas, isDown)
+	})) > 0
 }
 
 // restore sets old directories aside, and writes those of the remote logs. A run that is killed between the two leaves no

@@ -84,7 +84,9 @@ func (r *run) stepsWhileHeld() []step {
 				"If the next run says the same, restart the leader of the partition that is named above.",
 		})
 	}
-	if len(r.holding(metadataOffline, metadataDenied, notChosen)) > 0 {
+	// If the metadata topic gets its leaders by the elections below, there is nothing to fix.
+	electsMetadata := slices.Contains(topicsOf(r.holding(longerReplica)), codec.RemoteLogMetadata)
+	if len(r.holding(metadataDenied, notChosen)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		steps = append(steps, step{Do: doFix, Text: "Fix the cause that is named above."})
 	}
 	steps = slices.Concat(steps, r.electionSteps(), r.stopSteps(), r.choiceSteps())

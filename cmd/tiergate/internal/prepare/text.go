@@ -40,7 +40,7 @@ func (r *run) text(plan []policy.Planned) string {
 	case res.DryRun && len(plan) > 0:
 		details = policy.PlanText(res.Node, plan, r.display.size(), sentence) + details
 	case len(plan) > 0 && res.InSync == nil:
-		details = res.preparedText() + details
+		details = r.earlierText() + res.preparedText() + details
 	}
 	if res.DryRun && len(plan) == 0 && problems+details != "" {
 		details += "Nothing was changed.\n"
@@ -59,6 +59,25 @@ func (r *run) text(plan []policy.Planned) string {
 		return "" // The error says all.
 	}
 	return details + problems + "The run did not finish. Each partition directory is whole or absent, and another run does the rest.\n"
+}
+
+// earlierText counts the directories of an earlier run, so that a repeated run does not read as if nothing was saved.
+func (r *run) earlierText() string {
+	if len(r.options.Plan) > 0 {
+		return ""
+	}
+	earlier := r.replicas(func(p *partition) bool {
+		f := r.dirs.Folder(p.Partition)
+		return p.leader >= 0 && f != nil && !r.lacksLog(p) && startsAtItsEnd(f) && f.Unused()
+	})
+	earlier = slices.DeleteFunc(earlier, func(p *partition) bool {
+		_, isCandidate := slices.BinarySearchFunc(r.candidates, p.Partition, (*candidate).Compare)
+		return isCandidate
+	})
+	if len(earlier) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("An earlier run has prepared %s.\n", program.Count(len(earlier), "replica"))
 }
 
 // uncomparedText admits that logs without a leader were trusted, as is normal while a whole cluster starts.

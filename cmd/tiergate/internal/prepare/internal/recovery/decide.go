@@ -104,6 +104,9 @@ func Decide(f Facts) Decision {
 }
 
 func (f Facts) startOrder() int {
+	if f.Restore && f.Remote.Knowledge == Known {
+		f.Unclean = false // Unclean elections are turned off before any broker starts.
+	}
 	switch state := f.State(); {
 	case !f.MayLead() && (f.restores() || state == Absent || state == Empty):
 		return StartToFollow
@@ -136,6 +139,8 @@ func (f Facts) ownProblem() (problem Problem, hold bool) {
 func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
 	mayPass := f.Remote.Knowledge == Unavailable
 	switch state := f.State(); {
+	case state == Absent && f.isEmptyEverywhere():
+		return NoProblem, false
 	case state == Absent:
 		return NoRemoteLog, f.MayLead()
 	case f.Remote.Knowledge == NoSegments:
@@ -148,6 +153,12 @@ func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
 		return NoRemoteLog, f.MayLead() && mayPass && !f.HasMetadata
 	}
 	return NoProblem, false
+}
+
+// isEmptyEverywhere reports whether remote storage and all other replicas, at least one, are known never to have had a record.
+func (f Facts) isEmptyEverywhere() bool {
+	empty := f.running(func(r Replica) bool { return r.Responded && r.End == 0 })
+	return f.Remote.Knowledge == NoSegments && len(empty) > 0 && len(empty) == len(f.Others)
 }
 
 // clusterHasMovedOn reports whether a local log differs from the remote log because of something that Kafka has done

@@ -142,6 +142,7 @@ func TestEveryDecision(t *testing.T) {
 		d := Decide(f)
 		own := c.disks[0]
 		hasOwnRecords := own.unusable || !strings.HasPrefix(uploaded, own.records)
+		nothingAnywhere := f.Remote.Knowledge == NoSegments && c.running[1] && c.running[2] && c.disks[1].records+c.disks[2].records == ""
 		var broken string
 		switch {
 		case d.Action != None && (!f.Restore || f.Remote.Knowledge != Known):
@@ -156,7 +157,7 @@ func TestEveryDecision(t *testing.T) {
 			broken = "it advises an election without knowing both ends"
 		case d.Problem == LongerReplica && f.Remote.Knowledge == Known && !c.disks[d.Nodes[0]].servesRemote():
 			broken = "it advises to elect a replica that lacks the remote log"
-		case !d.Hold && !f.AcceptLoss && f.MayLead() && d.Action == None && own.absent:
+		case !d.Hold && !f.AcceptLoss && f.MayLead() && d.Action == None && own.absent && !nothingAnywhere:
 			broken = "it lets a broker without a log lead"
 		case !d.Hold && !f.AcceptLoss && f.MayLead() && f.Remote.Knowledge == Unavailable && c.names[0] == "empty":
 			broken = "it lets an empty log lead although the remote log is unknown"
@@ -192,6 +193,16 @@ func TestARestoredLogGivesWayToALongerReplica(t *testing.T) {
 func TestAReplicaThatEndsInAnOlderEpochIsNoObstacle(t *testing.T) {
 	c := cluster{disks: [3]disk{disks["longest"], restoredDisk, disks["short"]}, claims: [3]Claim{InSync}, running: [3]bool{false, true, true}}
 	if d := c.prepare(0, Flags{Restore: true}); d.Hold {
+		t.Errorf("got %+v", d)
+	}
+}
+
+// Many partitions of __consumer_offsets are like this one.
+func TestAPartitionThatWasNeverWrittenHoldsNobodyBack(t *testing.T) {
+	c := cluster{disks: [3]disk{disks["absent"]}, claims: [3]Claim{InSync}, running: [3]bool{false, true, true}}
+	f := c.facts(0, Flags{})
+	f.Remote = Remote{Knowledge: NoSegments}
+	if d := Decide(f); d.Hold || d.Problem != NoProblem {
 		t.Errorf("got %+v", d)
 	}
 }
