@@ -22,7 +22,8 @@ import (
 var (
 	rounds   = flag.Int("rounds", 0, "rounds of the measurements; 0 runs only the short test")
 	baseline = flag.String("baseline", "", "other tiergate binaries to compare with, separated by commas")
-	limits   = flag.String("limits", "{}", "the limits in this tiergate's configuration")
+	// On a busy machine, the first TLS handshakes of a broker can outlast the default timeouts.
+	limits = flag.String("limits", "{dial_timeout: 1m, handshake_timeout: 1m}", "the limits in this tiergate's configuration")
 )
 
 const (

@@ -166,7 +166,12 @@ func (r *route) startTiergate(t *testing.T, b *broker) {
 	options := gate.Options{Binary: r.inNamespace(t, r.target.binary), Folder: t.TempDir(), Config: config, Admin: r.freeAddress()}
 	g, err := gate.Start(t.Context(), options)
 	check(t, err)
-	t.Cleanup(g.Kill)
+	t.Cleanup(func() {
+		g.Kill()
+		if t.Failed() {
+			t.Logf("the log of %v:\n%s", r, g.LogTail())
+		}
+	})
 	r.address, r.pid = listen, g.Process().PID()
 }
 
