@@ -26,7 +26,7 @@ type ClientRecoveryCmd struct {
 	ExtraRounds int      `help:"Most rounds that are added while a pause through tiergate is too long." default:"3" placeholder:"N"`
 	Kafka       string   `help:"Version of the brokers and of the Java clients, 3.9.0 or later. Default: 4.1.1." placeholder:"VERSION"`
 	BinaryFlag  `embed:""`
-	Out         string `help:"Directory for report.json, report.html and report.md, and for configurations and logs." default:"bin/client-recovery" placeholder:"DIR"`
+	Out         string `help:"Directory for the report, and for configurations and logs." default:"bin/client-recovery" placeholder:"DIR"`
 }
 
 // Limits of the flags. Each copy is six processes of kcat.

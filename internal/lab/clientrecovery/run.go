@@ -56,7 +56,11 @@ func Events() [][2]string {
 // Validate returns an error if the options name an event, a library or a listener that does not exist.
 func (o Options) Validate() error {
 	all := Options{}.withDefaults()
-	return cmp.Or(among("event", o.Events, all.Events), among("client", o.Libraries, all.Libraries), among("listener", o.Listeners, all.Listeners))
+	return cmp.Or(
+		among("event", o.Events, all.Events),
+		among("client", o.Libraries, all.Libraries),
+		among("listener", o.Listeners, all.Listeners),
+	)
 }
 
 func among(kind string, names, known []string) error {
