@@ -55,8 +55,13 @@ func realBroker(t *testing.T) *broker {
 	b := &broker{ca: must(authority.New("buffers")), caFile: filepath.Join(dir, "ca.pem"), keyStore: filepath.Join(dir, "server.pem")}
 	check(t, authority.Write(b.caFile, b.ca.PEM()))
 	check(t, authority.Write(b.keyStore, must(b.ca.Issue(authority.Leaf{Name: "server", Hosts: []string{home}})).Keystore()))
+	var jvm []string
+	if *rounds > 0 {
+		// The launcher's default leaves out Java's optimizing compiler. TLS is then so slow that consumers wait for the broker.
+		jvm = []string{"-XX:TieredStopAtLevel=4"}
+	}
 	cluster, err := kafka.Launch(t.Context(), kafka.Options{
-		Version: kafka.Kafka41, HeapMiB: 768,
+		Version: kafka.Kafka41, HeapMiB: 768, JVM: jvm,
 		Nodes: []kafka.NodeOptions{{NodeID: 1, Host: home, Listeners: []kafka.Listener{{Name: "SSL", Protocol: "SSL"}}}},
 		Properties: map[string]string{
 			"ssl.keystore.type":         "PEM",
