@@ -20,7 +20,7 @@ const (
 	Damaged State = "damaged"
 	// Unreadable: its broker fails to read its remote log. Only Options.Read finds that.
 	Unreadable State = "unreadable"
-	// Inconsistent: as leader it gives read_committed consumers other records than another replica does.
+	// Inconsistent: as leader it gives read_committed consumers too few records, or aborted ones.
 	// Only Options.Transactions finds that.
 	Inconsistent State = "inconsistent"
 	// Suspect: its log start is above the leader's, and the cause is not known. As leader it drops the records between.
@@ -64,6 +64,8 @@ const (
 	NotRead Reason = "not_read"
 	// StuckTransaction: its last stable offset stays at a transaction that has ended on another replica.
 	StuckTransaction Reason = "stuck_transaction"
+	// HangingTransaction: its last stable offset stays at a transaction that the coordinator has completed, as on all replicas.
+	HangingTransaction Reason = "hanging_transaction"
 	// DeliversAborted: it does not know that a transaction was aborted, so it delivers the records of that transaction.
 	DeliversAborted Reason = "delivers_aborted"
 )

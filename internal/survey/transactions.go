@@ -38,6 +38,7 @@ type transactionState struct {
 func (s *survey) checkTransactions(ctx context.Context, partitions []*Partition) {
 	states := s.readTransactions(ctx, partitions)
 	s.findStuck(ctx, partitions, states)
+	s.findHanging(ctx, partitions, states)
 	for _, p := range partitions {
 		for _, r := range p.Replicas {
 			if r.State == Intact && (s.opts.Node == nil || r.Node == *s.opts.Node) {
@@ -48,7 +49,6 @@ func (s *survey) checkTransactions(ctx context.Context, partitions []*Partition)
 }
 
 // readTransactions fetches 0 bytes from each intact replica, at the first offset that all of them have locally.
-// A partition needs two such replicas, or there is nothing to compare.
 func (s *survey) readTransactions(ctx context.Context, partitions []*Partition) map[*Replica]transactionState {
 	byNode := map[int32][]transactionQuery{}
 	for _, p := range partitions {
@@ -58,9 +58,6 @@ func (s *survey) readTransactions(ctx context.Context, partitions []*Partition) 
 			offset = max(offset, r.LocalStart, r.LogStart)
 		}
 		intact = slices.DeleteFunc(intact, func(r *Replica) bool { return r.End < offset })
-		if len(intact) < 2 {
-			continue
-		}
 		for _, r := range intact {
 			byNode[r.Node] = append(byNode[r.Node], transactionQuery{partition: p, replica: r, offset: offset})
 		}

@@ -73,14 +73,44 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-func TestATransactionThatIsOpenEverywhereIsNoFinding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		of := newCluster()
-		of.fetch = func(int32, int64) fetched { return stableAt(1100, 3000) }
-		if got, want := of.statesWith(t, t.Context(), Options{Transactions: true}), "intact, intact, intact"; got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
-	})
+func TestATransactionThatIsOpenEverywhere(t *testing.T) {
+	const healthy, hanging = "intact", "inconsistent hanging_transaction"
+	for name, c := range map[string]struct {
+		// state is the coordinator's, or empty if none lists the producer. later is the transaction's start afterwards.
+		state string
+		later int64
+		want  string
+	}{
+		"under way":           {"Ongoing", 1100, healthy},
+		"about to end":        {"PrepareCommit", 1100, healthy},
+		"not listed":          {"", 1100, healthy},
+		"completed meanwhile": {"CompleteCommit", -1, healthy},
+		"the next has begun":  {"CompleteCommit", 2900, healthy},
+		"completed long ago":  {"CompleteCommit", 1100, hanging},
+	} {
+		t.Run(name, func(t *testing.T) {
+			of := newCluster()
+			of.fetch = func(int32, int64) fetched { return stableAt(1100, 3000) }
+			first := int64(1100)
+			of.edit = func(node int32, _ kmsg.Request, resp kmsg.Response) {
+				switch resp := resp.(type) {
+				case *kmsg.DescribeProducersResponse:
+					active := []kmsg.DescribeProducersResponseTopicPartitionActiveProducer{{ProducerID: 7, CurrentTxnStartOffset: first}}
+					resp.Topics = []kmsg.DescribeProducersResponseTopic{{
+						Topic: "t", Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ActiveProducers: active}},
+					}}
+				case *kmsg.ListTransactionsResponse:
+					first = c.later
+					if node == 2 && c.state != "" {
+						resp.TransactionStates = []kmsg.ListTransactionsResponseTransactionState{{ProducerID: 7, TransactionState: c.state}}
+					}
+				}
+			}
+			if got := of.statesWith(t, t.Context(), Options{Transactions: true}); got != c.want+", "+c.want+", "+c.want {
+				t.Errorf("got %s, want %s for all", got, c.want)
+			}
+		})
+	}
 }
 
 func TestAnOfflineMetadataTopicExplainsFailedReads(t *testing.T) {

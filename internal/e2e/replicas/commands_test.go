@@ -94,6 +94,7 @@ func (c *cluster) survey(topics string, wantCode int, want string) (output strin
 // kafkaTools are the main classes behind Kafka's scripts.
 var kafkaTools = map[string]string{
 	"kafka-configs.sh":             "kafka.admin.ConfigCommand",
+	"kafka-transactions.sh":        "org.apache.kafka.tools.TransactionsCommand",
 	"kafka-leader-election.sh":     "org.apache.kafka.tools.LeaderElectionCommand",
 	"kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
 }

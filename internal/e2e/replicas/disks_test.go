@@ -29,10 +29,14 @@ var disksVersionFlag = flag.String("disks-version", kafka.Kafka41, "the Kafka of
 // TestReplacedDisks shows that a skip is no worse than Kafka alone when further disks are replaced, and that
 // tiergate replicas finds and repairs what such replacements can leave behind. Topics named alone-* are the control.
 func TestReplacedDisks(t *testing.T) {
-	c := launch(t, replication.Options{Version: *disksVersionFlag, Mode: replication.Off, Brokers: 3})
+	c := launch(t, replication.Options{
+		Version: *disksVersionFlag, Mode: replication.Off, Brokers: 3,
+		Properties: map[string]string{"transaction.partition.verification.enable": "false"}, // for hangingTransaction
+	})
 	c.keepsTopics = true
 	c.run("the next rebuild", nextRebuild)
 	c.run("a stuck last stable offset", stuckLastStableOffset)
+	c.run("a hanging transaction", hangingTransaction)
 	c.run("no leader", missedElection)
 	c.run("lost metadata", lostMetadata) // last, since it destroys the metadata of all topics
 }
@@ -153,6 +157,23 @@ func stuckLastStableOffset(c *cluster) {
 	c.survey(p.topic, 0, "2 intact")
 	c.lead(3, p)
 	c.settle(p)
+	c.wantRecords(p)
+}
+
+// hangingTransaction writes a transactional batch after its transaction was committed, so that no replica gets a marker for it.
+func hangingTransaction(c *cluster) {
+	p := c.createTopic("hanging", 1, smallSegment, 2, 3)[0]
+	w, err := c.transactionalProducer(p)
+	c.must(err)
+	c.must(w.write(3, 10))
+	c.survey(p.topic, 0, "2 intact") // a transaction that is under way is no finding
+	c.must(w.commit())
+	w.open = &transaction{first: -1, aborted: true}
+	c.must(w.write(3, 10))
+
+	c.followAdvice(c.survey(p.topic, 2, "a transaction is open from offset 4 on, although its coordinator has completed it"))
+	c.settle(p)
+	c.survey(p.topic, 0, "2 intact")
 	c.wantRecords(p)
 }
 

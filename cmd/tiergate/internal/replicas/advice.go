@@ -196,6 +196,9 @@ func (r row) finding() string {
 		return r.missingMetadata()
 	case r.Reason == survey.StuckTransaction:
 		return r.stuckTransaction()
+	case r.Reason == survey.HangingTransaction:
+		return fmt.Sprintf("is inconsistent: a transaction is open from offset %d on, although its coordinator has completed it. "+
+			"No replica has its marker, so read_committed consumers stop at that offset, and so do uploads.", r.Transaction)
 	case r.Reason == survey.DeliversAborted:
 		return r.abortedRecords()
 	}

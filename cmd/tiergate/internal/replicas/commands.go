@@ -81,6 +81,12 @@ func (t tools) elect(file string, partitions []*survey.Partition) string {
 		t.command("kafka-leader-election.sh", "--admin.config", "--election-type", "preferred", "--path-to-json-file", file)
 }
 
+// abort returns the command that aborts the transaction which begins at an offset.
+func (t tools) abort(p *survey.Partition, firstOffset int64) string {
+	return t.command("kafka-transactions.sh", "--command-config",
+		"abort", "--topic", p.Topic, "--partition", fmt.Sprint(p.Partition), "--start-offset", fmt.Sprint(firstOffset))
+}
+
 // keepLocal returns the command that stops a topic from deleting the local segments that it believes to be uploaded.
 func (t tools) keepLocal(topic string) string {
 	return t.command("kafka-configs.sh", "--command-config",

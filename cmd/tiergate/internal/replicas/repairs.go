@@ -13,7 +13,7 @@ import (
 
 // repairs returns the steps that repair what was found, or "". Each section ends with an empty line.
 func (r report) repairs(size terminal.Size) string {
-	return r.electionSteps(size) + r.retentionSteps(size) + r.rebuildSteps(size) + r.demotionSteps(size)
+	return r.electionSteps(size) + r.retentionSteps(size) + r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size)
 }
 
 // partitionsWith returns each partition that has such a row, once.
@@ -86,6 +86,22 @@ func (r report) rebuildSteps(size terminal.Size) string {
 			"a new leader deletes all records below the first segment that has metadata.")
 	}
 	return text + "\n"
+}
+
+func (r report) abortSteps(size terminal.Size) string {
+	var commands strings.Builder
+	seen := map[*survey.Partition]bool{}
+	for _, one := range r.rows {
+		if one.Reason == survey.HangingTransaction && !seen[one.of] {
+			seen[one.of] = true
+			commands.WriteString(r.tools.abort(one.of, one.Transaction))
+		}
+	}
+	if len(seen) == 0 {
+		return ""
+	}
+	return size.Wrap("Kafka's tools can end a hanging transaction only by aborting it. That hides its records from read_committed consumers, "+
+		"also if it had been committed. If you need those records, read them with read_uncommitted. To abort:") + commands.String() + "\n"
 }
 
 func (r report) demotionSteps(size terminal.Size) string {
