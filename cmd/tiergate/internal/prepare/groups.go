@@ -158,7 +158,8 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 				id := lookup.Partition{Topic: s.topicWithID(t.TopicID), Index: p.Partition}
 				if p.ErrorCode == 0 && !read[id] {
 					read[id] = true
-					s.compare(group, id, p.StartOffset, 0)
+					// The stored start offset lags behind the records that were acknowledged after it.
+					s.compare(group, id, p.StartOffset+int64(max(p.DeliveryCompleteCount, 0)), 0)
 				} else if p.ErrorCode != kerr.NotCoordinator.Code {
 					cause = cmp.Or(cause, kerr.ErrorForCode(p.ErrorCode))
 				}

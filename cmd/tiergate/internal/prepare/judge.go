@@ -261,8 +261,8 @@ func (r *run) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*
 	for _, j := range all {
 		j.load(ctx, loader, 0)
 	}
-	all = slices.DeleteFunc(all, func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
-	responses := r.askLeaders(ctx, all)
+	withEpochs := slices.DeleteFunc(slices.Clone(all), func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
+	responses := r.askLeaders(ctx, withEpochs)
 	for _, j := range all {
 		j.leaderSays = responses[j.Partition]
 		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })

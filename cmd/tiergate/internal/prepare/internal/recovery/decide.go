@@ -301,6 +301,15 @@ func Follow(flags Flags, local Local, leader *Leader) Decision {
 	d := Decision{State: Longer, Action: None}
 	protectsRecords := flags.Restore && !flags.AcceptLoss
 	switch {
+	case flags.Restore && len(local.Epochs) == 0 && local.hasRecords():
+		// It cannot be compared, and it would delete the remote log as a later leader.
+		d.State = EpochsMissing
+		if flags.DiscardLocal {
+			d.Action = SetAside
+		} else if protectsRecords {
+			d.Problem = NeedsChoice
+			d.Hold = true
+		}
 	case local.Presence != Found || len(local.Epochs) == 0:
 	case leader == nil:
 		if protectsRecords {

@@ -207,6 +207,16 @@ func TestAPartitionThatWasNeverWrittenHoldsNobodyBack(t *testing.T) {
 	}
 }
 
+func TestAFollowerWithoutEpochsNeedsAChoice(t *testing.T) {
+	local := Local{Presence: Found, History: History{End: 9}}
+	if d := Follow(Flags{Restore: true}, local, nil); !d.Hold || d.Problem != NeedsChoice {
+		t.Errorf("got %+v", d)
+	}
+	if d := Follow(Flags{Restore: true, DiscardLocal: true}, local, nil); d.Hold || d.Action != SetAside {
+		t.Errorf("with --discard-local, got %+v", d)
+	}
+}
+
 func TestBrokerOrder(t *testing.T) {
 	for _, c := range [][3]int{{0, 4, 4}, {4, 4, 4}, {4, 3, 3}, {1, 4, 1}, {1, 2, 2}, {3, 1, 3}, {2, 0, 2}} {
 		if got := BrokerOrder(c[0], c[1]); got != c[2] {
