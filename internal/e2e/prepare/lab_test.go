@@ -195,28 +195,36 @@ func (p *process) wait(code int) string {
 	return p.Output()
 }
 
-// startPrepare starts `tiergate prepare` for a node, as the owner of its log folders.
+// ownedBy gives the log directories of a node to the user who runs tiergate, and returns the node's properties file.
+func (l *lab) ownedBy(node int32) string {
+	if os.Geteuid() == 0 { // The brokers are root.
+		_ = filepath.WalkDir(l.Node(node).DataDir(), func(path string, _ fs.DirEntry, _ error) error {
+			_ = os.Lchown(path, nobody, nobody)
+			return nil
+		})
+	}
+	return l.Node(node).PropertiesPath()
+}
+
+// startPrepare starts `tiergate prepare` for a node, as the owner of its log directories.
 func (l *lab) startPrepare(node int32, flags ...string) *process {
 	l.t.Helper()
-	if os.Geteuid() == 0 { // the brokers are root
-		_ = filepath.WalkDir(l.Node(node).DataDir(), func(path string, _ fs.DirEntry, _ error) error { _ = os.Lchown(path, nobody, nobody); return nil })
-	}
 	return l.start(append([]string{
-		"prepare", l.Node(node).PropertiesPath(), "-b", l.Node(1).ListenerAddress(l.listener), "--min-saving", "1", "--exclude-topic", "alone-*",
+		"prepare", l.ownedBy(node), "-b", l.Node(1).ListenerAddress(l.listener), "--min-saving", "1", "--exclude-topic", "alone-*",
 	}, flags...)...)
 }
 
 // row is an element of any list of the result.
 type row struct {
-	Topic, Reason, Group, State string
-	Partition                   int32
-	Start, End                  int64
-	Replaced                    bool
-	MayLead                     bool       `json:"may_lead"`
-	Newest                      *time.Time `json:"newest_record"`
-	Others                      []int32    `json:"other_replicas"`
-	MayHaveMore                 []int32    `json:"may_have_more"`
-	HaveMore                    []int32    `json:"have_more"`
+	Topic, Reason, Group, State, Type string
+	Partition                         int32
+	Start, End                        int64
+	Replaced                          bool
+	MayLead                           bool       `json:"may_lead"`
+	Newest                            *time.Time `json:"newest_record"`
+	Others                            []int32    `json:"other_replicas"`
+	MayHaveMore                       []int32    `json:"may_have_more"`
+	HaveMore                          []int32    `json:"have_more"`
 }
 
 type result struct {
@@ -228,6 +236,9 @@ type result struct {
 	Groups                      []row `json:"groups_ahead"`
 	Doubts                      []row `json:"in_doubt"`
 	RemoteRead                  bool  `json:"remote_read"`
+	HeldBack                    bool  `json:"held_back"`
+	GroupsComplete              bool  `json:"groups_complete"`
+	Next                        []step
 }
 
 func (p *process) result(code int) (res result) {
