@@ -203,6 +203,8 @@ func TestARunningReplicaInAnOlderEpoch(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.down[2] = false
 	s.followers = map[int32]int64{2: 150}
-	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) { r.Topics[0].Partitions[0].LeaderEpoch = s.leaderEpoch })
+	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) {
+		r.Topics[0].Partitions[0].LeaderEpoch = s.leaderEpoch
+	})
 	s.expect(t.Context(), 0, `"may_have_more":[],"have_more":[]`, atX)
 }
