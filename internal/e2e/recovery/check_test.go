@@ -1,0 +1,71 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// finish runs the commands that the output gave for the time when all brokers run.
+func (op *operator) finish() {
+	var checks []string
+	for _, line := range op.after {
+		if strings.HasPrefix(line, "tiergate replicas ") {
+			checks = append(checks, line)
+		} else {
+			op.runCommand(line)
+		}
+	}
+	for _, line := range checks {
+		op.check(line)
+	}
+	// The manual ends with this check also for a broker whose output the operator did not see.
+	op.check(shellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read"))
+}
+
+// printedCommand matches a here-document that writes a plan, or a call of one of Kafka's tools.
+var printedCommand = regexp.MustCompile(`(?m)^cat > .*<<'EOF'\n.*\nEOF$|^kafka-[a-z-]+\.sh --bootstrap-server .*$`)
+
+// check runs `tiergate replicas`, and makes the repairs that it prints.
+func (op *operator) check(line string) {
+	run := op.shell(line)
+	op.t.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout+run.Stderr))
+	if run.ExitCode == 0 {
+		return
+	}
+	op.noteFindings(op.shell(line + " --json").Stdout)
+	for _, command := range printedCommand.FindAllString(run.Stdout, -1) {
+		if strings.Contains(command, " --verify") {
+			op.awaitReassignment(command)
+		} else {
+			op.runCommand(command)
+		}
+	}
+}
+
+func (op *operator) noteFindings(output string) {
+	for line := range strings.Lines(output) {
+		var row struct {
+			partition
+			Replica       int32
+			State, Reason string
+		}
+		op.must(json.Unmarshal([]byte(line), &row))
+		if row.State != "intact" {
+			op.note(row.partition, fmt.Sprintf("replicas on node %d: state=%s reason=%s", row.Replica, row.State, row.Reason))
+		}
+	}
+}
+
+// awaitReassignment gives up after a few tries. The outcome then shows which replica could not join.
+func (op *operator) awaitReassignment(verify string) {
+	for range 3 {
+		if run := op.runCommand(verify); !strings.Contains(run.Stdout, "still in progress") {
+			return
+		}
+	}
+}

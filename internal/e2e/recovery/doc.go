@@ -1,0 +1,19 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package recovery is the table of cases for `tiergate prepare --restore`, on real brokers.
+//
+// Each partition is one case. Brokers write its history once, and the test copies a replica's directory at several moments.
+// Then its three brokers stop, and the test takes a snapshot of the cluster. A scene returns to that snapshot, puts each
+// replica into a state that it makes from the copies, and has an operator bring the brokers back. The operator follows
+// the output of tiergate and runs the commands in it, or makes a mistake. Afterwards each replica leads in turn.
+//
+// An operator who follows the output must get every record that a disk or remote storage had. An operator who does not
+// must be no worse off than in the control, which is the same run without tiergate, or must have been told so with exit
+// code 2 for that partition.
+//
+// By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
+// versions, with 370 partitions each. This runs one piece:
+//
+//	go test ./internal/e2e/recovery -timeout 1h -v -run TestTable/4.1.1/skips-2 -args -all
+package recovery
