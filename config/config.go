@@ -35,7 +35,7 @@ type Config struct {
 	Runtime  Runtime        `yaml:"runtime"`
 
 	notes []string
-	// spellings are the values with variables as the file has them, by path.
+	// spellings holds, by path, the values that contain variables, as they are written in the file.
 	spellings map[string]string
 }
 
@@ -55,7 +55,7 @@ type Cluster struct {
 	EarliestPendingUpload rewrite.PendingUpload    `yaml:"earliest_pending_upload"`
 	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
 	Tiering               Tiering                  `yaml:"tiering"`
-	// Monitor exports how far uploads are; nil: off.
+	// Monitor exports the progress of uploads. If it is nil, the monitor is off.
 	Monitor *Monitor `yaml:"monitor"`
 }
 
@@ -85,8 +85,8 @@ type Upstream struct {
 	// TLS applies to the connections of sessions and of the service client; nil is
 	// plaintext.
 	TLS *UpstreamTLS `yaml:"tls"`
-	// SASL is how the service client authenticates; nil: not at all. The authentication
-	// of clients passes through.
+	// SASL is how the service client authenticates. If it is nil, the service client does not use SASL. The SASL
+	// exchanges of clients pass through unchanged.
 	SASL *SASL `yaml:"sasl"`
 	// SendProxyProtocol is the version of the PROXY protocol header that every
 	// connection to a broker begins with.
@@ -101,10 +101,10 @@ type Tiering struct {
 	UnknownTTL Duration `yaml:"unknown_ttl"`
 	// MaxTopics bounds the number of topics in the cache.
 	MaxTopics int `yaml:"max_topics"`
-	// MaxTieredPartitions bounds the partitions that are remembered of the topic
-	// __remote_log_metadata.
+	// MaxTieredPartitions bounds the number of partitions that tiergate remembers from the topic __remote_log_metadata.
 	MaxTieredPartitions int `yaml:"max_tiered_partitions"`
-	// MaxInFlightSegments bounds the segments of that topic whose upload has not ended.
+	// MaxInFlightSegments bounds the number of segments with an unfinished upload that tiergate remembers from
+	// __remote_log_metadata.
 	MaxInFlightSegments int `yaml:"max_in_flight_segments"`
 	// TieredTopics have remote storage enabled. No lookup is made for them.
 	TieredTopics []TopicName `yaml:"tiered_topics"`
@@ -116,7 +116,7 @@ type Monitor struct {
 	Topics []TopicPattern `yaml:"topics"`
 	// ExcludeTopics are names or patterns of topics that are left out.
 	ExcludeTopics []TopicPattern `yaml:"exclude_topics"`
-	// Series is the finest level that has series.
+	// Series says whether metrics are exported for each partition, or only for each topic.
 	Series Series `yaml:"series"`
 	// Interval is the time between two rounds of requests.
 	Interval Duration `yaml:"interval"`
@@ -149,14 +149,14 @@ type Limits struct {
 	MaxRequestBytes Size `yaml:"max_request_bytes"`
 	// MaxResponseBytes bounds the size field of a response.
 	MaxResponseBytes Size `yaml:"max_response_bytes"`
-	// MaxHeldBytes bounds the buffered bytes of a frame that is changed.
+	// MaxHeldBytes bounds the bytes that are buffered of a frame that tiergate rewrites.
 	MaxHeldBytes Size `yaml:"max_held_bytes"`
-	// MaxUnauthenticatedBytes bounds such a frame as long as the broker has responded only to
-	// ApiVersions and SASL requests of the client.
+	// MaxUnauthenticatedBytes bounds a rewritten frame as long as the broker has responded only to the client's
+	// ApiVersions and SASL requests.
 	MaxUnauthenticatedBytes Size `yaml:"max_unauthenticated_bytes"`
 	// MaxBufferedBytes bounds the memory of all connections together.
 	MaxBufferedBytes Size `yaml:"max_buffered_bytes"`
-	// MaxInflight is the number of in-flight requests at which a connection is not read.
+	// MaxInflight is the number of in-flight requests at which tiergate stops reading from a connection.
 	MaxInflight int `yaml:"max_inflight"`
 	// MaxPipes bounds the kernel pipes for large frames; 0: none.
 	MaxPipes int `yaml:"max_pipes"`
@@ -220,7 +220,7 @@ type Runtime struct {
 	EventLoops int `yaml:"event_loops"`
 	// SchedulerTuning allows the tuning of Go's scheduler in docs/gnet.md.
 	SchedulerTuning bool `yaml:"scheduler_tuning"`
-	// CycleLoops has sessions move between the loops all the time, for load tests.
+	// CycleLoops makes sessions move between the event loops all the time. It is meant for load tests.
 	CycleLoops bool `yaml:"cycle_loops"`
 }
 

@@ -40,7 +40,7 @@ func setDefaults(v reflect.Value) {
 	}
 }
 
-// yamlScalar returns how a target is read from text; nil if its kind says so.
+// yamlScalar returns how a target is read from text. It returns nil if the target's Go kind is enough to decide that.
 func yamlScalar(target any) *strictyaml.Scalar {
 	var commas bool
 	switch target.(type) {
@@ -55,7 +55,7 @@ func yamlScalar(target any) *strictyaml.Scalar {
 	return nil
 }
 
-// synonym returns 0 for a word for "no limit", at the keys where 0 means that.
+// synonym translates a word that means "no limit" to 0, at the keys where 0 has that meaning.
 func synonym(path, text string) string {
 	switch path {
 	case "limits.idle_timeout", "limits.max_sessions", "limits.max_sessions_per_client", "limits.accept_rate":
@@ -161,7 +161,7 @@ func (d *decoder) nodeAddresses(path string, entries []strictyaml.Entry) NodeAdd
 // nodePath names one entry of node_addresses: listeners[0].node_addresses[3].
 func nodePath(path, nodeID string) string { return fmt.Sprintf("%s[%s]", path, nodeID) }
 
-// wanted is the accepted form of a list or a mapping, as it follows "want ".
+// wanted describes the accepted form of a list or a mapping, for use after "want " in an error.
 func wanted(target any) string {
 	switch target.(type) {
 	case *Routes:

@@ -21,7 +21,7 @@ import (
 // FileFault is an error in a file that the configuration names.
 type FileFault struct {
 	File File
-	// Problem follows the name: "cannot be read: ...".
+	// Problem is the text that follows the file's name in the error, such as "cannot be read: ...".
 	Problem string
 }
 
@@ -131,7 +131,8 @@ func (p *TLSPasswords) ReadKeyPair(certFile, keyFile File) (tls.Certificate, err
 	return *keys.First(), nil
 }
 
-// ReadKeys is ReadKeyPair for all keys of a store. warn, unless nil, gets a sentence for each one that is skipped.
+// ReadKeys is ReadKeyPair for all keys of a store. If warn is not nil, it is called with a message for each key that is
+// skipped.
 func (p *TLSPasswords) ReadKeys(files KeyPair, warn func(string)) (tlsfile.Keys, error) {
 	keys, err := p.keys(files, warn)
 	return keys, asFileFault(err)
@@ -153,7 +154,7 @@ func (p *TLSPasswords) keys(files KeyPair, warn func(string)) (tlsfile.Keys, err
 	return tlsfile.ReadKeys(cert, key, ofStore, ofKey, tlsfile.Alias{Name: string(files.KeyAlias), Setting: "key_alias"})
 }
 
-// ReadCAs reads the certificates of authorities. An error in the file is a *FileFault.
+// ReadCAs reads CA certificates. An error in the file is a *FileFault.
 func (p *TLSPasswords) ReadCAs(file File) (*x509.CertPool, []*x509.Certificate, error) {
 	list, err := p.ReadAuthorities(file, nil)
 	if err != nil {

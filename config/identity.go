@@ -21,7 +21,8 @@ import (
 type ClientIdentity struct {
 	// AllowedSubjects may pass; all other clients are refused.
 	AllowedSubjects []SubjectPattern `yaml:"allowed_subjects"`
-	// AllowedURIs, unless empty, are the URI names that may pass. Without AllowedSubjects they are required, with any subject.
+	// AllowedURIs, unless empty, are the URI names that may pass. If AllowedSubjects is empty, a client must have such
+	// a name, and may have any subject.
 	AllowedURIs []URIPattern `yaml:"allowed_uris"`
 	// Certificates are supplied by the operator, one for each client.
 	Certificates []KeyPair `yaml:"certificates"`
@@ -36,7 +37,7 @@ type KeyPair struct {
 	KeyAlias Text `yaml:"key_alias"`
 }
 
-// Issuer is an authority that the brokers trust.
+// Issuer is a CA that the brokers trust.
 type Issuer struct {
 	KeyPair
 	// Lifetime is how long an issued certificate is valid.
@@ -66,9 +67,10 @@ func (p *SubjectPattern) parse(text string) error {
 	return err
 }
 
-// splitSubject reports a subject without quotes in a list in brackets: YAML splits it at its commas,
-// and CN=* alone allows much more. Whole subjects of one attribute, as in [CN=a, CN=b], are accepted.
-// Helm writes such a list again with one item on each line, where only the type of an item shows the mistake.
+// splitSubject reports an unquoted subject in a bracketed list. YAML splits such a subject at its commas, and a part
+// such as CN=* allows far more clients than the whole subject. Whole subjects of one attribute, as in [CN=a, CN=b], are
+// accepted. Helm rewrites a bracketed list with one item on each line, and then only the type of an item reveals the
+// mistake.
 func (d *decoder) splitSubject(path string, n *strictyaml.Node) bool {
 	for _, pair := range strictyaml.Unquoted(n) {
 		a, b := pair[0], pair[1]
@@ -157,8 +159,8 @@ func (d *decoder) clientIdentity(c located) {
 	}
 }
 
-// identityCertificates checks that each allowed subject has a certificate, and each certificate a use.
-// It reports whether a supplied one names a revocation list.
+// identityCertificates checks that each allowed subject has a certificate, and that each certificate is used. It
+// reports whether a supplied certificate names a revocation list.
 func (d *decoder) identityCertificates(block string, t *UpstreamTLS) (revocable bool) {
 	path, id := block+".client_identity", t.ClientIdentity
 	if d.Missing(path+".issuer") && !d.Faulty[path+".certificates"] && len(id.Certificates) == 0 {
@@ -217,7 +219,8 @@ func (d *decoder) identityPair(block, path string, t *UpstreamTLS, files *KeyPai
 	return d.firstKey(path, d.readKeys(path, &t.TLSPasswords, *files))
 }
 
-// The bounds of issuer.lifetime. Half of the shortest is left for the dial; a day limits the use of a stolen certificate.
+// These are the bounds of issuer.lifetime. A certificate has at least half of the shortest lifetime left for connecting
+// to the broker. The upper bound of a day limits how long a stolen certificate is useful.
 const shortestLifetime, longestLifetime = time.Minute, 24 * time.Hour
 
 func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {

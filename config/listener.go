@@ -44,13 +44,13 @@ func (l *Listener) setDefaults() { l.ProxyProtocol = ProxyProtocolOff }
 type ListenerKind uint8
 
 const (
-	// KindRange: by port, consecutive ones (Nodes).
+	// KindRange gives the nodes consecutive ports (Nodes).
 	KindRange ListenerKind = iota
-	// KindAddresses: by address (NodeAddresses).
+	// KindAddresses gives each node an address of its own (NodeAddresses).
 	KindAddresses
-	// KindSNI: by the server name of the TLS handshake (SNI).
+	// KindSNI selects the node by the server name of the TLS handshake (SNI).
 	KindSNI
-	// KindDirect: not at all; broker addresses are unchanged (Direct).
+	// KindDirect does not distinguish nodes, and leaves broker addresses unchanged (Direct).
 	KindDirect
 )
 
@@ -75,7 +75,7 @@ type NodeAddress struct {
 	NodeID     int32
 	Bind       HostPort `yaml:"bind"`
 	Advertised HostPort `yaml:"advertised"`
-	// key is the node id as the file spells it, for its position.
+	// key is the node id as it is written in the file. Errors use it to find the entry's position.
 	key string
 }
 
@@ -144,7 +144,7 @@ func (p *NodePattern) parse(text string) error {
 // Route is one entry of a direct listener: connections to Listen go to Broker.
 type Route struct {
 	Listen, Broker HostPort
-	// key is the listen address as the file spells it, for its position.
+	// key is the listen address as it is written in the file. Errors use it to find the entry's position.
 	key string
 }
 

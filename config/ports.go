@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// portSet is ports, each with the first owner that was added for it. It finds conflicts without
-// comparing each of thousands of addresses with all others.
+// portSet is a set of ports, each with the first owner that was added for it. It finds conflicts without comparing each
+// of thousands of addresses with all the others.
 type portSet []span // sorted and disjoint
 
 // span is the ports first to last. owner is an index into the caller's list.
@@ -60,7 +60,7 @@ func (b boundPorts) add(r PortRange, owner int) {
 	}
 }
 
-// overlapping returns the owner of a port that r cannot listen on too; see hostsOverlap.
+// overlapping returns the owner of a port that conflicts with listening on r. See hostsOverlap.
 func (b boundPorts) overlapping(r PortRange) (owner int, ok bool) {
 	if isWildcard(r.Host) {
 		return b.find(r, anyHosts)

@@ -23,8 +23,8 @@ type ListenerTLS struct {
 	KeyFile  File `yaml:"key_file"`
 	// KeyAlias chooses one key of a key store; empty: the first in alphabetical order.
 	KeyAlias Text `yaml:"key_alias"`
-	// ClientCAFile contains the authorities of client certificates, and ClientCRLFile their
-	// revocation lists; empty: none. Both can be several files or folders: see File.Names.
+	// ClientCAFile contains the CAs of client certificates, and ClientCRLFile contains their revocation lists. Both are
+	// optional, and both can name several files or directories: see File.Names.
 	ClientCAFile  File `yaml:"client_ca_file"`
 	ClientCRLFile File `yaml:"client_crl_file"`
 	// ClientAuth says whether clients need a certificate. Parse fills in the default, which
@@ -39,27 +39,28 @@ func (t *ListenerTLS) setDefaults() { t.MinVersion = TLSVersion12 }
 
 // UpstreamTLS is the TLS configuration for connections to brokers.
 type UpstreamTLS struct {
-	// CAFile contains the authorities of broker certificates; empty: the system's. It can be
-	// several files or folders: see File.Names.
+	// CAFile contains the CAs of broker certificates. If it is empty, the system's CAs are used. It can name several
+	// files or directories: see File.Names.
 	CAFile File `yaml:"ca_file"`
 	// CertFile and KeyFile are the client certificate and its key, as in ListenerTLS; empty: none.
 	CertFile File `yaml:"cert_file"`
 	KeyFile  File `yaml:"key_file"`
-	// KeyAlias chooses one key of a key store; empty: that whose authority the broker names.
+	// KeyAlias chooses one key of a key store. If it is empty, tiergate uses the key whose CA the broker names.
 	KeyAlias Text `yaml:"key_alias"`
-	// ShareIdentity says that clients are meant to get the rights of the client certificate.
+	// ShareIdentity confirms that clients are meant to get the permissions of the client certificate.
 	ShareIdentity bool `yaml:"share_identity"`
 	// ServerName is the name that every broker's certificate must have; empty: the host
 	// that was dialed.
 	ServerName Host `yaml:"server_name"`
-	// SkipHostnameVerification accepts every certificate of the authorities, whatever host it is for.
+	// SkipHostnameVerification accepts every certificate from the trusted CAs, whatever host it is for.
 	SkipHostnameVerification bool `yaml:"skip_hostname_verification"`
 	// InsecureSkipVerify accepts every certificate.
 	InsecureSkipVerify bool `yaml:"insecure_skip_verify"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
 	TLSPasswords
-	// ClientIdentity has sessions connect with the subject of their client; nil: with CertFile.
+	// ClientIdentity makes each session connect with the subject of its client. If it is nil, sessions connect with
+	// CertFile.
 	ClientIdentity *ClientIdentity `yaml:"client_identity"`
 }
 
@@ -123,8 +124,8 @@ func (e *TokenEndpoint) parse(text string) error {
 	return nil
 }
 
-// Extension is a SASL extension for OAUTHBEARER, name=value (KIP-342). What it may be is in
-// OAuthBearerClientInitialResponse.java.
+// Extension is a SASL extension for OAUTHBEARER, name=value (KIP-342). OAuthBearerClientInitialResponse.java defines
+// the valid names and values.
 type Extension string
 
 var extensionForm = regexp.MustCompile(`^[A-Za-z]+=[\x21-\x7E \t\r\n]+$`)
@@ -150,8 +151,7 @@ func (e Extension) Split() (name, value string) {
 	return name, value
 }
 
-// File is the name of a file. Parse resolves a relative one from the folder of the
-// configuration.
+// File is the name of a file. Parse resolves a relative name from the directory of the configuration file.
 type File string
 
 func (*File) kind() string { return "file name" }
@@ -208,9 +208,9 @@ type ClientAuth string
 const (
 	// ClientAuthNone requests no certificate.
 	ClientAuthNone ClientAuth = "none"
-	// ClientAuthRequest requests one. A client can have none, but not an invalid one.
+	// ClientAuthRequest requests a certificate. A client may send none, but an invalid certificate is rejected.
 	ClientAuthRequest ClientAuth = "request"
-	// ClientAuthRequire rejects clients without one.
+	// ClientAuthRequire rejects clients without a certificate.
 	ClientAuthRequire ClientAuth = "require"
 )
 

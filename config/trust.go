@@ -16,7 +16,8 @@ import (
 	"tiergate/internal/input/tlsfile"
 )
 
-// Names returns the files or folders of a key that can have a list of them. They are on one line each.
+// Names returns the files or directories of a key that accepts a list of them. A File holds such a list with one name
+// on each line.
 func (f File) Names() (names []File) {
 	for name := range strings.FieldsFuncSeq(string(f), func(r rune) bool { return r == '\n' }) {
 		names = append(names, File(name))
@@ -50,8 +51,8 @@ func (d *decoder) fileList(path string, n *strictyaml.Node, into *File) bool {
 	return true
 }
 
-// ReadAuthorities reads the certificates of files and folders. warn, unless nil, gets a sentence for each entry that is
-// skipped. An error in a file is a *FileFault.
+// ReadAuthorities reads CA certificates from files and directories. If warn is not nil, it is called with a message for
+// each entry that is skipped. An error in a file is a *FileFault.
 func (p *TLSPasswords) ReadAuthorities(files File, warn func(string)) ([]*x509.Certificate, error) {
 	password, err := p.truststore().forTLS()
 	if err != nil {

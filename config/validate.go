@@ -66,7 +66,7 @@ func (d *decoder) clusters(c *Config) []located {
 	return all
 }
 
-// alternative rejects clusters together with the keys of a single cluster.
+// alternative rejects a file that has both the key clusters and the top-level keys of a single cluster.
 func (d *decoder) alternative(c *Config) {
 	if !d.present("clusters") {
 		return
@@ -193,7 +193,8 @@ func (d *decoder) binds(c *Config) []bind {
 	return all
 }
 
-// overlaps rejects ports that are listened on twice, and returns all, with binds as their owners.
+// overlaps rejects ports that are listened on twice. It returns all the ports, each with its entry of binds as the
+// owner.
 func (d *decoder) overlaps(binds []bind) boundPorts {
 	bound := boundPorts{}
 	for i, b := range binds {
@@ -259,7 +260,7 @@ func isLoopback(host string) bool {
 // responses of a small cluster are smaller.
 const minFrameLimit = 64 << 10
 
-// positive is a number that must be above zero. otherwise is the effect of a smaller one.
+// positive is a number that must be above zero. otherwise describes, for the error, what zero or less would cause.
 type positive struct {
 	path      string
 	value     int64

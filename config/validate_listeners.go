@@ -46,8 +46,8 @@ func (d *decoder) uniqueName(path string, name Name, names map[Name]string) {
 	names[name] = path
 }
 
-// deciding are the keys that decide the kind of a listener, which has one of them. takes are
-// the keys that can be given with it.
+// deciding are the keys that decide the kind of a listener. A listener has exactly one of them. takes lists the other
+// keys that may be given with each.
 var deciding = []struct {
 	key   string
 	takes []string
@@ -205,7 +205,7 @@ type advertisement struct {
 	cluster, path, text string
 	// bind is where tiergate listens for the nodes.
 	bind PortRange
-	// ports are advertised: the first one for the node first.
+	// ports are the advertised ports. The first port belongs to the node whose id is in the field first.
 	ports PortRange
 	first int32
 }
@@ -264,7 +264,8 @@ func (d *decoder) advertisedTwice(c *Config) {
 	}
 }
 
-// namedTwice rejects names that listeners of two clusters advertise: clients of one would reach the other.
+// namedTwice rejects a name that listeners of two clusters advertise, because the clients of one cluster would reach
+// the other cluster.
 func (d *decoder) namedTwice(c *Config) {
 	type names struct {
 		before, after string

@@ -140,7 +140,7 @@ func (d *decoder) readKeys(path string, p *TLSPasswords, files KeyPair) *tlsfile
 	return nil
 }
 
-// firstKey returns the key that is used where no peer names an authority; nil without keys.
+// firstKey returns the key to use when the peer names no CA. It returns nil if there are no keys.
 func (d *decoder) firstKey(path string, keys *tlsfile.Keys) *tls.Certificate {
 	if keys == nil {
 		return nil
@@ -185,8 +185,8 @@ func (d *decoder) password(path string, p password) string {
 	return at
 }
 
-// scheme rejects an address such as SSL://host:port that would be plaintext. Its scheme has no
-// effect, as in Kafka's clients, but says what the user expects.
+// scheme rejects an address such as SSL://host:port if the connection would be plaintext. As in Kafka's clients, the
+// scheme has no effect, but it shows what the user expects.
 func (d *decoder) scheme(path, block string) {
 	scheme, _ := parse.Scheme(d.Texts[path])
 	if name := strings.ToUpper(scheme); d.Given(path) && d.Missing(block) && (strings.HasSuffix(name, "SSL") || name == "HTTPS") {

@@ -27,7 +27,8 @@ Examples:
     tiergate demo --keep --port 9192`
 }
 
-// Run replaces the process by the load test: the one beside this program, or else that of PATH.
+// Run replaces this process with the load test program. It looks for the program beside this binary first, and then in
+// PATH.
 func (c *DemoCmd) Run() error {
 	self, err := os.Executable()
 	if err != nil {

@@ -104,7 +104,8 @@ func checkChain(chain []*x509.Certificate) error {
 		if key, ok := c.PublicKey.(*ecdsa.PublicKey); ok && key.Params().BitSize < 256 {
 			return fmt.Errorf("the key of '%s' has the curve %s; want P-256, P-384 or P-521", c.Subject, key.Params().Name)
 		}
-		// Java ignores the extensions of a trusted certificate. An intermediate that only tiergate trusts is none.
+		// Java ignores the extensions of a trusted certificate. An intermediate that only tiergate trusts is not
+		// trusted by the broker, so its extensions count.
 		if i == len(chain)-1 && selfIssued(c) {
 			break
 		}
@@ -140,8 +141,8 @@ func checkExtensions(c *x509.Certificate) error {
 	return nil
 }
 
-// WhyRefused returns the probable cause for which a broker has refused a certificate, and the remedy.
-// trusted are the subjects of the authorities that the broker has named in the handshake.
+// WhyRefused returns the probable reason why a broker has refused a certificate, and the remedy. trusted holds the
+// subjects of the CAs that the broker named in the handshake.
 func WhyRefused(pair *tls.Certificate, trusted [][]byte) string {
 	chain, err := x509.ParseCertificates(slices.Concat(pair.Certificate...))
 	if err != nil {

@@ -41,8 +41,8 @@ const (
 
 func insideIf(is bool) relation { return map[bool]relation{true: inside}[is] }
 
-// checkConstraints applies the name constraints of an authority to the certificates below it, as Java
-// does. crypto/x509 ignores directory names and the common name, and lets a host stand for its subdomains.
+// checkConstraints applies the name constraints of a CA to the certificates below it, as Java does. The check of
+// crypto/x509 is not enough: it ignores directory names and the common name, and lets a host name cover its subdomains.
 func checkConstraints(authority *x509.Certificate, below []*x509.Certificate) error {
 	e, has := extension(authority, oidNameConstraints)
 	if !has || len(below) == 0 {
@@ -75,8 +75,8 @@ func checkConstraints(authority *x509.Certificate, below []*x509.Certificate) er
 // hostName is the form of a common name that Java treats as a DNS name.
 var hostName = regexp.MustCompile(`^[[:alnum:]][[:alnum:]-]*(\.[[:alnum:]][[:alnum:]-]*)*$`)
 
-// constrainedNames returns the subject and the alternative names. Where those lack a kind, the
-// subject's e-mail address and common name count.
+// constrainedNames returns the subject and the alternative names. If the alternative names include no e-mail address or
+// no DNS name, the subject's e-mail address or common name counts instead.
 func constrainedNames(c *x509.Certificate) []generalName {
 	e, hasAlternative := extension(c, oidAlternativeNames)
 	names := parseNames(e.Value)

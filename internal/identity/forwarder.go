@@ -16,11 +16,11 @@ import (
 )
 
 var (
-	// ErrDenied is a client whose identity may not pass.
+	// ErrDenied means that a client's identity may not pass.
 	ErrDenied = errors.New("client identity denied")
-	// ErrUnavailable is an allowed client for which tiergate has no valid certificate.
+	// ErrUnavailable means that a client is allowed, but tiergate has no valid certificate for it.
 	ErrUnavailable = errors.New("no certificate for the client's identity")
-	// ErrNotRequested is a broker that would treat the client as anonymous.
+	// ErrNotRequested means that the broker requested no certificate, and would treat the client as anonymous.
 	ErrNotRequested = errors.New("the broker requests no client certificate, so the client's identity cannot reach it; set ssl.client.auth=required on its listener")
 )
 
@@ -44,7 +44,8 @@ type Forwarder struct {
 
 	mu     sync.RWMutex
 	issuer *issuer // nil: none
-	// supplied are by Subject.key. Those of one key differ in their other names. A slice is replaced, never changed.
+	// supplied holds the operator's certificates by Subject.key. Certificates with the same key differ in their other
+	// names. A slice is replaced, never changed.
 	supplied map[string][]supplied
 }
 
@@ -104,9 +105,8 @@ func (f *Forwarder) Supply(index int, pair tls.Certificate) error {
 	return nil
 }
 
-// Allows reports whether a client may pass. Each list that is set must have all the client's names of
-// its kind. A client without a subject, and any client if no subjects are listed, needs an allowed
-// URI name. It never blocks.
+// Allows reports whether a client may pass. Each list that is set must include all the client's names of that kind. If
+// the client has no subject, or if no subjects are listed, the client needs an allowed URI name. Allows never blocks.
 func (f *Forwarder) Allows(s Subject) bool {
 	kind, _, _ := f.unlisted(s)
 	return kind == ""
@@ -136,9 +136,9 @@ func (f *Forwarder) denied(s Subject) error {
 	return nil
 }
 
-// Guard returns the configuration for one handshake with a client. The handshake fails with
-// ErrDenied unless the client's certificate is verified, allowed, and one that a broker accepts, also if it resumes a session.
-// After its success, client is the subject.
+// Guard returns the configuration for one handshake with a client. The handshake fails with ErrDenied unless the
+// client's certificate is verified, allowed, and acceptable to a broker. The same holds for a resumed TLS session.
+// After a successful handshake, client provides the subject.
 func (f *Forwarder) Guard(listener *tls.Config, client *Subject) *tls.Config {
 	c := listener.Clone()
 	c.WrapSession, c.UnwrapSession = listener.EncryptTicket, listener.DecryptTicket // a clone would have ticket keys of its own

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// clockSkew is how far a broker's clock may be behind: certificates are valid from so long ago.
+// clockSkew is how far a broker's clock may be behind. Issued certificates are backdated by this time.
 const clockSkew = 5 * time.Minute
 
 // issuer issues certificates and caches them. A new issuer has an empty cache.
@@ -28,7 +28,7 @@ type issuer struct {
 	cached map[Subject]issued
 }
 
-// issued is a certificate in the cache. It is replaced from renew on, when half of its life is over.
+// issued is a certificate in the cache. After the time renew, when half of its lifetime is over, it is replaced.
 type issued struct {
 	pair  *tls.Certificate
 	renew time.Time

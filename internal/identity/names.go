@@ -87,8 +87,9 @@ func (s Subject) Label() string {
 	return strings.Join(append([]string{s.text}, s.uris()...), " ")
 }
 
-// key is what a supplied certificate and its client have in common. The URI names are part of it: a
-// broker that reads them gives a certificate without any another principal, often the anonymous one.
+// key returns the names that a supplied certificate and its client must have in common. They include the URI names,
+// because a broker that reads URI names gives a different principal, often the anonymous one, to a certificate that has
+// none.
 func (s Subject) key() string { return fmt.Sprintf("%q %q", s.text, s.uris()) }
 
 // hasNamesOf reports whether s has all alternative names of other.

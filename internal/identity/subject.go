@@ -21,10 +21,11 @@ import (
 // The bounds of the DER of names, and so of an entry of the cache.
 const maxSubjectBytes, maxAlternativeBytes = 1024, 16 << 10
 
-// Subject is the names of a certificate: its subject, and its subject alternative names. A broker can
-// make its principal of any of them. The zero value is nobody's.
+// Subject holds the names of a certificate: its subject, and its subject alternative names. A broker can derive the
+// principal from any of them. The zero value identifies nobody.
 type Subject struct {
-	// der is what certificates get. text is what logs show: where it is equal, so is the principal.
+	// der is the subject that issued certificates get. text is the subject that logs show. Subjects with equal text
+	// have the same principal.
 	der, text string
 	// printed are the principals of an earlier and of a later Java. They differ from text only in
 	// unusual values, and patterns match each of the three.
@@ -42,7 +43,7 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-// rdnSET is a relative distinguished name. encoding/asn1 wants the suffix.
+// rdnSET is a relative distinguished name. encoding/asn1 encodes a type as a SET only if its name ends in SET.
 type rdnSET []attribute
 
 // keywords are the attribute types that RFC 2253 writes by name.

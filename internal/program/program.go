@@ -26,8 +26,8 @@ const (
 	ExitFault = 1
 	// ExitIncomplete: the command ran and found problems, or did not finish its work.
 	ExitIncomplete = 2
-	// ExitCutShort: it was stopped, before all requests finished. A service manager counts it
-	// as a success. It is not 2, which is also what Go exits with after a panic.
+	// ExitCutShort means that the command was stopped before all requests had finished. A service manager counts it as
+	// a success. The code is not 2, because Go exits with 2 after a panic.
 	ExitCutShort = 3
 	// ExitUsage: the command line is invalid; EX_USAGE of sysexits.h.
 	ExitUsage = 64
@@ -39,7 +39,7 @@ type Exit struct {
 	Err  error
 }
 
-// Error is that of Err.
+// Error returns the text of Err.
 func (e *Exit) Error() string {
 	if e.Err == nil {
 		return fmt.Sprintf("exit code %d", e.Code)

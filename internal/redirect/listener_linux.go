@@ -56,8 +56,8 @@ func Listen(to netip.AddrPort, process func() *Process) (*Listener, error) {
 	return l, nil
 }
 
-// keepAlive has the kernel probe every connection each second, also one that a frozen process has
-// not accepted. A peer that waits for a response sends no packet otherwise, and cannot be reset.
+// keepAlive makes the kernel probe every connection each second, including connections that a frozen process has not
+// accepted. Without the probes, a peer that waits for a response would send no packet, and so could not be reset.
 func keepAlive(_, _ string, c syscall.RawConn) error {
 	return control(c, func(fd int) error {
 		return errors.Join(
@@ -73,7 +73,7 @@ func addrPort(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port())
 }
 
-// admitted hides the type, so that the caller does not change the keepalive.
+// admitted hides the concrete type of a connection, so that the caller does not change the keepalive.
 type admitted struct{ *net.TCPConn }
 
 // Accept returns the next connection of the process. Meanwhile it relays those of other processes,

@@ -15,14 +15,15 @@ import (
 )
 
 var (
-	// ErrBlocked is a redirected connection that is dropped or rejected.
+	// ErrBlocked means that a redirected connection was dropped or rejected.
 	ErrBlocked = errors.New("a redirected connection does not reach its port on loopback")
-	// ErrDiverted is a connection that another rule has translated.
+	// ErrDiverted means that another firewall rule has translated a connection.
 	ErrDiverted = errors.New("a connection is not redirected, or has another source afterwards")
 )
 
-// Probe dials the destination of a listener as a redirected process would, and returns nil if the listener
-// recognises that connection before ctx ends. It needs a route and a caller of Accept, but no redirected user.
+// Probe dials the destination of a listener as a redirected process would. It returns nil if the listener recognises
+// that connection before ctx ends. The destination must have a route, and a goroutine must be calling Accept, but no
+// user has to be redirected.
 func (t *Table) Probe(ctx context.Context, l *Listener) error {
 	arrived := make(chan *net.TCPConn, 1)
 	var inode uint32

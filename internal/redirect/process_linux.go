@@ -16,9 +16,10 @@ import (
 )
 
 var (
-	// ErrOtherPIDNamespace is a process that this one cannot see.
+	// ErrOtherPIDNamespace means that the process is not visible from this PID namespace.
 	ErrOtherPIDNamespace = errors.New("the process is in another PID namespace")
-	// ErrOtherNetwork is a process whose connections no table of this one sees.
+	// ErrOtherNetwork means that the process is in another network namespace, where no table of this process sees its
+	// connections.
 	ErrOtherNetwork = errors.New("the process is in another network namespace")
 )
 
@@ -33,7 +34,7 @@ type Process struct {
 
 	proc *os.Root
 	mu   sync.Mutex
-	// known says by inode whether a socket is the process's. A broker can have 100,000 descriptors to search.
+	// known caches, by inode, whether a socket belongs to the process. A broker can have 100,000 descriptors to search.
 	known map[uint32]bool
 }
 

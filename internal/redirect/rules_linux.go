@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownPriority is SO_PRIORITY of this process's sockets, which may have the redirected user. A mark
-// would do too, but other rules and routes act on marks. Queueing disciplines treat this value as 0.
-// A probe has a value of its table in the bits of probeBits.
+// ownPriority is the SO_PRIORITY that identifies this process's sockets, which may belong to the redirected user. A
+// packet mark would work too, but other rules and routes act on marks. Queueing disciplines treat this value as 0. A
+// probe's priority also has a value for its table in the bits of probeBits.
 const (
 	ownPriority = 0x7467_0000
 	probeBits   = 0xfff0

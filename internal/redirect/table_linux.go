@@ -19,11 +19,11 @@ import (
 )
 
 var (
-	// ErrPrivilege is a process without CAP_NET_ADMIN.
+	// ErrPrivilege means that the process lacks CAP_NET_ADMIN.
 	ErrPrivilege = errors.New("no permission to use nftables")
-	// ErrKernel is a kernel that lacks a part of nftables.
+	// ErrKernel means that the kernel lacks a required part of nftables.
 	ErrKernel = errors.New("the kernel refuses the nftables rules")
-	// ErrInUse is a table that another process has.
+	// ErrInUse means that another process owns the table.
 	ErrInUse = errors.New("the nftables table exists already")
 )
 
@@ -140,13 +140,13 @@ func (t *Table) Route(listeners []*Listener) error {
 	return t.replace(sets)
 }
 
-// Renew redirects the new connections of a user, for so long.
+// Renew redirects the new connections of a user for the given time.
 func (t *Table) Renew(uid uint32, lease time.Duration) error {
 	return t.replace(map[*nftables.Set][]nftables.SetElement{t.user: {{Key: binary.NativeEndian.AppendUint32(nil, uid), Timeout: lease}}})
 }
 
-// Reset resets those of the sockets that are connected directly, each at its next packet. They
-// replace the sockets of the previous call.
+// Reset resets the given sockets that are connected directly, each at its next packet. These sockets replace those of
+// the previous call.
 func (t *Table) Reset(sockets []Socket) error {
 	var sources []uint16
 	for _, s := range sockets {

@@ -1,15 +1,15 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package upload decides from the offsets of a partition how far it is uploaded to remote storage.
-// No offset for -6 means either that nothing is pending or that the leader does not know, so
-// everything that shows pending records gets them here.
+// Package upload works out from the offsets of a partition how much of it is uploaded to remote storage. If a leader
+// returns no offset for -6, either nothing is pending or the leader does not know. This package tells the two cases
+// apart, so all code that shows pending records uses it.
 package upload
 
 import "tiergate/codec"
 
-// Offsets are the responses of a leader; -1: it returned none. End must be requested after
-// LatestTiered and PendingUpload.
+// Offsets are the responses of a leader. The value -1 means that the leader returned no offset. End must be requested
+// after LatestTiered and PendingUpload.
 type Offsets struct {
 	LogStart, LatestTiered, PendingUpload, End int64
 }
@@ -21,13 +21,13 @@ type Topic struct {
 	CopyDisabled bool
 }
 
-// Reason is why the progress is unknown. It is a label of metrics and an error.
+// Reason says why the progress is unknown. It serves both as a metric label and as an error.
 type Reason string
 
 const (
 	// NoOffsets: a request failed, or the leader does not support it.
 	NoOffsets Reason = "no_offsets"
-	// NoConfig: the offsets are also those of a topic without remote storage.
+	// NoConfig: the topic's config is unknown, and a topic without remote storage would have the same offsets.
 	NoConfig Reason = "no_config"
 	// LeaderUnaware: the leader has not read the remote log metadata.
 	LeaderUnaware Reason = "leader_unaware"

@@ -1,12 +1,11 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package certs keeps the TLS configurations of a proxy current: it reloads the files of the
-// configuration when they change. If new files are invalid, it keeps the
-// previous ones.
+// Package certs keeps the TLS configurations of a proxy current. It reloads the certificate and key files when they
+// change. If the new files are invalid, it keeps the previous configuration.
 //
-// The content of files is compared every few seconds. That works on every file system, and for
-// renamed files, rewritten files, and Kubernetes secrets, where a link to a folder is replaced.
+// The contents of the files are compared every few seconds. Polling works on every file system, and it notices renamed
+// files, rewritten files, and Kubernetes secrets, where a link to a directory is replaced.
 package certs
 
 import (
@@ -47,7 +46,7 @@ type Store struct {
 
 // source is one tls block, with the configuration that was last loaded from it.
 type source struct {
-	// name is for people: `listener "clients"`, "upstream", `upstream of cluster "a"`.
+	// name identifies the block in messages: `listener "clients"`, "upstream", `upstream of cluster "a"`.
 	name string
 	// labels are for the metrics.
 	labels  []string
@@ -62,7 +61,7 @@ type source struct {
 	// failed is why those files could not be loaded, or nil.
 	failed error
 	warned bool
-	// expired are the warnings that were logged for certificates.
+	// expired holds the certificate warnings that have already been logged.
 	expired map[string]bool
 }
 
@@ -77,7 +76,7 @@ type material struct {
 
 func (m *material) warn(text string) { m.warnings = append(m.warnings, text) }
 
-// first returns the key that is used where no peer names an authority.
+// first returns the key to use when the peer names no CA.
 func (m *material) first(keys tlsfile.Keys) tls.Certificate {
 	if text := keys.Several(); text != "" {
 		m.warn(text)
@@ -92,8 +91,8 @@ type Life struct {
 	For string
 	// Key is the key in the configuration, such as cert_file.
 	Key string
-	// Subject is that of the relevant certificate: in a chain the first one to expire, among
-	// authorities the last one.
+	// Subject is the subject of the certificate that decides the file's validity. In a chain, this is the first
+	// certificate to expire. In a file of CAs, it is the last.
 	Subject             string
 	NotBefore, NotAfter time.Time
 }
@@ -275,12 +274,12 @@ func (s *Store) warnFailed(src *source) {
 	s.log.Warn("TLS files could not be reloaded; the previous ones stay in use", "for", src.name, "error", src.failed)
 }
 
-// soon is when a certificate should have been renewed, before it expires. Those with a short life
-// are renewed later: cert-manager begins when a third of it is left.
+// soon is how long before its expiry a certificate should have been renewed. Short-lived certificates are renewed
+// later: cert-manager begins when a third of the lifetime is left.
 const soon = 14 * 24 * time.Hour
 
-// warnExpired logs every certificate that is outside its validity or expires soon, once. It stays
-// in use: clients and brokers decide whether to accept it.
+// warnExpired logs one warning for every certificate that is not valid now or expires soon. The certificate stays in
+// use, because clients and brokers decide whether to accept it.
 func (s *Store) warnExpired() {
 	now := s.now()
 	for _, src := range s.all {
@@ -304,7 +303,7 @@ func (s *Store) warnExpired() {
 	}
 }
 
-// fingerprint is a digest of the contents of files and folders, or of the errors in reading them.
+// fingerprint returns a digest of the contents of files and directories, or of the errors in reading them.
 func fingerprint(files []config.File) [sha256.Size]byte {
 	all := sha256.New()
 	for _, f := range files {

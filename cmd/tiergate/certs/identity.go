@@ -11,8 +11,8 @@ import (
 	"tiergate/internal/identity"
 )
 
-// Identities returns what passes the identities of clients on to the brokers of a cluster, or nil
-// without the block client_identity.
+// Identities returns the forwarder that passes the identities of clients on to the brokers of a cluster. It returns nil
+// if the cluster has no client_identity block.
 func (s *Store) Identities(cluster config.Name) *identity.Forwarder { return s.identities[cluster] }
 
 // addIdentities adds the files of client_identity. Each certificate is a source of its own, so

@@ -26,8 +26,8 @@ func base(oldest config.TLSVersion) *tls.Config {
 	return c
 }
 
-// loadListener returns the configuration of a listener. Each one has new session ticket keys,
-// so no older session is resumed after a change of authorities.
+// loadListener returns the TLS configuration of a listener. Each configuration has new session ticket keys, so no older
+// TLS session is resumed after the CAs have changed.
 func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 	c := base(t.MinVersion)
 	m := &material{config: c}
@@ -88,11 +88,11 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Not Certificates: crypto/tls would silently send no certificate if its issuer is
-		// not in the broker's list of authorities.
+		// The Certificates field would not do: if the issuer is not in the broker's list of CAs, crypto/tls would
+		// silently send no certificate.
 		c.GetClientCertificate = keys.Choose
 		m.leaf = keys.First().Leaf
-		// Of several keys, an expired one may be unused.
+		// If the file has several keys, an expired key may be one that is never used.
 		last := slices.MaxFunc(keys.All(), func(a, b *tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) })
 		m.lives = append(m.lives, chainLife(name, *last))
 	}
@@ -110,8 +110,8 @@ func chainLife(name string, pair tls.Certificate) Life {
 	return lifeOf(name, "cert_file", first)
 }
 
-// authoritiesLife returns the validity of the authority in a bundle that expires last. A
-// bundle may have an expiring authority beside its successor.
+// authoritiesLife returns the validity of the CA in a bundle that expires last, because a bundle may hold an expiring
+// CA beside its successor.
 func authoritiesLife(name, key string, list []*x509.Certificate) Life {
 	last := list[0]
 	for _, c := range list[1:] {

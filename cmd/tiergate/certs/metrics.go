@@ -50,10 +50,10 @@ func (s *Store) labels(use, listener, cluster, file string) []string {
 	return []string{use, listener, file}
 }
 
-// Describe is prometheus.Collector's.
+// Describe implements prometheus.Collector.
 func (m *metrics) Describe(to chan<- *prometheus.Desc) { to <- m.expiry }
 
-// Collect is prometheus.Collector's.
+// Collect implements prometheus.Collector.
 func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	for _, src := range m.store.all {
 		for _, l := range src.current.Load().lives {

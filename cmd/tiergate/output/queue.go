@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Limits of a Queue. An endpoint logs at most 20 faults in 10 seconds, so 8,192 lines are more
-// than an hour of one that has nothing but faults.
+// These are the limits of a Queue. An endpoint logs at most 20 faults in 10 seconds, so 8,192 lines hold more than an
+// hour of the log of an endpoint that has nothing but faults.
 const (
 	maxLines = 8192
 	maxBytes = 4 << 20

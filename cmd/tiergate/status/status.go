@@ -54,7 +54,7 @@ type Table struct {
 	Caption, Empty string
 	Columns        []Column
 	Rows           [][]Cell
-	// Total is the number of rows that there are, if Rows has only the first of them.
+	// Total is the full number of rows, if Rows holds only the first of them.
 	Total int
 	// Folded tables are opened by the reader.
 	Folded bool
@@ -94,7 +94,7 @@ type Cell struct {
 	Chart []int64
 }
 
-// Mark colours a text, which says the same in words.
+// Mark colours a text. The text must say the same in words.
 type Mark uint8
 
 const (
@@ -136,7 +136,8 @@ type tableView struct {
 	Table
 	// Omitted says how many rows are not there; empty: none.
 	Omitted string
-	// Stacked: the columns do not fit a narrow screen. There each row is a block of titles and values.
+	// Stacked is true if the columns do not fit a narrow screen. On such a screen, each row becomes a block of titles
+	// and values.
 	Stacked bool
 }
 
@@ -173,7 +174,7 @@ func Write(w http.ResponseWriter, p Page) error {
 	return err
 }
 
-// within returns the rows that fit in the limits. left is what other tables have left of maxTexts.
+// within returns the rows that fit in the limits. left is the part of maxTexts that other tables have not used.
 func (t Table) within(left *int) tableView {
 	total := max(t.Total, len(t.Rows))
 	var rows [][]Cell

@@ -17,8 +17,8 @@ var (
 	errTooLarge = errors.New("too large")
 	errNoUnit   = errors.New("missing unit")
 
-	// whole has the forms 1000, 1_000, 1000.0 and 1e+06, which is how Helm writes a million. It
-	// does not have 1.000 and 1,000, whose meaning depends on the country.
+	// whole matches the forms 1000, 1_000, 1000.0 and 1e+06, which is how Helm writes a million. It does not match
+	// 1.000 and 1,000, whose meaning depends on the country.
 	whole = regexp.MustCompile(`^[-+]?(\d+(_\d+)*(\.0)?|\d(\.\d+)?[eE]\+?\d\d?)$`)
 	// quantity is a number and its unit.
 	quantity = regexp.MustCompile(`^([-+]?(?:\d+(?:\.\d+)?|\.\d+))[\s\pZ]*(\pL+)[\s\pZ]*`)

@@ -1,11 +1,11 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package parse reads values as people type them, in files and in flags: addresses, durations,
-// sizes, numbers, booleans and names of options. A form with one meaning is accepted. A form
-// with several is an error that names them.
+// Package parse reads values as people type them, in files and in flags: addresses, durations, sizes, numbers, booleans
+// and names of options. A form that has only one meaning is accepted. An ambiguous form causes an error that names the
+// possible meanings.
 //
-// An error has the cause only, and the caller adds the value and what it wants instead.
+// An error states only the cause. The caller adds the value and the accepted form.
 package parse
 
 import (
@@ -39,8 +39,8 @@ func Bool(text string) (bool, error) {
 	return false, ErrForm
 }
 
-// Spellings returns the names that text can stand for: neither case nor "-" for "_" matters. A
-// boolean false stands for off, since Helm writes it for that word.
+// Spellings returns the names that text can stand for. Case does not matter, and "-" equals "_". A boolean false stands
+// for off, because Helm writes false for the word off.
 func Spellings(text string) []string {
 	text = strings.TrimSpace(text)
 	var all []string

@@ -34,8 +34,7 @@ func (d *Decoder) noteCharacters(path string, n *Node) {
 	}
 }
 
-// lookalike returns the cause of faults that follow from such a character. YAML has it as a part of
-// the key or value.
+// lookalike explains faults that are caused by a look-alike character, which YAML reads as a part of the key or value.
 func lookalike(source string, faults []Fault) (cause Fault, ok bool) {
 	faulty := map[int]bool{}
 	for _, f := range faults {

@@ -93,8 +93,8 @@ type extent struct {
 	bytes         int64
 }
 
-// extents has those of the anchors, so that each is measured once. An anchor is missing while it
-// is measured.
+// extents caches the extent of each anchor, so that each is measured once. An anchor has no entry while it is being
+// measured.
 type extents map[*Node]extent
 
 // measure returns the extent of a node, or where it exceeds a limit.
@@ -142,7 +142,8 @@ func IsMapping(n *Node) bool { return resolve(n).Kind == yaml.MappingNode }
 // IsList reports whether a node is a list.
 func IsList(n *Node) bool { return resolve(n).Kind == yaml.SequenceNode }
 
-// Unquoted returns the neighbours of a list that both lack quotes. They may be meant as one text with a comma.
+// Unquoted returns the pairs of adjacent list items that both lack quotes. The user may have meant such a pair as one
+// text with a comma.
 func Unquoted(n *Node) (pairs [][2]*Node) {
 	n = resolve(n)
 	isPlain := func(item *Node) bool { return item.Kind == yaml.ScalarNode && item.Style == 0 }

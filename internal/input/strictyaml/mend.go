@@ -13,10 +13,10 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// mendBudget bounds the bytes that are parsed again after slips.
+// mendBudget bounds the bytes that are parsed again after small syntax errors have been repaired.
 const mendBudget = 8 << 20
 
-// loadMended is load for text with slips that have one meaning, and that other YAML libraries
+// loadMended is like load, but repairs small syntax errors that have only one meaning and that other YAML libraries
 // accept. It also returns the text that was parsed last.
 func loadMended(text string) (string, []*Node, error) {
 	for spent := len(text); ; spent += len(text) {
@@ -44,7 +44,7 @@ var surrogates = regexp.MustCompile(`\\u([dD][89abAB][[:xdigit:]]{2})\\u([dD][c-
 // tabFault matches what the library reports for a tab in an indentation.
 var tabFault = regexp.MustCompile(`cannot start any token|tab character`)
 
-// mend returns a line without the slip at which the library has stopped.
+// mend returns a line with the syntax error repaired at which the library stopped.
 func mend(message, before, after string) string {
 	switch {
 	case strings.Contains(message, "comment without preceding whitespace"), // "a"# comment

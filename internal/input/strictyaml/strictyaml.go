@@ -36,13 +36,14 @@ type Node = yaml.Node
 type Schema struct {
 	// Empty is what an empty file lacks, as it follows "want ".
 	Empty string
-	// Scalar returns how a target is read from text; nil if its kind says so.
+	// Scalar returns how a target is read from text. It returns nil if the target's Go kind is enough to decide that.
 	Scalar func(target any) *Scalar
 	// Synonym returns the text that a word stands for at a path, or else that word.
 	Synonym func(path, text string) string
 	// Custom reads a value of a special form, such as a mapping whose keys the user chooses, and reports whether it did.
 	Custom func(path string, n *Node, target any) bool
-	// Wanted returns the accepted form of a list or a mapping; "" if its kind says so.
+	// Wanted returns the accepted form of a list or a mapping. It returns "" if the target's Go kind is enough to
+	// describe it.
 	Wanted func(target any) string
 	// Defaults sets the defaults of an element of a list, or of a block that is optional.
 	Defaults func(block reflect.Value)

@@ -19,8 +19,8 @@ var (
 	// foreignVariable has the forms of other programs that are easily mistaken for a variable.
 	foreignVariable = regexp.MustCompile(`\$\{(env:|\w+(:?[?+=]|-|:-[^}]*\{))`)
 
-	// Within brackets, YAML would end a value at the braces and commas of a variable. The library gets
-	// noncharacters instead, which Unicode reserves for such use.
+	// Within brackets, YAML would end a value at the braces and commas of a variable. So these characters are replaced
+	// with Unicode noncharacters, which are reserved for such use, before the library sees the text.
 	mask   = strings.NewReplacer("{", "\uFDD0", "}", "\uFDD1", ",", "\uFDD2")
 	unmask = strings.NewReplacer("\uFDD0", "{", "\uFDD1", "}", "\uFDD2", ",")
 )
@@ -77,7 +77,8 @@ func (d *Decoder) expand(path string, n *Node) (string, bool) {
 	return text, !d.Faulty[path]
 }
 
-// hide puts the spelling in the place of each quoted text that has the value of a variable.
+// hide replaces each quoted text that contains the value of a variable with its spelling in the file, so that no secret
+// is shown.
 func (e expansion) hide(problem string) string {
 	return quoted.ReplaceAllStringFunc(problem, func(q string) string {
 		text, err := strconv.Unquote(q)

@@ -82,8 +82,8 @@ func readAll(f *os.File, limit MiB) (content []byte, decoded bool, err error) {
 	return content, !bytes.Equal(content, raw), nil
 }
 
-// Resolve returns the path of a file: a relative name starts in folder, and ~/ in the home
-// folder, unless there is such a file in a folder called ~.
+// Resolve returns the path of a file. A relative name starts in the directory folder. A name that begins with ~/ starts
+// in the home directory, unless the file exists in a directory that is really called ~.
 func Resolve(folder, name string) string {
 	path := name
 	if folder != "" && name != "" && !filepath.IsAbs(name) {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxHashes bounds the key derivations of one file together, to a few seconds. It is counted in
-	// blocks of 64 bytes. A store of keytool needs 50,000, and one with 600,000 iterations 3 million.
+	// maxHashes limits all key derivations of one file to a few seconds of work, counted in blocks of 64 bytes. A store
+	// written by keytool needs 50,000 blocks, and a store with 600,000 iterations needs 3 million.
 	maxHashes = 20_000_000
 	// maxKeySize bounds a private key in DER. One of RSA with 16,384 bits has 9 KiB.
 	maxKeySize = 16 << 10
@@ -42,7 +42,7 @@ func (b *budget) spend(digest func() hash.Hash, iterations, length, times int) b
 	return b.hashes <= maxHashes && !b.dryRun
 }
 
-// or returns err, unless the budget is the cause.
+// or returns err. If the exhausted budget caused the failure, it returns an error that says so instead.
 func (b *budget) or(err error) error {
 	if b.hashes > maxHashes {
 		return errBudget

@@ -17,7 +17,7 @@ import (
 	"tiergate/internal/input/textfile"
 )
 
-// maxFolder bounds the entries of a folder. That of the system has 300.
+// maxFolder bounds the entries of a directory. The system's directory of CAs has 300.
 const maxFolder = 2000
 
 // IsFolder reports whether a name is that of a folder, or of a link to one.

@@ -17,7 +17,7 @@ func isJKS(content []byte) bool { return bytes.HasPrefix(content, []byte{0xfe, 0
 
 func openJKS(content []byte, password Password) (s store, err error) {
 	if password.Text == "" && len(content) > sha1.Size {
-		// Java then does not verify the digest at the end. The library always does.
+		// Without a password, Java does not verify the digest at the end of the store. The library always verifies it.
 		body := content[:len(content)-sha1.Size]
 		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...))
 		content = append(slices.Clone(body), digest[:]...)

@@ -48,9 +48,9 @@ func (k Keys) Several() string {
 	return fmt.Sprintf("%q has the keys %s, and the first is used; set %s to choose one", k.file, describe(k.list), k.setting)
 }
 
-// Choose is tls.Config.GetClientCertificate. Of several keys it returns the one whose authority the
-// server names, or none, as Java does. Java's choice among several such keys is arbitrary, so that
-// is an error unless they have the same names. A single key is always sent: the server's log then says what is wrong with it.
+// Choose implements tls.Config.GetClientCertificate. If there are several keys, it returns the key whose CA the server
+// names, or no key, as Java does. If several keys fit, Java's choice is arbitrary, so Choose returns an error unless
+// these keys have the same names. A single key is always sent, so that the server's log says what is wrong with it.
 func (k Keys) Choose(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	if len(k.list) == 1 {
 		return k.First(), nil

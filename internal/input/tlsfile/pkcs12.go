@@ -20,7 +20,8 @@ import (
 	"unicode/utf16"
 )
 
-// The structures of RFC 7292. The libraries for Go return one key, and not which certificates are trusted.
+// These are the structures of RFC 7292. The Go libraries are not enough: they return only one key, and do not say which
+// certificates are trusted.
 type (
 	pfx struct {
 		Version  int

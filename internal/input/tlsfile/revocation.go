@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// ErrRevocation is a certificate that is revoked, or for which no list says that it is not.
+// ErrRevocation means that a certificate is revoked, or that no revocation list confirms that it is not.
 var ErrRevocation = errors.New("revocation check failed")
 
 // Revocations are certificate revocation lists. Check is safe for concurrent use.
@@ -117,8 +117,8 @@ func (l *revocationList) outdated() string {
 		l.signed.TBSCertList.ThisUpdate.Format(time.RFC3339), l.signed.TBSCertList.NextUpdate.Format(time.RFC3339))
 }
 
-// Check returns ErrRevocation if a certificate of any verified chain is revoked, or if no chain has a
-// current list of each authority. A broker that checks revocation requires those too.
+// Check returns ErrRevocation if a certificate of any verified chain is revoked, or if no chain has a current list from
+// each of its CAs. A broker that checks revocation requires these lists too.
 func (r Revocations) Check(chains [][]*x509.Certificate, now time.Time) error {
 	var unknown error
 	complete := false

@@ -1,9 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tlsfile parses certificates, private keys and revocation lists in the forms that Kafka's users
-// have: PEM with a plain or an encrypted key, DER, PKCS #12 and JKS. The content of a file tells its
-// form. A store means what it means to Java.
+// Package tlsfile parses certificates, private keys and revocation lists in the formats that Kafka's users have: PEM
+// with a plain or an encrypted key, DER, PKCS #12 and JKS. The format is detected from the content of a file. Key
+// stores and trust stores are interpreted as Java interprets them.
 package tlsfile
 
 import (
@@ -80,8 +80,8 @@ func (e *Error) Unwrap() error { return e.Problem }
 // ErrNoKey is the problem of a file that has certificates, and is expected to have a key.
 var ErrNoKey = errors.New("contains no private key")
 
-// Authorities returns the trusted certificates of a file, at least one: without any, crypto/tls would trust
-// those of the system. A certificate that cannot be parsed is skipped with a warning. The error is an *Error.
+// Authorities returns the trusted certificates of a file. There is at least one, because without any, crypto/tls would
+// trust the system's CAs. A certificate that cannot be parsed is skipped with a warning. The error is an *Error.
 func Authorities(f File, password Password) ([]*x509.Certificate, error) {
 	read := certificates
 	if isStore(f.Content) {

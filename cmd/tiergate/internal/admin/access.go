@@ -27,7 +27,7 @@ func guard(cfg *config.Admin, to http.Handler) http.Handler {
 		if !ok {
 			got, ok = strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		}
-		// Of digests, the comparison takes the same time for every length.
+		// Comparing digests takes the same time whatever the length of the password is.
 		a, b := sha256.Sum256([]byte(got)), sha256.Sum256([]byte(want))
 		if !ok || subtle.ConstantTimeCompare(a[:], b[:]) != 1 {
 			w.Header().Set("WWW-Authenticate", `Basic realm="tiergate", charset="UTF-8"`)
@@ -43,9 +43,10 @@ func guard(cfg *config.Admin, to http.Handler) http.Handler {
 // rebinding); the Host header then has the page's name. Prometheus and probes use all kinds of names,
 // so only the names that browsers use are checked.
 
-// fromBrowser reports whether a request has headers of a browser. A page can change the values of
-// User-Agent and Accept-Language, but cannot remove the headers. Sec-Fetch-Site is not enough: browsers do not
-// send it to other names over HTTP. "Mozilla/" is too much: PowerShell and uptime monitors send it.
+// fromBrowser reports whether a request has the headers of a browser. A web page can change the values of User-Agent
+// and Accept-Language, but cannot remove these headers. Testing Sec-Fetch-Site alone would miss requests, because over
+// plain HTTP browsers send it only to localhost. Testing for "Mozilla/" would match too many, because PowerShell and
+// uptime monitors send it too.
 func fromBrowser(r *http.Request) bool {
 	has := func(name string) bool { return len(r.Header.Values(name)) > 0 }
 	if has("Origin") || has("Sec-Fetch-Site") {
@@ -57,10 +58,11 @@ func fromBrowser(r *http.Request) bool {
 	return has("Accept-Language") || strings.Contains(r.UserAgent(), "AppleWebKit/") || strings.Contains(r.UserAgent(), "Gecko/")
 }
 
-// rebound reports whether a request may come from a web page by DNS rebinding. With HTTPS it cannot,
-// here or at a reverse proxy: the certificate is not valid for the page's name.
+// rebound reports whether a request may come from a web page through DNS rebinding.
+//
+// HTTPS, here or at a reverse proxy, rules rebinding out, because the certificate is not valid for the page's name.
 // Browsers send Sec-Fetch-Site only with HTTPS or to localhost (Fetch Metadata, "potentially trustworthy URL"), and a
-// page cannot set it. X-Forwarded-For and its like prove nothing, since a page can.
+// page cannot set that header. X-Forwarded-For and similar headers prove nothing, because a page can set them.
 func (s *server) rebound(r *http.Request) bool {
 	https := r.TLS != nil || r.Header.Get("Sec-Fetch-Site") != ""
 	return !https && fromBrowser(r) && !s.ownHost(hostOf(r))

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package admin is the admin port: health checks, metrics, the status page and control, and the
+// Package admin serves the admin port: health checks, metrics, the status page and the control routes. It also has the
 // client that `tiergate reload` and `tiergate upgrade` use.
 package admin
 
@@ -56,8 +56,8 @@ type server struct {
 	closed chan struct{}
 }
 
-// loopTimeout is how long /healthz waits for an event loop, which nothing occupies for more than some
-// milliseconds. It is less than the 5 seconds that the chart's probe waits.
+// loopTimeout is how long /healthz waits for an event loop. A healthy loop is never busy for more than some
+// milliseconds. The timeout is less than the 5 seconds that the Helm chart's probe waits.
 const loopTimeout = 4 * time.Second
 
 // Serve returns the function that starts the admin port of a gateway.
@@ -86,8 +86,8 @@ func Serve(g Gateway) gateway.ServeAdmin {
 	}
 }
 
-// Shutdown is gateway.Admin's. That of http.Server drops a connection that was accepted but whose
-// request is not read yet, and Prometheus does not repeat a scrape.
+// Shutdown implements gateway.Admin. Calling http.Server.Shutdown alone would drop a connection that was accepted but
+// whose request has not been read yet, and Prometheus does not repeat a scrape.
 func (s *server) Shutdown(ctx context.Context) error {
 	s.SetKeepAlivesEnabled(false)
 	_ = s.socket.Close()
@@ -175,7 +175,7 @@ func (s *server) reload(w http.ResponseWriter, r *http.Request) {
 
 func (s *server) drain(w http.ResponseWriter, _ *http.Request) {
 	const text = "draining; tiergate exits when requests in progress have finished\n"
-	// The whole response, before the process may end.
+	// Send the whole response now, because the process may end soon.
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 	_, _ = w.Write([]byte(text))
 	_ = http.NewResponseController(w).Flush()
@@ -199,7 +199,7 @@ func lasting(to http.HandlerFunc) http.HandlerFunc {
 // promhttp for every client that leaves: anyone who reaches the port could fill the log with them.
 type withoutClientFaults struct{ slog.Handler }
 
-// Handle is slog.Handler's.
+// Handle implements slog.Handler.
 func (h withoutClientFaults) Handle(ctx context.Context, r slog.Record) error {
 	if strings.HasPrefix(r.Message, "http: TLS handshake error") || strings.HasPrefix(r.Message, "error encoding and sending metric family") {
 		return nil

@@ -30,15 +30,15 @@ const (
 	idleTimeout = 2 * time.Minute
 )
 
-// limitedListener keeps at most MaxConnections open. At the limit, a new connection
-// replaces the one that is idle for the longest, or, if all have a request, the one whose request
-// began first. So neither idle connections nor requests that do not end block health checks.
+// limitedListener keeps at most MaxConnections open. At the limit, a new connection replaces the connection that has
+// been idle the longest. If none is idle, it replaces the connection whose request began first. So neither idle
+// connections nor endless requests can block health checks.
 type limitedListener struct {
 	net.Listener
 	closed prometheus.Counter
 
 	mu sync.Mutex
-	// idle are the connections without a request, and active the others; the oldest first.
+	// idle holds the connections without a request, and active holds the others. Both lists have the oldest first.
 	idle, active []net.Conn
 }
 
@@ -84,7 +84,7 @@ func (l *limitedListener) open() int {
 	return len(l.idle) + len(l.active)
 }
 
-// changed is http.Server's ConnState.
+// changed is the ConnState hook of the http.Server.
 func (l *limitedListener) changed(c net.Conn, state http.ConnState) {
 	if secured, ok := c.(*tls.Conn); ok {
 		c = secured.NetConn()

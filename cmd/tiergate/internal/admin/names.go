@@ -13,8 +13,9 @@ import (
 	"tiergate/config"
 )
 
-// privateNames can be registered by nobody: RFC 6761, RFC 8375, ICANN's domain for private use, and Services of Kubernetes.
-// Other names below .local, and those without a dot, are missing: any machine of the network can claim them (mDNS, LLMNR).
+// privateNames are domains that nobody can register: those of RFC 6761 and RFC 8375, ICANN's domain for private use,
+// and the domain of Kubernetes Services. Other names below .local, and names without a dot, are left out on purpose,
+// because any machine on the network can claim them (mDNS, LLMNR).
 const privateNames config.HostPatterns = "localhost, *.localhost, *.home.arpa, *.internal, *.svc.cluster.local"
 
 // ownHost reports whether a host is an IP address, or a name that no web page of a stranger can have.

@@ -25,7 +25,7 @@ const (
 	probeTime = 2 * time.Second
 	// probeEvery is the least time between two connections to a broker for the page.
 	probeEvery = 15 * time.Second
-	// probeAge is how long ago a probe may have ended that a page shows.
+	// probeAge is the greatest age of a probe result that the page still shows.
 	probeAge = time.Minute
 )
 
@@ -34,9 +34,10 @@ type statusPage struct {
 	gateway Gateway
 	host    string
 	began   time.Time
-	// turn is full while a request is served. The fields below are for that request.
+	// turn acts as a lock: it is full while a request is served. Only that request may use the fields below.
 	turn chan struct{}
-	// last is the last probe that has ended, next the one in progress; nil: none.
+	// last is the latest probe that has ended, and next is the probe in progress. Each is nil if there is no such
+	// probe.
 	last, next *probe
 
 	running context.Context
@@ -44,7 +45,7 @@ type statusPage struct {
 	probes  sync.WaitGroup
 }
 
-// probe is what the brokers of a configuration support, as of `tiergate check`.
+// probe finds out what the brokers of a configuration support, as `tiergate check` does.
 type probe struct {
 	of    *clusters.Set
 	began time.Time
@@ -89,8 +90,8 @@ func (s *statusPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = status.Write(w, page) // the client may have left
 }
 
-// brokers returns what the brokers of a configuration support, at which time. Until the first one has
-// responded, only their addresses are known.
+// brokers returns what the brokers of a configuration support, and when that was found. Until the first results have
+// arrived, only the brokers' addresses are known.
 func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Cluster, time.Time) {
 	if s.next != nil {
 		select {

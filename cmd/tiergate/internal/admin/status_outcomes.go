@@ -67,7 +67,7 @@ var replicaMeanings = map[string]string{
 	"not_built":           "The replica did not manage to start at the pending records in time, so it copies all local records.",
 }
 
-// replicaTables returns the table of the decisions for replicas, once there is one.
+// replicaTables returns the table of the decisions about replicas. There is no table before the first decision.
 func replicaTables(all []proxy.Outcome) []status.Table {
 	t := status.Table{
 		ID: "replicas", Title: "Replicas", Caption: "Decisions on where a rebuilt replica starts, by outcome. The log has each of them.",
@@ -91,7 +91,8 @@ var heldBackMeanings = map[replica.Reason]string{
 	replica.Unknown:        "It may lack its leader epochs, and the lookups at the leader fail. The log has the error.",
 }
 
-// heldBackTables returns the table of the replicas that are kept out of the ISR, the longest first, once there is one.
+// heldBackTables returns the table of the replicas that are kept out of the ISR, the longest held first. There is no
+// table without such a replica.
 func heldBackTables(all []replica.Status, now time.Time) []status.Table {
 	t := status.Table{
 		ID: "held-back", Title: "Replicas held back", Caption: "Replicas that tiergate keeps out of the ISR, because they could delete remote data as leaders.",

@@ -19,7 +19,7 @@ type surveyed struct {
 	states  map[survey.State]int
 	offline int
 	hidden  []string
-	// limited: further topics may be hidden.
+	// limited is true if further topics may be hidden from a monitor.
 	limited bool
 }
 
@@ -53,7 +53,8 @@ func (s surveyed) problems() (list []string) {
 	return list
 }
 
-// facts counts the replicas, so that a page without problems does not pass unknown ones for intact.
+// facts counts the replicas, so that a reader of a page without problems does not mistake unknown replicas for intact
+// ones.
 func (s surveyed) facts() []status.Fact {
 	var parts []string
 	for _, state := range survey.States() {

@@ -70,7 +70,8 @@ func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool
 
 func orZero(d time.Duration, _ bool) time.Duration { return d }
 
-// rank puts faults first. Partitions with disabled copying come last: they would hide those that are behind.
+// rank sorts partitions with faults first. Partitions whose copying is disabled come last, because they would otherwise
+// hide the partitions whose uploads are late.
 func (p monitored) rank() int {
 	switch {
 	case p.Err == nil:
@@ -112,7 +113,7 @@ func (p monitored) row(now time.Time) []status.Cell {
 	return slices.Concat(partition, []status.Cell{pending, trend, oldest}, offsets, backlog, []status.Cell{fault})
 }
 
-// offsetText returns an offset; -1 is none.
+// offsetText formats an offset. The value -1 means that there is no offset.
 func offsetText(offset int64) string {
 	if offset < 0 {
 		return "-"
@@ -120,7 +121,7 @@ func offsetText(offset int64) string {
 	return number.Grouped(offset)
 }
 
-// diskTable shows the log folders of brokers, the one with the least space first.
+// diskTable shows the log directories of the brokers, beginning with the directory that has the least space.
 func diskTable(to []*clusters.Cluster) status.Table {
 	t := status.Table{
 		ID: "disks", Title: "Disks", Caption: "Log folders of the brokers, and the space of their file systems.",

@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package bootstrap reaches a cluster with nothing but the flags of a command, and makes a
-// configuration that fits it.
+// Package bootstrap connects to a cluster with only the flags of a command, without a configuration file. It also
+// generates a configuration that fits the cluster.
 package bootstrap
 
 import (
@@ -32,7 +32,8 @@ import (
 const (
 	// dialTime bounds a connection with its TLS handshake, as in kgo.
 	dialTime = 10 * time.Second
-	// minReadTime is for the files of a command with a very short timeout.
+	// minReadTime is the least time allowed for reading the files that the flags name, even if the command's timeout is
+	// shorter.
 	minReadTime = time.Second
 )
 
@@ -46,7 +47,8 @@ type Client struct {
 	Note string
 
 	refused sync.Map // the last error of each address that could not be dialed
-	// onlyAsJava: a broker's certificate has its name in a form that a configuration does not accept.
+	// onlyAsJava records that a broker's certificate has the host name in a form that Java accepts and a configuration
+	// does not.
 	onlyAsJava atomic.Bool
 }
 
@@ -133,8 +135,8 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 	c.refused.Store(net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)
 }
 
-// Explain puts the error of a request into plain words. The client returns only that of its last
-// try, so those of the other bootstrap servers are added.
+// Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so
+// Explain adds the errors of the other bootstrap servers.
 func (c *Client) Explain(err error) error {
 	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil, SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names())}
 	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))

@@ -19,7 +19,7 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Ports say where a configuration listens, for kong. All are on loopback.
+// Ports are the flags that say where a generated configuration listens. All ports are on loopback.
 type Ports struct {
 	Port  uint16 `placeholder:"PORT" help:"Port of 127.0.0.1 for clients; those for the nodes follow it. Default: 9192."`
 	Admin string `placeholder:"HOST:PORT" help:"The admin.address. Default: 127.0.0.1:9644."`
@@ -27,7 +27,7 @@ type Ports struct {
 
 const (
 	defaultPort = 9192
-	// spareNodes is for how many later brokers a range has ports.
+	// spareNodes is the number of extra ports that a range reserves for brokers that are added later.
 	spareNodes = 5
 )
 
@@ -54,8 +54,8 @@ func (c *Cluster) Init(at Ports) (string, error) {
 // InitNotes say what the user must do before the file of Init works.
 func (c *Cluster) InitNotes() []string { return slices.Concat(c.tls().todo, c.sasl().todo) }
 
-// Config returns the configuration of Init. The login may have what a configuration cannot say: then
-// it is returned beside it.
+// Config returns the configuration whose text Init returns. If the login has settings that a configuration cannot
+// express, Config also returns the login.
 func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err error) {
 	if c.flags.CommandConfig != "" || len(c.InitNotes()) > 0 {
 		beside = c.login
@@ -142,7 +142,8 @@ upstream:
 	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n", strictyaml.Quote(admin)), nil
 }
 
-// listenerComment says what clients need, if that is not what they need at the brokers.
+// listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they
+// need at the brokers.
 func (c *Cluster) listenerComment() string {
 	switch {
 	case c.login.TLS == nil:
@@ -153,8 +154,8 @@ func (c *Cluster) listenerComment() string {
 	return "  # Without a tls block here, clients need security.protocol=SASL_PLAINTEXT, and their own SASL.\n"
 }
 
-// nodePorts returns the keys that give each node a port from first on, and the last port: a range with
-// room for more nodes, or, if their ids are far apart, a port for each.
+// nodePorts returns the YAML keys that give each node a port, beginning at first, and the last port used. The keys
+// describe a range with room for more nodes. If the node ids are far apart, they list one port for each node instead.
 func (c *Cluster) nodePorts(first, admin int) (keys string, last int) {
 	least, most := int(c.nodes[0]), min(int(c.nodes[len(c.nodes)-1])+spareNodes, math.MaxInt32)
 	if least < spareNodes {

@@ -29,7 +29,7 @@ const (
 	maxProbes = 32
 )
 
-// Flags name a cluster, for kong.
+// Flags are the command-line flags that name a cluster.
 type Flags struct {
 	BootstrapServers []string `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers of the cluster; then no file is needed."`
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL, with --bootstrap-servers"`
@@ -45,9 +45,10 @@ type Cluster struct {
 	login   login.Login
 	// nodes are the ids of the brokers, sorted.
 	nodes []int32
-	// metadataTopic: a broker is of Kafka 3.6 to 3.8.
+	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
 	metadataTopic bool
-	// onlyAsJava: a broker's certificate has its name in a form that a configuration does not accept.
+	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration
+	// does not.
 	onlyAsJava bool
 }
 
@@ -85,8 +86,8 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	return c, nil
 }
 
-// anyWithoutTieredOffsets reports whether a broker has tiered storage and lacks -5. One that does not
-// respond does not count: check reports it.
+// anyWithoutTieredOffsets reports whether any broker has tiered storage but does not support ListOffsets -5. A broker
+// that does not respond is ignored here, because `tiergate check` reports it.
 func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32, notes io.Writer) bool {
 	ctx, cancel := context.WithTimeout(ctx, versionsTime)
 	defer cancel()

@@ -29,18 +29,20 @@ func (b *block) set(key, value string) {
 	}
 }
 
-// file adds a key with an absolute path: a relative one would be that of the configuration's folder.
+// file adds a key with an absolute path, because a relative path would be resolved from the directory of the
+// configuration file.
 func (b *block) file(key, name string) { b.set(key, absolute(name)) }
 
-// variable adds the key of a variable for a secret that no file has in the form of a configuration.
+// variable adds a key that names an environment variable. It is used for a secret that is in no file that a
+// configuration could read.
 func (b *block) variable(key, what string) {
 	name := "TIERGATE_" + strings.ToUpper(key)
 	b.text += fmt.Sprintf("    %s_env: %s # set this variable to %s\n", key, name, what)
 	b.todo = append(b.todo, fmt.Sprintf("set the environment variable %s to %s", name, what))
 }
 
-// password adds the key for the file of a flag. Flags ignore white space around a password; a
-// configuration ignores only one line end, and keeps the rest.
+// password adds the key for a password file that a flag names. Flags ignore all white space around a password, whereas
+// a configuration ignores only one line end.
 func (b *block) password(key, name string) {
 	if name == "" {
 		return

@@ -23,8 +23,9 @@ import (
 	"tiergate/upstream/login"
 )
 
-// The port of serve -b has no TLS, also in front of brokers that have. This file says what its clients need.
-// No client falls back to plaintext by itself: any program can listen on that port, and would get the password.
+// The port of `serve -b` has no TLS, even if the brokers behind it have TLS. This file explains to users what their
+// clients need on that port. No client falls back to plaintext by itself, because any program could listen on the port
+// and would get the password.
 
 // probeTime bounds the requests that find out what a port speaks.
 const probeTime = 5 * time.Second
@@ -80,7 +81,8 @@ func (c *Client) probePlaintext() (server string, mechanisms []string) {
 	}
 	defer client.Close()
 	for i, broker := range client.SeedBrokers() {
-		// Not ApiVersions: kgo has sent one, and a port with SASL closes the connection at a second.
+		// ApiVersions cannot be used here: kgo has already sent that request, and a port with SASL closes the
+		// connection at a second one.
 		req := kmsg.NewPtrSASLHandshakeRequest()
 		req.Mechanism = "UNKNOWN" // the error response has the list
 		if resp, err := req.RequestWith(ctx, broker); err == nil {
@@ -96,8 +98,8 @@ func isLoopback(server string) bool {
 	return host == "localhost" || ip.IsLoopback()
 }
 
-// plaintextCopy returns a name for a copy of a properties file with SASL and without TLS, and the shell
-// command that writes it. Of two lines with one key, the later one counts.
+// plaintextCopy returns a name for a copy of a properties file that uses SASL without TLS, and the shell command that
+// writes the copy. The command relies on the rule that the later of two lines with the same key counts.
 func plaintextCopy(file string) (name, command string) {
 	name = shellWord("local-" + filepath.Base(file))
 	return name, fmt.Sprintf("(umask 077; { cat %s; echo; echo security.protocol=SASL_PLAINTEXT; } > %s)", shellWord(absolute(file)), name)
@@ -145,7 +147,7 @@ func (c *Cluster) clientHelp(listener string) string {
 		"Or, of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n", listener, ours, kafkas)
 }
 
-// absolute returns the path of a file for a reader in another folder; "" for "".
+// absolute returns a path that also works from another directory. An empty path stays empty.
 func absolute(name string) string {
 	if abs, err := filepath.Abs(textfile.Resolve("", name)); name != "" && err == nil {
 		return abs

@@ -44,11 +44,12 @@ func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
 // Loaded is the configuration of a source.
 type Loaded struct {
 	*config.Config
-	// Login is zero unless the configuration cannot say it.
+	// Login is set only if the configuration cannot express the login.
 	Login login.Login
-	// Names are those of the flags; zero for a file.
+	// Names are the names of the login flags, for errors. They are empty if the source is a file.
 	Names login.Names
-	// Again is for a reload. It does not discover again: ports must not move to other brokers.
+	// Again returns the configuration for a reload. It does not discover the cluster again, because ports must not move
+	// to other brokers.
 	Again func() (*config.Config, error)
 	// cluster is nil for a file.
 	cluster *Cluster
@@ -76,8 +77,8 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 	return l, err
 }
 
-// LoadForCheck is Load for a command that opens no port. The configuration of flags then has none, so
-// the brokers may be at any address: that of another tiergate, for one.
+// LoadForCheck is Load for a command that opens no port. A configuration that is generated from flags then has no
+// ports, so the brokers may be at any address, for example that of another tiergate.
 func (s Source) LoadForCheck(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
 	if s.File != "" {
 		return s.Load(ctx, software, notes)
@@ -102,8 +103,8 @@ func read(stdin io.Reader) (*config.Config, error) {
 	return config.Parse("standard input", text)
 }
 
-// Announce is for the configuration of flags, and warns of an insecure Login. It returns a writer for the map of addresses, which adds
-// where clients connect.
+// Announce applies to a configuration that was generated from flags. It warns if the Login is insecure. It returns a
+// writer for the map of addresses that also tells where clients connect.
 func (l Loaded) Announce(out, warnings io.Writer) io.Writer {
 	for _, text := range l.Insecure() {
 		fmt.Fprintln(warnings, "INSECURE:", text)

@@ -31,7 +31,7 @@ const (
 	Unknown     Support = "unknown"
 )
 
-// Broker is a broker as people see it. A text is "-" or "?" if it is unknown.
+// Broker describes a broker for display. An unknown value is "-" or "?".
 type Broker struct {
 	Node, Address, Rack, AdvertisedAs, Kafka, ListOffsets, TieredStorage string
 	Support                                                              Support
@@ -139,7 +139,7 @@ func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, w
 	return Unsupported, lacking(c)
 }
 
-// lacking returns what a broker without support for -6 lacks. What no setting can change comes first.
+// lacking returns what a broker lacks to support -6. A cause that no setting can change is reported first.
 func lacking(c upstream.Capability) string {
 	switch b := c.Versions; {
 	case b.ListOffsets.Highest < 0:
@@ -167,13 +167,15 @@ func nodeID(c upstream.Capability) string {
 	return strconv.Itoa(int(c.NodeID))
 }
 
-// plainGuess is a guess with one release, or the first possible one.
+// plainGuess matches a version guess that names one release, or the first possible release.
 var plainGuess = regexp.MustCompile(`^(at least )?v([0-9]+\.[0-9]+)$`)
 
-// Release returns the Kafka release of a broker: guess, which is made from all its API
-// versions, or an estimate from its ListOffsets version, if guess is inconclusive (a broker
-// that lacks APIs, or that is not Apache Kafka). Source of the estimate: the KIPs of the
-// constants in codec, and ListOffsetsRequest.json at the releases' tags.
+// Release returns the Kafka release of a broker. It prefers guess, which is made from all the broker's API versions. If
+// the broker lacks APIs or is not Apache Kafka, guess is inconclusive, and Release estimates the release from the
+// ListOffsets version.
+//
+// The estimate is based on the KIPs of the constants in package codec, and on ListOffsetsRequest.json at the releases'
+// tags.
 func Release(guess string, listOffsetsMax int16) string {
 	if m := plainGuess.FindStringSubmatch(guess); m != nil {
 		return m[1] + m[2]

@@ -147,8 +147,8 @@ func unmappedNodes(cfg *config.Config, l config.Listener, nodes []codec.Node) st
 	return text + "clients cannot connect there: " + widerRange(l, ids, listeners.Ports(cfg))
 }
 
-// widerRange suggests a range that also has ports for the nodes, and keeps the ports of the
-// others. used are the ports of the configuration.
+// widerRange suggests a port range that also covers the given nodes, and in which the other nodes keep their ports.
+// used lists the ports of the configuration.
 func widerRange(l config.Listener, ids, used []int32) string {
 	least, most := min(slices.Min(ids), l.FirstNodeID), slices.Max(ids)
 	first := int64(l.Nodes.First) - (int64(l.FirstNodeID) - int64(least))
@@ -211,9 +211,9 @@ func (b Cluster) notes() []string {
 	return list
 }
 
-// bypasses names the direct listeners that clients may leave after the first response: the broker
-// advertises the very address that tiergate connects to. On the same port they stay if the name leads
-// them to tiergate.
+// bypasses names the direct listeners that clients may bypass after the first response, because the broker advertises
+// the same address that tiergate connects to. If the listener has the same port, clients stay with tiergate as long as
+// the host name resolves to tiergate for them.
 func (b Cluster) bypasses() []string {
 	var list []string
 	for _, l := range b.Listeners {

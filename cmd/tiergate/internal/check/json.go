@@ -13,7 +13,7 @@ import (
 	"tiergate/rewrite"
 )
 
-// reportJSON is the output of --json. A list is never null; what is unknown is.
+// reportJSON is the output of --json. A list is never null. An unknown value is null.
 type reportJSON struct {
 	OK       bool          `json:"ok"`
 	Clusters []clusterJSON `json:"clusters"`

@@ -10,8 +10,8 @@ import (
 	"tiergate/internal/lockout"
 )
 
-// PausedLogins has a line for each cluster in which tiergate's own logins are paused. The problems of
-// the brokers say so too, but at the end of a long text, which the status page may cut.
+// PausedLogins returns a line for each cluster in which tiergate's own logins are paused. The brokers' problems mention
+// the pause too, but only at the end of a long text, which the status page may cut off.
 func (f Report) PausedLogins() []string { return f.each(Cluster.pausedLogins) }
 
 func (b Cluster) pausedLogins() []string {

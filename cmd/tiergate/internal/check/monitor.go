@@ -24,8 +24,8 @@ import (
 // monitorTime bounds the requests about the monitor's topics.
 const monitorTime = 15 * time.Second
 
-// probeMonitor returns notes on entries of monitor.topics that select nothing, and on topics that the
-// monitor may not read. The brokers tell the rights (KIP-430), so nothing is fetched.
+// probeMonitor returns notes on entries of monitor.topics that select nothing, and on topics that the monitor may not
+// read. The brokers report the permissions (KIP-430), so no record is fetched.
 func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	ctx, cancel := context.WithTimeout(ctx, monitorTime)
 	defer cancel()
@@ -66,7 +66,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	return append(notes, hiddenFrom(ctx, client, m, slices.Collect(maps.Keys(topics)))...)
 }
 
-// hiddenFrom returns notes on the topics that the monitor would select if it might describe them.
+// hiddenFrom returns notes on the topics that the monitor would select if it had permission to describe them.
 func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, seen []string) (notes []string) {
 	var selected []string
 	for _, pattern := range m.Topics {

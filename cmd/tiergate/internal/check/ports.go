@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// localPorts returns a note on ports that an outgoing connection of this machine may use when
-// tiergate starts. There is none if the system's range cannot be read.
+// localPorts returns a note on listen ports that an outgoing connection of this machine may already occupy when
+// tiergate starts. If the system's range of local ports cannot be read, there is no note.
 func localPorts(ports []int32) []string {
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {
@@ -27,8 +27,8 @@ func localPorts(ports []int32) []string {
 	return unreserved(ports, span[0], span[1], strings.Join(reserved, ","))
 }
 
-// unreserved is localPorts for a range, and reserved ports "8080,9148-9150".
-// ports are sorted.
+// unreserved does the work of localPorts for a given range and a list of reserved ports such as "8080,9148-9150". ports
+// must be sorted.
 func unreserved(ports []int32, first, last int, reserved string) []string {
 	ports = slices.DeleteFunc(slices.Clone(ports), func(p int32) bool { return int(p) < first || int(p) > last || isReserved(p, reserved) })
 	if len(ports) == 0 {

@@ -47,7 +47,7 @@ func (f Report) text(size terminal.Size) string {
 
 const (
 	heading = "Support for EARLIEST_PENDING_UPLOAD (-6):\n"
-	// minBrokers are shown however long the rest is.
+	// minBrokers is the number of brokers that are shown however long the rest of the report is.
 	minBrokers = 3
 )
 
@@ -110,7 +110,7 @@ type namedBroker struct {
 	Broker
 }
 
-// faulty brokers have a problem that says why.
+// faulty reports whether the broker has a fault. The report explains each fault among its problems.
 func (b Broker) faulty() bool { return b.Support == Unsupported || b.Support == Unreachable }
 
 func (b Broker) rank() int {
@@ -178,7 +178,8 @@ func labelled(label string, lines []string) (text string) {
 	return text
 }
 
-// DryRun prints what is known of a valid configuration without a connection. file is empty if it is that of flags.
+// DryRun prints what is known about a valid configuration without connecting. file is empty if the configuration was
+// generated from flags.
 func DryRun(w io.Writer, cfg *config.Config, file string) error {
 	var rows []listeners.Row
 	for _, of := range cfg.All() {

@@ -30,7 +30,8 @@ type Report struct {
 	Certificates []certs.Life
 	// own are notes on the configuration itself.
 	own []string
-	// bare: there is no configuration, only brokers. insecure is that of their login, and failed why none can be reached.
+	// bare is true if the user gave only brokers, and no configuration. insecure then lists the insecure settings of
+	// the login, and failed says why no broker can be reached.
 	bare             bool
 	insecure, failed []string
 }
@@ -50,21 +51,21 @@ type Cluster struct {
 	servers []upstream.BootstrapServer
 	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
 	tiered []error
-	// denied: the service client may not read the configs of all topics.
+	// denied is true if the service client may not read the configs of all topics.
 	denied bool
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
 	// monitor are the notes on the upload monitor.
 	monitor []string
-	// risks are those of __remote_log_metadata, and risksErr is what could not be checked.
+	// risks are the ways in which __remote_log_metadata can be lost, and risksErr says what could not be checked.
 	risks    []string
 	risksErr error
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
 }
 
-// Run checks a configuration and the brokers of its clusters. software is the version that they are
-// told. Notes on the flags and on long waits are written to notes.
+// Run checks a configuration and the brokers of its clusters. software is the version that is sent to the brokers.
+// Notes on the flags and on long waits are written to notes.
 func Run(ctx context.Context, source bootstrap.Source, software string, notes io.Writer) (Report, error) {
 	found := Report{bare: source.File == ""}
 	loaded, err := source.LoadForCheck(ctx, software, notes)

@@ -20,7 +20,7 @@ import (
 type replicaRoute struct {
 	config.Route
 	upstream.InterBroker
-	// err is why that is not known.
+	// err says why nothing could be found out.
 	err error
 }
 
@@ -39,7 +39,7 @@ func probeReplicas(ctx context.Context, of *clusters.Cluster, direct map[string]
 	return routes
 }
 
-// passes says whether the broker's followers connect to the route, and may whether they can.
+// passes says whether the broker's followers do connect to the route. may says whether they could.
 func (r replicaRoute) passes() (text string, may bool) {
 	if r.err != nil {
 		return fmt.Sprintf("unknown: %q", r.err), true

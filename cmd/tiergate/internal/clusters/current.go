@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package clusters keeps the configuration in force together with what is made from it: the
-// certificates, and for each cluster the client that reaches its brokers.
+// Package clusters holds the current configuration together with everything that is built from it: the certificates,
+// and for each cluster the client that connects to its brokers.
 package clusters
 
 import (
@@ -25,11 +25,14 @@ type Options struct {
 	Log *slog.Logger
 	// Software is the version that is sent to brokers.
 	Software string
-	// UploadsKnown reports whether a process before this one has read a cluster's __remote_log_metadata. Nil: none has.
+	// UploadsKnown reports whether a previous process has read a cluster's __remote_log_metadata. It is nil if no
+	// process has.
 	UploadsKnown func(config.Name) bool
-	// Login is from the command line, for a configuration without upstream.tls and upstream.sasl. Zero: none.
+	// Login comes from the command line, for a configuration without upstream.tls and upstream.sasl. The zero value
+	// means no such login.
 	Login login.Login
-	// Names are what errors call TLS and SASL, if they are from the command line. Zero: the keys of the configuration.
+	// Names are the flags that errors mention for TLS and SASL. With the zero value, errors mention the keys of the
+	// configuration.
 	Names login.Names
 }
 
@@ -102,8 +105,8 @@ func (c *Current) Close() {
 	s.closeExcept(&Set{})
 }
 
-// prepare returns the set of a configuration. A client of old whose settings are the same is kept,
-// with all that it knows.
+// prepare builds the Set for a configuration. If a client of old has unchanged settings, the new Set reuses that client
+// with all that it has learned.
 func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
 	next := &Set{Config: cfg, self: listeners.NewSelf(cfg), metrics: prometheus.NewRegistry(), loginTLS: c.opts.brokerTLS()}
 	if next.TLS, err = certs.New(cfg, c.opts.Log, next.metrics); err != nil {

@@ -17,11 +17,12 @@ import (
 	"tiergate/upstream"
 )
 
-// dialer passes the calls of sessions to the client that their cluster has now: they live longer
-// than the one that was there at their start.
+// dialer forwards the calls of sessions to the current client of their cluster. A session can outlive the client that
+// existed when it started, because a reload may replace the client.
 type dialer struct {
 	current *Current
-	// first serves until the cluster is in force, and, closed, after a reload has removed it.
+	// first is the client to use until the cluster's configuration is in force. It is used again, although closed,
+	// after a reload has removed the cluster.
 	first *Cluster
 }
 

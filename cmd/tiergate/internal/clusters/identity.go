@@ -28,9 +28,9 @@ type IdentityCheck struct {
 	Err     error
 }
 
-// CheckIdentities connects to brokers as sessions do: with each supplied certificate, and with an
-// issued one for each pattern. The first certificate of each authority goes to all brokers, the others
-// to the first broker. It sends ApiVersions only. The result is empty without client_identity.
+// CheckIdentities connects to brokers as sessions do: with each supplied certificate, and with an issued certificate
+// for each pattern. The first certificate of each CA is tried on all brokers, and the others only on the first broker.
+// Only ApiVersions is sent. Without client_identity, the result is empty.
 func (s *Set) CheckIdentities(ctx context.Context, c *Cluster, brokers []upstream.Capability) []IdentityCheck {
 	forwarder := s.TLS.Identities(c.Name)
 	if forwarder == nil || len(brokers) == 0 {

@@ -33,8 +33,8 @@ func security(c *config.Config, of config.NamedCluster) upstream.Security {
 // ExplainTLS adds the remedy to an error of a TLS handshake with a broker.
 func ExplainTLS(err error) error { return proxy.ExplainTLS(proxy.PeerBroker, err) }
 
-// ExplainTLSAs returns ExplainTLS for a login that is not that of a configuration. Its errors name
-// no key of one. They are for a handshake with login.TLS.ConfigFor.
+// ExplainTLSAs returns a variant of ExplainTLS for a login that does not come from a configuration, so its errors name
+// no configuration key. It explains handshakes that use login.TLS.ConfigFor.
 func ExplainTLSAs(names login.Names) func(error) error {
 	if names == (login.Names{}) {
 		return ExplainTLS
@@ -103,7 +103,7 @@ func Insecure(of config.NamedCluster) []string {
 		list = append(list, "upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network "+
 			"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
 	}
-	// On a port with SASL the user is that of SASL, and the service client needs it too.
+	// On a port with SASL, the broker takes the user from SASL, so the service client needs SASL too.
 	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && tls.ClientIdentity == nil && len(of.Listeners) > 0 {
 		list = append(list, sharedIdentity(of.Listeners))
 	}
@@ -117,7 +117,7 @@ func Insecure(of config.NamedCluster) []string {
 	return list
 }
 
-// sharedIdentity says who gets the rights of tiergate's client certificate.
+// sharedIdentity says who gets the permissions of tiergate's client certificate.
 func sharedIdentity(listeners []config.Listener) string {
 	var open []string
 	for _, l := range listeners {

@@ -44,15 +44,15 @@ type Set struct {
 type Cluster struct {
 	config.NamedCluster
 	*Client
-	// dialer is for sessions. The clusters that follow one another have the same.
+	// dialer connects sessions to brokers. A cluster keeps the same dialer across reloads.
 	dialer *dialer
-	// uploadsKnown: a client before this one, of this process or of its predecessor, has read the
-	// whole of __remote_log_metadata.
+	// uploadsKnown is true if an earlier client, in this process or in its predecessor, has read all of
+	// __remote_log_metadata.
 	uploadsKnown bool
 }
 
-// UploadsKnown stays true when a new client has to read __remote_log_metadata again. Connections that are
-// opened meanwhile would otherwise never get -6; so they get OFFSET_NOT_AVAILABLE, which is retried.
+// UploadsKnown stays true while a new client reads __remote_log_metadata again. Connections that are opened meanwhile
+// would otherwise never get -6. This way they get OFFSET_NOT_AVAILABLE, which clients retry.
 func (c *Cluster) UploadsKnown() bool { return c.uploadsKnown || c.Brokers.TieredOffsetsKnown() }
 
 // named adds the name of the cluster to an error, if there are several clusters.
@@ -71,8 +71,8 @@ func (s *Set) find(matches func(*Cluster) bool) *Cluster {
 	return nil
 }
 
-// before returns the cluster that one of a new configuration follows, or nil. Two lists of
-// bootstrap servers without a common one are those of two clusters.
+// before returns the old cluster that a cluster of a new configuration continues, or nil. If two lists of bootstrap
+// servers have no server in common, they count as different clusters.
 func (s *Set) before(of config.NamedCluster) *Cluster {
 	common := func(a config.HostPort) bool { return slices.Contains(of.Upstream.BootstrapServers, a) }
 	return s.find(func(c *Cluster) bool {
@@ -84,7 +84,7 @@ func (s *Set) has(client *Client) bool {
 	return s.find(func(c *Cluster) bool { return c.Client == client }) != nil
 }
 
-// Start lets the clients connect, until ctx ends. Those that have started continue.
+// Start lets the clients connect, until ctx ends. Clients that have already started keep running.
 func (s *Set) Start(ctx context.Context) {
 	for _, c := range s.Clusters {
 		c.Brokers.Start(ctx)
@@ -137,7 +137,7 @@ func (s *Set) Serving() error {
 	return s.Ready()
 }
 
-// Metrics returns those of the certificates and the clients.
+// Metrics returns the metrics of the certificates and of the clients.
 func (s *Set) Metrics() prometheus.Gatherers {
 	all := prometheus.Gatherers{s.metrics}
 	for _, c := range s.Clusters {
@@ -169,8 +169,8 @@ func (s *Set) Map() []listeners.Row {
 	return rows
 }
 
-// reachable returns an error if a new client cannot read the broker list while the previous one of the
-// cluster with this name can reach a broker: then a new setting is wrong, such as a password or a port.
+// reachable returns an error if a new client cannot read the broker list although the previous client of the same-named
+// cluster can reach a broker. In that case a new setting is wrong, such as a password or a port.
 func (s *Set) reachable(ctx context.Context, old *Set) error {
 	err := cmp.Or(s.List(ctx, func(c *Cluster) bool {
 		before := old.find(func(o *Cluster) bool { return o.Name == c.Name })
@@ -182,8 +182,8 @@ func (s *Set) reachable(ctx context.Context, old *Set) error {
 	return nil
 }
 
-// List requests the broker lists of the clusters that are wanted, all at once: one that is down must
-// not take the time of the others. It returns an error for each cluster, nil if there is none.
+// List requests the broker lists of the wanted clusters concurrently, so that a cluster that is down does not use up
+// the time of the others. It returns one error for each cluster, which is nil on success.
 func (s *Set) List(ctx context.Context, wanted func(*Cluster) bool) []error {
 	ctx, cancel := context.WithTimeout(ctx, reachableTime)
 	defer cancel()
@@ -203,8 +203,8 @@ func (s *Set) AwaitBrokers(ctx context.Context) {
 	s.awaitNone(ctx, time.Second, func(c *Cluster) bool { return len(c.Brokers.Nodes()) == 0 })
 }
 
-// AwaitUploads waits, for reachableTime at most, until __remote_log_metadata is read where -6 is
-// made from it: connections that are opened before it was read once never get -6.
+// AwaitUploads waits, for at most reachableTime, until __remote_log_metadata has been read in every cluster that
+// computes -6 from it. A connection that is opened before the first complete read never gets -6.
 func (s *Set) AwaitUploads(ctx context.Context) {
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
 		return c.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic && !c.Brokers.TieredOffsetsKnown()

@@ -40,8 +40,8 @@ func UploadsOf(mode rewrite.PendingUpload, to tieredOffsets) proxy.Uploads {
 	return uploads{to}
 }
 
-// UploadsReady reports whether the metadata topic was read once. A client that connects while it
-// cannot be read for some seconds would otherwise have no -6 for as long as it is connected.
+// UploadsReady reports whether the metadata topic has been read at least once. It ignores later outages. Otherwise a
+// client that connects during an outage of some seconds would lack -6 for as long as it stays connected.
 func (u uploads) UploadsReady() bool { return u.of.TieredOffsetsKnown() }
 
 // ResolveUploads returns the uploaded offsets of partitions.
@@ -70,9 +70,9 @@ func (u uploads) ResolveCurrentUploads(ctx context.Context, of []pendingupload.P
 	return u.ResolveUploads(ctx, of)
 }
 
-// uploaded returns what one partition has uploaded. As for -5, a topic without remote storage
-// has nothing uploaded, even if it had remote storage before. A partition that is not known is
-// unavailable if the topic was not read at some time of the request: a retry may know it.
+// uploaded returns what one partition has uploaded. As for -5, a topic without remote storage has nothing uploaded,
+// even if it had remote storage before. If the metadata topic was unread at any time during the request, an unknown
+// partition is reported as unavailable, because a retry may find it.
 func (u uploads) uploaded(p pendingupload.Partition, storage map[string]codec.RemoteStorage, readyBefore bool) pendingupload.Uploaded {
 	if status := storage[p.Topic]; status != codec.RemoteStorageEnabled {
 		return pendingupload.Uploaded{Known: status.Known(), Unavailable: status == codec.RemoteStorageUnavailable}

@@ -37,24 +37,24 @@ const (
 // Process is what GET /process returns, in JSON.
 type Process struct {
 	PID int `json:"pid"`
-	// Start tells this process from others with its id: see host.ProcessStart.
+	// Start distinguishes this process from others that had the same id. See host.ProcessStart.
 	Start string `json:"start"`
-	// Begun and Ended count the reloads and upgrades since the start. A successful upgrade does
-	// not end here: it must not be mistaken for the result of a reload.
+	// Begun and Ended count the reloads and upgrades since the start. A successful upgrade is not counted in Ended, so
+	// that nobody mistakes it for the result of a reload.
 	Begun int `json:"begun"`
 	Ended int `json:"ended"`
-	// Error is why the last one failed; empty if it succeeded.
+	// Error says why the last reload or upgrade failed. It is empty after a success.
 	Error string `json:"error,omitempty"`
 }
 
-// Here reports whether the process runs on this machine and in this container, so that it can be
-// signalled. Any program may have sent the status: kill(2) takes an id below 1 for a group, or for
-// all processes. Id 1 is usual in a container.
+// Here reports whether the process runs on this machine and in this container, so that it can be signalled. The id is
+// checked because any program may have sent the status, and kill(2) treats an id below 1 as a process group, or as all
+// processes. Id 1 is usual in a container.
 func (s Process) Here() bool {
 	return s.PID > 0 && s.Start != "" && s.Start == host.ProcessStart(s.PID)
 }
 
-// ErrStopping is why a gateway that drains is not ready, and makes no reload.
+// ErrStopping is the reason why a draining gateway is not ready and refuses reloads.
 var ErrStopping = errors.New("tiergate is stopping")
 
 // changes are the reloads and upgrades, which are made one after the other.
@@ -63,7 +63,7 @@ type changes struct {
 	requested chan chan error
 	// successor gets the id of the process that has taken over.
 	successor chan int
-	// ended is closed when no more are made.
+	// ended is closed when no more reloads or upgrades will be made.
 	ended chan struct{}
 
 	succeeded, succeededAt prometheus.Gauge
@@ -87,8 +87,8 @@ func newChanges(metrics prometheus.Registerer) *changes {
 	return c
 }
 
-// stop waits until the change in progress has been given up, for output.FlushTime at most. A process
-// that has taken over at this moment is stopped too: the signal was meant for it.
+// stop waits, for at most output.FlushTime, until the change in progress has been abandoned. If a new process has taken
+// over at just this moment, stop ends that process too, because the signal was meant for it.
 func (c *changes) stop() {
 	select {
 	case <-c.ended:
@@ -107,7 +107,8 @@ func (c *changes) begin() {
 	c.process.Begun++
 }
 
-// end records the result of a change, after its metrics and its log line: somebody may wait for it.
+// end records the result of a change. Call it after updating the metrics and the log, because a caller may be waiting
+// for the result.
 func (c *changes) end(failure string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

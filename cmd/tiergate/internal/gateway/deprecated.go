@@ -11,14 +11,16 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// deprecatedMetric is a name of release 9291c32. Its series are computed from today's for each
-// scrape, so that old queries and alerts still match.
+// deprecatedMetric is a metric name of release 9291c32. At each scrape, its series are computed from the current
+// metric, so that old queries and alerts still match.
 type deprecatedMetric struct {
-	// name and from lack the prefix "tiergate_". from is today's metric; of a histogram, its _sum or _count.
+	// name is the old metric and from is the current one, both without the prefix "tiergate_". For a histogram, from
+	// names its _sum or _count.
 	name, from string
-	// only is the label, with its value, of the series that count; empty: all. The old metric lacks it.
+	// only is the label and value that select the series to count. If it is empty, all series count. The old metric
+	// does not have this label.
 	only [2]string
-	// rename returns a label as it was. Series whose labels become equal are added.
+	// rename returns the old form of a label. Series whose labels become equal are summed.
 	rename func(name, value string) (string, string)
 }
 
@@ -54,7 +56,7 @@ func withDeprecated(families []*dto.MetricFamily) []*dto.MetricFamily {
 	return families
 }
 
-// of computes the metric from today's.
+// of computes the deprecated metric from the current one.
 func (old deprecatedMetric) of(today *dto.MetricFamily) *dto.MetricFamily {
 	instead := "tiergate_" + old.from
 	if old.only[0] != "" {

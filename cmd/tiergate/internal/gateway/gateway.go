@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package gateway is the life of a tiergate that serves: it starts, reloads its configuration, hands
-// over to a new process, and drains.
+// Package gateway manages the life cycle of a serving tiergate: it starts, reloads its configuration, hands over to a
+// new process, and drains.
 package gateway
 
 import (
@@ -49,7 +49,7 @@ type Options struct {
 	Names login.Names
 }
 
-// Gateway is a tiergate that serves. All of it stays when the configuration is replaced.
+// Gateway is a serving tiergate. All its fields outlive a reload of the configuration.
 type Gateway struct {
 	opts      Options
 	level     slog.LevelVar
@@ -61,7 +61,7 @@ type Gateway struct {
 	server    *proxy.Server
 	changes   *changes
 	scheduler host.Scheduler
-	// drain begins what the first SIGTERM begins.
+	// drain starts draining, as the first SIGTERM does.
 	drain    context.CancelFunc
 	stopping atomic.Bool
 }
@@ -113,7 +113,7 @@ func (g *Gateway) Close() {
 // Current returns the configuration in force.
 func (g *Gateway) Current() *clusters.Set { return g.current.Load() }
 
-// Drain does to Run what the first SIGTERM does. More calls change nothing.
+// Drain makes Run drain, as the first SIGTERM does. Further calls change nothing.
 func (g *Gateway) Drain() { g.drain() }
 
 // Alive returns an error unless every event loop responds before ctx ends.
@@ -129,7 +129,7 @@ func (g *Gateway) readiness(ofClusters error) error {
 	return errors.Join(g.server.Ready(), ofClusters)
 }
 
-// Sessions is that of proxy.Server.
+// Sessions returns the result of proxy.Server.Sessions.
 func (g *Gateway) Sessions(ctx context.Context, limit int, compare func(a, b proxy.SessionState) int) ([]proxy.SessionState, int, error) {
 	return g.server.Sessions(ctx, limit, compare)
 }
@@ -143,9 +143,10 @@ type Snapshot struct {
 	Totals   proxy.Totals
 	// Replicas are those that are held back or being moved.
 	Replicas []replica.Status
-	// Warnings are the last ones of the log, the newest first.
+	// Warnings are the latest warnings of the log, the newest first.
 	Warnings []Warning
-	// LogGap is what the log lacks now, and LogErr why, if writing has failed.
+	// LogGap counts the lines that the log has dropped and not yet reported. LogErr is the cause, if a write has
+	// failed.
 	LogGap output.Gap
 	LogErr error
 }

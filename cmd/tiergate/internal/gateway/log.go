@@ -79,7 +79,7 @@ type Warning struct {
 	Message, Attributes string
 }
 
-// warnings are the last ones of the log.
+// warnings holds the latest warnings of the log.
 type warnings struct {
 	mu         sync.Mutex
 	last       []Warning // the newest first

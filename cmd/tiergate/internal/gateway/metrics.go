@@ -33,8 +33,8 @@ func (g *Gateway) Metrics() prometheus.Gatherer {
 	})
 }
 
-// awaitMonitors waits until the upload monitors have their series, so that no scrape lacks them when
-// they replace others. It does not wait for a cluster that cannot be reached.
+// awaitMonitors waits until the upload monitors have their series, so that no scrape misses the series when new
+// monitors replace old ones. It does not wait for a cluster that cannot be reached.
 func awaitMonitors(ctx context.Context, s *clusters.Set) {
 	ctx, cancel := context.WithTimeout(ctx, monitorTime)
 	defer cancel()
@@ -55,7 +55,7 @@ func saveMonitors(s *clusters.Set) handover.State {
 	return state
 }
 
-// restoreMonitors gives the upload monitors the histories of the predecessor's, before they start.
+// restoreMonitors gives the upload monitors the histories of the predecessor's monitors, before they start.
 func (g *Gateway) restoreMonitors(s *clusters.Set) {
 	state, err := g.opts.From.ReadState()
 	for _, c := range s.Clusters {

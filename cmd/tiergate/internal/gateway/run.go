@@ -77,7 +77,7 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 		var ended sync.WaitGroup
 		defer ended.Wait()
 		ended.Go(func() { _ = admin.Shutdown(scrapes) })
-		// It drains already: the first signal changes nothing.
+		// The gateway is already draining, so the first signal changes nothing.
 		return g.finish(stop.Now, g.server.HandOver)
 	case <-stop.Soon.Done():
 		g.changes.stop()
@@ -89,8 +89,8 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 	}
 }
 
-// listen begins to accept clients. A predecessor serves them until this process knows the brokers,
-// and has the series of its monitors.
+// listen begins to accept clients. A predecessor keeps serving clients until this process knows the brokers and its
+// monitors have their series.
 func (g *Gateway) listen(stop program.Stop) error {
 	g.log.Info("tiergate is starting", "version", g.opts.Build.String())
 	if first, from := g.Current(), g.opts.From; from.There() {
@@ -133,8 +133,8 @@ func (g *Gateway) announce(ctx context.Context) {
 	}
 }
 
-// finish lets end, a method of proxy.Server, end the sessions, for drain_timeout at most. now
-// ends them at once.
+// finish ends the sessions by calling end, a method of proxy.Server, and allows it at most drain_timeout. If now is
+// canceled, the sessions end at once.
 func (g *Gateway) finish(now context.Context, end func(context.Context) error) error {
 	limit := time.Duration(g.Current().Config.Limits.DrainTimeout)
 	ctx, cancel := context.WithTimeout(now, limit)

@@ -31,11 +31,14 @@ import (
 )
 
 const (
-	// env has fields: the number of sockets, admin port included; admin.address;
-	// listPrefix and its name for each cluster whose broker list the old process can read;
-	// uploadsPrefix and its name for each one whose __remote_log_metadata it has read; and true if
-	// it can read the broker lists of all its clusters, else false. statePrefix and a descriptor are
-	// last, if there is a State. Older versions know no names, and ignore fields that they do not know.
+	// env is the environment variable that describes the handover. It has these fields:
+	//
+	// First come the number of sockets, including the admin port, and admin.address. For each cluster whose broker list
+	// the old process can read, there is listPrefix with the cluster's name. For each cluster whose
+	// __remote_log_metadata it has read, there is uploadsPrefix with the name. Then comes true if it can read the
+	// broker lists of all its clusters, or else false. If there is a State, statePrefix with a descriptor comes last.
+	//
+	// Older versions know no cluster names, and ignore the fields that they do not know.
 	env           = "TIERGATE_HANDOVER"
 	listPrefix    = "list/"
 	uploadsPrefix = "uploads/"
@@ -49,7 +52,8 @@ const (
 // Cluster is what a process knows of a cluster.
 type Cluster struct {
 	Name string
-	// Listed: it can read the broker list. UploadsKnown: it has read __remote_log_metadata.
+	// Listed is true if the process can read the broker list. UploadsKnown is true if it has read
+	// __remote_log_metadata.
 	Listed, UploadsKnown bool
 }
 
@@ -113,8 +117,8 @@ func Inherit() (p Predecessor, err error) {
 // There reports whether there is a predecessor.
 func (p *Predecessor) There() bool { return p.admin != nil }
 
-// Cluster returns what the predecessor knows of a cluster. One of an older version says in one word
-// whether it can read all broker lists, or says nothing.
+// Cluster returns what the predecessor knows about a cluster. A predecessor of an older version says only whether it
+// can read all broker lists, or says nothing.
 func (p *Predecessor) Cluster(name string) Cluster {
 	listed := slices.Contains(p.clusters, listPrefix+name) || slices.Equal(p.clusters, []string{"true"})
 	return Cluster{Name: name, Listed: listed, UploadsKnown: slices.Contains(p.clusters, uploadsPrefix+name)}

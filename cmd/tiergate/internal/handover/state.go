@@ -20,8 +20,8 @@ const maxState = 512 << 20
 // by the cluster's name.
 type State map[string][]byte
 
-// sendState returns the end of a pipe from which a successor reads the state. The writer stops when
-// all readers have closed it, at the latest with a successor that does not know of it.
+// sendState returns the end of a pipe from which a successor reads the state. The writer stops when all readers have
+// closed the pipe, so it ends at the latest when a successor that does not know of the pipe ends.
 func sendState(state State) (*os.File, error) {
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -34,7 +34,8 @@ func sendState(state State) (*os.File, error) {
 	return read, nil
 }
 
-// ReadState returns the state of the predecessor, once. One of an older version has none.
+// ReadState returns the state of the predecessor, and can do so only once. A predecessor of an older version sends no
+// state.
 func (p *Predecessor) ReadState() (state State, err error) {
 	for i, field := range p.clusters {
 		number, found := strings.CutPrefix(field, statePrefix)

@@ -21,20 +21,20 @@ import (
 
 // launch is how this process was started.
 type launch struct {
-	// parent is the parent process at the start; 0 is one outside the container.
+	// parent is the id of the parent process at the start. It is 0 if the parent is outside the container.
 	pid, parent int
-	// systemd: process 1 is systemd.
+	// systemd is true if process 1 is systemd.
 	systemd bool
-	// execPID is what systemd says is the process of its service (SYSTEMD_EXEC_PID, since 248);
-	// invocation is set in each of its services (INVOCATION_ID), and inherited.
+	// execPID is the process that systemd regards as the service (SYSTEMD_EXEC_PID, since systemd 248). invocation
+	// comes from INVOCATION_ID, which systemd sets in every service and which child processes inherit.
 	execPID, invocation, notifySocket string
 }
 
 // startedBy is the parent process when this one began.
 var startedBy = os.Getppid()
 
-// ends returns an error if a successor would end with this process, since what started this one is a
-// container, or a service of systemd without notifications.
+// ends returns an error if a successor would be ended together with this process. That happens in a container, and in a
+// systemd service without notifications.
 func (l launch) ends() error {
 	orphan := l.parent == 1 && l.execPID == ""
 	service := l.execPID == strconv.Itoa(l.pid) || orphan && l.invocation != ""
@@ -104,9 +104,9 @@ var startedAs = func() string {
 	return path
 }()
 
-// successorPath returns what the name in the command line leads to now: a new version, if that has been
-// installed. If the path of the start is broken, the installation has failed, and no other program may
-// be started in its place.
+// successorPath returns the file that the name in the command line leads to now, which is the new version if one was
+// installed. If the path by which this process was started is broken, the installation has failed, and no other program
+// may be started in its place.
 func successorPath() (string, error) {
 	if startedAs == "" {
 		return os.Executable()
@@ -145,14 +145,14 @@ func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net
 		fields += " " + statePrefix + strconv.Itoa(pipeFD+len(cmd.ExtraFiles))
 		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
 	}
-	// The watchdog's process id is that of this process. Without it the variables are for any.
+	// WATCHDOG_PID names this process. Without it, the watchdog's variables apply to any process.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WATCHDOG_PID=") })
 	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d %s %s", env, len(sockets), adminAddress, fields))
 	return cmd, cmd.Start()
 }
 
-// duplicate returns a second descriptor of a socket. The socket stays non-blocking, which it
-// would not with net.TCPListener.File: os/exec calls Fd.
+// duplicate returns a second descriptor of a socket, and leaves the socket non-blocking. With net.TCPListener.File the
+// socket would become blocking, because os/exec calls Fd.
 func duplicate(ln net.Listener) (*os.File, error) {
 	conn, ok := ln.(syscall.Conn)
 	if !ok {

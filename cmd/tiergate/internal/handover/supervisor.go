@@ -12,8 +12,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// supervisor returns the name of a supervisor that knows a service only as its own child, or "". It
-// would lose a successor, and start tiergate again beside it.
+// supervisor returns the name of a supervisor that tracks a service only as its own child process, or "". Such a
+// supervisor would lose track of a successor, and start a second tiergate beside it.
 func supervisor() string {
 	if underSupervisord() {
 		return "supervisord"

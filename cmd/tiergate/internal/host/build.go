@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package host is the process and what it runs in: the binary, the Go runtime, the limits of the
-// machine, and the service manager. It knows nothing of Kafka or the configuration.
+// Package host deals with the process and its environment: the binary, the Go runtime, the limits of the machine, and
+// the service manager. It knows nothing of Kafka or the configuration.
 package host
 
 import (
@@ -22,7 +22,7 @@ type Build struct {
 	Modified string // "modified" if the work tree had changes, otherwise empty
 	Go       string
 	Platform string
-	// Cgo: it was built for Linux with cgo, which rules out SlowSysmon.
+	// Cgo is true if the binary was built for Linux with cgo, which rules out SlowSysmon.
 	Cgo bool
 }
 
@@ -32,7 +32,8 @@ func ReadBuild(linked string) Build {
 	return buildOf(linked, info)
 }
 
-// untagged is the version that the Go tool gives a commit after no tag. It is shown as `git describe` does, and so as after `make build`.
+// untagged matches the version that the Go tool gives a commit with no tag before it. Such a version is shown in the
+// form of `git describe`, which `make build` uses too.
 var untagged = regexp.MustCompile(`^v0\.0\.0-[0-9]{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
 
 func buildOf(linked string, info *debug.BuildInfo) Build {

@@ -57,7 +57,8 @@ func LimitHeap(ctx context.Context, log *slog.Logger, buffered func() int64) {
 type heap struct {
 	// live is what the last collection found in use.
 	live int64
-	// besides is what no collection frees: the gaps between objects, stacks, and the runtime's own.
+	// besides is the memory that no collection frees: the gaps between objects, the stacks, and the runtime's own
+	// memory.
 	besides int64
 }
 
@@ -74,11 +75,14 @@ func measureHeap() heap {
 	return heap{live: at(0), besides: at(1) - at(2) - at(3) - at(4)}
 }
 
-// heapLimit is the memory limit while so much is in use. Below that the collector would work
-// without end: 50,000 sessions with TLS may need 4 GB, since crypto/tls keeps 40 KiB for each
-// side that has received large records, and once half of them are gone, the gaps take as much.
-// But a collector that works hard is better than a process that the kernel kills: the container's
-// limit (0: none) has precedence, less a seventh for the kernel's own buffers.
+// heapLimit returns the memory limit for the given use of the heap.
+//
+// The limit rises with the use, because a lower limit would make the garbage collector run without end. For example,
+// 50,000 sessions with TLS may need 4 GB, since crypto/tls keeps 40 KiB for each side that has received large records.
+// Once half of these sessions are gone, the gaps between objects take as much.
+//
+// A busy collector is still better than a process that the kernel kills. So the container's limit (0 if there is none)
+// has precedence, less a seventh for the kernel's own buffers.
 func heapLimit(buffered int64, used heap, container uint64) int64 {
 	limit := max(buffered+heapBesides, used.besides+used.live+used.live/4)
 	if container > 0 && container < math.MaxInt64 {
@@ -97,8 +101,8 @@ func DescriptorLimit() int {
 	return int(min(limit.Cur, 1<<30))
 }
 
-// ProcessStart returns when a process was started, in clock ticks since the machine was. That tells
-// it from others with its id. It is empty if there is no such process, or no /proc.
+// ProcessStart returns when a process was started, in clock ticks since the machine booted. This time distinguishes the
+// process from others that had the same id. The result is empty if there is no such process, or no /proc.
 func ProcessStart(pid int) string {
 	if process, err := procfs.NewProc(pid); err == nil {
 		if stat, err := process.Stat(); err == nil {

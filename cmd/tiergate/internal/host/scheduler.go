@@ -12,9 +12,8 @@ import (
 	"strings"
 )
 
-// testedGo are the versions of Go on which the tests of the tuning of docs/gnet.md ran. It
-// relies on internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of
-// proxy/reactor pass with it.
+// testedGo lists the Go versions on which the scheduler tuning of docs/gnet.md was tested. The tuning relies on
+// internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of proxy/reactor pass with it.
 var testedGo = []string{"go1.26", "go1.27"}
 
 // checkGo returns an error unless a result of runtime.Version is of testedGo.
@@ -26,18 +25,18 @@ func checkGo(running string) error {
 	return nil
 }
 
-// sysmon is what SlowSysmon has done. The goroutine that starts the process writes it, and later the one
-// that calls SetProcessors.
+// sysmon records what SlowSysmon has done. The goroutine that starts the process writes it first, and the goroutine
+// that calls SetProcessors writes it later.
 var sysmon = struct {
 	// off is why sysmon is not slow, or nil.
 	off error
-	// processors is for how many there are threads with the usual slack.
+	// processors is the number of processors for which threads with the usual timer slack have been prepared.
 	processors int
 }{off: errors.ErrUnsupported}
 
-// Scheduler says why the measures on Go's scheduler are off.
+// Scheduler says which parts of the tuning of Go's scheduler are off, and why.
 type Scheduler struct {
-	// NoTuning is why none may be used, or nil.
+	// NoTuning says why no tuning may be used at all, or is nil.
 	NoTuning error
 	// NoSlowSysmon is why sysmon is not slow, or nil.
 	NoSlowSysmon error

@@ -51,8 +51,8 @@ func slowSysmon() error {
 	// With one processor, no thread starts another one before it has its slack back. Setting the number
 	// also stops Go from changing it with the container's limit: each loop needs a processor.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	// Without privileges a thread can only set its own slack, and sysmon runs no goroutine. So all
-	// threads get the large one, and then all that run goroutines take the usual one.
+	// Without privileges, a thread can set only its own slack, and sysmon runs no goroutine that could do so. So all
+	// threads get the large slack first, and then every thread that runs goroutines restores the usual slack.
 	if err := setAllSlack(uintptr(sysmonSlack)); err != nil {
 		return err
 	}
@@ -88,8 +88,8 @@ func restoreSlack() {
 	_, _, _ = syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(usualSlack), 0)
 }
 
-// prepareThreads leaves enough idle threads with the usual slack for so many processors. A thread that
-// sysmon starts inherits its slack. It starts none while one of these is idle.
+// prepareThreads leaves enough idle threads with the usual slack for the given number of processors. A thread that
+// sysmon starts would inherit sysmon's large slack, but sysmon starts no thread while one of these is idle.
 func prepareThreads(processors int) {
 	if sysmon.off == nil && processors > sysmon.processors {
 		sysmon.processors = processors

@@ -13,8 +13,8 @@ import (
 	"tiergate/rewrite"
 )
 
-// socket is an address that a listener binds, and where its clients go: to a node, to the broker of
-// a direct listener, or, with neither, to the broker that a bootstrap connection or a server name selects.
+// socket is an address that a listener binds, and the target of its clients. The target is a node, or the broker of a
+// direct listener. If neither is set, a bootstrap connection or the TLS server name selects the broker.
 type socket struct {
 	bind   config.HostPort
 	nodeID int32  // -1: none

@@ -60,8 +60,8 @@ func (o *Self) add(at config.HostPort, to route) {
 	o.binds[netip.AddrPortFrom(ip, at.Port)] = to
 }
 
-// Of is the upstream.Own of a cluster. A direct listener of another cluster is not a route to
-// a broker of this one.
+// Of returns the upstream.Own of a cluster. A direct listener of another cluster does not count as a route to this
+// cluster's brokers.
 func (o *Self) Of(cluster config.Name) upstream.Own {
 	return func(at netip.AddrPort) (broker string, is bool) {
 		to, is := o.find(at)

@@ -17,7 +17,8 @@ import (
 	"tiergate/cmd/tiergate/internal/terminal"
 )
 
-// legend tells offsets from counts. The headings of a pipe cannot: scripts read them.
+// legend explains which columns are offsets and which are counts. The headings of piped output cannot say so, because
+// scripts read them.
 const legend = "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"
 
 // print writes the table, without the columns that are too much for a terminal.

@@ -16,7 +16,7 @@ import (
 	"tiergate/internal/upload"
 )
 
-// offsets returns those that decide how far the partition is uploaded. ok is false if one is missing.
+// offsets returns the offsets that decide how far the partition is uploaded. ok is false if any of them is missing.
 func (r *partitionRow) offsets() (o upload.Offsets, ok bool) {
 	start, tiered, from, end := r.cells[columnLogStart], r.cells[columnLatestTiered], r.cells[columnPendingUpload], r.cells[columnEnd]
 	ok = from.state == cellReturned && end.state == cellReturned &&

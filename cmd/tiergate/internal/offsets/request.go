@@ -54,7 +54,7 @@ func columns() [columnCount]column {
 	}
 }
 
-// cell is one offset of one partition. The zero cell is in no response.
+// cell is one offset of one partition. The zero value means that no response had the partition.
 type cell struct {
 	offset int64 // in cellReturned; -1: there is none
 	state  cellState
@@ -89,7 +89,7 @@ type partitionRow struct {
 	config upload.Topic
 	// oldest is the timestamp of the first record that is not uploaded yet, with --watch.
 	oldest time.Time
-	// localBytes is the size of the leader's log, with --watch; nil: unknown.
+	// localBytes is the size of the leader's log, which only --watch reads. It is nil if the size is unknown.
 	localBytes *int64
 }
 
@@ -105,7 +105,7 @@ type leaderVersions struct {
 type offsetTable struct {
 	rows    []*partitionRow
 	leaders map[int32]*leaderVersions
-	// watched: the table has the columns for oldest and the bytes.
+	// watched is true if the table has the columns for the oldest pending record and for the bytes.
 	watched bool
 }
 
@@ -124,7 +124,7 @@ func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []stri
 			byLeader[r.leader] = append(byLeader[r.leader], r)
 		}
 	}
-	// Each leader has the whole time, so one that does not respond costs only its own partitions.
+	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
 	var leaders sync.WaitGroup
 	for id, rows := range byLeader {
 		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, id, rows) })

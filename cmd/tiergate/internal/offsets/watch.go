@@ -54,7 +54,8 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 	})
 }
 
-// findOldest fills in oldest. It returns the timestamps that are still of use.
+// findOldest fills in the timestamp of each row's oldest pending record. It returns the timestamps that the next round
+// can reuse.
 func (c *Options) findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, known map[pendingRecord]time.Time) map[pendingRecord]time.Time {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()

@@ -24,7 +24,7 @@ func Listed(names []string) string {
 	return text
 }
 
-// Groups are names by the sentence that is true of them.
+// Groups collects names under the sentence that applies to them.
 type Groups map[string][]string
 
 // Add notes that a sentence is true of a name.

@@ -19,7 +19,7 @@ import (
 	"tiergate/internal/program"
 )
 
-// Size is that of a terminal. The zero value is no terminal: nothing needs to fit.
+// Size is the size of a terminal. The zero value means that the output is not a terminal, so nothing needs to fit.
 type Size struct{ Columns, Rows int }
 
 // SizeOf returns the size of the terminal that w writes to.
@@ -72,11 +72,11 @@ const indent = "  "
 // Table is lines of cells, the headings first. Cells may have text of brokers.
 type Table struct {
 	Lines [][]string
-	// Numbers is the first column that is aligned to the right; 0: none.
+	// Numbers is the first column that is aligned to the right. If it is 0, no column is.
 	Numbers int
 	// Spare are the columns that a narrow terminal does without, the least important first.
 	Spare []int
-	// Name is the column whose cells are shortened if that is not enough.
+	// Name is the column whose cells are shortened if the table is still too wide without the Spare columns.
 	Name int
 }
 
