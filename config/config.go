@@ -125,7 +125,9 @@ type Monitor struct {
 }
 
 func (m *Monitor) setDefaults() {
-	m.Series, m.Interval, m.MaxPartitions = SeriesPartition, Duration(30*time.Second), 2000
+	m.Series = SeriesPartition
+	m.Interval = Duration(30 * time.Second)
+	m.MaxPartitions = 2000
 }
 
 // Series is the finest level for which the upload monitor exports series.

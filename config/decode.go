@@ -145,9 +145,12 @@ func (d *decoder) nodeAddresses(path string, entries []strictyaml.Entry) NodeAdd
 		a.NodeID = int32(id)
 		if strictyaml.IsMapping(e.Value) {
 			d.Value(key, e.Value, &a)
-		} else if d.Value(key+".bind", e.Value, &a.Bind); d.Faulty[key+".bind"] {
-			d.MoveLast(key)
-			d.Faulty[key] = true
+		} else {
+			d.Value(key+".bind", e.Value, &a.Bind)
+			if d.Faulty[key+".bind"] {
+				d.MoveLast(key)
+				d.Faulty[key] = true
+			}
 		}
 		d.Places[key] = e.At
 		if err != nil || id < 0 || strconv.FormatInt(id, 10) != e.Key { // one spelling, so that duplicates are found

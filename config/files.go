@@ -118,7 +118,9 @@ func (p *TLSPasswords) truststore() password {
 
 // PasswordFiles returns the files of passwords that are set.
 func (p *TLSPasswords) PasswordFiles() []File {
-	return slices.DeleteFunc([]File{p.KeystorePasswordFile, p.KeyPasswordFile, p.TruststorePasswordFile}, func(f File) bool { return f == "" })
+	return slices.DeleteFunc([]File{p.KeystorePasswordFile, p.KeyPasswordFile, p.TruststorePasswordFile}, func(f File) bool {
+		return f == ""
+	})
 }
 
 // ReadKeyPair reads a certificate, with its intermediates, and its key. Without keyFile, the key is in

@@ -73,7 +73,8 @@ func (d *decoder) hosts(path string, entries []strictyaml.Entry) Hosts {
 		d.Places[key] = e.At
 		d.hostName(key, e.Key, names)
 		h := HostEntry{Name: e.Key}
-		if d.Value(key, e.Value, &h.Addresses); len(h.Addresses) == 0 && !d.Faulty[key] {
+		d.Value(key, e.Value, &h.Addresses)
+		if len(h.Addresses) == 0 && !d.Faulty[key] {
 			d.Fault(key, "empty list: want %s", wantIPAddress)
 		}
 		hosts = append(hosts, h)

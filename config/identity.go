@@ -82,7 +82,8 @@ func (d *decoder) splitSubject(path string, n *strictyaml.Node) bool {
 			split = split && !strings.Contains(a.Value+b.Value, ",") && slices.Contains([]string{"OU", "O", "L", "ST", "C", "DC"}, second)
 		}
 		if split {
-			d.Fault(path, "without quotes, the comma makes two subjects of '%s' and '%s', and each would be allowed by itself: want %s", a.Value, b.Value, wantSubjects)
+			d.Fault(path, "without quotes, the comma makes two subjects of '%s' and '%s', and each would be allowed by itself: want %s",
+				a.Value, b.Value, wantSubjects)
 			return true
 		}
 	}
@@ -118,7 +119,9 @@ func (c *ClientIdentity) NewForwarder() *identity.Forwarder {
 		}
 	}
 	if c.Issuer != nil {
-		opts.Lifetime, opts.MaxCached, opts.CRLURL = time.Duration(c.Issuer.Lifetime), c.Issuer.MaxCached, string(c.Issuer.CRLURL)
+		opts.Lifetime = time.Duration(c.Issuer.Lifetime)
+		opts.MaxCached = c.Issuer.MaxCached
+		opts.CRLURL = string(c.Issuer.CRLURL)
 	}
 	return identity.New(opts)
 }
@@ -147,14 +150,16 @@ func (d *decoder) clientIdentity(c located) {
 	if d.Given(path+".allowed_uris") && len(t.ClientIdentity.AllowedURIs) == 0 {
 		d.Fault(path+".allowed_uris", "missing: want %s, or remove the key", wanted(&t.ClientIdentity.AllowedURIs))
 	}
-	if d.Missing(path+".allowed_subjects") && d.Missing(path+".allowed_uris") || d.Given(path+".allowed_subjects") && len(t.ClientIdentity.AllowedSubjects) == 0 {
+	if d.Missing(path+".allowed_subjects") && d.Missing(path+".allowed_uris") ||
+		d.Given(path+".allowed_subjects") && len(t.ClientIdentity.AllowedSubjects) == 0 {
 		d.Fault(path+".allowed_subjects", "missing: want %s", wantSubjects)
 	}
 	revocable := d.identityCertificates(block, t) || t.ClientIdentity.Issuer != nil && t.ClientIdentity.Issuer.CRLURL != ""
 	for i, l := range c.Listeners {
 		if revocable && l.TLS != nil && l.TLS.ClientCRLFile == "" {
-			d.Note(fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i), "missing client_crl_file: the certificates of client_identity "+
-				"name a revocation list, but brokers never see a client's own certificate, so a revoked client is served")
+			d.Note(fmt.Sprintf("%s[%d].tls", strictyaml.Join(c.path, "listeners"), i),
+				"missing client_crl_file: the certificates of client_identity "+
+					"name a revocation list, but brokers never see a client's own certificate, so a revoked client is served")
 		}
 	}
 }
@@ -232,8 +237,11 @@ func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {
 	if life := time.Duration(i.Lifetime); d.Given(path+".lifetime") && (life < shortestLifetime || life > longestLifetime) {
 		d.Fault(path+".lifetime", "invalid value %q: want from 1m to 24h", d.Texts[path+".lifetime"])
 	}
-	if at, err := url.Parse(string(i.CRLURL)); d.Given(path+".crl_url") && (err != nil || at.Scheme == "" || at.String() != string(i.CRLURL)) {
-		d.Fault(path+".crl_url", "invalid URL %q: want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl", i.CRLURL)
+	if at, err := url.Parse(string(i.CRLURL)); d.Given(path+".crl_url") &&
+		(err != nil || at.Scheme == "" || at.String() != string(i.CRLURL)) {
+		d.Fault(path+".crl_url", "invalid URL %q: want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl",
+			i.CRLURL)
 	}
-	d.positive([]positive{{path + ".max_cached", int64(i.MaxCached), "a positive number of certificates", "every connection costs a signature"}})
+	d.positive([]positive{{path + ".max_cached", int64(i.MaxCached), "a positive number of certificates",
+		"every connection costs a signature"}})
 }

@@ -35,7 +35,8 @@ func Parse(file string, data []byte) (*Config, error) {
 	if err := d.Err(); err != nil {
 		return nil, err
 	}
-	c.notes, c.spellings = d.Notes(), d.Spellings()
+	c.notes = d.Notes()
+	c.spellings = d.Spellings()
 	return &c, nil
 }
 

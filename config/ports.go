@@ -31,7 +31,8 @@ func (s portSet) with(r PortRange, owner int) portSet {
 		if next < t.first {
 			spans = append(spans, span{next, t.first - 1, owner})
 		}
-		spans, next = append(spans, t), t.last+1
+		spans = append(spans, t)
+		next = t.last + 1
 	}
 	if next <= int(r.Last) {
 		spans = append(spans, span{next, int(r.Last), owner})

@@ -152,6 +152,8 @@ func (e TokenEndpoint) String() string {
 	if err != nil {
 		return Hidden
 	}
-	at.User, at.RawQuery, at.Fragment = nil, "", ""
+	at.User = nil
+	at.RawQuery = ""
+	at.Fragment = ""
 	return at.String()
 }

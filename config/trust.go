@@ -43,7 +43,8 @@ func (d *decoder) fileList(path string, n *strictyaml.Node, into *File) bool {
 		return false
 	}
 	var names []File
-	if d.Value(path, n, &names); len(names) == 0 {
+	d.Value(path, n, &names)
+	if len(names) == 0 {
 		d.Fault(path, "invalid value (an empty list): want %s, or a list of them", wantFile)
 	}
 	d.Faulty[path] = d.Faulty[path] || slices.Contains(names, "")

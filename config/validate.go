@@ -73,7 +73,8 @@ func (d *decoder) alternative(c *Config) {
 	}
 	for _, f := range strictyaml.FieldsOf(reflect.TypeFor[Cluster]()) {
 		if d.Given(f.Key) {
-			d.Fault(f.Key, "conflicts with clusters (line %d): move it into one of the clusters, or remove clusters", d.Places["clusters"].Line)
+			d.Fault(f.Key, "conflicts with clusters (line %d): move it into one of the clusters, or remove clusters",
+				d.Places["clusters"].Line)
 		}
 	}
 	if d.Given("clusters") && len(c.Clusters) == 0 {
@@ -91,23 +92,32 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 		d.listeners(strictyaml.Join(c.path, "listeners"), c.Listeners, names)
 	}
 	d.positive([]positive{
-		{strictyaml.Join(c.path, "upstream.metadata_refresh"), int64(c.Upstream.MetadataRefresh), wantDuration, "brokers are queried without a pause"},
-		{strictyaml.Join(c.path, "tiering.status_ttl"), int64(c.Tiering.StatusTTL), wantDuration, "brokers are queried for every -6 request"},
-		{strictyaml.Join(c.path, "tiering.unknown_ttl"), int64(c.Tiering.UnknownTTL), wantDuration, "a lookup that failed is repeated for every -6 request"},
-		{strictyaml.Join(c.path, "tiering.max_topics"), int64(c.Tiering.MaxTopics), "a positive number of topics", "the remote storage status of topics is not cached"},
-		{strictyaml.Join(c.path, "tiering.max_tiered_partitions"), int64(c.Tiering.MaxTieredPartitions), "a positive number of partitions", "no tiered offset is known"},
-		{strictyaml.Join(c.path, "tiering.max_in_flight_segments"), int64(c.Tiering.MaxInFlightSegments), "a positive number of segments", "no upload is recorded"},
+		{strictyaml.Join(c.path, "upstream.metadata_refresh"), int64(c.Upstream.MetadataRefresh),
+			wantDuration, "brokers are queried without a pause"},
+		{strictyaml.Join(c.path, "tiering.status_ttl"), int64(c.Tiering.StatusTTL),
+			wantDuration, "brokers are queried for every -6 request"},
+		{strictyaml.Join(c.path, "tiering.unknown_ttl"), int64(c.Tiering.UnknownTTL),
+			wantDuration, "a lookup that failed is repeated for every -6 request"},
+		{strictyaml.Join(c.path, "tiering.max_topics"), int64(c.Tiering.MaxTopics), "a positive number of topics",
+			"the remote storage status of topics is not cached"},
+		{strictyaml.Join(c.path, "tiering.max_tiered_partitions"), int64(c.Tiering.MaxTieredPartitions), "a positive number of partitions",
+			"no tiered offset is known"},
+		{strictyaml.Join(c.path, "tiering.max_in_flight_segments"), int64(c.Tiering.MaxInFlightSegments), "a positive number of segments",
+			"no upload is recorded"},
 	})
 	if m := c.Monitor; m != nil {
-		if path := strictyaml.Join(c.path, "monitor.interval"); m.Interval > 0 && time.Duration(m.Interval) < shortestInterval {
-			d.Fault(path, "invalid interval %v: want at least %v, because every round has requests to every broker", time.Duration(m.Interval), shortestInterval)
+		if m.Interval > 0 && time.Duration(m.Interval) < shortestInterval {
+			path := strictyaml.Join(c.path, "monitor.interval")
+			d.Fault(path, "invalid interval %v: want at least %v, because every round has requests to every broker",
+				time.Duration(m.Interval), shortestInterval)
 		}
 		if path := strictyaml.Join(c.path, "monitor.max_partitions"); m.Series == SeriesTopic && d.Given(path) {
 			d.Fault(path, "has no effect with series: topic, which monitors all partitions: remove it")
 		}
 		d.positive([]positive{
 			{strictyaml.Join(c.path, "monitor.interval"), int64(m.Interval), wantDuration, "brokers are queried without a pause"},
-			{strictyaml.Join(c.path, "monitor.max_partitions"), int64(m.MaxPartitions), "a positive number of partitions", "nothing is monitored"},
+			{strictyaml.Join(c.path, "monitor.max_partitions"), int64(m.MaxPartitions), "a positive number of partitions",
+				"nothing is monitored"},
 		})
 	}
 	d.security(c)
@@ -168,7 +178,8 @@ func (d *decoder) binds(c *Config) []bind {
 		for i, l := range at.Listeners {
 			item := fmt.Sprintf("%s[%d]", strictyaml.Join(at.path, "listeners"), i)
 			add := func(path string, ports PortRange, text fmt.Stringer) {
-				if d.scheme(path, item+".tls"); d.Given(path) {
+				d.scheme(path, item+".tls")
+				if d.Given(path) {
 					all = append(all, bind{path, ports, text})
 				}
 			}
@@ -187,7 +198,8 @@ func (d *decoder) binds(c *Config) []bind {
 			}
 		}
 	}
-	if d.scheme("admin.address", "admin.tls"); !d.Faulty["admin"] && !d.Faulty["admin.address"] {
+	d.scheme("admin.address", "admin.tls")
+	if !d.Faulty["admin"] && !d.Faulty["admin.address"] {
 		all = append(all, bind{"admin.address", c.Admin.Address.ports(), c.Admin.Address})
 	}
 	return all
@@ -200,8 +212,10 @@ func (d *decoder) overlaps(binds []bind) boundPorts {
 	for i, b := range binds {
 		if first, ok := bound.overlapping(b.ports); ok {
 			a := binds[first]
-			if port := max(a.ports.First, b.ports.First); d.Given(b.path) {
-				d.Fault(b.path, "conflict: %q overlaps %s, %q (line %d), at port %d; want other ports", b.text, a.path, a.text, d.Places[a.path].Line, port)
+			port := max(a.ports.First, b.ports.First)
+			if d.Given(b.path) {
+				d.Fault(b.path, "conflict: %q overlaps %s, %q (line %d), at port %d; want other ports",
+					b.text, a.path, a.text, d.Places[a.path].Line, port)
 			} else { // only admin.address has a default
 				d.Fault(a.path, "conflict: %q overlaps the default of %s, %q, at port %d; want other ports", a.text, b.path, b.text, port)
 			}
@@ -293,9 +307,11 @@ func (d *decoder) limits(l Limits) {
 		{"limits.progress_timeout", int64(l.ProgressTimeout), wantDuration, "every frame times out"},
 		{"limits.lookup_timeout", int64(l.LookupTimeout), wantDuration, "every lookup request times out"},
 		{"limits.linger_timeout", int64(l.LingerTimeout), wantDuration, "connections are closed before their last response"},
-		{"limits.drain_timeout", int64(l.DrainTimeout), wantDuration, "open exchanges are cut off at the stop (a second signal stops at once too)"},
+		{"limits.drain_timeout", int64(l.DrainTimeout), wantDuration,
+			"open exchanges are cut off at the stop (a second signal stops at once too)"},
 	})
-	if path, size := "limits.max_socket_buffer_bytes", l.MaxSocketBufferBytes; d.Given(path) && size != 0 && (size < 1<<20 || size > 512<<20) {
+	if path, size := "limits.max_socket_buffer_bytes", l.MaxSocketBufferBytes; d.Given(path) &&
+		size != 0 && (size < 1<<20 || size > 512<<20) {
 		d.Fault(path, "invalid value %q: want 0 (the kernel's own limits), or 1MiB to 512MiB", d.Texts[path])
 	}
 	for _, n := range []struct {
@@ -336,7 +352,8 @@ func (d *decoder) frameLimit(path string, size Size) {
 	switch {
 	case !d.Given(path):
 	case size < minFrameLimit:
-		d.Fault(path, "invalid size %q: too small for the Metadata response of a small cluster; want 64KiB or more: %s", d.Texts[path], wantSize)
+		d.Fault(path, "invalid size %q: too small for the Metadata response of a small cluster; want 64KiB or more: %s",
+			d.Texts[path], wantSize)
 	case size > maxFrameSize:
 		d.Fault(path, "invalid size %q: want at most %d, the limit of the size field of a Kafka frame",
 			d.Texts[path], maxFrameSize)

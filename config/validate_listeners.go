@@ -40,7 +40,8 @@ func (d *decoder) uniqueName(path string, name Name, names map[Name]string) {
 		return
 	}
 	if first, ok := names[name]; ok {
-		d.Fault(path, "duplicate name %q, already used by %s (line %d): want a unique name", name, strings.TrimSuffix(first, ".name"), d.Places[first].Line)
+		d.Fault(path, "duplicate name %q, already used by %s (line %d): want a unique name",
+			name, strings.TrimSuffix(first, ".name"), d.Places[first].Line)
 		return
 	}
 	names[name] = path
@@ -126,7 +127,8 @@ func (d *decoder) nodesInRange(item string, l *Listener) {
 	case l.FirstNodeID < 0:
 		d.Fault(path, "invalid node id %d: want 0 or more, the node id at the first port of nodes", l.FirstNodeID)
 	case d.Given(item+".nodes") && last > math.MaxInt32:
-		d.Fault(path, "invalid node id %d: the last port of nodes would have the node id %d, above %d; want a lower one", l.FirstNodeID, last, math.MaxInt32)
+		d.Fault(path, "invalid node id %d: the last port of nodes would have the node id %d, above %d; want a lower one",
+			l.FirstNodeID, last, math.MaxInt32)
 	}
 }
 
@@ -155,10 +157,12 @@ func (d *decoder) nodesWithAddresses(path string, nodes NodeAddresses) {
 		}
 		advertised := key + ".advertised"
 		if d.Missing(advertised) {
-			a.Advertised, advertised = a.Bind, key+".bind"
+			a.Advertised = a.Bind
+			advertised = key + ".bind"
 		}
 		if d.Given(advertised) && isWildcard(a.Advertised.Host) {
-			d.Fault(advertised, "invalid address %q: clients cannot connect to a wildcard; want {bind: %q, advertised: host:port that clients connect to}",
+			d.Fault(advertised,
+				"invalid address %q: clients cannot connect to a wildcard; want {bind: %q, advertised: host:port that clients connect to}",
 				a.Advertised, a.Bind)
 		}
 	}
@@ -187,7 +191,8 @@ func (d *decoder) sni(item string, l *Listener) {
 		_, err := netip.ParseAddr(string(s.BootstrapHost))
 		switch {
 		case err == nil || s.BootstrapHost == "*":
-			d.Fault(path+".bootstrap_host", "invalid host name %q: want a DNS name, e.g. kafka.example.com; a TLS handshake contains no IP address", s.BootstrapHost)
+			d.Fault(path+".bootstrap_host",
+				"invalid host name %q: want a DNS name, e.g. kafka.example.com; a TLS handshake contains no IP address", s.BootstrapHost)
 		case d.Given(path+".node_host") && s.NodeHost.matches(string(s.BootstrapHost)):
 			d.Fault(path+".bootstrap_host", "conflict: %q matches node_host, %q; want another name", s.BootstrapHost, s.NodeHost)
 		}

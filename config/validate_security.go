@@ -101,7 +101,8 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 		d.Fault(path+".server_name", "invalid host %q: want the name in the certificates of the brokers", t.ServerName)
 	}
 	if t.SkipHostnameVerification && !t.InsecureSkipVerify && d.Missing(path+".ca_file") {
-		d.Fault(path+".skip_hostname_verification", "missing ca_file: anybody can get a certificate of the system's authorities; want those of the brokers")
+		d.Fault(path+".skip_hostname_verification",
+			"missing ca_file: anybody can get a certificate of the system's authorities; want those of the brokers")
 	}
 	if t.InsecureSkipVerify {
 		for _, key := range []string{".ca_file", ".server_name", ".skip_hostname_verification"} {
@@ -235,7 +236,8 @@ func (d *decoder) kerberos(path string, s *SASL) {
 		d.Fault(path+".keytab_file", "missing: want a keytab with the keys of username")
 	}
 	for key, file := range map[string]*File{".keytab_file": &s.KeytabFile, ".krb5_conf_file": &s.Krb5ConfFile} {
-		if d.resolve(file); d.Given(path + key) {
+		d.resolve(file)
+		if d.Given(path + key) {
 			if _, err := ReadFile(*file); err != nil {
 				d.Fault(path+key, "%v", err)
 			}

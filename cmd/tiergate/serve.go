@@ -97,7 +97,9 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 	if c.DryRun {
 		return check.DryRun(opts.Out, loaded.Config, source.File)
 	}
-	opts.Load, opts.Login, opts.Names = loaded.Again, loaded.Login, loaded.Names
+	opts.Load = loaded.Again
+	opts.Login = loaded.Login
+	opts.Names = loaded.Names
 	// Go kills a process that writes to standard output or standard error after the reader
 	// has closed the pipe, unless this signal is ignored. Then the write fails with EPIPE.
 	signal.Ignore(syscall.SIGPIPE)

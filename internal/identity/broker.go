@@ -44,9 +44,11 @@ func checkAsBroker(sent []*x509.Certificate, chains [][]*x509.Certificate) (err 
 		return err
 	}
 	for _, chain := range chains {
-		if path := sentPath(sent, chain[len(chain)-1]); path != nil && !slices.EqualFunc(path, chain[:len(chain)-1], (*x509.Certificate).Equal) {
+		if path := sentPath(sent, chain[len(chain)-1]); path != nil &&
+			!slices.EqualFunc(path, chain[:len(chain)-1], (*x509.Certificate).Equal) {
 			if err == nil {
-				err = errors.New("the chain that the client sent is invalid, and Java tries no other; want it without expired or replaced authorities")
+				err = errors.New(
+					"the chain that the client sent is invalid, and Java tries no other; want it without expired or replaced authorities")
 			}
 		} else if err = checkChain(chain); err == nil {
 			return nil
@@ -61,7 +63,8 @@ func sentPath(sent []*x509.Certificate, anchor *x509.Certificate) []*x509.Certif
 		if !bytes.Equal(sent[i].RawSubject, sent[i-1].RawIssuer) {
 			return nil
 		}
-		if bytes.Equal(sent[i].RawSubject, anchor.RawSubject) && bytes.Equal(sent[i].RawSubjectPublicKeyInfo, anchor.RawSubjectPublicKeyInfo) {
+		if bytes.Equal(sent[i].RawSubject, anchor.RawSubject) &&
+			bytes.Equal(sent[i].RawSubjectPublicKeyInfo, anchor.RawSubjectPublicKeyInfo) {
 			return sent[:i]
 		}
 	}
@@ -134,7 +137,8 @@ func checkExtensions(c *x509.Certificate) error {
 	}
 	if e, _ := extension(c, oidPolicies); e.Critical {
 		var policies [][]asn1.RawValue // an id, and perhaps qualifiers
-		if _, err := asn1.Unmarshal(e.Value, &policies); err != nil || slices.ContainsFunc(policies, func(p []asn1.RawValue) bool { return len(p) > 1 }) {
+		hasQualifiers := func(p []asn1.RawValue) bool { return len(p) > 1 }
+		if _, err := asn1.Unmarshal(e.Value, &policies); err != nil || slices.ContainsFunc(policies, hasQualifiers) {
 			return errors.New("has critical certificatePolicies with qualifiers")
 		}
 	}

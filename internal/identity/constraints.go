@@ -53,7 +53,8 @@ func checkConstraints(authority *x509.Certificate, below []*x509.Certificate) er
 		Excluded  []subtree `asn1:"optional,tag:1"`
 	}
 	_, err := asn1.Unmarshal(e.Value, &constraints)
-	if err != nil || slices.ContainsFunc(slices.Concat(constraints.Permitted, constraints.Excluded), func(s subtree) bool { return s.Minimum != 0 || s.Maximum != -1 }) {
+	hasBounds := func(s subtree) bool { return s.Minimum != 0 || s.Maximum != -1 }
+	if err != nil || slices.ContainsFunc(slices.Concat(constraints.Permitted, constraints.Excluded), hasBounds) {
 		return fmt.Errorf("the name constraints of '%s' are invalid, or have a minimum or a maximum", authority.Subject)
 	}
 	for i, c := range below {
@@ -104,7 +105,8 @@ func constrainedNames(c *x509.Certificate) []generalName {
 func (n generalName) relate(subtrees []subtree) (best relation, applies bool) {
 	for _, s := range subtrees {
 		if s.Base.Tag == n.kind {
-			best, applies = max(best, n.within(string(s.Base.Bytes))), true
+			best = max(best, n.within(string(s.Base.Bytes)))
+			applies = true
 		}
 	}
 	return best, applies
@@ -127,7 +129,8 @@ func (n generalName) within(base string) relation {
 		}
 	case kindIP:
 		half := len(base) / 2
-		return insideIf(len(n.value) == half && (&net.IPNet{IP: net.IP(base[:half]), Mask: net.IPMask(base[half:])}).Contains(net.IP(n.value)))
+		return insideIf(len(n.value) == half &&
+			(&net.IPNet{IP: net.IP(base[:half]), Mask: net.IPMask(base[half:])}).Contains(net.IP(n.value)))
 	}
 	return unclear
 }
@@ -183,7 +186,9 @@ func (a attribute) equals(b attribute) relation {
 		return outside
 	case bytes.Equal(a.Value.Bytes, b.Value.Bytes):
 		return inside
-	case bytes.ContainsFunc(slices.Concat(a.Value.Bytes, b.Value.Bytes), func(r rune) bool { return r > unicode.MaxASCII || unicode.IsControl(r) }):
+	case bytes.ContainsFunc(slices.Concat(a.Value.Bytes, b.Value.Bytes), func(r rune) bool {
+		return r > unicode.MaxASCII || unicode.IsControl(r)
+	}):
 		return unclear
 	}
 	return insideIf(slices.EqualFunc(bytes.Fields(a.Value.Bytes), bytes.Fields(b.Value.Bytes), bytes.EqualFold))

@@ -21,7 +21,8 @@ var (
 	// ErrUnavailable means that a client is allowed, but tiergate has no valid certificate for it.
 	ErrUnavailable = errors.New("no certificate for the client's identity")
 	// ErrNotRequested means that the broker requested no certificate, and would treat the client as anonymous.
-	ErrNotRequested = errors.New("the broker requests no client certificate, so the client's identity cannot reach it; set ssl.client.auth=required on its listener")
+	ErrNotRequested = errors.New(
+		"the broker requests no client certificate, so the client's identity cannot reach it; set ssl.client.auth=required on its listener")
 )
 
 // Options configure a Forwarder.
@@ -141,7 +142,9 @@ func (f *Forwarder) denied(s Subject) error {
 // After a successful handshake, client provides the subject.
 func (f *Forwarder) Guard(listener *tls.Config, client *Subject) *tls.Config {
 	c := listener.Clone()
-	c.WrapSession, c.UnwrapSession = listener.EncryptTicket, listener.DecryptTicket // a clone would have ticket keys of its own
+	// A clone would have ticket keys of its own.
+	c.WrapSession = listener.EncryptTicket
+	c.UnwrapSession = listener.DecryptTicket
 	c.VerifyConnection = func(state tls.ConnectionState) (err error) {
 		if len(state.VerifiedChains) == 0 {
 			return fmt.Errorf("%w: the client has no verified certificate", ErrDenied)
@@ -256,7 +259,9 @@ func (f *Forwarder) SuppliesURI(p URIPattern) bool {
 func Present(broker *tls.Config, pair *tls.Certificate) (c *tls.Config, presented func() error) {
 	err := ErrNotRequested
 	c = broker.Clone()
-	c.Certificates, c.ClientSessionCache, c.SessionTicketsDisabled = nil, nil, true
+	c.Certificates = nil
+	c.ClientSessionCache = nil
+	c.SessionTicketsDisabled = true
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		err = nil
 		return pair, nil

@@ -114,7 +114,8 @@ type URIPattern struct {
 // ParseURIPattern checks and compiles a pattern.
 func ParseURIPattern(text string) (URIPattern, error) {
 	p := URIPattern{example: strings.ReplaceAll(text, "*", exampleText)}
-	if u, err := url.Parse(p.example); err != nil || u.Scheme == "" || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	notVisibleASCII := func(r rune) bool { return r <= ' ' || r > '~' }
+	if u, err := url.Parse(p.example); err != nil || u.Scheme == "" || strings.ContainsFunc(text, notVisibleASCII) {
 		return p, errors.New(`want a URI with a scheme, e.g. "spiffe://example.org/ns/*/sa/billing"`)
 	}
 	var err error

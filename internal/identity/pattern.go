@@ -57,7 +57,8 @@ func ParsePattern(text string) (Pattern, error) {
 	literals, written := splitAtStars(text), strings.NewReplacer(exampleHex, exampleText).Replace
 	p.literal = strings.Join(literals, exampleText)
 	if p.literal != written(p.example.text) && p.literal != written(p.example.printed[0]) {
-		return Pattern{}, fmt.Errorf("no subject is written like this: want the form '%s'", strings.ReplaceAll(written(p.example.text), exampleText, "*"))
+		return Pattern{}, fmt.Errorf("no subject is written like this: want the form '%s'",
+			strings.ReplaceAll(written(p.example.text), exampleText, "*"))
 	}
 	if len(literals) > 1 {
 		for i := range literals {
@@ -124,7 +125,8 @@ func encodeAttribute(name, value string) (attribute, error) {
 		for arc := range strings.SplitSeq(name, ".") {
 			n, err := strconv.ParseUint(arc, 10, 31)
 			if err != nil {
-				return a, fmt.Errorf("unknown attribute type %q: want CN, OU, O, L, ST, C, STREET, DC, UID, or an OID with a value as #hex", name)
+				return a, fmt.Errorf("unknown attribute type %q: want CN, OU, O, L, ST, C, STREET, DC, UID, or an OID with a value as #hex",
+					name)
 			}
 			a.Type = append(a.Type, int(n))
 		}

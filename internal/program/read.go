@@ -30,5 +30,6 @@ func Read[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return none, &Exit{Code: ExitCutShort, Err: errors.New("stopped while files were read")}
 	}
-	return none, fmt.Errorf("the files were not read in time; is one a pipe, or on a file server that does not respond? (%w)", context.Cause(ctx))
+	return none, fmt.Errorf("the files were not read in time; is one a pipe, or on a file server that does not respond? (%w)",
+		context.Cause(ctx))
 }

@@ -151,7 +151,8 @@ func (l *Listener) relay(client *net.TCPConn) {
 		})
 	}
 	both.Wait()
-	_, _ = client.Close(), server.Close()
+	_ = client.Close()
+	_ = server.Close()
 }
 
 func reset(c *net.TCPConn) {

@@ -86,13 +86,15 @@ func (t *Table) addRules() error {
 		}
 		user := append([]expr.Any{meta(expr.MetaKeySKUID), in(t.user)}, priority(expr.CmpOpNeq, ownPriority, probeBits)...)
 		route := append(f.destination(),
-			&expr.Lookup{SourceRegister: 1, SetName: f.routes.Name, SetID: f.routes.ID, IsDestRegSet: true, DestRegister: 1}, &expr.Redir{RegisterProtoMin: 1})
+			&expr.Lookup{SourceRegister: 1, SetName: f.routes.Name, SetID: f.routes.ID, IsDestRegSet: true, DestRegister: 1},
+			&expr.Redir{RegisterProtoMin: 1})
 		direct, reject := []expr.Any{tcpHeader(0, 2, 1), in(t.direct)}, []expr.Any{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}}
 		rule(redirect, user, syn(), route)
 		rule(redirect, priority(expr.CmpOpEq, t.probe, 0), syn(), route)
 		rule(reset, user, direct, f.destination(), []expr.Any{in(f.destinations)}, reject)
 		rule(reset, user, direct, f.destination(), []expr.Any{notIn(f.ports)}, translated(), []expr.Any{in(t.dialed)}, reject)
-		rule(reset, f.destination(), []expr.Any{in(f.ports), meta(expr.MetaKeySKUID), notIn(t.user)}, priority(expr.CmpOpNeq, t.probe, 0), reject)
+		rule(reset, f.destination(), []expr.Any{in(f.ports), meta(expr.MetaKeySKUID), notIn(t.user)},
+			priority(expr.CmpOpNeq, t.probe, 0), reject)
 	}
 	return errors.Join(err, t.conn.Flush())
 }

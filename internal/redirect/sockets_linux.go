@@ -38,7 +38,8 @@ func SocketsTo(port uint16) ([]Socket, error) {
 	var all []Socket
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} { // Java uses the second for IPv4 too
 		request := make([]byte, diagRequestSize)
-		request[0], request[1] = family, unix.IPPROTO_TCP
+		request[0] = family
+		request[1] = unix.IPPROTO_TCP
 		binary.NativeEndian.PutUint32(request[4:], openStates)
 		binary.BigEndian.PutUint16(request[10:], port)
 		messages, err := conn.Execute(netlink.Message{

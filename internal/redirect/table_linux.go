@@ -94,7 +94,8 @@ func createOwned(socket *netlink.Conn, name string) error {
 		},
 		Data: append([]byte{unix.NFPROTO_INET, 0, 0, 0}, attributes...),
 	}
-	if _, err = socket.SendMessages([]netlink.Message{batch(unix.NFNL_MSG_BATCH_BEGIN), create, batch(unix.NFNL_MSG_BATCH_END)}); err == nil {
+	_, err = socket.SendMessages([]netlink.Message{batch(unix.NFNL_MSG_BATCH_BEGIN), create, batch(unix.NFNL_MSG_BATCH_END)})
+	if err == nil {
 		_, err = socket.Receive()
 	}
 	return err
@@ -128,7 +129,9 @@ func (t *Table) Route(listeners []*Listener) error {
 	}
 	sets := map[*nftables.Set][]nftables.SetElement{t.dialed: portSet(dialed)}
 	for _, f := range t.families {
-		sets[f.destinations], sets[f.routes], sets[f.ports] = nil, nil, nil
+		sets[f.destinations] = nil
+		sets[f.routes] = nil
+		sets[f.ports] = nil
 		for _, l := range listeners {
 			if l.to.Addr().BitLen() == 8*int(f.length) {
 				sets[f.routes] = append(sets[f.routes], nftables.SetElement{Key: key(l.to), Val: port(l.at.Port())})

@@ -135,7 +135,8 @@ func (s *Store) addCluster(of config.NamedCluster) {
 		if of.Name != "" {
 			name = fmt.Sprintf("upstream of cluster %q", of.Name)
 		}
-		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)}, append(t.PasswordFiles(), t.CAFile, t.CertFile, t.KeyFile),
+		s.upstream[of.Name] = s.add(name, []string{"upstream", "", string(of.Name)},
+			append(t.PasswordFiles(), t.CAFile, t.CertFile, t.KeyFile),
 			func() (*material, error) { return loadUpstream(name, t) })
 		s.addIdentities(name, of.Name, t)
 	}
@@ -148,7 +149,8 @@ func (s *Store) addCluster(of config.NamedCluster) {
 
 // addServer adds the tls block of a server.
 func (s *Store) addServer(name string, labels []string, t *config.ListenerTLS) *source {
-	return s.add(name, labels, append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile, t.ClientCRLFile), func() (*material, error) { return loadListener(name, t) })
+	files := append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile, t.ClientCRLFile)
+	return s.add(name, labels, files, func() (*material, error) { return loadListener(name, t) })
 }
 
 func (s *Store) add(name string, labels []string, files []config.File, load func() (*material, error)) *source {
@@ -239,7 +241,8 @@ func (s *Store) poll() {
 	for _, src := range s.all {
 		switch now := fingerprint(src.files); {
 		case now != src.seen:
-			src.seen, src.warned = now, false
+			src.seen = now
+			src.warned = false
 			s.reload(src)
 		case src.failed != nil && !src.warned:
 			s.warnFailed(src)
@@ -251,7 +254,8 @@ func (s *Store) poll() {
 // reload loads a new configuration. If that fails, it keeps the old one.
 func (s *Store) reload(src *source) {
 	m, err := src.load()
-	if src.failed = err; err != nil {
+	src.failed = err
+	if err != nil {
 		return
 	}
 	src.current.Store(m)
@@ -284,10 +288,14 @@ func (s *Store) warnExpired() {
 	now := s.now()
 	for _, src := range s.all {
 		for _, l := range src.current.Load().lives {
-			is, at, instead := "", l.NotAfter, "replace its file, no restart is needed"
+			is := ""
+			at := l.NotAfter
+			instead := "replace its file, no restart is needed"
 			switch left := l.NotAfter.Sub(now); {
 			case now.Before(l.NotBefore):
-				is, at, instead = "is not valid yet, and peers may refuse it", l.NotBefore, "check the clock of this machine, or replace its file"
+				is = "is not valid yet, and peers may refuse it"
+				at = l.NotBefore
+				instead = "check the clock of this machine, or replace its file"
 			case left < 0:
 				is = "has expired, and peers may refuse it"
 			case left < min(soon, l.NotAfter.Sub(l.NotBefore)/6):
@@ -297,7 +305,8 @@ func (s *Store) warnExpired() {
 			}
 			if key := l.Key + l.Subject + is + at.String(); !src.expired[key] {
 				src.expired[key] = true
-				s.log.Warn("a certificate "+is+": "+instead, "for", src.name, "setting", l.Key, "file", l.Key, "certificate", l.Subject, "at", at.Format(time.RFC3339))
+				s.log.Warn("a certificate "+is+": "+instead, "for", src.name, "setting", l.Key,
+					"file", l.Key, "certificate", l.Subject, "at", at.Format(time.RFC3339))
 			}
 		}
 	}

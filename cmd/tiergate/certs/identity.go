@@ -24,7 +24,8 @@ func (s *Store) addIdentities(name string, cluster config.Name, t *config.Upstre
 	forwarder := t.ClientIdentity.NewForwarder()
 	s.identities[cluster] = forwarder
 	add := func(key string, files config.KeyPair, use func(tls.Certificate) error) {
-		s.add(name, []string{"upstream", "", string(cluster)}, append(t.PasswordFiles(), files.CertFile, files.KeyFile), func() (*material, error) {
+		watched := append(t.PasswordFiles(), files.CertFile, files.KeyFile)
+		s.add(name, []string{"upstream", "", string(cluster)}, watched, func() (*material, error) {
 			m := &material{}
 			keys, err := t.ReadKeys(files, m.warn)
 			if err != nil {

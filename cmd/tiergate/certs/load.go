@@ -37,7 +37,8 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 	}
 	pair := m.first(keys)
 	c.Certificates = []tls.Certificate{pair}
-	m.leaf, m.lives = pair.Leaf, []Life{chainLife(name, pair)}
+	m.leaf = pair.Leaf
+	m.lives = []Life{chainLife(name, pair)}
 	if t.ClientCAFile != "" {
 		list, err := t.ReadAuthorities(t.ClientCAFile, m.warn)
 		if err != nil {
@@ -79,7 +80,8 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		c.RootCAs = tlsfile.Pool(list)
 		if t.SkipHostnameVerification {
 			anyHost := (&login.TLS{CAs: list, AnyHost: true}).Config()
-			c.InsecureSkipVerify, c.VerifyConnection = anyHost.InsecureSkipVerify, anyHost.VerifyConnection
+			c.InsecureSkipVerify = anyHost.InsecureSkipVerify
+			c.VerifyConnection = anyHost.VerifyConnection
 		}
 		m.lives = append(m.lives, authoritiesLife(name, "ca_file", list))
 	}

@@ -57,7 +57,8 @@ func (m *metrics) Describe(to chan<- *prometheus.Desc) { to <- m.expiry }
 func (m *metrics) Collect(to chan<- prometheus.Metric) {
 	for _, src := range m.store.all {
 		for _, l := range src.current.Load().lives {
-			to <- prometheus.MustNewConstMetric(m.expiry, prometheus.GaugeValue, float64(l.NotAfter.Unix()), m.store.labels(src.labels[0], src.labels[1], src.labels[2], l.Key)...)
+			to <- prometheus.MustNewConstMetric(m.expiry, prometheus.GaugeValue, float64(l.NotAfter.Unix()),
+				m.store.labels(src.labels[0], src.labels[1], src.labels[2], l.Key)...)
 		}
 	}
 }

@@ -159,7 +159,8 @@ func (q *Queue) put(line []byte) {
 	due := err == nil && q.gap.Lines > 0 && q.report != nil && (len(q.lines) == 0 || now.Sub(q.reported) >= reportEvery)
 	gap, report := q.gap, q.report
 	if due {
-		q.gap, q.reported = Gap{}, now
+		q.gap = Gap{}
+		q.reported = now
 	}
 	q.mu.Unlock()
 	if err != nil {

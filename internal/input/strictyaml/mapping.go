@@ -40,7 +40,8 @@ func (d *Decoder) Entries(path string, mapping *Node, pathOf func(path, key stri
 		case duplicate:
 			d.FaultAt(e.At, pathOf(path, e.Key), "duplicate key, first on line %d: remove one of them", line)
 		default:
-			list, lines[e.Key] = append(list, e), e.At.Line
+			list = append(list, e)
+			lines[e.Key] = e.At.Line
 		}
 	}
 	for _, other := range merged {
@@ -50,7 +51,8 @@ func (d *Decoder) Entries(path string, mapping *Node, pathOf func(path, key stri
 		}
 		for _, e := range d.Entries(path, other, pathOf) {
 			if _, overridden := lines[e.Key]; !overridden {
-				list, lines[e.Key] = append(list, e), e.At.Line
+				list = append(list, e)
+				lines[e.Key] = e.At.Line
 			}
 		}
 	}

@@ -70,7 +70,8 @@ func mend(message, before, after string) string {
 func keyWithValue(nodes []*Node) *Node {
 	for _, n := range nodes {
 		for i := 0; n.Kind == yaml.MappingNode && n.Style&yaml.FlowStyle != 0 && i < len(n.Content); i += 2 {
-			if key, value := n.Content[i], n.Content[i+1]; key.Style == 0 && strings.Contains(key.Value, ":") && isNull(value) && value.Value == "" {
+			if key, value := n.Content[i], n.Content[i+1]; key.Style == 0 &&
+				strings.Contains(key.Value, ":") && isNull(value) && value.Value == "" {
 				return key
 			}
 		}
@@ -92,7 +93,8 @@ func editLine(text string, at Place, edit func(before, after string) string) str
 // lineAt returns the offset and the text of a line, without its end; "" if there is no such line.
 func lineAt(text string, number int) (start int, line string) {
 	for line := range strings.Lines(text) {
-		if number--; number == 0 {
+		number--
+		if number == 0 {
 			return start, strings.TrimSuffix(line, "\n")
 		}
 		start += len(line)

@@ -123,7 +123,8 @@ func (d *Decoder) split(path string, n *Node, into reflect.Value) {
 	e, expanded := d.expanded[first]
 	for _, text := range texts {
 		item := itemPath(path, into)
-		if d.Places[item] = PlaceOf(n); expanded {
+		d.Places[item] = PlaceOf(n)
+		if expanded {
 			d.expanded[item] = expansion{e.spelling, []string{text}}
 		}
 		d.set(item, text, d.scalarOf(d.grow(into)))

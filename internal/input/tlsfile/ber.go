@@ -24,7 +24,9 @@ func nextBER(ber []byte, depth int) (tag byte, content, rest []byte, ok bool) {
 	if len(ber) < 2 || depth == 0 || ber[0]&0x1f == 0x1f {
 		return 0, nil, nil, false
 	}
-	tag, length, rest := ber[0], int64(ber[1]), ber[2:]
+	tag = ber[0]
+	length := int64(ber[1])
+	rest = ber[2:]
 	indefinite := length == 0x80
 	if digits := length - 0x80; digits >= 0 {
 		if digits > min(4, int64(len(rest))) {

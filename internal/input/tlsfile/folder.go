@@ -65,7 +65,8 @@ func FolderAuthorities(folder File, files []File) ([]*x509.Certificate, error) {
 		if _, notDER := x509.ParseCertificate(f.Content); notDER != nil && !bytes.Contains(f.Content, []byte("CERTIFICATE-----")) {
 			continue
 		}
-		f.SkipDamaged, f.Warn = folder.SkipDamaged, folder.Warn
+		f.SkipDamaged = folder.SkipDamaged
+		f.Warn = folder.Warn
 		list, err := Authorities(f, Password{})
 		if fault, ok := errors.AsType[*Error](err); ok {
 			f.warn("%v; it is skipped", fault.Problem)

@@ -149,7 +149,8 @@ func parseKey(der []byte) (crypto.PrivateKey, error) {
 		return nil, errInvalidKey
 	}
 	kind := cmp.Or(map[string]string{
-		"1.2.840.113549.1.1.10": "RSA-PSS", "1.2.840.10040.4.1": "DSA", "1.3.101.113": "Ed448", "1.2.840.10045.2.1": "EC with another curve",
+		"1.2.840.113549.1.1.10": "RSA-PSS", "1.2.840.10040.4.1": "DSA",
+		"1.3.101.113": "Ed448", "1.2.840.10045.2.1": "EC with another curve",
 		"1.2.840.113549.1.1.1": "RSA, damaged or too short",
 	}[info.Algorithm.Algorithm.String()], info.Algorithm.Algorithm.String())
 	return nil, fmt.Errorf("contains a key of an unsupported type (%s); want RSA, Ed25519, or EC with P-256, P-384 or P-521: "+

@@ -51,11 +51,15 @@ type (
 )
 
 const (
-	oidData, oidEncryptedData                = "1.2.840.113549.1.7.1", "1.2.840.113549.1.7.6"
-	oidKeyBag, oidShroudedKeyBag, oidCertBag = "1.2.840.113549.1.12.10.1.1", "1.2.840.113549.1.12.10.1.2", "1.2.840.113549.1.12.10.1.3"
-	oidFriendlyName, oidLocalKeyID           = "1.2.840.113549.1.9.20", "1.2.840.113549.1.9.21"
-	oidTrusted                               = "2.16.840.1.113894.746875.1.1" // Java's mark
-	oidPBMAC1                                = "1.2.840.113549.1.5.14"
+	oidData           = "1.2.840.113549.1.7.1"
+	oidEncryptedData  = "1.2.840.113549.1.7.6"
+	oidKeyBag         = "1.2.840.113549.1.12.10.1.1"
+	oidShroudedKeyBag = "1.2.840.113549.1.12.10.1.2"
+	oidCertBag        = "1.2.840.113549.1.12.10.1.3"
+	oidFriendlyName   = "1.2.840.113549.1.9.20"
+	oidLocalKeyID     = "1.2.840.113549.1.9.21"
+	oidTrusted        = "2.16.840.1.113894.746875.1.1" // Java's mark
+	oidPBMAC1         = "1.2.840.113549.1.5.14"
 
 	convertStore = "keytool -importkeystore -srckeystore OLD -destkeystore NEW.jks -deststoretype JKS"
 )
@@ -137,7 +141,8 @@ func countKeys(dry *budget, bags []safeBag, needed func(alias string) bool) {
 func (m macData) verify(work *budget, safe []byte, password Password) error {
 	algorithm := m.Digest.Algorithm
 	digest := map[string]func() hash.Hash{
-		"1.3.14.3.2.26": sha1.New, "2.16.840.1.101.3.4.2.4": sha256.New224, "2.16.840.1.101.3.4.2.1": sha256.New, "2.16.840.1.101.3.4.2.2": sha512.New384,
+		"1.3.14.3.2.26": sha1.New, "2.16.840.1.101.3.4.2.4": sha256.New224,
+		"2.16.840.1.101.3.4.2.1": sha256.New, "2.16.840.1.101.3.4.2.2": sha512.New384,
 		"2.16.840.1.101.3.4.2.3": sha512.New, "2.16.840.1.101.3.4.2.5": sha512.New512_224, "2.16.840.1.101.3.4.2.6": sha512.New512_256,
 	}[algorithm.Algorithm.String()]
 	var key []byte
@@ -146,7 +151,8 @@ func (m macData) verify(work *budget, safe []byte, password Password) error {
 	case algorithm.Algorithm == nil:
 		return nil
 	case algorithm.Algorithm.String() == oidPBMAC1 && unmarshal(algorithm.Parameters.FullBytes, &pbmac1):
-		digest, key = hmacDigest(pbmac1.HMAC), work.pbkdf2Key(pbmac1.Derivation, password.Text, 0)
+		digest = hmacDigest(pbmac1.HMAC)
+		key = work.pbkdf2Key(pbmac1.Derivation, password.Text, 0)
 	case digest != nil && work.spend(digest, m.Iterations, digest().Size(), 1):
 		key = pkcs12Key(digest, forMAC, m.Salt, bmpPassword(password.Text), m.Iterations, digest().Size())
 	}
@@ -183,7 +189,8 @@ func (c contentInfo) bags(work *budget, password Password) (bags []safeBag, err 
 	}
 	switch plain, supported := work.decrypt(encrypted.Info.Scheme, data, password.Text); {
 	case !supported:
-		return nil, work.or(fmt.Errorf("has a damaged or unsupported encryption (%v); want AES, 3DES or RC2 (%s)", encrypted.Info.Scheme.Algorithm, convertStore))
+		return nil, work.or(fmt.Errorf("has a damaged or unsupported encryption (%v); want AES, 3DES or RC2 (%s)",
+			encrypted.Info.Scheme.Algorithm, convertStore))
 	case !unmarshalBER(plain, &bags):
 		return nil, password.refused()
 	}
@@ -223,7 +230,8 @@ func (s *store) add(work *budget, bags []safeBag) {
 			keys = append(keys, bag)
 		case kind != oidCertBag || !unmarshal(bag.Value.Bytes, &certificate):
 		case bag.attribute(oidTrusted) != nil:
-			pool, s.trusted = append(pool, certificate.DER), append(s.trusted, certificate.DER)
+			pool = append(pool, certificate.DER)
+			s.trusted = append(s.trusted, certificate.DER)
 		default:
 			pool = append(pool, certificate.DER)
 			byID[string(bag.attribute(oidLocalKeyID))], byAlias[bag.alias()] = certificate.DER, certificate.DER

@@ -76,7 +76,8 @@ func (b *budget) decrypt(scheme pkix.AlgorithmIdentifier, data []byte, password 
 			subtle.XORBytes(plain[i:], plain[i:], iv)
 			iv = data[i : i+len(iv)]
 		}
-		if n := int(plain[len(plain)-1]); n > 0 && n <= len(iv) && bytes.Count(plain[len(plain)-n:], plain[len(plain)-1:]) == n && plain[0] == 0x30 {
+		if n := int(plain[len(plain)-1]); n > 0 && n <= len(iv) &&
+			bytes.Count(plain[len(plain)-n:], plain[len(plain)-1:]) == n && plain[0] == 0x30 {
 			return plain[:len(plain)-n], true
 		}
 	}
@@ -198,7 +199,8 @@ func pkcs12Key(digest func() hash.Hash, purpose byte, salt, password []byte, ite
 		for part := range slices.Chunk(input, v) { // part += fill(sum) + 1
 			for i, carry := v-1, 1; i >= 0; i-- {
 				carry += int(part[i]) + int(sum[i%len(sum)])
-				part[i], carry = byte(carry&0xFF), carry>>8
+				part[i] = byte(carry & 0xFF)
+				carry >>= 8
 			}
 		}
 	}

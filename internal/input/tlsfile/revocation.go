@@ -127,10 +127,12 @@ func (r Revocations) Check(chains [][]*x509.Certificate, now time.Time) error {
 		for i, c := range chain[:len(chain)-1] {
 			revoked, err := r.status(c, chain[i+1], now)
 			if revoked != nil {
-				return fmt.Errorf("%w: the certificate '%s' with the serial number %X was revoked at %s", ErrRevocation, c.Subject, c.SerialNumber, revoked.Format(time.RFC3339))
+				return fmt.Errorf("%w: the certificate '%s' with the serial number %X was revoked at %s",
+					ErrRevocation, c.Subject, c.SerialNumber, revoked.Format(time.RFC3339))
 			}
 			if err != nil {
-				known, unknown = false, fmt.Errorf("%w: %w", ErrRevocation, err)
+				known = false
+				unknown = fmt.Errorf("%w: %w", ErrRevocation, err)
 			}
 		}
 		complete = complete || known

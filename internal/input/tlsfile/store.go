@@ -46,7 +46,8 @@ func openStore(content []byte, password Password, needed func(alias string) bool
 	case isJKS(content):
 		return openJKS(content, password)
 	case isJCEKS(content):
-		return store{}, errors.New("is a JCEKS store; want PKCS #12 or JKS (keytool -importkeystore -srcstoretype JCEKS -srckeystore OLD -destkeystore NEW.p12)")
+		return store{}, errors.New(
+			"is a JCEKS store; want PKCS #12 or JKS (keytool -importkeystore -srcstoretype JCEKS -srckeystore OLD -destkeystore NEW.p12)")
 	}
 	return openPKCS12(content, password, needed)
 }

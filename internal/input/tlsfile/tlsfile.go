@@ -114,7 +114,8 @@ func Pool(list []*x509.Certificate) *x509.CertPool {
 func parseCertificates(all [][]byte) (list []*x509.Certificate, faults []error) {
 	for i, der := range all {
 		if c, err := x509.ParseCertificate(der); err != nil {
-			faults = append(faults, fmt.Errorf("contains an invalid certificate, number %d: %s", i+1, strings.TrimPrefix(err.Error(), "x509: ")))
+			faults = append(faults,
+				fmt.Errorf("contains an invalid certificate, number %d: %s", i+1, strings.TrimPrefix(err.Error(), "x509: ")))
 		} else {
 			list = append(list, c)
 		}

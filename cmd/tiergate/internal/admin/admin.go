@@ -70,11 +70,15 @@ func Serve(g Gateway) gateway.ServeAdmin {
 		}}
 		s.machine = machineNames(s.status.host, os.DirFS("/"))
 		cfg := g.Current().Config.Admin // a reload does not change it
-		s.Handler, socket = s.routes(&cfg), limited
+		s.Handler = s.routes(&cfg)
+		socket = limited
 		if cfg.TLS != nil {
-			socket = tls.NewListener(limited, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-				return g.Current().TLS.Admin(), nil
-			}})
+			socket = tls.NewListener(limited, &tls.Config{
+				MinVersion: tls.VersionTLS12,
+				GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+					return g.Current().TLS.Admin(), nil
+				},
+			})
 		}
 		go func() {
 			defer close(s.closed)
@@ -112,7 +116,8 @@ func (s *server) routes(cfg *config.Admin) http.Handler {
 	if cfg.Control {
 		guarded.HandleFunc("POST /reload", notFromPages(lasting(s.reload)))
 		guarded.HandleFunc("POST /drain", notFromPages(s.drain))
-		guarded.HandleFunc("GET /debug/pprof/", notFromOtherSites(cfg, lasting(pprof.Index))) // the package also registers them at DefaultServeMux, which nothing serves
+		// Package pprof also registers its handlers at http.DefaultServeMux, which nothing serves.
+		guarded.HandleFunc("GET /debug/pprof/", notFromOtherSites(cfg, lasting(pprof.Index)))
 		guarded.HandleFunc("GET /debug/pprof/profile", notFromOtherSites(cfg, lasting(pprof.Profile)))
 		guarded.HandleFunc("GET /debug/pprof/trace", notFromOtherSites(cfg, lasting(pprof.Trace)))
 	}
@@ -136,9 +141,11 @@ func (s *server) healthz(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	if err := s.gateway.Alive(ctx); err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
-			s.log.Error("an event loop does not respond, so /healthz fails and Kubernetes restarts tiergate", "waited", loopTimeout.String())
+			s.log.Error("an event loop does not respond, so /healthz fails and Kubernetes restarts tiergate",
+				"waited", loopTimeout.String())
 		}
-		http.Error(w, "an event loop does not respond, so some clients get no responses: restart tiergate, and please report it", http.StatusServiceUnavailable)
+		http.Error(w, "an event loop does not respond, so some clients get no responses: restart tiergate, and please report it",
+			http.StatusServiceUnavailable)
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ok")
@@ -201,7 +208,8 @@ type withoutClientFaults struct{ slog.Handler }
 
 // Handle implements slog.Handler.
 func (h withoutClientFaults) Handle(ctx context.Context, r slog.Record) error {
-	if strings.HasPrefix(r.Message, "http: TLS handshake error") || strings.HasPrefix(r.Message, "error encoding and sending metric family") {
+	if strings.HasPrefix(r.Message, "http: TLS handshake error") ||
+		strings.HasPrefix(r.Message, "error encoding and sending metric family") {
 		return nil
 	}
 	return h.Handler.Handle(ctx, r)

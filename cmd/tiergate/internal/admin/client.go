@@ -31,7 +31,8 @@ const changeTime = handover.Timeout + 30*time.Second
 // that serves then.
 func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err error) {
 	if host.ProcessStart(os.Getpid()) == "" {
-		return 0, errors.New("this system has no /proc, so the process cannot be identified: use kill -HUP PID to reload, kill -USR2 PID to upgrade")
+		return 0, errors.New(
+			"this system has no /proc, so the process cannot be identified: use kill -HUP PID to reload, kill -USR2 PID to upgrade")
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTime)
 	defer cancel()
@@ -47,14 +48,17 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 	for {
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("no result from process %d: see its log, and if admin.address has changed, /readyz there: %w", before.PID, ctx.Err())
+			return 0, fmt.Errorf("no result from process %d: see its log, and if admin.address has changed, /readyz there: %w",
+				before.PID, ctx.Err())
 		case <-ticker.C:
 		}
 		ended := !before.Here() // before the request: it may be the one that was served last
 		now, err := c.status(ctx)
 		switch {
 		case err != nil && s == gateway.SignalUpgrade && ended:
-			return 0, fmt.Errorf("process %d has ended, and nothing responds at %s (--admin): if admin.address has changed, see /readyz there, else the log", before.PID, c.Admin)
+			return 0, fmt.Errorf(
+				"process %d has ended, and nothing responds at %s (--admin): if admin.address has changed, see /readyz there, else the log",
+				before.PID, c.Admin)
 		case err != nil: // tried again: the port is being handed over
 		case now.PID != before.PID && s == gateway.SignalReload:
 			// An upgrade was in progress. The new process may have read the previous file.
@@ -74,7 +78,9 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 // signal sends a signal to the process that has this status.
 func (c Client) signal(to gateway.Process, s syscall.Signal) error {
 	if !to.Here() {
-		return fmt.Errorf("%s (--admin) is not the admin port of a tiergate on this machine or in this container: run this command where tiergate runs", c.Admin)
+		return fmt.Errorf(
+			"%s (--admin) is not the admin port of a tiergate on this machine or in this container: run this command where tiergate runs",
+			c.Admin)
 	}
 	if err := syscall.Kill(to.PID, s); err != nil {
 		return fmt.Errorf("process %d: %w", to.PID, err)

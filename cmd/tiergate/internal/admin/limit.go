@@ -71,7 +71,8 @@ func (l *limitedListener) admit(c net.Conn) (surplus net.Conn) {
 		if len(l.idle) == 0 {
 			from = &l.active
 		}
-		surplus, *from = (*from)[0], (*from)[1:]
+		surplus = (*from)[0]
+		*from = (*from)[1:]
 	}
 	l.idle = append(l.idle, c)
 	return surplus

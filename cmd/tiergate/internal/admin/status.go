@@ -96,7 +96,8 @@ func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Clu
 	if s.next != nil {
 		select {
 		case <-s.next.ended:
-			s.last, s.next = s.next, nil
+			s.last = s.next
+			s.next = nil
 		default:
 		}
 	}
@@ -106,7 +107,8 @@ func (s *statusPage) brokers(ctx context.Context, of *clusters.Set) ([]check.Clu
 	if s.next != nil {
 		select {
 		case <-s.next.ended:
-			s.last, s.next = s.next, nil
+			s.last = s.next
+			s.next = nil
 		case <-time.After(probeTime):
 		case <-ctx.Done():
 		}

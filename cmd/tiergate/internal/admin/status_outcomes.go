@@ -19,19 +19,22 @@ import (
 
 // pendingUploadMeanings explain the outcomes of tiergate_pending_upload_partitions_total.
 var pendingUploadMeanings = map[string]status.Cell{
-	"offset":                      {Text: "The client got the first offset that is not in remote storage yet."},
-	"none_all_uploaded":           {Text: "No offset (-1): all records are uploaded or deleted."},
-	"none_not_tiered":             {Text: "No offset (-1): remote storage is off for the topic."},
-	"none_no_records":             {Text: "No offset (-1): the partition is empty, or its leader knows of no upload although local records were deleted."},
-	"none_unknown_remote_storage": {Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.", Mark: status.Warn},
-	"none_unknown_uploads":        {Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.", Mark: status.Warn},
-	"error":                       {Text: "The client got this error instead of an offset."},
+	"offset":            {Text: "The client got the first offset that is not in remote storage yet."},
+	"none_all_uploaded": {Text: "No offset (-1): all records are uploaded or deleted."},
+	"none_not_tiered":   {Text: "No offset (-1): remote storage is off for the topic."},
+	"none_no_records":   {Text: "No offset (-1): the partition is empty, or its leader knows of no upload although local records were deleted."},
+	"none_unknown_remote_storage": {Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.",
+		Mark: status.Warn},
+	"none_unknown_uploads": {Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.",
+		Mark: status.Warn},
+	"error": {Text: "The client got this error instead of an offset."},
 }
 
 // pendingUploadTable shows the outcomes that -6 requests have had, the most frequent first.
 func pendingUploadTable(totals proxy.Totals) status.Table {
 	t := status.Table{
-		ID: "pending-upload", Title: "-6 requests", Caption: "What clients got for the pending upload offset (-6) where tiergate serves it.",
+		ID: "pending-upload", Title: "-6 requests",
+		Caption: "What clients got for the pending upload offset (-6) where tiergate serves it.",
 		Empty:   "tiergate has served none since the start.",
 		Columns: []status.Column{{Title: "Outcome"}, {Title: "Partitions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
 	}
@@ -95,7 +98,8 @@ var heldBackMeanings = map[replica.Reason]string{
 // table without such a replica.
 func heldBackTables(all []replica.Status, now time.Time) []status.Table {
 	t := status.Table{
-		ID: "held-back", Title: "Replicas held back", Caption: "Replicas that tiergate keeps out of the ISR, because they could delete remote data as leaders.",
+		ID: "held-back", Title: "Replicas held back",
+		Caption: "Replicas that tiergate keeps out of the ISR, because they could delete remote data as leaders.",
 		Columns: []status.Column{
 			{Title: "Partition"},
 			{Title: "Replica", Kind: status.Number},
@@ -107,7 +111,8 @@ func heldBackTables(all []replica.Status, now time.Time) []status.Table {
 	}
 	for _, r := range slices.SortedStableFunc(slices.Values(all), func(a, b replica.Status) int { return a.Since.Compare(b.Since) }) {
 		if r.Reason.HeldBack() {
-			which := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition), strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)))
+			which := status.Texts(fmt.Sprintf("%s-%d", r.Topic, r.Partition),
+				strconv.Itoa(int(r.Replica)), r.Listener, number.Duration(now.Sub(r.Since)))
 			reason, meaning := status.Cell{Text: r.Reason.String(), Mark: status.Warn}, status.Cell{Text: heldBackMeanings[r.Reason]}
 			t.Rows = append(t.Rows, append(which, reason, meaning))
 		}

@@ -46,11 +46,14 @@ func sessionColumns() []sessionColumn {
 	client := textColumn("Client", "client", func(s proxy.SessionState) string { return s.Client.String() })
 	client.compare = func(a, b proxy.SessionState) int { return addressOf(a.Client).Compare(addressOf(b.Client)) }
 	stalled := textColumn("Stalled", "stalled", func(s proxy.SessionState) string { return s.Stalled })
-	stalled.Order, stalled.compare = "descending", func(a, b proxy.SessionState) int { return cmp.Compare(b.Stalled, a.Stalled) }
+	stalled.Order = "descending"
+	stalled.compare = func(a, b proxy.SessionState) int { return cmp.Compare(b.Stalled, a.Stalled) }
 	return []sessionColumn{
 		client,
 		textColumn("Client id", "id", func(s proxy.SessionState) string { return s.ClientID }),
-		textColumn("Software", "software", func(s proxy.SessionState) string { return strings.TrimSpace(s.Software + " " + s.SoftwareVersion) }),
+		textColumn("Software", "software", func(s proxy.SessionState) string {
+			return strings.TrimSpace(s.Software + " " + s.SoftwareVersion)
+		}),
 		textColumn("Listener", "listener", func(s proxy.SessionState) string { return s.Listener }),
 		textColumn("Broker", "broker", func(s proxy.SessionState) string { return s.Broker }),
 		numberColumn("Age", "age", func(s proxy.SessionState) time.Duration { return s.Age }, number.Duration),
@@ -78,7 +81,8 @@ func sessionTable(ctx context.Context, of Gateway, sort string) (status.Table, i
 	by := columns[named(sort)]
 	states, total, err := of.Sessions(ctx, status.MaxRows, by.compare)
 	t := status.Table{
-		ID: "sessions", Title: "Sessions", Caption: "Client connections. Choose a heading to sort by it.", Empty: "No client is connected.", Total: total,
+		ID: "sessions", Title: "Sessions", Caption: "Client connections. Choose a heading to sort by it.",
+		Empty: "No client is connected.", Total: total,
 	}
 	for _, c := range columns {
 		if c.Sort != by.Sort {

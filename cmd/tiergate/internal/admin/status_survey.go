@@ -31,7 +31,8 @@ func surveyedOf(all []*clusters.Cluster) surveyed {
 		}
 		hidden, _ := one.Monitor.Hidden()
 		s.offline += one.Monitor.OfflineReplicas()
-		s.hidden, s.limited = append(s.hidden, hidden.Topics...), s.limited || hidden.Unlisted != nil
+		s.hidden = append(s.hidden, hidden.Topics...)
+		s.limited = s.limited || hidden.Unlisted != nil
 	}
 	return s
 }
@@ -44,11 +45,13 @@ func (s surveyed) problems() (list []string) {
 		list = append(list, program.Count(n, "suspect replica")+" would raise the log start as leader, which is normal for a minute after a leader change: run tiergate replicas")
 	}
 	if s.offline > 0 {
-		list = append(list, program.Count(s.offline, "offline replica")+" on a running broker: a log folder has failed; tiergate replicas names the broker")
+		list = append(list,
+			program.Count(s.offline, "offline replica")+" on a running broker: a log folder has failed; tiergate replicas names the broker")
 	}
 	if len(s.hidden) > 0 {
-		list = append(list, fmt.Sprintf("the monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
-			program.Count(len(s.hidden), "topic"), s.hidden[0]))
+		list = append(list,
+			fmt.Sprintf("the monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
+				program.Count(len(s.hidden), "topic"), s.hidden[0]))
 	}
 	return list
 }

@@ -37,7 +37,8 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		Facts: []status.Fact{
 			{Name: "Sessions", Value: number.Grouped(total)},
 			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
-			{Name: "Memory of sessions", Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
+			{Name: "Memory of sessions",
+				Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
 			{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
 			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
 		},
@@ -49,7 +50,8 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		}
 	}
 	replicas := surveyedOf(of.Clusters)
-	p.Problems, p.Facts = append(p.Problems, replicas.problems()...), append(p.Facts, replicas.facts()...)
+	p.Problems = append(p.Problems, replicas.problems()...)
+	p.Facts = append(p.Facts, replicas.facts()...)
 	if gap := of.LogGap; gap.Lines > 0 {
 		p.Problems = append(p.Problems, fmt.Sprintf("the log lacks %s since %s: %s",
 			program.Count(int(gap.Lines), "line"), gap.Since.UTC().Format(time.DateTime), cmp.Or(errorText(of.LogErr), "its reader is too slow"))) //nolint:gosec // a count
@@ -86,7 +88,8 @@ func dropEmpty(t *status.Table) {
 
 func brokerTable(found []check.Cluster, at time.Time) status.Table {
 	t := status.Table{
-		ID: "brokers", Title: "Brokers", Caption: "Brokers, and how ListOffsets with -6 is served on connections to them.", Empty: "No broker is known yet.",
+		ID: "brokers", Title: "Brokers", Caption: "Brokers, and how ListOffsets with -6 is served on connections to them.",
+		Empty: "No broker is known yet.",
 		Columns: []status.Column{
 			{Title: "Node", Kind: status.Number},
 			{Title: "Address"},
@@ -105,7 +108,8 @@ func brokerTable(found []check.Cluster, at time.Time) status.Table {
 	}
 	for _, b := range found {
 		for _, r := range b.Brokers() {
-			mark := map[check.Support]status.Mark{check.Native: status.Good, check.Synthesised: status.Good, check.Unsupported: status.Bad, check.Unreachable: status.Bad}[r.Support]
+			mark := map[check.Support]status.Mark{check.Native: status.Good, check.Synthesised: status.Good,
+				check.Unsupported: status.Bad, check.Unreachable: status.Bad}[r.Support]
 			broker := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage)
 			support, why := status.Cell{Text: string(r.Support), Mark: mark}, status.Cell{Text: r.Why}
 			t.Rows = append(t.Rows, append(broker, support, why))
@@ -116,8 +120,10 @@ func brokerTable(found []check.Cluster, at time.Time) status.Table {
 
 func addressTable(rows []listeners.Row) status.Table {
 	t := status.Table{
-		ID: "listeners", Title: "Listeners", Caption: "Addresses that tiergate listens on, and the broker behind each.", Empty: "There is no listener.",
-		Columns: []status.Column{{Title: "Listener"}, {Title: "Cluster"}, {Title: "Serves"}, {Title: "Advertised as"}, {Title: "Listens on"}, {Title: "Broker", Kind: status.Long}},
+		ID: "listeners", Title: "Listeners", Caption: "Addresses that tiergate listens on, and the broker behind each.",
+		Empty: "There is no listener.",
+		Columns: []status.Column{{Title: "Listener"}, {Title: "Cluster"}, {Title: "Serves"},
+			{Title: "Advertised as"}, {Title: "Listens on"}, {Title: "Broker", Kind: status.Long}},
 	}
 	for _, r := range rows {
 		t.Rows = append(t.Rows, status.Texts(r.Listener, r.Cluster, r.Serves, r.Advertised, r.Listens, r.Broker))
@@ -134,8 +140,10 @@ func errorText(err error) string {
 
 func certificateTable(lives []certs.Life, now time.Time) status.Table {
 	t := status.Table{
-		ID: "certificates", Title: "Certificates", Caption: "Of each file, the certificate that expires first; among authorities the last.", Empty: "No TLS is configured.",
-		Columns: []status.Column{{Title: "For"}, {Title: "File"}, {Title: "Subject", Kind: status.Long}, {Title: "Expires"}, {Title: "State"}},
+		ID: "certificates", Title: "Certificates", Caption: "Of each file, the certificate that expires first; among authorities the last.",
+		Empty: "No TLS is configured.",
+		Columns: []status.Column{{Title: "For"}, {Title: "File"},
+			{Title: "Subject", Kind: status.Long}, {Title: "Expires"}, {Title: "State"}},
 	}
 	for _, l := range lives {
 		state := status.Cell{Text: "valid for " + number.Duration(l.NotAfter.Sub(now))}
@@ -155,8 +163,10 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 // settingTables shows the configuration: what it sets, and the defaults besides.
 func settingTables(all []config.Setting) []status.Table {
 	columns := func() []status.Column { return []status.Column{{Title: "Key"}, {Title: "Value", Kind: status.Long}} }
-	set := status.Table{ID: "configuration", Title: "Configuration", Caption: "The configuration in use, without defaults.", Columns: columns()}
-	defaults := status.Table{ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.", Columns: columns(), Folded: true}
+	set := status.Table{ID: "configuration", Title: "Configuration", Caption: "The configuration in use, without defaults.",
+		Columns: columns()}
+	defaults := status.Table{ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.",
+		Columns: columns(), Folded: true}
 	for _, s := range all {
 		t := &set
 		if s.Default {
@@ -169,11 +179,15 @@ func settingTables(all []config.Setting) []status.Table {
 
 func warningTable(lines []gateway.Warning) status.Table {
 	t := status.Table{
-		ID: "log", Title: "Warnings", Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings), Empty: "None since the start.",
-		Columns: []status.Column{{Title: "Time"}, {Title: "Level"}, {Title: "Message", Kind: status.Long}, {Title: "Attributes", Kind: status.Long}},
+		ID: "log", Title: "Warnings",
+		Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings),
+		Empty:   "None since the start.",
+		Columns: []status.Column{{Title: "Time"}, {Title: "Level"},
+			{Title: "Message", Kind: status.Long}, {Title: "Attributes", Kind: status.Long}},
 	}
 	for _, l := range lines {
-		at, level := status.Cell{Text: l.Time.UTC().Format(time.DateTime)}, status.Cell{Text: strings.ToLower(l.Level.String()), Mark: status.Warn}
+		at := status.Cell{Text: l.Time.UTC().Format(time.DateTime)}
+		level := status.Cell{Text: strings.ToLower(l.Level.String()), Mark: status.Warn}
 		if l.Level >= slog.LevelError {
 			level.Mark = status.Bad
 		}

@@ -91,7 +91,10 @@ func (p monitored) row(now time.Time) []status.Cell {
 	pendingBytes, hasPendingBytes := p.PendingBytes()
 	localBytes, hasLocalBytes := p.LocalBytes()
 	known := func(text string, known bool) string { return map[bool]string{true: text, false: "unknown"}[known] }
-	pending, trend, oldest, fault := status.Cell{Text: number.Grouped(p.Pending())}, status.Cell{}, status.Cell{Text: "-"}, status.Cell{Text: errorText(p.Err)}
+	pending := status.Cell{Text: number.Grouped(p.Pending())}
+	trend := status.Cell{}
+	oldest := status.Cell{Text: "-"}
+	fault := status.Cell{Text: errorText(p.Err)}
 	offsets := status.Texts(offsetText(p.LatestTiered), offsetText(p.PendingUpload), offsetText(p.End))
 	if len(p.Trend) > 1 {
 		trend = status.Cell{Chart: p.Trend, Text: fmt.Sprintf("Records pending in the last %d rounds: from %s to %s, at most %s",
@@ -102,14 +105,18 @@ func (p monitored) row(now time.Time) []status.Cell {
 	}
 	switch p.Progress().Unknown() {
 	case upload.NoOffsets:
-		pending.Text, offsets, fault.Mark = "-", status.Texts("-", "-", "-"), status.Bad
+		pending.Text = "-"
+		offsets = status.Texts("-", "-", "-")
+		fault.Mark = status.Bad
 	case upload.NoConfig, upload.LeaderUnaware:
-		pending.Text, fault.Mark = "unknown", status.Bad
+		pending.Text = "unknown"
+		fault.Mark = status.Bad
 	case upload.CopyDisabled:
 		pending.Text = "unknown"
 	}
 	partition := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader)
-	backlog := status.Texts(known(number.Duration(overdue), hasOverdue), known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes))
+	backlog := status.Texts(known(number.Duration(overdue), hasOverdue),
+		known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes))
 	return slices.Concat(partition, []status.Cell{pending, trend, oldest}, offsets, backlog, []status.Cell{fault})
 }
 
@@ -127,7 +134,8 @@ func diskTable(to []*clusters.Cluster) status.Table {
 		ID: "disks", Title: "Disks", Caption: "Log folders of the brokers, and the space of their file systems.",
 		Empty: "No broker has reported its space. The upload monitor needs DESCRIBE on the cluster for that.",
 		Columns: []status.Column{
-			{Title: "Node", Kind: status.Number}, {Title: "Cluster"}, {Title: "Folder", Kind: status.Long}, {Title: "Usable", Kind: status.Number}, {Title: "Total", Kind: status.Number},
+			{Title: "Node", Kind: status.Number}, {Title: "Cluster"}, {Title: "Folder", Kind: status.Long},
+			{Title: "Usable", Kind: status.Number}, {Title: "Total", Kind: status.Number},
 		},
 	}
 	type disk struct {
@@ -142,7 +150,8 @@ func diskTable(to []*clusters.Cluster) status.Table {
 	}
 	slices.SortStableFunc(all, func(a, b disk) int { return cmp.Compare(a.UsableBytes, b.UsableBytes) })
 	for _, d := range all {
-		t.Rows = append(t.Rows, status.Texts(strconv.Itoa(int(d.Node)), d.cluster, d.Path, number.Bytes(d.UsableBytes), number.Bytes(d.TotalBytes)))
+		t.Rows = append(t.Rows,
+			status.Texts(strconv.Itoa(int(d.Node)), d.cluster, d.Path, number.Bytes(d.UsableBytes), number.Bytes(d.TotalBytes)))
 	}
 	return t
 }

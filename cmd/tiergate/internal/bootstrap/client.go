@@ -138,7 +138,8 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 // Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so
 // Explain adds the errors of the other bootstrap servers.
 func (c *Client) Explain(err error) error {
-	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil, SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names())}
+	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
+		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names())}
 	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))
 	for _, server := range c.servers {
 		last, _ := c.refused.Load(server)
@@ -153,7 +154,8 @@ func (c *Client) Explain(err error) error {
 func (c *Client) Versions(ctx context.Context, nodeID int32) (*kversion.Versions, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	software := c.OptValues(kgo.SoftwareNameAndVersion)
-	req.ClientSoftwareName, req.ClientSoftwareVersion = fmt.Sprint(software[0]), fmt.Sprint(software[1])
+	req.ClientSoftwareName = fmt.Sprint(software[0])
+	req.ClientSoftwareVersion = fmt.Sprint(software[1])
 	resp, err := req.RequestWith(ctx, c.Broker(int(nodeID)))
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)

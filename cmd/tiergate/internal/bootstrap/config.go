@@ -79,7 +79,9 @@ func (c *Cluster) withoutPorts(at Ports) (*config.Config, login.Login, error) {
 	if err != nil {
 		return nil, beside, err
 	}
-	cfg.Listeners, cfg.Admin.Address.Port, cfg.Upstream.BootstrapServers = nil, 0, nil
+	cfg.Listeners = nil
+	cfg.Admin.Address.Port = 0
+	cfg.Upstream.BootstrapServers = nil
 	for _, server := range c.servers {
 		host, port, _ := parse.Address(server) // Open has checked it
 		cfg.Upstream.BootstrapServers = append(cfg.Upstream.BootstrapServers, config.HostPort{Host: host, Port: port})
@@ -112,7 +114,8 @@ func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
 	}
 	cfg, err := config.Parse("the configuration of the flags", []byte(text))
 	if err != nil && strings.Contains(err.Error(), "tiergate itself listens there") {
-		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-server %s: name the brokers, or %s", strings.Join(c.servers, ","), OtherPorts)
+		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-server %s: name the brokers, or %s",
+			strings.Join(c.servers, ","), OtherPorts)
 	}
 	return cfg, err
 }
@@ -139,7 +142,8 @@ upstream:
 	if c.metadataTopic {
 		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
 	}
-	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n", strictyaml.Quote(admin)), nil
+	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n",
+		strictyaml.Quote(admin)), nil
 }
 
 // listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they
@@ -162,9 +166,12 @@ func (c *Cluster) nodePorts(first, admin int) (keys string, last int) {
 		least = 0 // a first broker may be down
 	}
 	if last = first + most - least; most-least < 2*len(c.nodes)+2*spareNodes && (admin < first || admin > last) {
-		return fmt.Sprintf("    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n", first, last, least, most), last
+		return fmt.Sprintf(
+			"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
+			first, last, least, most), last
 	}
-	keys, last = "    node_addresses:\n", first-1
+	keys = "    node_addresses:\n"
+	last = first - 1
 	for _, id := range c.nodes {
 		if last++; last == admin {
 			last++

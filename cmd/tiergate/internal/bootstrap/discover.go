@@ -24,7 +24,8 @@ import (
 
 const (
 	// listTime bounds the request for the broker list, and versionsTime those for the brokers' versions.
-	listTime, versionsTime = 20 * time.Second, 10 * time.Second
+	listTime     = 20 * time.Second
+	versionsTime = 10 * time.Second
 	// maxProbes bounds the brokers that are asked at once.
 	maxProbes = 32
 )

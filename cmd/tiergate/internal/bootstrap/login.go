@@ -71,7 +71,8 @@ func (c *Cluster) tls() (b block) {
 	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
 	if t.Insecure {
 		b.text += "    insecure_skip_verify: true\n"
-		t, ca = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}, ""
+		t = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}
+		ca = ""
 	}
 	b.file("ca_file", ca)
 	b.file("cert_file", cert)
@@ -99,8 +100,9 @@ func (c *Cluster) tls() (b block) {
 		b.text += "    skip_hostname_verification: true\n"
 	}
 	if c.onlyAsJava {
-		b.todo = append(b.todo, "give the brokers' certificates their host names as subject alternative names, which a configuration requires, "+
-			"or set upstream.tls.skip_hostname_verification")
+		b.todo = append(b.todo,
+			"give the brokers' certificates their host names as subject alternative names, which a configuration requires, "+
+				"or set upstream.tls.skip_hostname_verification")
 	}
 	head := "  tls:\n"
 	if b.text == "" {

@@ -48,7 +48,8 @@ func (c *Client) wrongProtocol(err error) error {
 	protocol, flags := "PLAINTEXT", "leave out the --tls and --sasl flags"
 	if len(mechanisms) > 0 {
 		found += fmt.Sprintf(", and requires SASL (%s)", strings.Join(mechanisms, ", "))
-		protocol, flags = "SASL_PLAINTEXT", "leave out the --tls flags"
+		protocol = "SASL_PLAINTEXT"
+		flags = "leave out the --tls flags"
 		if c.login.SASL == nil {
 			flags = "use the --sasl flags without the --tls flags, or --command-config with security.protocol=SASL_PLAINTEXT"
 		}
@@ -57,7 +58,9 @@ func (c *Client) wrongProtocol(err error) error {
 	case c.login.TLS == nil && len(mechanisms) == 0:
 		return nil
 	case c.login.TLS != nil && !isLoopback(server):
-		return fmt.Errorf("%s: use a port with TLS; or, if this network may carry everything unencrypted, security.protocol=%s or no --tls flags", found, protocol)
+		return fmt.Errorf(
+			"%s: use a port with TLS; or, if this network may carry everything unencrypted, security.protocol=%s or no --tls flags",
+			found, protocol)
 	case file == "":
 		return fmt.Errorf("%s: %s", found, flags)
 	case len(mechanisms) == 0:
@@ -66,7 +69,8 @@ func (c *Client) wrongProtocol(err error) error {
 		return fmt.Errorf("%s: want security.protocol=SASL_PLAINTEXT and the keys of SASL in %s", found, file)
 	default:
 		local, command := plaintextCopy(file)
-		return fmt.Errorf(`%s. If it is that of "tiergate serve -b", use --command-config %s, a copy that this command writes: %s`, found, local, command)
+		return fmt.Errorf(`%s. If it is that of "tiergate serve -b", use --command-config %s, a copy that this command writes: %s`,
+			found, local, command)
 	}
 }
 
@@ -144,7 +148,8 @@ func (c *Cluster) clientHelp(listener string) string {
 		kafkas = ours
 	}
 	return text + fmt.Sprintf("Try: tiergate offsets -b %s%s\n"+
-		"Or, of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n", listener, ours, kafkas)
+		"Or, of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n",
+		listener, ours, kafkas)
 }
 
 // absolute returns a path that also works from another directory. An empty path stays empty.

@@ -63,7 +63,8 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 		if err != nil {
 			return l, err
 		}
-		l.cluster, l.Names = cluster, s.Names()
+		l.cluster = cluster
+		l.Names = s.Names()
 		l.Config, l.Login, err = cluster.Config(s.Ports)
 		l.Again = func() (*config.Config, error) { return cluster.config(s.Ports, l.Login) }
 		return l, err

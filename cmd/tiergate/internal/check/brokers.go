@@ -45,7 +45,8 @@ func (b Cluster) Brokers() []Broker {
 		highest := r.Versions.ListOffsets.Highest
 		by, why := supportOf(r.Capability, b.EarliestPendingUpload)
 		list = append(list, Broker{
-			nodeID(r.Capability), r.Address(), r.Rack, r.advertisedAs(), Release(r.Release, highest), upTo(highest), tieredStorage(r.Capability), by, why,
+			nodeID(r.Capability), r.Address(), r.Rack, r.advertisedAs(),
+			Release(r.Release, highest), upTo(highest), tieredStorage(r.Capability), by, why,
 		})
 	}
 	return list
@@ -132,9 +133,12 @@ func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, w
 	case mode == rewrite.PendingUploadOff:
 		return Off, "earliest_pending_upload is off, and the broker does not support -6"
 	case session == rewrite.SupportMetadataTopic:
-		return Synthesised, fmt.Sprintf("the broker's highest ListOffsets version is %d; tiergate computes -5 and -6 from the topic __remote_log_metadata", highest)
+		return Synthesised, fmt.Sprintf(
+			"the broker's highest ListOffsets version is %d; tiergate computes -5 and -6 from the topic __remote_log_metadata",
+			highest)
 	case session == rewrite.SupportSynthesised:
-		return Synthesised, fmt.Sprintf("the broker's highest ListOffsets version is %d; tiergate looks up -4, -2, -5 and -1 instead", highest)
+		return Synthesised, fmt.Sprintf("the broker's highest ListOffsets version is %d; tiergate looks up -4, -2, -5 and -1 instead",
+			highest)
 	}
 	return Unsupported, lacking(c)
 }
@@ -206,5 +210,6 @@ func tieredStorage(c upstream.Capability) string {
 	if c.Err != nil {
 		return "-"
 	}
-	return cmp.Or(map[codec.RemoteStorage]string{codec.RemoteStorageEnabled: "on", codec.RemoteStorageDisabled: "off"}[c.RemoteStorage], "unknown")
+	return cmp.Or(map[codec.RemoteStorage]string{codec.RemoteStorageEnabled: "on", codec.RemoteStorageDisabled: "off"}[c.RemoteStorage],
+		"unknown")
 }

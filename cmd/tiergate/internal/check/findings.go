@@ -71,8 +71,9 @@ func (b Cluster) problems() []string {
 				"and load balancers in front of the brokers")
 		}
 		if first, ok := named[r.Address()]; ok {
-			list = append(list, fmt.Sprintf("%s has the same address as %s, so clients cannot distinguish them: check advertised.listeners of the brokers",
-				name, first))
+			list = append(list,
+				fmt.Sprintf("%s has the same address as %s, so clients cannot distinguish them: check advertised.listeners of the brokers",
+					name, first))
 		}
 		named[r.Address()] = name
 	}
@@ -113,8 +114,10 @@ func loops(l config.Listener, advertised rewrite.Addresses, nodes []codec.Node) 
 	for _, n := range nodes {
 		host, port, mapped := advertised.Advertised(n.NodeID)
 		if mapped && net.JoinHostPort(host, strconv.Itoa(int(port))) == n.Address() {
-			list = append(list, fmt.Sprintf("node %d (%s) advertises the same address as listener %q does for it, so connections may reach the wrong one: "+
-				"if bootstrap_servers is an address of tiergate, set it to the brokers; otherwise change the host or ports of the listener", n.NodeID, n.Address(), l.Name))
+			list = append(list,
+				fmt.Sprintf("node %d (%s) advertises the same address as listener %q does for it, so connections may reach the wrong one: "+
+					"if bootstrap_servers is an address of tiergate, set it to the brokers; otherwise change the host or ports of the listener",
+					n.NodeID, n.Address(), l.Name))
 		}
 	}
 	return list
@@ -179,7 +182,8 @@ func (b Cluster) notes() []string {
 		switch name := brokerName(r.Capability); {
 		case r.Err != nil, errors.Is(r.RemoteStorageErr, kerr.InvalidRequest): // a problem
 		case r.RemoteStorage == codec.RemoteStorageDisabled:
-			list = append(list, name+" has remote.log.storage.system.enable=false, so no topic is tiered there, and the offset for -6 is -1")
+			list = append(list,
+				name+" has remote.log.storage.system.enable=false, so no topic is tiered there, and the offset for -6 is -1")
 		case !r.RemoteStorage.Known() && r.NodeID >= 0:
 			list = append(list, fmt.Sprintf("the tiered storage setting of %s is unknown: %v", name, r.RemoteStorageErr))
 		}
@@ -198,8 +202,9 @@ func (b Cluster) notes() []string {
 		}
 	}
 	if b.denied && kinds[Synthesised] {
-		list = append(list, "the service client may not read the configs of all topics, so -6 is -1 for partitions of such topics without an upload: "+
-			"grant it DESCRIBE_CONFIGS on the topics for which clients request -6, or list the tiered ones under tiering.tiered_topics")
+		list = append(list,
+			"the service client may not read the configs of all topics, so -6 is -1 for partitions of such topics without an upload: "+
+				"grant it DESCRIBE_CONFIGS on the topics for which clients request -6, or list the tiered ones under tiering.tiered_topics")
 	}
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
@@ -226,8 +231,10 @@ func (b Cluster) bypasses() []string {
 				list = append(list, fmt.Sprintf("clients of %s stay on tiergate only if they resolve %s to it, not to the broker: node %d advertises its own address %s",
 					r.Listen, r.Broker.Host, c.NodeID, r.Broker))
 			default:
-				list = append(list, fmt.Sprintf("clients of %s leave tiergate after the first response, because node %d advertises its own address %s: "+
-					"set advertised.listeners of the broker to an address of tiergate, or use a listener that rewrites addresses", r.Listen, c.NodeID, r.Broker))
+				list = append(list,
+					fmt.Sprintf("clients of %s leave tiergate after the first response, because node %d advertises its own address %s: "+
+						"set advertised.listeners of the broker to an address of tiergate, or use a listener that rewrites addresses",
+						r.Listen, c.NodeID, r.Broker))
 			}
 		}
 	}

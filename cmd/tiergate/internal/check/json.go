@@ -53,8 +53,10 @@ type brokerJSON struct {
 
 // PrintJSON writes the report for programs.
 func (f Report) PrintJSON(w io.Writer) error {
-	all := reportJSON{Clusters: []clusterJSON{}, Problems: printable(f.Problems()), Insecure: printable(f.warnings()), Notes: printable(f.notes())}
-	all.OK, all.Warnings = len(all.Problems) == 0, printable(f.risks())
+	all := reportJSON{Clusters: []clusterJSON{}, Problems: printable(f.Problems()),
+		Insecure: printable(f.warnings()), Notes: printable(f.notes())}
+	all.OK = len(all.Problems) == 0
+	all.Warnings = printable(f.risks())
 	for _, c := range f.Clusters {
 		one := clusterJSON{Name: string(c.Name), Addresses: []addressJSON{}, Brokers: []brokerJSON{}, Replication: []string{}}
 		if !f.bare {
@@ -75,12 +77,14 @@ func (f Report) PrintJSON(w io.Writer) error {
 
 func (r brokerRow) json(mode rewrite.PendingUpload) brokerJSON {
 	by, why := supportOf(r.Capability, mode)
-	b := brokerJSON{Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack), AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why)}
+	b := brokerJSON{Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack),
+		AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why)}
 	if r.NodeID >= 0 {
 		b.NodeID = &r.NodeID
 	}
 	if highest := r.Versions.ListOffsets.Highest; r.Err == nil && highest >= 0 {
-		b.Kafka, b.ListOffsets = new(Release(r.Release, highest)), &highest
+		b.Kafka = new(Release(r.Release, highest))
+		b.ListOffsets = &highest
 	}
 	if r.Err == nil && r.RemoteStorage.Known() {
 		b.TieredStorage = new(r.RemoteStorage == codec.RemoteStorageEnabled)

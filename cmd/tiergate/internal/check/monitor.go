@@ -41,7 +41,8 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	m := of.Cluster.Monitor
 	var names []string
 	for name, t := range topics {
-		if !t.IsInternal && !codec.NeverTiered(name) && (len(m.Topics) == 0 || matches(name, m.Topics...)) && !matches(name, m.ExcludeTopics...) {
+		if !t.IsInternal && !codec.NeverTiered(name) &&
+			(len(m.Topics) == 0 || matches(name, m.Topics...)) && !matches(name, m.ExcludeTopics...) {
 			names = append(names, name)
 		}
 	}
@@ -51,8 +52,9 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	var notes []string
 	for _, pattern := range m.Topics {
 		if !slices.ContainsFunc(names, func(name string) bool { return matches(name, pattern) }) {
-			notes = append(notes, fmt.Sprintf("%q of monitor.topics selects no topic with remote storage that the service client may DESCRIBE; "+
-				"patterns are not regular expressions: * stands for any text, ? for any character", pattern))
+			notes = append(notes,
+				fmt.Sprintf("%q of monitor.topics selects no topic with remote storage that the service client may DESCRIBE; "+
+					"patterns are not regular expressions: * stands for any text, ? for any character", pattern))
 		}
 	}
 	unread := slices.DeleteFunc(names, func(name string) bool {
@@ -60,7 +62,8 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 		return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationRead) != 0 // the first: the broker does not tell
 	})
 	if len(unread) > 0 {
-		notes = append(notes, fmt.Sprintf("the upload monitor has no age of pending records for %s, such as %q: grant READ on the topics to the service client",
+		notes = append(notes, fmt.Sprintf(
+			"the upload monitor has no age of pending records for %s, such as %q: grant READ on the topics to the service client",
 			program.Count(len(unread), "topic"), unread[0]))
 	}
 	return append(notes, hiddenFrom(ctx, client, m, slices.Collect(maps.Keys(topics)))...)
@@ -77,8 +80,9 @@ func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, se
 		return []string{"it is unknown whether the upload monitor sees all topics: " + err.Error()}
 	}
 	if topics := slices.DeleteFunc(hidden.Topics, func(name string) bool { return matches(name, m.ExcludeTopics...) }); len(topics) > 0 {
-		notes = append(notes, fmt.Sprintf("the upload monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
-			program.Count(len(topics), "topic"), topics[0]))
+		notes = append(notes,
+			fmt.Sprintf("the upload monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
+				program.Count(len(topics), "topic"), topics[0]))
 	}
 	if hidden.Unlisted != nil {
 		notes = append(notes, "the upload monitor sees only the topics that the service client may describe; with DESCRIBE on the cluster, the others would be named")

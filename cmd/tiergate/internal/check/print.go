@@ -71,7 +71,8 @@ func (f Report) summary(size terminal.Size) string {
 			below += line
 		}
 	}
-	above, below = size.Wrap(above+heading), size.Wrap(below+"A pipe or --json gets all details.\n"+f.verdict())
+	above = size.Wrap(above + heading)
+	below = size.Wrap(below + "A pipe or --json gets all details.\n" + f.verdict())
 	if room := max(size.Room(above+below)-1, minBrokers+1); len(brokers) > room {
 		slices.SortStableFunc(brokers, func(a, b namedBroker) int { return cmp.Compare(a.rank(), b.rank()) })
 		below = size.Wrap(more(brokers[room-1:])) + below
@@ -136,7 +137,8 @@ func (f Report) brokerTable(brokers []namedBroker) terminal.Table {
 		if b.faulty() {
 			b.Why = "see below"
 		}
-		lines = append(lines, []string{string(b.cluster), b.Node, b.Address, b.AdvertisedAs, b.Kafka, b.ListOffsets, b.TieredStorage, string(b.Support), b.Why})
+		lines = append(lines, []string{string(b.cluster), b.Node, b.Address, b.AdvertisedAs,
+			b.Kafka, b.ListOffsets, b.TieredStorage, string(b.Support), b.Why})
 	}
 	for i := range lines {
 		if f.bare {
@@ -159,7 +161,9 @@ func (f Report) addresses() []listeners.Row {
 
 // verdict is the problems, warnings and notes, and the conclusion.
 func (f Report) verdict() string {
-	problems, warnings, notes := f.Problems(), f.warnings(), f.notes()
+	problems := f.Problems()
+	warnings := f.warnings()
+	notes := f.notes()
 	text := labelled("PROBLEM", problems) + labelled("INSECURE", warnings) + labelled("WARNING", f.risks()) + labelled("note", notes)
 	if text != "" {
 		text = "\n" + text

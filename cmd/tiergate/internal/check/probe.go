@@ -76,13 +76,15 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 		return found, err
 	}
 	cfg := loaded.Config
-	current, err := clusters.Open(cfg, clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login, Names: loaded.Names})
+	current, err := clusters.Open(cfg,
+		clusters.Options{Log: slog.New(slog.DiscardHandler), Software: software, Login: loaded.Login, Names: loaded.Names})
 	if err != nil {
 		return found, err
 	}
 	defer current.Close()
 	set := current.Load()
-	found.Certificates, found.insecure = set.TLS.Lives(), loaded.Insecure()
+	found.Certificates = set.TLS.Lives()
+	found.insecure = loaded.Insecure()
 	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
@@ -119,7 +121,8 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
 	found := Cluster{
 		cfg: cfg, NamedCluster: of.NamedCluster,
-		listErr: of.Brokers.WithMechanisms(ctx, of.Brokers.BrokerList(ctx)), nodes: of.Brokers.Capabilities(ctx), direct: map[string]upstream.Capability{},
+		listErr: of.Brokers.WithMechanisms(ctx, of.Brokers.BrokerList(ctx)),
+		nodes:   of.Brokers.Capabilities(ctx), direct: map[string]upstream.Capability{},
 	}
 	for _, l := range of.Listeners {
 		for _, r := range l.Direct {
@@ -138,7 +141,8 @@ var errNoResponseYet = errors.New("no response yet: load the page again")
 func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cluster {
 	found := Cluster{cfg: cfg, NamedCluster: of, direct: map[string]upstream.Capability{}}
 	silent := func(n codec.Node) upstream.Capability {
-		return upstream.Capability{NodeID: n.NodeID, Host: n.Host, Port: n.Port, Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet}
+		return upstream.Capability{NodeID: n.NodeID, Host: n.Host, Port: n.Port,
+			Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet}
 	}
 	for _, n := range nodes {
 		found.nodes = append(found.nodes, silent(n))

@@ -36,7 +36,8 @@ func expiring(lives []certs.Life, now time.Time) []string {
 	var list []string
 	for _, l := range lives {
 		if left := l.NotAfter.Sub(now); left > 0 && left < ExpiresSoon {
-			list = append(list, fmt.Sprintf("%s expires in %s, at %s", certificate(l), program.Count(int(left/(24*time.Hour)), "day"), l.NotAfter.Format(time.RFC3339)))
+			list = append(list, fmt.Sprintf("%s expires in %s, at %s",
+				certificate(l), program.Count(int(left/(24*time.Hour)), "day"), l.NotAfter.Format(time.RFC3339)))
 		}
 	}
 	return list
@@ -52,8 +53,10 @@ func misnamed(cfg *config.Config, tls *certs.Store) []string {
 	for _, l := range listeners.All(cfg) {
 		for _, h := range listeners.Hosts(l) {
 			if shown := tls.Certificate(l.Name); shown != nil && shown.VerifyHostname(h.Name) != nil {
-				list = append(list, fmt.Sprintf("listener %q: its certificate (%s) is not valid for %s %s, so clients that verify host names "+
-					"(the default) refuse it: use a certificate that has this name in subjectAltName", l.Name, shown.Subject, h.Key, h.Name))
+				list = append(list,
+					fmt.Sprintf("listener %q: its certificate (%s) is not valid for %s %s, so clients that verify host names "+
+						"(the default) refuse it: use a certificate that has this name in subjectAltName",
+						l.Name, shown.Subject, h.Key, h.Name))
 			}
 		}
 	}

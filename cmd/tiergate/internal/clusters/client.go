@@ -37,7 +37,8 @@ type settings struct {
 }
 
 func settingsOf(c *config.Config, of config.NamedCluster) settings {
-	of.Listeners, of.ReplicaBootstrap = nil, 0
+	of.Listeners = nil
+	of.ReplicaBootstrap = 0
 	if t := of.Upstream.TLS; t != nil {
 		of.Upstream.TLS = new(*t)
 		of.Upstream.TLS.ClientIdentity = nil // it is for sessions only
@@ -62,8 +63,10 @@ func (c *Current) newClient(in *Set, of config.NamedCluster) (_ *Client, err err
 	}
 	opts := upstreamOptions(in.Config, of, c.opts.Software, log, metrics)
 	opts.Security = security(in.Config, of)
-	opts.Names, opts.Explain = c.opts.Names, ExplainTLSAs(c.opts.Names)
-	opts.TLS, opts.SASL = in.loginTLS, cmp.Or(opts.SASL, c.opts.Login.SASL)
+	opts.Names = c.opts.Names
+	opts.Explain = ExplainTLSAs(c.opts.Names)
+	opts.TLS = in.loginTLS
+	opts.SASL = cmp.Or(opts.SASL, c.opts.Login.SASL)
 	if of.Upstream.TLS != nil {
 		opts.TLS = func(serverName string) *tls.Config { return latest().TLS.Broker(of.Name)(serverName) }
 	}
@@ -85,7 +88,9 @@ func logOf(log *slog.Logger, of config.NamedCluster) *slog.Logger {
 	return log.With("cluster", string(of.Name))
 }
 
-func upstreamOptions(c *config.Config, of config.NamedCluster, software string, log *slog.Logger, metrics prometheus.Registerer) upstream.Options {
+func upstreamOptions(
+	c *config.Config, of config.NamedCluster, software string, log *slog.Logger, metrics prometheus.Registerer,
+) upstream.Options {
 	opts := upstream.Options{
 		BootstrapServers: listeners.BootstrapServers(of),
 		// One address of a name gets half of the dial timeout, so that there is time for

@@ -43,10 +43,12 @@ func (s *Set) CheckIdentities(ctx context.Context, c *Cluster, brokers []upstrea
 		pair, err := forwarder.Certificate(subject)
 		at := brokers[:1]
 		if err == nil && !slices.Contains(authorities, string(pair.Leaf.RawIssuer)) {
-			authorities, at = append(authorities, string(pair.Leaf.RawIssuer)), brokers
+			authorities = append(authorities, string(pair.Leaf.RawIssuer))
+			at = brokers
 		}
 		for _, broker := range at {
-			checks, pairs = append(checks, IdentityCheck{subject.Label(), broker, err}), append(pairs, pair)
+			checks = append(checks, IdentityCheck{subject.Label(), broker, err})
+			pairs = append(pairs, pair)
 		}
 	}
 	var connections errgroup.Group
@@ -86,7 +88,8 @@ func (s *Set) connectAs(ctx context.Context, c *Cluster, address string, pair *t
 	secured := tls.Client(conn, config)
 	if err = secured.HandshakeContext(ctx); err == nil {
 		// In TLS 1.3 only a read shows that the broker refuses the certificate. A failed write would hide its alert.
-		_, _ = secured.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tiergate")).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
+		formatter := kmsg.NewRequestFormatter(kmsg.FormatterClientID("tiergate"))
+		_, _ = secured.Write(formatter.AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
 		_, err = io.ReadFull(secured, make([]byte, 1))
 	}
 	if err != nil && ctx.Err() != nil {
@@ -96,7 +99,8 @@ func (s *Set) connectAs(ctx context.Context, c *Cluster, address string, pair *t
 		return fmt.Errorf("TLS handshake: %w", ExplainTLS(err))
 	}
 	if err != nil {
-		return fmt.Errorf("the broker refuses the certificate from '%s' (%w): %s", pair.Leaf.Issuer, err, identity.WhyRefused(pair, trusted))
+		return fmt.Errorf("the broker refuses the certificate from '%s' (%w): %s",
+			pair.Leaf.Issuer, err, identity.WhyRefused(pair, trusted))
 	}
 	return presented()
 }

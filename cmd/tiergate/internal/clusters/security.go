@@ -100,8 +100,9 @@ func Insecure(of config.NamedCluster) []string {
 	var list []string
 	tls, sasl := of.Upstream.TLS, of.Upstream.SASL
 	if tls != nil && tls.InsecureSkipVerify {
-		list = append(list, "upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network "+
-			"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
+		list = append(list,
+			"upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network "+
+				"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
 	}
 	// On a port with SASL, the broker takes the user from SASL, so the service client needs SASL too.
 	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && tls.ClientIdentity == nil && len(of.Listeners) > 0 {

@@ -78,7 +78,8 @@ func newChanges(metrics prometheus.Registerer) *changes {
 	}
 	c := &changes{
 		requested: make(chan chan error), successor: make(chan int, 1), ended: make(chan struct{}),
-		succeeded:   gauge("config_last_reload_successful", "Whether the last reload or upgrade succeeded: 1 or 0. After a failed one the previous configuration stays in use."),
+		succeeded: gauge("config_last_reload_successful",
+			"Whether the last reload or upgrade succeeded: 1 or 0. After a failed one the previous configuration stays in use."),
 		succeededAt: gauge("config_last_reload_success_timestamp_seconds", "When the configuration in use was loaded, in Unix time."),
 		process:     Process{PID: os.Getpid(), Start: host.ProcessStart(os.Getpid())},
 	}
@@ -188,7 +189,8 @@ func (g *Gateway) replace(ctx context.Context) error {
 	}
 	old := g.Current().Config
 	if keys := fixedKeys(old, cfg); len(keys) > 0 {
-		return fmt.Errorf("a running process cannot change %s: run \"tiergate upgrade\", which starts a new process without an outage", strings.Join(keys, ", "))
+		return fmt.Errorf("a running process cannot change %s: run \"tiergate upgrade\", which starts a new process without an outage",
+			strings.Join(keys, ", "))
 	}
 	err = g.current.Replace(ctx, cfg, func(next *clusters.Set) error {
 		awaitMonitors(ctx, next)
@@ -208,9 +210,12 @@ func (g *Gateway) replace(ctx context.Context) error {
 // fixedKeys returns the keys that differ although a running process cannot change them.
 func fixedKeys(old, next *config.Config) []string {
 	changed := map[string]bool{
-		"admin": !reflect.DeepEqual(old.Admin, next.Admin), "log.format": old.Log.Format != next.Log.Format, "limits.max_pipes": old.Limits.MaxPipes != next.Limits.MaxPipes,
-		"runtime.event_loops": old.Runtime.EventLoops != next.Runtime.EventLoops, "runtime.scheduler_tuning": old.Runtime.SchedulerTuning != next.Runtime.SchedulerTuning,
-		"runtime.cycle_loops": old.Runtime.CycleLoops != next.Runtime.CycleLoops,
+		"admin":                    !reflect.DeepEqual(old.Admin, next.Admin),
+		"log.format":               old.Log.Format != next.Log.Format,
+		"limits.max_pipes":         old.Limits.MaxPipes != next.Limits.MaxPipes,
+		"runtime.event_loops":      old.Runtime.EventLoops != next.Runtime.EventLoops,
+		"runtime.scheduler_tuning": old.Runtime.SchedulerTuning != next.Runtime.SchedulerTuning,
+		"runtime.cycle_loops":      old.Runtime.CycleLoops != next.Runtime.CycleLoops,
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(changed)), func(key string) bool { return !changed[key] })
 }
@@ -221,9 +226,11 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 	s := g.Current()
 	var known []handover.Cluster
 	for i, err := range s.List(ctx, func(*clusters.Cluster) bool { return true }) {
-		known = append(known, handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].UploadsKnown()})
+		known = append(known,
+			handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].UploadsKnown()})
 	}
-	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known, append([]net.Listener{admin}, g.server.Listeners()...), saveMonitors(s))
+	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known,
+		append([]net.Listener{admin}, g.server.Listeners()...), saveMonitors(s))
 	if err != nil {
 		return g.failed("the upgrade failed: no new process has taken over; this one continues to serve clients", err)
 	}

@@ -73,7 +73,8 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	g.scheduler = host.SetScheduler(host.Runtime{EventLoops: cfg.Runtime.EventLoops, SchedulerTuning: cfg.Runtime.SchedulerTuning})
 	g.level.Set(logLevels[cfg.Log.Level])
 	g.log = g.warnings.keep(newQueuedLogger(cfg.Log.Format, &g.level, opts.Err))
-	g.fallbacks, g.changes = listeners.NewFallbacks(g.log), newChanges(g.metrics)
+	g.fallbacks = listeners.NewFallbacks(g.log)
+	g.changes = newChanges(g.metrics)
 	g.metrics.MustRegister(g.fallbacks.Count)
 	g.current, err = clusters.Open(cfg, clusters.Options{
 		Log: g.log, Software: opts.Build.Software(), Login: opts.Login, Names: opts.Names,
@@ -84,8 +85,10 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	}
 	first := g.options(g.Current())
 	first.Inherited = opts.From.Listeners
-	first.Loops, first.NoYield = cfg.Runtime.EventLoops, g.scheduler.NoTuning != nil
-	first.SetProcessors, first.CycleLoops = g.scheduler.SetProcessors, cfg.Runtime.CycleLoops
+	first.Loops = cfg.Runtime.EventLoops
+	first.NoYield = g.scheduler.NoTuning != nil
+	first.SetProcessors = g.scheduler.SetProcessors
+	first.CycleLoops = cfg.Runtime.CycleLoops
 	if g.server, err = proxy.New(first); err != nil {
 		g.current.Close()
 		return nil, err
@@ -179,7 +182,8 @@ func newRegistry(b host.Build, log *output.Queue) *prometheus.Registry {
 // options are those of the proxy for a configuration.
 func (g *Gateway) options(s *clusters.Set) proxy.Options {
 	opts := proxyOptions(s.Config, g.log, g.metrics)
-	opts.Trace, opts.Endpoints = g.opts.Trace, s.Endpoints(g.fallbacks)
+	opts.Trace = g.opts.Trace
+	opts.Endpoints = s.Endpoints(g.fallbacks)
 	return opts
 }
 

@@ -22,7 +22,8 @@ import (
 )
 
 var logLevels = map[config.LogLevel]slog.Level{
-	config.LogLevelDebug: slog.LevelDebug, config.LogLevelInfo: slog.LevelInfo, config.LogLevelWarn: slog.LevelWarn, config.LogLevelError: slog.LevelError,
+	config.LogLevelDebug: slog.LevelDebug, config.LogLevelInfo: slog.LevelInfo,
+	config.LogLevelWarn: slog.LevelWarn, config.LogLevelError: slog.LevelError,
 }
 
 func newLogger(format config.LogFormat, level slog.Leveler, w io.Writer) *slog.Logger {
@@ -88,12 +89,13 @@ type warnings struct {
 
 // keep returns a logger that also adds to the warnings.
 func (w *warnings) keep(log *slog.Logger) *slog.Logger {
-	attributes := slog.NewTextHandler(&w.attributes, &slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.TimeKey || a.Key == slog.LevelKey || a.Key == slog.MessageKey {
-			return slog.Attr{}
-		}
-		return a
-	}})
+	attributes := slog.NewTextHandler(&w.attributes,
+		&slog.HandlerOptions{Level: slog.LevelWarn, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if a.Key == slog.TimeKey || a.Key == slog.LevelKey || a.Key == slog.MessageKey {
+				return slog.Attr{}
+			}
+			return a
+		}})
 	return slog.New(slog.NewMultiHandler(log.Handler(), keeper{attributes, w}))
 }
 
@@ -120,6 +122,7 @@ func (k keeper) Handle(ctx context.Context, r slog.Record) error {
 	defer w.mu.Unlock()
 	w.attributes.Reset()
 	err := k.Handler.Handle(ctx, r)
-	w.last = slices.Insert(w.last[:min(len(w.last), MaxWarnings-1)], 0, Warning{r.Time, r.Level, clip(r.Message), clip(strings.TrimSpace(w.attributes.String()))})
+	w.last = slices.Insert(w.last[:min(len(w.last), MaxWarnings-1)], 0,
+		Warning{r.Time, r.Level, clip(r.Message), clip(strings.TrimSpace(w.attributes.String()))})
 	return err
 }

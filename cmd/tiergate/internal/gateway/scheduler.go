@@ -15,7 +15,8 @@ func (g *Gateway) reportScheduler() {
 	fields := []any{"event_loops", g.server.Loops()}
 	report := func(measure string, inEffect bool) {
 		fields = append(fields, measure, inEffect)
-		if series := tuning.WithLabelValues(measure); inEffect {
+		series := tuning.WithLabelValues(measure)
+		if inEffect {
 			series.Set(1)
 		}
 	}

@@ -110,7 +110,8 @@ func Inherit() (p Predecessor, err error) {
 		}
 		p.Listeners = append(p.Listeners, ln)
 	}
-	p.admin, p.Listeners = p.Listeners[0], p.Listeners[1:]
+	p.admin = p.Listeners[0]
+	p.Listeners = p.Listeners[1:]
 	return p, nil
 }
 

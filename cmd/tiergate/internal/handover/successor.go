@@ -47,14 +47,18 @@ func (l launch) ends() error {
 
 // StartSuccessor starts this command again, with the sockets, and waits until it serves. It
 // returns its process id. If there is an error, the successor has ended.
-func StartSuccessor(ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener, state State) (pid int, err error) {
+func StartSuccessor(
+	ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener, state State,
+) (pid int, err error) {
 	_, noSystemd := os.Stat("/run/systemd/system") // see sd_booted(3)
-	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"), os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
+	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"),
+		os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
 	if err := this.ends(); err != nil {
 		return 0, err
 	}
 	if name := supervisor(); name != "" {
-		return 0, fmt.Errorf("tiergate runs under %s, which cannot supervise a new process: restart the service, or use \"tiergate reload\" for a new configuration", name)
+		return 0, fmt.Errorf("tiergate runs under %s, which cannot supervise a new process: restart the service, or use \"tiergate reload\" for a new configuration",
+			name)
 	}
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -85,8 +89,9 @@ func StartSuccessor(ctx context.Context, adminAddress string, clusters []Cluster
 		text = fmt.Sprintf("it did not serve in time: %v", ctx.Err())
 	}
 	_ = cmd.Process.Kill()
-	if err := <-ended; text == "" {
-		text = fmt.Sprint(err)
+	exitErr := <-ended
+	if text == "" {
+		text = fmt.Sprint(exitErr)
 	}
 	return 0, fmt.Errorf("the new process failed: %s", text)
 }
@@ -125,7 +130,9 @@ func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net
 	}
 	cmd := exec.Command(path) //nolint:gosec // its own path; it outlives this process
 	cmd.Args = os.Args
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.ExtraFiles = []*os.File{pipe}
 	for _, ln := range sockets {
 		file, err := duplicate(ln)

@@ -103,7 +103,8 @@ func (n Notifier) Watch(ctx context.Context, alive func(context.Context) error) 
 		case err == nil:
 			n.Send(Watchdog)
 		case errors.Is(err, context.DeadlineExceeded):
-			n.log.Error("an event loop does not respond, so systemd is not notified and restarts tiergate (WatchdogSec)", "waited", interval.String())
+			n.log.Error("an event loop does not respond, so systemd is not notified and restarts tiergate (WatchdogSec)",
+				"waited", interval.String())
 		}
 	}
 }

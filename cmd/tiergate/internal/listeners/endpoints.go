@@ -31,8 +31,10 @@ type Dialer interface {
 
 // The modes of the PROXY protocol, by their names in the configuration. The zero values are off.
 var (
-	acceptProxy = map[config.ProxyProtocol]proxy.ProxyProtocol{config.ProxyProtocolOptional: proxy.ProxyProtocolOptional, config.ProxyProtocolRequired: proxy.ProxyProtocolRequired}
-	sendProxy   = map[config.SendProxyProtocol]proxy.SendProxy{config.SendProxyProtocolV1: proxy.SendProxyV1, config.SendProxyProtocolV2: proxy.SendProxyV2}
+	acceptProxy = map[config.ProxyProtocol]proxy.ProxyProtocol{config.ProxyProtocolOptional: proxy.ProxyProtocolOptional,
+		config.ProxyProtocolRequired: proxy.ProxyProtocolRequired}
+	sendProxy = map[config.SendProxyProtocol]proxy.SendProxy{config.SendProxyProtocolV1: proxy.SendProxyV1,
+		config.SendProxyProtocolV2: proxy.SendProxyV2}
 )
 
 // Endpoints returns every listen address of a cluster, in the order of the configuration.
@@ -42,23 +44,30 @@ func Endpoints(c *config.Config, of config.NamedCluster, to Dialer, tls *certs.S
 	for _, l := range of.Listeners {
 		rules := &rewrite.Rules{PendingUpload: of.EarliestPendingUpload, ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads}
 		if !l.IsDirect() {
-			rules.Addresses, rules.Unmapped, rules.Nodes = Addresses(c, l), l.UnmappedNodes, to
+			rules.Addresses = Addresses(c, l)
+			rules.Unmapped = l.UnmappedNodes
+			rules.Nodes = to
 		}
 		for _, s := range sockets(l) {
 			e := proxy.Endpoint{
-				Listener: string(l.Name), Address: s.bind.String(), TLS: tls.Listener(l.Name), BrokerTLS: tls.Broker(of.Name), Identities: tls.Identities(of.Name),
+				Listener: string(l.Name), Address: s.bind.String(), TLS: tls.Listener(l.Name),
+				BrokerTLS: tls.Broker(of.Name), Identities: tls.Identities(of.Name),
 				ProxyProtocol: acceptProxy[l.ProxyProtocol], SendProxy: sendProxy[of.Upstream.SendProxyProtocol],
 				Rules: rules, RemoteStorage: to, Uploads: uploads, Brokers: to,
 			}
 			switch {
 			case l.Kind() == config.KindSNI:
-				e.Broker, e.DialName = "by SNI", dialByName(l, to, fallbacks)
+				e.Broker = "by SNI"
+				e.DialName = dialByName(l, to, fallbacks)
 			case s.broker != "":
-				e.Broker, e.Dial = s.broker, func(ctx context.Context) (net.Conn, error) { return to.DialAddress(ctx, s.broker) }
+				e.Broker = s.broker
+				e.Dial = func(ctx context.Context) (net.Conn, error) { return to.DialAddress(ctx, s.broker) }
 			case s.nodeID >= 0:
-				e.Broker, e.Dial = nodeName(s.nodeID), func(ctx context.Context) (net.Conn, error) { return to.DialNode(ctx, s.nodeID) }
+				e.Broker = nodeName(s.nodeID)
+				e.Dial = func(ctx context.Context) (net.Conn, error) { return to.DialNode(ctx, s.nodeID) }
 			default:
-				e.Broker, e.Dial = "bootstrap", to.DialBootstrap
+				e.Broker = "bootstrap"
+				e.Dial = to.DialBootstrap
 			}
 			all = append(all, e)
 		}
@@ -82,9 +91,11 @@ func ExplainListen(err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w\n%s is in use by another tiergate, by another program, or by an outgoing connection if the port is "+
-			"in net.ipv4.ip_local_port_range. Find it with \"ss -tanp 'sport = :%s'\". Stop it, or configure another port", err, address, port)
+			"in net.ipv4.ip_local_port_range. Find it with \"ss -tanp 'sport = :%s'\". Stop it, or configure another port",
+			err, address, port)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("%w\nPorts below 1024 need root: configure another port, or give the binary the capability CAP_NET_BIND_SERVICE", err)
+		return fmt.Errorf("%w\nPorts below 1024 need root: configure another port, or give the binary the capability CAP_NET_BIND_SERVICE",
+			err)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return fmt.Errorf("%w\nNo interface of this machine has the address %s: listen on one of its addresses, or on all with 0.0.0.0 or [::]. "+
 			"To set the address that is advertised to clients, use advertised_host", err, address)

@@ -50,13 +50,15 @@ func Map(of config.NamedCluster, nodes []codec.Node) []Row {
 	}
 	var rows []Row
 	for _, l := range of.Listeners {
-		list := []Row{{Serves: "bootstrap", Advertised: "-", Listens: l.Bootstrap.String(), Broker: "any of " + strings.Join(BootstrapServers(of), ", ")}}
+		list := []Row{{Serves: "bootstrap", Advertised: "-", Listens: l.Bootstrap.String(),
+			Broker: "any of " + strings.Join(BootstrapServers(of), ", ")}}
 		switch l.Kind() {
 		case config.KindRange:
 			list = append(list, nodeRows(l, known)...)
 		case config.KindAddresses:
 			for _, a := range l.NodeAddresses {
-				list = append(list, Row{Serves: nodeName(a.NodeID), Advertised: a.Advertised.String(), Listens: a.Bind.String(), Broker: cmp.Or(known[a.NodeID], brokerUnknown)})
+				list = append(list, Row{Serves: nodeName(a.NodeID), Advertised: a.Advertised.String(),
+					Listens: a.Bind.String(), Broker: cmp.Or(known[a.NodeID], brokerUnknown)})
 			}
 		case config.KindSNI:
 			list[0].Listens = fmt.Sprintf("%v for %s", l.SNI.Bind, l.SNI.BootstrapHost)
@@ -68,7 +70,8 @@ func Map(of config.NamedCluster, nodes []codec.Node) []Row {
 			}
 		}
 		for _, r := range list {
-			r.Cluster, r.Listener = string(of.Name), string(l.Name)
+			r.Cluster = string(of.Name)
+			r.Listener = string(l.Name)
 			rows = append(rows, r)
 		}
 	}
@@ -100,7 +103,9 @@ func nodeRows(l config.Listener, known map[int32]string) []Row {
 		}
 		serves, ports := fmt.Sprintf("nodes %d-%d", id, id+run-1), fmt.Sprintf("%d-%d", port, port+run-1)
 		if run < unknownRun {
-			serves, ports, run = nodeName(id), fmt.Sprint(port), 1
+			serves = nodeName(id)
+			ports = fmt.Sprint(port)
+			run = 1
 		}
 		rows = append(rows, Row{
 			Serves: serves, Advertised: net.JoinHostPort(string(l.AdvertisedHost), ports), Listens: net.JoinHostPort(l.Nodes.Host, ports),
@@ -153,7 +158,8 @@ func listens(l config.Listener) []any {
 		for i, a := range l.NodeAddresses {
 			nodes[i] = fmt.Sprintf("%d at %v advertised as %v", a.NodeID, a.Bind, a.Advertised)
 		}
-		return []any{"bootstrap", l.Bootstrap.String(), "node_addresses", strings.Join(nodes, ", "), "unmapped_nodes", l.UnmappedNodes.String()}
+		return []any{"bootstrap", l.Bootstrap.String(),
+			"node_addresses", strings.Join(nodes, ", "), "unmapped_nodes", l.UnmappedNodes.String()}
 	case config.KindSNI:
 		return []any{
 			"sni", l.SNI.Bind.String(), "bootstrap_host", string(l.SNI.BootstrapHost), "node_host", l.SNI.NodeHost.String(),

@@ -108,7 +108,8 @@ func (l *localAddresses) has(ip netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); now.After(l.until) {
-		l.until, l.known = now.Add(localsFor), map[netip.Addr]struct{}{}
+		l.until = now.Add(localsFor)
+		l.known = map[netip.Addr]struct{}{}
 		found, _ := l.list()
 		for _, a := range found {
 			if prefix, err := netip.ParsePrefix(a.String()); err == nil {

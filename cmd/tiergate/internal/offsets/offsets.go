@@ -28,7 +28,8 @@ type Options struct {
 
 // List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
-	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags, bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout})
+	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
+		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout})
 	if err != nil {
 		return err
 	}

@@ -61,7 +61,8 @@ func expand(ctx context.Context, client kmsg.Requestor, topics []string) ([]stri
 			}
 		}
 		if len(names) == before {
-			return nil, fmt.Errorf("--topic %q matches no topic; patterns are not regular expressions: * stands for any text, ? for any character; a topic is listed only with DESCRIBE on it", pattern)
+			return nil, fmt.Errorf("--topic %q matches no topic; patterns are not regular expressions: * stands for any text, ? for any character; a topic is listed only with DESCRIBE on it",
+				pattern)
 		}
 	}
 	return names, nil

@@ -18,7 +18,10 @@ import (
 
 // offsets returns the offsets that decide how far the partition is uploaded. ok is false if any of them is missing.
 func (r *partitionRow) offsets() (o upload.Offsets, ok bool) {
-	start, tiered, from, end := r.cells[columnLogStart], r.cells[columnLatestTiered], r.cells[columnPendingUpload], r.cells[columnEnd]
+	start := r.cells[columnLogStart]
+	tiered := r.cells[columnLatestTiered]
+	from := r.cells[columnPendingUpload]
+	end := r.cells[columnEnd]
 	ok = from.state == cellReturned && end.state == cellReturned &&
 		(from.offset >= 0 || start.state == cellReturned && tiered.state == cellReturned)
 	return upload.Offsets{LogStart: start.offset, LatestTiered: tiered.offset, PendingUpload: from.offset, End: end.offset}, ok

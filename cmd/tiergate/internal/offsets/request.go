@@ -49,8 +49,9 @@ func columns() [columnCount]column {
 		columnLogStart:      {"LOG START", "log_start", codec.EarliestTimestamp, 1},
 		columnLocalLogStart: {"LOCAL START", "local_log_start", codec.EarliestLocalTimestamp, codec.ListOffsetsLocal},
 		columnLatestTiered:  {"LATEST TIERED", "latest_tiered", codec.LatestTieredTimestamp, codec.ListOffsetsTiered},
-		columnPendingUpload: {"PENDING UPLOAD", "earliest_pending_upload", codec.EarliestPendingUploadTimestamp, codec.ListOffsetsPendingUpload},
-		columnEnd:           {"END", "end", codec.LatestTimestamp, 1},
+		columnPendingUpload: {"PENDING UPLOAD", "earliest_pending_upload",
+			codec.EarliestPendingUploadTimestamp, codec.ListOffsetsPendingUpload},
+		columnEnd: {"END", "end", codec.LatestTimestamp, 1},
 	}
 }
 
@@ -245,7 +246,9 @@ func (l *leaderVersions) columnRequest(i int, rows []*partitionRow) *kmsg.ListOf
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: r.topic})
 		}
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp, rp.CurrentLeaderEpoch = r.partition, col.timestamp, -1
+		rp.Partition = r.partition
+		rp.Timestamp = col.timestamp
+		rp.CurrentLeaderEpoch = -1
 		rt := &req.Topics[len(req.Topics)-1]
 		rt.Partitions = append(rt.Partitions, rp)
 	}
@@ -316,7 +319,8 @@ func (t *offsetTable) olderBrokers() string {
 	var names, hopeless []string
 	for _, id := range slices.Sorted(maps.Keys(old)) {
 		l := t.leaders[id]
-		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)", id, l.address, check.Release(l.release, l.listOffsets), l.listOffsets)
+		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)",
+			id, l.address, check.Release(l.release, l.listOffsets), l.listOffsets)
 		if l.listOffsets < codec.ListOffsetsLocal {
 			hopeless = append(hopeless, name)
 		} else {
@@ -325,10 +329,11 @@ func (t *offsetTable) olderBrokers() string {
 	}
 	var texts []string
 	if len(names) > 0 {
-		texts = append(texts, fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-			"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. "+
-			"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
-			codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
+		texts = append(texts,
+			fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
+				"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. "+
+				"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
+				codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
 	}
 	if len(hopeless) > 0 {
 		texts = append(texts, fmt.Sprintf("brokers without ListOffsets version %d have no offsets of Kafka's tiered storage, and tiergate cannot add them: %s.\n"+

@@ -56,7 +56,9 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 
 // findOldest fills in the timestamp of each row's oldest pending record. It returns the timestamps that the next round
 // can reuse.
-func (c *Options) findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, known map[pendingRecord]time.Time) map[pendingRecord]time.Time {
+func (c *Options) findOldest(
+	ctx context.Context, client *bootstrap.Client, t *offsetTable, known map[pendingRecord]time.Time,
+) map[pendingRecord]time.Time {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	t.watched = true
@@ -70,11 +72,13 @@ func (c *Options) findOldest(ctx context.Context, client *bootstrap.Client, t *o
 		at, ok := known[first]
 		if !ok {
 			var err error
-			if at, err = monitor.TimeOfRecord(ctx, client.Broker(int(r.leader)), r.topic, r.topicID, r.partition, first.offset); err != nil {
+			at, err = monitor.TimeOfRecord(ctx, client.Broker(int(r.leader)), r.topic, r.topicID, r.partition, first.offset)
+			if err != nil {
 				continue // no age, as without READ on the topic
 			}
 		}
-		next[first], r.oldest = at, at
+		next[first] = at
+		r.oldest = at
 	}
 	return next
 }

@@ -43,7 +43,9 @@ func SizeOf(w io.Writer) Size {
 
 // Fits reports whether no line of a text is wider than the terminal.
 func (s Size) Fits(text string) bool {
-	return s.Columns == 0 || !slices.ContainsFunc(strings.Split(text, "\n"), func(line string) bool { return utf8.RuneCountInString(line) > s.Columns })
+	return s.Columns == 0 || !slices.ContainsFunc(strings.Split(text, "\n"), func(line string) bool {
+		return utf8.RuneCountInString(line) > s.Columns
+	})
 }
 
 // Wrap breaks lines between words, and indents what continues a line.
