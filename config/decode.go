@@ -17,7 +17,7 @@ import (
 // decoder adds the types of Config to the YAML decoder, and checks the result.
 type decoder struct {
 	*strictyaml.Decoder
-	// folder is the folder of the file. Relative file names start there.
+	// folder is the directory of the configuration file. Relative file names start there.
 	folder string
 }
 

@@ -23,9 +23,8 @@ func Load(path string) (*Config, error) {
 	return Parse(path, data)
 }
 
-// Parse checks data, and the files that it names, and returns it with every default
-// filled in. file is the name that each fault begins with; file names in data are relative to
-// its folder. Its error is an *Error.
+// Parse checks data and the files that it names, and returns the configuration with every default filled in. Each fault
+// begins with the name in file. File names in data are relative to the directory of that file. The error is an *Error.
 func Parse(file string, data []byte) (*Config, error) {
 	d := newDecoder(file, filepath.Dir(file))
 	c := Defaults()

@@ -80,8 +80,8 @@ func (p *TLSPasswords) ReadAuthorities(files File, warn func(string)) ([]*x509.C
 	return all, nil
 }
 
-// ReadRevocations reads the revocation lists of files and folders. Other files of a folder are
-// ignored. The error is a *FileFault.
+// ReadRevocations reads revocation lists from files and directories. Other files in a directory are ignored. The error
+// is a *FileFault.
 func ReadRevocations(files File) (tlsfile.Revocations, error) {
 	var all tlsfile.Revocations
 	for _, name := range files.Names() {
@@ -104,7 +104,7 @@ func ReadRevocations(files File) (tlsfile.Revocations, error) {
 	return all, nil
 }
 
-// readFileOrFolder returns one file, or those of a folder.
+// readFileOrFolder returns one file, or the files of a directory.
 func readFileOrFolder(name File) (files []tlsfile.File, isFolder bool, err error) {
 	if !tlsfile.IsFolder(string(name)) {
 		f, err := readTLSFile(name)

@@ -220,7 +220,7 @@ func (t advertisement) node(port uint16) int64 {
 	return int64(t.first) + int64(port) - int64(t.ports.First)
 }
 
-// advertisements returns those of the listeners with nodes and node_addresses.
+// advertisements returns the advertised addresses of the listeners with nodes and node_addresses.
 func (d *decoder) advertisements(c *Config) []advertisement {
 	var all []advertisement
 	for _, at := range d.clusters(c) {

@@ -46,8 +46,7 @@ func (d *decoder) admin(a *Admin) {
 	}
 }
 
-// resolve makes a relative file name relative to the folder of the configuration instead of
-// the working directory.
+// resolve makes a relative file name start in the directory of the configuration file instead of the working directory.
 func (d *decoder) resolve(f *File) {
 	names := f.Names()
 	for i, name := range names {

@@ -65,7 +65,7 @@ func (i *issuer) certificate(s Subject, now time.Time) (*tls.Certificate, error)
 	defer i.mu.Unlock()
 	delete(i.cached, s)
 	if len(i.cached) >= i.opts.MaxCached {
-		for other := range i.cached { // any one: a miss costs one signature
+		for other := range i.cached { // evict any entry: a miss costs only one signature
 			delete(i.cached, other)
 			break
 		}

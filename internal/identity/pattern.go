@@ -114,7 +114,7 @@ func encodeSubject(pattern string) ([]byte, error) {
 		case "":
 			return marshalName(name)
 		case ",":
-			name = slices.Insert(name, 0, nil) // the text has the last one first
+			name = slices.Insert(name, 0, nil) // the text lists the parts in reverse order
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (t *Table) Probe(ctx context.Context, l *Listener) error {
 	var inode uint32
 	defer func() {
 		if _, waiting := l.probes.LoadAndDelete(inode); !waiting && arrived != nil && inode != 0 {
-			reset(<-arrived) // it has come just now
+			reset(<-arrived) // the probe has arrived just now
 		}
 	}()
 	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {

@@ -83,14 +83,14 @@ func FindProcess(proc *os.Root, pid int) (*Process, error) {
 	p := &Process{PID: pid, proc: proc, known: map[uint32]bool{}}
 	_, users, _ := strings.Cut(string(status), "\nUid:")
 	var other uint32
-	if _, err := fmt.Sscan(users, &other, &other, &other, &p.UID); err != nil { // sockets get the last, that for files
+	if _, err := fmt.Sscan(users, &other, &other, &other, &p.UID); err != nil { // sockets get the last id, the file system UID
 		return nil, fmt.Errorf("user of process %d: %w", pid, err)
 	}
 	_, err = p.sockets()
 	return p, err
 }
 
-// Owned returns those of the sockets that the process has.
+// Owned returns those of the given sockets that belong to the process.
 func (p *Process) Owned(sockets ...Socket) ([]Socket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -36,7 +36,7 @@ func SocketsTo(port uint16) ([]Socket, error) {
 	}
 	defer conn.Close()
 	var all []Socket
-	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} { // Java uses the second for IPv4 too
+	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} { // Java uses AF_INET6 for IPv4 too
 		request := make([]byte, diagRequestSize)
 		request[0] = family
 		request[1] = unix.IPPROTO_TCP

@@ -36,8 +36,8 @@ type Store struct {
 	listeners  map[config.Name]*source
 	upstream   map[config.Name]*source             // by cluster
 	identities map[config.Name]*identity.Forwarder // by cluster
-	admin      *source                             // nil: HTTP
-	several    bool                                // clusters have names
+	admin      *source                             // nil if the admin port has no TLS
+	several    bool                                // true if there are several clusters, which then have names
 	all        []*source                           // in the order of the configuration
 	metrics    *metrics
 	// mu is locked during a reload.

@@ -14,7 +14,7 @@ import (
 	"strings"
 )
 
-// ErrForm is the error of a text that is invalid without a more exact cause.
+// ErrForm means that a text is invalid, and no more exact cause is known.
 var ErrForm = errors.New("unknown form")
 
 // Explain returns the cause of err, if it has one, followed by "want" and the accepted form.

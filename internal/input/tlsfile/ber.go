@@ -70,6 +70,6 @@ func nextBER(ber []byte, depth int) (tag byte, content, rest []byte, ok bool) {
 }
 
 func encodeDER(tag byte, content []byte) []byte {
-	der, _ := asn1.Marshal(content) // bytes cannot fail
+	der, _ := asn1.Marshal(content) // marshalling bytes cannot fail
 	return slices.Replace(der, 0, 1, tag)
 }

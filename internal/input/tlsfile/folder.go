@@ -20,14 +20,15 @@ import (
 // maxFolder bounds the entries of a directory. The system's directory of CAs has 300.
 const maxFolder = 2000
 
-// IsFolder reports whether a name is that of a folder, or of a link to one.
+// IsFolder reports whether a name refers to a directory, or to a link to a directory.
 func IsFolder(name string) bool {
 	stat, err := os.Stat(textfile.Resolve("", name))
 	return err == nil && stat.IsDir()
 }
 
-// ReadFolder returns the regular files of a folder, sorted, with MaxSize together. It follows links, and
-// skips names that begin with a dot: a mounted Kubernetes secret has both. Its error is an *fs.PathError.
+// ReadFolder returns the regular files of a directory, sorted. Together they may have at most MaxSize bytes. It follows
+// links and skips names that begin with a dot, because a mounted Kubernetes secret has both. Its error is an
+// *fs.PathError.
 func ReadFolder(name string) ([]File, error) {
 	folder := textfile.Resolve("", name)
 	entries, err := os.ReadDir(folder)
@@ -56,8 +57,9 @@ func ReadFolder(name string) ([]File, error) {
 	return files, nil
 }
 
-// FolderAuthorities returns the certificates of the PEM and DER files of a folder, each once, and at least
-// one. Other files, such as stores and passwords, are ignored. folder has the name and the options. The error is an *Error.
+// FolderAuthorities returns the certificates in the PEM and DER files of a directory, without duplicates. There is at
+// least one. Other files, such as stores and passwords, are ignored. folder supplies the name and the options. The
+// error is an *Error.
 func FolderAuthorities(folder File, files []File) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	seen := map[string]bool{}

@@ -49,7 +49,7 @@ func errDamaged(read, begun int) error {
 	return fmt.Errorf("is damaged or incomplete: only %d of its %d PEM blocks can be read", read, begun)
 }
 
-// certificates returns those of a PEM or DER file, at least one.
+// certificates returns the certificates of a PEM or DER file. There is at least one.
 func certificates(f File) (list [][]byte, err error) {
 	if parsed, err := x509.ParseCertificates(f.Content); err == nil && len(parsed) > 0 {
 		for _, c := range parsed {
@@ -159,7 +159,7 @@ func parseKey(der []byte) (crypto.PrivateKey, error) {
 
 var errInvalidKey = errors.New("contains an invalid key: failed to parse private key")
 
-// parseDecrypted is parseKey for a key that was encrypted. Only this tells that a password is wrong.
+// parseDecrypted is parseKey for a key that was encrypted. A failure to parse it is the only sign of a wrong password.
 func parseDecrypted(der []byte, password Password) (crypto.PrivateKey, error) {
 	key, err := parseKey(der)
 	if errors.Is(err, errInvalidKey) {

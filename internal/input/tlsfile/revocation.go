@@ -33,7 +33,7 @@ type revocationList struct {
 
 var oidDeltaList = asn1.ObjectIdentifier{2, 5, 29, 27}
 
-// ErrNoList is the problem of a file of another kind.
+// ErrNoList means that a file contains something other than revocation lists.
 var ErrNoList = errors.New("contains no revocation list; want DER, or PEM that begins with -----BEGIN X509 CRL-----")
 
 // ReadRevocations returns the lists of a PEM or DER file, at least one. The error is an *Error.

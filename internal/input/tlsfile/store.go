@@ -94,7 +94,7 @@ func keysOf(f File, storePassword, keyPassword Password, alias Alias) ([]namedKe
 	var list []namedKey
 	var aliases []string
 	var faults []error
-	pool, _ := parseCertificates(s.pool) // which can have unrelated ones
+	pool, _ := parseCertificates(s.pool) // the pool may hold unrelated certificates, so errors are ignored
 	for _, key := range s.keys {
 		aliases = append(aliases, key.alias)
 		if !alias.matches(key.alias) {

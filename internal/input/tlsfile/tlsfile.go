@@ -77,7 +77,7 @@ func (e *Error) Error() string { return fmt.Sprintf("%q %v", e.File, e.Problem) 
 
 func (e *Error) Unwrap() error { return e.Problem }
 
-// ErrNoKey is the problem of a file that has certificates, and is expected to have a key.
+// ErrNoKey means that a file has certificates, but not the private key that it was expected to have.
 var ErrNoKey = errors.New("contains no private key")
 
 // Authorities returns the trusted certificates of a file. There is at least one, because without any, crypto/tls would
@@ -101,7 +101,7 @@ func Authorities(f File, password Password) ([]*x509.Certificate, error) {
 	return list, nil
 }
 
-// Pool returns a pool of authorities.
+// Pool returns a pool of CA certificates.
 func Pool(list []*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, c := range list {
@@ -110,7 +110,7 @@ func Pool(list []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// parseCertificates returns those that can be parsed, and an error for each of the others.
+// parseCertificates returns the certificates that can be parsed, and an error for each of the others.
 func parseCertificates(all [][]byte) (list []*x509.Certificate, faults []error) {
 	for i, der := range all {
 		if c, err := x509.ParseCertificate(der); err != nil {
@@ -201,7 +201,7 @@ func leafOf(private crypto.PrivateKey, list []*x509.Certificate) int {
 // maxChain bounds the search for a chain. Java accepts 10 certificates.
 const maxChain = 32
 
-// chainOf returns leaf, followed by those of the list that have issued it, directly or not.
+// chainOf returns leaf, followed by the certificates in the list that have issued it, directly or indirectly.
 func chainOf(leaf *x509.Certificate, list []*x509.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{leaf}
 	for i := 0; i < len(chain); i++ {

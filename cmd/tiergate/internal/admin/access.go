@@ -53,7 +53,7 @@ func fromBrowser(r *http.Request) bool {
 		return true
 	}
 	if has("Sec-Fetch-Mode") {
-		return false // fetch of Node.js: a browser sends both Sec- headers or none, and a page can set neither
+		return false // This is fetch of Node.js. A browser sends both Sec- headers or none, and a page can set neither
 	}
 	return has("Accept-Language") || strings.Contains(r.UserAgent(), "AppleWebKit/") || strings.Contains(r.UserAgent(), "Gecko/")
 }

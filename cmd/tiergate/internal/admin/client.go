@@ -52,7 +52,7 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 				before.PID, ctx.Err())
 		case <-ticker.C:
 		}
-		ended := !before.Here() // before the request: it may be the one that was served last
+		ended := !before.Here() // checked first, because the request may be the last that the process serves
 		now, err := c.status(ctx)
 		switch {
 		case err != nil && s == gateway.SignalUpgrade && ended:

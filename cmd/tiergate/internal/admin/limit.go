@@ -93,7 +93,7 @@ func (l *limitedListener) changed(c net.Conn, state http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !remove(&l.idle, c) && !remove(&l.active, c) {
-		return // it was closed for another one
+		return // the connection was closed to make room for another
 	}
 	switch state {
 	case http.StateNew, http.StateIdle:

@@ -36,10 +36,10 @@ type Flags struct {
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL, with --bootstrap-servers"`
 }
 
-// UnreachableError is why the broker list cannot be read.
+// UnreachableError says why the broker list cannot be read.
 type UnreachableError struct{ error }
 
-// Cluster is what a configuration must fit.
+// Cluster holds what was discovered about a cluster, so that a configuration can be generated for it.
 type Cluster struct {
 	servers []string
 	flags   login.Flags

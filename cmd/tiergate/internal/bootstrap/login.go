@@ -108,7 +108,7 @@ func (c *Cluster) tls() (b block) {
 	if b.text == "" {
 		head = "  tls: {}\n"
 	}
-	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate of the system's authorities
+	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate from the system's CAs
 		head = "  # Unlike with the properties, host names are verified: set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
 	}
 	b.text = head + b.text

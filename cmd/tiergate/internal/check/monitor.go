@@ -59,7 +59,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	}
 	unread := slices.DeleteFunc(names, func(name string) bool {
 		allowed := topics[name].AuthorizedOperations
-		return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationRead) != 0 // the first: the broker does not tell
+		return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationRead) != 0 // MinInt32 means that the broker does not say
 	})
 	if len(unread) > 0 {
 		notes = append(notes, fmt.Sprintf(

@@ -34,7 +34,7 @@ func (f Report) text(size terminal.Size) string {
 	}
 	if len(f.addresses()) > 0 {
 		fmt.Fprintf(&tables, "Where clients reach %s:\n\n", what)
-		_ = listeners.PrintMap(&tables, f.addresses()) // a builder takes everything
+		_ = listeners.PrintMap(&tables, f.addresses()) // writing to a builder cannot fail
 		fmt.Fprintf(&tables, "\nReplication:\n\n%s\n\n", strings.Join(f.each(Cluster.replicaLines), "\n"))
 	}
 	table, _ := terminal.Size{}.Fit(f.brokerTable(f.brokers()))
@@ -159,7 +159,7 @@ func (f Report) addresses() []listeners.Row {
 	return rows
 }
 
-// verdict is the problems, warnings and notes, and the conclusion.
+// verdict returns the end of the report: the problems, warnings and notes, and the conclusion.
 func (f Report) verdict() string {
 	problems := f.Problems()
 	warnings := f.warnings()

@@ -111,7 +111,7 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
 	}
 	if found.listErr == nil && len(of.Tiering.TieredTopics) == 0 {
-		const topic = "tiergate-check" // there is none: brokers check the right first
+		const topic = "tiergate-check" // the topic need not exist, because brokers check the permission first
 		found.denied = of.Brokers.ResolveRemoteStorage(ctx, []string{topic})[topic] == codec.RemoteStorageUnknown
 	}
 	return found

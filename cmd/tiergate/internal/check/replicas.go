@@ -59,7 +59,7 @@ func (r replicaRoute) passes() (text string, may bool) {
 	return fmt.Sprintf("only if their address is forwarded to %s: %s", r.Listen, advertises), true
 }
 
-// replicasGet says where the followers of a broker start if they pass through tiergate.
+// replicasGet describes the offset at which the followers of a broker start if they replicate through tiergate.
 func replicasGet(mode rewrite.ReplicaBootstrap, c upstream.Capability) string {
 	const guarded = "skip what is uploaded, where that is safe and the brokers' principal may READ the topic"
 	switch {

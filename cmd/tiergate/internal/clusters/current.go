@@ -77,7 +77,7 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 	if err != nil {
 		return err
 	}
-	next.Start(context.WithoutCancel(ctx)) // until they are closed
+	next.Start(context.WithoutCancel(ctx)) // the clients run until they are closed
 	if err = next.reachable(ctx, old); err == nil {
 		next.AwaitUploads(ctx)
 		err = apply(next)

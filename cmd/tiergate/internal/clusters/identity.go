@@ -61,7 +61,7 @@ func (s *Set) CheckIdentities(ctx context.Context, c *Cluster, brokers []upstrea
 			})
 		}
 	}
-	_ = connections.Wait() // no member returns an error
+	_ = connections.Wait() // none of the goroutines returns an error
 	return checks
 }
 

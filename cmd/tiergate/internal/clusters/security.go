@@ -82,7 +82,7 @@ func authentication(of *config.SASL) *login.SASL {
 // localHeader is the PROXY protocol header of tiergate's own connections, which belong to no client; nil if none is sent.
 func localHeader(send config.SendProxyProtocol) []byte {
 	version := map[config.SendProxyProtocol]byte{config.SendProxyProtocolV1: 1, config.SendProxyProtocolV2: 2}[send]
-	header, _ := (&proxyproto.Header{Version: version, Command: proxyproto.LOCAL}).Format() // fails without a version
+	header, _ := (&proxyproto.Header{Version: version, Command: proxyproto.LOCAL}).Format() // Format fails only without a version
 	return header
 }
 

@@ -154,7 +154,7 @@ func (g *Gateway) makeChanges(ctx context.Context, admin net.Listener) {
 			result <- g.reload(ctx)
 		case s := <-g.opts.Signals:
 			if s == SignalReload {
-				_ = g.reload(ctx) // logged
+				_ = g.reload(ctx) // reload logs its error
 			} else if g.upgrade(ctx, admin) == nil {
 				return
 			}

@@ -41,7 +41,7 @@ var deprecatedMetrics = []deprecatedMetric{
 		if name != "status" {
 			return name, value
 		}
-		return "verdict", strings.Replace(value, "unavailable", "unknown", 1) // they were one
+		return "verdict", strings.Replace(value, "unavailable", "unknown", 1) // the old metric did not distinguish them
 	}},
 }
 

@@ -122,7 +122,7 @@ func (g *Gateway) Drain() { g.drain() }
 // Alive returns an error unless every event loop responds before ctx ends.
 func (g *Gateway) Alive(ctx context.Context) error { return g.server.Alive(ctx) }
 
-// Ready returns why no client can be served, or nil.
+// Ready returns nil if clients can be served, or else the reason why not.
 func (g *Gateway) Ready() error { return g.readiness(g.Current().Serving()) }
 
 func (g *Gateway) readiness(ofClusters error) error {

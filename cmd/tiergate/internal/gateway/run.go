@@ -59,7 +59,7 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 	first.Start(stop.Now)
 	g.announce(stop.Soon)
 	if from.There() {
-		from.Reply(handover.Ready) // and it notifies the service manager
+		from.Reply(handover.Ready) // the predecessor then notifies the service manager
 	} else {
 		notify.Send(host.Ready)
 	}
@@ -116,7 +116,7 @@ func (g *Gateway) announce(ctx context.Context) {
 	s.AwaitBrokers(ctx)
 	if s.Config.Log.Format == config.LogFormatText {
 		var text bytes.Buffer
-		_ = listeners.PrintMap(&text, s.Map()) // a buffer takes everything
+		_ = listeners.PrintMap(&text, s.Map()) // writing to a buffer cannot fail
 		out := output.NewQueue(g.opts.Out)
 		_, _ = out.Write(text.Bytes())
 		if err := out.CloseInTime(ctx); err != nil {

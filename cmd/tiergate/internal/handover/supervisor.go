@@ -33,7 +33,7 @@ func supervisor() string {
 // variable alone does not prove that: the shells of a supervised sshd or editor inherit it.
 func underSupervisord() bool {
 	parent := os.Getppid()
-	if os.Getenv("SUPERVISOR_ENABLED") == "" || parent != startedBy { // as process 1, it also adopts orphans
+	if os.Getenv("SUPERVISOR_ENABLED") == "" || parent != startedBy { // as process 1, supervisord also adopts orphans
 		return false
 	}
 	if mayBeSupervisord(parent) {
@@ -56,7 +56,7 @@ func mayBeSupervisord(pid int) bool {
 	if err != nil {
 		return true
 	}
-	words, err := p.CmdLine() // it is a script, so Python and its options come first
+	words, err := p.CmdLine() // supervisord is a script, so Python and its options come first
 	return err != nil || slices.ContainsFunc(words, func(word string) bool {
 		return filepath.Base(word) == "supervisord" || word == "supervisor.supervisord"
 	})

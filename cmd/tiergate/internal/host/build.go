@@ -63,7 +63,7 @@ func buildOf(linked string, info *debug.BuildInfo) Build {
 // Tuned reports whether the scheduler tuning is tested with the build's Go. If not, it is off.
 func (b Build) Tuned() bool { return checkGo(b.Go) == nil }
 
-// Notes returns why the build needs more CPU time than a release does, if so.
+// Notes returns the reasons, if any, why this build needs more CPU time than a release.
 func (b Build) Notes() (notes []string) {
 	if b.Cgo {
 		notes = append(notes, "this binary was built with cgo, so it needs up to a fifth more CPU time: build it with CGO_ENABLED=0")

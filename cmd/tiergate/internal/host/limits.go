@@ -36,7 +36,7 @@ func LimitHeap(ctx context.Context, log *slog.Logger, buffered func() int64) {
 	ticker := time.NewTicker(heapEvery)
 	defer ticker.Stop()
 	for scarce := false; ; {
-		allowed, _ := memlimit.FromCgroup() // it may change; an error means that there is none
+		allowed, _ := memlimit.FromCgroup() // the limit may change; an error means that there is no limit
 		used := measureHeap()
 		limit := heapLimit(buffered(), used, allowed)
 		debug.SetMemoryLimit(limit)

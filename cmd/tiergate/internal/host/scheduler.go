@@ -18,7 +18,7 @@ var testedGo = []string{"go1.26", "go1.27"}
 
 // checkGo returns an error unless a result of runtime.Version is of testedGo.
 func checkGo(running string) error {
-	release, _, _ := strings.Cut(running, " ") // experiments may follow
+	release, _, _ := strings.Cut(running, " ") // the names of experiments may follow the version
 	if !slices.Contains(testedGo, version.Lang(release)) {
 		return fmt.Errorf("not tested with %s", running)
 	}
@@ -38,7 +38,7 @@ var sysmon = struct {
 type Scheduler struct {
 	// NoTuning says why no tuning may be used at all, or is nil.
 	NoTuning error
-	// NoSlowSysmon is why sysmon is not slow, or nil.
+	// NoSlowSysmon says why sysmon has not been slowed down, or is nil.
 	NoSlowSysmon error
 	// SetProcessors changes GOMAXPROCS while the loops run. It is nil with NoTuning.
 	SetProcessors func(n int)

@@ -17,7 +17,7 @@ import (
 
 // dialByName returns a function that dials the broker that the server name of a TLS handshake selects.
 func dialByName(l config.Listener, to Dialer, fallbacks *Fallbacks) func(context.Context, string) (net.Conn, error) {
-	fallbacks.Count.WithLabelValues(string(l.Name)) // visible from the start
+	fallbacks.Count.WithLabelValues(string(l.Name)) // export the series from the start
 	names := nodeNames(l)
 	return func(ctx context.Context, serverName string) (net.Conn, error) {
 		if nodeID, ok := names.Node(serverName); ok {

@@ -99,7 +99,7 @@ func (t *offsetTable) screen(head string, size terminal.Size) string {
 		if n, known := r.progress().Pending(); known {
 			return float64(n)
 		}
-		return 0.5 // before those that have none
+		return 0.5 // sort before the partitions without a backlog
 	}
 	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int { return cmp.Compare(backlog(b), backlog(a)) })
 	notes := legend + t.notes()
@@ -115,7 +115,7 @@ func (t *offsetTable) screen(head string, size terminal.Size) string {
 	}
 }
 
-// rest sums up the partitions that are not shown.
+// rest summarises the partitions that are not shown.
 func rest(rows []*partitionRow) string {
 	if len(rows) == 0 {
 		return ""
