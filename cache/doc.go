@@ -1,10 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package cache is bounded memory: values that expire and are loaded once at a
-// time per key (Loading), and the map of node ids to broker addresses as a
-// snapshot that readers take without a lock (Nodes).
+// Package cache has two in-memory stores of limited size. Loading holds values that expire, and runs at most one
+// load at a time for each key. Nodes maps node ids to broker addresses, and can be read without a lock.
 //
-// It knows nothing of Kafka's protocol and does no I/O of its own: a Loading is
-// given the function that loads.
+// The package does not know Kafka's protocol and does no I/O. The caller gives a Loading the function that loads
+// its values.
 package cache

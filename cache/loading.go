@@ -23,24 +23,23 @@ const (
 // Loaded is what a load found for one key.
 type Loaded[V any] struct {
 	Value V
-	// TTL is how long the value is given out. It goes with the value, so that "not
-	// known" may be kept for another time than what is known. Zero or less: the value
-	// goes to those who wait for it now and is not kept.
+	// TTL is how long the cache returns the value. Each value has its own TTL, so that a result such as "unknown"
+	// can expire at a different time than a real value. If TTL is zero or less, the value goes to the callers that
+	// are waiting for it, and is not kept.
 	TTL time.Duration
 }
 
-// LoadFunc finds the values of keys, all in one go. Keys that it leaves out of the
-// result are not known and not remembered. A failure that is worth remembering is
-// a value with a short TTL: that is what keeps many callers from loading from a dead
-// broker over and over. It is called on a goroutine of its own; ctx ends when the
-// load has taken longer than Options.LoadTimeout or the cache is closed, never
-// because a caller gave up. It owns keys.
+// LoadFunc finds the values of several keys in one call, and may keep or change keys. A key that it leaves out of
+// the result stays unknown and is not cached. To cache a failure, return a value with a short TTL. That keeps many
+// callers from querying a dead broker again and again.
+//
+// The function runs on its own goroutine. ctx ends after Options.LoadTimeout or when the cache is closed, but never
+// because a caller gave up.
 type LoadFunc[K comparable, V any] func(ctx context.Context, keys []K) map[K]Loaded[V]
 
 // Options bound a Loading. Zero values mean the defaults.
 type Options struct {
-	// MaxEntries is the number of keys kept; past it the one that was not used for
-	// longest goes. Default 10,000.
+	// MaxEntries is the number of keys to keep. Beyond it, the least recently used key is evicted. Default 10,000.
 	MaxEntries int
 	// LoadTimeout bounds one load. Default 10 s.
 	LoadTimeout time.Duration
@@ -147,12 +146,12 @@ func (l *Loading[K, V]) get(key K) (value V, known bool) {
 	return e.value, true
 }
 
-// Load returns the values of keys. Those not in memory are loaded, together, but
-// for those that another call is loading already: their load is shared. Keys may
-// repeat; keys not known after the load are absent from the result.
+// Load returns the values of keys. It loads the keys that are not in memory with one call of the LoadFunc. If
+// another call is already loading a key, Load waits for that load instead. Keys may repeat. A key that is still
+// unknown after the load is absent from the result.
 //
-// When ctx ends first, Load returns what it has and the error of ctx. The load goes
-// on for others and for later. The caller owns the result.
+// If ctx ends first, Load returns the values that it has and the error of ctx. The load continues, for the benefit
+// of other and later callers. The caller owns the result.
 func (l *Loading[K, V]) Load(ctx context.Context, keys []K) (map[K]V, error) {
 	values := make(map[K]V, len(keys))
 	waits, err := l.claim(ctx, keys, values)
@@ -162,7 +161,7 @@ func (l *Loading[K, V]) Load(ctx context.Context, keys []K) (map[K]V, error) {
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-		// Once more: with ctx ended too, select may pick either.
+		// Check again: if the load and ctx have both ended, the select above may have picked either.
 		select {
 		case <-f.done:
 			if f.known {
@@ -174,8 +173,8 @@ func (l *Loading[K, V]) Load(ctx context.Context, keys []K) (map[K]V, error) {
 	return values, err
 }
 
-// claim sorts keys: what is remembered goes into values, what is being loaded is
-// returned to wait for, and a load is started for the rest.
+// claim puts the cached values into values, starts one load for the keys that nobody is loading yet, and returns
+// all loads that the caller must wait for.
 func (l *Loading[K, V]) claim(ctx context.Context, keys []K, values map[K]V) (map[K]*flight[V], error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -254,10 +253,9 @@ func (l *Loading[K, V]) settle(keys []K, flights []*flight[V], found map[K]Loade
 	}
 }
 
-// Put remembers an observation: value is what key is now, for ttl. It overrules a
-// load that is under way, which began before the observation, and wakes those who
-// wait for it. With a ttl of zero or less nothing is remembered afterwards. It
-// never blocks.
+// Put stores a value that the caller has observed, for ttl. The value overrules a load in progress, because that
+// load began before the observation, and Put wakes the load's waiters. If ttl is zero or less, the key is not
+// cached afterwards. Put never blocks.
 func (l *Loading[K, V]) Put(key K, value V, ttl time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -280,8 +278,8 @@ func (l *Loading[K, V]) store(key K, got Loaded[V]) {
 	}
 }
 
-// Len is the number of entries in memory, those past their TTL that nobody has
-// requested since included.
+// Len returns the number of entries in memory. That includes expired entries that nobody has requested since they
+// expired.
 func (l *Loading[K, V]) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -295,9 +293,9 @@ func (l *Loading[K, V]) Counts() Counts {
 	return l.counts
 }
 
-// Close ends the context of the loads under way and waits until they have
-// returned; their callers get what the loads found. What is in memory can still be
-// had, loads are refused with ErrClosed. It may be called more than once.
+// Close cancels the loads in progress and waits until they have returned. Their callers get what the loads found.
+// Afterwards, cached values can still be read, but new loads fail with ErrClosed. Close may be called more than
+// once.
 func (l *Loading[K, V]) Close() {
 	l.mu.Lock()
 	l.closed = true

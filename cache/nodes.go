@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// maxNodes bounds the map: an upstream that invents node ids must not take the
-	// proxy's memory. Ten times the largest clusters known in public.
+	// maxNodes limits the map, so that a cluster that invents node ids cannot exhaust the proxy's memory. It is ten
+	// times the size of the largest publicly known clusters.
 	maxNodes = 10_000
-	// missedSyncs is the number of whole broker lists in a row that a node may be
-	// missing from before it is forgotten. A broker that is down is not in Metadata
-	// responses, and is dialed at its old address as soon as it is back.
+	// missedSyncs is the number of consecutive complete broker lists that may lack a node before the node is
+	// forgotten. A broker that is down is absent from Metadata responses. Keeping its old address lets the proxy
+	// dial it as soon as it is back.
 	missedSyncs = 20
 )
 
@@ -80,11 +80,10 @@ func (m *Nodes) Snapshot() []codec.Node {
 	return slices.Clip(s.sorted)
 }
 
-// Observe takes the nodes that one response names and returns whether they changed the map.
-// An empty Rack leaves the known one: not every response has it. What cannot be a broker
-// (negative id, no host, port outside 1-65535) is ignored, and so are new nodes once
-// 10,000 are known. Nodes that change nothing take no lock and no memory; those that do
-// cost one copy of the map, however many they are.
+// Observe records the nodes that one response names, and reports whether the map changed. An empty Rack keeps the
+// known rack, because not every response has racks. Observe ignores nodes that cannot be brokers (negative id, no
+// host, port outside 1-65535), and new nodes once 10,000 are known. A call that changes nothing takes no lock and
+// does not allocate. Any other call copies the map once.
 func (m *Nodes) Observe(nodes ...codec.Node) bool {
 	if !m.state.Load().learns(nodes) {
 		return false
@@ -96,14 +95,14 @@ func (m *Nodes) Observe(nodes ...codec.Node) bool {
 	return changed
 }
 
-// CopyFrom replaces the map by a copy of another one, with what that one knows of missing nodes.
+// CopyFrom replaces the map with a copy of other, including its counts of missed lists.
 func (m *Nodes) CopyFrom(other *Nodes) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.Store(other.state.Load())
 }
 
-// learns reports whether a map with nodes would be another than s.
+// learns reports whether adding nodes would change s.
 func (s *nodeSet) learns(nodes []codec.Node) bool {
 	full := s != nil && len(s.sorted) >= maxNodes
 	return slices.ContainsFunc(nodes, func(n codec.Node) bool {
@@ -115,7 +114,7 @@ func (s *nodeSet) learns(nodes []codec.Node) bool {
 	})
 }
 
-// says whether s has n already, with nothing to add.
+// says reports whether s already has all the information in n.
 func (s *nodeSet) says(n codec.Node) bool {
 	i, ok := s.find(n.NodeID)
 	if !ok {
@@ -136,12 +135,12 @@ func (m *Nodes) Missed(nodeID int32) int {
 	return s.missed[nodeID]
 }
 
-// Sync takes a whole list of the cluster's live brokers and returns whether
-// the map has changed. Nodes that are not in the list stay for 20 lists more: a
-// broker that restarts is not in it either. But when another node has the address now,
-// the node is gone at once: a dial to it must not reach the other. An empty list says
-// nothing (a broker that has just started may give one). The list
-// counts as so many of the 20: 1, or 0 if it comes soon after another one.
+// Sync takes a complete list of the cluster's live brokers, and reports whether the map changed. A node that is not
+// in the list stays for 20 more lists, because it may only be restarting. But if another node has taken its
+// address, the node is removed at once, so that a dial cannot reach the wrong broker. An empty list is ignored,
+// because a broker that has just started may return one.
+//
+// counts is how much this list counts towards the 20: 1, or 0 if it comes soon after another list.
 func (m *Nodes) Sync(live []codec.Node, counts int) bool {
 	live = slices.DeleteFunc(slices.Clone(live), func(n codec.Node) bool { return !valid(n) })
 	if len(live) == 0 {
@@ -155,7 +154,7 @@ func (m *Nodes) Sync(live []codec.Node, counts int) bool {
 	return changed || forgot
 }
 
-// with returns a copy of s that has the valid ones of nodes too, their count of misses zero.
+// with returns a copy of s to which the valid nodes are added. Their counts of missed lists are reset.
 func (s *nodeSet) with(nodes []codec.Node) (next *nodeSet, changed bool) {
 	next = &nodeSet{missed: make(map[int32]int)}
 	if s != nil {
@@ -189,8 +188,8 @@ func (s *nodeSet) with(nodes []codec.Node) (next *nodeSet, changed bool) {
 	return next, changed || len(added) > 0
 }
 
-// miss counts the nodes that are not in live and drops those that were missing for
-// too long, or whose place another has taken. It is called before s is shared.
+// miss counts a missed list for each node that is not in live. It drops a node that has been missing for too long,
+// or whose address another node has taken. Call it only before s is shared.
 func (s *nodeSet) miss(live []codec.Node, counts int) (forgot bool) {
 	present := make(map[int32]struct{}, len(live))
 	taken := make(map[string]struct{}, len(live))

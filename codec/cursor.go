@@ -53,9 +53,9 @@ func NewCursor(buf []byte, enc Encoding) Cursor {
 	return Cursor{buf: buf, enc: enc}
 }
 
-// NewFrontCursor returns a cursor over the front of a message of which more bytes are
-// still to come. A read beyond buf that the whole message has room for is the fault
-// ErrShort; what the whole message cannot hold is another fault at once.
+// NewFrontCursor returns a cursor over the first part of a message. more is the number of bytes that follow buf. A
+// read that goes beyond buf but fits in the whole message fails with ErrShort. A read that goes beyond the whole
+// message fails with another error.
 func NewFrontCursor(buf []byte, more int64, enc Encoding) Cursor {
 	return Cursor{buf: buf, enc: enc, more: more}
 }
@@ -63,7 +63,7 @@ func NewFrontCursor(buf []byte, more int64, enc Encoding) Cursor {
 // Off returns the offset of the next unread byte.
 func (c *Cursor) Off() int { return c.off }
 
-// Left returns the number of unread bytes that are there.
+// Left returns the number of unread bytes in the buffer.
 func (c *Cursor) Left() int { return len(c.buf) - c.off }
 
 // toCome returns the number of unread bytes of the whole message.
@@ -72,8 +72,7 @@ func (c *Cursor) toCome() int64 { return int64(c.Left()) + c.more }
 // Encoding returns the encoding that String, Bytes, ArrayLen and Tags use.
 func (c *Cursor) Encoding() Encoding { return c.enc }
 
-// Err returns the first fault, or nil. It is ErrShort itself where more bytes of the message
-// are needed.
+// Err returns the first error, or nil. If more bytes of the message are needed, it returns ErrShort, not wrapped.
 func (c *Cursor) Err() error { return c.err }
 
 // Fail records a fault that the caller found at the current offset. It has no
@@ -98,7 +97,7 @@ func (c *Cursor) Skip(n int) []byte {
 	return b
 }
 
-// beyond records that n bytes were wanted where fewer are left.
+// beyond records the error for a read of n bytes that goes beyond the buffer.
 func (c *Cursor) beyond(n int64) {
 	if n >= 0 && n <= c.toCome() {
 		c.err = ErrShort
@@ -210,9 +209,9 @@ func (c *Cursor) Bytes() []byte {
 	return c.Skip(n)
 }
 
-// ArrayLen reads the length of an array whose elements take at least minSize bytes
-// each (1 or more); null comes back as -1. A length that the rest of the message cannot
-// hold is a fault, so the result may size an allocation (but not of a NewFrontCursor).
+// ArrayLen reads the length of an array whose elements take at least minSize bytes each (1 or more). It returns -1
+// for a null array. A length that cannot fit in the rest of the message is an error, so it is safe to allocate that
+// many elements. With NewFrontCursor it is not safe, because the rest of the message has not arrived.
 func (c *Cursor) ArrayLen(minSize int) int {
 	n := c.length(func() int { return int(c.Int32()) })
 	if n > 0 && int64(n) > c.toCome()/int64(max(minSize, 1)) {

@@ -10,10 +10,9 @@ import (
 	"slices"
 )
 
-// A frame is a four-byte size and that many bytes. In this package, and in every
-// room above it, "frame" means both together: frame[0:4] is the size, a request's
-// key, version and correlation id are at 4, 6 and 8, a response's correlation id
-// is at 4.
+// A frame is a four-byte size followed by that many bytes. In this package and its users, "frame" includes the
+// size, which is frame[0:4]. A request's key, version and correlation id are at offsets 4, 6 and 8. A response's
+// correlation id is at offset 4.
 const (
 	// SizeLen is the length of the size field.
 	SizeLen = 4
@@ -27,7 +26,7 @@ const (
 // Size returns what the size field of a frame says, without the field itself.
 func Size(frame []byte) int32 { return int32(binary.BigEndian.Uint32(frame)) }
 
-// PutSize makes the size field of frame say what its length is.
+// PutSize sets the size field of frame from the frame's length.
 func PutSize(frame []byte) { binary.BigEndian.PutUint32(frame, uint32(len(frame)-SizeLen)) }
 
 // RequestKey returns the API key of a request of at least RequestFixedLen bytes.
@@ -73,9 +72,9 @@ func RequestBody(frame []byte, enc Encoding) (clientID []byte, off int, err erro
 	return clientID, c.Off(), c.Err()
 }
 
-// ClientNames returns what the sender of a request calls itself: its client id, and in
-// ApiVersions 3 and later the name and version of its software. The slices point into frame; one
-// is nil if the request lacks it, or if frame ends before it does.
+// ClientNames returns the client id of a request and, for ApiVersions 3 and later, the name and version of the
+// client's software. The slices point into frame. A slice is nil if the request lacks that field, or if frame ends
+// before the field does.
 //
 // Source: ApiVersionsRequest.json and KIP-511.
 func ClientNames(frame []byte) (clientID, software, version []byte) {
@@ -112,8 +111,8 @@ type Limits struct {
 	Max int32
 }
 
-// Faults that a size field can show. They are typed because the session's close
-// reason, a metric label, depends on them.
+// These are the errors for an invalid size field. Callers must be able to tell them apart, because they determine
+// the session's close reason, which is a metric label.
 var (
 	// ErrFrameTooLarge is a size above Limits.Max.
 	ErrFrameTooLarge = errors.New("frame too large")
@@ -139,11 +138,10 @@ func (l Limits) Check(size []byte) error {
 	return nil
 }
 
-// ForeignBytes returns an error that says in plain words what the first bytes of a
-// connection probably are when they are no Kafka frame: a TLS handshake (0x16) or
-// alert (0x15) record, which as a size would say 352 or 336 MiB, an HTTP message, or a header of the
-// PROXY protocol, which would say 209 MiB (version 2).
-// first holds at least SizeLen bytes.
+// ForeignBytes returns an error if the first bytes of a connection look like another protocol, and names that
+// protocol. It recognises HTTP, the PROXY protocol, and TLS handshake (0x16) and alert (0x15) records. Read as a
+// frame size, the TLS records would mean 352 and 336 MiB, and version 2 of the PROXY protocol 209 MiB. first must
+// hold at least SizeLen bytes.
 func ForeignBytes(first []byte) error {
 	first = first[:SizeLen]
 	if (first[0] == 0x16 || first[0] == 0x15) && first[1] == 0x03 && first[2] <= 0x04 {
@@ -164,10 +162,9 @@ type Edit struct {
 	With     []byte
 }
 
-// ApplyEdits appends frame with the edits made to dst, corrects the size field by what
-// they add, and returns the extended slice. The edits are in ascending order and do not
-// overlap. dst must not overlap frame. With no edits the frame is copied as it is. frame
-// may be the front of a frame, as far as the edits reach or longer.
+// ApplyEdits appends the edited frame to dst, adjusts its size field, and returns the extended slice. The edits
+// must be in ascending order and must not overlap, and dst must not overlap frame. Without edits, the frame is
+// copied unchanged. frame may be only the first part of a frame, as long as it covers all edits.
 func ApplyEdits(dst, frame []byte, edits []Edit) []byte {
 	start, from, size := len(dst), 0, len(frame)
 	for _, e := range edits {

@@ -31,7 +31,7 @@ const (
 	EarliestPendingUploadTimestamp int64 = -6 // KIP-1023
 )
 
-// Versions that -6 and what it is made from depend on.
+// These are the API versions that timestamp -6 and its lookups depend on.
 const (
 	// ListOffsetsLocal is the first version of ListOffsets with -4, and where Kafka 3.6 to
 	// 3.8 end.
@@ -48,30 +48,30 @@ const (
 	// ApiVersionsFlexible is the first flexible version of ApiVersions' bodies, and the first in
 	// which clients name their software (KIP-511). The response header is never flexible.
 	ApiVersionsFlexible int16 = 3
-	// FetchGuard is the version of Fetch that aborted transactions are looked up with: the first
-	// with zstd, and the last that a leader cannot refer to a follower (KIP-392).
+	// FetchGuard is the version of Fetch that is used to look up aborted transactions. It is the first version with
+	// zstd, and the last in which a leader cannot redirect the client to a follower (KIP-392).
 	FetchGuard int16 = 10
 	// MetadataTopicIDs is the version of Metadata that topic ids are looked up with.
 	MetadataTopicIDs int16 = 12
 )
 
-// VersionRange are the versions of an API that a broker offers.
+// VersionRange is the range of versions in which a broker offers an API.
 type VersionRange struct{ Lowest, Highest int16 }
 
 // Has says whether a version is offered.
 func (r VersionRange) Has(version int16) bool { return r.Lowest <= version && version <= r.Highest }
 
-// BrokerVersions are what a broker's ApiVersions response says of what -6 depends on. An
-// API that is not offered has the range 0 to -1.
+// BrokerVersions holds a broker's version ranges for the APIs that -6 depends on. An API that the broker does not
+// offer has the range 0 to -1.
 type BrokerVersions struct{ ListOffsets, OffsetForLeaderEpoch, Metadata VersionRange }
 
-// NoVersions are those of a broker that offers nothing.
+// NoVersions returns the versions of a broker that offers none of these APIs.
 func NoVersions() BrokerVersions {
 	none := VersionRange{0, -1}
 	return BrokerVersions{none, none, none}
 }
 
-// Add takes one API of the response.
+// Add records one row of an ApiVersions response.
 func (b *BrokerVersions) Add(key, lowest, highest int16) {
 	switch key {
 	case KeyListOffsets:

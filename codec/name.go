@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// ParseName sets into to the one of known, two or more, that fmt prints as text. It is the
-// UnmarshalText of options. Its error is "want a, b or c": what the names are.
+// ParseName sets *into to the value in known that fmt prints as text. known must have at least two values. Options
+// use ParseName for their UnmarshalText. The error lists the valid names: "want a, b or c".
 func ParseName[T any](into *T, text []byte, known ...T) error {
 	names := make([]string, len(known))
 	for i, k := range known {

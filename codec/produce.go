@@ -5,7 +5,7 @@ package codec
 
 import "errors"
 
-// ErrShort says that what is wanted of a frame is not there whole yet.
+// ErrShort means that the needed part of a frame has not arrived completely yet.
 var ErrShort = errors.New("more bytes of the frame are needed")
 
 // MaxRequestHead is the most bytes of a request that any function of this package
@@ -24,11 +24,10 @@ const (
 // ProduceKnown is the newest version of Produce whose layout ProduceAcks knows.
 const ProduceKnown = 13
 
-// ProduceAcks returns the acks field of a Produce request. head holds its first bytes,
-// at least RequestFixedLen, and the size field says no less. A request with acks 0 is
-// sent no response. ErrShort wants more bytes; any other error means that the frame is
-// no Produce request. Of a version above ProduceKnown the result is a guess: that its
-// layout is that of ProduceKnown.
+// ProduceAcks returns the acks field of a Produce request. A request with acks 0 gets no response. head holds the
+// request's first bytes. Both head and the frame must have at least RequestFixedLen bytes. ErrShort means that more
+// bytes are needed, and any other error means that the frame is not a valid Produce request. For a version above
+// ProduceKnown the result is a guess, which assumes the layout of ProduceKnown.
 func ProduceAcks(head []byte) (acks int16, err error) {
 	whole := len(head) >= SizeLen+int(Size(head))
 	if whole {

@@ -22,10 +22,10 @@ import (
 type ProxyProtocol uint8
 
 const (
-	// ProxyProtocolOff takes such a header for a broken frame.
+	// ProxyProtocolOff treats such a header as an invalid frame.
 	ProxyProtocolOff ProxyProtocol = iota
-	// ProxyProtocolOptional reads a header if there is one. Only for ports that clients
-	// cannot reach past the balancer: anybody may claim any address.
+	// ProxyProtocolOptional reads a header if there is one. Use it only on ports that clients cannot reach except
+	// through the load balancer, because any peer can claim any address.
 	ProxyProtocolOptional
 	// ProxyProtocolRequired refuses connections without a header.
 	ProxyProtocolRequired
@@ -89,7 +89,7 @@ func (e *endpoint) admit(a *arrival) {
 	}
 }
 
-// receive readies an arrival off the loops; all of it may take HandshakeTimeout.
+// receive prepares an arrival for its session, off the loops. All steps together may take HandshakeTimeout.
 func (e *endpoint) receive(ctx context.Context, a *arrival) {
 	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
 	defer cancel()
@@ -168,15 +168,15 @@ func (a *arrival) read(b []byte) (int, error) {
 	return a.endpoint.server.pending.awaiting(a, a.conn.Read, b)
 }
 
-// handshakeConn is the connection of an arrival during its TLS handshake. It has a slot while the
-// handshake is worked on, and none while the client's bytes are waited for: otherwise so
-// many clients that stop in the middle would keep everybody out.
+// handshakeConn is the connection of an arrival during its TLS handshake. It holds a handshake slot while it
+// computes, and releases the slot while it waits for the client. Otherwise a few clients that stop in mid-handshake
+// would lock all others out.
 type handshakeConn struct {
 	net.Conn
 	a     *arrival
 	ctx   context.Context
 	slots *handshakeSlots // not nil while it has a slot
-	// signed: the client was sent something, so most of the work is done.
+	// signed is true once the client was sent something. Most of the computation is then done.
 	signed bool
 }
 
@@ -186,7 +186,8 @@ func (c *handshakeConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Close is called by crypto/tls when the time is over or tiergate stops: the client is to try again.
+// Close is called by crypto/tls. If the handshake timed out or tiergate is stopping, Close resets the connection,
+// so that the client tries again.
 func (c *handshakeConn) Close() error {
 	if c.ctx.Err() != nil {
 		resetOn(c.Conn)
@@ -250,21 +251,21 @@ func (e *endpoint) assign(a *arrival, err error) {
 	l.post(func() { newSession(l, a) })
 }
 
-// resetConn closes a connection that gets no session. A client takes an ordinary end before
-// the first response for missing TLS or wrong credentials, and franz-go gives up on it.
+// resetConn resets a connection that gets no session. A client mistakes an ordinary close before the first response
+// for missing TLS or wrong credentials, and franz-go then gives up.
 func resetConn(c net.Conn) {
 	resetOn(c)
 	_ = c.Close()
 }
 
-// resetOn lets the close of a connection reset it.
+// resetOn makes a later Close of the connection send a TCP reset.
 func resetOn(c net.Conn) {
 	if conn, ok := c.(*net.TCPConn); ok {
 		_ = conn.SetLinger(0)
 	}
 }
 
-// refuse counts a connection that got no session, and says why, once in a while.
+// refuse counts a connection that got no session, and logs the reason at a limited rate.
 func (e *endpoint) refuse(a *arrival, err error) {
 	why := refusalHandshake
 	switch {
@@ -295,8 +296,8 @@ func (e *endpoint) refuse(a *arrival, err error) {
 // errSilent is nearly always a health check.
 var errSilent = errors.New("connection closed before sending any data")
 
-// handshake runs a TLS handshake over c, off the loops, and takes the socket out of c, which is
-// closed in any case. prefix was read from c already.
+// handshake runs a TLS handshake over c, off the loops, and detaches the socket from c. It always closes c. prefix
+// holds the bytes that were already read from c.
 func handshake(ctx context.Context, c net.Conn, prefix []byte, with Peer, config *tls.Config) (reactor.Socket, error) {
 	side := tls.Server
 	if with == PeerBroker {

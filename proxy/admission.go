@@ -15,7 +15,7 @@ import (
 	"tiergate/proxy/reactor"
 )
 
-// Why a connection gets no session: the values of a metric's label.
+// These are the reasons why a connection gets no session. They are the values of a metric's label.
 const (
 	refusalSessions  = "sessions"
 	refusalClient    = "sessions_per_client"
@@ -33,24 +33,23 @@ var (
 	errDisplaced       = errors.New("all sessions are taken, and this client address has the most of them")
 )
 
-// refusals are all of them.
+// refusals lists all these reasons.
 var refusals = []string{refusalSessions, refusalClient, refusalHandshake, refusalPending, refusalShortage, refusalIdentityDenied, refusalIdentityUnavailable}
 
 // admission counts sessions against their limits. Its methods are safe for concurrent
 // use: accept goroutines and loops call them.
 //
-// One client address may have all sessions that there are, as long as no other wants one:
-// many clients behind one NAT or on one Kubernetes node are legitimate. When all are taken, a
-// client of an address with fewer sessions gets the place of one of the address with most,
-// until both have as many. So no address keeps the others out, and a health check, which has
-// one connection, is always served. IPv6 addresses count by their /64 here: a client may
-// choose among all of these.
+// One client address may use all sessions while no other address wants one, because many clients can legitimately
+// share one NAT or one Kubernetes node. When all sessions are taken, a client from an address with fewer sessions
+// displaces a session of the address with the most, until both have the same number. So no address can lock the
+// others out, and a health check, which has one connection, is always served. IPv6 addresses are grouped by their
+// /64, because a client can choose any address in it. Such an address or group is called a share.
 type admission struct {
 	mu sync.Mutex
-	// max bounds sessions; 0: nothing does.
+	// max limits all sessions, and maxPerClient those of one address. 0 means no limit.
 	max, maxPerClient int
 	open              int
-	// clients are the sessions of each address, shares those of each that shareOf returns.
+	// clients counts the sessions of each address, and shares those of each share (see shareOf).
 	clients, shares map[netip.Addr]int
 	// sizes is how many shares there are of each size, largest the largest size.
 	sizes   map[int]int
@@ -61,15 +60,14 @@ func newAdmission() admission {
 	return admission{clients: map[netip.Addr]int{}, shares: map[netip.Addr]int{}, sizes: map[int]int{}}
 }
 
-// bound changes the limits. Sessions above them stay.
+// bound changes the limits. Existing sessions stay open, even above the new limits.
 func (a *admission) bound(most, mostPerClient int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.max, a.maxPerClient = most, mostPerClient
 }
 
-// precheck returns an error for a connection of a client that would get no session. A TLS
-// handshake is not worth while then.
+// precheck returns an error if the client would not get a session, so that the caller can skip the TLS handshake.
 func (a *admission) precheck(peer net.Addr) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -134,12 +132,12 @@ func (a *admission) resize(share netip.Addr, by int) {
 	}
 }
 
-// batch is the part of all sessions that are closed at once where one must be: to find them
-// takes a look at all.
+// batch sets the fraction of the limit, 1/batch, that is displaced at once. Finding even one session to close
+// requires a scan of all sessions, so each scan closes several.
 const batch = 128
 
-// heaviest returns the share with most sessions, and how many of these may go for a client of
-// an address with fewer; none when it has no claim, or there is room already.
+// heaviest returns the share with the most sessions, and how many of them may be closed to make room for peer. n is
+// 0 if there is room already, or if peer's share is not small enough to claim a place.
 func (a *admission) heaviest(peer net.Addr) (share netip.Addr, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -175,7 +173,7 @@ func (s *Server) admit(peer net.Addr) error {
 	if !errors.Is(err, errTooManySessions) {
 		return err
 	}
-	// One at a time, or each of many newcomers would close its batch.
+	// Only one newcomer displaces at a time. Otherwise each of many newcomers would close a batch of its own.
 	s.displacing.Lock()
 	defer s.displacing.Unlock()
 	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
@@ -188,8 +186,8 @@ func (s *Server) admit(peer net.Addr) error {
 	return err
 }
 
-// displace ends n sessions of a share: those in which nothing is under way first, and of
-// these the ones in which nothing has happened for longest.
+// displace ends n sessions of a share. It chooses idle sessions first, and among them those that have been inactive
+// the longest.
 func (s *Server) displace(share netip.Addr, n int) {
 	s.closeSessions(func(se *session) bool { return shareOf(se.peer) == share },
 		func(all []candidate) []candidate { return idlest(all, n) },
@@ -216,8 +214,7 @@ func idlest(all []candidate, n int) []candidate {
 const (
 	// ownDescriptors are for the admin port (64), the service client and files.
 	ownDescriptors = 150
-	// pipePart and pendingPart are the parts of all descriptors that pipes and connections
-	// without a session may have.
+	// Pipes may use 1/pipePart of all descriptors, and connections without a session 1/pendingPart.
 	pipePart, pendingPart = 16, 8
 )
 
@@ -236,8 +233,8 @@ func (o *Options) share() (sessions int) {
 	return max(1, (all-ownDescriptors-o.Loops*reactor.PollerDescriptors-len(o.Endpoints))/2)
 }
 
-// paced waits until AcceptRate allows one more connection: this one waits here, those
-// behind it in the kernel's queue. It reports false when the server closes first.
+// paced waits until AcceptRate allows one more connection. Later connections wait in the kernel's accept queue
+// meanwhile. It returns false if the server closes first.
 func (s *Server) paced() bool {
 	if s.pace.Allow() {
 		return true
@@ -256,8 +253,8 @@ func addrOf(peer net.Addr) netip.Addr {
 	return tcp.AddrPort().Addr().Unmap()
 }
 
-// shareOf returns the key of a peer where addresses have equal shares: its address, or
-// the first one of its /64 for IPv6.
+// shareOf returns the share that a peer belongs to: its address for IPv4, and the first address of its /64 for
+// IPv6.
 func shareOf(peer net.Addr) netip.Addr {
 	addr := addrOf(peer)
 	if !addr.Is6() {

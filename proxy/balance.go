@@ -10,29 +10,35 @@ import (
 	"time"
 )
 
-// Loops follow the need.
+// This file adapts the number of active event loops to the load.
 //
-// A loop that finds several events at a wake-up is cheaper than several loops that find one each. And
-// while a processor of Go is idle, gnet wakes a thread before each wait (docs/gnet.md). So Go has as
-// few processors as the CPU time of the process requires, and sessions are kept on as many loops. They are
-// on fewer while the time goes to other goroutines, such as handshakes or a large scrape, which then
-// delay no loop. Kafka's connections last for days, so sessions move when the number of loops changes, or
-// when a loop has more than its share of the work.
+// One loop that finds several events at each wake-up is cheaper than several loops that find one each. Also, while
+// one of Go's processors is idle, gnet wakes a thread before each wait (docs/gnet.md). So the process runs with as
+// few processors as its CPU time requires, and keeps its sessions on the same number of loops. If other goroutines
+// use much of that time, such as handshakes or a large scrape, there are fewer loops than processors, so that those
+// goroutines delay no loop.
+//
+// Kafka's connections last for days. So sessions move to other loops when the number of loops changes, or when a
+// loop has more than its share of the work.
 const (
-	// balanceEvery is how often the CPU time is looked at.
+	// balanceEvery is the interval at which the CPU time is sampled. Each sample is called a look.
 	balanceEvery = 100 * time.Millisecond
-	// Processors and loops are added when they are busy for more than busyShare of the time, so many that
-	// they are for easyShare. Their number thus doubles while they are saturated.
+	// If the processors or loops are busy for more than busyShare of the time, enough are added to bring that down
+	// to easyShare. So their number doubles at each look while they are saturated.
 	busyShare, easyShare = 0.7, 0.5
-	// A single loop has lower shares: all sessions wait for its large frames, and when it waits for a core.
+	// A single loop has lower thresholds, because all sessions wait while it handles a large frame or waits for a
+	// core.
 	busyAlone, easyAlone = 0.4, 0.3
-	// calmLooks is after how many looks those are given up that none of them needed.
+	// calmLooks is the number of consecutive looks in which a processor or loop must be unneeded before it is given
+	// up.
 	calmLooks = 50
-	// evenLooks is after how many looks the work is evened out.
+	// evenLooks is the number of looks between two attempts to even out the work of the loops.
 	evenLooks = 10
-	// timedWork is of how many pieces of work a loop times one. It is odd, since requests and responses alternate.
+	// A loop times one in every timedWork pieces of work. The number is odd because requests and responses
+	// alternate.
 	timedWork = 7
-	// loopOverhead times the work for sessions is more than loops need with their waits and wake-ups.
+	// loopOverhead times the timed work is an upper bound for the CPU time of the loops, including their waits and
+	// wake-ups.
 	loopOverhead = 2
 )
 
@@ -40,7 +46,7 @@ const (
 type need struct {
 	count, most int
 	ofLoops     bool
-	// calm is how many looks in a row needed fewer, peak the most that any of them needed.
+	// calm counts the consecutive looks that needed fewer than count. peak is the largest need among those looks.
 	calm, peak int
 }
 
@@ -62,7 +68,7 @@ func (n *need) observe(cores float64) {
 	}
 }
 
-// balance has the loops follow the need until the server closes.
+// balance adapts the numbers of processors and loops to the load, until the server closes.
 func (s *Server) balance(opts *Options) {
 	ticker := time.NewTicker(balanceEvery)
 	defer ticker.Stop()
@@ -144,8 +150,9 @@ type load struct {
 	cost    uint64
 }
 
-// plan returns for each loop which of its sessions move. All leave a loop that is not active. One with an
-// eighth more than its share gives away sessions, the most costly first, where that clearly helps.
+// plan returns, for each loop, the sessions that move away from it. An inactive loop loses all its sessions. An
+// active loop with an eighth more than its share of the work gives away sessions, the most costly first, if that
+// clearly helps.
 func plan(loads [][]load, active int) [][]move {
 	totals, all := make([]uint64, len(loads)), uint64(0)
 	for i := range loads {
@@ -170,7 +177,8 @@ func plan(loads [][]load, active int) [][]move {
 				totals[to] += l.cost
 			}
 		}
-		// Beside a few busy sessions, thousands of idle ones would go back and forth for nothing.
+		// Skip moves that shift little work. Otherwise, next to a few busy sessions, thousands of idle ones would
+		// move back and forth.
 		if from < active && before[from]-totals[from] < before[from]/16 {
 			moves[from], totals = nil, before
 		}

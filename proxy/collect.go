@@ -12,9 +12,8 @@ import (
 	"tiergate/rewrite"
 )
 
-// How many times its size a collected frame takes in memory until it has been dealt with: a
-// response is copied when it is rewritten, and a ListOffsets request becomes a
-// pendingupload.Machine, and lookups.
+// These factors say how many times its own size a collected frame takes in memory until it is handled. A response
+// is copied when it is rewritten. A ListOffsets request becomes a pendingupload.Machine and its lookups.
 const (
 	responseCost = 2
 	requestCost  = 4
@@ -28,7 +27,7 @@ func (f *flow) cost() int64 {
 	return responseCost
 }
 
-// mayCollect checks n bytes of the present frame against the limits of what is collected of one.
+// mayCollect returns an error if collecting n bytes of the current frame would exceed a limit.
 func (f *flow) mayCollect(n int64) error {
 	s, opts := f.session, f.session.opts()
 	switch limit := int64(opts.MaxUnauthenticatedBytes); {
@@ -44,9 +43,9 @@ func (f *flow) mayCollect(n int64) error {
 	return nil
 }
 
-// grow makes room for the next n bytes of a frame that is collected, and reports whether
-// there is any. Memory follows what has come, never what the size field promises. What fits
-// one read always has room.
+// grow makes room for the next n bytes of a collected frame, and reports whether it could. Memory grows with the
+// bytes that have arrived, never with the size that the frame announces. A frame that fits in one read always gets
+// room.
 func (f *flow) grow(n int) bool {
 	need := len(f.frame.partial) + n
 	if need <= cap(f.frame.partial) || f.frame.part == partSkim || len(f.frame.partial) == 0 && (int64(n) == f.frame.left || f.frame.part == partFront) {
@@ -61,8 +60,8 @@ func (f *flow) grow(n int) bool {
 	return true
 }
 
-// takeRoom counts what a collected frame of size bytes takes more than now, if the account has room for
-// it. The caller then allocates it.
+// takeRoom reserves in the memory account what the collected frame needs to grow to size bytes, and reports whether
+// there was room. The caller then allocates the memory.
 func (f *flow) takeRoom(size int) bool {
 	a := &f.session.loop.server.account
 	if !f.large() && a.begun.Load() > 0 {
@@ -79,12 +78,12 @@ func (f *flow) takeRoom(size int) bool {
 // large reports whether more than one read of a frame has been collected.
 func (f *flow) large() bool { return cap(f.frame.partial) > reactor.ReadSize }
 
-// minFront is how far the first look for the front of a response goes.
+// minFront is the number of bytes with which the first attempt to rewrite the front of a response is made.
 const minFront = 512
 
-// collect takes the next piece of a frame that is wanted whole, or as far as its front
-// reaches, and deals with it once it is there. It returns how many bytes of the piece it took.
-// What the window has whole is not copied.
+// collect takes the next piece of a frame that is collected, either completely or up to the end of its front. Once
+// enough has arrived, collect passes the frame to the handler. It returns the number of bytes that it took from
+// piece. A frame that arrives in one piece is not copied.
 func (f *flow) collect(piece []byte) (int, error) {
 	if f.frame.part == partSkim {
 		return len(piece), f.skim(piece)
@@ -151,7 +150,7 @@ func (f *flow) skim(piece []byte) error {
 
 // look gives the handler what was collected of a frame, or returns errNeedMore.
 func (f *flow) look(frame []byte) ([]byte, error) {
-	// A front that would be too large is looked at once more: it may be there by now.
+	// A front above MaxHeldBytes gets one last attempt before it is refused, because it may be complete by now.
 	tooSoon := len(frame) < f.frame.lookAt && len(frame) <= f.session.opts().MaxHeldBytes
 	if f.frame.left > 0 && (f.frame.part == partHold || tooSoon) {
 		return nil, errNeedMore

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package proxy is the data plane: listeners, sessions, and their limits.
+// Package proxy is the data plane. It has the listeners, the sessions and their limits.
 //
 // # How bytes move
 //
@@ -11,29 +11,28 @@
 // ticker) reach a session only by posting a function to its loop. Sessions move between loops
 // (balance.go), so a posted function first asks whether the loop still has the session.
 //
-// Each session has two flows, requests (client to broker) and responses (broker to
-// client). A flow is pumped: it reads a piece into the loop's one buffer, finds the frames
-// in it, and writes it to the other side. What the other side does not take at once is
-// unsent; while a side has unsent bytes, nothing is read for it. The kernel's window
-// then closes and the sender waits, as it does for the stalls that flow.go lists. So a session's
-// memory is bounded by what one read brings, twice, plus what is collected of one frame.
+// Each session has two flows: requests (client to broker) and responses (broker to client). To pump a flow is to
+// read a piece into the loop's only buffer, find the frames in it, and write it to the other side. Bytes that the
+// other side does not take at once are kept as unsent bytes. While a side has unsent bytes, the proxy reads nothing
+// more for it. The TCP window then closes and the sender waits. The stalls that flow.go lists have the same effect.
+// So a session's memory is limited to two reads, plus the collected part of one frame.
 //
 //	          socket readable                      socket writable
 //	client ──► pump(requests): read ► scan ► write ──► broker
 //	client ◄── pump(responses): write ◄ scan ◄ read ◄── broker
 //
-// The scan reads every frame's head. A request is entered in the session's exchanges, a
-// FIFO of requests without a response so far (Produce with acks 0 gets none); a response
-// must be the one to the oldest. Most frames are opaque and stream through. A frame that may
-// change is treated whole, or as far as the change may reach: in place when it is whole in
-// the buffer, else collected up to a limit.
+// The scan reads the header of every frame. It adds each request to the session's exchanges, a FIFO of the requests
+// that still await a response (Produce with acks 0 gets none). Each response must belong to the oldest exchange.
+// Most frames are opaque and stream through. A frame that may change is handled as a whole, or up to the last byte
+// that may change. If that part is already in the buffer, it is handled there. Otherwise it is collected, up to a
+// limit.
 //
 // # ListOffsets -6
 //
-// A ListOffsets request with -6 is taken out of the flow of requests: the session stops
-// reading the client, sends the lookup requests of a pendingupload.Machine on the broker
-// connection, gives it the responses, and writes the response that it makes. Since the
-// lookup requests are in the same FIFO as the exchanges before them, order needs no care.
+// A ListOffsets request with -6 is taken out of the flow of requests. The session stops reading from the client,
+// and sends the lookups of a pendingupload.Machine on the broker connection. It gives the broker's responses to the
+// machine, and writes the machine's response to the client. The lookups use the same FIFO as the earlier exchanges,
+// so the responses stay in order.
 //
 // # Which goroutine
 //

@@ -27,7 +27,7 @@ type endpoint struct {
 	route    *routeLifetime
 	count    *listenerCounts
 	warnings logLimiter
-	// noLookups: a broker too old for -6 is logged once.
+	// noLookups ensures that a broker that is too old for -6 is logged only once.
 	noLookups sync.Once
 	unmapped  unmappedNodes
 }
@@ -79,7 +79,7 @@ func (k *socket) accept(s *Server) {
 	}
 }
 
-// acceptFailed counts a failed accept and says why, once in a while.
+// acceptFailed counts a failed accept, and logs the reason at a limited rate.
 func (e *endpoint) acceptFailed(err error) {
 	why, sentence := "other", "cannot accept connections, trying again"
 	if tcp.LocalShortage(err) {
@@ -132,9 +132,9 @@ const (
 // has none.
 type unmappedNodes struct {
 	mu sync.Mutex
-	// seen are those that were warned of or wait, maxWarned at most.
+	// seen holds the nodes that were logged or are waiting to be logged, at most maxWarned.
 	seen map[int32]struct{}
-	// waiting are those for the next line, which may be written from next on.
+	// waiting lists the nodes for the next log line, and next is the earliest time for that line.
 	waiting []int32
 	next    time.Time
 }

@@ -3,26 +3,25 @@
 
 package proxy
 
-// handling is what a session does with the response of an exchange.
+// handling says what a session does with the response of an exchange.
 type handling uint8
 
 const (
-	// handlePass: it streams to the client.
+	// handlePass streams the response to the client.
 	handlePass handling = iota
-	// handleRewrite: it is collected whole, changed, and sent to the client.
+	// handleRewrite collects the whole response, changes it, and sends it to the client.
 	handleRewrite
-	// handleFront: it is collected as far as its addresses reach; the rest streams to the
-	// client.
+	// handleFront collects the response up to its last address, and streams the rest to the client.
 	handleFront
-	// handleWalk: it streams to the client, and its end may be changed.
+	// handleWalk streams the response to the client, and may change its end.
 	handleWalk
-	// handleLookup: it is the response to a lookup request. It is collected, whole unless it is
-	// that to a Fetch, and never sent to the client.
+	// handleLookup is for the response to a lookup, which never goes to the client. The session collects the whole
+	// response, or only the first bytes of a Fetch response.
 	handleLookup
-	// handleHandshake: it is a SaslHandshake response of version 0. What follows a success has
-	// no Kafka header.
+	// handleHandshake is for a SaslHandshake response of version 0. After a success, the next frames have no Kafka
+	// header.
 	handleHandshake
-	// handleToken: it is a SASL token without a Kafka header, and streams to the client.
+	// handleToken is for a SASL token without a Kafka header, which streams to the client.
 	handleToken
 )
 
@@ -34,15 +33,15 @@ type exchange struct {
 	// wraps after more than an hour.
 	sent     uint32
 	handling handling
-	// maybe: it is not known whether a response will come. silent: probably none.
+	// maybe is true if it is unknown whether a response will come. silent is true if probably none will.
 	maybe, silent bool
 	// patient: see pendingupload.Lookup.
 	patient bool
 }
 
-// authenticated reports whether a response to the exchange says that the broker has
-// authenticated the client, where it demands that: all but ApiVersions and SASL's own
-// exchanges are refused before (SaslServerAuthenticator).
+// authenticated reports whether a response to this exchange proves that the broker has authenticated the client, or
+// requires no authentication. Before authentication, a broker refuses everything except ApiVersions and the SASL
+// exchanges (SaslServerAuthenticator).
 func (e *exchange) authenticated() bool {
 	return e.handling != handleToken && e.key != apiVersionsKey && e.key != saslHandshakeKey && e.key != saslAuthenticateKey
 }
@@ -61,7 +60,7 @@ type exchanges struct {
 // exchangeSize is the size of an exchange, in bytes.
 const exchangeSize = 16
 
-// memory returns how many bytes the queue keeps besides what an idle one may.
+// memory returns the size of the queue in bytes, or 0 if the queue is no larger than an idle session may keep.
 func (q *exchanges) memory() int64 {
 	if len(q.ring) <= idleExchanges {
 		return 0
@@ -100,7 +99,7 @@ func (q *exchanges) oldest() *exchange {
 // at returns the i-th oldest.
 func (q *exchanges) at(i int) *exchange { return &q.ring[(q.head+i)%len(q.ring)] }
 
-// due returns the oldest whose response probably comes, or nil.
+// due returns the oldest exchange that will probably get a response, or nil.
 func (q *exchanges) due() *exchange {
 	for i := range q.n {
 		if e := q.at(i); !e.silent {
@@ -110,8 +109,7 @@ func (q *exchanges) due() *exchange {
 	return nil
 }
 
-// mayBe reports whether a response with this correlation id could be that of a request that need not
-// have one.
+// mayBe reports whether this correlation id belongs to an exchange that may or may not get a response.
 func (q *exchanges) mayBe(correlationID int32) bool {
 	for i := range q.n {
 		if e := q.at(i); e.maybe && e.correlationID == correlationID {
@@ -121,9 +119,8 @@ func (q *exchanges) mayBe(correlationID int32) bool {
 	return false
 }
 
-// skip drops the oldest exchanges that a response with this correlation id proves to have
-// none: those that need not have one, in front of the exchange that it is for. A broker
-// responds in order.
+// skip is called when a response with this correlation id arrives. A broker responds in order, so older exchanges
+// will get no response any more. skip drops them, provided that they are all marked maybe.
 func (q *exchanges) skip(correlationID int32) {
 	for i := range q.n {
 		switch e := q.at(i); {
@@ -138,8 +135,8 @@ func (q *exchanges) skip(correlationID int32) {
 	}
 }
 
-// idleExchanges is the largest ring that an empty queue keeps: a session that once had
-// a thousand requests under way is to be idle as cheaply as others.
+// idleExchanges is the largest ring that an empty queue keeps. So a session that once had a thousand requests in
+// flight costs no more than others when it is idle.
 const idleExchanges = 16
 
 // pop drops the oldest. The queue must not be empty.

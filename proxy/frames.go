@@ -13,13 +13,12 @@ import (
 	"tiergate/proxy/reactor"
 )
 
-// scan reads the frames in window, writes on what passes, and returns how far it got.
-// It stops early at a head that is not whole (starved), and when the flow stalls or
-// the other side takes no more. What is in front of invalid bytes is written on.
+// scan parses the frames in window, forwards the bytes that pass, and returns how many bytes it consumed. It stops
+// early if a header is incomplete (f.starved), if the flow stalls, or if the other side takes no more. The bytes
+// before an invalid frame are still forwarded.
 func (f *flow) scan(window []byte) (int, error) {
-	// run is the start of the bytes that pass and are not written yet, head that of the
-	// present frame or, when it began earlier, of window. What comes before run is written, or
-	// joined.
+	// run is the start of the bytes that pass but are not written yet. Everything before run is written or joined.
+	// head is the start of the current frame, or 0 if that frame began in an earlier window.
 	run, head, at := 0, 0, 0
 	f.starved = false
 	f.session.loop.joined = f.session.loop.joined[:0] // a panic may have left something
@@ -61,8 +60,8 @@ func (f *flow) scan(window []byte) (int, error) {
 		at += n
 		run = at
 	}
-	// Frames that are complete do not wait for the rest of this one. They get a write of their own only
-	// before a splice.
+	// Complete frames must not wait for the rest of the current frame. They get a separate write only before a
+	// splice.
 	head = max(run, head)
 	if alone := run == head && len(f.session.loop.joined) == 0; alone && f.corks() || f.splicable(f.streams()) {
 		f.emit(window[run:head])
@@ -79,13 +78,13 @@ func (f *flow) corks() bool {
 	return f.frame.left > 0 && (f.frame.part == partPass || f.frame.part == partWalk) && !f.frame.slow
 }
 
-// maxJoined is how many bytes are copied to be written with others: less than a system call
-// costs.
+// maxJoined is the largest piece that is copied so that it can share a write with other pieces. Copying that much
+// costs less than a system call.
 const maxJoined = 8 << 10
 
-// join writes bytes, but those for a client only with what follows them: small responses that
-// are changed go out together, and with the bytes between them, as those do that pass. A
-// request may have lookup requests sent, which must not overtake what is in front of it.
+// join buffers small pieces for the client, so that changed responses and the bytes between them go out in one
+// write, as unchanged responses do. Pieces for the broker are written at once, because the next request may cause
+// lookups, which must not overtake earlier requests.
 func (f *flow) join(p []byte) {
 	l := f.session.loop
 	if f.sender == PeerClient || len(p) > maxJoined || len(l.joined)+len(p) > bufferSize {
@@ -110,7 +109,7 @@ func (f *flow) emit(p []byte) {
 	f.to.Write(p)
 }
 
-// pass says how many bytes of rest go on as they are, and takes them off the frame.
+// pass returns how many bytes of rest pass unchanged, and subtracts them from what remains of the frame.
 func (f *flow) pass(rest []byte) (int, error) {
 	if f.frame.part == partWalk && f.frame.opaque == 0 {
 		n, skip, tail, err := f.frame.stream.Next(rest, f.frame.left)
@@ -125,7 +124,7 @@ func (f *flow) pass(rest []byte) (int, error) {
 			f.frame.part = partHold
 			return n, f.mayCollect(f.frame.left)
 		}
-		// A piece of structure is small. One that does not end in a whole buffer is none.
+		// Each piece of structure is small. If one does not end within a full read, the response is invalid.
 		f.starved = n == 0 && skip == 0
 		if f.starved && len(rest) >= reactor.ReadSize {
 			return 0, fmt.Errorf("structure of a response does not end within %d bytes", len(rest))
@@ -174,7 +173,7 @@ func (f *flow) begin(rest []byte) error {
 		f.bulk = false
 		return f.mayCollect(f.frame.left)
 	case partWalk:
-		// The end will be longer than it comes; see rewrite.Stream.
+		// Announce a longer frame, because rewriting may lengthen its end. See rewrite.Stream.
 		longer := f.frame.left - codec.SizeLen + int64(f.frame.stream.Growth())
 		if longer > math.MaxInt32 {
 			return fmt.Errorf("%w: %d bytes, and no room to rewrite its addresses", codec.ErrFrameTooLarge, f.frame.left)
@@ -199,7 +198,8 @@ func (f *flow) check(size []byte) error {
 	return f.limits.Check(size)
 }
 
-// least returns errNeedMore until head has n bytes, the least that a Kafka message has.
+// least returns errNeedMore until head has n bytes, which is the smallest valid size. It refuses a frame that
+// announces fewer.
 func (f *flow) least(head []byte, n int) error {
 	if size := codec.SizeLen + int(codec.Size(head)); size < n {
 		return fmt.Errorf("%w: %d bytes, at least %d are needed", codec.ErrFrameImpossible, size-codec.SizeLen, n-codec.SizeLen)

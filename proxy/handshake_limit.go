@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Why a connection without a session was closed for others.
+// These errors say why a connection without a session was closed to make room for others.
 var (
 	errManyPending  = errors.New("max_pending_connections is reached, and this was the oldest incomplete handshake of the address with the most")
 	errLargePending = errors.New("incomplete handshakes take too much memory, and this client had sent the most")
@@ -24,38 +24,40 @@ var (
 // more with client certificates.
 const maxPendingBytes = 32 << 20
 
-// minWait is how long a client that has sent bytes has for all others, before a newcomer may take its
-// place: some round trips. Otherwise nobody would finish a handshake while more clients arrive than
-// there are places.
+// minWait is how long a client that has begun to send may keep the proxy waiting, in total, before a newcomer may
+// take its place. It allows for several round trips. Without it, no handshake would finish while more clients
+// arrive than there are places.
 const minWait = time.Second
 
-// pending are the connections that have no session yet: their PROXY protocol header or TLS
-// handshake is under way. Anybody may open such connections and stop in the middle, so:
-//   - each has a goroutine and 15 to 40 KiB, and their number is bounded. When it is
-//     reached, a connection that waits for bytes of its client is reset for the newcomer:
-//     one of the client address that has most connections pending, and of those the one that
-//     has waited longest. An attacker with one address only ever displaces itself. One with
-//     many must open max connections within minWait to displace an honest client.
-//   - when none waits for its client, the newcomer waits in the kernel's queue.
-//   - what their clients have sent is bounded too. Above that, the one of which most came is reset.
-//   - waiting for a client takes no slot (see handshakeSlots): only work on a handshake does.
+// pending tracks the connections that have no session yet, because their PROXY protocol header or TLS handshake is
+// incomplete. Anybody can open such connections and then stop, so these rules apply:
+//
+//   - Each connection costs a goroutine and 15 to 40 KiB, so their number is limited. At the limit, a newcomer
+//     displaces a connection that is waiting for its client. That connection is the longest-waiting one of the
+//     client address with the most pending connections. So an attacker with one address displaces only itself. An
+//     attacker with many addresses must open max connections within minWait to displace an honest client.
+//   - If no connection is waiting for its client, the newcomer waits in the kernel's queue.
+//   - The total of bytes that the clients have sent is limited too. Above that limit, the connection that sent the
+//     most is reset.
+//   - Only the computation of a handshake takes a slot (see handshakeSlots). Waiting for a client does not.
 type pending struct {
 	slots handshakeSlots
-	// changed has an element when there may be room for one that found none.
+	// changed signals to a waiting newcomer that there may be room now.
 	changed chan struct{}
 
 	mu      sync.Mutex
 	max     int
 	all     map[*arrival]*wait
 	clients map[netip.Addr]int
-	// bytes are those that all have sent, maxBytes at most.
+	// bytes is the total that all pending clients have sent. maxBytes is its limit.
 	bytes, maxBytes int
 }
 
 // wait is what pending knows of a connection.
 type wait struct {
 	client netip.Addr
-	// since is when the wait for the client's bytes began; zero while it is not waited for.
+	// since is when the current wait for the client's bytes began. It is zero if the proxy is not waiting for the
+	// client.
 	since time.Time
 	// waited is how long earlier waits took, from the client's first bytes on.
 	waited time.Duration
@@ -78,8 +80,8 @@ func (p *pending) bound(most, handshakes int) {
 	p.slots.bound(handshakes)
 }
 
-// enter counts an arrival in, and blocks until there is room. cancel is called when it must
-// go. It reports false when ctx ends first.
+// enter registers an arrival, and blocks until there is room for it. cancel is called if the arrival is later
+// displaced. enter returns false if ctx ends first.
 func (p *pending) enter(ctx context.Context, a *arrival, cancel context.CancelCauseFunc) bool {
 	waited := false
 	for !p.tryEnter(a, cancel) {
@@ -112,7 +114,7 @@ func (p *pending) tryEnter(a *arrival, cancel context.CancelCauseFunc) bool {
 	return true
 }
 
-// longest returns which connection goes first, or nil when none waits for its client.
+// longest returns the connection to displace first, or nil if none may be displaced.
 func (p *pending) longest() (first *arrival) {
 	for a, w := range p.all {
 		if w.since.IsZero() || w.bytes > 0 && w.waited+time.Since(w.since) < minWait {
@@ -181,7 +183,8 @@ func (p *pending) awaiting(a *arrival, read func(b []byte) (int, error), b []byt
 	return n, err
 }
 
-// waits notes since when the client of an arrival is waited for, and how many bytes it has sent.
+// waits records when the wait for an arrival's client began, and adds the bytes that the client has sent. Above
+// maxBytes, it displaces the connection that has sent the most.
 func (p *pending) waits(a *arrival, since time.Time, sent int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -216,10 +219,10 @@ func (p *pending) count() int {
 type handshakeSlots struct {
 	mu  sync.Mutex
 	max int
-	// free is below 0 while more slots are taken than there are since the last bound.
+	// free is negative if bound has lowered the limit below the number of slots in use.
 	free int
-	// beginning are handshakes that still need a signature. Those that have it go first, since others
-	// that begin meanwhile would use up the time in which these must end.
+	// beginning queues the handshakes that still need a signature, and signed those that have one. Signed
+	// handshakes go first, so that new ones cannot delay them until they time out.
 	beginning, signed queue
 	given             int
 }
@@ -251,7 +254,8 @@ func (t *handshakeSlots) take(ctx context.Context, in *queue, client netip.Addr)
 	}
 }
 
-// join takes a slot that is free and returns nil, or what is closed when one is given.
+// join takes a free slot and returns nil. If no slot is free, it returns a channel that is closed when the caller
+// is given one.
 func (t *handshakeSlots) join(in *queue, client netip.Addr) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -292,7 +296,8 @@ func (t *handshakeSlots) pass() {
 
 // queue has handshakes that wait for a slot.
 type queue struct {
-	// waiting are those of each address, in their order; next are the addresses.
+	// waiting holds the handshakes of each address in order of arrival. next holds the addresses in the order of
+	// their turns.
 	waiting map[netip.Addr][]chan struct{}
 	next    []netip.Addr
 }

@@ -31,14 +31,14 @@ const (
 	maxLatency    = 1024 * time.Second
 )
 
-// cell is a range of durations that is whole in a classic bucket and in a native one.
+// cell is a range of durations that lies entirely within one classic bucket and one native bucket.
 type cell struct {
 	upTo            time.Duration
 	classic, native int
 }
 
-// cells are all cells in order. A duration counts in one, and the buckets are added up when
-// Prometheus scrapes. firstCell is the first one for a number of bits.
+// cells lists all cells in order. A duration is counted in one cell, and the cells are summed into buckets when
+// Prometheus scrapes. firstCell gives the first cell for durations of each bit length.
 var (
 	cells     = makeCells()
 	firstCell = makeFirstCells()
@@ -71,15 +71,15 @@ func makeFirstCells() (first [65]uint8) {
 	return first
 }
 
-// histogram counts durations. client_golang's own takes one at a time and shares its counters
-// between goroutines, which costs more than the frames that are measured here; so each loop
-// has one of these, and adds it once a second to the one that Prometheus sees.
+// histogram counts durations. The histogram of client_golang takes one observation at a time and shares its
+// counters between goroutines, which would cost more than forwarding the measured frames. So each loop has its own
+// histogram, and adds it to the exported one once a second.
 type histogram struct {
 	sum    float64 // in nanoseconds, of which many sessions have more than 64 bits within days
 	counts [maxCells]uint64
 }
 
-// observe counts a duration so many times.
+// observe counts a duration the given number of times.
 func (h *histogram) observe(d time.Duration, times uint64) {
 	h.sum += float64(d) * float64(times)
 	h.counts[cellOf(d)] += times

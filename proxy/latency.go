@@ -16,13 +16,12 @@ import (
 type interval uint8
 
 const (
-	// requestAdded and responseAdded are the times that a frame spends in tiergate: from the
-	// event in which its last bytes were read, or its first ones if it streams, until that stride was
-	// written, or left to a side that does not read. What it waits at limits counts.
+	// requestAdded and responseAdded are the time that a frame spends in tiergate, including waits at limits. The
+	// time starts at the event in which the frame's last bytes were read, or its first bytes if the frame streams.
+	// It ends when that stride was written, or queued for a side that is not reading.
 	requestAdded interval = iota
 	responseAdded
-	// brokerTook is the time from a request to the beginning of its response, both as they are
-	// at tiergate.
+	// brokerTook is the time from sending a request to the first bytes of its response, as measured at tiergate.
 	brokerTook
 	intervals
 )
@@ -70,9 +69,9 @@ type stopwatch struct {
 	seen byAPI
 }
 
-// On a busy loop most frames pass within one piece of work, and the clock costs more than the rest of
-// the metrics. So beyond exactEnds pieces in a second, only one of sampledEnds is measured, and counts
-// as so many. Frames that had to wait are always measured.
+// On a busy loop most frames pass within one piece of work, and reading the clock costs more than the rest of the
+// metrics. So after exactEnds pieces in a second, only one in every sampledEnds is measured, and it is counted
+// sampledEnds times. Frames that had to wait are always measured.
 const (
 	exactEnds   = 1000
 	sampledEnds = 8

@@ -25,9 +25,9 @@ import (
 // lateListenEvery is the time between two tries of a lateListener.
 const lateListenEvery = time.Second
 
-// lateListener listens at an address whose port an outgoing connection of this machine holds:
-// the kernel gives such connections ports of ip_local_port_range, and a configured port may be
-// among these. The connection ends some time, so Accept tries until then.
+// lateListener waits for a port that an outgoing connection of this machine holds. The kernel gives outgoing
+// connections ports from ip_local_port_range, and a configured port may be in that range. The connection will end
+// eventually, so Accept keeps trying to listen.
 type lateListener struct {
 	log     *slog.Logger
 	address string
@@ -66,8 +66,8 @@ func (s *Server) listen(e Endpoint) (net.Listener, error) {
 	return late, nil
 }
 
-// Ready returns nil when every endpoint listens, else which does not. It may be called after
-// Start.
+// Ready returns nil if every endpoint is listening. Otherwise the error names the endpoints that are not. Call it
+// only after Start.
 func (s *Server) Ready() error {
 	var errs []error
 	s.changing.Lock()
@@ -97,7 +97,7 @@ func (l *lateListener) Accept() (net.Conn, error) {
 	}
 }
 
-// listen returns the listener; nil when the port cannot be had yet.
+// listen returns the listener, or nil if the port is still in use.
 func (l *lateListener) listen() (net.Listener, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +132,7 @@ func (l *lateListener) Close() error {
 	return l.got.Close()
 }
 
-// Addr is nil until the port could be had.
+// Addr returns nil until the port is bound.
 func (l *lateListener) Addr() net.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -168,10 +168,9 @@ func heldByConnections(address string) bool {
 	return found
 }
 
-// socketsAt reads a table of the kernel's sockets for those that are in the way of listening at an
-// address: the fields of a line are its number, the local address and port, the remote ones, and
-// the state, all in hexadecimal, where 0A is LISTEN. Source: proc_net_tcp.rst of the kernel's
-// documentation.
+// socketsAt searches one of the kernel's socket tables for sockets that prevent listening at an address. Each line
+// has a number, the local address and port, the remote address and port, and the state. Addresses, ports and the
+// state are hexadecimal, and state 0A is LISTEN. Source: proc_net_tcp.rst in the kernel's documentation.
 func socketsAt(file string, wanted netip.Addr, port uint64) (connected, listening bool) {
 	table, err := os.Open(file)
 	if err != nil {
@@ -197,8 +196,8 @@ func socketsAt(file string, wanted netip.Addr, port uint64) (connected, listenin
 	return connected, listening
 }
 
-// kernelAddr reads an address as the kernel prints it: words of four bytes, each as a number of this
-// machine. Invalid text gives the unspecified address.
+// kernelAddr parses an address as the kernel prints it: in words of four bytes, each in this machine's byte order.
+// For invalid text it returns the unspecified address.
 func kernelAddr(text string) netip.Addr {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b)%4 != 0 {

@@ -22,7 +22,7 @@ type lookup struct {
 	waiting []byte
 	// machine makes the response once they are known.
 	machine *pendingupload.Machine
-	// follower takes the place of both for a replica.
+	// follower is set instead of waiting and machine if the client is a replica.
 	follower *followerWork
 	// version is that of the client's request.
 	version int16
@@ -30,23 +30,23 @@ type lookup struct {
 	size int64
 	// began is when the machine was made.
 	began time.Time
-	// heard is when the broker responded last, for LookupTimeout; received is what had come from it
-	// at the last tick, in bytes.
+	// heard is when the broker last responded, for LookupTimeout. received is the number of bytes that had arrived
+	// from the broker at the last tick.
 	heard    time.Time
 	received uint64
 }
 
-// lookupRequests are those of all lookups of a session.
+// lookupRequests is the state that all lookups of a session share.
 type lookupRequests struct {
-	// lastID is the correlation id of the last one.
+	// lastID is the correlation id of the latest lookup request.
 	lastID int32
-	// abandoned is how many of the next responses nobody waits for any more.
+	// abandoned is the number of upcoming responses that must be dropped, because nobody waits for them any more.
 	abandoned int
 }
 
-// largeFrame is the size from which a ListOffsets frame is worked on off the loop: some
-// thousand partitions, which take some milliseconds. Such a frame was collected, so its
-// bytes are not the loop's.
+// largeFrame is the size above which a ListOffsets frame is processed off the loop. Such a frame has thousands of
+// partitions and takes milliseconds. It was collected, so its bytes are not in the loop's buffer, and another
+// goroutine may read them.
 const largeFrame = bufferSize
 
 // minRowBytes is the length of a partition in a ListOffsets response.
@@ -56,8 +56,8 @@ const minRowBytes = 27
 // supports (KIP-511, KIP-896).
 const apiVersionsKey = 18
 
-// listOffsets deals with a ListOffsets request that was collected. What it
-// returns goes to the broker. frame is the caller's again afterwards.
+// listOffsets handles a collected ListOffsets request, and returns the bytes to send to the broker. The caller may
+// reuse frame afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
 	if s.servesReplica(frame) {
 		return nil, nil
@@ -112,10 +112,9 @@ func (r *listOffsetsRequest) start(s *session) ([]byte, error) {
 	return r.frame, nil
 }
 
-// work runs do, which reads a frame of the given size that came through f, and then
-// finish. What finish returns goes to f's other side. A large frame is read off the loop,
-// so that other sessions wait for milliseconds at most; meanwhile both flows of the session
-// stop, so that do may use what only the session uses.
+// work runs do, which processes a frame of the given size from flow f, and then runs finish. The result of finish
+// goes to the receiving side of f. For a large frame, do runs off the loop, so that other sessions wait for
+// milliseconds at most. Both flows of the session stop meanwhile, so do may use the session's own state.
 func (s *session) work(f *flow, size int, do func() error, finish func() ([]byte, error)) ([]byte, error) {
 	if size <= largeFrame {
 		if err := do(); err != nil {
@@ -138,7 +137,7 @@ func (s *session) work(f *flow, size int, do func() error, finish func() ([]byte
 	return nil, nil
 }
 
-// worked is the end of work off the loop.
+// worked continues on the loop after work has run do off the loop.
 func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 	switch {
 	case s.state != stateOpen:
@@ -169,8 +168,8 @@ func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 	}
 }
 
-// sendLookup sends a lookup request. It borrows the client's identity only in its client
-// id; the correlation id is ours.
+// sendLookup sends a lookup request. The request has the client's client id, but a correlation id that the proxy
+// chooses.
 func (s *session) sendLookup(a pendingupload.Lookup) {
 	s.lookups.lastID++
 	for s.exchanges.mayBe(s.lookups.lastID) {
@@ -251,9 +250,8 @@ func (s *session) proceed() ([]byte, error) {
 	}
 }
 
-// sendLookups sends what the machine wants sent, one request at a time: the next when the
-// broker's socket has taken the one before, so that one is in memory. It is called whenever
-// the socket may have.
+// sendLookups sends the machine's lookups one at a time. It builds the next lookup only when the broker's socket
+// has taken the previous one, so that only one is in memory. It is called whenever the socket may have room again.
 func (s *session) sendLookups() {
 	m := s.lookup.machine
 	for !s.broker.HasUnsent() {
@@ -309,14 +307,14 @@ func (s *session) resolve(find func(context.Context), proceed func() ([]byte, er
 	s.offLoop(s.opts().RemoteStorageTimeout, func(ctx context.Context) error { find(ctx); return nil }, func(err error) { s.resume(err, proceed) })
 }
 
-// resume goes on with a lookup after something was found out off the loop. err is that of
-// finding it out; proceed returns what goes to the client.
+// resume continues a lookup on the loop after work off the loop has ended. err is the error of that work. proceed
+// returns the bytes for the client.
 func (s *session) resume(err error, proceed func() ([]byte, error)) {
 	switch {
 	case s.state == stateEnded || s.lookup == nil:
 		return
 	case s.ctx.Err() != nil:
-		// Not "unknown": the lookup was not finished.
+		// The lookup was interrupted, so the client must not be given the result "unknown".
 		s.end(reasonShutdown, nil)
 		return
 	case err != nil:

@@ -21,14 +21,15 @@ const (
 	// bufferSize leaves room before a read for what a flow carried over: at most the
 	// head of one request, or one buffer that waited for its session to go on.
 	bufferSize = codec.MaxRequestHead + reactor.ReadSize
-	// pumpBudget is after how many bytes, of both flows of a session, other sessions are served.
+	// pumpBudget is the number of bytes that a session may move, in both flows together, before other sessions are
+	// served.
 	pumpBudget = 4 << 20
-	// tlsBudget is the same where bytes are encrypted or decrypted, which takes longer: key
-	// updates, of which a record is nearly all that it costs, most of all.
+	// tlsBudget replaces pumpBudget for TLS, where each byte takes longer. Key updates are the worst case, because
+	// each small record causes much work.
 	tlsBudget = pumpBudget / 4
-	// pumpStride is after how many bytes of a flow the opposite flow is served. That costs one read,
-	// mostly in vain (docs/performance-detail.md, "Both directions"). A read or a splice is never
-	// shortened for a stride, nor a stride of the opposite flow for a budget.
+	// pumpStride is the number of bytes that a flow may move before the opposite flow is served. Serving it costs
+	// one read, which usually finds nothing (docs/performance-detail.md, "Both directions"). A read or a splice is
+	// never shortened to fit a stride, and a stride of the opposite flow is never shortened to fit a budget.
 	pumpStride = 256 << 10
 )
 
@@ -63,8 +64,8 @@ type loop struct {
 	posted []func()
 	// failed is set from the poller's failure until the loop's stop.
 	failed atomic.Bool
-	// parked is set while the loop does not use its poller. Meanwhile wake announces a task, and stopped
-	// the stop.
+	// parked is set while the loop does not use its poller. During that time, wake signals a posted task, and
+	// stopped signals that the loop must stop.
 	parked        atomic.Bool
 	wake, stopped chan struct{}
 }
@@ -100,7 +101,8 @@ func (l *loop) run() {
 		l.server.log.Error("an event loop failed: its clients are disconnected, and new ones may get no response: restart tiergate, and please report it", "error", err)
 		l.runWithoutPoller()
 	}
-	// A task from before the stop is left if it came behind one whose post was still under way.
+	// A task that was posted before the stop may still be queued, if it was behind a task whose post had not
+	// finished.
 	l.runAllPosted()
 	l.endSessions()
 	l.reactor.Close()
@@ -116,9 +118,9 @@ func (l *loop) runWithoutPoller() {
 	l.park()
 }
 
-// park runs posted tasks without the poller, until the loop has a session or is stopped. A parked loop
-// has no thread, processor, pipe or tick. In the poller it would keep a processor after each task, which
-// another loop may need.
+// park runs posted tasks without the poller, until the loop has a session or is stopped. A parked loop needs no
+// thread, processor, pipe or tick. If it waited in the poller instead, it would hold on to a processor that another
+// loop may need.
 func (l *loop) park() {
 	l.parked.Store(true)
 	defer l.runAllPosted() // what was posted for a parked loop is not announced to the poller
@@ -139,7 +141,7 @@ func (l *loop) park() {
 	}
 }
 
-// has reports whether a session is open and on this loop. Nothing of any other may be touched.
+// has reports whether a session is open and on this loop. If it is not, the caller must not touch the session.
 func (l *loop) has(s *session) bool {
 	_, ok := l.sessions[s]
 	return ok
@@ -188,8 +190,8 @@ func (l *loop) report() {
 	l.watch.ends = 0
 }
 
-// post has f run on the loop, after what was posted before. Safe for any goroutine.
-// After the loop's stop was posted, f may never run.
+// post makes f run on the loop, after all tasks that were posted earlier. It is safe for any goroutine. If the
+// loop's stop was already posted, f may never run.
 func (l *loop) post(f func()) {
 	l.mu.Lock()
 	l.posted = append(l.posted, f)
@@ -203,7 +205,7 @@ func (l *loop) post(f func()) {
 	}
 }
 
-// await is post that returns when f has run. It must come before the loop's stop.
+// await is like post, but returns only when f has run. It must be called before the loop is stopped.
 func (l *loop) await(f func()) {
 	ran := make(chan struct{})
 	l.post(func() {
@@ -219,7 +221,7 @@ func (l *loop) stop() {
 	notify(l.stopped) // last: a failed loop closes its poller then
 }
 
-// guard runs f, which works for s: a panic costs that session and no other.
+// guard runs f, a piece of work for session s. A panic in f ends only that session.
 func (l *loop) guard(s *session, f func()) {
 	if l.pieces++; l.pieces%timedWork == 0 {
 		defer l.timeWork(time.Now())
@@ -245,7 +247,7 @@ func (l *loop) tick(now time.Time) {
 	l.report()
 }
 
-// ticks are the ticks of sessions, sessionsAtOnce in a round of the loop: others are served in
+// ticks runs the ticks of sessions, sessionsAtOnce in each round of the loop, so that the loop serves events in
 // between.
 type ticks struct {
 	loop *loop

@@ -12,33 +12,30 @@ import (
 	"time"
 )
 
-// The account of memory.
+// account tracks the memory that all sessions hold.
 //
-// Every session counts what it keeps allocated for others: frames that are collected, with
-// the copy that rewriting them makes; bytes that a peer does not take yet; heads that are
-// not complete, nor records and messages of TLS; lookups; long queues of requests without a
-// response. The sum is bounded by Options.MaxBufferedBytes in two steps:
+// Each session counts its collected frames and their rewritten copies, the bytes that a peer has not taken yet,
+// incomplete headers, incomplete TLS records and messages, lookups, and long queues of requests that await a
+// response. Two steps keep the sum within Options.MaxBufferedBytes:
 //
-//  1. A flow that collects a frame waits while its next piece would leave less than an
-//     eighth of the limit free: its socket is not read, so the sender waits. What fits one
-//     read never waits and may use that eighth, so a small response is served however full
-//     the account is. No frame is begun while one that was begun waits, so that not all wait
-//     for each other.
-//  2. Where waiting does not help (a flow has waited for memoryPatience, or small pieces
-//     have used the eighth up), the sessions that keep most are closed until an eighth of
-//     the limit is free again. Of sessions that keep about as much, the one in which nothing
-//     has moved for longest is closed first.
+//  1. A flow that collects a frame waits if its next piece would leave less than an eighth of the limit free. Its
+//     socket is not read, so the sender waits too. A frame that fits in one read never waits and may use that
+//     eighth, so small responses are served however full the account is. No new large frame begins while a partly
+//     collected one waits, so that the flows cannot all block each other.
+//  2. Waiting has failed if a flow has waited for memoryPatience, or if small pieces have used up the last eighth.
+//     The sessions that hold the most are then closed until an eighth of the limit is free again. Among sessions of
+//     similar size, the one that has been inactive the longest is closed first.
 //
 // What a loop has in its buffers while it works on one session is not counted: it is a
 // constant per loop.
 type account struct {
 	limit, total atomic.Int64
-	// waiting is the number of flows that wait for room, begun that of those among them whose
-	// frame has more than one read collected already.
+	// waiting is the number of flows that wait for room. begun counts those of them that have already collected
+	// more than one read of their frame.
 	waiting, begun atomic.Int64
-	// demanded: a flow has waited for memoryPatience.
+	// demanded is set when a flow has waited for memoryPatience.
 	demanded atomic.Bool
-	// wake has the reclaimer look. Capacity 1.
+	// wake wakes Server.reclaim. Its capacity is 1.
 	wake chan struct{}
 }
 
@@ -76,8 +73,8 @@ func (a *account) add(n int64) {
 	}
 }
 
-// countWaiting counts a flow that begins to wait (1) or ends to (-1): with what it has
-// collected then, which does not change meanwhile.
+// countWaiting records that a flow starts (n = 1) or stops (n = -1) waiting. A waiting flow collects nothing, so
+// f.wait.begun stays valid in between.
 func (a *account) countWaiting(f *flow, n int64) {
 	if n > 0 {
 		f.wait.begun = f.large()
@@ -120,15 +117,15 @@ func (s *Server) makeRoom() {
 type candidate struct {
 	session *session
 	bytes   int64
-	// active and event are when the session had its last event: the tick before it, and its
-	// number on the session's loop.
+	// active and event order the sessions by their last event. active is the time of the tick before that event,
+	// and event is its sequence number on the session's loop.
 	active time.Time
 	event  uint64
 	idle   bool
 }
 
-// magnitude is what counts of a candidate's size: a factor of two makes a difference, and what
-// two reads bring none.
+// magnitude returns the size class of a candidate. The classes are powers of two, and all sizes up to two buffers
+// are in the same class.
 func (h candidate) magnitude() int { return bits.Len64(uint64(max(h.bytes, 2*bufferSize))) }
 
 // closeSessions ends the sessions that pick selects from all for which eligible is true. Each loop
@@ -168,9 +165,8 @@ func (s *Server) evict(enough int64) {
 		})
 }
 
-// largest returns the first of all, in the order in which they are closed, that keep
-// enough bytes together. Sizes count by their magnitude only: of two that keep about as much
-// the one that was active last is spared.
+// largest sorts all into the order of closing, and returns as many candidates as it takes to free enough bytes.
+// Sizes are compared by magnitude only, so of two sessions of similar size, the more recently active one is spared.
 func largest(all []candidate, enough int64) []candidate {
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(b.magnitude(), a.magnitude()), a.active.Compare(b.active), cmp.Compare(a.event, b.event))
@@ -186,11 +182,11 @@ func largest(all []candidate, enough int64) []candidate {
 // memoryWait describes a flow in stallMemory.
 type memoryWait struct {
 	since time.Time
-	// begun: it counts in account.begun.
+	// begun is true if the flow is counted in account.begun.
 	begun bool
 }
 
-// wait has a flow wait for room.
+// wait makes a flow wait for room in the memory account.
 func (l *loop) wait(f *flow) {
 	f.stall = stallMemory
 	f.wait.since = l.server.sys.now()
@@ -207,7 +203,7 @@ func (l *loop) unwait(f *flow) {
 	}
 }
 
-// resumeWaiting has flows that wait for room try again.
+// resumeWaiting makes the flows that wait for room try again.
 func (l *loop) resumeWaiting() {
 	waiting := l.waiting
 	l.waiting = nil
@@ -219,7 +215,7 @@ func (l *loop) resumeWaiting() {
 	}
 }
 
-// retry has a flow go on that has waited for room, and is on no loop's list of those.
+// retry resumes a flow that has waited for room. The flow must already be removed from its loop's waiting list.
 func (f *flow) retry() {
 	since, had := f.wait.since, cap(f.frame.partial)
 	f.stall = stallNone
@@ -229,7 +225,7 @@ func (f *flow) retry() {
 	}
 }
 
-// demand has room made for flows that have waited too long.
+// demand asks the server to make room if a flow has waited for memoryPatience.
 func (l *loop) demand(now time.Time) {
 	for _, f := range l.waiting {
 		if now.Sub(f.wait.since) >= memoryPatience {
@@ -242,11 +238,11 @@ func (l *loop) demand(now time.Time) {
 
 // usage is a session's part of the account, in bytes.
 type usage struct {
-	// buffered is all of it. working is the part for a frame that is processed off the loop.
+	// buffered is the session's total. working is the part of it for a frame that is processed off the loop.
 	buffered, working int64
 }
 
-// account keeps the session's part of the account right.
+// account brings the session's part of the memory account up to date.
 func (s *session) account() {
 	now := int64(s.client.Memory()+s.broker.Memory()) + s.exchanges.memory() + s.memory.working + s.replica.size
 	for _, f := range []*flow{&s.requests, &s.responses} {

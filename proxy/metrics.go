@@ -30,13 +30,13 @@ type counts struct {
 	memoryWaits                  uint64
 	// bytes are those received, by sender.
 	bytes [peers]uint64
-	// stalls are, by side, sessions that have stalled, stalled those that are stalled now
-	// minus those that were at the last tick.
+	// stalls counts, for each side, the stalls that began. stalled is the change in the number of stalled sessions
+	// since the last tick.
 	stalls  [peers]uint64
 	stalled [peers]int
-	// long is stalled for those that have been so for longStall.
+	// long is like stalled, for sessions that have been stalled for longStall.
 	long [peers]int
-	// events are those of sockets, useless those that changed nothing.
+	// events counts socket events, and useless counts those that changed nothing.
 	events, useless uint64
 	// loop is what the reactor has counted.
 	loop reactor.Counts

@@ -76,7 +76,8 @@ func (s *session) joinLoop(l *loop) {
 	l.guard(s, s.restart)
 }
 
-// restart has a session go on after a move. It may have missed a drain or a reload meanwhile.
+// restart resumes a session after a move. The session may have missed a drain or a reload while it was between
+// loops.
 func (s *session) restart() {
 	err := errLoopFailed
 	if !s.loop.failed.Load() {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// minProgress is how many bytes must move within Options.ProgressTimeout where a peer keeps
-// memory of the proxy occupied: 64 KiB, one read. Less counts as none, or a peer could
-// keep a frame for days, byte by byte.
+// minProgress is the number of bytes that must move within Options.ProgressTimeout while a peer ties up the proxy's
+// memory: 64 KiB, or one read. Less counts as no progress. Otherwise a peer could tie up memory for days by sending
+// a frame byte by byte.
 const minProgress = 64 << 10
 
 // progress watches bytes that must move. The zero value watches nothing yet.
@@ -20,8 +20,8 @@ type progress struct {
 	at           time.Time
 }
 
-// stuck reports whether too little has moved for limit: of the same frame, by counters
-// that only grow.
+// stuck reports whether less than minProgress bytes of the same frame have moved within limit. moved and frame are
+// counters of bytes and frames that only grow.
 func (p *progress) stuck(moved, frame uint64, now time.Time, limit time.Duration) bool {
 	if p.at.IsZero() || moved-p.moved >= minProgress || frame != p.frame {
 		*p = progress{moved: moved, frame: frame, at: now}
@@ -33,18 +33,20 @@ func (p *progress) stuck(moved, frame uint64, now time.Time, limit time.Duration
 // stop forgets what was watched.
 func (p *progress) stop() { *p = progress{} }
 
-// output is how the reader of a flow takes pending output.
+// output tracks whether the receiving side of a flow takes its pending bytes.
 type output struct {
 	progress progress
-	// mark is one more than the bytes that it had taken at the last tick; 0 if none were pending.
+	// mark is 1 plus the number of bytes that the receiver had taken at the last tick, or 0 if no bytes were
+	// pending then.
 	mark uint64
-	// stalled: it has taken nothing between two ticks, first seen at since. long: for longStall.
+	// stalled is true if the receiver took nothing between two ticks, and since is when that was first seen. long
+	// is true once the stall has lasted for longStall.
 	since         time.Time
 	stalled, long bool
 }
 
-// deadline says which deadline of an open session has passed, if one has. A stream that
-// waits with no more than one read has none: a consumer may not poll for minutes.
+// deadline returns an error if a deadline of an open session has passed. A streaming response with no more than one
+// read pending has no deadline, because a consumer may go minutes without polling.
 func (s *session) deadline() (why reason, err error) {
 	now, opts := s.loop.now, s.opts()
 	switch {
@@ -64,8 +66,8 @@ func (s *session) deadline() (why reason, err error) {
 	return 0, nil
 }
 
-// stuck reports whether a frame that the proxy keeps until it is complete has stopped to
-// come, although nothing keeps the flow from reading.
+// stuck reports whether the sender has stopped in the middle of a frame that the proxy is collecting, although the
+// flow is free to read.
 func (f *flow) stuck(now time.Time) bool {
 	incomplete := f.frame.left > 0 && (f.frame.part == partHold || f.frame.part == partFront || f.frame.part == partSkim) || f.starved && len(f.carry) > 0
 	if !incomplete || f.stall != stallNone || f.to.HasUnsent() || f.from.Ended() {
@@ -75,8 +77,8 @@ func (f *flow) stuck(now time.Time) bool {
 	return f.input.progress.stuck(f.input.bytes, f.input.frames, now, f.session.opts().ProgressTimeout)
 }
 
-// unread reports whether the other side has stopped to take what the proxy keeps for it: more
-// than one read brings, so a response that was collected whole.
+// unread reports whether the receiver has stopped reading a large pending output. Output that is larger than one
+// read can only be a response that was collected whole.
 func (f *flow) unread(now time.Time) bool {
 	if f.to.Unsent() <= bufferSize {
 		f.output.progress.stop()
@@ -85,14 +87,14 @@ func (f *flow) unread(now time.Time) bool {
 	return f.output.progress.stuck(f.to.Taken(), 0, now, f.session.opts().ProgressTimeout)
 }
 
-// lookupSilent reports whether the broker is silent while it works on a lookup request.
-// What it does for earlier requests of the client, or for a patient lookup, may take as long as the
-// client likes.
+// lookupSilent reports whether the broker has been silent on a lookup for LookupTimeout. The time that the broker
+// spends on the client's earlier requests, or on a patient lookup, does not count, because the client sets those
+// timeouts.
 func (s *session) lookupSilent(now time.Time) bool {
 	if s.lookup == nil {
 		return false
 	}
-	// Nor is a broker silent while its bytes come, or while it is not read.
+	// The broker does not count as silent while its bytes arrive, or while the proxy is not reading from it.
 	came := s.responses.input.bytes != s.lookup.received
 	s.lookup.received = s.responses.input.bytes
 	if e := s.exchanges.due(); came || s.responses.blocked() || e == nil || e.handling != handleLookup || e.patient || s.lookup.heard.IsZero() {
@@ -185,8 +187,8 @@ func (s *session) tick() {
 	}
 }
 
-// awaitsResponse reports whether a complete request has no response yet. The broker may take as
-// long for it as the client likes.
+// awaitsResponse reports whether a complete request has no response yet. Only the client limits how long the broker
+// may take for it.
 func (s *session) awaitsResponse() bool {
 	complete := s.exchanges.len()
 	if s.requests.frame.left > 0 && s.requests.frame.entered {

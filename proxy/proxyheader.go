@@ -27,8 +27,8 @@ const (
 	bytesOfHeader = headerV2Fixed + maxAddressV2
 )
 
-// readHeader reads the header of an arrival. It may come in pieces, and nothing behind it is
-// read but what fits a line of version 1. Of a long header (its length has 16 bits) only the
+// readHeader reads the PROXY protocol header of an arrival, which may come in pieces. It reads beyond the header
+// only as far as the longest line of version 1 reaches. A header of version 2 can have up to 64 KiB, and only its
 // addresses are kept.
 func (a *arrival) readHeader() error {
 	b := make([]byte, 0, bytesOfHeader)
@@ -104,7 +104,7 @@ func addressLen(family proxyproto.AddressFamilyAndProtocol) int {
 	return 0
 }
 
-// more reads once, until b has upTo bytes at most, for which it has room.
+// more reads once and appends to b, up to a total of upTo bytes. b must have that capacity.
 func (a *arrival) more(b []byte, upTo int) ([]byte, error) {
 	n, err := a.read(b[len(b):upTo])
 	if n > 0 {
@@ -113,7 +113,7 @@ func (a *arrival) more(b []byte, upTo int) ([]byte, error) {
 	return b, err
 }
 
-// parseHeader takes what a header says, and keeps what came behind it.
+// parseHeader records the addresses in a header, and keeps the bytes that follow it in a.prefix.
 func (a *arrival) parseHeader(b []byte) error {
 	all := bytes.NewReader(b)
 	r := bufio.NewReaderSize(all, bytesOfHeader)

@@ -130,7 +130,7 @@ func (s *Server) use(next *binding) {
 	s.endpoints = next.endpoints
 }
 
-// leadsTo reports whether sessions of e are as good as those of next, at the same address.
+// leadsTo reports whether the sessions of e may stay open when next replaces e at the same address.
 func (e *endpoint) leadsTo(next *endpoint) bool {
 	return e.Broker == next.Broker && e.RemoteStorage == next.RemoteStorage && (e.Uploads == nil || next.Uploads != nil) &&
 		(e.Rules.Addresses == nil) == (next.Rules.Addresses == nil)
@@ -140,12 +140,12 @@ func (e *endpoint) leadsTo(next *endpoint) bool {
 // and changes nothing. Loops, MaxPipes, Logger and Registerer stay
 // as they are.
 //
-// Sockets stay open where an endpoint has the address of a previous one, and so do sessions. Their
-// responses carry the new Addresses from now on, and replicas get the new mode; the rest of their
-// Rules stays. Only sessions whose address is gone, or leads to another Broker or to a cluster with
-// another RemoteStorage, or that need Uploads which are gone, end: each after a response, when it
-// has no open exchange, and all within DrainTimeout. Sessions that the new Identities do not allow
-// end at once.
+// If a new endpoint has the address of a previous one, the socket and its sessions stay open. From now on, their
+// responses carry the new Addresses, and replicas get the new mode. The rest of their Rules stays.
+//
+// A session ends if its address is gone, if the address now leads to another Broker or to a cluster with another
+// RemoteStorage, or if it needs Uploads that are gone. Each such session ends after a response, once it has no open
+// exchange, and within DrainTimeout at the latest. A session that the new Identities do not allow ends at once.
 func (s *Server) Reconfigure(opts Options) error {
 	s.changing.Lock()
 	defer s.changing.Unlock()
@@ -169,7 +169,7 @@ func (s *Server) Reconfigure(opts Options) error {
 	return nil
 }
 
-// settle has sessions end whose route has ended, or whose identity is revoked.
+// settle ends the sessions whose route has ended or whose identity is revoked.
 func (s *Server) settle() {
 	for _, l := range s.loops {
 		l.post(func() {
@@ -202,16 +202,15 @@ func (s *Server) Listeners() []net.Listener {
 	return all
 }
 
-// HandOver is Drain for a server whose sockets another process accepts from by now. No client
-// is refused or reset: connections that have just been accepted are served too, and a session
-// ends after a response or a request with acks=0 at the earliest, or idle at ctx's deadline. It
-// returns nil once no session is left, or ctx's error when that ends first. Close must be called
-// afterwards in both cases.
+// HandOver is like Drain, for a server whose sockets another process now accepts from. No client is refused or
+// reset, and connections that were just accepted are served too. A session ends only after a response or a request
+// with acks=0, or at ctx's deadline if it is idle. HandOver returns nil once no session is left, or ctx's error if
+// ctx ends first. In both cases the caller must call Close afterwards.
 func (s *Server) HandOver(ctx context.Context) error {
 	s.unbind()
 	s.changing.Lock()
-	// What is under way at ctx's deadline is an error, which sessions that end by themselves just
-	// then would hide.
+	// An exchange that is still open at ctx's deadline must be reported as an error. So sessions expire only later,
+	// because expiring just then would hide that error.
 	last := time.Now().Add(s.opts.Load().DrainTimeout + 2*idleEndTimeout)
 	for _, e := range s.endpoints {
 		e.route.end(last)

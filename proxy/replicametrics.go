@@ -15,7 +15,8 @@ import (
 	"tiergate/internal/replica"
 )
 
-// The log has room for all partitions of a large broker at once. But any client can claim to be a replica.
+// The burst lets the log show all partitions of a large broker at once. A rate limit is still needed, because any
+// client can claim to be a replica.
 const (
 	replicaLinesBurst     = 10_000
 	replicaLinesPerSecond = 100

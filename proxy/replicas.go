@@ -26,12 +26,13 @@ type replicaState struct {
 	// edits are for the response with the correlation id edited.
 	edits  *replica.Edits
 	edited int32
-	// consumer: its first Fetch was not a follower's. unwatched: a Fetch could not be looked into.
+	// consumer is true if the client's first Fetch was not a follower's. unwatched is true if a Fetch could not be
+	// inspected.
 	consumer, unwatched bool
 }
 
-// watches reports whether a Fetch or ListOffsets request is collected, since it may be a follower's. The replica
-// id of a Fetch is at its end, so the first one of every session is.
+// watches reports whether a Fetch or ListOffsets request must be collected because it may come from a follower. The
+// replica id is at the end of a Fetch, so the first Fetch of every session is collected.
 func (s *session) watches(e exchange, head []byte) (bool, error) {
 	size := codec.SizeLen + int64(codec.Size(head))
 	switch {
@@ -78,7 +79,7 @@ func (s *session) fetch(frame []byte) []byte {
 	return nil
 }
 
-// checkFetch has the follower's Fetch looked into, and then sends it.
+// checkFetch lets the Follower inspect a Fetch, and then sends the Fetch to the broker.
 func (s *session) checkFetch(frame []byte) {
 	f := s.replica.follower
 	var edits *replica.Edits
@@ -92,7 +93,8 @@ func (s *session) checkFetch(frame []byte) {
 	})
 }
 
-// forwardFetch enters a Fetch in the exchanges. Followers wait for each response, so one has edits at a time.
+// forwardFetch adds a Fetch to the exchanges. A follower waits for each response, so only one Fetch at a time has
+// edits.
 func (s *session) forwardFetch(frame []byte, edits *replica.Edits) {
 	e := exchangeOf(frame)
 	if _, response, _ := s.conversation.Request(e.key, e.version); response == rewrite.Walk {
@@ -141,7 +143,7 @@ func (s *session) serveReplica(request *replica.ListOffsets, frame []byte) {
 
 // followerWork is a call of the session's Follower that sends lookups. It runs off the loop.
 type followerWork struct {
-	// expire ends the lookups that can be done without.
+	// expire cancels the optional lookups.
 	expire context.CancelFunc
 	// waiting has a channel for each lookup without a response, the oldest first.
 	waiting []chan []byte
@@ -199,7 +201,7 @@ func (s *session) workForFollower(size int, work func(context.Context, replica.R
 
 // expireReplica ends the lookups for a follower when they take too long. It is called at each tick.
 func (s *session) expireReplica() {
-	// Half of LookupTimeout, since that one closes the session.
+	// The limit is at most half of LookupTimeout, because reaching LookupTimeout would close the session.
 	if l := s.lookup; l != nil && l.follower != nil && s.loop.now.Sub(l.began) >= min(replicaTimeout, s.opts().LookupTimeout/2) {
 		l.follower.expire()
 	}

@@ -145,11 +145,10 @@ func (s *session) forward(e exchange) {
 	watch.passes(requestAdded, e.key, s.requests.input.at)
 }
 
-// produce reports whether a Produce request is entered in the exchanges: with acks 0 it gets
-// no response. In a version that is newer than known, acks may be elsewhere or mean
-// something else, so the guess only counts as probable, until the next response shows
-// whether it was right. A wrong guess that is relied on closes the session, or keeps it open
-// for ever.
+// produce reports whether a Produce request must be added to the exchanges. With acks 0 it gets no response. In a
+// version newer than ProduceKnown, the acks field may have moved or changed its meaning. The exchange is then
+// marked as uncertain until the next response shows whether the guess was right. Relying on a wrong guess would
+// close the session, or keep it open forever.
 func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err error) {
 	acks, err := codec.ProduceAcks(head)
 	if errors.Is(err, codec.ErrShort) {
@@ -157,7 +156,7 @@ func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err er
 	}
 	if e.version > codec.ProduceKnown {
 		e.maybe, e.silent = true, err == nil && acks == 0
-		// Requests without a response, one after the other, would be entered without end.
+		// Without a limit, a series of requests that get no response would fill the exchanges without end.
 		return !e.silent || s.exchanges.silent < maxSilent, nil
 	}
 	if err != nil {
@@ -166,8 +165,8 @@ func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err er
 	return acks != 0, nil
 }
 
-// maxSilent bounds the exchanges of a session that probably get no response: in a thousand
-// requests without one the guess has shown to be right.
+// maxSilent limits the exchanges of a session that probably get no response. After a thousand such requests without
+// a response, the guess can be trusted.
 const maxSilent = 1024
 
 // collected takes a ListOffsets request, or a Fetch that may be a follower's.
@@ -178,5 +177,6 @@ func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
 	return s.listOffsets(frame)
 }
 
-// opaque is true unless the request may be dropped: no request is changed before the broker could tell.
+// opaque is true unless the session is leaving and may drop the request. A request is never changed after its first
+// bytes could have reached the broker.
 func (s requestHandler) opaque() bool { return !s.leaving() }

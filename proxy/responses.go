@@ -41,7 +41,7 @@ func (s responseHandler) open(head []byte) (part, error) {
 	}
 	switch {
 	case e == nil && s.sasl.brokerTokens:
-		// A token of the broker: nothing but a size frames it.
+		// This is a raw SASL token from the broker, which has a size but no header.
 		return partPass, nil
 	case e != nil && e.handling == handleToken:
 		s.exchanges.pop()

@@ -37,7 +37,7 @@ const (
 
 // saslState says how the frames around a SaslHandshake of version 0 are read.
 type saslState struct {
-	// tokens is what the client's frames are now, next what they are if the handshake in progress succeeds.
+	// tokens says what the client's frames are now. next says what they will be if the current handshake succeeds.
 	tokens, next tokens
 	// brokerTokens: the broker may send tokens that have no exchange.
 	brokerTokens bool

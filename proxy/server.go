@@ -32,7 +32,7 @@ type Server struct {
 	made    time.Time
 	// changing guards endpoints and unbinding.
 	changing sync.Mutex
-	// endpoints are in the order of Options.Endpoints. Each has a socket of its own.
+	// endpoints are in the order of Options.Endpoints. Each has its own socket.
 	endpoints []*endpoint
 	// unbinding: the sockets are closed, and no further ones are opened.
 	unbinding bool
@@ -56,15 +56,16 @@ type Server struct {
 	// heavy holds a token for each large frame that is worked on off the loops.
 	heavy   chan struct{}
 	pending *pending
-	// ctx ends when Close begins; work off the loops hangs on it.
+	// ctx ends when Close begins. All work off the loops derives its context from it.
 	ctx    context.Context
 	cancel context.CancelFunc
 	// work counts goroutines that may still post to loops; running counts the loops.
 	work    sync.WaitGroup
 	running sync.WaitGroup
-	// sys is kernel, but in tests that have calls fail.
+	// sys is the result of kernel, except in tests that make system calls fail.
 	sys system
-	// yields: a loop watches the runtime's poller. follows: the loops follow the need.
+	// yields is true if a loop watches the runtime's poller. follows is true if the number of loops adapts to the
+	// load.
 	yields, follows atomic.Bool
 	// refusedCalls has the names of the system calls that warnRefused has logged.
 	refusedCalls sync.Map
@@ -153,7 +154,8 @@ func (s *Server) Start() error {
 	return nil
 }
 
-// startBalance has the loops follow the need, where that is wanted and possible.
+// startBalance starts to adapt the number of loops to the load, if the options ask for that and the system allows
+// it.
 func (s *Server) startBalance() {
 	opts := s.opts.Load()
 	setProcessors := opts.SetProcessors
@@ -182,9 +184,8 @@ func (s *Server) Yields() bool { return s.yields.Load() }
 // errLoopFailed says that the poller of an event loop has failed.
 var errLoopFailed = errors.New("an event loop has failed")
 
-// Alive returns nil once every event loop has responded. The error is that of ctx where a
-// loop does not before it ends, or says that a loop has failed. It may be called by any goroutine
-// after Start.
+// Alive returns nil once every event loop has responded. It returns ctx's error if ctx ends first, and another
+// error if a loop has failed. Any goroutine may call it after Start.
 func (s *Server) Alive(ctx context.Context) error {
 	if s.loopFailed() {
 		return errLoopFailed
@@ -196,9 +197,9 @@ func (s *Server) loopFailed() bool {
 	return slices.ContainsFunc(s.loops, func(l *loop) bool { return l.failed.Load() })
 }
 
-// background runs f in a goroutine that Close waits for. f must end soon after s.ctx.
-// Once Close has begun f does not run, and the result is false: loops still take up what
-// was posted before, and end it a moment later.
+// background runs f in a goroutine that Close waits for. f must return soon after s.ctx ends. Once Close has begun,
+// background does not run f and returns false. That can happen because the loops still run the tasks that were
+// posted earlier, shortly before they end all sessions.
 func (s *Server) background(f func()) bool {
 	s.closing.Lock()
 	defer s.closing.Unlock()
@@ -208,7 +209,7 @@ func (s *Server) background(f func()) bool {
 	return !s.closed
 }
 
-// receiving is background for what may bring a session.
+// receiving is like background, for work that may produce a session.
 func (s *Server) receiving(f func()) bool {
 	s.arriving.Add(1)
 	began := s.background(func() {
@@ -221,7 +222,7 @@ func (s *Server) receiving(f func()) bool {
 	return began
 }
 
-// errPanic is a panic in what a session has others do off the loops.
+// errPanic is the error for a panic in work that a session runs off the loops.
 var errPanic = errors.New("panic")
 
 // recovered runs f and turns a panic in it into an error: loop.guard for work off the loops.
@@ -257,7 +258,7 @@ func (s *Server) tick() {
 	}
 }
 
-// warnUnmapped warns of nodes that had to wait for the next line.
+// warnUnmapped logs the unmapped nodes whose warning the rate limit has held back.
 func (s *Server) warnUnmapped(now time.Time) {
 	if !s.changing.TryLock() {
 		return // a reload looks up names; the next tick does this
@@ -362,7 +363,7 @@ func (s *Server) pick() *loop {
 	return s.loops[first]
 }
 
-// onLoops is on for every loop.
+// onLoops calls on with all loops.
 func (s *Server) onLoops(ctx context.Context, f func(*loop)) error { return s.on(ctx, f, s.loops...) }
 
 // on runs f on some loops and waits for all. The error is that of ctx, or says that the

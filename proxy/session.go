@@ -61,7 +61,7 @@ type session struct {
 	lookup  *lookup
 	lookups lookupRequests
 	replica replicaState
-	// offLoops is how many calls of offLoop are not done.
+	// offLoops is the number of offLoop calls that have not finished.
 	offLoops int
 	// pastCost is the part of cost that is not recent.
 	pastCost uint64
@@ -87,7 +87,7 @@ type milestones struct {
 	oneWay bool
 }
 
-// activity says when a session began and had its last event, both as the tick before.
+// activity holds the times of a session's start and of its last event. Both are rounded down to a tick.
 type activity struct {
 	opened, lastActive time.Time
 	// lastEvent is the number of that event on the loop.
@@ -215,7 +215,7 @@ func (s *session) step(f *flow, limit int) int {
 	if !ok {
 		return moved
 	}
-	// What is read when one stall is over may bring the next, and that may be over too.
+	// Reading after one stall has ended may cause another stall, which may already be over too.
 	for next := s.nextStall(); next != s.requests.stall; next = s.nextStall() {
 		s.requests.stall = next
 		resumed, ok := s.pump(&s.requests, limit)
@@ -244,7 +244,7 @@ func (s *session) afterWork() {
 	}
 }
 
-// watch has the reactor report what the session waits for, and nothing else.
+// watch tells the reactor to report only the events that the session waits for.
 func (s *session) watch() error {
 	if s.state == stateDialing {
 		return nil // nothing is known of the client's bytes yet
@@ -272,9 +272,9 @@ func (s *session) pump(f *flow, limit int) (moved int, ok bool) {
 	return moved, err == nil
 }
 
-// nextStall says what stalls the requests from now on. Half of the exchanges must be
-// done before more are taken up, so that the client is not read frame by frame. What
-// waits for a broker that has left waits for ever: the session only finishes then.
+// nextStall returns the stall that applies to the requests from now on. After stallInflight, half of the exchanges
+// must finish before reading resumes, so that the client is not read frame by frame. A request that waits for a
+// broker that has closed would wait forever, so the session then takes no more requests.
 func (s *session) nextStall() stall {
 	now, over := s.requests.stall, false
 	switch now {
@@ -303,8 +303,8 @@ func (s *session) nextStall() stall {
 	return now
 }
 
-// follow has the next response carry the addresses that the last reload has given to the listener,
-// and replicas get its mode, as long as the session's own address leads to the same broker.
+// follow applies the listener's latest reload to the session: later responses carry the new addresses, and replicas
+// get the new mode. It does so only while the session's own address leads to the same broker.
 func (s *session) follow() {
 	if now := s.endpoint.socket.endpoint.Load(); now != s.advertised && now.route == s.endpoint.route {
 		s.advertised = now
@@ -312,8 +312,8 @@ func (s *session) follow() {
 	}
 }
 
-// offLoop runs work in a goroutine, and then done on the loop. A panic in work is done's error.
-// The context ends with the session, and after timeout unless that is 0.
+// offLoop runs work in a goroutine, and then runs done on the loop. A panic in work reaches done as an error. The
+// context ends with the session, or after timeout if timeout is not 0.
 func (s *session) offLoop(timeout time.Duration, work func(context.Context) error, done func(error)) {
 	ctx, cancel := s.ctx, func() {}
 	if timeout != 0 {

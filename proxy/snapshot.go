@@ -16,8 +16,8 @@ import (
 
 // SessionState is what a session is doing at one moment. It is a copy.
 type SessionState struct {
-	// Listener and Broker are those of the session's Endpoint. Where the client's server name
-	// selects the broker, it follows the latter.
+	// Listener and Broker are those of the session's Endpoint. If the client's server name selects the broker, that
+	// name is appended to Broker.
 	Listener, Broker string
 	// Client is the client's address, with the PROXY protocol that of the header.
 	Client net.Addr
@@ -39,15 +39,14 @@ type SessionState struct {
 	PendingUpload string
 }
 
-// sessionsAtOnce is how many sessions a loop describes, or ticks, before it serves others: some
-// 100 µs, or 1 to 2 ms.
+// sessionsAtOnce is the number of sessions that a loop describes or ticks before it serves events again. Describing
+// them takes about 100 µs, and ticking them 1 to 2 ms.
 const sessionsAtOnce = 1000
 
-// Sessions returns the states of the first sessions by compare, at most limit of them, and how
-// many sessions there are. It takes memory for limit and some thousand states. Loops serve their
-// clients in between, so the states are not all of the same moment, and a session that moves to
-// another loop meanwhile may be missed or counted twice. The error is that of ctx, or
-// says that the server was closed. It may be called by any goroutine after Start.
+// Sessions returns the states of up to limit sessions, the first ones in the order of compare, and the total number
+// of sessions. It needs memory for limit states plus a few thousand. The loops keep serving clients meanwhile, so
+// the states are not from one moment, and a session that moves to another loop may be missed or counted twice. The
+// error is ctx's, or says that the server was closed. Any goroutine may call Sessions after Start.
 func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b SessionState) int) (first []SessionState, total int, err error) {
 	for _, l := range s.loops {
 		var all []*session
@@ -95,8 +94,8 @@ func (s *session) snapshot() SessionState {
 	return state
 }
 
-// inflight counts the client's requests without a response. Lookup requests are not the
-// client's; what they are for is one request.
+// inflight counts the client's requests that have no response yet. All lookups for one request count as that one
+// request.
 func (s *session) inflight() int {
 	n := s.exchanges.len()
 	for i := range s.exchanges.n {
@@ -120,8 +119,8 @@ type clientNames struct {
 // maxName bounds each of them, in bytes: a client may send 32 KiB.
 const maxName = 64
 
-// identify keeps what the client calls itself in a request, as far as that has come: it is not
-// worth waiting for.
+// identify records the client's names from a request. It uses only the bytes that have arrived, because the names
+// are not worth waiting for.
 func (s *session) identify(head []byte) {
 	frame := head[:min(int64(len(head)), codec.SizeLen+int64(codec.Size(head)))]
 	clientID, software, version := codec.ClientNames(frame)

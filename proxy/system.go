@@ -12,8 +12,8 @@ import (
 	"tiergate/proxy/reactor"
 )
 
-// system is what loops and sessions use of their surroundings. Tests put their own in place of
-// kernel's, to have calls fail that do so rarely, and to do without sockets and goroutines.
+// system is the interface of loops and sessions to the operating system. Tests replace it to make calls fail that
+// rarely do, and to run without sockets and goroutines.
 type system struct {
 	reactor.System
 	// openPoller opens a loop's poller.

@@ -20,7 +20,7 @@ import (
 	"tiergate/internal/identity"
 )
 
-// Peer is whom TLS is spoken with.
+// Peer is the other end of a connection: a client or a broker.
 type Peer uint8
 
 const (

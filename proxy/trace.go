@@ -45,7 +45,7 @@ func (s *session) trace(add func(line []byte) []byte) {
 	server.opts.Load().Trace.Write(append(add(line), '\n'))
 }
 
-// requested counts and traces a request of the client that is taken up.
+// requested counts and traces a client's request once the session has accepted it.
 func (s *session) requested(e exchange, head []byte) {
 	s.loop.count.request(e.key, e.version)
 	if s.names.traced {

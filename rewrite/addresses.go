@@ -10,9 +10,8 @@ import (
 	"strings"
 )
 
-// unmappedPort is advertised for a node that not even a longer range could serve. Nothing
-// serves Kafka at port 1, so a client that tries it fails at once and stays with the proxy's
-// other addresses.
+// unmappedPort is advertised for a node that not even a longer port range could serve. No Kafka broker listens on
+// port 1, so a client that tries the port fails at once and keeps using the proxy's other addresses.
 const unmappedPort = 1
 
 // PortRange advertises nodes at consecutive ports of one host: node FirstNodeID at
@@ -27,16 +26,15 @@ type PortRange struct {
 	FirstPort int32
 	// Count is the number of ports; FirstPort+Count-1 is 65535 at the most.
 	Count int32
-	// Taken are the ports, sorted, that other endpoints of this proxy listen on. A
-	// node outside the range is never advertised at one of them: its client would reach
-	// another node there and not notice.
+	// Taken lists, in sorted order, the ports that other endpoints of this proxy listen on. A node outside the
+	// range is never advertised at one of these ports, because its clients would reach another node there without
+	// noticing.
 	Taken []int32
 }
 
-// Advertised implements Addresses. A node outside the range gets the port that it
-// would have if the range reached that far, so that lengthening the range later moves
-// no node; where that is no port at all (below 1 or above 65535), or one of Taken, it
-// gets port 1.
+// Advertised implements Addresses. A node outside the range gets the port that it would have in a longer range, so
+// that extending the range later moves no node. If that number is not a valid port (below 1 or above 65535), or is
+// in Taken, the node gets port 1.
 func (r PortRange) Advertised(nodeID int32) (host string, port int32, mapped bool) {
 	// int64: node ids go up to MaxInt32, and the sum must not wrap.
 	index := int64(nodeID) - int64(r.FirstNodeID)
@@ -53,14 +51,14 @@ func (r PortRange) Advertised(nodeID int32) (host string, port int32, mapped boo
 	return r.Host, int32(p), false
 }
 
-// Growth implements Addresses: every node of the range once, whose own host has one
-// letter. Ports have a fixed width.
+// Growth implements Addresses. It assumes the worst case: a response names every node of the range once, and each
+// original host name has one letter. Ports have a fixed width, so they add nothing.
 func (r PortRange) Growth() int {
 	return min(int(r.Count)*len(r.Host), maxGrowth)
 }
 
-// maxGrowth bounds Growth: of the nodes of a large cluster few are new leaders in one
-// response, and all the room is padding when none is.
+// maxGrowth limits Growth. Even in a large cluster, one response names only a few new leaders. If it names none,
+// all the reserved room is sent as padding.
 const maxGrowth = 1 << 10
 
 // Address is a host, without brackets if it is an IPv6 literal, and a port from 1 to
@@ -78,7 +76,7 @@ type NodeTable struct {
 	growth int
 }
 
-// NewNodeTable returns the table of nodes, at least one, and keeps the map.
+// NewNodeTable returns a table of the given nodes, of which there must be at least one. The table keeps the map.
 func NewNodeTable(nodes map[int32]Address) *NodeTable {
 	t := &NodeTable{nodes: nodes}
 	first := int32(math.MaxInt32)
@@ -103,8 +101,8 @@ func (t *NodeTable) Advertised(nodeID int32) (host string, port int32, mapped bo
 // Growth implements Addresses, like PortRange.
 func (t *NodeTable) Growth() int { return t.growth }
 
-// NodeNames advertises every node at one port and at a host name of its own: Before, the
-// node id in decimal, After. It is immutable and safe for concurrent use.
+// NodeNames advertises every node at the same port, under a host name of its own. The name consists of Before, the
+// node id in decimal, and After. NodeNames is immutable and safe for concurrent use.
 type NodeNames struct {
 	// Before and After are in lower case.
 	Before, After string
@@ -125,7 +123,7 @@ func (n NodeNames) Host(nodeID int32) string {
 	return n.Before + strconv.Itoa(int(nodeID)) + n.After
 }
 
-// Node returns the node that a name is of, in whatever case it is written.
+// Node returns the node that a host name stands for. Upper and lower case are treated alike.
 func (n NodeNames) Node(host string) (nodeID int32, ok bool) {
 	digits, before := strings.CutPrefix(strings.ToLower(host), n.Before)
 	digits, after := strings.CutSuffix(digits, n.After)
@@ -136,8 +134,7 @@ func (n NodeNames) Node(host string) (nodeID int32, ok bool) {
 	return int32(id), true
 }
 
-// namedAtOnce is the number of nodes that one response is expected to name at most, of
-// as many as there may be.
+// namedAtOnce is the largest number of nodes that one response is expected to name, however large the cluster is.
 const namedAtOnce = 16
 
 // Growth implements Addresses.

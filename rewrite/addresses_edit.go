@@ -16,15 +16,15 @@ import (
 type addressEdits struct {
 	rules *Rules
 	edits []codec.Edit
-	// unmapped are the nodes without an address of their own, one for each time that
-	// such a node was named with its address.
+	// unmapped lists the nodes that have no address at the proxy, once for each time that the response named the
+	// node with its address.
 	unmapped []int32
-	// named are the nodes with the addresses that they came with, for Rules.Nodes.
+	// named lists the nodes with their original addresses, for Rules.Nodes.
 	named []codec.Node
-	// text has the addresses that edits put in, one after the other.
+	// text holds the encoded addresses that the edits insert, one after the other.
 	text []byte
-	// dropEndpoints leaves an empty array of node endpoints: they are a hint that clients can do
-	// without.
+	// dropEndpoints replaces the node endpoints with an empty array. The endpoints are only a hint, so clients work
+	// without them.
 	dropEndpoints bool
 	// cursor and stream read the response, and out has room for the changed one, or is nil. They
 	// are here so that they need not be allocated for each response.
@@ -33,20 +33,22 @@ type addressEdits struct {
 	out    []byte
 }
 
-// Scratch is memory that conversations of one goroutine share, one call after the other, so that
-// they need not allocate it for each response. The zero value is ready.
+// Scratch is memory that the conversations of one goroutine use in turn, so that they need not allocate for each
+// response. The zero value is ready to use.
 type Scratch struct {
 	edits addressEdits
-	// lists are by the version of Metadata, so that clients of several versions do not compete.
+	// lists is indexed by the version of Metadata, so that clients of different versions do not evict each other's
+	// list.
 	lists [4]brokerList
 }
 
-// brokerList is how a Metadata response began, as far as brokers reach, and what that became. Nearly all
-// responses begin the same, so they need not be read again: that is half of what rewriting them costs.
+// brokerList remembers the start of a Metadata response, up to the end of its brokers, and the rewritten form of
+// those bytes. Nearly all responses start with the same bytes. Not parsing them again saves half the cost of
+// rewriting.
 type brokerList struct {
 	rules   *Rules
 	version int16
-	// came and went are what is behind codec.ResponseFixedLen.
+	// came and went are the original and the rewritten bytes that follow codec.ResponseFixedLen.
 	came, went []byte
 	named      []codec.Node
 	unmapped   []int32
@@ -63,7 +65,7 @@ func (s *Scratch) list(key, version int16) *brokerList {
 	return &s.lists[int(version)%len(s.lists)]
 }
 
-// repeat adds the edit that was made before if front begins as it did then.
+// repeat adds the remembered edit to a if front starts with the remembered bytes, and reports whether it did so.
 func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 	if l == nil || l.rules != a.rules || l.version != version || !bytes.HasPrefix(front[codec.ResponseFixedLen:], l.came) {
 		return false
@@ -73,7 +75,7 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 	return true
 }
 
-// keep remembers what became of the first n bytes of front, which out begins with.
+// keep remembers the first n bytes of front and their rewritten form, which is at the start of out.
 func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, out []byte) {
 	went := out[codec.ResponseFixedLen : len(out)-(len(front)-n)]
 	if l == nil || len(a.edits) == 0 || max(n, len(went)) > maxBrokerList {
@@ -88,8 +90,8 @@ func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, o
 // maxScratch is how many nodes a Scratch keeps memory for, about 100 bytes each.
 const maxScratch = 1000
 
-// SharedResult is the largest changed response, in bytes, that lies in the Scratch: the next call
-// overwrites it. Larger ones are the caller's.
+// SharedResult is the size, in bytes, up to which a changed response is stored in the Scratch, where the next call
+// overwrites it. A larger response belongs to the caller.
 const SharedResult = 8 << 10
 
 // begin returns empty edits, in the scratch if it is not nil.
@@ -108,8 +110,8 @@ func (s *Scratch) begin(rules *Rules) *addressEdits {
 	return a
 }
 
-// apply returns frame with the edits made, or frame itself if there are none. frame may be the
-// front of one.
+// apply returns frame with the edits made, or frame itself if there are no edits. frame may be only the first part
+// of a response.
 func (a *addressEdits) apply(frame []byte) ([]byte, error) {
 	if len(a.edits) == 0 {
 		return frame, nil
@@ -121,26 +123,28 @@ func (a *addressEdits) apply(frame []byte) ([]byte, error) {
 	return out, nil
 }
 
-// observe passes on the nodes that were named, once the response is understood.
+// observe tells Rules.Nodes which nodes the response named. Call it only after the response was parsed without an
+// error.
 func (a *addressEdits) observe() {
 	if len(a.named) > 0 {
 		a.rules.Nodes.ObserveNodes(a.named...)
 	}
 }
 
-// fate is what becomes of the address of a node.
+// fate says what happens to the address of a node.
 type fate uint8
 
 const (
-	// fateKept: it stays as it came.
+	// fateKept means that the address stays as the broker sent it.
 	fateKept fate = iota
-	// fateReplaced: another is advertised.
+	// fateReplaced means that an address of the proxy is advertised instead.
 	fateReplaced
-	// fateHidden: what names the node has to be taken out.
+	// fateHidden means that the element that names the node must be removed.
 	fateHidden
 )
 
-// of decides about the address of a node, and notes a node that has none of its own.
+// of decides what happens to the address of a node. It records a node that has no address at the proxy in
+// a.unmapped.
 func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 	host, port, mapped := a.rules.Addresses.Advertised(nodeID)
 	if mapped {
@@ -162,10 +166,9 @@ func (a *addressEdits) replace(from, to int, with []byte) {
 	a.edits = append(a.edits, codec.Edit{From: from, To: to, With: with})
 }
 
-// node reads node id, host and port, which stand in this order in every response
-// that has all three, and replaces the last two. "No node" (an empty host, as
-// FindCoordinator has it beside an error) stays as it is. Of a hidden node it changes
-// nothing: that is the caller's to do.
+// node reads a node id, a host and a port, and replaces the host and the port. Every response that has all three
+// fields has them in this order. An empty host means "no node" (FindCoordinator returns it with an error) and stays
+// unchanged. If the node is hidden, the caller must remove it.
 func (a *addressEdits) node(c *codec.Cursor) fate {
 	nodeID := c.Int32()
 	from := c.Off()
@@ -181,14 +184,14 @@ func (a *addressEdits) node(c *codec.Cursor) fate {
 	if f == fateReplaced {
 		start := len(a.text)
 		a.text = binary.BigEndian.AppendUint32(codec.AppendString(a.text, c.Encoding(), newHost), uint32(newPort))
-		// When text grows, edits from before keep the array that they point into.
+		// If append moves text, earlier edits stay valid, because they keep the old array alive.
 		a.replace(from, c.Off(), a.text[start:len(a.text):len(a.text)])
 	}
 	return f
 }
 
-// hostOf returns host as a string: that of the node in the same place of the response before, if
-// it is the same.
+// hostOf returns host as a string. If the previous response had the same host at this position, hostOf reuses that
+// string to avoid an allocation.
 func (a *addressEdits) hostOf(host []byte) string {
 	if n := len(a.named); n < cap(a.named) {
 		if before := a.named[:n+1][n].Host; before == string(host) {
@@ -198,8 +201,8 @@ func (a *addressEdits) hostOf(host []byte) string {
 	return string(host)
 }
 
-// nodes walks an array of nodes: id, host, port, what rest reads, tags. Hidden ones are
-// taken out. minSize is the least number of bytes of a node, as in Cursor.ArrayLen.
+// nodes walks an array of nodes and removes the hidden ones. Each node has an id, a host, a port, the fields that
+// rest reads, and tags. minSize is the smallest size of a node in bytes, as in Cursor.ArrayLen.
 func (a *addressEdits) nodes(c *codec.Cursor, minSize int, rest func()) {
 	a.elements(c, minSize, func() fate {
 		f := a.node(c)
@@ -209,8 +212,8 @@ func (a *addressEdits) nodes(c *codec.Cursor, minSize int, rest func()) {
 	})
 }
 
-// elements walks an array of which element reads one, cuts out what is hidden, and
-// corrects the length.
+// elements walks an array and calls element to read each entry. It removes the hidden entries and corrects the
+// array's length.
 func (a *addressEdits) elements(c *codec.Cursor, minSize int, element func() fate) {
 	lenOff, edits, cut := c.Off(), len(a.edits), 0
 	n := c.ArrayLen(minSize)
@@ -228,7 +231,7 @@ func (a *addressEdits) elements(c *codec.Cursor, minSize int, element func() fat
 	}
 }
 
-// controller reads the controller's node id. Where that node is hidden it becomes -1: no
+// controller reads the controller's node id. If that node is hidden, the id becomes -1, which means that no
 // controller is known.
 func (a *addressEdits) controller(c *codec.Cursor) {
 	from := c.Off()

@@ -10,21 +10,21 @@ import (
 	"tiergate/codec"
 )
 
-// Support says what a session can do about -6, by its broker's own ApiVersions.
+// Support says whether and how a session can serve timestamp -6, according to its broker's ApiVersions response.
 type Support uint8
 
 const (
-	// SupportUnknown: this broker connection has sent no ApiVersions response yet.
+	// SupportUnknown means that the broker has not yet sent an ApiVersions response on this connection.
 	SupportUnknown Support = iota
-	// SupportSynthesised: ListOffsets ends at 9 or 10 (Kafka 3.9 to 4.1).
+	// SupportSynthesised means that the highest version of ListOffsets is 9 or 10 (Kafka 3.9 to 4.1).
 	SupportSynthesised
-	// SupportNative: ListOffsets reaches 11 (Kafka 4.2 and later).
+	// SupportNative means that the broker has ListOffsets version 11 (Kafka 4.2 and later).
 	SupportNative
-	// SupportNone: ListOffsets ends below 9 (Kafka 3.8 and earlier), so there is no -5
-	// to make the response from.
+	// SupportNone means that the highest version of ListOffsets is below 9 (Kafka 3.8 and earlier). Such a broker
+	// lacks timestamp -5, from which the response to -6 is derived.
 	SupportNone
-	// SupportMetadataTopic: ListOffsets ends at 8 (Kafka 3.6 to 3.8), and what is uploaded is
-	// read from the topic __remote_log_metadata.
+	// SupportMetadataTopic means that the highest version of ListOffsets is 8 (Kafka 3.6 to 3.8), and that the
+	// proxy reads the uploaded offsets from the topic __remote_log_metadata.
 	SupportMetadataTopic
 )
 
@@ -52,9 +52,9 @@ type versionRow struct {
 	from, to int
 }
 
-// apiVersionRows walks a whole ApiVersions response of the version that was requested.
-// ok is false for an error response, which must not be read further: an error 35 comes
-// in the form of version 0 whatever version was requested (KIP-511).
+// apiVersionRows parses a complete ApiVersions response of the requested version. ok is false for an error
+// response, which must not be read further: error 35 is encoded as version 0, whichever version was requested
+// (KIP-511).
 func apiVersionRows(version int16, frame []byte) (rows []versionRow, lenOff int, ok bool, err error) {
 	c := codec.NewCursor(frame, codec.EncodingOf(version, codec.ApiVersionsFlexible))
 	c.Skip(codec.ResponseFixedLen)
@@ -102,8 +102,8 @@ func (r *Rules) Synthesises(s Support) bool {
 	return false
 }
 
-// Serves says how -6 is served in sessions with such a broker: by broker, by tiergate, off,
-// unsupported, or unknown as long as the broker's versions are.
+// Serves says how -6 is served in sessions with such a broker: "by broker", "by tiergate", "off" or "unsupported".
+// It returns "unknown" until the broker's versions are known.
 func (r *Rules) Serves(s Support) string {
 	switch {
 	case r.Synthesises(s):
@@ -118,8 +118,8 @@ func (r *Rules) Serves(s Support) string {
 	return "unsupported"
 }
 
-// Learn reads an ApiVersions response that the proxy itself requested. An error
-// response teaches that nothing can be done on this connection.
+// Learn reads an ApiVersions response that the proxy itself requested. After an error response, the broker counts
+// as supporting none of the lookups on this connection.
 func (v *Conversation) Learn(version int16, frame []byte) error {
 	rows, _, ok, err := apiVersionRows(version, frame)
 	if err != nil {
@@ -132,7 +132,7 @@ func (v *Conversation) Learn(version int16, frame []byte) error {
 	return nil
 }
 
-// learn keeps what the rows of a response without an error say.
+// learn records the versions from the rows of a successful response.
 func (v *Conversation) learn(rows []versionRow) {
 	offers, fetches := codec.NoVersions(), false
 	for _, r := range rows {
@@ -143,9 +143,8 @@ func (v *Conversation) learn(rows []versionRow) {
 	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) && offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
 }
 
-// apiVersions changes an ApiVersions response that goes to the client. The rows'
-// numbers have a fixed width, so raising and capping are done in place; only where an
-// API has no version left is its row cut out, and the result is then a new slice.
+// apiVersions changes an ApiVersions response on its way to the client. Version numbers have a fixed width, so they
+// are raised or capped in place. If an API has no version left, its row is removed, and the result is a new slice.
 func (v *Conversation) apiVersions(version int16, frame []byte) ([]byte, error) {
 	rows, lenOff, ok, err := apiVersionRows(version, frame)
 	if err != nil || !ok {
@@ -170,9 +169,8 @@ func (v *Conversation) apiVersions(version int16, frame []byte) ([]byte, error) 
 	return codec.ApplyEdits(nil, frame, append([]codec.Edit{count}, cut...)), nil
 }
 
-// offered returns the greatest version of an API that is advertised to clients, and
-// whether its row stays. The least version never changes: old librdkafka reads it as
-// a feature test.
+// offered returns the highest version of an API that is advertised to clients, and whether the API's row stays. The
+// lowest version never changes, because old versions of librdkafka use it to detect features.
 func (v *Conversation) offered(r versionRow) (top int16, keep bool) {
 	if r.key == codec.KeyListOffsets {
 		if v.makesPendingUpload() {

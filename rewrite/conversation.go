@@ -15,32 +15,32 @@ import (
 type Treatment uint8
 
 const (
-	// Opaque frames stream through as they come: only their head is read.
+	// Opaque frames stream through unchanged. Only their header is read.
 	Opaque Treatment = iota
-	// Hold frames are wanted whole, because they may be changed.
+	// Hold frames are collected completely, because they may be changed.
 	Hold
-	// Front frames are wanted as far as what may change in them reaches, and stream from
-	// there on: see Conversation.Front.
+	// Front frames are collected up to the last byte that may change, and the rest streams through. See
+	// Conversation.Front.
 	Front
-	// Walk frames stream too, but their structure is followed, since something at their
-	// end may change: see Stream.
+	// Walk frames stream through while their structure is parsed, because a field at their end may change. See
+	// Stream.
 	Walk
 )
 
-// ErrUnrewritable is a request whose response would carry broker addresses in a form
-// that this version of tiergate cannot rewrite. ApiVersions did not offer it.
+// ErrUnrewritable is the error for a request whose response would carry broker addresses in a form that tiergate
+// cannot rewrite. The proxy did not advertise that version of the request in ApiVersions.
 var ErrUnrewritable = errors.New("its response carries broker addresses that cannot be rewritten")
 
-// brokerVersions is what one broker connection has said of itself.
+// brokerVersions is what the broker has reported in ApiVersions on one connection.
 type brokerVersions struct {
 	support     Support
 	listOffsets int16
-	// guards: it has the versions of all lookups for a replica.
+	// guards is true if the broker supports all the lookups that are needed to serve a replica.
 	guards bool
 }
 
-// Conversation is the memory that the rules need of one session: what this broker
-// connection said in ApiVersions. It belongs to the session's loop.
+// Conversation is the state that the rules need for one session, mainly the versions that the broker reported in
+// ApiVersions. Only the session's event loop may use it.
 type Conversation struct {
 	rules *Rules
 	// latest are the rules for addresses in responses, and for replicas: see Advertise.
@@ -51,25 +51,24 @@ type Conversation struct {
 	scratch *Scratch
 }
 
-// NewConversation returns the memory of a new session. rules must not change.
+// NewConversation returns the state of a new session. rules must not change afterwards.
 func NewConversation(rules *Rules) Conversation {
 	return Conversation{rules: rules, latest: rules}
 }
 
-// Advertise has the next responses get their addresses by other rules, which must not change: by
-// their Addresses, Unmapped and Nodes. Both rules have Addresses, or neither. The mode for replicas
-// follows too. All else stays as the client knows it from ApiVersions.
+// Advertise makes later responses use the Addresses, Unmapped, Nodes and replica mode of other rules, which must
+// not change afterwards. The old and the new rules must both have Addresses, or both lack it. All other settings
+// stay, because the client has already learned them from ApiVersions.
 func (v *Conversation) Advertise(rules *Rules) { v.latest = rules }
 
-// Use has the conversation use scratch, which must outlive it.
+// Use makes the conversation use scratch, which must outlive the conversation.
 func (v *Conversation) Use(scratch *Scratch) { v.scratch = scratch }
 
 // Support returns what is known of the session's broker.
 func (v *Conversation) Support() Support { return v.broker.support }
 
-// Request says how a request and its response are treated, from the request's key
-// and version alone. The error is ErrUnrewritable: the session must end, as a broker
-// that lacks the version would end it.
+// Request decides from the API key and version alone how a request and its response are treated. The only error is
+// ErrUnrewritable. The caller must then close the session, as a broker without that version would.
 func (v *Conversation) Request(key, version int16) (request, response Treatment, err error) {
 	switch key {
 	case codec.KeyApiVersions:
@@ -114,17 +113,16 @@ func (v *Conversation) listOffsetsTreatment(version int16) Treatment {
 type Step uint8
 
 const (
-	// Forward the request to the broker.
+	// Forward means that the request goes to the broker.
 	Forward Step = iota
-	// NeedVersions: request ApiVersions of the broker first, then call ListOffsets again.
+	// NeedVersions means that the caller must request ApiVersions from the broker first, and then repeat the call.
 	NeedVersions
-	// LookUp: the response is made from lookups: run the machine.
+	// LookUp means that the caller must run the returned machine, which builds the response from lookups.
 	LookUp
 )
 
-// PendingUploadDone takes the report of a machine that is Done. A client mostly sends requests
-// for the same partitions again: where two lookups are enough for all of them, the next
-// request begins with two.
+// PendingUploadDone takes the report of a machine that is Done. A client usually requests the same partitions
+// again. So if two lookups were enough for all of them, the next request begins with two lookups.
 func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 	v.plan = pendingupload.AllFour
 	if r.Open == 0 {
@@ -132,10 +130,10 @@ func (v *Conversation) PendingUploadDone(r pendingupload.Report) {
 	}
 }
 
-// ClientListOffsets decides about a whole ListOffsets request that Request said to
-// hold. It may change frame in place; for Forward the returned slice, of the same array, is
-// what the broker gets. For NeedVersions it is frame, unchanged.
-// For LookUp the machine is returned and keeps its own copy. Replicas are treated as other clients.
+// ClientListOffsets decides what to do with a complete ListOffsets request for which Request returned Hold. It may
+// change frame in place. With Forward, the returned slice shares frame's array and goes to the broker. With
+// NeedVersions, the slice is frame, unchanged. With LookUp, the returned machine keeps its own copy of the request.
+// Replicas are treated like other clients.
 func (v *Conversation) ClientListOffsets(frame []byte) (Step, []byte, *pendingupload.Machine, error) {
 	version := codec.RequestVersion(frame)
 	if v.listOffsetsTreatment(version) == Opaque {
@@ -158,8 +156,8 @@ func (v *Conversation) ClientListOffsets(frame []byte) (Step, []byte, *pendingup
 	return Forward, frame, nil, nil
 }
 
-// Stream returns what rewrites one response that Request said to walk. One that is
-// there whole may be given to Response instead, and needs no padding then.
+// Stream returns a Stream that rewrites one response for which Request returned Walk. A response that has already
+// arrived completely can go to Response instead, which needs no padding.
 func (v *Conversation) Stream(key, version int16) *Stream {
 	s := v.stream(key, version)
 	return &s
@@ -169,11 +167,10 @@ func (v *Conversation) stream(key, version int16) Stream {
 	return Stream{layout: bearerOf(key).stream, version: version, rules: v.latest, scratch: v.scratch}
 }
 
-// Response changes a response that is there whole and that Request said not to be opaque.
-// The result is frame itself, maybe changed in place, or another slice, which the next call
-// overwrites if it has at most SharedResult bytes. unmapped names the nodes that were given an
-// address without a port behind it. An error means that the response could not be understood; it
-// must not reach the client.
+// Response changes a complete response whose treatment is not Opaque. The result is either frame itself, possibly
+// changed in place, or another slice. If that slice has at most SharedResult bytes, the next call overwrites it.
+// unmapped lists the nodes that have no address at the proxy. After an error the response must not reach the
+// client, because it could not be parsed.
 func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, unmapped []int32, err error) {
 	if key == codec.KeyApiVersions {
 		out, err = v.apiVersions(version, frame)
@@ -190,17 +187,17 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 	return out, a.unmapped, nil
 }
 
-// Front changes a response that Request said to treat so, given the first bytes of its
-// frame, at least ResponseFixedLen; more bytes of the frame follow them. The result takes
-// the place of front, its size field that of the whole frame; what follows passes as it
-// comes. The error is codec.ErrShort itself while front does not reach behind the last
-// address. Each call reads from the start: call again when front has doubled, or when it
-// is the whole frame. Otherwise results and errors are those of Response.
+// Front changes a response for which Request returned Front. front holds the first bytes of the frame, at least
+// ResponseFixedLen, and more is the number of bytes that follow. The result replaces front, and its size field
+// covers the whole frame. The remaining bytes pass unchanged.
 //
-// In Metadata the brokers stand in front of the topics, so a front is small whatever the
-// number of partitions. Of the other responses that are treated so, addresses stand at the
-// end, or in all of their elements: such a front is the whole response, and as small as the
-// request that it belongs to or as the list of brokers.
+// If front ends before the last address does, the error is codec.ErrShort, not wrapped. Each call parses from the
+// start, so call again only when front has doubled or holds the whole frame. Other results and errors are those of
+// Response.
+//
+// In Metadata the brokers come before the topics, so front stays small however many partitions there are. The other
+// responses with this treatment have addresses at their end or in every element, so front must hold the whole
+// response. Their size is in proportion to the request or to the list of brokers.
 func (v *Conversation) Front(key, version int16, front []byte, more int64) (out []byte, unmapped []int32, err error) {
 	b := bearerOf(key)
 	enc := codec.EncodingOf(version, b.firstFlexible)

@@ -43,10 +43,10 @@ func (v *Conversation) servesReplicas(version int16) bool {
 	return false
 }
 
-// HoldsForReplica says whether a ListOffsets request is wanted whole because a replica sent it,
-// whatever Request said. head holds its first bytes, at least RequestFixedLen. The error is
-// codec.ErrShort, which wants more of them. A request without a readable replica id is the
-// broker's to refuse.
+// HoldsForReplica reports whether a ListOffsets request must be collected because a replica sent it, regardless of
+// what Request returned. head holds the request's first bytes, at least RequestFixedLen. The only error is
+// codec.ErrShort, which means that more bytes are needed. A request without a readable replica id is left for the
+// broker to refuse.
 func (v *Conversation) HoldsForReplica(head []byte) (bool, error) {
 	if !v.servesReplicas(codec.RequestVersion(head)) {
 		return false, nil

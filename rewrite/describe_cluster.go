@@ -8,10 +8,9 @@ import "tiergate/codec"
 // endpointsOfControllers is an endpoint type: the nodes are controllers (KIP-919).
 const endpointsOfControllers = 2
 
-// describeClusterAddresses walks a DescribeCluster response (key 60). Where the nodes are
-// controllers, which only a controller's listener returns, they stay as they are, as
-// table.go says of all addresses of controllers. Fenced brokers are down, or not up yet
-// (KIP-1073), so Rules.Nodes gets only the others. Source: DescribeClusterResponse.json.
+// describeClusterAddresses walks a DescribeCluster response (key 60). A controller's listener returns controllers
+// instead of brokers. Their addresses stay unchanged, and table.go explains why. Fenced brokers are down or still
+// starting (KIP-1073), so Rules.Nodes is not told of them. Source: DescribeClusterResponse.json.
 func describeClusterAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	c.Int32()      // throttle time
 	c.Int16()      // error code

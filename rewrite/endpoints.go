@@ -13,11 +13,11 @@ import (
 // Fetch (from version 16) responses (KIP-951).
 const nodeEndpointsTag = 0
 
-// noEndpoints is an array of no endpoints.
+// noEndpoints is the encoding of an empty array of endpoints.
 var noEndpoints = []byte{1}
 
-// endpoints reads an array of node endpoints (id, host, port, rack) and replaces the
-// addresses; or the whole array by an empty one when a is to drop them.
+// endpoints reads an array of node endpoints (id, host, port, rack) and replaces their addresses. If
+// a.dropEndpoints is set, it replaces the whole array with an empty one.
 func endpoints(c *codec.Cursor, a *addressEdits) {
 	from, edits := c.Off(), len(a.edits)
 	a.nodes(c, 11, func() {
@@ -29,8 +29,8 @@ func endpoints(c *codec.Cursor, a *addressEdits) {
 	}
 }
 
-// tagsWithEndpoints reads a tag section whose tag 0 are node endpoints, and replaces
-// their addresses. The size of the tag is in front of its content and changes with it.
+// tagsWithEndpoints reads a tag section in which tag 0 holds node endpoints, and replaces their addresses. It also
+// corrects the size that precedes the tag's content.
 func tagsWithEndpoints(c *codec.Cursor, a *addressEdits) {
 	c.EachTag(func(t codec.Tag) {
 		if t.Number != nodeEndpointsTag {

@@ -32,8 +32,8 @@ var fetchLayout = streamLayout{
 	},
 }
 
-// EditFetch returns what passes one Fetch response of version 12 or later through an editor. It
-// rewrites the endpoints too, where Request said to walk the response.
+// EditFetch returns a Stream that passes one Fetch response of version 12 or later through editor. If Request
+// returns Walk for this version, the Stream also rewrites the node endpoints.
 func (v *Conversation) EditFetch(version int16, editor PartitionEditor) *Stream {
 	s := v.Stream(codec.KeyFetch, version)
 	_, response, _ := v.Request(codec.KeyFetch, version)

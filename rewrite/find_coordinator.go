@@ -58,8 +58,7 @@ func appendUnavailable(dst []byte, version int16, enc codec.Encoding) []byte {
 	return codec.AppendString(dst, enc, hiddenCoordinator)
 }
 
-// appendNoNode appends the node that stands beside an error: -1 at ":-1", which is
-// Node.noNode of Kafka.
+// appendNoNode appends the node that Kafka returns with an error (Node.noNode): id -1, an empty host and port -1.
 func appendNoNode(dst []byte, enc codec.Encoding) []byte {
 	none := uint32(1<<32 - 1)
 	dst = binary.BigEndian.AppendUint32(dst, none)

@@ -5,10 +5,9 @@ package rewrite
 
 import "tiergate/codec"
 
-// metadataAddresses walks a Metadata response (key 3) as far as the brokers reach:
-// they are in front of the topics, so the cost does not depend on the number of
-// partitions. Where nodes are hidden it goes on to the controller. Source:
-// MetadataResponse.json.
+// metadataAddresses walks a Metadata response (key 3) up to the end of its brokers. The brokers come before the
+// topics, so the cost does not depend on the number of partitions. With UnmappedHide, the walk continues to the
+// controller id. Source: MetadataResponse.json.
 func metadataAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	if version >= 3 {
 		c.Int32() // throttle time

@@ -9,8 +9,9 @@ import (
 	"tiergate/codec"
 )
 
-// ReplicaBootstrap says which ListOffsets requests of replicas the proxy serves, so that they do
-// not copy what is in remote storage. With all but ReplicaBootstrapOff it also watches their Fetch.
+// ReplicaBootstrap says which ListOffsets requests of replicas the proxy serves, so that the replicas do not copy
+// records that are already in remote storage. In every mode except ReplicaBootstrapOff, the proxy also watches
+// their Fetch requests.
 type ReplicaBootstrap uint8
 
 const (
@@ -40,8 +41,8 @@ func (r *Rules) Replicas() ReplicaBootstrap {
 	return r.ReplicaBootstrap
 }
 
-// FromReplica says whether a replica sent a ListOffsets request of version 6 or later. head holds its first
-// bytes, at least RequestFixedLen. The error is codec.ErrShort, which wants more of them.
+// FromReplica reports whether a replica sent a ListOffsets request of version 6 or later. head holds the request's
+// first bytes, at least RequestFixedLen. The only error is codec.ErrShort, which means that more bytes are needed.
 func FromReplica(head []byte) (bool, error) {
 	size := codec.SizeLen + int64(codec.Size(head))
 	head = head[:min(int64(len(head)), size)]

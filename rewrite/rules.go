@@ -12,13 +12,13 @@ const (
 	// PendingUploadAuto synthesises where the broker's own ListOffsets ends at 9 or
 	// 10, and touches nothing where the broker is native (11 and up).
 	PendingUploadAuto PendingUpload = iota
-	// PendingUploadAlways synthesises in front of native brokers too. For tests: the same
-	// broker then gives the lookups and the response to compare with.
+	// PendingUploadAlways synthesises the response in front of native brokers too. It is meant for tests, where one
+	// broker then serves both the lookups and the native response to compare with.
 	PendingUploadAlways
 	// PendingUploadOff leaves ListOffsets and its row in ApiVersions alone.
 	PendingUploadOff
-	// PendingUploadMetadataTopic is PendingUploadAuto, and makes -5 and -6 in front of brokers
-	// that have neither (Kafka 3.6 to 3.8). It needs Rules.Uploads.
+	// PendingUploadMetadataTopic works like PendingUploadAuto, and also serves -5 and -6 in front of brokers that
+	// have neither (Kafka 3.6 to 3.8). It needs Rules.Uploads.
 	PendingUploadMetadataTopic
 )
 
@@ -39,8 +39,8 @@ type Addresses interface {
 	// has no port of its own; host and port are then those that the node would have
 	// if the map reached that far, so that no broker address leaks.
 	Advertised(nodeID int32) (host string, port int32, mapped bool)
-	// Growth returns by how many bytes the addresses of one response can grow when they
-	// are rewritten; a response that is too large to be collected gets so much room.
+	// Growth returns by how many bytes the addresses of one response can grow when they are rewritten. A response
+	// that is too large to be collected is given that much extra room.
 	Growth() int
 }
 
@@ -49,12 +49,11 @@ type Addresses interface {
 type Unmapped uint8
 
 const (
-	// UnmappedReject advertises the address that Addresses gives such a node, where nothing
-	// serves: responses have no hole, connections to the node are refused, and nothing of the
-	// broker's own address is seen.
+	// UnmappedReject advertises the address that Addresses returns for such a node, although nothing listens there.
+	// Responses stay complete, connections to the node are refused, and clients never see the broker's own address.
 	UnmappedReject Unmapped = iota
-	// UnmappedHide takes the node out of lists of brokers and endpoints. A controller id
-	// that is hidden becomes -1, and a hidden coordinator COORDINATOR_NOT_AVAILABLE.
+	// UnmappedHide removes the node from lists of brokers and endpoints. The id of a hidden controller becomes -1,
+	// and a hidden coordinator becomes the error COORDINATOR_NOT_AVAILABLE.
 	UnmappedHide
 	// UnmappedPassthrough advertises the broker's own address.
 	UnmappedPassthrough
@@ -68,14 +67,14 @@ func (u *Unmapped) UnmarshalText(text []byte) error {
 	return codec.ParseName(u, text, UnmappedReject, UnmappedHide, UnmappedPassthrough)
 }
 
-// Nodes learns of the brokers that responses name. Never blocks: loops call it.
+// Nodes is told which brokers the responses name. Event loops call it, so it must never block.
 type Nodes interface {
 	// ObserveNodes gets all nodes of one response, without racks, and does not keep the slice.
 	ObserveNodes(named ...codec.Node)
 }
 
-// Uploads says whether it is known what is uploaded, for brokers that have no -5. Never
-// blocks: loops call it.
+// Uploads reports whether the uploaded offsets are known, for brokers that lack timestamp -5. Event loops call it,
+// so it must never block.
 type Uploads interface {
 	UploadsReady() bool
 }
@@ -87,8 +86,8 @@ type Rules struct {
 	PendingUpload PendingUpload
 	// ReplicaBootstrap is the mode for replicas.
 	ReplicaBootstrap ReplicaBootstrap
-	// Uploads makes -5 and -6 in front of brokers whose ListOffsets ends at 8 (Kafka 3.6 to
-	// 3.8), unless PendingUpload is off. Nil leaves such brokers alone.
+	// Uploads enables -5 and -6 in front of brokers whose highest version of ListOffsets is 8 (Kafka 3.6 to 3.8),
+	// unless PendingUpload is off. If Uploads is nil, requests to such brokers pass unchanged.
 	Uploads Uploads
 	// Addresses rewrites broker addresses; nil (direct mode) leaves them alone.
 	Addresses Addresses

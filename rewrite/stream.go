@@ -12,13 +12,14 @@ import (
 	"tiergate/codec"
 )
 
-// Stream rewrites the node endpoints of a response that is too large to be collected: Fetch
-// from version 16 and ShareFetch. They stand at the very end of a frame whose length
-// went out long before, and a rewritten address has another length. So the frame is
-// announced Growth bytes longer than it came; its structure is walked while it passes
-// (the records, which are nearly all of it, are not looked at); and the tail behind the
-// last partition is collected, rewritten, and filled up to the announced length with one
-// tagged field that no client knows. Clients skip unknown tags (KIP-482).
+// Stream rewrites the node endpoints of a response that is too large to be collected: Fetch from version 16, and
+// ShareFetch. The endpoints are at the very end of the frame, and rewriting changes their length. By then the
+// frame's size field has long been sent. So the proxy works in three steps:
+//
+//  1. It announces a frame that is Growth bytes longer than the original.
+//  2. It parses the structure while the frame passes, and skips the records, which are nearly all of the bytes.
+//  3. It collects and rewrites the tail after the last partition, and pads the tail to the announced length with a
+//     tagged field that no client knows. Clients skip unknown tags (KIP-482).
 //
 // A Stream belongs to one response of one session. It holds none of the bytes.
 type Stream struct {
@@ -27,7 +28,7 @@ type Stream struct {
 	version int16
 	rules   *Rules
 	scratch *Scratch
-	// editor may be nil. keepsTail: only the editor changes the response.
+	// editor may be nil. If keepsTail is set, only the editor changes the response, and the endpoints stay.
 	editor    PartitionEditor
 	keepsTail bool
 	// cursor is Next's own: it lies here so that Next, which is called for every partition,
@@ -37,24 +38,26 @@ type Stream struct {
 
 // PartitionEditor changes the partitions of a response in place, while they pass.
 type PartitionEditor interface {
-	// Topic takes the id of the partitions that follow or, in versions without ids, the name.
+	// Topic is called with the id of the topic whose partitions follow, or with its name in versions without topic
+	// ids.
 	Topic(topic []byte)
-	// Partition takes the fixed fields of a partition, from its index on. It may get them twice.
+	// Partition is called with the fixed fields of a partition, starting at its index. It may be called twice for
+	// the same partition.
 	Partition(fields []byte)
 }
 
-// Use has the stream use another scratch, like Conversation.Use.
+// Use makes the stream use another scratch, like Conversation.Use.
 func (s *Stream) Use(scratch *Scratch) { s.scratch = scratch }
 
 // position is where a walk is.
 type position struct {
 	at step
-	// Elements still to come of the arrays that the walk is in.
+	// These count the elements that remain in the arrays that the walk is in.
 	topics, partitions, items int
 }
 
-// step is the next piece of structure that Stream walks. Each is small; between them
-// stand the records.
+// step is the next piece of structure that Stream parses. Each piece is small, and the records lie between the
+// pieces.
 type step uint8
 
 const (
@@ -76,7 +79,7 @@ const (
 	stepPartitionEnd
 	// stepTopicEnd: the tags of a topic.
 	stepTopicEnd
-	// stepTail: all partitions are behind; the endpoints come.
+	// stepTail: all partitions have passed, and the endpoints follow.
 	stepTail
 )
 
@@ -93,7 +96,7 @@ type streamLayout struct {
 	beforeSize int
 	// beforeRecords is the length of the fields between that array and the records.
 	beforeRecords int
-	// afterSize is the same for the array behind the records.
+	// afterSize is like beforeSize, for the array after the records.
 	afterSize int
 	// tail reads what follows the last topic, finds the endpoints in it, and returns the
 	// offset of the last tag section.
@@ -111,10 +114,10 @@ func (s *Stream) Growth() int {
 	return s.rules.Addresses.Growth() + sizeGrowth + minPadding
 }
 
-// Next walks the structure at the front of p, of which left bytes are still to come in
-// the frame, p included. The first n bytes of p pass as they are; skip bytes of records
-// follow them, in p and beyond. tail says that what follows the n bytes is the end of
-// the frame, to be collected whole and given to Tail. n and skip are 0 when p must be longer.
+// Next parses the structure at the start of p. left is the number of bytes that remain in the frame, including p.
+// The first n bytes of p pass unchanged. They are followed by skip bytes of records, which may reach beyond p. If
+// tail is true, the caller must collect all that follows the n bytes and give it to Tail. If n and skip are 0 and
+// tail is false, Next needs a longer p.
 func (s *Stream) Next(p []byte, left int64) (n int, skip int64, tail bool, err error) {
 	defer func() { s.cursor = codec.Cursor{} }()
 	for s.at != stepTail {
@@ -220,10 +223,10 @@ func (s *Stream) afterTopic() step {
 	return stepTail
 }
 
-// Tail returns the end of the frame with its endpoints rewritten: exactly Growth bytes
-// longer than tail. When they do not fit, which takes more new addresses in one response
-// than Addresses.Growth allows for, the endpoints are left out: they are a hint, and a
-// client without them requests metadata. unmapped is as in Conversation.Response.
+// Tail returns the end of the frame with its endpoints rewritten. The result is exactly Growth bytes longer than
+// tail. If the response has more new addresses than Addresses.Growth allows for, the endpoints do not fit and are
+// left out. That is safe, because a client without this hint requests metadata. unmapped is as in
+// Conversation.Response.
 func (s *Stream) Tail(tail []byte) (out []byte, unmapped []int32, err error) {
 	if s.keepsTail {
 		return tail, nil, nil
@@ -254,8 +257,8 @@ func (s *Stream) Tail(tail []byte) (out []byte, unmapped []int32, err error) {
 	return out, unmapped, err
 }
 
-// end reads what stands in b from off on, the end of the response, and has a collect the edits. It
-// returns the offset of the last tag section.
+// end parses the end of the response, which starts at off in b, and collects the edits in a. It returns the offset
+// of the last tag section.
 func (s *Stream) end(b []byte, off int, a *addressEdits) (tagsOff int, err error) {
 	c := &a.cursor
 	*c = codec.NewCursor(b, codec.Flexible)
@@ -271,8 +274,8 @@ func (s *Stream) end(b []byte, off int, a *addressEdits) (tagsOff int, err error
 	return tagsOff, nil
 }
 
-// whole returns a frame that is there whole with its endpoints rewritten, without
-// padding; frame itself when it has none.
+// whole rewrites the endpoints of a complete frame, without padding. If the frame has no endpoints, whole returns
+// frame itself.
 func (s *Stream) whole(frame []byte, a *addressEdits) ([]byte, error) {
 	off := 0
 	for {
@@ -292,21 +295,19 @@ func (s *Stream) whole(frame []byte, a *addressEdits) ([]byte, error) {
 	return a.apply(frame)
 }
 
-// sizeGrowth is what the length of the tag that the endpoints are in can grow by.
+// sizeGrowth is the number of bytes by which the size field of the endpoints' tag can grow.
 const sizeGrowth = 4
 
-// minPadding is the least room that pad always manages with: a number of one to five
-// bytes, a length of one to three, and what the count of tags may grow by.
+// minPadding is the smallest gap that pad can always fill. It allows for a tag number of one to five bytes, a
+// length of one to three bytes, and a longer count of tags.
 const minPadding = 16
 
-// paddingTags are tag numbers that no version of these responses uses, of one to five
-// bytes each: of two neighbouring lengths of a field one cannot be had with a number of
-// a given width, since the field's own length takes a byte more from 128 on. The number
-// must be above those of the tags that are there (KIP-482).
+// paddingTags are tag numbers that no version of these responses uses. Their encodings take one to five bytes.
+// Several widths are needed because a field's length takes one more byte from 128 on, so that one total size is
+// impossible with any given width. The chosen number must also be above those of the existing tags (KIP-482).
 var paddingTags = [...]uint64{100, 10_000, 1_000_000, 200_000_000, 2_000_000_000}
 
-// pad appends one unknown tagged field to the tag section at off, which ends b, so that
-// the result has want bytes.
+// pad appends one unknown tagged field to the tag section that starts at off and ends b. The result has want bytes.
 func pad(b []byte, off, want int) ([]byte, error) {
 	c := codec.NewCursor(b, codec.Flexible)
 	c.Skip(off)

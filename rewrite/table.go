@@ -31,19 +31,17 @@ type bearer struct {
 // common/message); KIP-951 for the node endpoints of Produce and Fetch, KIP-932 for the
 // share APIs.
 //
-// Addresses of controllers are not in the list, and stay as they come: DescribeQuorum 2
-// (KIP-853), and the APIs of the quorum itself (Vote, BeginQuorumEpoch, EndQuorumEpoch,
-// FetchSnapshot, UpdateRaftVoter), which brokers do not serve to clients. Beside these
-// addresses stand ids of controllers: one may be the id of a broker, whose port at the
-// proxy would then be said to be a controller's. No client connects to them: the Java Admin
-// client (describeMetadataQuorum) only returns them, and they are what an operator reads in
-// kafka-metadata-quorum. A client needs DESCRIBE on the cluster to see them. Blank ones
-// would hide from that operator what the cluster is made of.
+// The addresses of controllers are not in the list, and pass unchanged. They appear in DescribeQuorum version 2
+// (KIP-853), and in the quorum's own APIs (Vote, BeginQuorumEpoch, EndQuorumEpoch, FetchSnapshot, UpdateRaftVoter),
+// which brokers do not serve to clients. Rewriting them would be wrong: a controller may have the same id as a
+// broker, and the broker's port at the proxy would then be shown as the controller's. No client connects to these
+// addresses. The Java Admin client (describeMetadataQuorum) only returns them, and a client needs DESCRIBE on the
+// cluster to see them. Operators read them in kafka-metadata-quorum, so blank addresses would hide which nodes form
+// the cluster.
 //
-// An API with neither edits nor stream is capped below its first version with addresses. The
-// others are rewritten up to known, and capped there. Capping further would not do: a
-// client that knows of transaction.version 2 from the features in ApiVersions relies on
-// Produce 12 (KIP-890).
+// An API with neither edits nor stream is capped below its first version with addresses. The other APIs are
+// rewritten up to known, and capped there. A lower cap would break clients: a client that sees transaction.version
+// 2 among the features in ApiVersions relies on Produce version 12 (KIP-890).
 var bearers = [...]*bearer{
 	codec.KeyProduce:          {firstWith: 10, known: 13, firstFlexible: 9, edits: produceAddresses},
 	codec.KeyFetch:            {firstWith: 16, known: 18, firstFlexible: 12, stream: &fetchLayout},
@@ -77,8 +75,8 @@ type AddressBearer struct {
 	Known int16
 	// FirstFlexible is the first flexible version of the response.
 	FirstFlexible int16
-	// Rewritten says that the addresses of versions FirstWith to Known are rewritten. An
-	// API that is not has no address up to Known.
+	// Rewritten says that the addresses of versions FirstWith to Known are rewritten. If it is false, the versions
+	// up to Known carry no address.
 	Rewritten bool
 }
 

@@ -15,27 +15,27 @@ import (
 const (
 	firstPause = 100 * time.Millisecond
 	maxPause   = time.Second
-	// manyFailures is the number of remembered addresses from which on those are
-	// dropped that nobody has dialed for forgetAfter: brokers of the past.
+	// Once manyFailures addresses are remembered, those that nobody has dialed for forgetAfter are dropped. They
+	// belong to former brokers.
 	manyFailures = 256
 	forgetAfter  = time.Minute
 )
 
 // failures remembers for a short time which addresses could not be reached.
 //
-// Why: when a broker goes down, all its clients reconnect at once and again and
-// again, each through a session that dials. Without memory each dial to a host that
-// is silent keeps a descriptor and a goroutine for a whole DialTimeout, and the
-// service client and the bootstrap race run into the same wall one by one. With it:
-//   - an address that has failed is refused from memory for 100 ms, doubled with every
-//     failure up to 1 s: at most a second passes before a broker that is back is tried;
-//   - after that one dial goes out as a probe, and those that come meanwhile share its
-//     failure, or dial too once it has succeeded: one SYN a second, not thousands;
-//   - an address without a failure is dialed freely, and success forgets everything.
+// When a broker goes down, all its clients reconnect at once and repeatedly, and each new session dials. Without
+// this memory, each dial to a silent host would hold a descriptor and a goroutine for a whole DialTimeout. The
+// service client and the bootstrap dials would each wait for the same dead address too. These rules avoid that:
 //
-// Dials that the caller called off, or that this machine lacked something for, say nothing
-// about the address. What is not dialed at all, since it is this process's own, costs
-// nothing either.
+//   - After a failure, dials to the address fail at once for 100 ms. The pause doubles with each failure, up to 1
+//     s, so a broker that is back is tried within a second.
+//   - After the pause, one dial goes out as a probe. Other dials wait for the probe. They share its failure, or
+//     dial themselves if it succeeds. So the address gets one SYN a second instead of thousands.
+//   - An address without a failure is dialed freely, and a success clears all its failures.
+//
+// A dial is not remembered as a failure if the caller cancelled it, or if this machine ran out of a resource,
+// because neither says anything about the address. Nor is a refusal to dial one of this process's own addresses,
+// which costs nothing.
 type failures struct {
 	now func() time.Time
 
@@ -90,9 +90,9 @@ func (f *failures) guard(ctx context.Context, address string, dial func() (net.C
 	}
 }
 
-// admit returns an error when address is refused from memory, other when another
-// dial probes it and is to be waited for; else the caller shall dial, and end the
-// probe own if that is not nil.
+// admit decides whether the caller may dial address. It returns an error during the pause after a failure. If
+// another dial is probing the address, the caller must wait for other. Otherwise the caller dials. If own is not
+// nil, that dial is the probe, and the caller must call endProbe.
 func (f *failures) admit(address string) (other <-chan struct{}, own chan struct{}, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,7 +117,7 @@ func (f *failures) forget(address string) {
 	delete(f.byAddress, address)
 }
 
-// endProbe wakes those who wait for the probe own of address. They try again.
+// endProbe ends the probe own, and wakes the dials that wait for it so that they try again.
 func (f *failures) endProbe(address string, own chan struct{}) {
 	if own == nil {
 		return
@@ -149,7 +149,7 @@ func (f *failures) remember(address string, err error) {
 	failed.until, failed.err = now.Add(failed.pause), err
 }
 
-// prune keeps the addresses of brokers that are no more from piling up. f.mu is locked.
+// prune drops the addresses of former brokers, so that they do not pile up. f.mu is locked.
 func (f *failures) prune(now time.Time) {
 	if len(f.byAddress) < manyFailures {
 		return

@@ -21,7 +21,7 @@ import (
 	"tiergate/upstream/login"
 )
 
-// brokersAtOnce bounds how many brokers are looked at at a time for their capabilities.
+// brokersAtOnce limits how many brokers are queried for their capabilities at the same time.
 const brokersAtOnce = 8
 
 // Capability is what one broker can do, as far as -6 is concerned.
@@ -31,9 +31,9 @@ type Capability struct {
 	Host   string
 	Port   int32
 	Rack   string
-	// Err says why the broker gave no response; what follows is then not known.
+	// Err says why the broker did not respond. If it is set, the fields below are unknown.
 	Err error
-	// Versions are what it offers of what -6 depends on; nothing when not known.
+	// Versions holds the broker's versions of the APIs that -6 depends on. If they are unknown, it has none.
 	Versions codec.BrokerVersions
 	// RemoteStorage is the broker's remote.log.storage.system.enable, and
 	// RemoteStorageErr why it is unknown (DESCRIBE_CONFIGS on the cluster is needed).
@@ -47,10 +47,10 @@ type Capability struct {
 // Address is host:port of the broker.
 func (c Capability) Address() string { return codec.Node{Host: c.Host, Port: c.Port}.Address() }
 
-// Capabilities looks up what every broker of the cluster can do, sorted by node id.
-// When no broker gives a list of them, the bootstrap servers are used, in their
-// order; so there is always at least one row. It blocks until all have responded or
-// their time is up: DialTimeout plus twice RequestTimeout each, 8 at a time, and ctx.
+// Capabilities returns the capabilities of every broker, sorted by node id. If no broker list is available, it
+// queries the bootstrap servers in their order, so there is always at least one row. It queries 8 brokers at a
+// time, and blocks until each has responded or timed out, or until ctx ends. The timeout for each is DialTimeout
+// plus twice RequestTimeout.
 func (c *Cluster) Capabilities(ctx context.Context) []Capability {
 	_ = c.BrokerList(ctx) // who can not be reached says so in its own row
 	nodes := c.nodes.Snapshot()
@@ -95,7 +95,7 @@ func (c *Cluster) clusterID(ctx context.Context, address string) (string, error)
 	return "", errors.New("it gives no cluster id")
 }
 
-// each looks at brokersAtOnce brokers at a time; the rows are in the order of from.
+// each calls wanted for every element of from, brokersAtOnce at a time, and returns the results in the same order.
 func each[T, R any](from []T, wanted func(T) R) []R {
 	rows := make([]R, len(from))
 	var requesting errgroup.Group
@@ -123,8 +123,8 @@ func (c *Cluster) CapabilityOf(ctx context.Context, address string) Capability {
 	return c.capability(ctx, codec.Node{NodeID: -1, Host: host, Port: int32(port)})
 }
 
-// capability looks at node over a client of its own: the service client may not know the
-// node (any more), and goes to others when it can not be reached.
+// capability queries node with a separate client. The service client may not know the node, and would turn to other
+// brokers if the node is unreachable.
 func (c *Cluster) capability(ctx context.Context, node codec.Node) Capability {
 	row := Capability{
 		NodeID: node.NodeID, Host: node.Host, Port: node.Port, Rack: node.Rack,
@@ -141,8 +141,8 @@ func (c *Cluster) capability(ctx context.Context, node codec.Node) Capability {
 	return row
 }
 
-// WithMechanisms adds to an error of BrokerList which SASL mechanisms the brokers offer, if the
-// lack of one may be the reason. It blocks for DialTimeout and RequestTimeout at the most.
+// WithMechanisms adds the SASL mechanisms that the brokers offer to an error of BrokerList, if a wrong or missing
+// mechanism may have caused the error. It blocks for at most DialTimeout plus RequestTimeout.
 func (c *Cluster) WithMechanisms(ctx context.Context, err error) error {
 	return c.withMechanisms(ctx, err, c.opts.BootstrapServers...)
 }
@@ -166,7 +166,7 @@ func (c *Cluster) withMechanisms(ctx context.Context, err error, servers ...stri
 	return fmt.Errorf("%w; the SASL mechanisms of this port are %s", err, strings.Join(offered, ", "))
 }
 
-// fill fills row with what broker responds.
+// fill queries broker and stores the results in row.
 func (c *Cluster) fill(ctx context.Context, broker login.Requester, row *Capability) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.DialTimeout+2*c.opts.RequestTimeout)
 	defer cancel()
@@ -214,9 +214,8 @@ func (c *Cluster) requestVersions(ctx context.Context, broker login.Requester) (
 	return versions, kerr.ErrorForCode(versions.ErrorCode)
 }
 
-// plain takes the wrapping off a failed dial of the service client: what is in it
-// names the addresses and the reasons already. Other errors get plain words where there
-// are any.
+// plain makes an error of the service client readable. It unwraps a failed dial, whose inner error already names
+// the addresses and the reasons. It replaces other errors with an explanation, if there is one.
 func (c *Cluster) plain(err error) error {
 	var dial brokerDialError
 	if errors.As(err, &dial) {

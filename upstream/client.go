@@ -51,8 +51,8 @@ func (c *Client) Close() { c.current.Load().Close() }
 // followed a failed one.
 func (c *Client) Broker(id int) *kgo.Broker { return c.current.Load().Broker(id) }
 
-// Unanswered takes a request to a broker that the caller has given up after some time. kgo goes on
-// waiting for the response, for ListOffsets 30 s longer than for others, and reports nothing until then.
+// Unanswered records that the caller gave up on a request to a broker after the time waited. kgo itself reports
+// nothing until its own timeout, which for ListOffsets is 30 s longer than for other requests.
 func (c *Client) Unanswered(nodeID int32, waited time.Duration) {
 	if node, known := c.cluster.nodes.Get(nodeID); known {
 		c.cluster.silent.failed(node.Address(), waited)

@@ -16,16 +16,15 @@ import (
 )
 
 const (
-	// minRefresh is the time between two requests for the broker list, whoever wants
-	// one: the response is shared for so long.
+	// minRefresh is the shortest time between two requests for the broker list. All callers share one response for
+	// that long.
 	minRefresh = time.Second
-	// recheckEvery is the time between two requests for the broker list because a broker
-	// could not be dialed: it may have moved a moment ago.
+	// recheckEvery replaces minRefresh after a failed dial, because the broker may just have moved.
 	recheckEvery = 100 * time.Millisecond
 	// recheckPatience is how long a dial that has failed waits for such a list.
 	recheckPatience = 2 * time.Second
-	// readyRefreshes is for how many refresh intervals a broker that was reached makes
-	// the cluster ready.
+	// readyRefreshes is the number of refresh intervals for which the cluster stays ready after a broker was
+	// reached.
 	readyRefreshes = 2
 )
 
@@ -128,9 +127,9 @@ func (c *Cluster) Start(ctx context.Context) {
 	})
 }
 
-// Close ends the service client, the lookups under way and what Start began, and
-// waits until all of it has ended. Connections that were dialed stay: they are their
-// sessions'. Dials after Close still work where they need no broker list.
+// Close stops the service client, the lookups in progress and the goroutines of Start, and waits for all of them.
+// Dialed connections stay open, because they belong to their sessions. Dials still work after Close if they need no
+// broker list.
 func (c *Cluster) Close() {
 	c.closeOnce.Do(func() {
 		c.stop()
@@ -169,9 +168,9 @@ func (c *Cluster) syncNodes(live []codec.Node, counts int) bool {
 	return changed
 }
 
-// Ready returns nil when some broker was reached within the last two refresh
-// intervals: a connection was opened, or one responded to the service client. Else it
-// says since when and why not. It never blocks.
+// Ready returns nil if a broker was reached within the last two refresh intervals: a connection was opened, or a
+// broker responded to the service client. Otherwise the error says for how long no broker was reached, and why.
+// Ready never blocks.
 func (c *Cluster) Ready() error {
 	at := c.dialer.reachedAt.Load()
 	if at != nil && c.now().Sub(*at) <= c.readyWindow() {
@@ -204,8 +203,8 @@ func (c *Cluster) wantRefresh() {
 // RequestTimeout at the most, and until ctx ends.
 func (c *Cluster) BrokerList(ctx context.Context) error { return c.brokerList(ctx, listRegular) }
 
-// keepNodes refreshes until ctx ends. After a failure it tries again after 1 s, then
-// 2 s and so on up to MetadataRefresh, and a minute: alerts count failures.
+// keepNodes refreshes the broker list until ctx ends. After a failure it retries after 1 s, then 2 s, and so on.
+// The pause never exceeds MetadataRefresh or one minute, because alerts count the failures.
 func (c *Cluster) keepNodes(ctx context.Context) {
 	retry := minRefresh
 	for {

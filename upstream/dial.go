@@ -18,18 +18,17 @@ import (
 )
 
 const (
-	// maxStandIns is how many brokers that are no bootstrap servers are dialed in their place.
+	// maxStandIns is the number of other known brokers that are tried after the bootstrap servers.
 	maxStandIns = 3
-	// maxListed node ids stand in an error.
+	// maxListed is the largest number of node ids that an error lists.
 	maxListed = 20
 )
 
-// DialBootstrap opens a connection to any of the bootstrap servers. Each call starts
-// with the next server of the list, and goes on to the others, then to brokers that the cluster has
-// now, and to every address that their names have, when one fails or takes long. A server that
-// another one had to stand in for is tried last for 30 s. So is one whose broker is known to be
-// silent, or is missing from the cluster's broker list. The error names every address tried and
-// why it failed.
+// DialBootstrap opens a connection to any of the bootstrap servers. Each call starts with the next server in the
+// list. If that server fails or is slow, the call goes on to the other servers, and then to current brokers of the
+// cluster. It tries every IP address of each name. A server that had to be passed over is tried last for 30 s. A
+// server whose broker is known to be silent, or is missing from the broker list, is tried last too. The error names
+// every address that was tried, and why it failed.
 //
 // All Dial methods may be called concurrently, but not on a loop: they block until ctx ends. The
 // connection is a Conn on which nothing was sent, and is the caller's. The error has a DialError
@@ -59,9 +58,8 @@ func (c *Cluster) onSilence(address string, ip netip.Addr) func() {
 	}
 }
 
-// firstBrokers returns the bootstrap servers, and behind them a few brokers that are in the cluster's
-// list now: over the years all servers of a configuration may be replaced. Servers that are known to be
-// silent or missing come last.
+// firstBrokers returns the bootstrap servers, followed by a few current brokers of the cluster, because over the
+// years all configured servers may be replaced. Servers that are known to be silent or missing come last.
 func (c *Cluster) firstBrokers() []string {
 	turn := int(c.nextServer.Add(1) - 1)
 	servers := rotate(c.opts.BootstrapServers, turn)
@@ -100,11 +98,10 @@ func (c *Cluster) missingAddresses() map[string]bool {
 	return addresses
 }
 
-// DialNode opens a connection to the broker with the given node id at the address
-// that the node map has now. A node that is not in the map makes it request the
-// broker list first, once for all who wait and at most once a second. So does one that
-// cannot be reached, ten times a second at most, and when it has moved it is dialed
-// where it is now. A dial that is under way when the node moves does not wait for the old address.
+// DialNode opens a connection to the broker with the given node id, at its current address in the node map. If the
+// node is not in the map, DialNode first requests the broker list, at most once a second for all callers together.
+// If the node is unreachable, DialNode requests the list too, at most ten times a second, and dials the new address
+// if the node has moved. If the node moves during a dial, DialNode stops waiting for the old address.
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 	node, known := c.nodes.Get(nodeID)
 	if !known {
@@ -179,8 +176,8 @@ func (c *Cluster) awaitMove(ctx context.Context, node codec.Node) {
 // connection. Such a dial says nothing about the broker; one that took too long does.
 func calledOff(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
 
-// movedTo says where a node that could not be dialed is now, if that is elsewhere. While
-// the cluster gives no list it does not wait for one.
+// movedTo returns the new address of a node that could not be dialed, if the node has moved. If the last request
+// for the broker list failed, movedTo does not wait for another.
 func (c *Cluster) movedTo(ctx context.Context, was codec.Node) (now codec.Node, moved bool) {
 	now, known := c.nodes.Get(was.NodeID)
 	if known && now.Address() == was.Address() && c.refusedBy.Load() == nil {

@@ -14,14 +14,14 @@ import (
 	"tiergate/internal/tcp"
 )
 
-// Own says whether this process listens on an address itself. A connection to such an
-// address leads back into tiergate, and from there to the same address again, until no
-// descriptor is left: it is not dialed. Where clients of the same cluster are passed from
-// that address to one broker (a direct listener), route is that broker, host:port, and is
-// dialed instead. It is called concurrently, with every address that a name resolves to.
+// Own reports whether this process itself listens on an address. Such an address is never dialed: the connection
+// would lead back into tiergate, which would dial the same address again, until no descriptor is left. If the
+// address is a direct listener of the same cluster, route is the host:port of the broker behind it, and that broker
+// is dialed instead. Own is called concurrently, for every address that a name resolves to.
 type Own func(at netip.AddrPort) (route string, own bool)
 
-// withoutRoutes is own for an address that a route led to: a second route is a circle.
+// withoutRoutes is like own, but returns no route. It is used for an address that a route led to, where a second
+// route would be a loop.
 func (own Own) withoutRoutes(at netip.AddrPort) (string, bool) {
 	_, is := own(at)
 	return "", is
@@ -43,7 +43,7 @@ type DialError interface {
 
 var _, _ DialError = (*dialError)(nil), (*errorList)(nil)
 
-// attempt is one address tried in vain.
+// attempt is a failed attempt to reach one address.
 type attempt struct {
 	address string
 	err     error
@@ -119,10 +119,10 @@ func (e *dialError) Reported() bool {
 	return !slices.ContainsFunc(e.tried, func(a attempt) bool { return !errors.As(a.err, new(ownAddressError)) })
 }
 
-// LocalShortage reports whether it is why all of them failed.
+// LocalShortage reports whether a shortage on this machine caused all errors in the list.
 func (l *errorList) LocalShortage() bool { return all(l.errs, isShortage) }
 
-// Reported reports whether the log has said all of them already.
+// Reported reports whether all errors in the list were already logged.
 func (l *errorList) Reported() bool { return all(l.errs, isReported) }
 
 func all(errs []error, is func(error) bool) bool {
@@ -149,7 +149,8 @@ type noted struct {
 	at map[string]struct{}
 }
 
-// first reports whether address is new. The first maxNoted are.
+// first reports whether address is new, and remembers it. Once maxNoted addresses are remembered, it always returns
+// false.
 func (n *noted) first(address string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

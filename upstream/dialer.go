@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// fallbackDelay is how long an attempt may be without result before the next
-	// address is tried beside it, as in RFC 8305 (happy eyeballs), which advises 250 ms
-	// and more. A dead first server costs this and not a whole DialTimeout.
+	// fallbackDelay is how long an attempt may run before the next address is tried in parallel, as in RFC 8305
+	// (Happy Eyeballs), which advises 250 ms or more. So a dead first server costs this delay, not a whole
+	// DialTimeout.
 	fallbackDelay = 300 * time.Millisecond
 	// lookupTimeout bounds one lookup of a name. The system's resolver tries its second name
 	// server after 5 s (resolv.conf, timeout).
@@ -146,10 +146,9 @@ func (d *dialer) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	return found, nil
 }
 
-// race runs attempts 0 to n-1 until one gives a connection, the winner: the next one begins
-// when one has failed, or when fallbackDelay has gone by since the last one began. The
-// others are called off. Without a connection it returns the errors, by attempt; nil
-// for those that ctx left no time for.
+// race runs attempts 0 to n-1 until one of them, the winner, returns a connection. It then cancels the others. The
+// next attempt begins when an attempt fails, or fallbackDelay after the previous one began. If no attempt succeeds,
+// errs has the error of each, or nil for an attempt that never began because ctx had ended.
 func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.Conn, error)) (conn net.Conn, winner int, errs []error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -1,14 +1,13 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package upstream is the way to the brokers. It opens the broker side of sessions
-// (bootstrap servers, a node by its id, a fixed address), keeps the map of node ids
-// to addresses, and has the one client of its own that tiergate needs, the service
-// client: it requests broker lists and topics' remote.storage.enable.
+// Package upstream connects tiergate to the brokers. It opens the broker side of sessions, to a bootstrap server, a
+// node id or a fixed address, and it keeps the map from node ids to addresses. It also has tiergate's own Kafka
+// client, the service client, which requests broker lists and the remote.storage.enable of topics.
 //
-// Where that is configured, a second client of its own reads the topic __remote_log_metadata, so
-// that the highest tiered offsets of brokers without -5 are known (HighestTiered).
+// If it is configured, a second client reads the topic __remote_log_metadata. That gives the highest tiered offsets
+// for brokers that lack timestamp -5 (see HighestTiered).
 //
-// The bytes of sessions do not pass through here: a dialed connection is handed
-// over and forgotten.
+// The bytes of sessions do not pass through this package: a dialed connection belongs to the caller. The package
+// only watches whether the connection still leads to the right node.
 package upstream

@@ -23,7 +23,7 @@ type InterBroker struct {
 	NodeID int32
 	// Listener is the name of its inter-broker listener, and Advertised that listener's host:port.
 	Listener, Advertised string
-	// Dialed: the address that was looked at belongs to that listener.
+	// Dialed is true if the queried address belongs to that listener.
 	Dialed bool
 }
 
@@ -44,7 +44,7 @@ func (c *Cluster) InterBrokerOf(ctx context.Context, address string) (InterBroke
 	return found, nil
 }
 
-// Configs of a broker, each with the one that stands in for it.
+// These are configs of a broker. In each pair, the second applies if the first is not set.
 const (
 	interBrokerListener = "inter.broker.listener.name"
 	interBrokerProtocol = "security.inter.broker.protocol"

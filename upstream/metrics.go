@@ -96,7 +96,7 @@ func newMetrics(c *Cluster) *metrics {
 	if c.tieredReader != nil {
 		m.gauges = append(m.gauges, c.tieredReader.metrics)
 	}
-	// So that a rate can be taken from the first one on.
+	// Create every series now, so that a rate includes its first increase.
 	for _, target := range []dialTarget{targetBootstrap, targetNode, targetAddress, targetService} {
 		for _, result := range []dialResult{dialConnected, dialFailed, dialRemembered, dialGaveUp, dialOwn, dialShortage} {
 			m.dials.WithLabelValues(string(target), string(result))

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// missingLists is how many whole broker lists in a row a broker is not in before it counts
-	// as missing: a broker that has just started may respond with a part of the list.
+	// missingLists is the number of consecutive complete broker lists that must lack a broker before it counts as
+	// missing. One is not enough, because a broker that has just started may return a partial list.
 	missingLists = 2
 	// missingFor is how long a broker counts as missing after the node map has forgotten it.
 	// After that it counts as removed.
@@ -50,9 +50,9 @@ func (c *Cluster) Missing() []Missing {
 	return all
 }
 
-// Inherit copies the node map and the missing brokers of another client of the same cluster. A
-// broker that is down when a client starts is in no broker list that this client reads. Once the
-// other client is closed, c also watches the sessions that it has dialed. Call it before Start.
+// Inherit copies the node map and the missing brokers from another Cluster for the same Kafka cluster. Without
+// that, c would never learn of a broker that is down when c starts. Once from is closed, c also watches the
+// sessions that from has dialed. Call Inherit before Start.
 func (c *Cluster) Inherit(from *Cluster) {
 	c.nodes.CopyFrom(&from.nodes)
 	c.routes = from.routes
@@ -62,8 +62,8 @@ func (c *Cluster) Inherit(from *Cluster) {
 	c.missing.byID = maps.Clone(from.missing.byID)
 }
 
-// noteMissing finds and logs who is missing, and who is back, after the node map has taken a
-// broker list.
+// noteMissing records and logs the brokers that have gone missing or come back. Call it after the node map has
+// taken a broker list.
 func (c *Cluster) noteMissing(live []codec.Node) {
 	c.missing.mu.Lock()
 	defer c.missing.mu.Unlock()

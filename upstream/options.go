@@ -24,12 +24,11 @@ import (
 
 // Options configure a Cluster. A limit that is zero has the default of docs/configuration.md.
 type Options struct {
-	// BootstrapServers are host:port of brokers to begin with; at least one. They are
-	// resolved at every dial, nothing of it is remembered.
+	// BootstrapServers are the host:port of the brokers to begin with. At least one is required. Their names are
+	// resolved again at every dial.
 	BootstrapServers []string
-	// DialTimeout bounds one attempt to reach one resolved address. The context of a dial
-	// bounds all attempts together. Default 3 s: what a lost SYN and its first repetition
-	// (1 s) take on a slow path, with some to spare.
+	// DialTimeout limits one attempt to reach one resolved address. The context of a dial limits all attempts
+	// together. The default of 3 s allows for a lost SYN and its first retransmission (after 1 s) on a slow path.
 	DialTimeout time.Duration
 	// Control is net.Dialer.Control for every connection to a broker. Default: none.
 	Control func(network, address string, c syscall.RawConn) error
@@ -38,23 +37,22 @@ type Options struct {
 	// MetadataRefresh is the time between two requests for the broker list, give or
 	// take a tenth. Less than 1 s is 1 s.
 	MetadataRefresh time.Duration
-	// StatusTTL is how long the status of a topic's remote storage, enabled or disabled,
-	// is used after it was requested. It bounds how long -6 is answered from what a topic
-	// was before it was created anew or its remote.storage.enable was changed, whoever did
-	// that.
+	// StatusTTL is how long a topic's remote storage status (enabled or disabled) is used after it was requested.
+	// If anyone creates the topic again or changes its remote.storage.enable, responses to -6 can rely on the old
+	// status for at most this long.
 	StatusTTL time.Duration
 	// UnknownTTL is how long a topic is not requested again after a failed lookup.
 	UnknownTTL time.Duration
-	// MaxTopics bounds the statuses in memory: so many as looked up, and as many that are
-	// the last known.
+	// MaxTopics limits the statuses in memory. The limit applies separately to the current statuses and to the last
+	// known ones.
 	MaxTopics int
 	// TieredTopics have remote storage on without a lookup: for clusters that deny
 	// DESCRIBE_CONFIGS to the service client. Exact names.
 	TieredTopics []string
 	// TieredOffsets says whether HighestTiered works. Default off.
 	TieredOffsets TieredOffsets
-	// MaxTieredPartitions bounds the partitions of which HighestTiered knows something, those
-	// of deleted topics too. Those past it are unknown.
+	// MaxTieredPartitions limits the partitions that HighestTiered tracks, including those of deleted topics.
+	// Partitions beyond the limit are unknown.
 	MaxTieredPartitions int
 	// MaxInFlightSegments bounds the segments whose upload has begun and not ended, of all
 	// partitions. Past it a partition is unknown until its next upload succeeds.

@@ -20,8 +20,9 @@ type origin struct {
 	silent func()
 }
 
-// Route enters the session that uses a connection to a node. The context ends if the connection
-// turns out to lead elsewhere, and leave must be called once. Both are nil for other connections.
+// Route registers the session that uses a connection to a node. The context ends if the connection turns out to
+// lead to another broker. The session must call leave once. Both results are nil if the connection was not dialed
+// for a node.
 func (o *origin) Route() (ctx context.Context, leave func()) {
 	if o.join == nil {
 		return nil, nil

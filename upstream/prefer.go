@@ -9,14 +9,13 @@ import (
 	"time"
 )
 
-// retryLast is how long an address that another one has overtaken is tried last. After
-// that one dial begins with it again and may lose fallbackDelay by it.
+// retryLast is how long an address is tried last after another address has connected faster. After that time, one
+// dial begins with the address again, at the risk of losing fallbackDelay.
 const retryLast = 30 * time.Second
 
-// preference remembers which of several addresses for the same thing did not connect in
-// time while another one did, so that dials do not lose fallbackDelay to a dead one again
-// and again: the bootstrap servers, and the addresses of one name. failures cannot know of
-// these: such an attempt is called off before it has failed.
+// preference orders alternative addresses: the bootstrap servers, or the IP addresses of one name. It remembers the
+// addresses that had not connected by the time another one did, so that not every dial loses fallbackDelay to a
+// dead address. The type failures cannot do this, because such an attempt is cancelled before it fails.
 type preference struct {
 	now func() time.Time
 
@@ -24,8 +23,8 @@ type preference struct {
 	last map[string]time.Time // tried last until then
 }
 
-// order returns addresses with those that were overtaken lately at the end. The first one
-// whose time is over stays in its place for this dial only.
+// order returns addresses with the recently overtaken ones at the end. If the first address in the result has
+// served its retryLast, only this dial tries it first. Other dials keep trying it last unless it connects.
 func (p *preference) order(addresses []string) []string {
 	if len(addresses) < 2 {
 		return addresses
@@ -48,8 +47,8 @@ func (p *preference) order(addresses []string) []string {
 	return ordered
 }
 
-// reached is given which of the ordered addresses connected first. Those in front of it were
-// tried before it, and longer.
+// reached records which of the ordered addresses connected first. The addresses before the winner had more time, so
+// they count as overtaken.
 func (p *preference) reached(ordered []string, winner int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

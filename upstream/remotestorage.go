@@ -30,18 +30,18 @@ const (
 	// requestsAtOnce bounds the DescribeConfigs of one lookup in flight. They share
 	// connections, where brokers respond one after the other.
 	requestsAtOnce = 4
-	// systemPatience is how long statuses wait for the brokers' own setting, which
-	// changes them next to never; one hung broker must not hold them.
+	// systemPatience is how long a lookup of statuses waits for the brokers' remote.log.storage.system.enable. That
+	// setting almost never changes the result, and one hung broker must not delay the lookup.
 	systemPatience = time.Second
 	// systemTTL is how long the brokers' own setting is remembered. It takes a restart of
 	// the brokers to change it.
 	systemTTL = time.Minute
-	// lastKnownTTL is how long the last known status of a topic is used while lookups
-	// fail, and so how long -6 may be wrong after a change. After it the response is an
-	// error that clients retry, not an offset that may be wrong.
+	// lastKnownTTL is how long a topic's last known status is used while lookups fail, and therefore how long -6
+	// may be wrong after a change. After that time, clients get a retriable error instead of an offset that may be
+	// wrong.
 	lastKnownTTL = 3 * time.Second
-	// statusPatience is how long a lookup of a topic with a last known status is waited
-	// for: one hung broker must not hold -6.
+	// statusPatience is how long to wait for the lookup of a topic that has a last known status. One hung broker
+	// must not delay -6.
 	statusPatience = time.Second
 	// warnEvery is the time between two warnings for one reason.
 	warnEvery = 10 * time.Minute
@@ -59,11 +59,11 @@ func (c *Cluster) settled(topic string) (status codec.RemoteStorage, ok bool) {
 // CachedRemoteStorage returns the status of a topic's remote storage if it was looked up
 // within StatusTTL. It never blocks: loops call it.
 //
-// Only its age keeps a status fresh. There are two alternatives: to drop entries when CreateTopics,
-// DeleteTopics or a config change passes, or to use the topic id of Metadata responses as the key.
-// Both miss what another tiergate, a direct client or a controller does, and both buffer frames that
-// are streamed. Clients can send such requests without the right to change anything, so drops would
-// need a minimum interval; a status that never lives longer than that interval needs no drops.
+// A status is kept fresh only by expiring. There are two alternatives: drop an entry when CreateTopics,
+// DeleteTopics or a config change passes through the proxy, or key the entries by the topic ids in Metadata
+// responses. Both miss changes that come from another tiergate, a direct client or a controller, and both would
+// buffer frames that now stream. Also, clients can send such requests without permission to change anything, so
+// drops would need a minimum interval. A status that expires within that interval needs no drops.
 func (c *Cluster) CachedRemoteStorage(topic string) codec.RemoteStorage {
 	if status, ok := c.settled(topic); ok {
 		return status
@@ -72,12 +72,13 @@ func (c *Cluster) CachedRemoteStorage(topic string) codec.RemoteStorage {
 	return status
 }
 
-// ResolveRemoteStorage returns the remote storage status of topics, and requests from the
-// cluster those that it did not within StatusTTL: one DescribeConfigs for up to 500 topics,
-// and none for a topic that another call is requesting. It blocks until it has all responses
-// or ctx ends. Where a lookup fails or takes more than statusPatience, the last known status
-// is used, for lastKnownTTL. A topic without one is unknown where the brokers do not let its
-// config be read, and unavailable otherwise; that is remembered for UnknownTTL.
+// ResolveRemoteStorage returns the remote storage status of topics. It requests the statuses that are older than
+// StatusTTL from the cluster, with one DescribeConfigs for up to 500 topics, and shares the requests of concurrent
+// calls. It blocks until it has all responses or ctx ends.
+//
+// If a lookup fails or takes longer than statusPatience, the last known status is used, for up to lastKnownTTL.
+// Without a last known status, the result is unknown if the brokers do not let the config be read, and unavailable
+// otherwise. A failed lookup is cached for UnknownTTL.
 //
 // It keeps the strings of topics: they must not share memory with a read buffer.
 func (c *Cluster) ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
@@ -101,8 +102,8 @@ func (c *Cluster) ResolveRemoteStorage(ctx context.Context, topics []string) map
 	return result
 }
 
-// lookUp returns the statuses of topics. It waits for those that have a last known status
-// statusPatience long, for the others until ctx ends. What is missing is unavailable.
+// lookUp returns the statuses of topics. For topics with a last known status it waits for statusPatience, and for
+// the others until ctx ends. A topic that is missing from the result is unavailable.
 func (c *Cluster) lookUp(ctx context.Context, topics []string) map[string]codec.RemoteStorage {
 	brief, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()
@@ -127,10 +128,10 @@ func (c *Cluster) lastKnownStatus(topic string) codec.RemoteStorage {
 	return status
 }
 
-// ObserveRemoteStorage takes topics that a response to -5 (LATEST_TIERED) with an offset
-// proved tiered. A status is wanted only where a later -5 has no offset, which may
-// contradict that proof: so the proof counts as the last known status and never replaces
-// a lookup. It never blocks: loops call it. It keeps the strings.
+// ObserveRemoteStorage records topics that are known to be tiered because -5 (LATEST_TIERED) returned an offset. A
+// status is needed only when a later -5 returns no offset, which may mean that the topic has changed. So the
+// observation counts only as the last known status, and never replaces a lookup. The method never blocks, because
+// event loops call it. It keeps the strings.
 func (c *Cluster) ObserveRemoteStorage(topics []string) {
 	for _, topic := range topics {
 		if _, ok := c.settled(topic); !ok {
@@ -157,8 +158,8 @@ var unknownReasons = []unknownReason{
 	reasonDenied, reasonUnknownTopic, reasonBrokerError, reasonTimeout, reasonUnreachable, reasonAbsent, reasonNoConfig,
 }
 
-// lasts says that another lookup of the topic would not tell more. The others may be over
-// soon: no broker could be reached, or one broker does not know the topic yet, or any more.
+// lasts reports whether another lookup of the topic would fail in the same way. The other reasons may pass soon,
+// for example if no broker was reachable, or if one broker's view of the topic is out of date.
 func (r unknownReason) lasts() bool {
 	return r == reasonDenied || r == reasonAbsent || r == reasonNoConfig
 }
@@ -300,13 +301,11 @@ func errorReason(err error) unknownReason {
 	}
 }
 
-// heedSystem changes enabled statuses to disabled where tiered storage is off in the
-// brokers. Kafka keeps the two from meeting: a broker with
-// remote.log.storage.system.enable=false refuses the topic config, and does not start
-// while a topic has it (LogConfig.validateRemoteStorageOnlyIfSystemEnabled). What is
-// left are brokers in the middle of a change; so only when all brokers say false does
-// that overrule the topic's own config, and nothing is requested unless a topic is
-// enabled.
+// heedSystem changes enabled statuses to disabled if tiered storage is off in the brokers. Kafka normally prevents
+// that combination: a broker with remote.log.storage.system.enable=false refuses the topic config, and does not
+// start while a topic has it (LogConfig.validateRemoteStorageOnlyIfSystemEnabled). It can occur only while brokers
+// are being reconfigured. So the topic's config is overruled only if all brokers have the setting off. The setting
+// is not requested unless a topic is enabled.
 func (c *Cluster) heedSystem(ctx context.Context, statuses map[string]codec.RemoteStorage) {
 	enabled := false
 	for _, status := range statuses {
@@ -375,7 +374,7 @@ func brokerRemoteStorage(ctx context.Context, broker login.Requester, nodeID int
 	return booleanConfig(resp, remoteStorageSystemEnable)
 }
 
-// countStatuses counts a lookup and says once in a while what stands in its way.
+// countStatuses counts the results of a lookup, and logs its failures at a limited rate.
 func (c *Cluster) countStatuses(statuses map[string]codec.RemoteStorage, failures []failedStatus) {
 	for _, status := range statuses {
 		c.metrics.statuses.WithLabelValues(status.String()).Inc()

@@ -154,7 +154,7 @@ func (r *routes) nextChange() <-chan struct{} {
 	return r.changed
 }
 
-// mapChanged wakes those who wait for a change of the node map.
+// mapChanged wakes the goroutines that wait for a change of the node map.
 func (r *routes) mapChanged() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -71,8 +71,8 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net
 		name = named.serverName
 	}
 	secured := tls.Client(conn, d.opts.TLS(name))
-	// A dial that succeeded has forgotten this address: the note is kept under a name of
-	// its own, and nothing is refused by it.
+	// The successful dial has just cleared the failures of this address. So a TLS failure is recorded under a
+	// separate key, where it shows in error messages but blocks no dial.
 	note := address + " TLS"
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()

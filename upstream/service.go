@@ -67,9 +67,9 @@ func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
 	}
 }
 
-// dialService dials for the service client. kgo goes on to the next broker after a
-// net.OpError that has no context error in it (kgo/errors.go, isSkippableBrokerErr),
-// but net's own timeouts are context errors to errors.Is: so only the text is kept.
+// dialService dials for the service client. kgo moves on to the next broker after a net.OpError, but only if that
+// does not wrap a context error (isSkippableBrokerErr in kgo/errors.go). errors.Is treats the timeouts of package
+// net as context errors, so dialService keeps only the error's text.
 func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, error) {
 	conn, err := d.dial(ctx, address, targetService)
 	if err == nil {
@@ -132,8 +132,8 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 	case err == nil:
 		c.metrics.refreshes.WithLabelValues("ok").Inc()
 		c.dialer.reached()
-		// Rechecks, and lists that dials want long before the next regular one, do not count against
-		// a broker that they leave out. A broker that is down would be forgotten in no time.
+		// A recheck, or a list that a dial requests long before the next regular one, does not count against a
+		// broker that it lacks. Otherwise a broker that is down would be forgotten within seconds.
 		counts := 0
 		if now := c.now(); kind == listRegular && now.Sub(c.countedAt) >= c.opts.MetadataRefresh/2 {
 			c.countedAt, counts = now, 1
@@ -203,8 +203,8 @@ func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedB
 	return list, nil
 }
 
-// explain says why no broker could be reached, of all of them: the service client
-// knows only the one that it tried last, and after a timeout not even that.
+// explain replaces a failed dial or a timeout with the recent failures of all brokers. The service client reports
+// only the last broker that it tried, and after a timeout not even that one.
 func (c *Cluster) explain(err error) error {
 	dial := errors.As(err, new(brokerDialError))
 	if tried := c.dialer.failed.recent(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
@@ -228,8 +228,8 @@ func describe(nodes []codec.Node) string {
 	return strings.Join(texts, " ")
 }
 
-// describeConfigs requests of to the configs of resources of one kind. The responses are by
-// resource name; what the broker left out is absent.
+// describeConfigs requests the configs of resources of one kind. The result is keyed by resource name, and lacks
+// the resources that the broker left out.
 func describeConfigs(ctx context.Context, to login.Requester, kind kmsg.ConfigResourceType, resources, configs []string) (map[string]kmsg.DescribeConfigsResponseResource, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range resources {

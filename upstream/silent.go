@@ -17,21 +17,20 @@ import (
 	"tiergate/codec"
 )
 
-// silentAfter is the longest wait without a byte that is not held against a broker. It is below
-// the default DialTimeout and RequestTimeout, since callers may give up before those.
+// silentAfter is how long a broker may send nothing before a failure counts as silence. It is below the default
+// DialTimeout and RequestTimeout, because callers may give up before those.
 const silentAfter = 2 * time.Second
 
 // silence remembers the brokers that let a request of tiergate's own time out.
 //
-// Why: kgo sends requests for any broker to one after the other, and a broker that accepts
-// connections and responds to nothing would cost a timeout each time. Its connections and dials
-// fail at once instead, so kgo continues with the next broker. A probe finds out when it is back.
-// Sessions are not affected.
+// kgo sends requests that any broker can serve to each broker in turn. So a broker that accepts connections but
+// never responds would cost a timeout again and again. Instead, dials and writes to such a broker fail at once, and
+// kgo continues with the next broker. A probe finds out when the broker is back. Sessions are not affected.
 type silence struct {
 	cluster *Cluster
 
 	mu sync.Mutex
-	// addresses has the silent ones; true: a probe is in progress.
+	// addresses holds the silent brokers. The value is true while a probe is in progress.
 	addresses map[string]bool
 	probes    sync.WaitGroup
 }
@@ -152,7 +151,8 @@ func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, 
 	return guardedConn{conn, s, address}, nil
 }
 
-// guardedConn spares a client the timeout that another one has had.
+// guardedConn fails writes to a silent broker at once, so that a client need not wait for the timeout that another
+// client has already had.
 type guardedConn struct {
 	net.Conn
 	silence *silence

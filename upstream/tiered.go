@@ -21,12 +21,13 @@ const (
 	// verifyEvery is the time between two comparisons of the reader's position with the
 	// end of the topic.
 	verifyEvery = time.Second
-	// freshFor is how long such a comparison counts: what the reader says is at most so
-	// old. Several comparisons may fail before it says nothing.
+	// freshFor is how long such a comparison stays valid, and therefore the greatest age of the reader's results.
+	// Several comparisons in a row may fail before the results become unknown.
 	freshFor = 5 * time.Second
-	// kickEvery is the time between two comparisons that one call of await wants.
+	// kickEvery is the time between two extra comparisons that one call of await asks for.
 	kickEvery = 20 * time.Millisecond
-	// appliedAtOnce records go into the index under one lock, about 0.3 ms: loops wait for it.
+	// appliedAtOnce is the number of records that are added to the index under one lock. That takes about 0.3 ms,
+	// during which event loops may have to wait.
 	appliedAtOnce = 256
 	// maxReread is the longest time before a reader that failed begins again.
 	maxReread = 30 * time.Second
@@ -52,10 +53,9 @@ type TopicPartition struct {
 	Partition int32
 }
 
-// HighestTiered returns the highest tiered offset of each leader epoch of a partition, as
-// they were in __remote_log_metadata at most 5 s ago. known is false while the topic has
-// not been read, when its end has not been seen for 5 s, and where what it says of the
-// partition cannot be relied on. It never blocks: loops call it.
+// HighestTiered returns the highest tiered offset of each leader epoch of a partition, as __remote_log_metadata had
+// them at most 5 s ago. known is false if the topic has not been read yet, if its end has not been seen for 5 s, or
+// if its records for this partition are unreliable. The method never blocks, because event loops call it.
 func (c *Cluster) HighestTiered(p TopicPartition) (highest tiered.Highest, known bool) {
 	if c.tieredReader == nil {
 		return tiered.Highest{}, false
@@ -63,8 +63,8 @@ func (c *Cluster) HighestTiered(p TopicPartition) (highest tiered.Highest, known
 	return c.tieredReader.highest(p)
 }
 
-// AwaitTiered waits until HighestTiered knows of everything that the topic had of these
-// partitions at the time of the call, or ctx ends: then it returns ctx's error.
+// AwaitTiered waits until HighestTiered reflects every record for these partitions that __remote_log_metadata held
+// at the time of the call. If ctx ends first, it returns ctx's error.
 func (c *Cluster) AwaitTiered(ctx context.Context, partitions []TopicPartition) error {
 	if c.tieredReader == nil {
 		return errors.New("tiered offsets are not read")
@@ -81,8 +81,8 @@ func (c *Cluster) TieredOffsetsReady() error {
 	return c.tieredReader.ready()
 }
 
-// TieredOffsetsKnown reports whether the whole topic was read once. Unlike TieredOffsetsReady it
-// stays so: what cannot be told now can be told later. It never blocks.
+// TieredOffsetsKnown reports whether the whole topic has been read at least once. Unlike TieredOffsetsReady, it
+// stays true, because a later failure is expected to be temporary. It never blocks.
 func (c *Cluster) TieredOffsetsKnown() bool {
 	if c.tieredReader == nil {
 		return false
@@ -125,8 +125,8 @@ func newTieredReader(c *Cluster) *tieredReader {
 	return r
 }
 
-// run reads until ctx ends. What makes a reading end makes it begin again from the start
-// of the topic, after 1 s, then 2 s and so on up to 30 s.
+// run reads the topic until ctx ends. After a failure it begins again from the start of the topic. It pauses for 1
+// s first, then for 2 s, and so on up to 30 s.
 func (r *tieredReader) run(ctx context.Context) {
 	defer r.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
 	retry := minRefresh
@@ -244,8 +244,8 @@ func (r *tieredReader) await(ctx context.Context, partitions []TopicPartition) e
 	}
 }
 
-// verifiedSince reports whether the index holds all that the topic had of partitions at a
-// time. The caller holds the lock.
+// verifiedSince reports whether the index holds every record for partitions that the topic held at the time since.
+// The caller holds the lock.
 func (r *tieredReader) verifiedSince(since time.Time, partitions []TopicPartition) bool {
 	if r.index == nil {
 		return false
@@ -338,7 +338,8 @@ func (r *tieredReader) poll(ctx context.Context, client *kgo.Client) error {
 			return err
 		}
 		if errs := fetches.Errors(); len(errs) > 0 {
-			// Data loss, an offset that is gone, a right that is: all that kgo does not retry.
+			// These are the errors that kgo does not retry, such as data loss, a deleted offset or a revoked
+			// permission.
 			return fmt.Errorf("partition %d: %w", errs[0].Partition, r.cluster.plain(errs[0].Err))
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -383,14 +384,14 @@ func (r *tieredReader) check(source int32) {
 	r.cluster.opts.Logger.Info("tiered offsets are known", "topic", codec.RemoteLogMetadata, "records", n.Records, "partitions", n.Partitions, "unknown", n.Unknown)
 }
 
-// minSilence is the least time without a description of the topic after which it is read anew.
+// minSilence is the shortest time for which no broker must have described the topic before the reader starts again.
 const minSilence = 30 * time.Second
 
-// verify requests the ends of the topic's partitions every second, and when await wants
-// it, until the topic is another one or ctx ends. It also ends if no broker describes the topic
-// any more although the service client reaches the cluster: the next reading begins with the
-// bootstrap servers (see Client). While the service client does not reach it either, what was read
-// stays.
+// verify requests the end offsets of the topic's partitions every second, and whenever await asks for them. It
+// returns when ctx ends, or when the topic was created again or has more partitions. It also returns if no broker
+// describes the topic although the service client reaches the cluster, so that the next reading begins with the
+// bootstrap servers (see Client). If the service client cannot reach the cluster either, the reader keeps what it
+// has read.
 func (r *tieredReader) verify(ctx context.Context, client *kgo.Client, topic metadataTopic) error {
 	ticker := time.NewTicker(verifyEvery)
 	defer ticker.Stop()
@@ -415,12 +416,12 @@ func (r *tieredReader) verify(ctx context.Context, client *kgo.Client, topic met
 	}
 }
 
-// verifyOnce requests the ends. What cannot be had now is no error: what the reader says
-// gets too old by itself.
+// verifyOnce requests the end offsets. A failed request is not an error, because the reader's results then expire
+// by themselves.
 func (r *tieredReader) verifyOnce(ctx context.Context, client *kgo.Client, topic metadataTopic) (described bool, err error) {
 	requested := r.cluster.now()
-	// The requests end when all brokers have responded. One that is down must not hold up the
-	// others until what they said is too old.
+	// A request ends only when all brokers have responded. The timeout keeps a broker that is down from delaying
+	// the others' responses until they are too old.
 	brief, cancel := context.WithTimeout(ctx, 2*verifyEvery)
 	defer cancel()
 	now, err := describeMetadataTopic(brief, client)

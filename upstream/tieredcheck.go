@@ -26,9 +26,9 @@ const (
 	checkPatience = 30 * time.Second
 )
 
-// CheckTieredOffsets reads __remote_log_metadata to its end, as a Cluster with TieredOffsets
-// does from Start on, and returns what stands in its way, and what to do about it. It blocks
-// for 30 s and one RequestTimeout for each broker at the most, and until ctx ends.
+// CheckTieredOffsets reads __remote_log_metadata to its end, as a Cluster with TieredOffsets does after Start. It
+// returns the problems that it finds, with advice. It blocks for at most 30 s plus one RequestTimeout for each
+// broker, or until ctx ends.
 func (c *Cluster) CheckTieredOffsets(ctx context.Context) []error {
 	ctx, cancel := context.WithTimeout(ctx, checkPatience)
 	defer cancel()
@@ -45,8 +45,8 @@ func (c *Cluster) CheckTieredOffsets(ctx context.Context) []error {
 	return c.readOnce(ctx)
 }
 
-// metadataManager requests of a broker its RemoteLogMetadataManager; ok is false when it does
-// not tell, for which DESCRIBE_CONFIGS on the cluster is needed.
+// metadataManager returns the class of a broker's RemoteLogMetadataManager. ok is false if the broker does not
+// return it. The request needs DESCRIBE_CONFIGS on the cluster.
 func (c *Cluster) metadataManager(ctx context.Context, nodeID int32) (class string, ok bool) {
 	name := strconv.Itoa(int(nodeID))
 	resps, err := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker, []string{name}, []string{metadataManagerClass})

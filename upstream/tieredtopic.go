@@ -44,9 +44,9 @@ func describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTop
 	return metadataTopic{}, fmt.Errorf("topic %s: the Metadata response describes no partition of it", codec.RemoteLogMetadata)
 }
 
-// offsets requests of the leaders of all partitions the offset at a timestamp. Partitions
-// whose leader has none to give are absent. If there is an error, it is that of a leader, and the
-// partitions of others are there.
+// offsets requests the offset at a timestamp from the leaders of all partitions. The result lacks the partitions
+// whose leader returned no offset. If one leader fails, the error is that leader's, and the result still has the
+// partitions of the other leaders.
 func (m metadataTopic) offsets(ctx context.Context, client *kgo.Client, timestamp int64) (map[int32]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	t := kmsg.NewListOffsetsRequestTopic()

@@ -14,7 +14,7 @@ type plain struct{ *Machine }
 
 func (m plain) read(k kind, response []byte) error { return m.take(k, response) }
 
-// overwrites leaves what the broker refused as the broker said it.
+// overwrites keeps the broker's own error for a partition that the broker refused.
 func (plain) overwrites(_ *partition, code int16) bool { return code == 0 }
 
 func (m plain) complete() {
@@ -25,7 +25,8 @@ func (m plain) complete() {
 
 func (plain) extraSize() int64 { return 0 }
 
-// apply lets the last lookup decide, if none before it left the partition out.
+// apply records one lookup's result for partition i. The last lookup decides the partition, provided that the
+// partition was in all earlier responses.
 func (m plain) apply(k kind, i int, at point) {
 	complete := m.parts[i].flags&seenLookups == m.stage.seen()
 	switch {
@@ -42,14 +43,14 @@ func (m plain) apply(k kind, i int, at point) {
 	}
 }
 
-// place combines the highest remote offset with the log start and the local log start that
-// are known before it to the offset that is the result if it can be read.
+// place computes the candidate result from the highest remote offset and from the two start offsets, which arrived
+// earlier. The candidate becomes the result if the client may read that offset.
 func (m plain) place(i int, tier point) {
 	p, local, start := &m.parts[i], m.result.at(i), m.spare.at(i)
 	m.spare.put(i, tier)
 	if tier.offset < 0 {
-		// Rule 2. A local log start below the log start and without an epoch is one that the broker
-		// has not moved, since remote storage was off then.
+		// Rule 2. If the local log start is below the log start and has no epoch, the broker has not moved it,
+		// because remote storage was off when the records were deleted.
 		if local.offset > start.offset || local.offset < start.offset && local.epoch < 0 {
 			p.flags |= moved
 		}
@@ -58,9 +59,9 @@ func (m plain) place(i int, tier point) {
 	}
 	// Rule 3.
 	x := point{offset: max(after(tier.offset), start.offset), epoch: max(-1, tier.epoch, start.epoch)}
-	// The broker gave the epoch of the local log start, -1 where it has none. The one that it
-	// gives of the log start is its earliest: a bound, since a replica that was rebuilt from
-	// remote storage may have several up to there.
+	// For the local log start, the broker returned the exact epoch, or -1 if it has none. For the log start, it
+	// returned its earliest epoch. That is only a lower bound, because a replica that was rebuilt from remote
+	// storage may have several epochs up to the log start.
 	switch {
 	case local.offset == x.offset:
 		p.flags |= exact
@@ -71,7 +72,7 @@ func (m plain) place(i int, tier point) {
 	m.result.put(i, x)
 }
 
-// after returns the next offset; no offset is after the highest one.
+// after returns the next offset. It does not overflow at the highest possible offset.
 func after(offset int64) int64 {
 	if offset == math.MaxInt64 {
 		return offset
@@ -79,8 +80,9 @@ func after(offset int64) int64 {
 	return offset + 1
 }
 
-// settles says whether -5 and -1 alone decide; see the package documentation. Uploaded to the
-// end, or in the leader's own epoch: then the log start is not above it.
+// settles reports whether -5 and -1 alone decide the result. They do if the log is uploaded to its end, or if the
+// last uploaded offset is in the leader's own epoch, which proves that the log start is not above it. See the
+// package documentation.
 func settles(tier, last point) bool {
 	return tier.offset >= 0 && (last.offset <= after(tier.offset) || tier.epoch >= 0 && tier.epoch == last.epoch)
 }
@@ -123,9 +125,9 @@ func (m plain) applyFour(i int, last point) {
 	}
 }
 
-// endStage takes the topics that an offset of -5 proves tiered. It does so for
-// the partitions of the same stage only: before the next stage the topic may have been deleted and
-// created again, or its remote storage switched off.
+// endStage treats a topic as tiered if -5 returned an offset for one of its partitions. That proof holds for the
+// current stage only. Before the next stage, the topic may be deleted and created again, or its remote storage may
+// be switched off.
 func (m plain) endStage() {
 	if m.stage == epochSearch {
 		return
@@ -144,7 +146,7 @@ func (m plain) endStage() {
 	}
 }
 
-// judgeTopic takes the remote storage status of a topic for its doubtful partitions.
+// judgeTopic applies a topic's remote storage status to its doubtful partitions.
 func (m *Machine) judgeTopic(t *topic, status codec.RemoteStorage) {
 	for i := t.first; i < t.end; i++ {
 		if p := &m.parts[i]; p.outcome == doubtful {
@@ -153,7 +155,7 @@ func (m *Machine) judgeTopic(t *topic, status codec.RemoteStorage) {
 	}
 }
 
-// judge takes the remote storage status of a doubtful partition's topic.
+// judge decides a doubtful partition from the remote storage status of its topic.
 func (m *Machine) judge(p *partition, status codec.RemoteStorage) {
 	afterTwo := m.stage == twoLookups || m.stage == twoStatuses
 	if afterTwo && (status == codec.RemoteStorageEnabled || status == codec.RemoteStorageUnavailable) {

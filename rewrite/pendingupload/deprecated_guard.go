@@ -18,9 +18,9 @@ import (
 // transactions there. A segment is uploaded only below the last stable offset, so every transaction
 // that began below X has ended, and the list is complete.
 //
-// The Fetch is a consumer's, outside any fetch session: with the replica's id it would tell the
-// leader that the replica has that offset. It names one partition, since only the first one gets
-// a batch beyond the limit of bytes, and with it a list.
+// The Fetch is sent as a consumer's, outside any fetch session. With the replica's id, it would tell the leader
+// that the replica has reached that offset. The Fetch names one partition, because only the first partition gets a
+// batch that exceeds the byte limit, and the list comes only with a batch.
 //
 // A Fetch reads from one segment. So if it has room for more and gets just one batch, although
 // later records are stable, the segment ends there.

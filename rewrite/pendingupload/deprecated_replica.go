@@ -12,10 +12,10 @@ import (
 
 // Where a replica starts, for programs that use NewReplica. The proxy has its own rule, in internal/replica.
 //
-// A follower that starts anew requests -4, or with KIP-1023 -6. It takes the leader epochs from
-// the remote segment with the offset before the response, and fetches from that segment's end.
-// One rule serves both timestamps. L is the leader's -4, and X the offset after its -5. The
-// replica gets X if all of these hold, and otherwise the broker's own response to -4:
+// A follower that starts with an empty log requests -4, or -6 with KIP-1023. It reads the leader epochs from the
+// remote segment that holds the offset before the returned one, and fetches from that segment's end. One rule
+// serves both timestamps. Let L be the leader's result for -4, and X the offset after its result for -5. If all of
+// the following hold, the replica gets X. Otherwise it gets the broker's own response to -4.
 //
 //  1. X is above L and below the log end.
 //  2. X has the leader epoch of the offset before it. After an unclean election -5 is cut to the
@@ -26,8 +26,8 @@ import (
 //     and a replica that finds that upload starts at its end, where nothing was checked. It holds
 //     if the last upload is of the leader's own epoch; else the guard's Fetch must show it.
 //
-// The request itself, with -4 in place, is the first lookup. So the fallback is there before
-// anything else can fail, and it is patched only for a partition that has passed every check.
+// The first lookup is the replica's own request, with its timestamps replaced by -4. So the fallback response
+// exists before anything else can fail. It is patched only for a partition that has passed every check.
 //
 // Source: TierStateMachine.buildRemoteLogAuxState, RemoteLogManager.findHighestRemoteOffset.
 
@@ -45,7 +45,7 @@ const (
 	AlsoEarliestLocal
 )
 
-// Bootstrap is the outcome of the rule for a partition. With all but the first, the replica
+// Bootstrap is the outcome of the rule for a partition. With every outcome except BootstrapSkipped, the replica
 // gets the broker's own response to -4.
 type Bootstrap uint8
 
@@ -109,8 +109,8 @@ func (r *Request) ReplicaID() int32 { return int32At(r.frame, r.body) }
 // none of the timestamps. highest is the broker's highest version of ListOffsets, 9 or more. The
 // machine keeps no part of the request's frame, and waits only for responses.
 //
-// Deprecated: Nothing keeps a replica out of the ISR that loses its leader epochs after the skip.
-// Use package proxy, which also watches the replica's Fetch.
+// Deprecated: Nothing keeps a replica out of the ISR if it loses its leader epochs after the skip. Use package
+// proxy, which also watches the replica's Fetch.
 func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	replicas := func(timestamp int64) (partition, int64, bool) {
 		local := served == AlsoEarliestLocal && timestamp == codec.EarliestLocalTimestamp
@@ -186,7 +186,7 @@ func (m *replica) takeEnd(r round, end epochEnd) findings {
 
 func (*replica) endRows(int, findings) {}
 
-// fallBack leaves a partition the broker's own response.
+// fallBack keeps the broker's own response for a partition.
 func (m *replica) fallBack(i int, why Bootstrap) {
 	m.parts[i].outcome, m.decisions[i].Outcome = empty, why
 }
@@ -206,7 +206,7 @@ func (m *Machine) Expire() (unanswered int, ok bool) {
 	return unanswered, true
 }
 
-// abandon leaves every partition that is not decided the broker's own response.
+// abandon keeps the broker's own response for every partition that is not decided.
 func (m *replica) abandon(why Bootstrap) {
 	for i := range m.decisions {
 		if o := m.parts[i].outcome; o == undecided || o == searching || o == unguarded {

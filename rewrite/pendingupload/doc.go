@@ -1,9 +1,14 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package pendingupload serves ListOffsets with timestamp -6 (earliest pending upload
-// offset, KIP-1023) from the lookups that brokers of Kafka 3.9 to 4.1 have. It has no
-// socket, goroutine or clock: responses of the broker go in, requests for it come out.
+// Package pendingupload serves ListOffsets with timestamp -6 (the earliest pending upload offset, KIP-1023) in
+// front of brokers of Kafka 3.9 to 4.1. It derives the result from lookups, which are requests that those brokers
+// do support. The package has no socket, goroutine or clock: the caller passes in the broker's responses, and gets
+// back the requests to send.
+//
+// In this text, a timestamp such as -5 also stands for the lookup with that timestamp and for its result. The
+// result "none" is offset -1 without an error. A "native" broker is one that serves -6 itself (Kafka 4.2 and
+// later).
 //
 // # One exchange
 //
@@ -17,13 +22,13 @@
 //	}
 //	m.Response()
 //
-// Ready may be called at any time; it gives nothing when nothing is to be sent. After an
-// error of Step the machine is of no further use and the session must close: a broker
-// connection whose responses cannot be read has lost its place.
+// Ready may be called at any time, and returns no lookup if there is nothing to send. If Step returns an error, the
+// machine is unusable and the session must close, because later responses on that broker connection can no longer
+// be matched to their requests.
 //
 // # Memory and time
 //
-// A request may name a million partitions, so little is kept of each. A machine holds
+// A request may name a million partitions, so a machine keeps little for each partition:
 //
 //	after New      12 bytes for each partition that requests -6, and a copy of the client's
 //	               frame (17 bytes or more for each) until Ready has given it as a lookup
@@ -31,19 +36,17 @@
 //	               response to the client's own request (27 bytes or more for each)
 //	when Done      the response
 //
-// and for each topic its name and 29 to 35 bytes. A lookup is built when Ready is called:
-// 17 bytes for each partition, up to 52 in an epoch round of more than 8192 of them.
-// Size says what is kept now. Nothing of a broker's response is kept but that one copy, however
-// often it names a partition and whether or not that was requested. A Request has 4 bytes for
-// each partition that requests -5 or below, and partitions that are not in the order of their
-// index cost 20 bytes each while New sorts them.
+// For each topic, the machine also keeps the name and 29 to 35 bytes. A lookup is built only when Ready is called.
+// It takes 17 bytes for each partition, or up to 52 in an epoch round of more than 8192 partitions. Size returns
+// the current total. Apart from that one copy, the machine keeps nothing of a broker's response, even if the
+// response repeats partitions or names some that were not requested. A Request takes 4 bytes for each partition
+// that requests -5 or below. Partitions that are not in index order cost 20 bytes each while New sorts them.
 //
-// Responses that name partitions in the order of the lookup find them without a search, and a
-// request that names them in order is not sorted. On a busy 2 GHz core, for each partition
-// of topics with many: New takes 80 ns, a lookup 30 ns, a Step 50 to 200 ns (the last one
-// writes the response); where each topic has one partition, up to five times as much. So a
-// request of 100,000 partitions is worth another goroutine, and a machine shares nothing with
-// others. BenchmarkMachine measures this.
+// If a response names the partitions in the order of the lookup, the machine finds them without a search. A request
+// that is already in order is not sorted. On a busy 2 GHz core, with many partitions in each topic, New takes 80 ns
+// for each partition, a lookup 30 ns, and a Step 50 to 200 ns (the last Step writes the response). With one
+// partition in each topic, the cost is up to five times as high. So a request of 100,000 partitions is worth moving
+// to another goroutine, which is safe because machines share nothing. BenchmarkMachine measures these times.
 //
 // # The lookups
 //
@@ -54,43 +57,45 @@
 //	-5  highest remote offset    the client's own request, -6 replaced by -5 in place
 //	-1  last fetchable offset    the partitions that requested -6
 //
-// The response to the third one becomes the response to the client: it is patched in place,
-// so all other partitions, unknown tags, the order, and duplicates stay as the broker
-// sent them. Then the statuses on remote.storage.enable are waited for where they matter,
-// and last, where the epoch of the offset is still open, OffsetForLeaderEpoch rounds
-// follow (see epochs.go).
+// The response to the third request becomes the response to the client. It is patched in place, so all other
+// partitions, unknown tags, the order and duplicates stay as the broker sent them. Next, if a result depends on a
+// topic's remote.storage.enable, the machine waits for that status. Last, if the leader epoch of a result is still
+// unknown, the machine searches for it with rounds of OffsetForLeaderEpoch (see epochs.go).
 //
 // # Two lookups first
 //
-// Where both of these are so, -5 and -1 decide without the log start:
+// If -5 returns an offset, then -5 and -1 decide the result without the log start in two cases:
 //
-//   - -5 is an offset, and
-//   - it is the last one that the reader may read (the result is none), or its epoch is the
-//     leader's own, which -1 returns (the result is the offset after it, in that epoch). For
-//     when the leader began, the log start was not above the first offset of its epoch, and
-//     each time it raises the log start it cuts its leader epoch cache there, so that -5
-//     has no epoch any more once the log start is above it.
+//   - The offset is the last one that the client may read. The result is none.
+//   - The offset is in the leader's own epoch, which -1 returns. The result is the next offset, in that epoch.
 //
-// With the plan TwoFirst these two go out first, which costs a broker half of what four
-// cost. Then come the statuses, and the four, -5 among them, for the partitions that are
-// still open. The epoch of an older leader does not do: a replica that is rebuilt from
-// remote storage takes over epochs from below its log start, and may lead before it has
-// looked how far remote storage goes (TierStateMachine.buildRemoteLogAuxState). Nor does a
-// follower, which responds to the debugging replica id -2: that has all four sent.
+// The second case is safe because the log start cannot be above the offset. When the leader was elected, the log
+// start was not above the first offset of its epoch. Each time the leader raises the log start, it also truncates
+// its leader epoch cache there. So once the log start is above the uploaded offset, -5 returns no epoch.
 //
-// One lookup is never enough. -5 is the same whether or not a readable record follows it, and a
-// request may name a partition only once. An end from an earlier request may be that of a topic
-// which was created again, and OffsetForLeaderEpoch returns the log end, not what may be read.
+// With the plan TwoFirst, these two lookups go out first, which halves the cost for the broker. The machine then
+// waits for the remote storage statuses, and sends all four lookups (-5 again too) for the partitions that are
+// still undecided.
+//
+// The epoch of an earlier leader proves nothing. A replica that is rebuilt from remote storage takes over epochs
+// from below its log start, and it may become leader before it has checked how far remote storage reaches
+// (TierStateMachine.buildRemoteLogAuxState). The argument does not hold for followers either. Followers serve
+// requests with the debugging replica id -2, so such requests always get all four lookups.
+//
+// One lookup is never enough. The result of -5 is the same whether or not a readable record follows it, and one
+// request cannot name a partition twice. An end offset from an earlier request may belong to a topic that has since
+// been deleted and created again. OffsetForLeaderEpoch does not help, because it returns the log end, not the end
+// of what the client may read.
 //
 // # The rules
 //
-//  1. An error code in any lookup is the result. A partition that is missing from an
-//     response gets UNKNOWN_SERVER_ERROR.
-//  2. Nothing uploaded (-5 is negative): none, unless remote storage is on for the topic,
-//     the local log starts where the log starts, and there is a record to read; then it
-//     is the log start.
-//  3. Something uploaded: the offset after it, or the log start if that is higher; none
-//     if the reader may not read there.
+//  1. If any lookup returns an error code, that error is the result. A partition that is missing from a response
+//     gets UNKNOWN_SERVER_ERROR.
+//  2. If nothing is uploaded (-5 is negative), the result is the log start, provided that remote storage is on for
+//     the topic, the local log starts at the log start, and there is a record to read. Otherwise the result is
+//     none.
+//  3. If something is uploaded, the result is the offset after the last uploaded one, or the log start if that is
+//     higher. If the client may not read that offset, the result is none.
 //
 // Source: Kafka 4.2 UnifiedLog.fetchEarliestPendingUploadOffset,
 // Partition.fetchOffsetForTimestamp, ReplicaManager.fetchOffset; of the older brokers
@@ -99,54 +104,52 @@
 //
 // # Races
 //
-// Offsets move while the lookups run. Short of a leader change, which shows as an
-// error, all four only grow, and remote <= last-1, start <= local, start <= last hold at
-// any instant. (If the same leader is elected again between two lookups, and the client names no
-// epoch, the right offset may have the epoch of before.) With two lookups the log start was not above tier+1 when -5 was
-// made, so that tier+1 was the native offset then. With four the order -4, -2, -5,
-// -1 makes a composed response one that a native broker could have given at some instant
-// between the first lookup and the last:
+// Offsets move while the lookups run. Call the results of -4, -2, -5 and -1 local, start, tier and last. A leader
+// change shows as an error. Without one, all four offsets only grow, and tier <= last-1, start <= local and start
+// <= last hold at every instant. (If the same leader is elected again between two lookups, and the client names no
+// epoch, the result may have the right offset with the previous epoch.)
 //
-//   - -4 before -2: local > start means that it was so when the response to -4 was made (the leader
-//     does not know yet what is uploaded), since start only grew. local < start means
-//     that records were deleted in between and both start there now, if the local log start had
-//     an epoch. Without one it is the start of a log whose records were deleted before remote
-//     storage was switched on: the leader moves it only from then on, and a native result is none
-//     until it does. (Records deleted in between from a log that lost its epochs look the same:
-//     the result is none once, where a native one is the log start.) Requested the other way
-//     round, or compared with "!=", these cannot be distinguished.
-//   - -2 before -5: with tier+1 < start the result is start, and it was when -2 was
-//     made, as less was uploaded then. With tier+1 >= start it is tier+1, and it was
-//     when that to -5 was made.
-//   - -1 last, in both: a result that only later appends made readable was the native
-//     one right after that append, as neither start nor tier can pass the end of the log
-//     before.
+// With two lookups, the log start was not above tier+1 when the broker served -5, so tier+1 was the native result
+// at that instant. With four lookups, the order -4, -2, -5, -1 ensures that a native broker could have returned the
+// same result at some instant between the first lookup and the last:
 //
-// The status of a topic's remote storage is wanted when the responses to -5 that it is
-// combined with are there, in each stage anew. So a topic that is deleted, created again
-// or switched between two stages gets a response of what it is in the second, and what is
-// left is the age of the status itself, which is its giver's to bound (package upstream).
+//   - -4 comes before -2. Since start only grows, local > start means that this already held when the broker served
+//     -4: the leader does not yet know what is uploaded. If local < start and local has an epoch, records were
+//     deleted between the two lookups, and both logs now begin at start. If local < start and local has no epoch,
+//     the records were deleted before remote storage was switched on. The leader moves the local log start only
+//     from then on, and the native result is none until it does. (A deletion between the two lookups looks the same
+//     if the log has lost its epochs. The result is then none for one request, where the native result is the log
+//     start.) In the opposite order, or with the comparison "!=", these cases could not be told apart.
+//   - -2 comes before -5. If tier+1 < start, the result is start. That was the native result when the broker served
+//     -2, because no more was uploaded then. If tier+1 >= start, the result is tier+1, which was the native result
+//     when the broker served -5.
+//   - -1 comes last, in both plans. If only a later append made the result readable, it was the native result just
+//     after that append, because until then neither start nor tier could pass the end of the log.
 //
-// One case remains: the log start passes the result while it is being composed, which
-// takes a DeleteRecords of records that were not uploaded yet. Then the result may be an
-// offset that is gone, as a native result would be one moment later, but never with the epoch
-// of another record: where that could happen, in the epoch search, the partition gets
-// OFFSET_NOT_AVAILABLE, which clients retry.
+// The machine asks for a topic's remote storage status after the responses to -5 have arrived, and asks again in
+// each stage. So if a topic is deleted, created again or reconfigured between two stages, the result describes the
+// topic as it is in the second stage. The status itself can still be out of date. Its provider (package upstream)
+// must limit its age.
+//
+// One race remains: the log start can pass the result while the lookups run. That requires a DeleteRecords of
+// records that are not yet uploaded. The result may then be an offset that no longer exists, as a native result
+// would be a moment later. But the result never has the epoch of another record. That could happen only in the
+// epoch search, which returns OFFSET_NOT_AVAILABLE instead, and clients retry that error.
 //
 // # Where the response is not the native one
 //
-// No request returns enough for these. Two errors are wider than the native ones, and one
-// offset is given where a native broker gives none:
+// In three cases, no lookup returns enough to reproduce the native response. In the first two, the client gets an
+// error that a native broker might not return. In the third, it gets an offset where a native broker returns none.
 //
-//   - A new leader whose high watermark has not reached its epoch yet responds to -1 with
-//     consumers with OFFSET_NOT_AVAILABLE always, and a native -6 only if the offset is at
-//     the high watermark. Clients retry the error, and it ends with the election.
-//   - A follower responds to ListOffsets of the debugging replica id -2, but only a leader
-//     responds to OffsetForLeaderEpoch: where the epoch has to be searched, such a request gets
-//     NOT_LEADER_OR_FOLLOWER.
-//   - A broker responds to -5 with none, too, when what it uploaded lies beyond what the reader may
-//     read. Only an unclean election that took records back which were uploaded leads there.
-//     It then looks as if nothing was uploaded, and the result is the log start.
+//   - Just after an election, the high watermark can still be below the start of the new leader's epoch. Until it
+//     catches up, a consumer that requests -1 always gets OFFSET_NOT_AVAILABLE, and so the result of -6 is that
+//     error too. A native broker returns the error for -6 only if the offset is at the high watermark. Clients
+//     retry, and the error ends when the high watermark has caught up.
+//   - A follower serves ListOffsets for the debugging replica id -2, but only a leader serves OffsetForLeaderEpoch.
+//     If such a request to a follower needs an epoch search, it gets NOT_LEADER_OR_FOLLOWER.
+//   - A broker also returns none for -5 if the uploaded offset is beyond what the client may read. That happens
+//     only after an unclean election has discarded records that were already uploaded. It then looks as if nothing
+//     was uploaded, and the result is the log start.
 //
 // # Replicas
 //
@@ -154,8 +157,8 @@
 //
 // # Brokers without -5
 //
-// Brokers of Kafka 3.6 to 3.8 end at version 8. In front of them a Machine has another one make
-// the -5 that it looks up, from what is known of their metadata topic (see older.go); requests
-// with -5 need only that one. Two more differences follow: -5 gets OFFSET_NOT_AVAILABLE where -1
-// is, and it is not limited to what the reader may read.
+// Brokers of Kafka 3.6 to 3.8 support ListOffsets only up to version 8, which lacks -5. In front of them, a Machine
+// runs a second, inner machine that derives -5 from the topic __remote_log_metadata (see older.go). A client's
+// request for -5 needs only that second machine. The derived -5 differs from the native one in two ways: it returns
+// OFFSET_NOT_AVAILABLE whenever -1 does, and it is not limited to the offsets that the client may read.
 package pendingupload

@@ -3,7 +3,7 @@
 
 package pendingupload
 
-// The epoch of an offset X.
+// This file finds the leader epoch of an offset X.
 //
 // The response to OffsetForLeaderEpoch(e) has the floor entry of e in the broker's leader epoch
 // cache and the start of the next entry, so
@@ -12,19 +12,20 @@ package pendingupload
 //	end offset <= X  the epoch of X is above e
 //	-1, -1           e is above every entry
 //
-// Between the bounds that the lookups give (the epoch of a known offset at or below X,
-// and the current leader epoch) a round requests several candidates at once, of every
-// partition that still needs it. A request may name a partition several times; brokers
-// response each, in order. X is mostly the offset after the last uploaded one, so its
-// epoch is that of the last uploaded one or the next entry, and epochs skip few numbers
-// (a restart adds two): most candidates stand right above the lower bound, some right
-// below the upper one, the rest at even distances, so that what is left shrinks fast
-// whatever the history. One round is enough in nearly every case.
+// The lookups give two bounds: the epoch of a known offset at or below X, and the current leader epoch. Each round
+// requests several candidate epochs between the bounds, for every partition that still needs the search. This works
+// because an OffsetForLeaderEpoch request may name a partition several times, and the broker returns a row for
+// each, in order.
 //
-// For an e older than its first entry the broker responds with e itself and the start of
-// that entry. Once the log start has passed X, every old epoch therefore seems to be that of X,
-// and that can begin between any two rows of a response. So the last row of each partition is
-// beforeEpochs: if the cache still reaches X then, it did for all rows before.
+// X is usually the offset after the last uploaded one, so its epoch is that of the last uploaded offset or the next
+// entry in the cache. Epochs also skip few numbers (a restart adds two). So most candidates are just above the
+// lower bound, and some are just below the upper bound. The rest are evenly spaced, so that the range shrinks
+// quickly with any history. One round is nearly always enough.
+//
+// If e is older than the first entry of the cache, the broker returns e itself and the start of that entry. So once
+// the log start has passed X, every old epoch appears to be the epoch of X. This can begin between any two rows of
+// a response. To detect it, the last row of each partition requests beforeEpochs. If the cache still reaches X in
+// that row, it did so in all earlier rows.
 //
 // Source: LeaderEpochFileCache.endOffsetFor and epochForOffset; KIP-320.
 const (
@@ -32,9 +33,10 @@ const (
 	// no end: it means "no epoch".
 	beforeEpochs int32 = -2
 
-	// candidatesPerRound bounds a round: 13 bytes each in the request, 19 in the response, 0.4
-	// and 0.6 MiB in all. Only a request of more than 8192 partitions that all need a search
-	// exceeds it, by minCandidates for each, less than four times its own size.
+	// candidatesPerRound limits the size of a round. A candidate takes 13 bytes in the request and 19 in the
+	// response, which makes 0.4 and 0.6 MiB in all. A round exceeds the limit only if more than 8192 partitions
+	// need a search. Each then gets minCandidates, and the round is less than four times the size of the client's
+	// request.
 	candidatesPerRound = 32768
 	// A partition gets no more than maxCandidates, since more would not save a round, and
 	// no fewer than minCandidates, which halve what is left.
@@ -42,10 +44,9 @@ const (
 	minCandidates = 4
 )
 
-// bounds are what is known of the epoch of a partition's offset: it is from lo to hi, and
-// nothing is left to look up when they are equal. lo is -1 while no lookup gave an epoch at or
-// below the offset: the broker's cache may start above it, and then no broker has an epoch
-// for it. Epochs start at 0.
+// bounds says that the epoch of a partition's offset is between lo and hi, inclusive. The search ends when they are
+// equal. lo is -1 until a lookup returns an epoch at or below the offset. Until then the broker's cache may start
+// above the offset, in which case a native broker has no epoch for it either. Epochs start at 0.
 type bounds struct{ lo, hi int32 }
 
 func (m plain) boundsOf(i int) bounds { return bounds{m.result.epochs[i], m.spare.epochs[i]} }
@@ -70,7 +71,7 @@ func (s bounds) candidates(width int) int {
 	return min(width, int(s.hi)-int(s.lowest())+1)
 }
 
-// candidate returns one of them. They ascend, but for the last one: beforeEpochs.
+// candidate returns the k-th candidate. The candidates ascend, except for the last one, which is beforeEpochs.
 func (s bounds) candidate(k, width int) int32 {
 	if k == s.candidates(width)-1 {
 		return beforeEpochs
@@ -96,12 +97,13 @@ func (m plain) epoch(i, k int) int32 { return m.boundsOf(i).candidate(k, m.width
 // findings are what the rows of one partition have shown.
 type findings struct {
 	known bounds
-	// passed: the log start has passed the offset. contradicted: a row cannot be.
+	// passed means that the log start has passed the offset. contradicted means that the broker returned an
+	// impossible row.
 	passed, contradicted bool
 }
 
-// takeEnd draws the conclusions of one row. Every row of a candidate between the bounds moves
-// one of them past it, so a search ends.
+// takeEnd narrows the bounds with one row. The row of a candidate between the bounds always moves one bound past
+// that candidate, so every search ends.
 func (m plain) takeEnd(r round, e epochEnd) findings {
 	f := r.found
 	if r.taken == 0 {

@@ -5,8 +5,8 @@ package pendingupload
 
 import "tiergate/codec"
 
-// finish makes the response: the broker's response to the client's own request with the
-// partitions of the table patched.
+// finish builds the client's response. It takes the broker's response to the client's own request, and patches the
+// machine's partitions in it.
 func (m *Machine) finish() {
 	m.patch()
 	m.variant.complete()
@@ -44,8 +44,8 @@ func (m *Machine) put(i int, row []byte) {
 	putInt32At(row, rowEpoch, result.epoch)
 }
 
-// addMissing extends the response by a topic for each that has partitions which the broker's
-// response to -5 left out: every partition gets a response.
+// addMissing appends the partitions that the broker left out of its response to -5, under new topic entries. So the
+// client gets a result for every partition.
 func (m *Machine) addMissing() {
 	topics, size := m.countRows(minRow, func(p *partition, _ int) int { return bit(p.flags&placed == 0) })
 	if topics == 0 {

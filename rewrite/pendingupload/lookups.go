@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// Places in a partition of this request. Source: OffsetForLeaderEpochRequest.json.
+	// These are the offsets of the fields in a partition of an OffsetForLeaderEpoch request. Source:
+	// OffsetForLeaderEpochRequest.json.
 	candidateIndex        = 0
 	candidateCurrentEpoch = 4
 	candidateEpoch        = 8
 	epochCandidateLen     = 13
 )
 
-// header is what the lookups repeat of the client's request.
+// header holds the fields that the lookups copy from the client's request.
 type header struct {
 	correlationID int32
 	// clientID is nil for null.
@@ -29,7 +30,7 @@ type header struct {
 	timeout             [timeoutLen]byte
 }
 
-// headerOf returns a copy of what the lookups repeat of a request.
+// headerOf copies those fields from a request.
 func headerOf(r *Request) header {
 	h := header{correlationID: codec.RequestCorrelationID(r.frame), clientID: slices.Clone(r.clientID)}
 	copy(h.replicaAndIsolation[:], r.frame[r.body:])
@@ -39,7 +40,7 @@ func headerOf(r *Request) header {
 	return h
 }
 
-// ownLookup makes the client's own request, in which collect has replaced timestamps, a lookup.
+// ownLookup turns the client's own request into a lookup. collect has already replaced its timestamps.
 func (m *Machine) ownLookup() Lookup {
 	version := min(m.version, m.own.Version) // a replica's may be below that of the other lookups
 	frame, times := m.own.Lower(version), m.own.times
@@ -97,9 +98,8 @@ func (m *Machine) epochLookup() Lookup {
 	return endLookup(codec.KeyOffsetForLeaderEpoch, codec.OffsetForLeaderEpochLookup, b)
 }
 
-// countRows counts the rows that each topic has in a frame, where rows is their number for a
-// partition and its place, and returns the number of topics that have any and the length of
-// these topics in the frame.
+// countRows counts the rows that each topic will have in a frame. rows returns the number of rows for the partition
+// at position i. The results are the number of topics that have rows, and their total size in bytes.
 func (m *Machine) countRows(rowLen int, rows func(p *partition, i int) int) (topics, size int) {
 	for i := range m.topics.list {
 		t := &m.topics.list[i]
@@ -115,7 +115,8 @@ func (m *Machine) countRows(rowLen int, rows func(p *partition, i int) int) (top
 	return topics, size
 }
 
-// appendTopics appends the topics that countRows found rows of: name, array of rows, no tags.
+// appendTopics appends each topic for which countRows found rows: its name, its array of rows and an empty tag
+// section.
 func (m *Machine) appendTopics(b []byte, rows func(b []byte, t *topic) []byte) []byte {
 	for i := range m.topics.list {
 		t := &m.topics.list[i]

@@ -15,13 +15,13 @@ import (
 type State uint8
 
 const (
-	// AwaitResponses: there are lookups to be sent or responses to come.
+	// AwaitResponses means that lookups must be sent, or that their responses are outstanding.
 	AwaitResponses State = iota
-	// AwaitRemoteStorage: every response is in, and SetRemoteStorage must be called.
+	// AwaitRemoteStorage means that all responses have arrived, and SetRemoteStorage must be called.
 	AwaitRemoteStorage
-	// Done: Response holds the response to the client.
+	// Done means that Response returns the response for the client.
 	Done
-	// AwaitUploaded: Take must be called. Only in front of brokers without -5.
+	// AwaitUploaded means that Take must be called. It occurs only in front of brokers without -5.
 	AwaitUploaded
 )
 
@@ -47,48 +47,46 @@ type Plan uint8
 const (
 	// AllFour requests all four at once.
 	AllFour Plan = iota
-	// TwoFirst requests -5 and -1, and for all four only where those leave something open:
-	// half the cost where they do not, half as much again where they do.
+	// TwoFirst requests -5 and -1 first, and all four only for partitions that those two leave undecided. It costs
+	// half as much as AllFour if two lookups are enough, and one and a half times as much otherwise.
 	TwoFirst
 )
 
 // Lookup is a request that the session sends on its broker connection.
 type Lookup struct {
 	Key, Version int16
-	// Frame is the whole request with the client's client id and correlation id 0: the
-	// session puts its own. It belongs to the caller.
+	// Frame is the whole request, with the client's client id. Its correlation id is 0, and the session must set
+	// its own. Frame belongs to the caller.
 	Frame []byte
-	// Patient: the client also requests offsets by time. The broker may look for them in remote
-	// storage, and respond when it has them, or after the client's own timeout.
+	// Patient is true if the client also requests offsets by time. The broker may then search remote storage, and
+	// respond only when the search ends or the client's own timeout expires.
 	Patient bool
 }
 
-// Report counts what one exchange took and gave. Partitions are those that requested
-// -6, each once.
+// Report counts the lookups and the results of one exchange. It counts each partition that requested -6 once.
 type Report struct {
-	// Lookups is the number of broker requests: 4, or 2 (TwoFirst) and 4 more where those leave
-	// a partition open, and the epoch rounds.
+	// Lookups is the number of requests to the broker, including the epoch rounds. AllFour sends 4. TwoFirst sends
+	// 2, and 4 more if a partition is still undecided.
 	Lookups int
 	// EpochRounds is the number of OffsetForLeaderEpoch requests among them.
 	EpochRounds int
 	// Open is the number of partitions that two lookups leave open.
 	Open int
-	// Offsets partitions have an offset, Empty ones have none, Errors have an error
-	// code. Together they are all partitions. They count when the machine is Done.
+	// Offsets, Empty and Errors count the partitions that have an offset, no offset and an error code. Together
+	// they cover all partitions. They are set when the machine is Done.
 	Offsets, Empty, Errors int
-	// Uploaded partitions are among Empty because all that can be read of them is uploaded,
-	// Untiered ones because their topic has remote storage off.
+	// Uploaded counts the Empty partitions whose readable records are all uploaded. Untiered counts the Empty
+	// partitions whose topic has remote storage off.
 	Uploaded, Untiered int
 	// Codes are Errors by error code; nil if there is none.
 	Codes map[int16]int
 	// UnknownRemoteStorage is the number of partitions among Empty whose topic's
 	// remote.storage.enable was not known.
 	UnknownRemoteStorage int
-	// Tiered are the topics that an offset of -5 proved to have remote storage on, each
-	// once.
+	// Tiered lists, once each, the topics for which -5 returned an offset. That proves that their remote storage is
+	// on.
 	Tiered []string
-	// UnknownUploads is the number of partitions that have none because what is uploaded of
-	// them is not known.
+	// UnknownUploads is the number of partitions that have no offset because their uploaded offsets are unknown.
 	UnknownUploads int
 }
 
@@ -101,15 +99,16 @@ const (
 	offsetNotAvailable int16 = 78
 )
 
-// debuggingReplicaID is the replica id that followers serve too; what makes two lookups
-// enough is so of leaders.
+// debuggingReplicaID is the replica id for which followers serve ListOffsets too. Two lookups are enough only on a
+// leader, so such a request gets all four.
 const debuggingReplicaID int32 = -2
 
-// Machine is one ListOffsets request in flight: one with -6 in it and, in front of brokers of
-// Kafka 3.6 to 3.8, which have no -5 either, one with -5. stages says where it is and what
-// comes next. It has no socket, goroutine or clock and shares nothing, so that it may move from
-// one goroutine to another between calls, but it is not safe for concurrent use. Its memory is
-// bounded by a small multiple of the client's frame plus the broker's response to it; see Size.
+// Machine is one ListOffsets request in flight. The request contains -6 or, in front of brokers of Kafka 3.6 to
+// 3.8, -5. The table stages defines the order of the machine's steps.
+//
+// A Machine has no socket, goroutine or clock, and shares nothing. It may move to another goroutine between calls,
+// but is not safe for concurrent use. Its memory is limited to a small multiple of the client's frame plus the
+// broker's response to it; see Size.
 type Machine struct {
 	// version is that of ListOffsets lookups.
 	version int16
@@ -123,18 +122,21 @@ type Machine struct {
 	sent, received int
 	broken         error
 
-	// own is a copy of the client's request until Ready gives it as the lookup ownKind, whose
-	// timestamp takes the place of those that the broker does not know.
+	// own is a copy of the client's request. Ready returns it as the lookup ownKind, whose timestamp replaces the
+	// timestamps that the broker does not know.
 	own     Request
 	ownKind kind
-	// What is known of each partition's offsets, allocated with the responses. While the
-	// lookups come in, result has the local log start and spare the log start; from -5 on,
-	// result has the offset that is the result if it can be read, with its epoch or a lower
-	// bound of it, and spare has -5. After two lookups result has -5. While an epoch is
-	// searched, spare has its upper bound.
+	// result and spare hold each partition's offsets, and are allocated when the first response arrives. Their
+	// meaning changes:
+	//
+	//   - Before the response to -5, result holds the local log start, and spare the log start.
+	//   - After that response, result holds the candidate offset with its epoch, or with a lower bound of the
+	//     epoch. spare holds -5.
+	//   - In the stage with two lookups, result holds -5.
+	//   - During an epoch search, spare holds the upper bound of the epoch.
 	result, spare column
-	// response is the response to the client's own request in a copy of ours, which becomes the
-	// client's, and at is where its parts are.
+	// response is a copy of the broker's response to the client's own request, and is patched to become the
+	// client's response. at holds the offsets of its parts.
 	response []byte
 	at       responseParts
 	throttle int32
@@ -143,15 +145,14 @@ type Machine struct {
 	report Report
 
 	variant variant
-	// latestTiered makes the -5 that this machine looks up, while it does so and if the broker
-	// has none.
+	// latestTiered is the inner machine that derives -5 for a broker that lacks it. It is set only while that
+	// lookup runs.
 	latestTiered *older
 }
 
-// New returns a machine for a client's ListOffsets request. version is the highest one of the
-// broker, 8 to 10. At 9 and 10 the request must have version 11 and request -6 at least once; at
-// 8 it must have version 9 to 11 and request -5 or -6. The machine keeps no part of the
-// request's frame.
+// New returns a machine for a client's ListOffsets request. version is the broker's highest version of ListOffsets,
+// from 8 to 10. If version is 9 or 10, the request must have version 11 and contain -6. If version is 8, the
+// request must have version 9 to 11 and contain -5 or -6. The machine keeps no reference to the request's frame.
 func New(r Request, version int16, plan Plan) (*Machine, error) {
 	pending := r.Version == codec.ListOffsetsPendingUpload && r.PendingUpload > 0
 	switch {
@@ -175,7 +176,7 @@ func New(r Request, version int16, plan Plan) (*Machine, error) {
 	return m, nil
 }
 
-// machineFor returns a machine for the partitions of r that of chooses. It keeps r, which
+// machineFor returns a machine for those partitions of r that the function of selects. The machine keeps r, which
 // becomes the lookup ownKind. The caller sets the stage and the variant.
 func machineFor(r Request, version int16, ownKind kind, of choice) *Machine {
 	m := &Machine{version: version, header: headerOf(&r), own: r, ownKind: ownKind}
@@ -184,10 +185,9 @@ func machineFor(r Request, version int16, ownKind kind, of choice) *Machine {
 	return m
 }
 
-// Ready returns the next lookup that must be sent now. ok is false when there is none: the
-// machine waits for something else, or is Done. Lookups are sent in the order in which
-// Ready gives them. Each is built when it is wanted, so that a caller that sends one before
-// it wants the next has one at a time in memory.
+// Ready returns the next lookup to send. ok is false if the machine waits for something else, or is Done. The
+// caller must send the lookups in the order in which Ready returns them. Each lookup is built on demand, so a
+// caller that sends one before it takes the next has only one in memory.
 func (m *Machine) Ready() (a Lookup, ok bool) {
 	if m.latestTiered != nil {
 		return m.latestTiered.Ready()
@@ -227,9 +227,9 @@ func (m *Machine) State() State {
 	return stages[m.stage].state
 }
 
-// Step takes a whole response frame, the response to the oldest lookup without one; of a Fetch
-// response the first GuardFront bytes are enough. Its correlation id is the caller's to check.
-// response is the caller's again after the call. After an error the machine is of no further use.
+// Step takes the complete response frame for the oldest unanswered lookup. For a Fetch response, the first
+// GuardFront bytes are enough. The caller must check the correlation id, and may reuse response after the call.
+// After an error the machine is unusable.
 func (m *Machine) Step(response []byte) error {
 	if m.broken != nil {
 		return m.broken
@@ -288,8 +288,8 @@ func (m *Machine) takeLookup(k kind, frame []byte, mark flags) error {
 	return err
 }
 
-// eachRow calls row with the topic, the place and the offset of each partition in a response
-// that requested -6.
+// eachRow calls row for each partition in a response that requested -6. It passes the topic, the partition's
+// position in m.parts, and the row's offset in the frame.
 func (m *Machine) eachRow(frame []byte, l layout, row func(t *topic, i, off int)) (responseParts, error) {
 	var t *topic
 	i := 0
@@ -312,7 +312,7 @@ func (m *Machine) eachRow(frame []byte, l layout, row func(t *topic, i, off int)
 	return at, err
 }
 
-// look takes a partition of a lookup's response. The first error stays.
+// look records one partition of a lookup's response. A partition keeps its first error.
 func (m *Machine) look(k kind, t *topic, i int, row []byte) {
 	p, code := &m.parts[i], int16At(row, rowError)
 	at := point{int64At(row, rowOffset), int32At(row, rowEpoch)}
@@ -351,9 +351,9 @@ func (m *Machine) eachInDoubt(f func(t *topic)) {
 	}
 }
 
-// SetRemoteStorage ends AwaitRemoteStorage; in other states it has no effect. of is called once for
-// each topic that Topics names, during the call. After the lookups of a second stage it is
-// needed again, also of topics that it was given for before.
+// SetRemoteStorage ends AwaitRemoteStorage, and has no effect in other states. It calls of once for each topic that
+// Topics returns. After the lookups of a second stage, the machine may need the status again, even for the same
+// topics.
 func (m *Machine) SetRemoteStorage(of func(topic string) codec.RemoteStorage) {
 	if m.State() != AwaitRemoteStorage {
 		return
@@ -376,8 +376,7 @@ func (m *Machine) Response() []byte {
 // Report returns the counts so far.
 func (m *Machine) Report() Report { return m.report }
 
-// Size returns the number of bytes that the machine holds. A lookup that Ready has given is
-// the caller's to count.
+// Size returns the number of bytes that the machine holds. It does not include lookups that Ready has returned.
 func (m *Machine) Size() int64 {
 	size := int64(cap(m.header.clientID)) + m.own.size() + int64(cap(m.response))
 	size += int64(cap(m.parts))*partitionSize + m.topics.size() + m.result.size() + m.spare.size()

@@ -5,13 +5,12 @@ package pendingupload
 
 import "tiergate/codec"
 
-// How -5 is made in front of a broker that has none (Kafka 3.6 to 3.8).
+// This file derives -5 in front of a broker that lacks it (Kafka 3.6 to 3.8).
 //
-// What is uploaded is known from elsewhere (the topic __remote_log_metadata): for each leader
-// epoch the highest offset that was ever uploaded. The broker itself decides which of them
-// counts, as RemoteLogManager.findHighestRemoteOffset does when it becomes leader: the newest
-// epoch that is in the lineage of its log, and not above the epoch's end there. Lookups, on
-// the client's connection:
+// The topic __remote_log_metadata gives the highest offset that was ever uploaded in each leader epoch. The
+// broker's log decides which of these offsets counts, as in RemoteLogManager.findHighestRemoteOffset when a broker
+// becomes leader. The offset is that of the newest epoch in the lineage of the log, capped at the epoch's end in
+// that log. The machine takes these steps, and sends the lookups on the client's connection:
 //
 //	Metadata                 topic ids: a topic that is created anew has another
 //	-4, -2, -1               -2 is the client's own request, with -2 for -5
@@ -19,24 +18,25 @@ import "tiergate/codec"
 //	OffsetForLeaderEpoch     for e and e-1 of the three newest epochs e that uploaded
 //	Metadata                 the ids are still these
 //
-// OffsetForLeaderEpoch(e) gives (floor entry of e, start of the next entry). e is in the
-// lineage if the entry is e and holds records at or after the log start, or is the leader's
-// own; the reply alone does not tell for an e older than the cache, which comes back as e
-// with the log start. The offset is that of the first such e, at most the epoch's last one.
-// Its epoch is e if it is at or after the start of e, as the reply for e-1 shows;
-// otherwise the entries below are requested, one in each round, until one starts at or below it.
-// If none does, the cache starts above the offset, which so has no epoch. e-1 comes after e:
-// if records are deleted while the broker responds, the reply for e-1 shows it.
+// OffsetForLeaderEpoch(e) returns the floor entry of e and the start of the next entry. e is in the lineage if the
+// floor entry is e, and e either holds records at or after the log start or is the leader's own epoch. The floor
+// entry alone is not enough, because for an e that is older than the cache the broker returns e with the log start.
+// The result is the uploaded offset of the first e in the lineage, capped at that epoch's last offset.
 //
-// A local segment is deleted only after its upload is known. So a local log that starts
-// above the log start, and above the offset after the one found, shows that what was found
-// out is too old: it is requested once more, and then not known.
+// The response for e-1 shows where e starts. If the result is at or after that start, its epoch is e. Otherwise the
+// machine requests the earlier entries, one in each round, until an entry starts at or below the result. If no
+// entry does, the cache starts above the result, which therefore has no epoch. e-1 is requested after e, so that
+// its response reveals records that were deleted in between.
+//
+// A broker deletes a local segment only after its upload is recorded. So if the local log starts above the log
+// start, and also above the offset after the result, the uploaded offsets are out of date. The machine then
+// requests them once more. If they are still out of date, the result is unknown.
 
 const (
-	// lineageEpochs are requested in one round; two requests were never needed for more.
+	// lineageEpochs is the number of uploading epochs that one round requests.
 	lineageEpochs = 3
-	// maxFloorRounds bounds the search for an epoch below the one that was found. Only an
-	// unclean election leads there, or a cache that starts above the offset.
+	// maxFloorRounds limits the search for an epoch below the one that uploaded. That search is needed only after
+	// an unclean election, or if the cache starts above the offset.
 	maxFloorRounds = 16
 )
 
@@ -49,13 +49,13 @@ type EpochOffset struct {
 // Uploaded is what is known of the uploaded part of a partition. The zero value says that
 // nothing is known.
 type Uploaded struct {
-	// Known: the rest counts.
+	// Known is true if Epochs and Cut are valid.
 	Known bool
-	// Unavailable: not known for now, and the error is retriable.
+	// Unavailable is true if the uploads are unknown for now. The client then gets a retriable error.
 	Unavailable bool
-	// Epochs that uploaded something, the newest first.
+	// Epochs lists the epochs that uploaded something, the newest first.
 	Epochs []EpochOffset
-	// Cut: there were more, older than all of Epochs.
+	// Cut is true if Epochs is incomplete. The missing epochs are older than all listed ones.
 	Cut bool
 }
 
@@ -76,18 +76,18 @@ type older struct {
 	inner       bool   // another machine takes the response, and reads the partitions then
 }
 
-// olderPart is what is known of a partition besides its partition.
+// olderPart holds the additional state that older needs for a partition.
 type olderPart struct {
 	local, start int64
-	// The epochs of these two, and the leader's.
+	// These are the epochs of local and start, and the leader's current epoch.
 	localEpoch, startEpoch, current int32
-	// floor: the epoch of the offset is this or an older one.
+	// floor is an upper bound of the offset's epoch.
 	floor int32
 	// uploaded has the epochs that were not requested yet.
 	uploaded Uploaded
-	// again: it was found out twice what is uploaded.
+	// again is true if the uploaded offsets were requested a second time.
 	again bool
-	// unknown: nothing can be said of what is uploaded.
+	// unknown is true if the uploaded offsets could not be determined.
 	unknown bool
 }
 
@@ -141,8 +141,8 @@ func (m *older) endStage() {
 	}
 }
 
-// overwrites also puts UNSUPPORTED_VERSION in the place of most errors: brokers that have it
-// look for that fault first (ReplicaManager.fetchOffset of Kafka 3.9).
+// overwrites also replaces most errors with UNSUPPORTED_VERSION, because brokers that know this error check for it
+// first (ReplicaManager.fetchOffset of Kafka 3.9).
 func (*older) overwrites(p *partition, code int16) bool {
 	return code == 0 || p.errorCode == unsupportedVersion && code != topicDenied && code != namedTwice
 }
@@ -180,7 +180,8 @@ func (m *Machine) takeLatestTiered() error {
 	return m.Step(made.response)
 }
 
-// takeNoUploads takes what lies behind a -5 without an offset.
+// takeNoUploads handles a partition for which the derived -5 has no offset: either nothing is uploaded, or the
+// uploads are unknown.
 func (m *Machine) takeNoUploads(topic []byte, index int32, q *olderPart) {
 	t := m.topics.named(topic)
 	if t == nil {
@@ -189,19 +190,19 @@ func (m *Machine) takeNoUploads(topic []byte, index int32, q *olderPart) {
 	switch i := m.find(t, int(t.first), index); {
 	case i < 0 || m.parts[i].outcome != undecided:
 	case q.unknown:
-		// That is not "nothing uploaded", of which the log start would be the result.
+		// Unknown uploads must not count as "nothing uploaded", which would make the log start the result.
 		m.parts[i].outcome = empty
 	default:
-		// It holds for the log start that it was found with: uploads above an earlier one may be deleted since.
+		// "Nothing uploaded" holds only for the start offsets that the inner machine saw. Uploads above an earlier
+		// log start may have been deleted since.
 		m.result.put(i, point{q.local, q.localEpoch})
 		m.spare.put(i, point{q.start, q.startEpoch})
 	}
 }
 
-// Wanted returns, in AwaitUploaded, the partitions whose uploaded part is to be found out.
-// again says that what Take was given before cannot be, since the broker has deleted
-// segments locally that were not uploaded by it: what is found out must hold all that was
-// known at the time of the call.
+// Wanted returns, in AwaitUploaded, the partitions whose uploaded offsets the caller must find. If again is true,
+// the offsets that Take got before are out of date: the broker has deleted local segments that they do not cover.
+// The new offsets must then include every upload that was recorded before this call.
 func (m *Machine) Wanted() (wanted []Partition, again bool) {
 	if m.latestTiered != nil {
 		return m.latestTiered.Wanted()
@@ -248,7 +249,8 @@ func (m *older) takeUploaded(uploaded []Uploaded) {
 	m.advance()
 }
 
-// each calls f with the place of each partition that has an outcome, and of its topic.
+// each calls f for each partition with the given outcome, and passes the positions of the partition and of its
+// topic.
 func (m *Machine) each(of outcome, f func(i, topic int)) {
 	for n := range m.topics.list {
 		t := &m.topics.list[n]
@@ -260,7 +262,7 @@ func (m *Machine) each(of outcome, f func(i, topic int)) {
 	}
 }
 
-// named names a partition. The partitions of a topic that follow each other share one string.
+// named returns the Partition at position i. Consecutive partitions of a topic share one string for its name.
 func (m *older) named(i, topic int) Partition {
 	if name := m.topics.name(&m.topics.list[topic]); m.name != string(name) {
 		m.name = string(name)
@@ -268,7 +270,7 @@ func (m *older) named(i, topic int) Partition {
 	return Partition{Topic: m.name, TopicID: m.ids[topic], Partition: m.parts[i].index}
 }
 
-// unknown ends a partition of which nothing can be said: none, never a guess.
+// unknown ends a partition whose uploads cannot be determined. Its result is none, never a guess.
 func (m *older) unknown(i int) {
 	m.parts[i].outcome, m.more[i].unknown = empty, true
 	m.report.UnknownUploads++
@@ -281,7 +283,8 @@ func (m *older) epochs(i int) int {
 	return 2 * min(lineageEpochs, len(m.more[i].uploaded.Epochs))
 }
 
-// epoch gives, in a round of uploaders, each one and then the one below it.
+// epoch returns the k-th epoch to request. In a lineage round, each epoch that uploaded is followed by the epoch
+// below it.
 func (m *older) epoch(i, k int) int32 {
 	q := &m.more[i]
 	if m.stage == floors {
@@ -313,8 +316,8 @@ func (m *older) takeEnd(r round, e epochEnd) findings {
 
 func (*older) endRows(int, findings) {}
 
-// takeUploader decides whether an epoch that uploaded is in the lineage of the log, and if so the
-// partition; e is the reply for the epoch, below that for the one below it.
+// takeUploader checks whether an epoch that uploaded is in the lineage of the log. If it is, takeUploader decides
+// the partition. e is the broker's row for that epoch, and below is the row for the epoch below it.
 func (m *older) takeUploader(i int, up EpochOffset, e, below epochEnd) {
 	p, q := &m.parts[i], &m.more[i]
 	if e.undefined() || e.epoch != up.Epoch || e.endOffset <= q.start && e.epoch != q.current {
@@ -343,7 +346,8 @@ func (m *older) takeUploader(i int, up EpochOffset, e, below epochEnd) {
 // starts above the one after it.
 func (q *olderPart) disproves(offset int64) bool { return q.local > q.start && after(offset) < q.local }
 
-// takeFloor takes the reply for the epoch below q.floor, which the offset's epoch is, or is above.
+// takeFloor takes the broker's row for the epoch below q.floor. The row either shows that the offset's epoch is
+// q.floor, or lowers q.floor.
 func (m *older) takeFloor(i int, e epochEnd) {
 	switch p, q := &m.parts[i], &m.more[i]; {
 	case e.endOffset <= m.result.offsets[i] || e.epoch >= q.floor:
@@ -364,7 +368,7 @@ func (m *older) endLineage() {
 	m.endUploaders()
 }
 
-// endUploaders decides the partitions of which no epoch is left to be requested.
+// endUploaders decides the partitions that have no epoch left to request.
 func (m *older) endUploaders() {
 	m.each(undecided, func(i, _ int) {
 		switch q := &m.more[i]; {

@@ -33,8 +33,8 @@ const (
 	failed
 )
 
-// flags are facts about a partition. The low bits are the lookups of this stage whose
-// responses have it: 1<<localStart to 1<<lastFetchable, or seenEnds.
+// flags are facts about a partition. The low bits record which responses of the current stage contained the
+// partition: 1<<localStart to 1<<lastFetchable, or seenEnds.
 type flags uint8
 
 const (
@@ -91,8 +91,8 @@ func (c column) put(i int, p point) { c.offsets[i], c.epochs[i] = p.offset, p.ep
 
 func (c column) size() int64 { return int64(cap(c.offsets)) * pointSize }
 
-// choice says what becomes of a partition that requests -5 or below: whether it gets a place
-// in the table, how it begins there, and what the lookup requests in its stead.
+// choice decides what happens to a partition that requests -5 or below. ok says whether the machine handles the
+// partition, p is its initial state, and instead is the timestamp that the lookup requests for it.
 type choice func(timestamp int64) (p partition, instead int64, ok bool)
 
 // pendingUploads chooses the partitions that request -6.
@@ -186,17 +186,17 @@ func ordered(parts []partition) []partition {
 	return sorted
 }
 
-// find returns the place of a topic's partition with an index, -1 when it did not request
-// -6. Responses mostly come in the order of the lookup, so it tries last, where it found the
-// partition before (an epoch round names a partition several times), and the one after it.
+// find returns the position of the partition with the given index, or -1 if that partition did not request -6. last
+// is the position of the previous match. Responses usually follow the order of the lookup, so find first tries last
+// (an epoch round names a partition several times) and the position after it.
 func (m *Machine) find(t *topic, last int, index int32) int {
 	for i := last; i < min(last+2, int(t.end)); i++ {
 		if m.parts[i].index == index {
 			return i
 		}
 	}
-	// A partition is at most as far from the first one as their indices are apart, and in a
-	// request for all partitions of a topic just as far.
+	// A partition's distance from the first partition is at most the difference of their indexes. In a request for
+	// all partitions of a topic, the two are equal.
 	parts := m.parts[t.first:t.end]
 	far := int64(index) - int64(parts[0].index)
 	switch {

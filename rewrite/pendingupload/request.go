@@ -20,7 +20,7 @@ const (
 	minTopicLen = 3
 )
 
-// Places in a request's partition, whose fields have fixed widths.
+// These are the offsets of the fields in a request's partition. The fields have fixed widths.
 const (
 	requestIndex        = 0
 	requestCurrentEpoch = 4
@@ -31,8 +31,8 @@ const (
 	replicaAndIsolation = 5
 )
 
-// Request is a ListOffsets request of version 6 to 11 that ParseRequest has checked. It
-// refers to the frame and is of use as long as the frame is.
+// Request is a ListOffsets request of version 6 to 11 that ParseRequest has checked. It refers to the frame, and is
+// valid only as long as the frame is.
 type Request struct {
 	// Version is the request's version.
 	Version int16
@@ -51,14 +51,14 @@ type Request struct {
 	// frame, and spans are their topics, each as often as it is named.
 	tiered []int32
 	spans  []span
-	// times: a partition requests the offset of a time.
+	// times is true if a partition requests an offset by time.
 	times bool
-	// local: a partition requests -4.
+	// local is true if a partition requests -4.
 	local bool
 }
 
-// span is a topic of a request: the place of its name in the frame, and how many of
-// Request.tiered are its.
+// span is a topic of a request. It holds the position of the name in the frame, and the number of entries in
+// Request.tiered that belong to the topic.
 type span struct{ nameOff, nameLen, tiered int32 }
 
 const (

@@ -10,8 +10,8 @@ import (
 	"tiergate/codec"
 )
 
-// Places in a ListOffsets response's partition, the same in versions 9, 10 and 11.
-// Source: ListOffsetsResponse.json.
+// These are the offsets of the fields in a partition of a ListOffsets response, versions 9 to 11. Source:
+// ListOffsetsResponse.json.
 const (
 	rowIndex     = 0
 	rowError     = 4
@@ -22,7 +22,7 @@ const (
 	minRow       = rowTags + 1
 )
 
-// Places in an OffsetForLeaderEpoch response's partition, version 4. Source:
+// These are the offsets of the fields in a partition of an OffsetForLeaderEpoch response, version 4. Source:
 // OffsetForLeaderEpochResponse.json.
 const (
 	endError     = 0
@@ -38,7 +38,7 @@ type layout struct {
 	name string
 	// tags is the length of the fixed fields, index the offset of the partition's index.
 	tags, index int
-	// null arrays are a fault.
+	// noNull makes a null array an error.
 	noNull bool
 }
 

@@ -43,7 +43,7 @@ type round struct {
 	m *Machine
 	// i is the partition, -1 before the first.
 	i int
-	// requested is the number of its epochs in the request, taken that of its rows.
+	// requested is the number of the partition's epochs in the request, and taken is the number of its rows so far.
 	requested, taken int
 	// last is the last row.
 	last epochEnd

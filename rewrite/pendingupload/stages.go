@@ -46,13 +46,13 @@ const (
 	// olderLookups: topic ids, log starts and ends are requested. This stage and those after
 	// it are of a machine that makes -5: see older.go.
 	olderLookups
-	// uploadedParts: it is found out elsewhere what is uploaded.
+	// uploadedParts: the caller finds the uploaded offsets.
 	uploadedParts
 	// lineage: epochs that uploaded are requested.
 	lineage
 	// floors: epochs below the one that was found are requested.
 	floors
-	// uploadedPartsAgain: it is found out once more.
+	// uploadedPartsAgain: the caller finds the uploaded offsets once more, because the first ones were out of date.
 	uploadedPartsAgain
 
 	// replicaLookups: -4, -5 and -1 are requested. This stage and the next two are of a machine
@@ -70,12 +70,13 @@ const (
 // stages are the rules of each stage.
 var stages = [...]struct {
 	state State
-	// of are the partitions that the stage is for. It is entered only if there are any.
+	// of is the outcome of the partitions that the stage handles. If there are no such partitions, the stage is
+	// skipped.
 	of outcome
 	// lookups are sent in this order.
 	lookups []kind
-	// next are the stages that may follow: the first one that has partitions does, and
-	// finished where none has.
+	// next lists the stages that may follow. The machine enters the first one that has partitions, or finishes if
+	// none has any.
 	next []stage
 }{
 	twoLookups:   {AwaitResponses, undecided, []kind{highestRemote, lastFetchable}, []stage{twoStatuses, fourLookups}},
@@ -97,8 +98,7 @@ var stages = [...]struct {
 	finished: {state: Done},
 }
 
-// seen are the flags of a partition that is in every response to the stage's ListOffsets
-// lookups.
+// seen returns the flags that a partition has if it was in every response to the stage's ListOffsets lookups.
 func (s stage) seen() flags {
 	all := flags(0)
 	for _, k := range stages[s].lookups {

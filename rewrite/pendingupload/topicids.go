@@ -40,7 +40,7 @@ func (m *older) takeTopicIDs(frame []byte) error {
 		m.ids = ids
 		return err
 	}
-	// Partitions are unknown whose topic is another one by now.
+	// If a topic's id has changed, the topic was created again, and the uploads of its partitions are unknown.
 	for n := range ids {
 		t := &m.topics.list[n]
 		for i := int(t.first); i < int(t.end); i++ {

@@ -16,8 +16,8 @@ type topic struct {
 	first, end       int32
 	// rows is the number of rows that the topic has in the lookup being built.
 	rows int32
-	// proven: an offset of -5 in this stage shows that remote storage is on. reported: the
-	// topic is in Report.Tiered.
+	// proven is true if -5 returned an offset in this stage, which shows that remote storage is on. reported is
+	// true if the topic is in Report.Tiered.
 	proven, reported bool
 }
 
@@ -90,7 +90,7 @@ func (ts *topics) named(name []byte) *topic {
 	return &ts.list[next]
 }
 
-// add returns the topic with a name, which is new or not.
+// add returns the topic with the given name, and adds the topic first if it is new.
 func (ts *topics) add(name []byte) *topic {
 	s := ts.slot(name)
 	if *s == 0 {

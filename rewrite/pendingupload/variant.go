@@ -11,22 +11,23 @@ type variant interface {
 	read(k kind, response []byte) error
 	// apply takes what a ListOffsets lookup says of an undecided partition.
 	apply(k kind, i int, at point)
-	// endStage follows the last response of a stage.
+	// endStage is called after the last response of a stage.
 	endStage()
 
 	// epochs returns how many epochs are requested of a partition that waits for a round.
 	epochs(i int) int
-	// epoch returns one of them.
+	// epoch returns the k-th of those epochs.
 	epoch(i, k int) int32
-	// takeEnd takes a row of a round, and returns the next r.found. A pointer to r would move it to the heap.
+	// takeEnd takes a row of a round, and returns the next value of r.found. r is passed by value, because a
+	// pointer would move it to the heap.
 	takeEnd(r round, e epochEnd) findings
-	// endRows follows the last row of a partition that is still undecided.
+	// endRows is called after the last row of a partition that is still undecided.
 	endRows(i int, found findings)
 
-	// overwrites reports whether a partition's result takes the place of the broker's, which has this error code.
+	// overwrites reports whether a partition's result replaces the broker's result, whose error code is code.
 	overwrites(p *partition, code int16) bool
-	// complete follows the patching of the response, and drops what is no longer needed.
+	// complete is called after the response is patched, and frees the state that is no longer needed.
 	complete()
-	// extraSize is the number of bytes that it holds besides the Machine's.
+	// extraSize returns the number of bytes that the variant holds in addition to its Machine.
 	extraSize() int64
 }

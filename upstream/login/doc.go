@@ -1,12 +1,12 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package login is how Kafka clients of tiergate itself connect and authenticate: with or
-// without TLS, and with one of the SASL mechanisms. The service client, `tiergate check`,
-// `tiergate offsets` and the load test use it. It reads the properties files of Kafka's Java
-// clients, and explains why a broker refused a client.
+// Package login defines how tiergate's own Kafka clients connect and authenticate: with or without TLS, and with
+// one of the SASL mechanisms. The service client, `tiergate check`, `tiergate offsets` and the load test use it.
+// The package reads the properties files of Kafka's Java clients, and explains why a broker refused a client.
 //
-// The authentication of tiergate's own clients passes through and has nothing to do with it.
+// The clients that connect through the proxy do not use this package. Their authentication passes through to the
+// broker.
 package login
 
 import (

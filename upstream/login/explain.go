@@ -21,11 +21,12 @@ import (
 // Names are what an operator calls the settings for TLS and SASL.
 type Names struct {
 	TLS, SASL string
-	// User is where mechanism, user and password are set; empty: SASL.
+	// User names the setting for the mechanism, user and password. If it is empty, SASL is used.
 	User string
-	// CA and Certificate are where the trusted authorities and the client's certificate are set; empty: TLS.
+	// CA and Certificate name the settings for the trusted CAs and for the client's certificate. If they are empty,
+	// TLS is used.
 	CA, Certificate string
-	// AnyHost says how the check of host names is turned off; empty: it cannot be.
+	// AnyHost says how to turn off the check of host names. It is empty if that is not possible.
 	AnyHost string
 }
 
@@ -35,14 +36,14 @@ type Explainer struct {
 	// Plaintext: the client does not use TLS.
 	Plaintext bool
 	SASL      *SASL // nil: none
-	// TLS explains a TLS alert of a broker, and a certificate that is refused; nil: it stays as it is.
+	// TLS explains a broker's TLS alert or a refused certificate. If it is nil, such errors are not explained.
 	TLS func(err error) error
 }
 
 // ErrPortHasTLS is why a client without TLS is refused.
 var ErrPortHasTLS = errors.New("the broker speaks TLS on this port")
 
-// Explain returns nil if a refused client is not what err is about.
+// Explain returns a readable error if err means that a broker refused the client. Otherwise it returns nil.
 func (e Explainer) Explain(err error) error {
 	var eof *kgo.ErrFirstReadEOF
 	var remote *net.OpError

@@ -120,7 +120,8 @@ func passwordOf(flag, file string) (p tlsfile.Password, err error) {
 	return p, err
 }
 
-// secretOf is SecretFile for a flag. It does not quote a file that does not exist: that may be the secret itself.
+// secretOf is SecretFile for a flag. If the file does not exist, the error does not quote its name, because the
+// user may have given the secret itself.
 func secretOf(flag, file string) func() (string, error) {
 	return func() (string, error) {
 		secret, err := SecretFile(file)()

@@ -39,8 +39,9 @@ func verifyServer(sent []*x509.Certificate, roots *x509.CertPool, host string) e
 	return err
 }
 
-// javaMatches has what Java accepts beyond Go: the common name of a certificate without DNS names,
-// and a star inside the first label. Neither is for an IP address. Source: sun.security.util.HostnameChecker.
+// javaMatches reports whether a host matches a certificate by the rules that Java has and Go lacks: the common name
+// counts if there are no DNS names, and the first label may contain a star. Neither rule applies to an IP address.
+// Source: sun.security.util.HostnameChecker.
 func javaMatches(c *x509.Certificate, host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return false

@@ -82,8 +82,8 @@ func (j Java) JAASFile() string {
 	return j.Path(name)
 }
 
-// ReadJAAS returns the login module of a JAAS file for a mechanism, as a value of sasl.jaas.config. It
-// is in the first of the sections that the file has. Errors do not quote the file, since it has passwords.
+// ReadJAAS returns the login module for a mechanism from a JAAS file, as a value of sasl.jaas.config. It uses the
+// first of sections that exists in the file. Errors do not quote the file, because it contains passwords.
 func (j Java) ReadJAAS(file string, mechanism Mechanism, sections ...string) (string, error) {
 	content, err := textfile.Read(file, maxFileSize)
 	if err != nil {
@@ -140,7 +140,7 @@ func (j Java) expand(text string) string {
 	})
 }
 
-// A token's kind is one of these, or the mark that it is.
+// A token's kind is one of these constants or, for a punctuation mark, the character itself.
 const (
 	endOfText = iota
 	word
@@ -208,7 +208,8 @@ func (s *jaasScanner) next() jaasToken {
 	}
 }
 
-// endOfWord returns the length of a word without quotes. A comment ends only one that Java accepts: a URL has none.
+// endOfWord returns the length of an unquoted word. The start of a comment ends the word only if the word so far is
+// valid for Java, so that the "//" in a URL is not taken for a comment.
 func (s *jaasScanner) endOfWord() int {
 	ofJava := true
 	for i, r := range s.rest {

@@ -14,14 +14,14 @@ import (
 	"tiergate/internal/input/textfile"
 )
 
-// Java is the process that a properties file is written for: a broker, or one of Kafka's tools. It
-// gives paths and variables their meaning.
+// Java describes the process that a properties file is written for: a broker, or one of Kafka's tools. Relative
+// paths and variables in the file are resolved as that process would resolve them.
 type Java struct {
-	// Dir is its working folder; empty: that of this process.
+	// Dir is the working directory. If it is empty, tiergate's own is used.
 	Dir string
-	// System are its system properties, which -D options set.
+	// System holds the system properties, which -D options set.
 	System map[string]string
-	// Environment are its variables; nil: those of this process.
+	// Environment holds the environment variables. If it is nil, tiergate's own are used.
 	Environment map[string]string
 }
 
@@ -73,7 +73,7 @@ func (j Java) ownFile(names ...string) string {
 	return ""
 }
 
-// trustStore returns the one that Java uses if Kafka names none, or "".
+// trustStore returns the trust store that Java uses if Kafka's properties name none, or "".
 func (j Java) trustStore() string {
 	if name := j.System["javax.net.ssl.trustStore"]; name != "" && name != "NONE" {
 		return j.Path(name)

@@ -70,9 +70,10 @@ func (p javaProperties) password(key string) tlsfile.Password {
 	return tlsfile.Password{Text: p.take(key), Setting: key}
 }
 
-// FromProperties reads a properties file for Kafka's Java clients, or for librdkafka. ignored are the keys in it
-// that have no effect here, sorted. Keys that have one but are not supported are an error.
-// Lines that do not look like a client's property may be secrets, so the last element only counts them.
+// FromProperties reads a properties file for Kafka's Java clients or for librdkafka. ignored lists, in sorted
+// order, the keys that have no effect here. A key that would change the connection but is not supported is an
+// error. Lines that do not look like a client's property may be secrets, so the last element of ignored only counts
+// them.
 func FromProperties(file string) (l Login, ignored []string, err error) {
 	p, err := readClientProperties(file)
 	if err != nil {
@@ -202,7 +203,7 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 	if chain, key := inline("ssl.keystore.certificate.chain"), inline("ssl.keystore.key"); len(chain.Content)+len(key.Content) > 0 {
 		t.CertFile, faults = "", append(faults, t.setKeys(chain, key, opening))
 	}
-	// The keys of librdkafka. For it, probe is the system's authorities.
+	// These are the keys of librdkafka, for which the location "probe" means the system's CAs.
 	if t.CAs == nil && p["ssl.ca.location"] != "" && p["ssl.ca.location"] != "probe" {
 		t.CAFile = p.take("ssl.ca.location")
 		note("ssl.ca.location", t.readCAs(t.CAFile, ofCAs))

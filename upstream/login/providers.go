@@ -23,7 +23,7 @@ import (
 // variable is ${provider:path:key}, in which the path is optional. Source: ConfigTransformer (KIP-297, KIP-421).
 var variable = regexp.MustCompile(`\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}`)
 
-// The budget of a file's variables. Their values may have maxFileSize together.
+// These constants limit the variables of one file. In addition, their values may total at most maxFileSize.
 const (
 	maxVariables = 1000
 	// maxProvided bounds the files that they are read from, together.
@@ -79,8 +79,8 @@ func (r *resolver) exhausted() bool {
 	return r.variables > maxVariables || maxFileSize.Check(r.size) != nil || maxProvided.Check(r.read) != nil
 }
 
-// replace returns a value with its variables replaced, and why the first that stays does so. Values
-// of variables are not searched for more.
+// replace returns text with its variables replaced. fault says why the first unreplaced variable has no value. The
+// inserted values are not searched for further variables.
 func (r *resolver) replace(text string) (_ string, fault error) {
 	if len(r.providers) == 0 {
 		return text, nil
@@ -115,7 +115,8 @@ func (class noProvider) Error() string {
 		"or the value itself", string(class))
 }
 
-// get has Kafka's own providers, and the earlier one of Strimzi.
+// get returns the value of a variable. It supports Kafka's own config providers, and Strimzi's older provider for
+// the environment.
 func (r *resolver) get(from *provider, path, key string) (string, error) {
 	const kafka = "org.apache.kafka.common.config.provider."
 	switch from.class {
@@ -212,9 +213,9 @@ func (r *resolver) fromEnvironment(from *provider, path, key string) (string, er
 	return value, nil
 }
 
-// Resolve returns properties with the variables of their config.providers replaced: those of files,
-// folders and the environment. A variable without a value stays as it is, as in Kafka, and faults has
-// the cause, by key. The error is that of a budget.
+// Resolve returns properties with the variables of their config.providers replaced from files, directories and the
+// environment. As in Kafka, a variable without a value stays unchanged, and faults then has the cause under the
+// property's key. The error means that a size limit was exceeded.
 func (j Java) Resolve(properties map[string]string) (resolved map[string]string, faults map[string]error, err error) {
 	r, err := newResolver(j, properties)
 	if err != nil {

@@ -76,7 +76,7 @@ func (t *TLS) Accepts(chain []*x509.Certificate, host string) error {
 	return verifyServer(chain, t.Config().RootCAs, host)
 }
 
-// file returns content whose damaged parts are skipped, as Kafka does.
+// file returns a tlsfile.File whose damaged parts are skipped, as Kafka skips them.
 func (t *TLS) file(name string, content []byte) tlsfile.File {
 	return tlsfile.File{Name: name, Content: content, SkipDamaged: true, Warn: func(text string) { t.Warnings = append(t.Warnings, text) }}
 }
@@ -84,7 +84,8 @@ func (t *TLS) file(name string, content []byte) tlsfile.File {
 // hashedName is the name of a file that OpenSSL uses in a folder of authorities.
 var hashedName = regexp.MustCompile(`/[0-9a-f]{8}\.\d+$`)
 
-// readCAs reads authorities from a file or a folder. If a folder is prepared for OpenSSL, only the files that it uses count.
+// readCAs reads CA certificates from a file or a directory. If the directory has OpenSSL's hashed file names, only
+// those files are read.
 func (t *TLS) readCAs(name string, password tlsfile.Password) error {
 	if tlsfile.IsFolder(name) {
 		files, err := tlsfile.ReadFolder(name)

@@ -19,9 +19,9 @@ type sample struct {
 
 // backlog finds out since when the segment of the first pending record has been closed.
 //
-// Whether it is closed, only the leader can say (probe.go): a config may have changed since the
-// segment began. When it was closed is the arrival of the first record that did not fit. The
-// configs say which record that is, and the samples when it arrived. One segment, over five rounds:
+// Only the leader can say whether the segment is closed (see probe.go), because a config may have changed since the
+// segment began. A segment closes when the first record arrives that does not fit in it. The configs show which
+// record that is, and the samples show when it arrived. This is the life of one segment over five rounds:
 //
 //	round     1         2        3                4                 5
 //	log       First     appends  a record does    nothing           the segment
@@ -30,14 +30,15 @@ type sample struct {
 //	fields    Arrived   Open     Closed, Grew     Proved, Dated,    First moves on; Follows is set,
 //	                                              Due               and the rest begins again
 //
-// Seen is the current round. If round 3 was before the monitor's first, its records are below Unseen
-// and have no samples: Stamped, the producer's timestamp, then replaces Closed unless Clock is behind.
-// A new leader has other segments, so Proved and Dated do not count for it.
+// Seen is the time of the current round. If the segment closed (round 3) before the monitor started, its records
+// are below Unseen and have no samples. Stamped, the producer's timestamp, then replaces Closed, unless Clock says
+// that the producer's clock is behind. A new leader has different segments, so a leader change resets Proved and
+// Dated.
 type backlog struct {
 	// First is the first pending offset, or End. Its record had arrived by Arrived.
 	First, End int64
 	Arrived    instant
-	// Seen is the last round. The last appends were seen at Grew, and came after GrewAfter.
+	// Seen is the time of the latest round. The latest appends happened after GrewAfter, and were seen at Grew.
 	Seen, Grew, GrewAfter instant
 	// Samples are kept only while a segment may be closed. Rounds share them: they are never changed.
 	Samples []sample
@@ -53,7 +54,8 @@ type backlog struct {
 	// Due is since when its upload has been due. 0: it is not.
 	Due    instant
 	Leader int32
-	// Dated: the record that closed it was looked for. Follows: the segment before it was proved closed.
+	// Dated is true once the record that closed the segment was searched for. Follows is true if the previous
+	// segment was proved closed.
 	Dated, Follows bool
 	Clock          producerClock
 }
@@ -152,7 +154,7 @@ func (l *backlog) hasAge() bool { return l.Closed != 0 && (l.Closed < l.Seen || 
 // needsProof reports whether the overdue time is unknown until the leader is probed.
 func (l *backlog) needsProof() bool { return l.Proved == 0 && (l.Follows || l.hasAge()) }
 
-// prove notes that the segment is closed.
+// prove records that the leader has confirmed that the segment is closed.
 func (l *backlog) prove() {
 	if l.Proved = l.Seen; l.Closed == 0 {
 		l.Closed = l.Seen

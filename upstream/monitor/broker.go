@@ -26,7 +26,7 @@ var errUnsupported = errors.New("the broker has no tiered offsets (-5), and they
 type broker struct {
 	id   int32
 	node *kgo.Broker
-	// silence is nil if the Client is none.
+	// silence is nil if Options.Client does not implement it.
 	silence silence
 	// segments is the broker itself, except in tests.
 	segments segments
@@ -40,10 +40,10 @@ type broker struct {
 	configs map[string]topicConfig
 	// denied is when a Fetch of a topic was last denied.
 	denied map[string]time.Time
-	// sizesDenied: the last DescribeLogDirs was denied, and the next is not sent before sizesAfter.
+	// sizesDenied is true if the last DescribeLogDirs was denied. The next one is not sent before sizesAfter.
 	sizesDenied bool
 	sizesAfter  time.Time
-	// dirs are the log folders of the last round.
+	// dirs are the log directories of the last round.
 	dirs []LogDir
 	// latency is how long the offsets took in the last round.
 	latency time.Duration

@@ -19,17 +19,17 @@ import (
 // sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.
 const sizesTime = 5 * time.Second
 
-// LogDir is a log folder of a broker.
+// LogDir is a log directory of a broker.
 type LogDir struct {
 	Node int32
-	// Path is text of the broker.
+	// Path is the path that the broker reports. It is untrusted text.
 	Path string
 	// UsableBytes and TotalBytes are those of its file system.
 	UsableBytes, TotalBytes int64
 }
 
-// LogDirs returns the log folders whose brokers reported their space in the last round, sorted by
-// node and path. Callers must not change them.
+// LogDirs returns the log directories whose brokers reported their space in the last round, sorted by node and
+// path. Callers must not change them.
 func (m *Monitor) LogDirs() []LogDir {
 	if m == nil {
 		return nil
@@ -58,8 +58,8 @@ func (p *Partition) recordBytes() float64 {
 	return float64(p.size) / float64(p.End-p.LocalLogStart)
 }
 
-// sizes requests the space of the broker's log folders, and the sizes of partitions. That needs
-// DESCRIBE on the cluster.
+// sizes requests the space of the broker's log directories and the sizes of partitions. That needs DESCRIBE on the
+// cluster.
 func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Time) {
 	if now.Before(b.sizesAfter) {
 		return
@@ -91,7 +91,8 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 	}
 }
 
-// addDir adds a folder whose space is known. Its path becomes a label, so it must be UTF-8 and unique.
+// addDir adds a log directory whose space is known. Its path becomes a metric label, so it must be valid UTF-8 and
+// unique.
 func (b *broker) addDir(dir kmsg.DescribeLogDirsResponseDir) {
 	path := strings.ToValidUTF8(dir.Dir, "\uFFFD")
 	if dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes >= 0 && !slices.ContainsFunc(b.dirs, func(d LogDir) bool { return d.Path == path }) {

@@ -1,9 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package monitor reads at an interval how far uploads to remote storage are, and exports it as
-// metrics for each partition: the earliest pending upload (-6), the latest tiered offset (-5),
-// the end of the log (-1), the number of pending records, and the age of the first of them.
+// Package monitor periodically measures the progress of uploads to remote storage, and exports it as metrics. For
+// each partition it reports the earliest pending upload offset (ListOffsets timestamp -6), the latest tiered offset
+// (-5), the end of the log (-1), the number of pending records, and the age of the oldest pending record.
 //
 // # One round
 //
@@ -15,19 +15,19 @@
 //	  Fetch                        one batch, for each partition whose -6 has changed
 //	  Fetch, ListOffsets           which pending segments are closed, and since when (see backlog.go)
 //
-// A survey of replicas follows, of some topics at a time (replicas.go), and now and then a search for
-// topics that the service client may not describe (hidden.go).
+// After each round, the monitor surveys the replicas of some of the topics (replicas.go). Now and then it also
+// searches for topics that the service client is not allowed to describe (hidden.go).
 //
-// Offsets only grow, and each of -5, -6 and -1 is at most the next one, so the number of pending
-// records is never negative. Where a broker does not support -6, it is composed as for clients: a
-// rewrite.Conversation decides what the broker lacks, and its pendingupload.Machine makes the
-// response from lookups. Only the transport differs: here requests are sent by a Kafka client
-// that waits for each response (see broker.go).
+// Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
+// pending records is never negative. If a broker does not support -6, the monitor derives it as the proxy does for
+// clients: a rewrite.Conversation decides what the broker lacks, and a pendingupload.Machine builds the response
+// from lookups. Only the transport differs: the monitor uses a Kafka client that waits for each response (see
+// broker.go).
 //
 // # The age
 //
-// ListOffsets finds offsets for timestamps, not the reverse. So the record at -6 is fetched. A
-// broker responds with the whole batch that contains it, however small the limit of the request.
-// The timestamp of a record never changes, so it is fetched once for each upload of a segment,
-// and never from remote storage.
+// ListOffsets finds the offset for a timestamp, but not the timestamp for an offset. So the monitor fetches the
+// record at -6. The broker returns the whole batch that contains the record, however small the request's byte limit
+// is. A record's timestamp never changes, so one Fetch is enough after each upload of a segment. That Fetch never
+// reads from remote storage.
 package monitor

@@ -11,11 +11,12 @@ import (
 	"tiergate/internal/survey"
 )
 
-// hiddenEvery is the time between two searches for hidden topics. Each broker lists all its logs, or logs a denial.
+// hiddenEvery is the time between two searches for hidden topics. It is long because each search makes every broker
+// list all its logs, or log a denial.
 const hiddenEvery = 10 * time.Minute
 
-// findHidden looks for topics that would be monitored if the service client might describe them. Without it,
-// no alert and no count of replicas would show that they are left out.
+// findHidden looks for topics that would be monitored if the service client were allowed to describe them. Without
+// this search, no alert and no replica count would show that those topics are left out.
 func (m *Monitor) findHidden(ctx context.Context) {
 	now := m.opts.Now()
 	if m.discovered.IsZero() || now.Sub(m.searched) < hiddenEvery {

@@ -209,7 +209,8 @@ type value struct {
 	known  bool
 }
 
-// higher returns the higher value. A problem is shown even if the other value is unknown; 0 is not.
+// higher returns the higher of two values. A value above 0 shows a problem, so it is reported even if the other
+// value is unknown. The result 0 is known only if both values are known.
 func higher(a, b value) value {
 	number := max(a.number, b.number)
 	return value{number, number > 0 || a.known && b.known}

@@ -151,7 +151,7 @@ func New(opts Options) (*Monitor, error) {
 	return m, nil
 }
 
-// Start begins the first round, and returns at once. Only the first call counts.
+// Start begins the first round, and returns at once. Later calls do nothing.
 func (m *Monitor) Start() {
 	if m == nil {
 		return

@@ -81,7 +81,7 @@ func timesOfBatch(ctx context.Context, leader *kgo.Broker, topic string, topicID
 	return batchTimes{}, errNoRecord
 }
 
-// timestamps fetches those that the stalls of partitions lack.
+// timestamps fetches the timestamp of the first pending record for each partition that does not have it yet.
 func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now time.Time) {
 	fetches := 0
 	denied := map[string]time.Time{} // without topics that are gone

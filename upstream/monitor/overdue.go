@@ -17,8 +17,8 @@ const (
 	waitsPerRound = 10
 	// patientWaits is the wait that confirms a surprising result: a slow broker looks like an active segment.
 	patientWaits = 4
-	// sweepEvery and sweepSize: that many partitions are probed although their configs suggest no
-	// closed segment. Brokers also close one for local retention, a full index, or an earlier config.
+	// Every sweepEvery, up to sweepSize partitions are probed although their configs suggest no closed segment.
+	// Brokers also close a segment because of local retention, a full index, or an earlier config.
 	sweepEvery = 25 * time.Second
 	sweepSize  = 500
 	// clockTolerance is how much older than its arrival the timestamp of a live record may be.
@@ -27,9 +27,9 @@ const (
 
 // segments is what the monitor can read of a leader's segments.
 type segments interface {
-	// anyClosed reports whether the first pending record of a partition is in a closed segment.
-	// It takes waits times a fraction of a second to find none. If failed has partitions, or on an
-	// error, it reports nothing.
+	// anyClosed reports whether any of the partitions has its first pending record in a closed segment. A negative
+	// result takes a fraction of a second, multiplied by waits. closed is meaningless if failed is not empty or err
+	// is set.
 	anyClosed(ctx context.Context, partitions []*Partition, waits int) (closed bool, failed []*Partition, err error)
 	// batchAt returns the timestamps of the batch with an offset.
 	batchAt(ctx context.Context, p *Partition, offset int64) (batchTimes, error)
@@ -92,7 +92,9 @@ func (p *Partition) decide(c topicConfig) {
 	}
 }
 
-// probeLikely probes partitions one by one, the oldest first, as long as they are closed: that takes no wait.
+// probeLikely probes partitions one at a time, the oldest first, for as long as their segments turn out to be
+// closed. A probe of a closed segment returns at once. After the first other result, the remaining partitions are
+// probed together.
 func (q *inquiry) probeLikely(ctx context.Context, partitions []*Partition) {
 	slices.SortStableFunc(partitions, func(a, b *Partition) int {
 		return cmp.Compare(cmp.Or(a.backlog.Closed, a.backlog.Seen), cmp.Or(b.backlog.Closed, b.backlog.Seen))

@@ -74,7 +74,7 @@ func (p *Partition) Overdue() (overdue time.Duration, known bool) {
 	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
 }
 
-// faulty reports whether the progress is unknown for a reason that nobody has chosen.
+// faulty reports whether the progress is unknown for a reason other than that the operator has disabled copying.
 func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
 
 // observe adds the offsets of a round to the history.

@@ -19,9 +19,9 @@ const minWait, maxWait = 250 * time.Millisecond, time.Second
 
 var errInconclusive = errors.New("the broker responded early because of a quota")
 
-// anyClosed sends a Fetch for more bytes than it allows. A broker delays the response for the whole
-// wait, unless an offset is in a closed segment (DelayedFetch.tryComplete). So an early response is
-// proof, whatever the topic's config is or was. It has one batch.
+// anyClosed sends a Fetch whose MinBytes cannot be reached within its partitions' limits. The broker delays such a
+// response for the whole wait, unless an offset is in a closed segment (DelayedFetch.tryComplete). So an early
+// response proves a closed segment, whatever the topic's config is or was. The response carries only one batch.
 func (b *broker) anyClosed(ctx context.Context, partitions []*Partition, waits int) (closed bool, failed []*Partition, err error) {
 	wait := time.Duration(waits) * min(minWait+b.latency, maxWait)
 	req := kmsg.NewPtrFetchRequest()

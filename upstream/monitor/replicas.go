@@ -18,14 +18,14 @@ const (
 	surveyEvery = 25 * time.Second
 	// surveyTime bounds one survey.
 	surveyTime = 10 * time.Second
-	// partitionsPerSurvey bounds the cost of one. The next continues with the following topics.
+	// partitionsPerSurvey limits the cost of one survey. The next survey continues with the following topics.
 	partitionsPerSurvey = 4000
 )
 
 // topicReplicas is the last survey of a topic.
 type topicReplicas struct {
 	intact, building int
-	// offline are in a failed log folder. They count as unknown or harmful too.
+	// offline counts the replicas in a failed log directory. They also count as unknown or harmful.
 	offline int
 	// harmful are the damaged and the suspect replicas.
 	harmful map[replicaID]survey.State
@@ -130,7 +130,7 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 	return all
 }
 
-// OfflineReplicas returns the number of replicas of the monitored topics whose log folder has failed.
+// OfflineReplicas returns the number of replicas of the monitored topics whose log directory has failed.
 func (m *Monitor) OfflineReplicas() (n int) {
 	if m == nil {
 		return 0

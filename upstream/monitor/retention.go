@@ -3,13 +3,16 @@
 
 package monitor
 
-// kept finds uploaded segments that stay on the leader's disk beyond the local retention. Brokers
-// measure that from the highest timestamp in a segment, so one in the future keeps it and all after it.
+// kept finds uploaded segments that stay on the leader's disk beyond the local retention. Brokers measure retention
+// from the highest timestamp in a segment. So one timestamp in the future keeps that segment, and all later ones,
+// on the disk.
 type kept struct {
-	// Below: the records below it were uploaded by Since, and some are still on the disk. 0: none.
+	// The records below Below were uploaded by the time Since, and some of them are still on the disk. Below is 0
+	// if there are no such records.
 	Below int64
 	Since instant
-	// First is the first pending offset of the last round, at which Leader led. Known: there was one.
+	// First and Leader are the first pending offset and the leader in the last round. Known is false before the
+	// first round.
 	First  int64
 	Leader int32
 	Known  bool

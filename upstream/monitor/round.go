@@ -74,7 +74,7 @@ func (m *Monitor) unlocated(err error) []*Partition {
 	return all
 }
 
-// fill requests the offsets of partitions from their leaders, and returns the log folders of all brokers.
+// fill requests the offsets of partitions from their leaders, and returns the log directories of all brokers.
 func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 	byLeader := map[int32][]*Partition{}
 	for _, id := range m.nodes {
@@ -94,7 +94,8 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 	for id, partitions := range byLeader {
 		b := m.broker(id)
 		brokers.Go(func() {
-			// One that may be silent for the whole round must not keep others waiting, and neither must probes.
+			// A broker that failed last time may be silent for the whole round, so it takes no slot. Probes wait on
+			// purpose, so they run after the slot is released.
 			limited := !b.failed && len(partitions) > 0
 			if limited {
 				slots <- struct{}{}
@@ -157,7 +158,7 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 	return now
 }
 
-// noteRights logs the rights that leaders have newly denied.
+// noteRights logs the permissions that leaders have newly denied.
 func (m *Monitor) noteRights() {
 	denied, withoutSizes := map[string]time.Time{}, false
 	for _, b := range m.brokers {

@@ -19,7 +19,7 @@ func (i instant) exceeds(earlier instant, milliseconds int64) bool {
 	return milliseconds > 0 && int64(i-earlier) > milliseconds
 }
 
-// stall is what was seen of a partition since its first pending record became the first.
+// stall is what the monitor has seen of a partition since its first pending offset last changed.
 type stall struct {
 	// First is the offset of that record; Since is when it was first seen pending. 0: there is none.
 	First int64

@@ -25,8 +25,8 @@ const (
 	// discoverEvery is the time between two lists of all topics. Their response has some
 	// 30 bytes for each partition of the cluster.
 	discoverEvery = time.Minute
-	// refusedFor is how long a topic that may no longer be described is monitored. After that it
-	// counts as deleted: without the right DESCRIBE, brokers do not say whether it exists.
+	// refusedFor is how long a topic stays monitored after the service client can no longer describe it. After that
+	// it counts as deleted, because without the DESCRIBE permission, brokers do not say whether a topic exists.
 	refusedFor = time.Hour
 )
 
@@ -43,8 +43,8 @@ const (
 	segmentBytes        = "segment.bytes"
 )
 
-// lag is how long a broker delays uploads of a topic on purpose. -1: not by this measure, or not
-// known.
+// lag is the configured delay of a topic's uploads. A field is -1 if there is no delay by that measure, or if the
+// delay is unknown.
 type lag struct{ milliseconds, bytes int64 }
 
 // topicConfig is what decides when a broker uploads. The zero value is a config that was not read.
@@ -89,9 +89,9 @@ func (m *Monitor) noteUnmatched(monitored []string, listed map[string]bool) {
 
 func isPattern(name string) bool { return strings.ContainsAny(name, `*?[\`) }
 
-// discover finds the topics to monitor, and their configs. Topics without remote storage are left out.
-// Those of the last round that are not listed any more stay until locate finds that they do not
-// exist, or for refusedFor: the service client may have lost the right DESCRIBE.
+// discover finds the topics to monitor and their configs. It leaves out topics without remote storage. A topic that
+// is no longer listed may only be hidden, because the service client has lost the DESCRIBE permission. So it stays
+// until locate finds that it does not exist, or for refusedFor.
 func (m *Monitor) discover(ctx context.Context) error {
 	resp, err := m.metadata(ctx, nil)
 	if err != nil {

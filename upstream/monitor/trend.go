@@ -15,8 +15,8 @@ type identity struct {
 	partition int32
 }
 
-// inherit gives partitions the history of the last round. So a round without offsets forgets nothing.
-// Others had no remote storage at notDue, or did not exist.
+// inherit gives partitions their history from the last round, so that a round without offsets loses nothing. A
+// partition without a history did not exist at the time notDue, or had no remote storage then.
 func inherit(all, last []*Partition, notDue instant) {
 	before := make(map[identity]*Partition, len(last))
 	for _, p := range last {

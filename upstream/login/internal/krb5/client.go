@@ -1,10 +1,10 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package krb5 is the client's side of Kerberos for SASL. It reads krb5.conf, keytabs and ticket
-// caches, and reaches KDCs, as MIT Kerberos and Java do.
+// Package krb5 is the client side of Kerberos for SASL. It reads krb5.conf, keytabs and ticket caches, and contacts
+// KDCs, in the same way as MIT Kerberos and Java.
 //
-// Messages and encryption are those of gokrb5. Its client is not used: that tries KDCs one after the
+// The package uses gokrb5 for messages and encryption, but not its client. That client tries KDCs one after the
 // other without a context, insists on key versions, and misreads valid forms of krb5.conf.
 package krb5
 
@@ -40,7 +40,7 @@ type Options struct {
 // for each login, so they can be replaced. It is safe for concurrent use.
 type Client struct {
 	options Options
-	// turn is a lock for the other fields, for which a context can end the wait.
+	// turn is the lock for the fields below. It is a channel so that a context can end the wait.
 	turn      chan struct{}
 	transport transport
 	session   *session
@@ -80,7 +80,8 @@ func (c *Client) Start(ctx context.Context, host string) (exchange *Exchange, to
 	return exchange, token, err
 }
 
-// ticket tries the current login, and then a new one, which replaces it if it works.
+// ticket returns a ticket for a host. It tries the current login first. If that fails, it tries a new login, and
+// keeps the new one if it works.
 func (c *Client) ticket(ctx context.Context, host string) (t *ticket, err error) {
 	if t = c.tickets[host]; t.lasts() {
 		return t, nil

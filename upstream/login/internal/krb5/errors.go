@@ -21,7 +21,7 @@ var (
 	errOldKey  = errors.New("the keytab does not have the current key")
 )
 
-// guarded makes an error of a panic: the library does not check all bounds.
+// guarded turns a panic in f into an error, because gokrb5 does not check all bounds.
 func guarded(f func() error) (err error) {
 	defer func() {
 		if recover() != nil {

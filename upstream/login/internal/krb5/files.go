@@ -141,7 +141,7 @@ func parseCache(content []byte) (owner principal, tickets []*ticket, ok bool) {
 	return owner, tickets, !r.short && owner.realm != ""
 }
 
-// cacheReader returns zeros after the end of its bytes, and is short then.
+// cacheReader reads a ticket cache. A read beyond the end returns zeros and sets short.
 type cacheReader struct {
 	rest    []byte
 	version byte

@@ -71,7 +71,7 @@ func (s *session) requestLogin(ctx context.Context) (t *ticket, err error) {
 	return t, err
 }
 
-// loginAt is login at some KDCs; nil: at those of the realm.
+// loginAt logs in at the given KDCs, or at those of the client's realm if kdcs is nil.
 func (s *session) loginAt(ctx context.Context, client principal, kdcs []endpoint) (*ticket, error) {
 	// The KDC picks the first offered type that it has a key for, so those of the keytab's newest keys come first.
 	offered := slices.Clone(s.config.loginTypes)
@@ -116,8 +116,8 @@ func (s *session) keysOf(id int32) []key {
 	return slices.DeleteFunc(slices.Clone(s.keys), func(k key) bool { return k.KeyType != id })
 }
 
-// preauthentication returns the keys to try, and what the KDC wants back. These are at most two, since
-// failures can lock an account: that with the highest version, and that which was written last.
+// preauthentication returns the keys to try, and the cookies that the KDC wants back. Failed attempts can lock an
+// account, so it returns at most two keys: the one with the highest version, and the one that was written last.
 func (s *session) preauthentication(r *refusal, offered []int32) (keys []key, cookies []types.PAData) {
 	var hints types.PADataSequence
 	var accepted []int32

@@ -57,7 +57,7 @@ type profile struct {
 	size             int64
 }
 
-// includedName is a file that is read of a folder.
+// includedName matches the names of the files that are read from an included directory.
 var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
 
 // read adds a file, or the files of a folder.

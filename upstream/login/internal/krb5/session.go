@@ -206,7 +206,8 @@ func (s *session) request(kind int, server principal, encryptionTypes []int32) m
 	}}
 }
 
-// exchange sends a request about a principal to some KDCs; nil: to those of its realm.
+// exchange sends a request about a principal to the given KDCs, or to those of the principal's realm if kdcs is
+// nil.
 func (s *session) exchange(ctx context.Context, kdcs []endpoint, about principal, encode func() ([]byte, error)) ([]byte, error) {
 	request, err := encode()
 	if err == nil && kdcs == nil {

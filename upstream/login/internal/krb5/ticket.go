@@ -53,7 +53,7 @@ func (p principal) typed(kind int32) types.PrincipalName {
 	return types.PrincipalName{NameType: kind, NameString: p.name}
 }
 
-// ticket is one with its session key.
+// ticket is a Kerberos ticket with its session key.
 type ticket struct {
 	messages.Ticket
 	client, server principal

@@ -49,7 +49,8 @@ type resolver interface {
 // transport sends requests to the KDCs of a realm (RFC 4120, section 7.2).
 type transport struct {
 	resolver resolver
-	// responsive has responded last. It is tried first, so that a silent KDC costs its head start only once.
+	// responsive is the endpoint that responded last. It is tried first, so that a silent KDC costs its head start
+	// only once.
 	responsive endpoint
 }
 
@@ -136,8 +137,9 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// race starts n attempts in order: each when one before has failed, or has had its head start. It returns the
-// first response, or else the errors of the attempts that it has started. All have ended then.
+// race starts n attempts in order. Each attempt starts when an earlier one has failed or has used up its head
+// start. race returns the first response or, if there is none, the errors of the attempts that it started. All
+// attempts have ended when it returns.
 func race(ctx context.Context, n int, attempt func(ctx context.Context, i int) ([]byte, error)) (winner int, response []byte, faults []error) {
 	var running sync.WaitGroup
 	defer running.Wait()
