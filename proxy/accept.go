@@ -82,7 +82,11 @@ func (e *endpoint) admit(a *arrival) {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(e.server.ctx)
-	if !e.server.pending.enter(ctx, a, cancel) || !e.server.receiving(func() { e.receive(ctx, a); cancel(nil) }) {
+	receive := func() {
+		e.receive(ctx, a)
+		cancel(nil)
+	}
+	if !e.server.pending.enter(ctx, a, cancel) || !e.server.receiving(receive) {
 		cancel(nil)
 		e.server.pending.leave(a)
 		resetConn(a.conn)

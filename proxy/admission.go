@@ -108,7 +108,8 @@ func (a *admission) leave(peer net.Addr) {
 	a.open--
 	a.resize(shareOf(peer), -1)
 	addr := addrOf(peer)
-	if a.clients[addr]--; a.clients[addr] <= 0 {
+	a.clients[addr]--
+	if a.clients[addr] <= 0 {
 		delete(a.clients, addr)
 	}
 }
@@ -116,7 +117,8 @@ func (a *admission) leave(peer net.Addr) {
 // resize changes the number of sessions of a share by one.
 func (a *admission) resize(share netip.Addr, by int) {
 	size := a.shares[share]
-	if a.sizes[size]--; a.sizes[size] <= 0 {
+	a.sizes[size]--
+	if a.sizes[size] <= 0 {
 		delete(a.sizes, size)
 	}
 	size += by

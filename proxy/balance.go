@@ -63,8 +63,12 @@ func (n *need) observe(cores float64) {
 		}
 		return
 	}
-	if n.calm, n.peak = n.calm+1, max(n.peak, want); n.calm == calmLooks {
-		n.count, n.calm, n.peak = n.peak, 0, 0
+	n.calm = n.calm + 1
+	n.peak = max(n.peak, want)
+	if n.calm == calmLooks {
+		n.count = n.peak
+		n.calm = 0
+		n.peak = 0
 	}
 }
 

@@ -164,7 +164,10 @@ func (f *flow) begin(rest []byte) error {
 	if err != nil {
 		return err
 	}
-	f.frame.part, f.frame.left, f.begun, f.frame.lookAt = part, codec.SizeLen+int64(codec.Size(rest)), true, 0
+	f.frame.part = part
+	f.frame.left = codec.SizeLen + int64(codec.Size(rest))
+	f.begun = true
+	f.frame.lookAt = 0
 	f.input.frames++
 	f.frame.entered = f.session.exchanges.len() > before
 	f.frame.spliced, f.frame.slow = false, false

@@ -154,7 +154,8 @@ func (p *pending) remove(a *arrival) {
 	}
 	delete(p.all, a)
 	p.bytes -= w.bytes
-	if p.clients[w.client]--; p.clients[w.client] == 0 {
+	p.clients[w.client]--
+	if p.clients[w.client] == 0 {
 		delete(p.clients, w.client)
 	}
 }
@@ -197,7 +198,8 @@ func (p *pending) waits(a *arrival, since time.Time, sent int) {
 	}
 	w.since = since
 	w.bytes += sent
-	if p.bytes += sent; p.bytes > p.maxBytes {
+	p.bytes += sent
+	if p.bytes > p.maxBytes {
 		for other, o := range p.all {
 			if o.bytes > w.bytes {
 				a, w = other, o

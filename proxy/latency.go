@@ -113,7 +113,8 @@ func (w *stopwatch) end() {
 // measure counts the frames that have passed.
 func (w *stopwatch) measure() {
 	weight := uint64(1) // of frames that came in this piece of work
-	if w.ends++; w.ends > exactEnds {
+	w.ends++
+	if w.ends > exactEnds {
 		weight = 0
 		if w.ends%sampledEnds == 0 {
 			weight = sampledEnds

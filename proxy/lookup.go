@@ -123,7 +123,8 @@ func (s *session) work(f *flow, size int, do func() error, finish func() ([]byte
 		return finish()
 	}
 	s.loop.unwait(&s.responses) // worked has it try again
-	s.requests.stall, s.responses.stall = stallMachine, stallMachine
+	s.requests.stall = stallMachine
+	s.responses.stall = stallMachine
 	s.memory.working = int64(size) * f.cost()
 	s.offLoop(0, func(ctx context.Context) error {
 		select {
@@ -146,7 +147,9 @@ func (s *session) worked(f *flow, err error, finish func() ([]byte, error)) {
 		s.end(reasonShutdown, nil)
 		return
 	}
-	s.requests.stall, s.responses.stall, s.memory.working = stallNone, stallNone, 0
+	s.requests.stall = stallNone
+	s.responses.stall = stallNone
+	s.memory.working = 0
 	if s.lookup != nil {
 		s.requests.stall = stallLookup
 	}
@@ -304,7 +307,10 @@ func (s *session) resolveUploads(m *pendingupload.Machine) {
 
 // resolve runs find off the loop, and resumes the lookup with proceed.
 func (s *session) resolve(find func(context.Context), proceed func() ([]byte, error)) {
-	s.offLoop(s.opts().RemoteStorageTimeout, func(ctx context.Context) error { find(ctx); return nil }, func(err error) { s.resume(err, proceed) })
+	s.offLoop(s.opts().RemoteStorageTimeout, func(ctx context.Context) error {
+		find(ctx)
+		return nil
+	}, func(err error) { s.resume(err, proceed) })
 }
 
 // resume continues a lookup on the loop after work off the loop has ended. err is the error of that work. proceed

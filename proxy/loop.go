@@ -127,7 +127,8 @@ func (l *loop) park() {
 	defer l.parked.Store(false)
 	for {
 		l.now = l.server.sys.now()
-		if l.runAllPosted(); len(l.sessions) > 0 {
+		l.runAllPosted()
+		if len(l.sessions) > 0 {
 			return
 		}
 		l.reactor.ClosePipes()
@@ -223,7 +224,8 @@ func (l *loop) stop() {
 
 // guard runs f, a piece of work for session s. A panic in f ends only that session.
 func (l *loop) guard(s *session, f func()) {
-	if l.pieces++; l.pieces%timedWork == 0 {
+	l.pieces++
+	if l.pieces%timedWork == 0 {
 		defer l.timeWork(time.Now())
 	}
 	defer func() {

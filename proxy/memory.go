@@ -172,7 +172,8 @@ func largest(all []candidate, enough int64) []candidate {
 		return cmp.Or(cmp.Compare(b.magnitude(), a.magnitude()), a.active.Compare(b.active), cmp.Compare(a.event, b.event))
 	})
 	for i, h := range all {
-		if enough -= h.bytes; enough <= 0 {
+		enough -= h.bytes
+		if enough <= 0 {
 			return all[:i+1]
 		}
 	}

@@ -72,7 +72,8 @@ func (m *metrics) acquire(listener string) *listenerCounts {
 func (m *metrics) release(c *listenerCounts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if c.users--; c.users == 0 {
+	c.users--
+	if c.users == 0 {
 		delete(m.listeners, c.name)
 		m.sessions.DeleteLabelValues(c.name)
 		m.opened.DeleteLabelValues(c.name)

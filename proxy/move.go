@@ -20,7 +20,8 @@ func (s *Server) moveSessions(from *loop, moves []move) {
 		left := map[*loop][]*session{}
 		from.await(func() {
 			for _, m := range some {
-				if to := s.loops[m.to]; from.has(m.session) && m.session.leaveLoop() {
+				to := s.loops[m.to]
+				if from.has(m.session) && m.session.leaveLoop() {
 					left[to] = append(left[to], m.session)
 				}
 			}
@@ -66,7 +67,8 @@ func (s *session) leaveLoop() bool {
 
 // joinLoop puts a session that has left its loop on l, and is for l's goroutine.
 func (s *session) joinLoop(l *loop) {
-	s.loop, l.sessions[s] = l, struct{}{}
+	s.loop = l
+	l.sessions[s] = struct{}{}
 	s.client.Join(l.reactor)
 	s.broker.Join(l.reactor)
 	s.conversation.Use(&l.scratch)

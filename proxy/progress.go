@@ -148,7 +148,9 @@ func (f *flow) noteEnd() {
 
 // tick runs about once a second.
 func (s *session) tick() {
-	s.requests.frame.slow, s.responses.frame.slow = true, true // until their next frames begin
+	// A frame counts as slow from now until the next frame begins.
+	s.requests.frame.slow = true
+	s.responses.frame.slow = true
 	s.forgetCost()
 	s.linger()
 	s.requests.noteStall()

@@ -154,7 +154,9 @@ func (s *Server) Reconfigure(opts Options) error {
 	}
 	old := s.opts.Load()
 	opts.Loops, opts.MaxPipes = old.Loops, old.MaxPipes
-	opts.Logger, opts.Registerer, opts.Inherited = old.Logger, old.Registerer, nil
+	opts.Logger = old.Logger
+	opts.Registerer = old.Registerer
+	opts.Inherited = nil
 	sessions, err := opts.complete()
 	if err != nil {
 		return err

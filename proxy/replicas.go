@@ -101,7 +101,9 @@ func (s *session) forwardFetch(frame []byte, edits *replica.Edits) {
 		e.handling = handleWalk
 	}
 	if edits != nil && s.replica.edits == nil {
-		e.handling, s.replica.edits, s.replica.edited = handleWalk, edits, e.correlationID
+		e.handling = handleWalk
+		s.replica.edits = edits
+		s.replica.edited = e.correlationID
 	}
 	s.forward(e)
 }
@@ -161,7 +163,8 @@ func (s *session) workForFollower(size int, work func(context.Context, replica.R
 	ctx, expire := context.WithCancel(s.ctx)
 	w, l := &followerWork{expire: expire}, s.loop
 	current := &lookup{follower: w, size: int64(size) * requestCost, began: l.now, heard: l.now}
-	s.lookup, s.requests.stall = current, stallLookup
+	s.lookup = current
+	s.requests.stall = stallLookup
 
 	send := func(ctx context.Context, frame []byte) ([]byte, error) {
 		response := make(chan []byte, 1)
@@ -190,7 +193,8 @@ func (s *session) workForFollower(size int, work func(context.Context, replica.R
 	}, func(err error) {
 		s.resume(err, func() ([]byte, error) {
 			s.lookups.abandoned += len(w.waiting)
-			s.lookup, s.replica.size = nil, s.replica.follower.Size()
+			s.lookup = nil
+			s.replica.size = s.replica.follower.Size()
 			if failed != nil || s.state != stateOpen {
 				return nil, failed
 			}

@@ -66,7 +66,9 @@ func (s requestHandler) open(head []byte) (part, error) {
 			return 0, err
 		}
 		// What follows the response has other frames than this request: wait for it.
-		s.sasl.next, s.requests.stall, e.handling = tokensOf(mechanism), stallHandshake, handleHandshake
+		s.sasl.next = tokensOf(mechanism)
+		s.requests.stall = stallHandshake
+		e.handling = handleHandshake
 	}
 	if e.key == produceKey {
 		responds, err := s.produce(&e, head)

@@ -69,7 +69,8 @@ func (s responseHandler) open(head []byte) (part, error) {
 	switch {
 	case e.handling == handleWalk && s.replica.edits != nil && s.replica.edited == e.correlationID:
 		s.passes(e.key)
-		s.responses.frame.stream, s.replica.edits = s.conversation.EditFetch(e.version, s.replica.edits), nil
+		s.responses.frame.stream = s.conversation.EditFetch(e.version, s.replica.edits)
+		s.replica.edits = nil
 		return partWalk, nil
 	case e.handling == handleWalk && codec.SizeLen+int(codec.Size(head)) > len(head):
 		s.passes(e.key)

@@ -78,7 +78,8 @@ func (s *session) saslResponded(frame []byte) {
 	s.sasl.tokens = s.sasl.next
 	s.sasl.next = tokensNone
 	// A token may be empty.
-	s.requests.limits.Min, s.responses.limits.Min = 0, 0
+	s.requests.limits.Min = 0
+	s.responses.limits.Min = 0
 }
 
 // isToken reports whether a client's frame, while tokens are exchanged, is one of them.

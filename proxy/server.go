@@ -160,7 +160,8 @@ func (s *Server) startBalance() {
 	opts := s.opts.Load()
 	setProcessors := opts.SetProcessors
 	if setProcessors == nil || !s.loops[0].reactor.CanMove() || s.sys.cpuTime() < 0 {
-		if s.active.Store(int32(len(s.loops))); setProcessors != nil {
+		s.active.Store(int32(len(s.loops)))
+		if setProcessors != nil {
 			setProcessors(len(s.loops))
 		}
 		return
@@ -248,7 +249,8 @@ func (s *Server) tick() {
 			for _, l := range awake(s.loops) {
 				l.post(func() {
 					// The first loop watches the runtime's poller.
-					if l.tick(now); l != s.loops[0] && len(l.sessions) == 0 && !l.parked.Load() {
+					l.tick(now)
+					if l != s.loops[0] && len(l.sessions) == 0 && !l.parked.Load() {
 						l.park()
 					}
 				})

@@ -71,7 +71,8 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 		return false
 	}
 	a.replace(codec.ResponseFixedLen, codec.ResponseFixedLen+len(l.came), l.went)
-	a.named, a.unmapped = append(a.named, l.named...), append(a.unmapped, l.unmapped...)
+	a.named = append(a.named, l.named...)
+	a.unmapped = append(a.unmapped, l.unmapped...)
 	return true
 }
 
@@ -84,7 +85,8 @@ func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, o
 	l.rules, l.version = a.rules, version
 	l.came = append(l.came[:0], front[codec.ResponseFixedLen:n]...)
 	l.went = append(l.went[:0], went...)
-	l.named, l.unmapped = append(l.named[:0], a.named...), append(l.unmapped[:0], a.unmapped...)
+	l.named = append(l.named[:0], a.named...)
+	l.unmapped = append(l.unmapped[:0], a.unmapped...)
 }
 
 // maxScratch is how many nodes a Scratch keeps memory for, about 100 bytes each.

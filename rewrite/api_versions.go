@@ -65,7 +65,9 @@ func apiVersionRows(version int16, frame []byte) (rows []versionRow, lenOff int,
 	n := c.ArrayLen(6)
 	for i := 0; i < n && c.Err() == nil; i++ {
 		r := versionRow{from: c.Off()}
-		r.key, r.min, r.max = c.Int16(), c.Int16(), c.Int16()
+		r.key = c.Int16()
+		r.min = c.Int16()
+		r.max = c.Int16()
 		c.Tags()
 		r.to = c.Off()
 		rows = append(rows, r)

@@ -155,13 +155,15 @@ func (s *Stream) walk(c *codec.Cursor) (skip int64) {
 		s.topics = c.ArrayLen(1)
 		s.at = s.afterTopic()
 	case stepTopic:
-		if topic := l.topic(s.version, c); s.editor != nil && c.Err() == nil {
+		topic := l.topic(s.version, c)
+		if s.editor != nil && c.Err() == nil {
 			s.editor.Topic(topic)
 		}
 		s.partitions = c.ArrayLen(1)
 		s.at = s.afterPartition()
 	case stepPartition:
-		if fields := l.partition(s.version, c); s.editor != nil && c.Err() == nil {
+		fields := l.partition(s.version, c)
+		if s.editor != nil && c.Err() == nil {
 			s.editor.Partition(fields)
 		}
 		s.at = stepRecords
@@ -173,7 +175,8 @@ func (s *Stream) walk(c *codec.Cursor) (skip int64) {
 	case stepBefore:
 		c.Skip(l.beforeSize)
 		c.Tags()
-		if s.items--; s.items == 0 {
+		s.items--
+		if s.items == 0 {
 			s.at = stepRecords
 		}
 	case stepRecords:
@@ -191,7 +194,8 @@ func (s *Stream) walk(c *codec.Cursor) (skip int64) {
 	case stepAfter:
 		c.Skip(l.afterSize)
 		c.Tags()
-		if s.items--; s.items == 0 {
+		s.items--
+		if s.items == 0 {
 			s.at = stepPartitionEnd
 		}
 	case stepPartitionEnd:

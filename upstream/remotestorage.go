@@ -237,7 +237,8 @@ func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[strin
 		} else if resp, ok := resps[topic]; ok {
 			status, why.reason, why.err = topicStatus(resp)
 		} else {
-			why.reason, why.err = reasonAbsent, errors.New("the DescribeConfigs response leaves the topic out")
+			why.reason = reasonAbsent
+			why.err = errors.New("the DescribeConfigs response leaves the topic out")
 		}
 		if why.reason.lasts() {
 			status = codec.RemoteStorageUnknown

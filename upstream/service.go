@@ -234,7 +234,9 @@ func describeConfigs(ctx context.Context, to login.Requester, kind kmsg.ConfigRe
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range resources {
 		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType, r.ResourceName, r.ConfigNames = kind, name, configs
+		r.ResourceType = kind
+		r.ResourceName = name
+		r.ConfigNames = configs
 		req.Resources = append(req.Resources, r)
 	}
 	resp, err := to.Request(ctx, req)

@@ -156,7 +156,9 @@ func (r *tieredReader) forget(why error) (complete bool) {
 	defer r.mu.Unlock()
 	r.metrics.keep(r.index)
 	complete, r.complete = r.complete, false
-	r.index, r.sources, r.failed = nil, nil, why
+	r.index = nil
+	r.sources = nil
+	r.failed = why
 	return complete
 }
 
@@ -324,7 +326,9 @@ func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTo
 		from[i] = kgo.NewOffset().At(start)
 	}
 	r.mu.Lock()
-	r.index, r.sources, r.complete = index, make([]tieredSource, topic.partitions), false
+	r.index = index
+	r.sources = make([]tieredSource, topic.partitions)
+	r.complete = false
 	r.mu.Unlock()
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{codec.RemoteLogMetadata: from})
 	return topic, nil
@@ -379,7 +383,9 @@ func (r *tieredReader) check(source int32) {
 	if r.complete || slices.ContainsFunc(r.sources, func(s tieredSource) bool { return s.fresh.IsZero() }) {
 		return
 	}
-	r.complete, r.known, r.logged = true, true, ""
+	r.complete = true
+	r.known = true
+	r.logged = ""
 	n := r.index.Counts()
 	r.cluster.opts.Logger.Info("tiered offsets are known", "topic", codec.RemoteLogMetadata, "records", n.Records, "partitions", n.Partitions, "unknown", n.Unknown)
 }

@@ -119,7 +119,9 @@ func NewReplica(r Request, highest int16, served Timestamps) *Machine {
 	if r.PendingUpload == 0 && (served == OnlyPendingUpload || !r.local) {
 		return nil
 	}
-	r.frame, r.tiered, r.spans = slices.Clone(r.frame), nil, nil
+	r.frame = slices.Clone(r.frame)
+	r.tiered = nil
+	r.spans = nil
 	c := codec.NewCursor(r.frame, codec.Flexible)
 	c.Skip(r.body + replicaAndIsolation)
 	r.parseTopics(&c, codec.EarliestLocalTimestamp)
@@ -188,7 +190,8 @@ func (*replica) endRows(int, findings) {}
 
 // fallBack keeps the broker's own response for a partition.
 func (m *replica) fallBack(i int, why Bootstrap) {
-	m.parts[i].outcome, m.decisions[i].Outcome = empty, why
+	m.parts[i].outcome = empty
+	m.decisions[i].Outcome = why
 }
 
 // Expire ends the wait of a replica's machine: the partitions that are not decided get the

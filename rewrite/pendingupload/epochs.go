@@ -53,7 +53,8 @@ func (m plain) boundsOf(i int) bounds { return bounds{m.result.epochs[i], m.spar
 
 // setBounds takes new bounds and ends a search that has nothing left to look up.
 func (m plain) setBounds(i int, s bounds) {
-	m.result.epochs[i], m.spare.epochs[i] = s.lo, s.hi
+	m.result.epochs[i] = s.lo
+	m.spare.epochs[i] = s.hi
 	switch p := &m.parts[i]; {
 	case s.lowest() > s.hi:
 		// The broker contradicted itself.

@@ -10,11 +10,16 @@ import "tiergate/codec"
 func (m *Machine) finish() {
 	m.patch()
 	m.variant.complete()
-	m.stage, m.sent, m.received = finished, 0, 0
+	m.stage = finished
+	m.sent = 0
+	m.received = 0
 }
 
 func (m *Machine) dropPartitions() {
-	m.parts, m.topics, m.result, m.spare = nil, topics{}, column{}, column{}
+	m.parts = nil
+	m.topics = topics{}
+	m.result = column{}
+	m.spare = column{}
 }
 
 // patch writes what was found into the broker's response.

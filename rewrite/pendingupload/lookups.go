@@ -107,7 +107,8 @@ func (m *Machine) countRows(rowLen int, rows func(p *partition, i int) int) (top
 		for i := int(t.first); i < int(t.end); i++ {
 			n += rows(&m.parts[i], i)
 		}
-		if t.rows = int32(n); n > 0 {
+		t.rows = int32(n)
+		if n > 0 {
 			topics++
 			size += uvarintLen(int(t.nameLen)+1) + int(t.nameLen) + uvarintLen(n+1) + n*rowLen + 1
 		}

@@ -110,7 +110,8 @@ func latestTiered(timestamp int64) (partition, int64, bool) {
 func newLatestTiered(r Request) *older {
 	m := &older{Machine: machineFor(r, codec.ListOffsetsLocal, logStart, latestTiered)}
 	m.stage, m.variant = olderLookups, m
-	m.more, m.ids = make([]olderPart, len(m.parts)), make([][16]byte, len(m.topics.list))
+	m.more = make([]olderPart, len(m.parts))
+	m.ids = make([][16]byte, len(m.topics.list))
 	return m
 }
 
@@ -233,7 +234,9 @@ func (m *older) takeUploaded(uploaded []Uploaded) {
 	n := 0
 	m.each(stages[m.stage].of, func(i, topic int) {
 		p, q := &m.parts[i], &m.more[i]
-		p.outcome, q.uploaded, q.again = undecided, Uploaded{}, m.stage == uploadedPartsAgain
+		p.outcome = undecided
+		q.uploaded = Uploaded{}
+		q.again = m.stage == uploadedPartsAgain
 		if n < len(uploaded) {
 			q.uploaded = uploaded[n]
 		}
@@ -272,7 +275,8 @@ func (m *older) named(i, topic int) Partition {
 
 // unknown ends a partition whose uploads cannot be determined. Its result is none, never a guess.
 func (m *older) unknown(i int) {
-	m.parts[i].outcome, m.more[i].unknown = empty, true
+	m.parts[i].outcome = empty
+	m.more[i].unknown = true
 	m.report.UnknownUploads++
 }
 
@@ -333,9 +337,12 @@ func (m *older) takeUploader(i int, up EpochOffset, e, below epochEnd) {
 		p.outcome = empty
 		return
 	case offset < q.start, offset < below.endOffset && below.epoch < 0:
-		p.outcome, x.epoch = withOffset, -1
+		p.outcome = withOffset
+		x.epoch = -1
 	case offset < below.endOffset:
-		p.outcome, x.epoch, q.floor = searching, -1, below.epoch
+		p.outcome = searching
+		x.epoch = -1
+		q.floor = below.epoch
 	default:
 		p.outcome = withOffset
 	}
@@ -351,7 +358,8 @@ func (q *olderPart) disproves(offset int64) bool { return q.local > q.start && a
 func (m *older) takeFloor(i int, e epochEnd) {
 	switch p, q := &m.parts[i], &m.more[i]; {
 	case e.endOffset <= m.result.offsets[i] || e.epoch >= q.floor:
-		p.outcome, m.result.epochs[i] = withOffset, q.floor
+		p.outcome = withOffset
+		m.result.epochs[i] = q.floor
 	case e.epoch < 0: // the cache starts above the offset, which so has no epoch
 		p.outcome = withOffset
 	default:

@@ -133,7 +133,8 @@ func (m *Machine) collect(of choice) {
 			return
 		}
 		putInt64At(r.frame, off+requestTimestamp, instead)
-		p.index, p.currentEpoch = int32At(r.frame, off+requestIndex), int32At(r.frame, off+requestCurrentEpoch)
+		p.index = int32At(r.frame, off+requestIndex)
+		p.currentEpoch = int32At(r.frame, off+requestCurrentEpoch)
 		m.parts[t.end] = p
 		t.end++
 	})

@@ -129,7 +129,9 @@ func (m *Machine) enter(next stage) bool {
 	if n == 0 {
 		return false
 	}
-	m.stage, m.sent, m.received = next, 0, 0
+	m.stage = next
+	m.sent = 0
+	m.received = 0
 	m.width = max(minCandidates, min(maxCandidates, candidatesPerRound/n))
 	return true
 }

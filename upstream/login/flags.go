@@ -113,7 +113,8 @@ func (f Flags) tls() (*TLS, error) {
 
 // passwordOf reads the password in the file of a flag, if that is given.
 func passwordOf(flag, file string) (p tlsfile.Password, err error) {
-	if p.Setting = flag; file == "" {
+	p.Setting = flag
+	if file == "" {
 		return p, nil
 	}
 	p.Text, err = secretOf(flag, file)()
@@ -157,7 +158,8 @@ func (f Flags) sasl() (*SASL, error) {
 		if f.SASLUsername == "" || f.SASLKeytabFile == "" {
 			return nil, errors.New("--sasl-mechanism GSSAPI needs --sasl-username and --sasl-keytab-file; for the tickets of kinit, use --command-config")
 		}
-		s.Password, s.Kerberos = noPassword, &Kerberos{Keytab: f.SASLKeytabFile, Service: f.SASLServiceName}
+		s.Password = noPassword
+		s.Kerberos = &Kerberos{Keytab: f.SASLKeytabFile, Service: f.SASLServiceName}
 	case AWSMSKIAM:
 	}
 	_, err := s.Authenticator()

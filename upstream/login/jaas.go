@@ -107,7 +107,8 @@ func (j Java) ReadJAAS(file string, mechanism Mechanism, sections ...string) (st
 		var text strings.Builder
 		text.WriteString(quote(module.class) + " required")
 		for key, value := range module.options {
-			if text.WriteString(" " + quote(key) + "=" + quote(j.expand(value))); maxFileSize.Check(int64(text.Len())) != nil {
+			text.WriteString(" " + quote(key) + "=" + quote(j.expand(value)))
+			if maxFileSize.Check(int64(text.Len())) != nil {
 				return "", fmt.Errorf("%s, with its variables, %w", file, maxFileSize.Check(int64(text.Len())))
 			}
 		}
@@ -133,7 +134,8 @@ func (j Java) expand(text string) string {
 		case name == "user.home":
 			value, _ = j.lookupEnv("HOME")
 		}
-		if size += int64(len(value)); value == "" || maxFileSize.Check(size) != nil {
+		size += int64(len(value))
+		if value == "" || maxFileSize.Check(size) != nil {
 			return variable
 		}
 		return value
@@ -178,7 +180,8 @@ func (s *jaasScanner) module(class jaasToken) (m jaasModule, ok bool) {
 }
 
 func (s *jaasScanner) next() jaasToken {
-	if s.words++; s.words > maxJAASWords {
+	s.words++
+	if s.words > maxJAASWords {
 		return jaasToken{kind: invalidToken}
 	}
 	for {

@@ -222,7 +222,8 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 	}
 	t.Insecure = slices.Contains([]string{"false", "f", "0"}, strings.ToLower(p.take("enable.ssl.certificate.verification")))
 	if t.Certificate == nil && p["ssl.certificate.location"] != "" {
-		t.CertFile, t.KeyFile = p.take("ssl.certificate.location"), p.take("ssl.key.location")
+		t.CertFile = p.take("ssl.certificate.location")
+		t.KeyFile = p.take("ssl.key.location")
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
 	const identification = "ssl.endpoint.identification.algorithm"
@@ -282,7 +283,8 @@ func (p javaProperties) sasl(j Java) (*SASL, error) {
 // kerberos takes the keys of GSSAPI. options are those of Krb5LoginModule; nil for a file of librdkafka.
 func (p javaProperties) kerberos(j Java, options map[string]string) (*SASL, error) {
 	k := j.kerberos()
-	k.Service, k.Keytab = cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"]), p.take("sasl.kerberos.keytab")
+	k.Service = cmp.Or(p.take("sasl.kerberos.service.name"), options["serviceName"])
+	k.Keytab = p.take("sasl.kerberos.keytab")
 	s := &SASL{Mechanism: GSSAPI, Username: cmp.Or(options["principal"], p.take("sasl.kerberos.principal")), Password: noPassword, Kerberos: k}
 	switch {
 	case strings.EqualFold(options["useKeyTab"], "true"):
@@ -350,7 +352,9 @@ func (s *SASL) setEndpoint(endpoint string) error {
 	case err != nil || endpoint == "":
 		return errors.New("sasl.oauthbearer.token.endpoint.url is missing or invalid: want the URL of a token endpoint, or file:///path of a token")
 	case at.Scheme == "file":
-		s.Username, s.Password, s.TokenFile = "", nil, at.Path
+		s.Username = ""
+		s.Password = nil
+		s.TokenFile = at.Path
 	case s.Username == "":
 		return errors.New("the client id is missing: want clientId and clientSecret in sasl.jaas.config")
 	default:

@@ -91,11 +91,13 @@ func (r *resolver) replace(text string) (_ string, fault error) {
 		if from == nil {
 			return whole
 		}
-		if r.variables++; r.exhausted() {
+		r.variables++
+		if r.exhausted() {
 			return whole
 		}
 		value, err := r.get(from, part[2], part[3])
-		if r.size += int64(len(value)); err == nil {
+		r.size += int64(len(value))
+		if err == nil {
 			return value
 		}
 		if !errors.As(err, new(noProvider)) {
@@ -224,7 +226,8 @@ func (j Java) Resolve(properties map[string]string) (resolved map[string]string,
 	resolved, faults = maps.Clone(properties), map[string]error{}
 	for _, key := range slices.Sorted(maps.Keys(properties)) {
 		var fault error
-		if resolved[key], fault = r.replace(properties[key]); r.exhausted() {
+		resolved[key], fault = r.replace(properties[key])
+		if r.exhausted() {
 			return nil, nil, errVariables
 		}
 		if fault != nil {

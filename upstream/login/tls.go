@@ -49,7 +49,8 @@ func (t *TLS) Config() *tls.Config {
 	} else if t.Certificate != nil {
 		c.Certificates = []tls.Certificate{*t.Certificate}
 	}
-	if c.InsecureSkipVerify = t.Insecure; t.AnyHost && !t.Insecure {
+	c.InsecureSkipVerify = t.Insecure
+	if t.AnyHost && !t.Insecure {
 		c.InsecureSkipVerify = true
 		c.VerifyConnection = verifier(c.RootCAs, "")
 	}
@@ -59,7 +60,8 @@ func (t *TLS) Config() *tls.Config {
 // ConfigFor is Config for one host, whose name is checked as Java checks it.
 func (t *TLS) ConfigFor(host string) *tls.Config {
 	c := t.Config()
-	if c.ServerName = host; !c.InsecureSkipVerify && host != "" {
+	c.ServerName = host
+	if !c.InsecureSkipVerify && host != "" {
 		c.InsecureSkipVerify, c.VerifyConnection = true, verifier(c.RootCAs, host)
 	}
 	return c
@@ -129,7 +131,10 @@ func (t *TLS) setKeys(cert, key tlsfile.File, o keyOptions) error {
 	if err != nil {
 		return err
 	}
-	if t.Certificate, t.KeyAlias, t.keys = keys.First(), o.alias.Name, nil; len(keys.All()) > 1 {
+	t.Certificate = keys.First()
+	t.KeyAlias = o.alias.Name
+	t.keys = nil
+	if len(keys.All()) > 1 {
 		t.keys = &keys
 	}
 	return nil

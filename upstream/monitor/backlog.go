@@ -84,16 +84,24 @@ func (l *backlog) observe(p *Partition, now instant) {
 	if first > l.First || l.First == l.End {
 		l.First, l.Follows = first, first < p.End && (l.Proved != 0 || l.Follows)
 		l.Arrived = l.firstSample(func(s sample) bool { return s.End > first }, now)
-		l.Closed, l.Proved, l.Stamped, l.Dated = 0, 0, 0, false
+		l.Closed = 0
+		l.Proved = 0
+		l.Stamped = 0
+		l.Dated = false
 		for len(l.Samples) > 0 && l.Samples[0].End <= first {
 			l.Samples = l.Samples[1:]
 		}
 	}
 	if p.Leader != l.Leader { // each replica has its own segments
-		l.Leader, l.Follows, l.Proved, l.Dated = p.Leader, l.Proved != 0 || l.Follows, 0, false
+		l.Leader = p.Leader
+		l.Follows = l.Proved != 0 || l.Follows
+		l.Proved = 0
+		l.Dated = false
 	}
 	if p.End > l.End {
-		l.End, l.Grew, l.GrewAfter = p.End, now, l.Seen
+		l.End = p.End
+		l.Grew = now
+		l.GrewAfter = l.Seen
 	}
 	l.Seen = now
 }
@@ -156,7 +164,8 @@ func (l *backlog) needsProof() bool { return l.Proved == 0 && (l.Follows || l.ha
 
 // prove records that the leader has confirmed that the segment is closed.
 func (l *backlog) prove() {
-	if l.Proved = l.Seen; l.Closed == 0 {
+	l.Proved = l.Seen
+	if l.Closed == 0 {
 		l.Closed = l.Seen
 		l.Samples = thin(slices.Concat(l.Samples, []sample{{l.End, l.Grew}}))
 	}
@@ -164,7 +173,12 @@ func (l *backlog) prove() {
 
 // refute notes that the segment is active.
 func (l *backlog) refute() {
-	l.Open, l.Closed, l.Stamped, l.Dated, l.Follows, l.Samples = l.Seen, 0, 0, false, false, nil
+	l.Open = l.Seen
+	l.Closed = 0
+	l.Stamped = 0
+	l.Dated = false
+	l.Follows = false
+	l.Samples = nil
 }
 
 // date notes the offset of the record that closed the segment.

@@ -75,7 +75,8 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 	if err != nil && !denied {
 		return
 	}
-	if b.sizesDenied = denied; denied {
+	b.sizesDenied = denied
+	if denied {
 		b.sizesAfter = now.Add(sizesDeniedFor)
 	}
 	for _, dir := range dirs {

@@ -248,7 +248,8 @@ type topicSum struct {
 }
 
 func (t *topicSum) add(of measures) {
-	if t.partitions++; t.partitions > 1 {
+	t.partitions++
+	if t.partitions > 1 {
 		t.merge(of)
 	}
 	if !of.pending.known {
@@ -257,7 +258,11 @@ func (t *topicSum) add(of measures) {
 }
 
 func (t *topicSum) merge(of measures) {
-	t.pending, t.localBytes, t.pendingBytes = plus(t.pending, of.pending), plus(t.localBytes, of.localBytes), plus(t.pendingBytes, of.pendingBytes)
+	t.pending = plus(t.pending, of.pending)
+	t.localBytes = plus(t.localBytes, of.localBytes)
+	t.pendingBytes = plus(t.pendingBytes, of.pendingBytes)
 	t.kept = higher(t.kept, of.kept)
-	t.age, t.stalled, t.overdue = higher(t.age, of.age), higher(t.stalled, of.stalled), higher(t.overdue, of.overdue)
+	t.age = higher(t.age, of.age)
+	t.stalled = higher(t.stalled, of.stalled)
+	t.overdue = higher(t.overdue, of.overdue)
 }

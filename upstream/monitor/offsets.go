@@ -101,7 +101,9 @@ func requestOf(partitions []*Partition, timestamp int64) *kmsg.ListOffsetsReques
 			req.Topics = append(req.Topics, t)
 		}
 		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.Timestamp, rp.CurrentLeaderEpoch = p.Partition, timestamp, -1
+		rp.Partition = p.Partition
+		rp.Timestamp = timestamp
+		rp.CurrentLeaderEpoch = -1
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, rp)
 	}

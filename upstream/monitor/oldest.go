@@ -55,7 +55,9 @@ func timesOfBatch(ctx context.Context, leader *kgo.Broker, topic string, topicID
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic, t.TopicID = topic, topicID
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = 1
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
 	resp, err := req.RequestWith(ctx, leader)

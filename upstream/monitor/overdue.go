@@ -103,7 +103,8 @@ func (q *inquiry) probeLikely(ctx context.Context, partitions []*Partition) {
 		if q.bisect(ctx, partitions[i:i+1]) == 0 {
 			return
 		}
-		if q.date(ctx, p); p.backlog.Proved == 0 {
+		q.date(ctx, p)
+		if p.backlog.Proved == 0 {
 			q.bisect(ctx, partitions[i+1:min(len(partitions), i+1+sweepSize)])
 			return
 		}
@@ -184,7 +185,8 @@ func (q *inquiry) date(ctx context.Context, p *Partition) {
 	}
 	if l.Stamped != 0 && l.Clock == clockUnchecked && l.End > l.Unseen && q.take(ctx) {
 		if last, err := q.segments.batchAt(ctx, p, l.End-1); err == nil {
-			if l.Clock = clockRight; l.GrewAfter.exceeds(last.Highest, clockTolerance.Milliseconds()) {
+			l.Clock = clockRight
+			if l.GrewAfter.exceeds(last.Highest, clockTolerance.Milliseconds()) {
 				l.Clock = clockBehind
 			}
 		}

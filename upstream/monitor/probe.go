@@ -25,13 +25,17 @@ var errInconclusive = errors.New("the broker responded early because of a quota"
 func (b *broker) anyClosed(ctx context.Context, partitions []*Partition, waits int) (closed bool, failed []*Partition, err error) {
 	wait := time.Duration(waits) * min(minWait+b.latency, maxWait)
 	req := kmsg.NewPtrFetchRequest()
-	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = math.MaxInt32, math.MaxInt32, int32(wait.Milliseconds()) //nolint:gosec // some seconds
+	req.MinBytes = math.MaxInt32
+	req.MaxBytes = math.MaxInt32
+	req.MaxWaitMillis = int32(wait.Milliseconds()) //nolint:gosec // some seconds
 	for _, p := range partitions {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
 		}
 		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.Partition, p.backlog.First, 1
+		one.Partition = p.Partition
+		one.FetchOffset = p.backlog.First
+		one.PartitionMaxBytes = 1
 		t := &req.Topics[len(req.Topics)-1]
 		t.Partitions = append(t.Partitions, one)
 	}

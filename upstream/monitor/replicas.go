@@ -99,7 +99,8 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 				state = before
 			}
 			if r.Reason == survey.Offline {
-				if of.offline++; m.replicas[p.Topic].offline == 0 {
+				of.offline++
+				if m.replicas[p.Topic].offline == 0 {
 					offline = append(offline, fmt.Sprintf("%s-%d on node %d", p.Topic, p.Partition, r.Node))
 				}
 			}

@@ -29,7 +29,8 @@ func (k *kept) observe(p *Partition, now instant) {
 	case first > k.First && !k.Aligned:
 		k.Aligned, k.Below = true, 0
 	}
-	if k.First = first; p.LocalLogStart >= k.Below {
+	k.First = first
+	if p.LocalLogStart >= k.Below {
 		k.Below, k.Since = 0, 0
 		if first > p.LocalLogStart {
 			k.Below, k.Since = first, now

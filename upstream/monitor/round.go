@@ -58,7 +58,9 @@ func (m *Monitor) round(ctx context.Context) error {
 		}
 	}
 	m.mu.Lock()
-	m.partitions, m.cutTopic, m.dirs = all, cutTopic, dirs
+	m.partitions = all
+	m.cutTopic = cutTopic
+	m.dirs = dirs
 	m.mu.Unlock()
 	m.metrics.skipped.Set(float64(skipped))
 	m.metrics.duration.Set(m.opts.Now().Sub(began).Seconds())
@@ -122,7 +124,8 @@ func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
 		b = &broker{id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
-		if b.segments = b; m.segments != nil {
+		b.segments = b
+		if m.segments != nil {
 			b.segments = m.segments(b)
 		}
 		b.silence, _ = m.opts.Client.(silence)
@@ -141,7 +144,9 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 		err = b.offsets(ctx, partitions)
 	}
 	now := m.opts.Now()
-	if b.latency, b.failed = time.Since(began), err != nil; b.failed {
+	b.latency = time.Since(began)
+	b.failed = err != nil
+	if b.failed {
 		for _, p := range partitions {
 			p.Err = fmt.Errorf("node %d: %w", b.id, err)
 		}

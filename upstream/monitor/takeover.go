@@ -24,7 +24,11 @@ func (m *Monitor) Inherit(old *Monitor) {
 	maps.DeleteFunc(configs, func(topic string, _ topicConfig) bool { return !m.matches(topic) })
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.partitions, m.cutTopic, m.configs, m.replicas, m.dirs = partitions, cutTopic, configs, replicas, dirs
+	m.partitions = partitions
+	m.cutTopic = cutTopic
+	m.configs = configs
+	m.replicas = replicas
+	m.dirs = dirs
 }
 
 // Measured reports whether the monitor can replace another one without a gap in its series: a round

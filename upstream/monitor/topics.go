@@ -125,7 +125,9 @@ func (m *Monitor) discover(ctx context.Context) error {
 	names = slices.DeleteFunc(names, func(topic string) bool { return storage[topic] == codec.RemoteStorageDisabled })
 	m.noteUnmatched(names, listed)
 	configs := m.readConfigs(ctx, names)
-	m.topics, m.listed, m.discovered = names, slices.Collect(maps.Keys(listed)), m.opts.Now()
+	m.topics = names
+	m.listed = slices.Collect(maps.Keys(listed))
+	m.discovered = m.opts.Now()
 	m.mu.Lock()
 	m.configs = configs
 	m.mu.Unlock()
@@ -161,7 +163,8 @@ func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]t
 		switch last, known := m.configs[topic]; {
 		case read.Err == nil:
 			config := configOf(read.Values)
-			if config.since = last.since; config.segmentMs != last.segmentMs || config.segmentBytes != last.segmentBytes {
+			config.since = last.since
+			if config.segmentMs != last.segmentMs || config.segmentBytes != last.segmentBytes {
 				config.since = instantOf(m.opts.Now())
 			}
 			configs[topic] = config
@@ -180,7 +183,8 @@ func configOf(values map[string]string) (config topicConfig) {
 		}
 	}
 	config.copyDisabled = values[copyDisable] == "true"
-	config.segmentMs, config.segmentBytes = numbers[segmentTime], numbers[segmentBytes]
+	config.segmentMs = numbers[segmentTime]
+	config.segmentBytes = numbers[segmentBytes]
 	config.localRetentionMs = localRetention(numbers, localRetentionTime, retentionTime)
 	_, config.canDelay = numbers[copyLagTime]
 	config.lag = lag{

@@ -24,7 +24,10 @@ func inherit(all, last []*Partition, notDue instant) {
 	}
 	for _, p := range all {
 		if old := before[identity{p.Topic, p.topicID, p.Partition}]; old != nil {
-			p.Trend, p.stall, p.backlog, p.kept = old.Trend, old.stall, old.backlog, old.kept
+			p.Trend = old.Trend
+			p.stall = old.stall
+			p.backlog = old.backlog
+			p.kept = old.kept
 		} else {
 			p.backlog.NotDue = notDue
 		}

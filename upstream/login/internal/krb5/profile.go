@@ -62,7 +62,8 @@ var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
 
 // read adds a file, or the files of a folder.
 func (p *profile) read(name string) error {
-	if p.files++; p.files > maxFiles {
+	p.files++
+	if p.files > maxFiles {
 		return fmt.Errorf("more than %d files are included", maxFiles)
 	}
 	if stat, err := os.Stat(name); err == nil && stat.IsDir() {
@@ -78,7 +79,8 @@ func (p *profile) read(name string) error {
 	if err != nil {
 		return err
 	}
-	if p.size += int64(len(content)); maxFileSize.Check(p.size) != nil {
+	p.size += int64(len(content))
+	if maxFileSize.Check(p.size) != nil {
 		return fmt.Errorf("with %s, its files have more than %d MiB together", name, maxFileSize)
 	}
 	return p.parse(name, string(textfile.Lines(content)))
@@ -101,7 +103,8 @@ func (p *profile) parse(name, text string) error {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' || line[0] == ';' {
 			continue
 		}
-		if p.relations++; p.relations > maxRelations {
+		p.relations++
+		if p.relations > maxRelations {
 			return fmt.Errorf("with %s, its files have more than %d settings together", name, maxRelations)
 		}
 		if path, ok := included(line); ok {
