@@ -34,7 +34,9 @@ var (
 )
 
 // refusals lists all these reasons.
-var refusals = []string{refusalSessions, refusalClient, refusalHandshake, refusalPending, refusalShortage, refusalIdentityDenied, refusalIdentityUnavailable}
+var refusals = []string{
+	refusalSessions, refusalClient, refusalHandshake, refusalPending, refusalShortage, refusalIdentityDenied, refusalIdentityUnavailable,
+}
 
 // admission counts sessions against their limits. Its methods are safe for concurrent
 // use: accept goroutines and loops call them.

@@ -48,7 +48,8 @@ func (f *flow) mayCollect(n int64) error {
 // room.
 func (f *flow) grow(n int) bool {
 	need := len(f.frame.partial) + n
-	if need <= cap(f.frame.partial) || f.frame.part == partSkim || len(f.frame.partial) == 0 && (int64(n) == f.frame.left || f.frame.part == partFront) {
+	if need <= cap(f.frame.partial) || f.frame.part == partSkim ||
+		len(f.frame.partial) == 0 && (int64(n) == f.frame.left || f.frame.part == partFront) {
 		return true // a front that is there with the first read is not collected
 	}
 	size := int(min(int64(max(need, 2*cap(f.frame.partial))), int64(len(f.frame.partial))+f.frame.left))

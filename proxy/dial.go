@@ -141,9 +141,9 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 
 // dialBroker opens a broker connection: PROXY protocol header and TLS included. If patience is not 0 and
 // another broker will do, a TLS handshake that takes longer ends with errSilentBroker.
-func (e *endpoint) dialBroker(ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate, patience time.Duration) (
-	link brokerLink, err error,
-) {
+func (e *endpoint) dialBroker(
+	ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate, patience time.Duration,
+) (link brokerLink, err error) {
 	dial := e.Dial
 	if e.DialName != nil {
 		dial = func(ctx context.Context) (net.Conn, error) { return e.DialName(ctx, serverName) }

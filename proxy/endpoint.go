@@ -84,7 +84,8 @@ func (e *endpoint) acceptFailed(err error) {
 	why, sentence := "other", "cannot accept connections, trying again"
 	if tcp.LocalShortage(err) {
 		why = "local_shortage"
-		sentence = "cannot accept connections, trying again: no file descriptor or memory is left; raise ulimit -n (LimitNOFILE in systemd), or set limits.max_sessions. New clients wait until then"
+		sentence = "cannot accept connections, trying again: no file descriptor or memory is left; " +
+			"raise ulimit -n (LimitNOFILE in systemd), or set limits.max_sessions. New clients wait until then"
 	}
 	e.server.metrics.unaccepted.WithLabelValues(why).Inc()
 	if n, ok := e.warnings.allow(); ok {
@@ -97,7 +98,9 @@ func (e *endpoint) acceptFailed(err error) {
 func (e *endpoint) logEnd(s *session, why reason, err error) {
 	if why.isError() && !reported(err) {
 		if n, ok := e.warnings.allow(); ok {
-			fields := []any{"listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n}
+			fields := []any{
+				"listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n,
+			}
 			if subject := s.subject.String(); subject != "" {
 				fields = append(fields, "subject", subject)
 			}
@@ -115,8 +118,8 @@ func (e *endpoint) logEnd(s *session, why reason, err error) {
 // logStall writes one line for a session whose client or broker has read nothing for longStall.
 func (e *endpoint) logStall(s *session, reader Peer) {
 	if n, ok := e.warnings.allow(); ok {
-		e.server.log.Warn("session stalled: the "+reader.String()+" has read nothing for 5 minutes although bytes wait for it", "listener", e.Listener,
-			"client", s.peer.String(), "client_id", s.names.clientID, "broker", s.brokerName(), "suppressed", n)
+		e.server.log.Warn("session stalled: the "+reader.String()+" has read nothing for 5 minutes although bytes wait for it",
+			"listener", e.Listener, "client", s.peer.String(), "client_id", s.names.clientID, "broker", s.brokerName(), "suppressed", n)
 	}
 }
 
@@ -185,7 +188,8 @@ func (e *endpoint) warnUnmapped(now time.Time) {
 	if len(nodes) > maxListed {
 		list += fmt.Sprintf(" and %d more", len(nodes)-maxListed)
 	}
-	e.server.log.Warn("brokers have no address on this listener, so clients cannot reach them through tiergate; extend nodes or node_addresses of the listener",
+	e.server.log.Warn("brokers have no address on this listener, so clients cannot reach them through tiergate; "+
+		"extend nodes or node_addresses of the listener",
 		"listener", e.Listener, "nodes", list, "unmapped_nodes", e.Rules.Unmapped.String(), "node", nodes[0])
 }
 
@@ -196,7 +200,8 @@ func (e *endpoint) warnNoLookups() {
 	}
 	e.noLookups.Do(func() {
 		e.server.log.Warn("-6 (earliest pending upload) is not supported for this broker, and requests pass unchanged; "+
-			"\"tiergate check\" gives the reason and, for Kafka 3.6 to 3.8, the setting that adds support", "listener", e.Listener, "broker", e.Broker)
+			"\"tiergate check\" gives the reason and, for Kafka 3.6 to 3.8, the setting that adds support",
+			"listener", e.Listener, "broker", e.Broker)
 	})
 }
 

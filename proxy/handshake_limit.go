@@ -15,7 +15,8 @@ import (
 
 // These errors say why a connection without a session was closed to make room for others.
 var (
-	errManyPending  = errors.New("max_pending_connections is reached, and this was the oldest incomplete handshake of the address with the most")
+	errManyPending = errors.New("max_pending_connections is reached, " +
+		"and this was the oldest incomplete handshake of the address with the most")
 	errLargePending = errors.New("incomplete handshakes take too much memory, and this client had sent the most")
 )
 

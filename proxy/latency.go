@@ -151,7 +151,8 @@ func newLatencies() *latencies {
 		added: prometheus.NewDesc("tiergate_added_latency_seconds",
 			"Time that requests and responses spend in tiergate, without the time that the broker takes.", []string{"api", "direction"}, nil),
 		broker: prometheus.NewDesc("tiergate_broker_response_seconds",
-			"Time from a request, as tiergate sends it, to the beginning of the broker's response. Fetch and JoinGroup wait at the broker on purpose.", []string{"api"}, nil),
+			"Time from a request, as tiergate sends it, to the beginning of the broker's response. "+
+				"Fetch and JoinGroup wait at the broker on purpose.", []string{"api"}, nil),
 	}
 	for i := range intervals { // visible from the start
 		l.all.of(i, int(codec.KeyApiVersions))

@@ -59,7 +59,8 @@ func (s *Server) listen(e Endpoint) (net.Listener, error) {
 		return ln, err
 	}
 	log := s.log.With("listener", e.Listener, "broker", e.Broker, "address", e.Address)
-	log.Warn("an outgoing connection of this machine holds this port: tiergate tries to listen on it every second and serves its other addresses, with /readyz at 503; "+
+	log.Warn("an outgoing connection of this machine holds this port: "+
+		"tiergate tries to listen on it every second and serves its other addresses, with /readyz at 503; "+
 		"keep such ports out of outgoing connections with net.ipv4.ip_local_reserved_ports", "error", err)
 	late := &lateListener{log: log, address: e.Address, closing: make(chan struct{}), unbound: &s.unbound}
 	s.unbound.Add(1)

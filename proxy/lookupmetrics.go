@@ -58,7 +58,9 @@ func newLookupMetrics() lookupMetrics {
 				"For none_unknown_remote_storage, grant tiergate DESCRIBE_CONFIGS.",
 		}, []string{"outcome", "error"}),
 	}
-	for _, outcome := range []string{outcomeOffset, outcomeUploaded, outcomeUntiered, outcomeUnreadable, outcomeUnknownStatus, outcomeUnknownUploaded} {
+	for _, outcome := range []string{
+		outcomeOffset, outcomeUploaded, outcomeUntiered, outcomeUnreadable, outcomeUnknownStatus, outcomeUnknownUploaded,
+	} {
 		m.partitions.WithLabelValues(outcome, "")
 	}
 	m.partitions.WithLabelValues(outcomeError, errorName(kerr.OffsetNotAvailable.Code))

@@ -98,7 +98,8 @@ func (l *loop) run() {
 		l.park()
 	}
 	if err := l.reactor.Run(); err != nil {
-		l.server.log.Error("an event loop failed: its clients are disconnected, and new ones may get no response: restart tiergate, and please report it", "error", err)
+		l.server.log.Error("an event loop failed: its clients are disconnected, and new ones may get no response: "+
+			"restart tiergate, and please report it", "error", err)
 		l.runWithoutPoller()
 	}
 	// A task that was posted before the stop may still be queued, if it was behind a task whose post had not
@@ -230,7 +231,8 @@ func (l *loop) guard(s *session, f func()) {
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			l.server.log.Error("panic in a session, which is closed: a defect of tiergate, please report it", "panic", p, "stack", string(debug.Stack()))
+			l.server.log.Error("panic in a session, which is closed: a defect of tiergate, please report it",
+				"panic", p, "stack", string(debug.Stack()))
 			s.end(reasonPanic, fmt.Errorf("panic: %v", p))
 		}
 		l.watch.end()

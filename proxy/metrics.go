@@ -138,36 +138,48 @@ func newMetrics(s *Server) (*metrics, error) {
 		return track(m, prometheus.NewCounterVec(prometheus.CounterOpts(gauge(name, help)), labels))
 	}
 	m.lag = track(m, prometheus.NewHistogram(latencyOpts("loop_lag_seconds",
-		"Time that an event loop takes to begin something new, measured once a second for each loop in use. It grows when the CPU time is not enough.")))
+		"Time that an event loop takes to begin something new, measured once a second for each loop in use. "+
+			"It grows when the CPU time is not enough.")))
 	m.sessions = gauges("sessions", "Sessions that are open now: a client connection and its broker connection.", "listener")
 	m.opened = counters("sessions_opened_total", "Client connections that were accepted.", "listener")
 	m.ended = counters("sessions_ended_total", "Sessions that ended, by reason.", "reason")
-	m.frames = counters("frames_total", "Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count.", "api", "direction")
-	m.unknown = counters("unknown_requests_total", "Requests with an API key or version that is newer than this release of tiergate. They pass like all others.", "unknown")
+	m.frames = counters("frames_total",
+		"Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count.", "api", "direction")
+	m.unknown = counters("unknown_requests_total",
+		"Requests with an API key or version that is newer than this release of tiergate. They pass like all others.", "unknown")
 	m.stalls = counters("stalls_total",
 		"Times that a client or broker stopped reading: it read nothing for a second or two although bytes were pending.", "side")
 	m.stalled = gauges("stalled_sessions", "Sessions whose client or broker has stopped reading for now.", "side")
-	m.long = gauges("long_stalled_sessions", "Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.", "side")
+	m.long = gauges("long_stalled_sessions",
+		"Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.", "side")
 	m.bytes = counters("received_bytes_total", "Bytes received: requests from clients, responses from brokers.", "direction")
 	m.unmapped = counters("unmapped_nodes_total", "Broker addresses in responses whose node has no address on the listener.", "listener")
 	m.refused = counters("connections_refused_total", "Client connections that got no session: a limit, or a failed handshake.", "reason")
-	m.buffered = track(m, prometheus.NewGaugeFunc(gauge("buffered_bytes", "Memory that sessions keep, bounded by max_buffered_bytes: incomplete frames, rewritten copies, pending output, lookups."),
+	m.buffered = track(m, prometheus.NewGaugeFunc(gauge("buffered_bytes",
+		"Memory that sessions keep, bounded by max_buffered_bytes: incomplete frames, rewritten copies, pending output, lookups."),
 		func() float64 { return float64(s.account.total.Load()) }))
-	m.waits = counters("memory_waits_total", "Times that reading stopped because max_buffered_bytes had no room for the next piece of a frame.").WithLabelValues()
+	m.waits = counters("memory_waits_total",
+		"Times that reading stopped because max_buffered_bytes had no room for the next piece of a frame.").WithLabelValues()
 	track(m, prometheus.NewGaugeFunc(gauge("memory_waiting", "Connections that are not read now because max_buffered_bytes has no room."),
 		func() float64 { return float64(s.account.waiting.Load()) }))
 	m.delayed = counters("connections_delayed_total", "Client connections that waited because of the accept rate.").WithLabelValues()
-	m.handshakes = track(m, prometheus.NewGaugeFunc(gauge("handshakes", "TLS handshakes of clients that are being computed; those that wait for their client do not count."),
+	m.handshakes = track(m, prometheus.NewGaugeFunc(gauge("handshakes",
+		"TLS handshakes of clients that are being computed; those that wait for their client do not count."),
 		func() float64 { return float64(s.pending.slots.taken()) }))
-	m.pending = track(m, prometheus.NewGaugeFunc(gauge("pending_connections", "Client connections that have no session yet: their PROXY protocol header or TLS handshake is not complete."),
+	m.pending = track(m, prometheus.NewGaugeFunc(gauge("pending_connections",
+		"Client connections that have no session yet: their PROXY protocol header or TLS handshake is not complete."),
 		func() float64 { return float64(s.pending.count()) }))
-	m.unaccepted = counters("accept_failures_total", "Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile.", "reason")
+	m.unaccepted = counters("accept_failures_total",
+		"Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile.", "reason")
 	m.pipes = gauges("pipes", "Kernel pipes that are open now, for large frames to pass without being copied.").WithLabelValues()
-	track(m, prometheus.NewGaugeFunc(gauge("unbound_ports", "Configured ports that tiergate does not listen on yet, because an outgoing connection of this machine holds them."),
+	track(m, prometheus.NewGaugeFunc(gauge("unbound_ports",
+		"Configured ports that tiergate does not listen on yet, because an outgoing connection of this machine holds them."),
 		func() float64 { return float64(s.unbound.Load()) }))
-	m.limit = track(m, prometheus.NewGaugeFunc(gauge("sessions_limit", "The maximum number of sessions: limits.max_sessions or what ulimit -n allows, whichever is less; 0: no limit."),
+	m.limit = track(m, prometheus.NewGaugeFunc(gauge("sessions_limit",
+		"The maximum number of sessions: limits.max_sessions or what ulimit -n allows, whichever is less; 0: no limit."),
 		func() float64 { return float64(s.admission.limit()) }))
-	track(m, prometheus.NewGaugeFunc(gauge("active_loops", "Event loops that get sessions now. Their number follows the CPU time, up to runtime.event_loops."),
+	track(m, prometheus.NewGaugeFunc(gauge("active_loops",
+		"Event loops that get sessions now. Their number follows the CPU time, up to runtime.event_loops."),
 		func() float64 { return float64(s.active.Load()) }))
 	m.moves = counters("session_moves_total", "Times that a session moved to another event loop.").WithLabelValues()
 	m.unspliced = counters("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left.").WithLabelValues()

@@ -217,7 +217,8 @@ func (o *Options) complete() (sessions int, err error) {
 	if o.MaxDescriptors > 0 {
 		possible := o.share()
 		if sessions > possible {
-			o.Logger.Warn("limits.max_sessions is more than the file descriptors allow: raise ulimit -n (LimitNOFILE in systemd), or lower limits.max_sessions",
+			o.Logger.Warn("limits.max_sessions is more than the file descriptors allow: "+
+				"raise ulimit -n (LimitNOFILE in systemd), or lower limits.max_sessions",
 				"max_sessions", sessions, "possible", possible, "descriptors", o.MaxDescriptors)
 		}
 		if sessions == 0 || sessions > possible {

@@ -58,9 +58,11 @@ func (s *session) deadline() (why reason, err error) {
 	for _, f := range []*flow{&s.requests, &s.responses} {
 		switch {
 		case f.stuck(now):
-			return reasonNoProgress, fmt.Errorf("the %s sent less than %d bytes of an incomplete frame within %v", f.sender, minProgress, opts.ProgressTimeout)
+			return reasonNoProgress, fmt.Errorf("the %s sent less than %d bytes of an incomplete frame within %v",
+				f.sender, minProgress, opts.ProgressTimeout)
 		case f.opposite().unread(now):
-			return reasonNoProgress, fmt.Errorf("the %s read less than %d of %d bytes within %v", f.sender, minProgress, f.from.Unsent(), opts.ProgressTimeout)
+			return reasonNoProgress, fmt.Errorf("the %s read less than %d of %d bytes within %v",
+				f.sender, minProgress, f.from.Unsent(), opts.ProgressTimeout)
 		}
 	}
 	return 0, nil
@@ -69,7 +71,8 @@ func (s *session) deadline() (why reason, err error) {
 // stuck reports whether the sender has stopped in the middle of a frame that the proxy is collecting, although the
 // flow is free to read.
 func (f *flow) stuck(now time.Time) bool {
-	incomplete := f.frame.left > 0 && (f.frame.part == partHold || f.frame.part == partFront || f.frame.part == partSkim) || f.starved && len(f.carry) > 0
+	incomplete := f.frame.left > 0 && (f.frame.part == partHold || f.frame.part == partFront || f.frame.part == partSkim) ||
+		f.starved && len(f.carry) > 0
 	if !incomplete || f.stall != stallNone || f.to.HasUnsent() || f.from.Ended() {
 		f.input.progress.stop()
 		return false
@@ -97,7 +100,8 @@ func (s *session) lookupSilent(now time.Time) bool {
 	// The broker does not count as silent while its bytes arrive, or while the proxy is not reading from it.
 	came := s.responses.input.bytes != s.lookup.received
 	s.lookup.received = s.responses.input.bytes
-	if e := s.exchanges.due(); came || s.responses.blocked() || e == nil || e.handling != handleLookup || e.patient || s.lookup.heard.IsZero() {
+	e := s.exchanges.due()
+	if came || s.responses.blocked() || e == nil || e.handling != handleLookup || e.patient || s.lookup.heard.IsZero() {
 		s.lookup.heard = now
 		return false
 	}

@@ -55,8 +55,8 @@ func (r reason) isError() bool { return r >= reasonDial }
 // the broker's response caused the end.
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // all others are no refusals
-	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonNoRequest, reasonNoProgress, reasonLookupTimeout,
-		reasonRevoked, reasonThrottled, reasonMoved:
+	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced,
+		reasonNoRequest, reasonNoProgress, reasonLookupTimeout, reasonRevoked, reasonThrottled, reasonMoved:
 		return true
 	default:
 		return false

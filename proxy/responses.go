@@ -55,7 +55,8 @@ func (s responseHandler) open(head []byte) (part, error) {
 		return 0, fmt.Errorf("%w: the broker sent correlation id %d, and no request is without a response", errOrder, got)
 	}
 	if got != e.correlationID {
-		return 0, fmt.Errorf("%w: the broker sent correlation id %d, want %d; check that the address is that of a Kafka broker", errOrder, got, e.correlationID)
+		return 0, fmt.Errorf("%w: the broker sent correlation id %d, want %d; check that the address is that of a Kafka broker",
+			errOrder, got, e.correlationID)
 	}
 	if e.handling != handleLookup {
 		s.begins(e, head)

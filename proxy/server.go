@@ -274,7 +274,8 @@ func (s *Server) warnUnmapped(now time.Time) {
 // warnRefused logs the first refusal of a system call that is needed only for speed.
 func (s *Server) warnRefused(call string, err error) {
 	if _, logged := s.refusedCalls.LoadOrStore(call, nil); !logged {
-		s.log.Warn("a system call is refused, so large frames cost more CPU time: check the seccomp filter, and for F_SETPIPE_SZ the sysctls fs.pipe-*",
+		s.log.Warn("a system call is refused, so large frames cost more CPU time: "+
+			"check the seccomp filter, and for F_SETPIPE_SZ the sysctls fs.pipe-*",
 			"call", call, "error", err)
 	}
 }

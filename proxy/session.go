@@ -123,7 +123,8 @@ func newSession(l *loop, a *arrival) {
 	}
 	if err := s.client.Start(); err != nil {
 		s.client.Close()
-		l.server.log.Warn("client connection closed: the event loop cannot watch its socket", "listener", e.Listener, "client", a.peer.String(), "error", err)
+		l.server.log.Warn("client connection closed: the event loop cannot watch its socket",
+			"listener", e.Listener, "client", a.peer.String(), "error", err)
 		l.server.admission.leave(a.peer)
 		return
 	}

@@ -49,7 +49,9 @@ func (s *session) fail(f *flow, err error) {
 	case f.sender == PeerBroker && s.seen.served, s.state == stateClosing:
 		s.close(why)
 	case f.sender == PeerClient && (s.seen.served || !s.delivered()):
-		f.stall, f.carry, f.frame.partial = stallInvalid, nil, nil
+		f.stall = stallInvalid
+		f.carry = nil
+		f.frame.partial = nil
 		s.ending.deadline = s.loop.now.Add(s.opts().LingerTimeout)
 		s.settle()
 	default:

@@ -47,7 +47,9 @@ const sessionsAtOnce = 1000
 // of sessions. It needs memory for limit states plus a few thousand. The loops keep serving clients meanwhile, so
 // the states are not from one moment, and a session that moves to another loop may be missed or counted twice. The
 // error is ctx's, or says that the server was closed. Any goroutine may call Sessions after Start.
-func (s *Server) Sessions(ctx context.Context, limit int, compare func(a, b SessionState) int) (first []SessionState, total int, err error) {
+func (s *Server) Sessions(
+	ctx context.Context, limit int, compare func(a, b SessionState) int,
+) (first []SessionState, total int, err error) {
 	for _, l := range s.loops {
 		var all []*session
 		if err := s.on(ctx, func(*loop) { all = slices.Collect(maps.Keys(l.sessions)) }, l); err != nil {

@@ -55,7 +55,8 @@ func ExplainTLS(with Peer, err error) error {
 	var verify *tls.CertificateVerificationError
 	text := strings.TrimPrefix(err.Error(), "tls: ")
 	switch {
-	case errors.Is(err, identity.ErrDenied), strings.HasPrefix(text, "revocation check"): // they quote subjects, which the cases below must not search
+	case errors.Is(err, identity.ErrDenied), strings.HasPrefix(text, "revocation check"):
+		// These errors quote subjects, which the cases below must not search.
 	case errors.As(err, &verify):
 		text = explainCertificate(with, verify)
 	case errors.As(err, &header):
@@ -71,9 +72,11 @@ func ExplainTLS(with Peer, err error) error {
 			text += ", as one does that speaks no TLS on this port"
 		}
 	case strings.Contains(text, "unsupported public key"), strings.Contains(text, "unsupported type of public key"):
-		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS; want RSA, Ed25519, or EC with P-256, P-384 or P-521", with)
+		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS; "+
+			"want RSA, Ed25519, or EC with P-256, P-384 or P-521", with)
 	case strings.Contains(text, "invalid PrintableString"):
-		text = fmt.Sprintf("the %s sent a certificate with an invalid PrintableString in a name, such as one with _ or @; want it as UTF8String", with)
+		text = fmt.Sprintf("the %s sent a certificate with an invalid PrintableString in a name, such as one with _ or @; "+
+			"want it as UTF8String", with)
 	case strings.Contains(text, "client didn't provide a certificate"):
 		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
 			"a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file"
@@ -141,13 +144,16 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 		}
 		return fmt.Sprintf("%s has expired: it was valid until %s", whose, invalid.Cert.NotAfter.Format(time.RFC3339))
 	case errors.As(err, &host) && with == PeerBroker && len(leaf.DNSNames)+len(leaf.IPAddresses) == 0:
-		return fmt.Sprintf("%s is for %s and not for %s; replace it, or set upstream.tls.skip_hostname_verification", whose, certificateNames(leaf), host.Host)
+		return fmt.Sprintf("%s is for %s and not for %s; replace it, or set upstream.tls.skip_hostname_verification",
+			whose, certificateNames(leaf), host.Host)
 	case errors.As(err, &host):
 		return fmt.Sprintf("%s is for %s and not for %s", whose, certificateNames(leaf), host.Host)
-	case errors.As(err, new(x509.UnhandledCriticalExtension)), errors.As(err, &unknown) && strings.Contains(unknown.Error(), "unhandled critical"):
+	case errors.As(err, new(x509.UnhandledCriticalExtension)),
+		errors.As(err, &unknown) && strings.Contains(unknown.Error(), "unhandled critical"):
 		return fmt.Sprintf("%s cannot be used: %s", whose, explainCritical(err.UnverifiedCertificates, with))
 	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "insecure algorithm"):
-		return fmt.Sprintf("%s cannot be used: it or an intermediate is signed with %s; want SHA-256 or better", whose, weakAlgorithm.FindString(unknown.Error()))
+		return fmt.Sprintf("%s cannot be used: it or an intermediate is signed with %s; want SHA-256 or better",
+			whose, weakAlgorithm.FindString(unknown.Error()))
 	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "possibly because"): // an authority of that name was found
 		_, cause, _ := strings.Cut(unknown.Error(), "possibly because of ")
 		return fmt.Sprintf("%s cannot be verified with the authority of its name (%s): %s", whose, leaf.Issuer, strings.TrimSuffix(cause, ")"))

@@ -142,7 +142,8 @@ func (v *Conversation) learn(rows []versionRow) {
 		offers.Add(r.key, r.min, r.max)
 	}
 	v.broker = brokerVersions{support: v.rules.SupportOf(offers), listOffsets: max(0, offers.ListOffsets.Highest)}
-	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) && offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
+	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) &&
+		offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
 }
 
 // apiVersions changes an ApiVersions response on its way to the client. Version numbers have a fixed width, so they

@@ -82,7 +82,8 @@ func (d *dialer) dialHost(ctx context.Context, host string, port uint16, own Own
 	conn, winner, errs := race(ctx, len(addresses), func(ctx context.Context, i int) (net.Conn, error) {
 		conn, err := d.dialResolved(ctx, host, addresses[i], own)
 		if errors.As(err, new(ownAddressError)) && d.selfDialed.first(address) {
-			d.opts.Logger.Warn("a broker's address is one that tiergate itself listens on: it is not dialed, since that would lead back to tiergate without end; "+
+			d.opts.Logger.Warn("a broker's address is one that tiergate itself listens on: "+
+				"it is not dialed, since that would lead back to tiergate without end; "+
 				"correct the brokers' advertised.listeners, or upstream.bootstrap_servers", "address", address, "resolved", addresses[i])
 		}
 		return conn, err
@@ -117,7 +118,8 @@ func (d *dialer) dialResolved(ctx context.Context, host, address string, own Own
 		}
 		return d.dialHost(ctx, host, port, own.withoutRoutes)
 	}
-	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()} // TCP_NODELAY is net's default
+	// Package net sets TCP_NODELAY by default.
+	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()}
 	conn, err := tcpDialer.DialContext(ctx, "tcp", address)
 	if socket, ok := conn.(*net.TCPConn); ok {
 		return &brokerConn{TCPConn: socket, serverName: host}, nil

@@ -75,7 +75,9 @@ func newMetrics(c *Cluster) *metrics {
 	}
 	m := &metrics{
 		dials: prometheus.NewCounterVec(counter("dials_total",
-			"Connection attempts to brokers, by target and result. remembered: not tried, because it failed less than a second ago; own: not tried, because tiergate itself listens there; shortage: this machine had no file descriptor, local port or memory."),
+			"Connection attempts to brokers, by target and result. "+
+				"remembered: not tried, because it failed less than a second ago; "+
+				"own: not tried, because tiergate itself listens there; shortage: this machine had no file descriptor, local port or memory."),
 			[]string{"target", "result"}),
 		refreshes: prometheus.NewCounterVec(counter("broker_list_requests_total",
 			"Requests of the service client for the broker list, by result."), []string{"result"}),
@@ -88,7 +90,8 @@ func newMetrics(c *Cluster) *metrics {
 		fallbacks: prometheus.NewCounter(counter("remote_storage_fallbacks_total",
 			"Topics for which the last known status was used, at most 3 s old, because the lookup failed or took more than a second.")),
 		failures: prometheus.NewCounterVec(counter("node_dial_failures_total",
-			"Connections to a broker that could not be opened, by node id; those beyond the first 1,000 nodes that failed count as other."), []string{"node"}),
+			"Connections to a broker that could not be opened, by node id; those beyond the first 1,000 nodes that failed count as other."),
+			[]string{"node"}),
 		failed: map[int32]struct{}{},
 	}
 	m.failures.WithLabelValues("other")
@@ -108,7 +111,9 @@ func newMetrics(c *Cluster) *metrics {
 	for _, why := range unknownReasons {
 		m.unknown.WithLabelValues(string(why))
 	}
-	for _, status := range []codec.RemoteStorage{codec.RemoteStorageUnavailable, codec.RemoteStorageUnknown, codec.RemoteStorageDisabled, codec.RemoteStorageEnabled} {
+	for _, status := range []codec.RemoteStorage{
+		codec.RemoteStorageUnavailable, codec.RemoteStorageUnknown, codec.RemoteStorageDisabled, codec.RemoteStorageEnabled,
+	} {
 		m.statuses.WithLabelValues(status.String())
 	}
 	return m
@@ -125,7 +130,8 @@ func cacheMetrics(c *Cluster) []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		gauge("nodes", "Brokers in the node map.", func() float64 { return float64(len(c.nodes.Snapshot())) }),
-		gauge("missing_nodes", "Brokers that the cluster's broker list does not name any more: they are down, or were removed less than an hour ago.",
+		gauge("missing_nodes",
+			"Brokers that the cluster's broker list does not name any more: they are down, or were removed less than an hour ago.",
 			func() float64 { return float64(len(c.Missing())) }),
 		gauge("login_paused", "1 while tiergate does not send its secret because a broker, the KDC or the token endpoint has refused it.",
 			func() float64 {
@@ -134,10 +140,15 @@ func cacheMetrics(c *Cluster) []prometheus.Collector {
 				}
 				return 0
 			}),
-		gauge("remote_storage_cache_entries", "Topics whose remote storage status is in memory.", func() float64 { return float64(c.statuses.Len()) }),
-		counter("remote_storage_cache_hits_total", "Remote storage statuses that were needed and found in memory.", func(n cache.Counts) uint64 { return n.Hits }),
-		counter("remote_storage_cache_misses_total", "Remote storage statuses that were needed and not in memory, or too old.", func(n cache.Counts) uint64 { return n.Misses }),
-		counter("remote_storage_cache_evictions_total", "Remote storage statuses that were removed from memory because tiering.max_topics was reached.", func(n cache.Counts) uint64 { return n.Evictions }),
+		gauge("remote_storage_cache_entries", "Topics whose remote storage status is in memory.",
+			func() float64 { return float64(c.statuses.Len()) }),
+		counter("remote_storage_cache_hits_total", "Remote storage statuses that were needed and found in memory.",
+			func(n cache.Counts) uint64 { return n.Hits }),
+		counter("remote_storage_cache_misses_total", "Remote storage statuses that were needed and not in memory, or too old.",
+			func(n cache.Counts) uint64 { return n.Misses }),
+		counter("remote_storage_cache_evictions_total",
+			"Remote storage statuses that were removed from memory because tiering.max_topics was reached.",
+			func(n cache.Counts) uint64 { return n.Evictions }),
 	}
 }
 
@@ -146,7 +157,8 @@ func (m *metrics) register(r prometheus.Registerer) error {
 		return nil
 	}
 	var errs []error
-	for _, collector := range append([]prometheus.Collector{m.dials, m.refreshes, m.requests, m.statuses, m.unknown, m.fallbacks, m.failures}, m.gauges...) {
+	counters := []prometheus.Collector{m.dials, m.refreshes, m.requests, m.statuses, m.unknown, m.fallbacks, m.failures}
+	for _, collector := range append(counters, m.gauges...) {
 		errs = append(errs, r.Register(collector))
 	}
 	return errors.Join(errs...)

@@ -91,6 +91,7 @@ func (c *Cluster) noteMissing(live []codec.Node) {
 			c.missing.byID = map[int32]Missing{}
 		}
 		c.missing.byID[n.NodeID] = Missing{n, now}
-		c.opts.Logger.Warn("a broker is missing from the cluster's broker list: it is down or was removed", "node", n.NodeID, "address", n.Address())
+		c.opts.Logger.Warn("a broker is missing from the cluster's broker list: it is down or was removed",
+			"node", n.NodeID, "address", n.Address())
 	}
 }

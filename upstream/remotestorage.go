@@ -201,7 +201,9 @@ func (c *Cluster) loadStatuses(ctx context.Context, topics []string) map[string]
 // from when the lookup began: a lookup that begins before a change of the topic and ends
 // after it must not be used for longer than StatusTTL after the change. A failure counts
 // from now, since the next lookup may take as long.
-func (c *Cluster) remember(requested time.Time, statuses map[string]codec.RemoteStorage, failures []failedStatus) map[string]cache.Loaded[codec.RemoteStorage] {
+func (c *Cluster) remember(
+	requested time.Time, statuses map[string]codec.RemoteStorage, failures []failedStatus,
+) map[string]cache.Loaded[codec.RemoteStorage] {
 	age := c.now().Sub(requested)
 	loaded := make(map[string]cache.Loaded[codec.RemoteStorage], len(statuses))
 	for topic, status := range statuses {

@@ -230,7 +230,9 @@ func describe(nodes []codec.Node) string {
 
 // describeConfigs requests the configs of resources of one kind. The result is keyed by resource name, and lacks
 // the resources that the broker left out.
-func describeConfigs(ctx context.Context, to login.Requester, kind kmsg.ConfigResourceType, resources, configs []string) (map[string]kmsg.DescribeConfigsResponseResource, error) {
+func describeConfigs(
+	ctx context.Context, to login.Requester, kind kmsg.ConfigResourceType, resources, configs []string,
+) (map[string]kmsg.DescribeConfigsResponseResource, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range resources {
 		r := kmsg.NewDescribeConfigsRequestResource()

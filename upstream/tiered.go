@@ -212,7 +212,8 @@ func (r *tieredReader) stale(now time.Time) error {
 		switch {
 		case s.isFresh(now):
 		case s.fresh.IsZero():
-			return fmt.Errorf("partition %d of %s is not read to its end: offset %d of %d", i, codec.RemoteLogMetadata, r.index.Position(int32(i)), s.end)
+			return fmt.Errorf("partition %d of %s is not read to its end: offset %d of %d",
+				i, codec.RemoteLogMetadata, r.index.Position(int32(i)), s.end)
 		default:
 			return fmt.Errorf("the end of partition %d of %s was not seen for %v", i, codec.RemoteLogMetadata, now.Sub(s.fresh).Round(time.Second))
 		}
@@ -310,7 +311,8 @@ func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTo
 	if err != nil {
 		return topic, err
 	}
-	index := tiered.New(topic.partitions, tiered.Limits{Partitions: r.cluster.opts.MaxTieredPartitions, AllInFlight: r.cluster.opts.MaxInFlightSegments})
+	index := tiered.New(topic.partitions,
+		tiered.Limits{Partitions: r.cluster.opts.MaxTieredPartitions, AllInFlight: r.cluster.opts.MaxInFlightSegments})
 	from := make(map[int32]kgo.Offset, topic.partitions)
 	for i := range int32(topic.partitions) { //nolint:gosec // as Kafka counts partitions
 		start, ok := starts[i]
@@ -318,8 +320,10 @@ func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTo
 			return topic, fmt.Errorf("partition %d of %s: no start offset from its leader", i, codec.RemoteLogMetadata)
 		}
 		if start > 0 {
-			index.Fail(i, fmt.Errorf("the topic begins at offset %d: a finite retention (remote.log.metadata.topic.retention.ms) has removed records", start))
-			r.cluster.opts.Logger.Warn("records are missing at the start of __remote_log_metadata, so -5 and -6 return no offset for some partitions; "+
+			index.Fail(i, fmt.Errorf("the topic begins at offset %d: "+
+				"a finite retention (remote.log.metadata.topic.retention.ms) has removed records", start))
+			r.cluster.opts.Logger.Warn("records are missing at the start of __remote_log_metadata, "+
+				"so -5 and -6 return no offset for some partitions; "+
 				"set retention.ms of that topic to -1, so that no more get lost", "partition", i, "error", index.Fault(i))
 		}
 		index.Seek(i, start)
@@ -365,7 +369,8 @@ func (r *tieredReader) apply(source int32, records []*kgo.Record) {
 		_ = r.index.Apply(source, record.Offset, record.Value) // the index keeps the first error
 	}
 	if fault := r.index.Fault(source); before == nil && fault != nil {
-		r.cluster.opts.Logger.Warn("a record of __remote_log_metadata cannot be parsed, so -5 and -6 return no offset for some partitions; please report it",
+		r.cluster.opts.Logger.Warn("a record of __remote_log_metadata cannot be parsed, "+
+			"so -5 and -6 return no offset for some partitions; please report it",
 			"partition", source, "error", fault)
 	}
 	r.check(source)
@@ -387,7 +392,8 @@ func (r *tieredReader) check(source int32) {
 	r.known = true
 	r.logged = ""
 	n := r.index.Counts()
-	r.cluster.opts.Logger.Info("tiered offsets are known", "topic", codec.RemoteLogMetadata, "records", n.Records, "partitions", n.Partitions, "unknown", n.Unknown)
+	r.cluster.opts.Logger.Info("tiered offsets are known",
+		"topic", codec.RemoteLogMetadata, "records", n.Records, "partitions", n.Partitions, "unknown", n.Unknown)
 }
 
 // minSilence is the shortest time for which no broker must have described the topic before the reader starts again.

@@ -49,7 +49,8 @@ func (c *Cluster) CheckTieredOffsets(ctx context.Context) []error {
 // return it. The request needs DESCRIBE_CONFIGS on the cluster.
 func (c *Cluster) metadataManager(ctx context.Context, nodeID int32) (class string, ok bool) {
 	name := strconv.Itoa(int(nodeID))
-	resps, err := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker, []string{name}, []string{metadataManagerClass})
+	resps, err := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker,
+		[]string{name}, []string{metadataManagerClass})
 	if err != nil || resps[name].ErrorCode != 0 {
 		return "", false
 	}
@@ -95,9 +96,11 @@ func (r *tieredReader) faults() []error {
 func (c *Cluster) explainTiered(err error) error {
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("there is no topic %s: tiered storage is off in the brokers, or another RemoteLogMetadataManager is in use", codec.RemoteLogMetadata)
+		return fmt.Errorf("there is no topic %s: tiered storage is off in the brokers, or another RemoteLogMetadataManager is in use",
+			codec.RemoteLogMetadata)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("tiergate is not allowed to read %s: grant READ on the topic to the service client (client id %s)", codec.RemoteLogMetadata, c.opts.ClientID)
+		return fmt.Errorf("tiergate is not allowed to read %s: grant READ on the topic to the service client (client id %s)",
+			codec.RemoteLogMetadata, c.opts.ClientID)
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s was not read to its end within %v", codec.RemoteLogMetadata, checkPatience)
 	}

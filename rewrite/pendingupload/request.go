@@ -80,7 +80,8 @@ func ParseRequest(frame []byte) (Request, error) {
 		return Request{}, fmt.Errorf("list_offsets request: API key %d", key)
 	}
 	if r.Version < firstFlexible || r.Version > codec.ListOffsetsPendingUpload {
-		return Request{}, fmt.Errorf("list_offsets request: version %d is not one of %d to %d", r.Version, firstFlexible, codec.ListOffsetsPendingUpload)
+		return Request{}, fmt.Errorf("list_offsets request: version %d is not one of %d to %d",
+			r.Version, firstFlexible, codec.ListOffsetsPendingUpload)
 	}
 	var err error
 	if r.clientID, r.body, err = codec.RequestBody(frame, codec.Flexible); err != nil {

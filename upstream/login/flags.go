@@ -33,7 +33,9 @@ type Flags struct {
 
 // FlagNames are the settings of Flags, for Explainer.
 func FlagNames() Names {
-	return Names{TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags", CA: "--tls-ca", Certificate: "--tls-cert"}
+	return Names{
+		TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags", CA: "--tls-ca", Certificate: "--tls-cert",
+	}
 }
 
 // Names are FlagNames, or the keys of the properties file if there is one.
@@ -156,7 +158,8 @@ func (f Flags) sasl() (*SASL, error) {
 		s.TokenFile = f.SASLTokenFile
 	case GSSAPI:
 		if f.SASLUsername == "" || f.SASLKeytabFile == "" {
-			return nil, errors.New("--sasl-mechanism GSSAPI needs --sasl-username and --sasl-keytab-file; for the tickets of kinit, use --command-config")
+			return nil, errors.New("--sasl-mechanism GSSAPI needs --sasl-username and --sasl-keytab-file; " +
+				"for the tickets of kinit, use --command-config")
 		}
 		s.Password = noPassword
 		s.Kerberos = &Kerberos{Keytab: f.SASLKeytabFile, Service: f.SASLServiceName}

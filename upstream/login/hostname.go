@@ -57,7 +57,8 @@ func javaMatches(c *x509.Certificate, host string) bool {
 		if !wild {
 			return pattern == label && rest == domain
 		}
-		return rest == domain && domain != "" && len(label) >= len(prefix)+len(suffix) && strings.HasPrefix(label, prefix) && strings.HasSuffix(label, suffix)
+		return rest == domain && domain != "" && len(label) >= len(prefix)+len(suffix) &&
+			strings.HasPrefix(label, prefix) && strings.HasSuffix(label, suffix)
 	})
 }
 
@@ -68,6 +69,7 @@ func permits(chain []*x509.Certificate, host string) bool {
 		return domain == "" || host == domain || strings.HasSuffix(host, "."+strings.TrimPrefix(domain, "."))
 	}
 	return !slices.ContainsFunc(chain[1:], func(ca *x509.Certificate) bool {
-		return slices.ContainsFunc(ca.ExcludedDNSDomains, within) || len(ca.PermittedDNSDomains) > 0 && !slices.ContainsFunc(ca.PermittedDNSDomains, within)
+		return slices.ContainsFunc(ca.ExcludedDNSDomains, within) ||
+			len(ca.PermittedDNSDomains) > 0 && !slices.ContainsFunc(ca.PermittedDNSDomains, within)
 	})
 }

@@ -98,7 +98,8 @@ func (j Java) ReadJAAS(file string, mechanism Mechanism, sections ...string) (st
 		modules = all[sections[i]]
 	}
 	class := map[Mechanism]string{ //nolint:gosec // G101: names of classes
-		Plain: "PlainLoginModule", ScramSHA256: "ScramLoginModule", ScramSHA512: "ScramLoginModule", GSSAPI: "Krb5LoginModule", OAuthBearer: "OAuthBearerLoginModule",
+		Plain: "PlainLoginModule", ScramSHA256: "ScramLoginModule", ScramSHA512: "ScramLoginModule",
+		GSSAPI: "Krb5LoginModule", OAuthBearer: "OAuthBearerLoginModule",
 	}[mechanismOf(string(mechanism))]
 	for _, module := range modules {
 		if !strings.HasSuffix(module.class, class) && len(modules) > 1 {

@@ -252,13 +252,15 @@ func (p javaProperties) sasl(j Java) (*SASL, error) {
 	case staticErr != nil && s.Mechanism != AWSMSKIAM && s.Mechanism != OAuthBearer:
 		return nil, staticErr
 	case named == "" && cmp.Or(username, options["username"]) != "":
-		return nil, errors.New("sasl.mechanism is missing, and Kafka's default GSSAPI (Kerberos) has no user name: want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
+		return nil, errors.New("sasl.mechanism is missing, and Kafka's default GSSAPI (Kerberos) has no user name: " +
+			"want PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")
 	case s.Mechanism == GSSAPI && (err == nil || jaas == ""):
 		return ticketed, kerberosErr
 	case s.Mechanism == AWSMSKIAM:
 		for _, key := range []string{"awsProfileName", "awsRoleArn"} {
 			if options[key] != "" {
-				return nil, fmt.Errorf("sasl.jaas.config: %s is not supported: set the environment variable AWS_PROFILE to a profile with these credentials or this role", key)
+				return nil, fmt.Errorf("sasl.jaas.config: %s is not supported: "+
+					"set the environment variable AWS_PROFILE to a profile with these credentials or this role", key)
 			}
 		}
 		return &SASL{Mechanism: AWSMSKIAM}, nil
@@ -328,12 +330,16 @@ func (p javaProperties) oauth(s *SASL, options map[string]string) error {
 	if len(extensions) > 0 {
 		s.Extensions = extensions
 	}
-	s.Username = cmp.Or(p.take(prefix+"client.credentials.client.id"), options["clientId"], p.take(prefix+"client.id"), options["oauth.client.id"])
-	s.Password = fixed(cmp.Or(p.take(prefix+"client.credentials.client.secret"), options["clientSecret"], p.take(prefix+"client.secret"), options["oauth.client.secret"]))
+	s.Username = cmp.Or(p.take(prefix+"client.credentials.client.id"),
+		options["clientId"], p.take(prefix+"client.id"), options["oauth.client.id"])
+	s.Password = fixed(cmp.Or(p.take(prefix+"client.credentials.client.secret"),
+		options["clientSecret"], p.take(prefix+"client.secret"), options["oauth.client.secret"]))
 	s.Scopes = strings.Fields(cmp.Or(p.take(prefix+"scope"), options["scope"], options["oauth.scope"]))
 	endpoint := cmp.Or(p.take(prefix+"token.endpoint.url"), options["oauth.token.endpoint.uri"])
 	p.take(prefix + "method") // librdkafka's switch for a token endpoint
-	for _, key := range []string{"oauth.refresh.token", "oauth.access.token", "oauth.password.grant.username", "oauth.client.assertion", "oauth.audience"} {
+	for _, key := range []string{
+		"oauth.refresh.token", "oauth.access.token", "oauth.password.grant.username", "oauth.client.assertion", "oauth.audience",
+	} {
 		if options[key] != "" {
 			return fmt.Errorf("sasl.jaas.config: %s is not supported: use client credentials, or a token file", key)
 		}
@@ -350,7 +356,8 @@ func (s *SASL) setEndpoint(endpoint string) error {
 	at, err := url.Parse(endpoint)
 	switch {
 	case err != nil || endpoint == "":
-		return errors.New("sasl.oauthbearer.token.endpoint.url is missing or invalid: want the URL of a token endpoint, or file:///path of a token")
+		return errors.New("sasl.oauthbearer.token.endpoint.url is missing or invalid: " +
+			"want the URL of a token endpoint, or file:///path of a token")
 	case at.Scheme == "file":
 		s.Username = ""
 		s.Password = nil

@@ -113,7 +113,8 @@ func (r *resolver) replace(text string) (_ string, fault error) {
 type noProvider string
 
 func (class noProvider) Error() string {
-	return fmt.Sprintf("the config provider %s is not supported: want Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider, "+
+	return fmt.Sprintf("the config provider %s is not supported: "+
+		"want Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider, "+
 		"or the value itself", string(class))
 }
 
@@ -254,7 +255,8 @@ func (p javaProperties) resolve(j Java) (javaProperties, error) {
 func (p javaProperties) unresolved(j Java) error {
 	used := maps.Clone(p)
 	maps.DeleteFunc(used, func(key, _ string) bool {
-		return !strings.HasPrefix(key, "ssl.") && !strings.HasPrefix(key, "sasl.") && key != "security.protocol" && !strings.HasPrefix(key, "config.providers")
+		return !strings.HasPrefix(key, "ssl.") && !strings.HasPrefix(key, "sasl.") &&
+			key != "security.protocol" && !strings.HasPrefix(key, "config.providers")
 	})
 	_, faults, err := j.Resolve(used)
 	all := []error{err}

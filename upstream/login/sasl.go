@@ -162,7 +162,8 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	case GSSAPI:
 		return newGSSAPI(s.Username, s.Kerberos)
 	}
-	return nil, fmt.Errorf("SASL mechanism %q is not supported: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM", s.Mechanism)
+	return nil, fmt.Errorf("SASL mechanism %q is not supported: "+
+		"want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM", s.Mechanism)
 }
 
 func (s *SASL) password() (string, error) {

@@ -79,7 +79,8 @@ func resolved(file string, p javaProperties) (javaProperties, error) {
 
 var (
 	// librdkafkaKey and javaKey find keys that only one of the two clients has.
-	librdkafkaKey = regexp.MustCompile(`(?m)^\s*(sasl\.(username|password|mechanisms|kerberos\.(keytab|principal)|oauthbearer\.(method|client\.(id|secret)))|` +
+	librdkafkaKey = regexp.MustCompile(`(?m)^\s*(sasl\.(username|password|mechanisms|kerberos\.(keytab|principal)|` +
+		`oauthbearer\.(method|client\.(id|secret)))|` +
 		`ssl\.(ca|certificate|key)\.(location|pem)|enable\.ssl\.certificate\.verification)=`)
 	javaKey = regexp.MustCompile(`(?m)^\s*(sasl\.jaas\.config|ssl\.truststore\.|ssl\.keystore\.(type|key|certificate)|config\.providers)`)
 	// librdkafkaLogin is a user of librdkafka, which sends the bytes of the file unchanged.

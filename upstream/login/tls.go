@@ -94,7 +94,8 @@ func (t *TLS) readCAs(name string, password tlsfile.Password) error {
 		if err != nil {
 			return err
 		}
-		if hashed := slices.DeleteFunc(slices.Clone(files), func(f tlsfile.File) bool { return !hashedName.MatchString(f.Name) }); len(hashed) > 0 {
+		hashed := slices.DeleteFunc(slices.Clone(files), func(f tlsfile.File) bool { return !hashedName.MatchString(f.Name) })
+		if len(hashed) > 0 {
 			files = hashed
 		}
 		t.CAs, err = tlsfile.FolderAuthorities(t.file(name, nil), files)

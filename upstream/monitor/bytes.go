@@ -96,7 +96,8 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 // unique.
 func (b *broker) addDir(dir kmsg.DescribeLogDirsResponseDir) {
 	path := strings.ToValidUTF8(dir.Dir, "\uFFFD")
-	if dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes >= 0 && !slices.ContainsFunc(b.dirs, func(d LogDir) bool { return d.Path == path }) {
+	if dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes >= 0 &&
+		!slices.ContainsFunc(b.dirs, func(d LogDir) bool { return d.Path == path }) {
 		b.dirs = append(b.dirs, LogDir{Node: b.id, Path: path, UsableBytes: dir.UsableBytes, TotalBytes: dir.TotalBytes})
 	}
 }

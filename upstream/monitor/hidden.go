@@ -22,17 +22,20 @@ func (m *Monitor) findHidden(ctx context.Context) {
 	if m.discovered.IsZero() || now.Sub(m.searched) < hiddenEvery {
 		return
 	}
-	found, err := survey.FindHidden(ctx, m.opts.Client, m.opts.Topics, m.listed, survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc})
+	found, err := survey.FindHidden(ctx, m.opts.Client, m.opts.Topics, m.listed,
+		survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc})
 	if err != nil || ctx.Err() != nil {
 		return // the round reports a cluster that does not respond
 	}
 	found.Topics = slices.DeleteFunc(found.Topics, func(topic string) bool { return !m.matches(topic) })
 	last, _ := m.Hidden()
 	if added := without(found.Topics, last.Topics); len(added) > 0 {
-		m.opts.Logger.Warn("topics are not monitored: grant DESCRIBE on them to the service client, or add them to monitor.exclude_topics", "topics", len(added), "first", added[0])
+		m.opts.Logger.Warn("topics are not monitored: grant DESCRIBE on them to the service client, or add them to monitor.exclude_topics",
+			"topics", len(added), "first", added[0])
 	}
 	if found.Unlisted != nil && last.Unlisted == nil {
-		m.opts.Logger.Info("only the topics that the service client may describe are monitored; with DESCRIBE on the cluster, the others would be named", "error", found.Unlisted)
+		m.opts.Logger.Info("only the topics that the service client may describe are monitored; "+
+			"with DESCRIBE on the cluster, the others would be named", "error", found.Unlisted)
 	}
 	m.searched = now
 	m.mu.Lock()

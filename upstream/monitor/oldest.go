@@ -20,7 +20,9 @@ var errNoRecord = errors.New("the broker returned no record at the offset")
 // TimeOfRecord returns the timestamp of the record at an offset, from the leader. The broker
 // reads and sends one batch. It needs READ on the topic. The time is zero if the record has no
 // timestamp.
-func TimeOfRecord(ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64) (time.Time, error) {
+func TimeOfRecord(
+	ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64,
+) (time.Time, error) {
 	times, err := timesOfBatch(ctx, leader, topic, topicID, partition, offset)
 	return times.first(), err
 }
@@ -49,7 +51,9 @@ func timesOf(records []*kgo.Record) (times batchTimes) {
 	return times
 }
 
-func timesOfBatch(ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64) (batchTimes, error) {
+func timesOfBatch(
+	ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64,
+) (batchTimes, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = 1 // the first batch comes whole all the same (KIP-74)
 	t := kmsg.NewFetchRequestTopic()

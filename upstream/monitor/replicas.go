@@ -47,7 +47,8 @@ func (m *Monitor) surveyReplicas(ctx context.Context) {
 		m.surveyed = now
 	}
 	topics := m.nextTopics(sizes)
-	partitions, _ := survey.Take(ctx, m.opts.Client, topics, survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc}) // the round reports topics that fail
+	partitions, _ := survey.Take(ctx, m.opts.Client, topics,
+		survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc}) // the round reports topics that fail
 	all := map[string]topicReplicas{}
 	for topic, last := range m.replicas {
 		if sizes[topic] > 0 {
@@ -123,7 +124,8 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 		all[p.Topic] = of
 	}
 	if len(added) > 0 {
-		m.opts.Logger.Warn("replicas are damaged, and would delete remote data as leaders: tiergate replicas prints the repair", "replicas", len(added), "first", added[0])
+		m.opts.Logger.Warn("replicas are damaged, and would delete remote data as leaders: tiergate replicas prints the repair",
+			"replicas", len(added), "first", added[0])
 	}
 	if len(offline) > 0 {
 		m.opts.Logger.Warn("replicas are offline on a running broker: a log folder has failed", "replicas", len(offline), "first", offline[0])

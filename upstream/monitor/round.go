@@ -35,7 +35,9 @@ func (m *Monitor) round(ctx context.Context) error {
 		all = slices.Clone(all[:limit]) // lets the rest be collected
 	}
 	if skipped > 0 && !m.cut {
-		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: raise it, name fewer topics in monitor.topics, or set monitor.series: topic", "max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
+		m.opts.Logger.Warn("there are more partitions than monitor.max_partitions, and the rest is not monitored: "+
+			"raise it, name fewer topics in monitor.topics, or set monitor.series: topic",
+			"max_partitions", m.opts.MaxPartitions, "not_monitored", skipped)
 	}
 	m.cut = skipped > 0
 	last := m.Partitions()
@@ -71,7 +73,9 @@ func (m *Monitor) round(ctx context.Context) error {
 func (m *Monitor) unlocated(err error) []*Partition {
 	var all []*Partition
 	for _, p := range m.Partitions() {
-		all = append(all, &Partition{Topic: p.Topic, Partition: p.Partition, Leader: -1, Err: err, topicID: p.topicID, replicas: p.replicas, refused: p.refused})
+		all = append(all, &Partition{
+			Topic: p.Topic, Partition: p.Partition, Leader: -1, Err: err, topicID: p.topicID, replicas: p.replicas, refused: p.refused,
+		})
 	}
 	return all
 }
@@ -123,7 +127,9 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
-		b = &broker{id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
+		b = &broker{
+			id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests,
+		}
 		b.segments = b
 		if m.segments != nil {
 			b.segments = m.segments(b)
@@ -172,10 +178,12 @@ func (m *Monitor) noteRights() {
 	}
 	topics := slices.Sorted(maps.Keys(denied))
 	if added := without(topics, m.unreadable); len(added) > 0 {
-		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client", "topics", len(added), "first", added[0])
+		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client",
+			"topics", len(added), "first", added[0])
 	}
 	if withoutSizes && !m.withoutSizes {
-		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it exports no bytes: grant DESCRIBE on the cluster to the service client")
+		m.opts.Logger.Info("the upload monitor cannot read the sizes of logs, so it exports no bytes: " +
+			"grant DESCRIBE on the cluster to the service client")
 	}
 	m.unreadable, m.withoutSizes = topics, withoutSizes
 }

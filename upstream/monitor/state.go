@@ -45,7 +45,9 @@ func (m *Monitor) Restore(state []byte) error {
 		return fmt.Errorf("monitor: invalid history: %w", err)
 	}
 	for _, s := range all {
-		m.restored = append(m.restored, &Partition{Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Backlog, kept: s.Kept})
+		m.restored = append(m.restored, &Partition{
+			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Backlog, kept: s.Kept,
+		})
 	}
 	return nil
 }

@@ -69,20 +69,23 @@ func matchesAny(patterns []string, topic string) bool {
 
 // matches reports whether a topic is monitored.
 func (m *Monitor) matches(topic string) bool {
-	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || matchesAny(m.opts.Topics, topic)) && !matchesAny(m.opts.ExcludeTopics, topic)
+	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || matchesAny(m.opts.Topics, topic)) &&
+		!matchesAny(m.opts.ExcludeTopics, topic)
 }
 
 // noteUnmatched logs the patterns that newly select no topic. Absent names are faults of the round.
 func (m *Monitor) noteUnmatched(monitored []string, listed map[string]bool) {
 	var unmatched []string
 	for _, pattern := range m.opts.Topics {
-		if (listed[pattern] || isPattern(pattern)) && !slices.ContainsFunc(monitored, func(topic string) bool { return matchesAny([]string{pattern}, topic) }) {
+		selects := func(topic string) bool { return matchesAny([]string{pattern}, topic) }
+		if (listed[pattern] || isPattern(pattern)) && !slices.ContainsFunc(monitored, selects) {
 			unmatched = append(unmatched, pattern)
 		}
 	}
 	slices.Sort(unmatched)
 	for _, pattern := range without(unmatched, m.unmatched) {
-		m.opts.Logger.Warn("an entry of monitor.topics selects no topic with remote storage; patterns are not regular expressions: * stands for any text, ? for any character", "pattern", pattern)
+		m.opts.Logger.Warn("an entry of monitor.topics selects no topic with remote storage; "+
+			"patterns are not regular expressions: * stands for any text, ? for any character", "pattern", pattern)
 	}
 	m.unmatched = unmatched
 }
@@ -250,7 +253,10 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 			continue
 		}
 		for _, p := range t.Partitions {
-			one := &Partition{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID, replicas: int32(len(p.Replicas))} //nolint:gosec // a count
+			one := &Partition{
+				Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID,
+				replicas: int32(len(p.Replicas)), //nolint:gosec // a count
+			}
 			if p.Leader < 0 {
 				one.Err = errNoLeader
 			}
@@ -289,7 +295,8 @@ func (m *Monitor) undescribed(refused map[string]error) []*Partition {
 		}
 	}
 	if len(gone) > 0 {
-		m.opts.Logger.Warn("topics are no longer monitored: they were deleted, or the service client has lacked the right DESCRIBE for an hour", "topics", slices.Compact(gone))
+		m.opts.Logger.Warn("topics are no longer monitored: "+
+			"they were deleted, or the service client has lacked the right DESCRIBE for an hour", "topics", slices.Compact(gone))
 	}
 	return all
 }

@@ -41,7 +41,8 @@ type refusal struct {
 // Error has the usual cause, and the name of the code.
 func (r *refusal) Error() string {
 	cause := map[int32]string{
-		errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN: "the KDC does not know the broker's principal %q, which is the service name, a slash and the broker's host",
+		errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN: "the KDC does not know the broker's principal %q, " +
+			"which is the service name, a slash and the broker's host",
 		errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN: "the KDC does not know the client's principal %q",
 		errorcode.KDC_ERR_CLIENT_REVOKED:      "the KDC has locked or disabled the client, in a request for %q",
 		errorcode.KDC_ERR_PREAUTH_FAILED:      errOldKey.Error() + " of %q",

@@ -90,7 +90,8 @@ func readCache(o Options, c *config) (owner principal, tickets []*ticket, err er
 		content, err = textfile.ReadRegular(name, maxFileSize)
 	}
 	if err != nil {
-		return owner, nil, fmt.Errorf("no keytab is set, and there is no ticket cache: %w; want a keytab, or kinit with KRB5CCNAME=FILE:PATH", err)
+		return owner, nil, fmt.Errorf("no keytab is set, and there is no ticket cache: %w; "+
+			"want a keytab, or kinit with KRB5CCNAME=FILE:PATH", err)
 	}
 	owner, tickets, ok := parseCache(content)
 	switch {

@@ -41,7 +41,8 @@ func newExchange(t *ticket) (*Exchange, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	token, err := asn1.Marshal(asn1.RawValue{Class: asn1.ClassApplication, IsCompound: true, Bytes: slices.Concat(mechanism, []byte{1, 0}, request)})
+	content := slices.Concat(mechanism, []byte{1, 0}, request)
+	token, err := asn1.Marshal(asn1.RawValue{Class: asn1.ClassApplication, IsCompound: true, Bytes: content})
 	return &Exchange{subkey}, token, err
 }
 

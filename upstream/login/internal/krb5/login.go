@@ -53,7 +53,8 @@ func (s *session) requestLogin(ctx context.Context) (t *ticket, err error) {
 	client := s.client
 	for range maxHops {
 		t, err = s.loginAt(ctx, client, nil)
-		if r, ok := errors.AsType[*refusal](err); ok && r.ErrorCode == errorcode.KDC_ERR_WRONG_REALM && r.CRealm != "" && r.CRealm != client.realm {
+		r, ok := errors.AsType[*refusal](err)
+		if ok && r.ErrorCode == errorcode.KDC_ERR_WRONG_REALM && r.CRealm != "" && r.CRealm != client.realm {
 			client.realm = r.CRealm // RFC 6806, section 7
 			continue
 		}
@@ -135,7 +136,8 @@ func (s *session) preauthentication(r *refusal, offered []int32) (keys []key, co
 	}
 	for _, id := range offered {
 		if all := s.keysOf(id); len(all) > 0 && (len(accepted) == 0 || slices.Contains(accepted, id)) {
-			if last := slices.MaxFunc(all, func(a, b key) int { return a.written.Compare(b.written) }); !slices.Equal(last.KeyValue, all[0].KeyValue) {
+			last := slices.MaxFunc(all, func(a, b key) int { return a.written.Compare(b.written) })
+			if !slices.Equal(last.KeyValue, all[0].KeyValue) {
 				return []key{all[0], last}, cookies
 			}
 			return all[:1], cookies

@@ -65,7 +65,8 @@ func (t *transport) kdcs(ctx context.Context, c *config, realm string, size int)
 		return found, nil
 	}
 	if len(entries) > 0 {
-		return nil, fmt.Errorf("%s has only the kdc %q for the realm %q, which is not supported: want HOST or HOST:PORT", c.name, entries[0], realm)
+		return nil, fmt.Errorf("%s has only the kdc %q for the realm %q, which is not supported: want HOST or HOST:PORT",
+			c.name, entries[0], realm)
 	}
 	problem := fmt.Sprintf("%s has no kdc for the realm %q", c.name, realm)
 	if !c.isOff("dns_lookup_kdc") && (c.isOn("dns_lookup_kdc") || !c.isOff("dns_fallback")) {
@@ -111,7 +112,9 @@ func (t *transport) send(ctx context.Context, kdcs []endpoint, request []byte) (
 	if i := slices.Index(kdcs, t.responsive); i > 0 {
 		kdcs = slices.Concat(kdcs[i:i+1], kdcs[:i], kdcs[i+1:])
 	}
-	winner, response, faults := race(ctx, len(kdcs), func(ctx context.Context, i int) ([]byte, error) { return t.sendToHost(ctx, kdcs[i], request) })
+	winner, response, faults := race(ctx, len(kdcs), func(ctx context.Context, i int) ([]byte, error) {
+		return t.sendToHost(ctx, kdcs[i], request)
+	})
 	if response == nil {
 		var texts []string
 		for i, err := range faults[:min(len(faults), maxListed)] {
@@ -140,7 +143,9 @@ func reason(err error) string {
 // race starts n attempts in order. Each attempt starts when an earlier one has failed or has used up its head
 // start. race returns the first response or, if there is none, the errors of the attempts that it started. All
 // attempts have ended when it returns.
-func race(ctx context.Context, n int, attempt func(ctx context.Context, i int) ([]byte, error)) (winner int, response []byte, faults []error) {
+func race(
+	ctx context.Context, n int, attempt func(ctx context.Context, i int) ([]byte, error),
+) (winner int, response []byte, faults []error) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -232,7 +237,8 @@ func overUDP(conn net.Conn, request []byte) ([]byte, error) {
 }
 
 func overTCP(conn net.Conn, request []byte) ([]byte, error) {
-	if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...)); err != nil { //nolint:gosec // a few KiB
+	length := binary.BigEndian.AppendUint32(nil, uint32(len(request))) //nolint:gosec // a few KiB
+	if _, err := conn.Write(append(length, request...)); err != nil {
 		return nil, err
 	}
 	var size uint32
