@@ -230,12 +230,12 @@ func (l *Loading[K, V]) run(keys []K, flights []*flight[V]) {
 	defer cancel()
 	requested := append([]K(nil), keys...) // the LoadFunc owns what it is given
 	var found map[K]Loaded[V]
-	// Deferred: a load that ends its goroutine must not leave its callers waiting.
+	// settle is deferred, so that a load that exits its goroutine does not leave its callers waiting.
 	defer func() { l.settle(keys, flights, found) }()
 	found = l.load(ctx, requested)
 }
 
-// settle remembers what a load found and wakes those who wait for it.
+// settle stores what a load found, and wakes the callers that wait for it.
 func (l *Loading[K, V]) settle(keys []K, flights []*flight[V], found map[K]Loaded[V]) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

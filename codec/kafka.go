@@ -103,14 +103,14 @@ func NeverTiered(topic string) bool {
 type RemoteStorage uint8
 
 const (
-	// RemoteStorageUnavailable: the config could not be read for now. A request that needs it
-	// fails with a retriable error.
+	// RemoteStorageUnavailable means that the config could not be read for now. A request that needs it fails with
+	// a retriable error.
 	RemoteStorageUnavailable RemoteStorage = iota
-	// RemoteStorageUnknown: the brokers do not let the config be read.
+	// RemoteStorageUnknown means that the brokers do not let the config be read.
 	RemoteStorageUnknown
-	// RemoteStorageDisabled: nothing is uploaded.
+	// RemoteStorageDisabled means that nothing is uploaded.
 	RemoteStorageDisabled
-	// RemoteStorageEnabled: complete segments are uploaded.
+	// RemoteStorageEnabled means that complete segments are uploaded.
 	RemoteStorageEnabled
 )
 

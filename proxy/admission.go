@@ -164,7 +164,7 @@ func (a *admission) sessions() int {
 	return a.open
 }
 
-// limit is how many sessions there can be; 0: any number.
+// limit returns the largest number of sessions, or 0 if there is no limit.
 func (a *admission) limit() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

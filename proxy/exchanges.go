@@ -35,7 +35,7 @@ type exchange struct {
 	handling handling
 	// maybe is true if it is unknown whether a response will come. silent is true if probably none will.
 	maybe, silent bool
-	// patient: see pendingupload.Lookup.
+	// patient is copied from pendingupload.Lookup.Patient.
 	patient bool
 }
 

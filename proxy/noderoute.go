@@ -23,7 +23,7 @@ type nodeRoute struct {
 	stop func() bool
 }
 
-// joinNode has the session end when its connection no longer leads to its node.
+// joinNode makes the session end when its connection no longer leads to its node.
 func (s *session) joinNode(c net.Conn) {
 	routed, ok := c.(routedConn)
 	if !ok {

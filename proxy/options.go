@@ -83,9 +83,9 @@ type Endpoint struct {
 	// Identities, unless nil, has each session connect to its broker with a certificate of its
 	// client's subject. Other clients are refused. It needs TLS and BrokerTLS.
 	Identities *identity.Forwarder
-	// Rules say how the endpoint's sessions treat requests and responses; nil: the zero value. They
-	// must not change. Endpoints of one listener share them: then its broker list is read once for all
-	// (rewrite.Scratch).
+	// Rules say how the endpoint's sessions treat requests and responses, and must not change. Nil means the zero
+	// value. The endpoints of one listener should share their Rules, so that the broker list is parsed once for all
+	// of them (see rewrite.Scratch).
 	Rules *rewrite.Rules
 	// RemoteStorage are those of the endpoint's cluster. Required unless Rules have -6 off.
 	RemoteStorage RemoteStorage

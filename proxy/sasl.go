@@ -25,11 +25,11 @@ const (
 type tokens uint8
 
 const (
-	// tokensNone: frames are Kafka messages.
+	// tokensNone means that frames are Kafka messages.
 	tokensNone tokens = iota
-	// tokensOne: the client's next frame is a token, and the only one: PLAIN.
+	// tokensOne means that the client's next frame is its only token, as with PLAIN.
 	tokensOne
-	// tokensMany: the client's frames are tokens until one cannot be.
+	// tokensMany means that the client's frames are tokens until a frame arrives that cannot be a token.
 	tokensMany
 	// tokensPaired is tokensMany where the broker responds to each token: SCRAM, OAUTHBEARER.
 	tokensPaired
@@ -39,7 +39,7 @@ const (
 type saslState struct {
 	// tokens says what the client's frames are now. next says what they will be if the current handshake succeeds.
 	tokens, next tokens
-	// brokerTokens: the broker may send tokens that have no exchange.
+	// brokerTokens is true if the broker may send tokens that have no exchange.
 	brokerTokens bool
 }
 

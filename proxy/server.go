@@ -34,7 +34,7 @@ type Server struct {
 	changing sync.Mutex
 	// endpoints are in the order of Options.Endpoints. Each has its own socket.
 	endpoints []*endpoint
-	// unbinding: the sockets are closed, and no further ones are opened.
+	// unbinding is true once the sockets are closed for good.
 	unbinding bool
 	// arriving counts what may still bring a session: endpoints that accept, and connections
 	// that were accepted and have no session yet.

@@ -19,16 +19,17 @@ import (
 type state uint8
 
 const (
-	// stateDialing: the client is there and not read; the broker connection is being
-	// opened off the loop.
+	// stateDialing means that the broker connection is being opened off the loop. The client is connected, but is
+	// not read yet.
 	stateDialing state = iota
-	// stateOpen: both sides are there. One or both may have ended their direction.
+	// stateOpen means that both sides are connected. Either side may already have closed its direction.
 	stateOpen
-	// stateClosing: nothing new is taken up; unsent bytes are flushed, and what still
-	// comes is dropped, until both sides have ended or ending.deadline has come. Only Produce
-	// requests with acks=0 may still pass: see leave.
+	// stateClosing means that the session takes no new requests. It flushes unsent bytes and drops incoming ones,
+	// until both sides have closed or ending.deadline has passed. Only Produce requests with acks=0 may still pass:
+	// see leave.
 	stateClosing
-	// stateEnded: the sockets are closed. Late posts and stale events find this.
+	// stateEnded means that the sockets are closed. Late tasks and stale events may still find a session in this
+	// state.
 	stateEnded
 )
 
@@ -77,13 +78,13 @@ type session struct {
 
 // milestones are what has happened in a session at least once.
 type milestones struct {
-	// served: a response other than to ApiVersions has begun. Until then a close resets the client, also
-	// the kernel's close of a killed process. Clients mistake an ordinary close at that point for
-	// wrong credentials or missing TLS, and franz-go gives up (kgo.AlwaysRetryEOF).
+	// served is true once a response other than to ApiVersions has begun. Until then, closing the socket resets the
+	// client, even if the kernel closes it for a killed process. Clients would mistake an ordinary close at that
+	// point for wrong credentials or missing TLS, and franz-go would give up (kgo.AlwaysRetryEOF).
 	served bool
-	// authenticated: a response other than to ApiVersions or SASL has begun.
+	// authenticated is true if a response other than to ApiVersions or SASL has begun.
 	authenticated bool
-	// oneWay: the client has sent a Produce request with acks=0.
+	// oneWay is true if the client has sent a Produce request with acks=0.
 	oneWay bool
 }
 

@@ -114,7 +114,7 @@ func (s *session) inflight() int {
 // clientNames are what a client calls itself.
 type clientNames struct {
 	clientID, software, version string
-	// traced: Options.Trace names the client.
+	// traced is true if Options.Trace names the client.
 	traced bool
 }
 

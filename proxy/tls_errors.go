@@ -182,7 +182,7 @@ func explainCritical(sent []*x509.Certificate, with Peer) string {
 	return fmt.Sprintf("its authority in %s has an unsupported critical extension, or %s", trusted(with), constraints)
 }
 
-// trusted names where the authorities of a peer's certificate are looked for.
+// trusted names the setting that holds the CAs for a peer's certificate.
 func trusted(with Peer) string {
 	if with == PeerBroker {
 		return "upstream.tls.ca_file or, without one, the system's"

@@ -36,7 +36,7 @@ type PortRange struct {
 // that extending the range later moves no node. If that number is not a valid port (below 1 or above 65535), or is
 // in Taken, the node gets port 1.
 func (r PortRange) Advertised(nodeID int32) (host string, port int32, mapped bool) {
-	// int64: node ids go up to MaxInt32, and the sum must not wrap.
+	// The sum is an int64, because node ids go up to MaxInt32 and it must not overflow.
 	index := int64(nodeID) - int64(r.FirstNodeID)
 	p := index + int64(r.FirstPort)
 	if index >= 0 && index < int64(r.Count) {

@@ -61,25 +61,25 @@ type position struct {
 type step uint8
 
 const (
-	// stepHead: from the size field to the number of topics.
+	// stepHead reads from the size field up to the number of topics.
 	stepHead step = iota
-	// stepTopic: a topic's name or id, and its number of partitions.
+	// stepTopic reads a topic's name or id, and its number of partitions.
 	stepTopic
-	// stepPartition: a partition's fixed fields.
+	// stepPartition reads a partition's fixed fields.
 	stepPartition
-	// stepBefore: one element of the array before the records (aborted transactions).
+	// stepBefore reads one element of the array before the records (aborted transactions).
 	stepBefore
-	// stepRecords: what is in front of the records, and their length.
+	// stepRecords reads the fields before the records, and the length of the records.
 	stepRecords
-	// stepAfterCount: the length of the array behind the records.
+	// stepAfterCount reads the length of the array behind the records.
 	stepAfterCount
-	// stepAfter: one element of the array behind the records (acquired records).
+	// stepAfter reads one element of the array behind the records (acquired records).
 	stepAfter
-	// stepPartitionEnd: the tags of a partition.
+	// stepPartitionEnd reads the tags of a partition.
 	stepPartitionEnd
-	// stepTopicEnd: the tags of a topic.
+	// stepTopicEnd reads the tags of a topic.
 	stepTopicEnd
-	// stepTail: all partitions have passed, and the endpoints follow.
+	// stepTail means that all partitions have passed, and the endpoints follow.
 	stepTail
 )
 
@@ -103,7 +103,8 @@ type streamLayout struct {
 	tail func(c *codec.Cursor, a *addressEdits) (tagsOff int)
 }
 
-// errNoLastTags: every structure, the response itself included, ends in a tag section.
+// errNoLastTags is the error for a truncated response. Every structure, including the response itself, ends in a
+// tag section.
 var errNoLastTags = errors.New("the frame ends before the last tag section")
 
 // Growth returns by how many bytes the frame must be announced longer than it came.

@@ -50,23 +50,25 @@ const (
 type Bootstrap uint8
 
 const (
-	// BootstrapSkipped: the replica starts at the earliest pending upload offset.
+	// BootstrapSkipped means that the replica starts at the earliest pending upload offset.
 	BootstrapSkipped Bootstrap = iota
-	// BootstrapNothingToSkip: the leader knows of no uploaded record that is local, or none is pending.
+	// BootstrapNothingToSkip means that the leader knows of no uploaded record that is local, or none is pending.
 	BootstrapNothingToSkip
-	// BootstrapAbortedTransaction: an aborted transaction begins below that offset and reaches it.
+	// BootstrapAbortedTransaction means that an aborted transaction begins below the pending upload offset and
+	// reaches it.
 	BootstrapAbortedTransaction
-	// BootstrapEpochBoundary: that offset is not known to have the epoch of the one before it.
+	// BootstrapEpochBoundary means that the pending upload offset is not known to have the same epoch as the offset
+	// before it.
 	BootstrapEpochBoundary
-	// BootstrapSegmentOverlap: no segment of the leader is known to begin at that offset.
+	// BootstrapSegmentOverlap means that no segment of the leader is known to begin at the pending upload offset.
 	BootstrapSegmentOverlap
-	// BootstrapDenied: the replica's principal may not read the topic.
+	// BootstrapDenied means that the replica's principal may not read the topic.
 	BootstrapDenied
-	// BootstrapFailed: a lookup had an error, or a response that proves nothing.
+	// BootstrapFailed means that a lookup had an error, or a response that proves nothing.
 	BootstrapFailed
-	// BootstrapTimeout: the lookups took too long.
+	// BootstrapTimeout means that the lookups took too long.
 	BootstrapTimeout
-	// BootstrapBrokerError: the broker's own response is an error.
+	// BootstrapBrokerError means that the broker's own response is an error.
 	BootstrapBrokerError
 	// Bootstraps is the number of outcomes.
 	Bootstraps

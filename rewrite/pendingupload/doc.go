@@ -28,7 +28,7 @@
 //
 // # Memory and time
 //
-// A request may name a million partitions, so a machine keeps little for each partition:
+// A request may name a million partitions, so a machine keeps little for each partition. It holds:
 //
 //	after New      12 bytes for each partition that requests -6, and a copy of the client's
 //	               frame (17 bytes or more for each) until Ready has given it as a lookup
@@ -104,10 +104,10 @@
 //
 // # Races
 //
-// Offsets move while the lookups run. Call the results of -4, -2, -5 and -1 local, start, tier and last. A leader
-// change shows as an error. Without one, all four offsets only grow, and tier <= last-1, start <= local and start
-// <= last hold at every instant. (If the same leader is elected again between two lookups, and the client names no
-// epoch, the result may have the right offset with the previous epoch.)
+// Offsets move while the lookups run. Below, local is the result of -4, start that of -2, tier that of -5, and last
+// that of -1. A leader change shows as an error. Without one, all four offsets only grow, and at every instant
+// tier <= last-1, start <= local and start <= last. (If the same leader is elected again between two lookups, and
+// the client names no epoch, the result may have the right offset with the previous epoch.)
 //
 // With two lookups, the log start was not above tier+1 when the broker served -5, so tier+1 was the native result
 // at that instant. With four lookups, the order -4, -2, -5, -1 ensures that a native broker could have returned the

@@ -12,11 +12,11 @@ import "tiergate/codec"
 // becomes leader. The offset is that of the newest epoch in the lineage of the log, capped at the epoch's end in
 // that log. The machine takes these steps, and sends the lookups on the client's connection:
 //
-//	Metadata                 topic ids: a topic that is created anew has another
+//	Metadata                 topic ids: a topic that is created again gets a new id
 //	-4, -2, -1               -2 is the client's own request, with -2 for -5
-//	AwaitUploaded            the uploaded parts are found out
+//	AwaitUploaded            the caller finds the uploaded offsets
 //	OffsetForLeaderEpoch     for e and e-1 of the three newest epochs e that uploaded
-//	Metadata                 the ids are still these
+//	Metadata                 checks that the topic ids have not changed
 //
 // OffsetForLeaderEpoch(e) returns the floor entry of e and the start of the next entry. e is in the lineage if the
 // floor entry is e, and e either holds records at or after the log start or is the leader's own epoch. The floor

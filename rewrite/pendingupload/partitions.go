@@ -25,7 +25,7 @@ const (
 	outdated
 	// unguarded partitions wait for their Fetch: see deprecated_guard.go.
 	unguarded
-	// withOffset: the partition has an offset.
+	// withOffset partitions have an offset as their result.
 	withOffset
 	// empty partitions have nothing that waits for an upload.
 	empty
@@ -38,13 +38,14 @@ const (
 type flags uint8
 
 const (
-	// placed: the response to the client's own request has the partition.
+	// placed means that the response to the client's own request has the partition.
 	placed flags = 1 << (iota + lookups)
-	// open: -5 and -1 do not decide.
+	// open means that -5 and -1 alone do not decide the result.
 	open
-	// exact: the broker gave the epoch of the result. For a replica, it is the leader's own.
+	// exact means that the broker returned the epoch of the result. For a replica, it means that the epoch is the
+	// leader's own.
 	exact
-	// moved: the local log starts above the log start, so something was uploaded.
+	// moved means that the local log starts above the log start, so something was uploaded.
 	moved
 
 	seenLookups flags = 1<<lookups - 1

@@ -32,38 +32,38 @@ func (k kind) timestamp() int64 {
 type stage uint8
 
 const (
-	// twoLookups: -5 and -1 are requested.
+	// twoLookups requests -5 and -1.
 	twoLookups stage = iota
-	// twoStatuses: the remote storage status of topics decides, after two lookups.
+	// twoStatuses waits for the remote storage status of topics, after two lookups.
 	twoStatuses
-	// fourLookups: all four are requested.
+	// fourLookups requests -4, -2, -5 and -1.
 	fourLookups
-	// fourStatuses: the remote storage status of topics decides, after four lookups.
+	// fourStatuses waits for the remote storage status of topics, after four lookups.
 	fourStatuses
-	// epochSearch: the leader epochs of offsets are searched.
+	// epochSearch searches for the leader epochs of the results.
 	epochSearch
 
-	// olderLookups: topic ids, log starts and ends are requested. This stage and those after
-	// it are of a machine that makes -5: see older.go.
+	// olderLookups requests topic ids and the start and end offsets. This stage and the next four belong to the
+	// machine that derives -5: see older.go.
 	olderLookups
-	// uploadedParts: the caller finds the uploaded offsets.
+	// uploadedParts waits for the caller to find the uploaded offsets.
 	uploadedParts
-	// lineage: epochs that uploaded are requested.
+	// lineage checks whether the epochs that uploaded are in the lineage of the log.
 	lineage
-	// floors: epochs below the one that was found are requested.
+	// floors searches for an offset's epoch below the epoch that uploaded it.
 	floors
-	// uploadedPartsAgain: the caller finds the uploaded offsets once more, because the first ones were out of date.
+	// uploadedPartsAgain waits for newer uploaded offsets, because the first ones were out of date.
 	uploadedPartsAgain
 
-	// replicaLookups: -4, -5 and -1 are requested. This stage and the next two are of a machine
-	// that serves a replica: see deprecated_replica.go.
+	// replicaLookups requests -4, -5 and -1. This stage and the next two belong to the machine that serves a
+	// replica: see deprecated_replica.go.
 	replicaLookups
-	// replicaEpochs: the end of the last uploaded offset's epoch is requested.
+	// replicaEpochs requests the end of the last uploaded offset's epoch.
 	replicaEpochs
-	// replicaGuard: the aborted transactions of one partition are requested.
+	// replicaGuard requests the aborted transactions of one partition.
 	replicaGuard
 
-	// finished: the response is complete.
+	// finished means that the response is complete.
 	finished
 )
 

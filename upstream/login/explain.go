@@ -33,7 +33,7 @@ type Names struct {
 // Explainer puts the errors of a client that a broker refuses into plain words.
 type Explainer struct {
 	Names Names
-	// Plaintext: the client does not use TLS.
+	// Plaintext is true if the client does not use TLS.
 	Plaintext bool
 	SASL      *SASL // nil: none
 	// TLS explains a broker's TLS alert or a refused certificate. If it is nil, such errors are not explained.

@@ -17,17 +17,17 @@ import (
 
 // Kerberos is where GSSAPI gets its tickets.
 type Kerberos struct {
-	// Keytab has the keys of SASL.Username. It is read for every login, so it can be replaced.
-	// Empty: the tickets are those in Cache, which kinit renews.
+	// Keytab has the keys of SASL.Username. It is read for every login, so it can be replaced. If it is empty, the
+	// tickets in Cache are used, which kinit renews.
 	Keytab string
-	// Cache is a file with tickets; empty: that of KRB5CCNAME, or the user's default.
+	// Cache is a file with tickets. Default: the file that KRB5CCNAME names, or the user's default cache.
 	Cache string
-	// Service is the first part of the brokers' principals; empty: kafka.
+	// Service is the first part of the brokers' principals. Default: kafka.
 	Service string
-	// Config is a krb5.conf; empty: those of KRB5_CONFIG, or /etc/krb5.conf.
+	// Config is a krb5.conf. Default: the files that KRB5_CONFIG names, or /etc/krb5.conf.
 	Config string
-	// Realm and KDCs are Java's java.security.krb5.realm and java.security.krb5.kdc. They replace the
-	// default realm of Config and its KDCs; empty: those are used.
+	// Realm and KDCs are Java's java.security.krb5.realm and java.security.krb5.kdc. If they are set, they replace
+	// the default realm of Config and its KDCs.
 	Realm, KDCs string
 }
 

@@ -178,7 +178,7 @@ func (r *resolver) fromFile(from *provider, path, key string) (string, error) {
 	return value, err
 }
 
-// fromFolder reads a whole file of a folder, with its line end.
+// fromFolder reads a whole file from a directory, including its final line break.
 func (r *resolver) fromFolder(from *provider, path, key string) (string, error) {
 	if err := from.allows(path); err != nil {
 		return "", err

@@ -62,8 +62,8 @@ type SASL struct {
 	Username string
 	// Password returns the password of Username, or the client secret.
 	Password func() (string, error)
-	// TokenFile contains a token for OAUTHBEARER. It is read for every authentication, so another
-	// program can renew it. Empty: TokenEndpoint issues tokens.
+	// TokenFile contains a token for OAUTHBEARER. It is read for every authentication, so another program can renew
+	// it. If TokenFile is empty, TokenEndpoint issues the tokens.
 	TokenFile string
 	// TokenEndpoint is the URL that issues tokens for client credentials (RFC 6749, section
 	// 4.4), and Scopes are what is requested there; none: the endpoint's default.

@@ -15,9 +15,9 @@ import (
 	"tiergate/internal/input/textfile"
 )
 
-// ReadProperties returns the properties of a file as Kafka's brokers and Java clients read it, with
-// the variables of its config.providers replaced: those of files, folders and the environment. A
-// variable without a value stays as it is, as in Kafka. The file may have 4 MiB.
+// ReadProperties reads a properties file as Kafka's brokers and Java clients do. It replaces the variables of the
+// file's config.providers from files, directories and the environment. As in Kafka, a variable without a value
+// stays unchanged. The file may have at most 4 MiB.
 func ReadProperties(file string) (map[string]string, error) {
 	p, err := ReadUnresolved(file)
 	if err != nil {

@@ -16,14 +16,15 @@ import (
 
 // TLS is how a client verifies brokers, and how it identifies itself.
 type TLS struct {
-	// CAs are the authorities of broker certificates; empty: the system's.
+	// CAs are the trusted issuers of broker certificates. Default: the system's CAs.
 	CAs []*x509.Certificate
-	// Certificate is the client's own; nil: none. Of several in a key store it is the first, and Config chooses.
+	// Certificate is the client's own certificate, or nil. If the key store has several, this is the first, and
+	// Config chooses among all of them.
 	Certificate *tls.Certificate
 	// AnyHost accepts a valid certificate of any host.
 	AnyHost bool
-	// CAFile, CertFile and KeyFile are where FromProperties has read them; empty: none, or inline.
-	// KeyFile is also empty if the key is in CertFile.
+	// CAFile, CertFile and KeyFile are the files that FromProperties has read. A name is empty if the content was
+	// inline or not given. KeyFile is also empty if the key is in CertFile.
 	CAFile, CertFile, KeyFile string
 	// Passwords are the keys of the passwords that were given, such as ssl.keystore.password.
 	Passwords []string
@@ -83,7 +84,7 @@ func (t *TLS) file(name string, content []byte) tlsfile.File {
 	return tlsfile.File{Name: name, Content: content, SkipDamaged: true, Warn: func(text string) { t.Warnings = append(t.Warnings, text) }}
 }
 
-// hashedName is the name of a file that OpenSSL uses in a folder of authorities.
+// hashedName matches the file names that OpenSSL uses in a directory of CA certificates.
 var hashedName = regexp.MustCompile(`/[0-9a-f]{8}\.\d+$`)
 
 // readCAs reads CA certificates from a file or a directory. If the directory has OpenSSL's hashed file names, only

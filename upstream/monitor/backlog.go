@@ -42,16 +42,17 @@ type backlog struct {
 	Seen, Grew, GrewAfter instant
 	// Samples are kept only while a segment may be closed. Rounds share them: they are never changed.
 	Samples []sample
-	// Unseen: the records below it arrived before the first round.
+	// The records below Unseen arrived before the first round.
 	Unseen int64
 	// Open is when the first pending segment was last seen active, and NotDue when it was last not due.
 	Open, NotDue instant
 
-	// Closed is when the segment was probably closed, and Proved when the leader first confirmed it. 0: not yet.
+	// Closed is when the segment was probably closed, and Proved is when the leader first confirmed that. Each is 0
+	// until then.
 	Closed, Proved instant
 	// Stamped is the timestamp of the record that closed it, if that is below Unseen.
 	Stamped instant
-	// Due is since when its upload has been due. 0: it is not.
+	// Due is when the segment's upload became due, or 0 if it is not due.
 	Due    instant
 	Leader int32
 	// Dated is true once the record that closed the segment was searched for. Follows is true if the previous

@@ -50,7 +50,7 @@ type broker struct {
 	// swept is when the last sweep began, and sweptBelow where the next one begins.
 	swept      time.Time
 	sweptBelow topicPartition
-	// failed: the last round got no offsets from the broker.
+	// failed is true if the last round got no offsets from the broker.
 	failed bool
 }
 

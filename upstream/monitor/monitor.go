@@ -122,7 +122,8 @@ type Monitor struct {
 	configs    map[string]topicConfig   // replaced, never changed
 	replicas   map[string]topicReplicas // the same
 	hidden     *survey.Hidden           // the same
-	// ended: there was a round. withoutUploads: the last one began before __remote_log_metadata was read.
+	// ended is true once a round has ended. withoutUploads is true if the last round began before
+	// __remote_log_metadata was read.
 	ended, withoutUploads bool
 
 	start   sync.Once

@@ -27,8 +27,8 @@ func TimeOfRecord(
 	return times.first(), err
 }
 
-// batchTimes are the timestamps of a record, and the highest from there to the end of its batch.
-// 0: there is none.
+// batchTimes holds the timestamp of a record, and the highest timestamp from that record to the end of its batch. A
+// missing timestamp is 0.
 type batchTimes struct{ First, Highest instant }
 
 func (t batchTimes) first() time.Time {

@@ -29,7 +29,7 @@ type Partition struct {
 
 	topicID  [16]byte
 	replicas int32
-	// sized: size is that of the local log in this round.
+	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64
 	// logStart is the offset for -2. It is requested only where it matters, and 0 elsewhere.
@@ -39,7 +39,7 @@ type Partition struct {
 	backlog  backlog
 	kept     kept
 	overdue  value
-	// refused is since when the topic cannot be described. Zero: it can.
+	// refused is when describing the topic began to fail. It is zero while the topic can be described.
 	refused time.Time
 }
 

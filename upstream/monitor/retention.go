@@ -16,7 +16,7 @@ type kept struct {
 	First  int64
 	Leader int32
 	Known  bool
-	// Aligned: this leader has uploaded a segment. Until then, Below may be within its active segment.
+	// Aligned is true once this leader has uploaded a segment. Until then, Below may be within its active segment.
 	Aligned bool
 }
 

@@ -21,7 +21,8 @@ func (i instant) exceeds(earlier instant, milliseconds int64) bool {
 
 // stall is what the monitor has seen of a partition since its first pending offset last changed.
 type stall struct {
-	// First is the offset of that record; Since is when it was first seen pending. 0: there is none.
+	// First is the first pending offset, and Since is when it was first seen pending. Since is 0 if nothing is
+	// pending.
 	First int64
 	Since instant
 	// End is that of the last round; Grew is the last round in which it had moved.
@@ -30,7 +31,7 @@ type stall struct {
 	// Size is that of the local log on the node SizeOn, or 0; Appended is the sum of its increases.
 	Size, Appended int64
 	SizeOn         int32
-	// Fetched: FirstBatch is known. Without timestamps it is zero.
+	// Fetched is true if FirstBatch is known. FirstBatch is zero if the records have no timestamps.
 	Fetched    bool
 	FirstBatch batchTimes
 }

@@ -55,7 +55,7 @@ type topicConfig struct {
 	// localRetentionMs is -1 without a limit.
 	localRetentionMs int64
 	copyDisabled     bool
-	// canDelay: the broker has the configs of lag.
+	// canDelay is true if the broker supports the configs that delay uploads.
 	canDelay bool
 	lag      lag
 }
@@ -137,7 +137,7 @@ func (m *Monitor) discover(ctx context.Context) error {
 	return nil
 }
 
-// metadata requests topics by name; nil: all.
+// metadata requests the named topics, or all topics if topics is nil.
 func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range topics {

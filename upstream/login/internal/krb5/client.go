@@ -24,11 +24,11 @@ const maxHosts = 10_000
 type Options struct {
 	// Principal may be empty with a Cache. Without a realm it has the default one.
 	Principal string
-	// Keytab has its keys. Empty: Cache has its tickets.
+	// Keytab has the principal's keys. If it is empty, the tickets in Cache are used.
 	Keytab string
-	// Cache is a ticket cache; empty: that of KRB5CCNAME, or the user's default.
+	// Cache is a ticket cache. Default: the file that KRB5CCNAME names, or the user's default cache.
 	Cache string
-	// Config is a krb5.conf; empty: those of KRB5_CONFIG, or /etc/krb5.conf.
+	// Config is a krb5.conf. Default: the files that KRB5_CONFIG names, or /etc/krb5.conf.
 	Config string
 	// Realm replaces default_realm, and KDCs, hosts with colons between them, replace its KDCs.
 	Realm, KDCs string

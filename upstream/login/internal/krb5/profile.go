@@ -60,7 +60,7 @@ type profile struct {
 // includedName matches the names of the files that are read from an included directory.
 var includedName = regexp.MustCompile(`^([\w-]+|[^.].*\.conf)$`)
 
-// read adds a file, or the files of a folder.
+// read adds a file, or the files of a directory.
 func (p *profile) read(name string) error {
 	p.files++
 	if p.files > maxFiles {
