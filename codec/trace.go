@@ -54,8 +54,10 @@ func appendTrace(dst []byte, direction string, key, version int16, correlationID
 		name  string
 		value int64
 	}{
-		{" key=", int64(key)}, {" version=", int64(version)},
-		{" correlation_id=", int64(correlationID)}, {" bytes=", SizeLen + int64(Size(head))},
+		{" key=", int64(key)},
+		{" version=", int64(version)},
+		{" correlation_id=", int64(correlationID)},
+		{" bytes=", SizeLen + int64(Size(head))},
 	} {
 		dst = strconv.AppendInt(append(dst, field.name...), field.value, 10)
 	}
