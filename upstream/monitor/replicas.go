@@ -110,7 +110,7 @@ func (m *Monitor) countReplicas(partitions []*survey.Partition) map[string]topic
 				of.intact++
 			case survey.Building:
 				of.building++
-			case survey.Damaged, survey.Unreadable, survey.Suspect:
+			case survey.Damaged, survey.Unreadable, survey.Suspect, survey.Inconsistent:
 				if of.harmful == nil {
 					of.harmful = map[replicaID]survey.State{}
 				}
