@@ -8,76 +8,10 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"path"
 	"slices"
 	"strings"
 	"testing"
 )
-
-// oneActionDirectories lists the directories whose code must do one thing in each statement. An entry does not
-// include its subdirectories. Add a directory as soon as it passes.
-func oneActionDirectories() []string {
-	return []string{
-		"cache",
-		"cmd/loadtest",
-		"cmd/tiergate-loadtest",
-		"cmd/tiergate/internal/check",
-		"cmd/tiergate/internal/clusters",
-		"cmd/tiergate/internal/host",
-		"cmd/tiergate/internal/policy",
-		"cmd/tiergate/internal/prepare/internal/recovery",
-		"cmd/tiergate/internal/replicas",
-		"cmd/tiergate/internal/terminal",
-		"cmd/tiergate/manual",
-		"cmd/tiergate/output",
-		"cmd/tiergate/status",
-		"codec",
-		"internal/e2e",
-		"internal/e2e/buffers",
-		"internal/e2e/clientrecovery",
-		"internal/e2e/follower",
-		"internal/e2e/identity",
-		"internal/e2e/load",
-		"internal/e2e/matrix",
-		"internal/e2e/oldbrokers",
-		"internal/e2e/prepare",
-		"internal/e2e/rebuild",
-		"internal/e2e/redirect",
-		"internal/e2e/releases",
-		"internal/e2e/replicas",
-		"internal/e2e/uploads",
-		"internal/e2e/wholecluster",
-		"internal/input/parse",
-		"internal/input/textfile",
-		"internal/input/tlsfile",
-		"internal/lab/clientrecovery",
-		"internal/limits",
-		"internal/lockout",
-		"internal/logdir",
-		"internal/netns",
-		"internal/number",
-		"internal/program",
-		"internal/tcp",
-		"internal/testkit/clients",
-		"internal/testkit/fixture",
-		"internal/testkit/gotest",
-		"internal/testkit/logstates",
-		"internal/testkit/podclient",
-		"internal/testkit/recorder",
-		"internal/testkit/stand",
-		"internal/testkit/typecheck",
-		"internal/upload",
-		"loadtest/demo",
-		"loadtest/gate",
-		"loadtest/internal/balancer",
-		"rewrite",
-		"rewrite/pendingupload",
-		"upstream",
-		"upstream/login",
-		"upstream/login/internal/krb5",
-		"upstream/monitor",
-	}
-}
 
 const (
 	unusedInit     = "the condition does not use the statement before it: move that statement above the if"
@@ -85,12 +19,10 @@ const (
 )
 
 func TestOneActionInAStatement(t *testing.T) {
-	seen := map[string]bool{}
 	goFiles(t, func(file string) {
-		if strings.HasSuffix(file, "_test.go") || !slices.Contains(oneActionDirectories(), path.Dir(file)) {
+		if strings.HasSuffix(file, "_test.go") {
 			return
 		}
-		seen[path.Dir(file)] = true
 		files, parsed := parse(t, file)
 		ast.Inspect(parsed, func(n ast.Node) bool {
 			if problem := statementProblem(n); problem != "" {
@@ -99,11 +31,6 @@ func TestOneActionInAStatement(t *testing.T) {
 			return true
 		})
 	})
-	for _, directory := range oneActionDirectories() {
-		if !seen[directory] {
-			t.Errorf("oneActionDirectories lists %s, which has no Go file to check", directory)
-		}
-	}
 }
 
 // statementProblem says how a node does several things at once. It returns "" if the node is fine.

@@ -170,7 +170,8 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		}
 		if f.splices() {
 			n, ok, err := f.splice()
-			if moved += n; err != nil {
+			moved += n
+			if err != nil {
 				return moved, err
 			}
 			if ok {
@@ -317,7 +318,9 @@ func (f *flow) finish(err error) {
 	if f.frame.left > 0 || f.handler.opaque() {
 		f.to.Write(f.carry)
 	}
-	f.carry, f.frame.partial, f.done = nil, nil, true
+	f.carry = nil
+	f.frame.partial = nil
+	f.done = true
 	f.to.Shutdown()
 }
 

@@ -61,7 +61,8 @@ func (f *flow) splice() (moved int, ok bool, err error) {
 		}
 		f.frame.spliced = true
 		f.received(n)
-		if moved += n; !f.peeks() {
+		moved += n
+		if !f.peeks() {
 			return moved, true, nil
 		}
 		// The end of the direction is not taken here: the session would close before the pipe is empty.

@@ -97,7 +97,9 @@ func (r *record) readSegment(c *codec.Cursor) {
 	r.readSegmentID(c)
 	start, end := c.Int64(), c.Int64()
 	c.Skip(4) // BrokerId
-	r.start, r.end, r.maxTimestamp = start, end, c.Int64()
+	r.start = start
+	r.end = end
+	r.maxTimestamp = c.Int64()
 	c.Skip(8) // EventTimestampMs
 	for n := c.ArrayLen(minEpochLen); n > 0 && c.Err() == nil; n-- {
 		r.highest = append(r.highest, EpochOffset{Epoch: c.Int32(), Offset: c.Int64()})

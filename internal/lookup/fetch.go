@@ -33,13 +33,19 @@ func FetchOneBatch(ctx context.Context, broker kmsg.Requestor, topicID [16]byte,
 // gets a whole batch in any case. A response that a quota throttles omits all partitions.
 func Fetch(ctx context.Context, broker kmsg.Requestor, topicID func(topic string) [16]byte, rows []Row, limit int32) ([]Fetched, error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.ReplicaID, req.IsolationLevel, req.MaxBytes = codec.FetchGuard, Consumer, 1, limit*int32(len(rows))
+	req.Version = codec.FetchGuard
+	req.ReplicaID = Consumer
+	req.IsolationLevel = 1
+	req.MaxBytes = limit * int32(len(rows))
 	names := map[[16]byte]string{}
 	for _, topic := range byTopic(rows) {
 		t := kmsg.FetchRequestTopic{Topic: topic[0].Topic, TopicID: topicID(topic[0].Topic)}
 		for _, row := range topic {
 			from := kmsg.NewFetchRequestTopicPartition()
-			from.Partition, from.CurrentLeaderEpoch, from.FetchOffset, from.PartitionMaxBytes = row.Index, row.LeaderEpoch, row.At, limit
+			from.Partition = row.Index
+			from.CurrentLeaderEpoch = row.LeaderEpoch
+			from.FetchOffset = row.At
+			from.PartitionMaxBytes = limit
 			t.Partitions = append(t.Partitions, from)
 		}
 		names[t.TopicID] = t.Topic

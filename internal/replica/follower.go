@@ -195,7 +195,9 @@ func (f *Follower) post(p *partition, reason Reason) {
 
 func (f *Follower) report(p *partition, e Event) {
 	name := p.name()
-	e.Topic, e.Partition, e.Replica = name[:min(len(name), maxTopicName)], p.index, p.replica
+	e.Topic = name[:min(len(name), maxTopicName)]
+	e.Partition = p.index
+	e.Replica = p.replica
 	f.opts.Report(e)
 	if f.opts.Mover != nil {
 		f.opts.Mover.Observe(e)

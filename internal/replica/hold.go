@@ -211,7 +211,9 @@ func (r *round) rewindEmpty(c *check) {
 		return
 	}
 	doubt := c.doubt(r.now)
-	p.rewinds, p.rewound, p.nextLook = p.rewinds+1, r.now, time.Time{}
+	p.rewinds = p.rewinds + 1
+	p.rewound = r.now
+	p.nextLook = time.Time{}
 	p.move.becomeUnmoved()
 	r.rewind(c)
 	r.post(p, doubt)

@@ -154,7 +154,9 @@ func (f *Follower) Serve(ctx context.Context, send RoundTrip, l *ListOffsets) ([
 // replica's id, for which another tiergate would serve it.
 func (f *Follower) ownRequest(l *ListOffsets) *kmsg.ListOffsetsRequest {
 	own := l.req
-	own.Version, own.ReplicaID, own.Topics = min(own.Version, f.highest), lookup.AnyReplica, slices.Clone(own.Topics)
+	own.Version = min(own.Version, f.highest)
+	own.ReplicaID = lookup.AnyReplica
+	own.Topics = slices.Clone(own.Topics)
 	for i := range own.Topics {
 		t := &own.Topics[i]
 		t.Partitions = slices.Clone(t.Partitions)
@@ -183,7 +185,9 @@ func (f *Follower) begin(
 	p := f.partition(f.byName, k, l.req.ReplicaID, at.leaderEpoch)
 	if !f.pace.admits(p, f.opts.Now()) {
 		// The follower logs this error without a stack trace, and tries again after its backoff.
-		got.ErrorCode, got.Offset, got.LeaderEpoch = kerr.UnknownLeaderEpoch.Code, -1, -1
+		got.ErrorCode = kerr.UnknownLeaderEpoch.Code
+		got.Offset = -1
+		got.LeaderEpoch = -1
 		return
 	}
 	if serves {

@@ -97,7 +97,9 @@ func (r *round) move(ctx context.Context, checks []*check) {
 			tried++
 			r.copy(c)
 		case c.servedByLeader():
-			room, emptied, tried = room-1, emptied+1, tried+1
+			room = room - 1
+			emptied = emptied + 1
+			tried = tried + 1
 			c.p.emptied = true
 			c.p.move.becomeEmptying()
 			r.rewind(c)

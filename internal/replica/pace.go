@@ -79,7 +79,11 @@ func (p *pace) room(now time.Time) int {
 func (p *pace) noTurn(now time.Time) bool { return now.Before(p.restEnd) && !now.Before(p.pauseEnd) }
 
 // begin takes the response that lets a build go on.
-func (p *pace) begin(r *partition, now time.Time) { p.building, p.began, p.builds = r, now, p.builds+1 }
+func (p *pace) begin(r *partition, now time.Time) {
+	p.building = r
+	p.began = now
+	p.builds = p.builds + 1
+}
 
 // succeed ends the build that is under way.
 func (p *pace) succeed(now time.Time) {
@@ -121,4 +125,8 @@ func (p *pace) fetch(now time.Time) {
 }
 
 // wake takes a Fetch before which the fetcher may have slept, since it had no other partition. That is no measure.
-func (p *pace) wake(now time.Time) { p.fetched, p.builds, p.building = now, 0, nil }
+func (p *pace) wake(now time.Time) {
+	p.fetched = now
+	p.builds = 0
+	p.building = nil
+}

@@ -98,7 +98,10 @@ func (f *Follower) serve(
 		got.Offset, got.LeaderEpoch = d.Start, p.epoch
 		p.becomeOffered()
 	case p.whollyLocal && timestamp == codec.EarliestPendingUploadTimestamp && !f.pace.fetched.IsZero():
-		d.Start, got.ErrorCode, got.Offset, got.LeaderEpoch = local, kerr.OffsetNotAvailable.Code, -1, -1
+		d.Start = local
+		got.ErrorCode = kerr.OffsetNotAvailable.Code
+		got.Offset = -1
+		got.LeaderEpoch = -1
 		p.becomeAtLogStart()
 	default:
 		d.Start = local

@@ -64,7 +64,9 @@ func (s *start) gotX() bool { return s.state == offered || s.state == withdrawn 
 
 // becomeDecided takes a new result of the rule.
 func (s *start) becomeDecided(d Decision, log leaderLog, now time.Time) {
-	s.decision, s.epoch, s.whollyLocal = d, log.tiered.epoch, log.err == nil && log.whollyLocal()
+	s.decision = d
+	s.epoch = log.tiered.epoch
+	s.whollyLocal = log.err == nil && log.whollyLocal()
 	switch {
 	case d.Outcome != Skipped:
 		s.state, s.until = refused, now.Add(refusalTTL)
@@ -85,7 +87,9 @@ func (s *start) becomeRecovered()  { s.state, s.able = recovered, true }
 
 // becomeProbing gives up on X for one try. Without a remote segment before L there is nothing to probe.
 func (s *start) becomeProbing() {
-	s.state, s.decision, s.expired = probing, Decision{Outcome: NotBuilt}, s.expired+1
+	s.state = probing
+	s.decision = Decision{Outcome: NotBuilt}
+	s.expired = s.expired + 1
 	if s.whollyLocal {
 		s.state = copying
 	}

@@ -116,7 +116,9 @@ func (t *trial) try(ctx context.Context, n *node) {
 		_, err := n.readBatch(ctx, t.partition, t.offsets[0], readUncommitted)
 		switch {
 		case err == nil:
-			t.offsets, t.err, t.tries = t.offsets[1:], nil, 0
+			t.offsets = t.offsets[1:]
+			t.err = nil
+			t.tries = 0
 			continue
 		case ctx.Err() != nil:
 			t.err = cmp.Or(t.err, errNoTime)
@@ -177,7 +179,9 @@ func (s *survey) excuseDeleted(ctx context.Context, byNode map[int32][]*trial) {
 	for _, q := range queries {
 		for _, t := range failed[q.partition] {
 			if start := q.got.Offset; q.got.Err == nil && start > t.offsets[0] {
-				t.offsets, t.err, t.tries = slices.Compact([]int64{start, t.replica.LocalStart - 1}), errDeleted, 0
+				t.offsets = slices.Compact([]int64{start, t.replica.LocalStart - 1})
+				t.err = errDeleted
+				t.tries = 0
 				if start >= t.replica.LocalStart {
 					t.offsets = nil
 				}

@@ -147,7 +147,11 @@ func (p *Partition) classify() {
 	}
 	for _, r := range p.Replicas {
 		if r.Err != nil {
-			r.LogStart, r.LocalStart, r.End, r.State, r.Reason = -1, -1, -1, Unknown, NoOffsets
+			r.LogStart = -1
+			r.LocalStart = -1
+			r.End = -1
+			r.State = Unknown
+			r.Reason = NoOffsets
 			if r.offline || errors.Is(r.Err, kerr.KafkaStorageError) {
 				r.Reason = Offline
 			}

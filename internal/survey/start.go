@@ -103,7 +103,9 @@ func (s *survey) requireRemoteStorage(ctx context.Context, all []*Partition) {
 			switch config := configs[p.Topic]; {
 			case !lacksEpochs(r):
 			case config.Err != nil:
-				r.State, r.Reason, r.Err = Unknown, NoConfig, config.Err
+				r.State = Unknown
+				r.Reason = NoConfig
+				r.Err = config.Err
 			case config.Values[remoteStorageEnable] != "true":
 				r.State, r.Reason = Intact, ""
 			}

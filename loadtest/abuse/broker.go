@@ -212,7 +212,9 @@ func (b *broker) answer(request kmsg.Request) kmsg.Response {
 			{0, 0, 11}, {1, 4, 17}, {2, 1, 10}, {3, 0, 12}, {10, 0, 6}, {18, 0, 4}, {23, 2, 4}, {32, 1, 4}, {60, 0, 2},
 		} {
 			k := kmsg.NewApiVersionsResponseApiKey()
-			k.ApiKey, k.MinVersion, k.MaxVersion = row[0], row[1], row[2]
+			k.ApiKey = row[0]
+			k.MinVersion = row[1]
+			k.MaxVersion = row[2]
 			r.ApiKeys = append(r.ApiKeys, k)
 		}
 	case *kmsg.MetadataResponse:
@@ -231,7 +233,9 @@ func (b *broker) nodes(r *kmsg.MetadataResponse, n int) {
 	r.ControllerID = 0
 	for id := range n {
 		node := kmsg.NewMetadataResponseBroker()
-		node.NodeID, node.Host, node.Port = int32(id), "127.0.0.1", int32(1+id%1000)
+		node.NodeID = int32(id)
+		node.Host = "127.0.0.1"
+		node.Port = int32(1 + id%1000)
 		if id < len(b.addresses) {
 			host, port, _ := net.SplitHostPort(b.addresses[id])
 			node.Host = host
@@ -270,7 +274,9 @@ func topic(size int) kmsg.MetadataResponseTopic {
 	t.Partitions = make([]kmsg.MetadataResponseTopicPartition, size/each)
 	for i := range t.Partitions {
 		p := kmsg.NewMetadataResponseTopicPartition()
-		p.Partition, p.Replicas, p.ISR = int32(i), []int32{0, 1, 2}, []int32{0, 1, 2}
+		p.Partition = int32(i)
+		p.Replicas = []int32{0, 1, 2}
+		p.ISR = []int32{0, 1, 2}
 		t.Partitions[i] = p
 	}
 	return t

@@ -61,7 +61,9 @@ func produce() []byte {
 	t := kmsg.NewProduceRequestTopic()
 	t.Topic, t.Partitions = "orders", append(t.Partitions, p)
 	r := kmsg.NewPtrProduceRequest()
-	r.Acks, r.TimeoutMillis, r.Topics = -1, 1000, append(r.Topics, t)
+	r.Acks = -1
+	r.TimeoutMillis = 1000
+	r.Topics = append(r.Topics, t)
 	return frame(ordinaryClient, r, 9)
 }
 

@@ -147,7 +147,9 @@ func measure(ctx context.Context, o Options, a attack, target string) (row, erro
 	if err := ctx.Err(); err != nil {
 		return r, err
 	}
-	r.connections, r.responses, r.refused = s.connections.Load(), s.responses.Load(), s.refused.Load()
+	r.connections = s.connections.Load()
+	r.responses = s.responses.Load()
+	r.refused = s.refused.Load()
 	if len(direct.missedAt) > 0 {
 		r.busy = fmt.Sprintf("%s clients without a proxy were served in time: %s", direct.served(), direct.first)
 	}

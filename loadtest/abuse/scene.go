@@ -52,7 +52,9 @@ func set(ctx context.Context, o Options, a attack, target string) (*scene, error
 	}
 	ports, err := kafka.FreePorts(5)
 	if err == nil {
-		s.address, s.second, s.admin = kafka.Loopback(ports[1]), kafka.Loopback(ports[2]), kafka.Loopback(ports[4])
+		s.address = kafka.Loopback(ports[1])
+		s.second = kafka.Loopback(ports[2])
+		s.admin = kafka.Loopback(ports[4])
 		s.clients.address = s.address
 		err = s.startBrokers()
 	}

@@ -106,7 +106,9 @@ func (f *cut) begin(context.Context) error {
 		}
 		open = append(open, r.open()...)
 	}
-	f.hit, f.of, f.begun = nil, len(open), true
+	f.hit = nil
+	f.of = len(open)
+	f.begun = true
 	for _, p := range choose(f.random, open, f.share) {
 		if f.way.act(p) {
 			f.hit = append(f.hit, p)

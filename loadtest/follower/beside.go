@@ -172,7 +172,8 @@ func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []reb
 		row.PendingBytes += l.BytesFrom(topic, offsets)
 	}
 	after, err := host.Received()
-	if row.SentBytes = after - before; err != nil || tiergate == nil {
+	row.SentBytes = after - before
+	if err != nil || tiergate == nil {
 		return err
 	}
 	return succeeds(ctx, tiergate, log)

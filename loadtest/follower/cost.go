@@ -69,7 +69,9 @@ type CostRound struct {
 // restart, and other load on the machine affects both.
 func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 	const proxied, bypassed int32 = 2, 3 // node 1 is the controller, which would make the paths unequal
-	o.Rounds, o.Records, o.PacedRecords = cmp.Or(o.Rounds, 5), cmp.Or(o.Records, 200_000), cmp.Or(o.PacedRecords, 5000)
+	o.Rounds = cmp.Or(o.Rounds, 5)
+	o.Records = cmp.Or(o.Records, 200_000)
+	o.PacedRecords = cmp.Or(o.PacedRecords, 5000)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	cluster, err := replication.Launch(ctx, replication.Options{
 		Version: o.Version, Binary: o.Binary, Mode: replication.Always, Brokers: 3, Bypassed: []int32{bypassed}, Logger: o.Logger,

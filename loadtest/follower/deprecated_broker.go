@@ -134,7 +134,9 @@ func (b *Broker) heartbeat(ctx context.Context) (fencing, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
-	req.BrokerID, req.BrokerEpoch, req.WantFence = b.node.NodeID(), b.epoch, b.want == fenced
+	req.BrokerID = b.node.NodeID()
+	req.BrokerEpoch = b.epoch
+	req.WantFence = b.want == fenced
 	req.CurrentMetadataOffset = b.epoch // the offset of the registration; a broker must have read up to it
 	resp, err := b.controller(ctx, req)
 	if err != nil {

@@ -57,7 +57,9 @@ func dial(ctx context.Context, address string) (*session, error) {
 
 func apiVersions() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
-	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 3, clientID, "1"
+	req.Version = 3
+	req.ClientSoftwareName = clientID
+	req.ClientSoftwareVersion = "1"
 	return req
 }
 
@@ -205,9 +207,13 @@ func (p *Peers) Fetch(ctx context.Context, request FetchRequest) (Fetched, error
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID = p.As.NodeID // up to v14
 	req.ReplicaState.ID, req.ReplicaState.Epoch = p.As.NodeID, p.As.BrokerEpoch
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = fetchMaxWaitMillis, 1, fetchMaxBytes
+	req.MaxWaitMillis = fetchMaxWaitMillis
+	req.MinBytes = 1
+	req.MaxBytes = fetchMaxBytes
 	from := kmsg.NewFetchRequestTopicPartition()
-	from.CurrentLeaderEpoch, from.FetchOffset, from.LastFetchedEpoch = request.CurrentEpoch, request.Offset, request.LastFetchedEpoch
+	from.CurrentLeaderEpoch = request.CurrentEpoch
+	from.FetchOffset = request.Offset
+	from.LastFetchedEpoch = request.LastFetchedEpoch
 	from.LogStartOffset, from.PartitionMaxBytes = request.LogStart, cmp.Or(p.MaxBytes, 1<<20)
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.topicID, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
 	resp, err := p.leader.request(ctx, req)

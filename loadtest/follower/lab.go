@@ -124,7 +124,8 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 	for _, version := range o.Versions {
 		l := &lab{options: o, version: version}
 		err := l.run(ctx)
-		if rows = append(rows, l.rows...); err != nil {
+		rows = append(rows, l.rows...)
+		if err != nil {
 			return rows, fmt.Errorf("cluster of Kafka %s: %w", version, err)
 		}
 	}

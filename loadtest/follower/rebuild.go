@@ -47,7 +47,10 @@ func (t *topic) catchUp(ctx context.Context, r round, launched time.Time) error 
 	if err := t.cluster.AwaitISR(ctx, wipedNode, t.name); err != nil {
 		return err
 	}
-	t.row.CaughtUp, t.row.Case, t.row.LogStart, t.row.End = time.Since(launched), t.Name, t.start, t.end
+	t.row.CaughtUp = time.Since(launched)
+	t.row.Case = t.Name
+	t.row.LogStart = t.start
+	t.row.End = t.end
 	return errors.Join(t.measure(), t.readDecisions())
 }
 

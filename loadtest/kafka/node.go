@@ -219,7 +219,9 @@ func (n *Node) launch() error {
 	}, slices.Concat(n.jars.classes().brokerOptions(n.loadedClassesPath()), n.cluster.options.JVM, n.options.JVM)...)
 	words := slices.Concat(n.options.Prefix, []string{"java"}, args, []string{"kafka.Kafka", n.PropertiesPath()})
 	cmd := exec.Command(words[0], words[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = n.dir, log, log
+	cmd.Dir = n.dir
+	cmd.Stdout = log
+	cmd.Stderr = log
 	p, err := StartProcess(cmd)
 	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.options.NodeID, err)

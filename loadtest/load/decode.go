@@ -50,7 +50,8 @@ func (d *decoder) targetConfig(path string, n *strictyaml.Node, target any) bool
 	*config = map[string]string{}
 	for _, e := range d.Entries(path, n, strictyaml.Join) {
 		var text string
-		if key := strictyaml.Join(path, e.Key); strictyaml.IsMapping(e.Value) || strictyaml.IsList(e.Value) {
+		key := strictyaml.Join(path, e.Key)
+		if strictyaml.IsMapping(e.Value) || strictyaml.IsList(e.Value) {
 			text = d.Flow(key, e.Value)
 		} else {
 			d.Value(key, e.Value, &text)

@@ -191,10 +191,15 @@ func (m *meter) collect() report.Point {
 		p.Bytes += g.bytes
 		p.Operations += g.operations
 		p.Errors += g.errors
-		g.bytes, g.operations, g.errors = 0, 0, 0
+		g.bytes = 0
+		g.operations = 0
+		g.errors = 0
 	})
 	m.total.Merge(m.second)
-	p.P50, p.P99, p.P999, p.Max = m.second.Quantile(0.5), m.second.Quantile(0.99), m.second.Quantile(0.999), m.second.Max()
+	p.P50 = m.second.Quantile(0.5)
+	p.P99 = m.second.Quantile(0.99)
+	p.P999 = m.second.Quantile(0.999)
+	p.Max = m.second.Max()
 	return p
 }
 

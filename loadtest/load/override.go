@@ -16,7 +16,9 @@ import (
 // with returns the scenario with the options applied, and notes on what is left out.
 func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	c := *s
-	c.Clusters, c.Targets, c.Phases = slices.Clone(s.Clusters), slices.Clone(s.Targets), s.oneByOne()
+	c.Clusters = slices.Clone(s.Clusters)
+	c.Targets = slices.Clone(s.Targets)
+	c.Phases = s.oneByOne()
 	var missing []string
 	if err := c.overrideClusters(o.Cluster, o.Login); err != nil {
 		return nil, nil, err

@@ -72,7 +72,9 @@ func (c *cluster) createShared(ctx context.Context, spec Topic, number uint64) e
 // workload returns the settings of the topic's producer.
 func (t *sharedTopic) workload() *Workload {
 	w := defaults[Workload]()
-	w.Partitions, w.RecordSize, w.InFlight = t.spec.Partitions, t.spec.RecordSize, 5000
+	w.Partitions = t.spec.Partitions
+	w.RecordSize = t.spec.RecordSize
+	w.InFlight = 5000
 	w.Batch = max(w.Batch, t.spec.RecordSize+4096)
 	return &w
 }

@@ -275,7 +275,9 @@ func (s *switched) settled(ctx context.Context, to tiering) (id kadm.TopicID, er
 		}
 		describe := kmsg.NewPtrDescribeConfigsRequest()
 		resource := kmsg.NewDescribeConfigsRequestResource()
-		resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeTopic, s.name, []string{"remote.storage.enable"}
+		resource.ResourceType = kmsg.ConfigResourceTypeTopic
+		resource.ResourceName = s.name
+		resource.ConfigNames = []string{"remote.storage.enable"}
 		describe.Resources = append(describe.Resources, resource)
 		c, err := describe.RequestWith(ctx, broker)
 		if err != nil {

@@ -116,7 +116,9 @@ func Count(pids ...int) (*Counter, error) {
 	if err != nil {
 		return nil, errors.Join(err, commands.Close(), control.Close())
 	}
-	p.control, p.ack, p.files = control, bufio.NewReader(acks), []*os.File{control, acks}
+	p.control = control
+	p.ack = bufio.NewReader(acks)
+	p.files = []*os.File{control, acks}
 	cmd := exec.Command("perf", args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	cmd.Stderr, cmd.ExtraFiles = p.output, []*os.File{commands, ack}
@@ -161,7 +163,8 @@ func (p *Counter) End(ctx context.Context) (map[report.Figure]float64, error) {
 	err := p.command("disable")
 	// perf prints what it has when it is interrupted.
 	perf, findErr := os.FindProcess(p.process.PID())
-	if err = errors.Join(err, findErr); findErr == nil {
+	err = errors.Join(err, findErr)
+	if findErr == nil {
 		err = errors.Join(err, perf.Signal(os.Interrupt))
 	}
 	select {

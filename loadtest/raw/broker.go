@@ -154,7 +154,8 @@ func (c *brokerConn) begin(head []byte) error {
 	case fixed == nil:
 		return fmt.Errorf("unexpected request: %x", head)
 	}
-	if c.response.start = fixed; fixed == nil {
+	c.response.start = fixed
+	if fixed == nil {
 		c.response.start = c.broker.responseHead(c.response.length)
 	} else {
 		c.response.length = len(fixed)

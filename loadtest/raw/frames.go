@@ -67,7 +67,9 @@ func fixedResponse(key int16, port int32) []byte {
 		topic.Topic = "topic"
 		for i := range int32(10) {
 			p := kmsg.NewListOffsetsResponseTopicPartition()
-			p.Partition, p.Offset, p.LeaderEpoch = i, 1000, 3
+			p.Partition = i
+			p.Offset = 1000
+			p.LeaderEpoch = 3
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		offsets.Topics = append(offsets.Topics, topic)
@@ -83,7 +85,10 @@ func fixedResponse(key int16, port int32) []byte {
 			t.Topic = kmsg.StringPtr(fmt.Sprintf("topic-%d", i))
 			for n := range int32(6) {
 				p := kmsg.NewMetadataResponseTopicPartition()
-				p.Partition, p.Leader, p.Replicas, p.ISR = n, n%3, []int32{0, 1, 2}, []int32{0, 1, 2}
+				p.Partition = n
+				p.Leader = n % 3
+				p.Replicas = []int32{0, 1, 2}
+				p.ISR = []int32{0, 1, 2}
 				t.Partitions = append(t.Partitions, p)
 			}
 			metadata.Topics = append(metadata.Topics, t)
@@ -101,7 +106,9 @@ func versionsResponse(version int16) []byte {
 		codec.KeyProduce: produceVersion, codec.KeyFetch: fetchVersion, codec.KeyListOffsets: 9, codec.KeyMetadata: 12, codec.KeyApiVersions: 4,
 	} {
 		k := kmsg.NewApiVersionsResponseApiKey()
-		k.ApiKey, k.MinVersion, k.MaxVersion = key, v, v
+		k.ApiKey = key
+		k.MinVersion = v
+		k.MaxVersion = v
 		if key == codec.KeyApiVersions {
 			k.MinVersion = 0
 		}

@@ -206,7 +206,8 @@ func (c *clientConn) body(n int, bytes []byte) error {
 	}
 	whole := n == c.left
 	if g.upload() {
-		if n = 0; whole {
+		n = 0
+		if whole {
 			n = g.Request
 		}
 	}

@@ -154,7 +154,9 @@ func (p *peer) headed() error {
 		return nil
 	}
 	length, head := frameLength(p.head), p.head
-	p.left, p.bulk, p.head = length-len(head), length > readSize, head[:0]
+	p.left = length - len(head)
+	p.bulk = length > readSize
+	p.head = head[:0]
 	return p.begin(head)
 }
 

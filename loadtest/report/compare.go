@@ -110,7 +110,9 @@ func changes(a, b *Run, target, workload string) []Change {
 		if beside != "" && !f.used() {
 			ratioA, ratioB := a.Ratio(target, beside, workload, f), b.Ratio(target, beside, workload, f)
 			if ratioA.Known() && ratioB.Known() {
-				change.A, change.B, change.Beside = ratioA, ratioB, beside
+				change.A = ratioA
+				change.B = ratioB
+				change.Beside = beside
 			}
 		}
 		if change.A.Known() && change.B.Known() && (change.A.Median != 0 || change.B.Median != 0) {

@@ -71,7 +71,9 @@ func (c *Conn) Close() {
 	if !c.open {
 		return
 	}
-	c.open, c.ended, c.shut = false, true, true
+	c.open = false
+	c.ended = true
+	c.shut = true
 	c.dropPipe()
 	delete(c.loop.conns, c.fd)
 	// Closing the only descriptor also takes it out of the poller.

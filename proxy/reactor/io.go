@@ -62,7 +62,8 @@ func (c *Conn) Peek(p []byte) (int, error) {
 // sent any more.
 func (c *Conn) PeekAhead(p []byte) int {
 	n, err := c.Peek(p)
-	if c.ended = false; err != nil && !errors.Is(err, ErrClosed) {
+	c.ended = false
+	if err != nil && !errors.Is(err, ErrClosed) {
 		c.Abandon()
 	}
 	return n

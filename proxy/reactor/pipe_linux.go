@@ -25,7 +25,9 @@ const CanSplice = true
 
 // addPipes adds the calls that pipes need.
 func (s *System) addPipes() {
-	s.Splice, s.Pipe, s.ReadPipe = splice, unix.Pipe2, unix.Read
+	s.Splice = splice
+	s.Pipe = unix.Pipe2
+	s.ReadPipe = unix.Read
 	s.Resize = func(fd, size int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, size) }
 }
 

@@ -42,7 +42,8 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 			m, err = c.tls.conn.Read(p[n:])
 		}
 		n += m
-		if c.tls.hidden += w.taken - before; m > 0 {
+		c.tls.hidden += w.taken - before
+		if m > 0 {
 			c.tls.hidden = 0
 		}
 		if err := c.sendKeyUpdates(); err != nil {
@@ -73,7 +74,9 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 			w.in = in[:m:m] // the rest of the array is the loop's
 		case n > 0:
 			// It is for the next call: crypto/tls does not return every error again.
-			c.tls.broken, w.in, c.tls.pending = err, nil, true
+			c.tls.broken = err
+			w.in = nil
+			c.tls.pending = true
 			return n, nil
 		default:
 			c.ended, c.tls.pending = true, false
@@ -194,7 +197,8 @@ func (c *Conn) flushSealed() {
 	if sealed.len() == 0 || !c.writable {
 		return
 	}
-	if n := c.push(sealed.front(), c.loop.sys.Send); !c.shut {
+	n := c.push(sealed.front(), c.loop.sys.Send)
+	if !c.shut {
 		sealed.drop(n)
 	}
 }

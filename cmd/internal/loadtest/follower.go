@@ -113,7 +113,8 @@ func (c *FollowerCmd) measure(ctx context.Context, began time.Time, binary strin
 	if len(options.Cases) > 0 {
 		rows, err := follower.Run(ctx, options)
 		err = errors.Join(err, c.writeJSON(began, rows))
-		if results = follower.Tables(rows); err != nil {
+		results = follower.Tables(rows)
+		if err != nil {
 			return results, err
 		}
 	}
@@ -136,7 +137,8 @@ func (c *FollowerCmd) measureRebuild(ctx context.Context, binary string, log *sl
 	for _, version := range c.Kafka {
 		var rows []follower.Rebuilt
 		rows, err = follower.MeasureRebuild(ctx, follower.RebuildOptions{Version: version, Binary: binary, Segments: c.Segments, Logger: log})
-		if all = append(all, rows...); err != nil {
+		all = append(all, rows...)
+		if err != nil {
 			break
 		}
 	}

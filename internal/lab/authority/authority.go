@@ -85,7 +85,9 @@ func template(leaf Leaf) *x509.Certificate {
 		ExtraExtensions:       leaf.Extensions,
 	}
 	if leaf.CA {
-		t.IsCA, t.KeyUsage, t.ExtKeyUsage = true, x509.KeyUsageCertSign, nil
+		t.IsCA = true
+		t.KeyUsage = x509.KeyUsageCertSign
+		t.ExtKeyUsage = nil
 	}
 	if t.NotBefore.IsZero() {
 		t.NotBefore = time.Now().Add(-time.Hour)
@@ -150,7 +152,8 @@ func Write(path string, text []byte) error {
 		return err
 	}
 	_, err = next.Write(text)
-	if closed := next.Close(); err == nil {
+	closed := next.Close()
+	if err == nil {
 		err = closed
 	}
 	if err == nil {

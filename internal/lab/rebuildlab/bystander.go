@@ -58,7 +58,8 @@ func (l *Lab) Bystander(ctx context.Context, topics ...Topic) (*Bystander, error
 		defer client.Close()
 		for {
 			began := time.Now()
-			if b.harm.Writes++; write() != nil {
+			b.harm.Writes++
+			if write() != nil {
 				b.harm.Failed++
 			}
 			b.harm.Longest = max(b.harm.Longest, time.Since(began))

@@ -46,7 +46,8 @@ type entry struct {
 func (g *ledger) add(r *kgo.Record, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.err = cmp.Or(g.err, err); err != nil {
+	g.err = cmp.Or(g.err, err)
+	if err != nil {
 		return
 	}
 	if g.records == nil {

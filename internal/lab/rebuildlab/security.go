@@ -44,7 +44,8 @@ func (l *Lab) File(name string) string { return filepath.Join(l.dir, name) }
 // WriteKey writes or replaces the key store NAME.pem, with a certificate for the address of a node.
 func (l *Lab) WriteKey(name string, node int32, lifetime time.Duration) (file string, _ error) {
 	pair, err := l.ca.Issue(authority.Leaf{Name: name, Hosts: []string{l.ip(node)}, NotAfter: time.Now().Add(lifetime)})
-	if file = l.File(name + ".pem"); err == nil {
+	file = l.File(name + ".pem")
+	if err == nil {
 		err = os.WriteFile(file+".next", pair.Keystore(), 0o600)
 	}
 	return file, cmp.Or(err, os.Rename(file+".next", file))

@@ -74,7 +74,9 @@ func (l *Lab) Fill(ctx context.Context, topics ...Topic) error {
 
 func (l *Lab) create(ctx context.Context, t Topic) error {
 	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = t.Name, -1, -1
+	topic.Topic = t.Name
+	topic.NumPartitions = -1
+	topic.ReplicationFactor = -1
 	for p := range t.Partitions {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
 			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: rotated(t.Replicas, p)})
@@ -130,7 +132,8 @@ func (l *Lab) Pending(ctx context.Context, t Topic) (first []int64, err error) {
 		all, err := kafka.LookUp(ctx, l.client, t.Name, t.Partitions)
 		first = nil
 		for p, at := range all {
-			if first = append(first, at.Tiered.Offset+1); at.Tiered.Offset < 0 {
+			first = append(first, at.Tiered.Offset+1)
+			if at.Tiered.Offset < 0 {
 				return fmt.Errorf("partition %d has %v", p, at)
 			}
 		}

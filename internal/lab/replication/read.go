@@ -99,7 +99,9 @@ func (r *reader) resume(ctx context.Context) error {
 // fetch sends one Fetch, and returns the offset up to which the leader delivers.
 func (r *reader) fetch(ctx context.Context, leader kmsg.Requestor, topicID [16]byte) (end int64, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = r.partition, r.next, 4<<20
+	p.Partition = r.partition
+	p.FetchOffset = r.next
+	p.PartitionMaxBytes = 4 << 20
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis = 5000 // for remote storage; with MinBytes 0 a local read does not wait
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}

@@ -32,7 +32,9 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 // It waits until the leaders respond.
 func (c *Cluster) CreateAssigned(ctx context.Context, topic string, partitions int32, replicas []int32, configs map[string]string) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, -1, -1
+	t.Topic = topic
+	t.NumPartitions = -1
+	t.ReplicationFactor = -1
 	for p := range partitions {
 		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
 	}
@@ -215,7 +217,8 @@ func (c *Cluster) LocalLog(node int32, topic string, partition int32) (LocalLog,
 		if err != nil {
 			continue // retention has just deleted it
 		}
-		if log.Bytes += info.Size(); log.Start < 0 {
+		log.Bytes += info.Size()
+		if log.Start < 0 {
 			log.Start = base
 		}
 	}

@@ -145,7 +145,10 @@ func (c *Cluster) listOffset(nodeID int32, request *kmsg.ListOffsetsRequest, nam
 	}
 	if own := p.replicas[nodeID]; own != nil && request.ReplicaID == tierlog.DebuggingReplicaID {
 		a := own.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, -1) // kfake has checked the epoch
-		out.ErrorCode, out.Timestamp, out.Offset, out.LeaderEpoch = a.ErrorCode, a.Timestamp, a.Offset, a.Epoch
+		out.ErrorCode = a.ErrorCode
+		out.Timestamp = a.Timestamp
+		out.Offset = a.Offset
+		out.LeaderEpoch = a.Epoch
 		return
 	}
 	var a tierlog.Response
@@ -160,7 +163,10 @@ func (c *Cluster) listOffset(nodeID int32, request *kmsg.ListOffsetsRequest, nam
 		}
 		a = p.log.ListOffset(wanted.Timestamp, request.IsolationLevel, request.ReplicaID, wanted.CurrentLeaderEpoch)
 	}
-	out.ErrorCode, out.Timestamp, out.Offset, out.LeaderEpoch = a.ErrorCode, a.Timestamp, a.Offset, a.Epoch
+	out.ErrorCode = a.ErrorCode
+	out.Timestamp = a.Timestamp
+	out.Offset = a.Offset
+	out.LeaderEpoch = a.Epoch
 }
 
 // fillOffsetForLeaderEpoch responds in the order of the request, each partition as
@@ -193,7 +199,9 @@ func (c *Cluster) epochEndOffset(name string, wanted *kmsg.OffsetForLeaderEpochR
 		return
 	}
 	end := p.log.EpochEndOffset(wanted.LeaderEpoch, wanted.CurrentLeaderEpoch)
-	out.ErrorCode, out.LeaderEpoch, out.EndOffset = end.ErrorCode, end.Epoch, end.EndOffset
+	out.ErrorCode = end.ErrorCode
+	out.LeaderEpoch = end.Epoch
+	out.EndOffset = end.EndOffset
 }
 
 // fillDescribeConfigs adds the configs of remote storage, or denies everything.
@@ -227,7 +235,9 @@ func (c *Cluster) topicRemoteStorage(name string) codec.RemoteStorage {
 }
 
 func deny(r *kmsg.DescribeConfigsResponseResource, reason *kerr.Error) {
-	r.ErrorCode, r.ErrorMessage, r.Configs = reason.Code, kmsg.StringPtr(reason.Description), nil
+	r.ErrorCode = reason.Code
+	r.ErrorMessage = kmsg.StringPtr(reason.Description)
+	r.Configs = nil
 }
 
 // addConfig adds a config to a resource without error, if it was requested. "true" is
@@ -242,7 +252,9 @@ func addConfig(r *kmsg.DescribeConfigsResponseResource, names []string, name str
 	config.ConfigType = kmsg.ConfigTypeBoolean
 	config.Value, config.Source = kmsg.StringPtr("true"), source
 	if value != codec.RemoteStorageEnabled {
-		config.Value, config.Source, config.IsDefault = kmsg.StringPtr("false"), kmsg.ConfigSourceDefaultConfig, true
+		config.Value = kmsg.StringPtr("false")
+		config.Source = kmsg.ConfigSourceDefaultConfig
+		config.IsDefault = true
 	}
 	config.ReadOnly = r.ResourceType == kmsg.ConfigResourceTypeBroker
 	r.Configs = append(r.Configs, config)

@@ -209,7 +209,9 @@ func (l *Log) NewLeaderEpoch(epoch int32) {
 		l.epochs = l.epochs[:len(l.epochs)-1]
 	}
 	l.epochs = append(l.epochs, entry{epoch, l.logEnd})
-	l.leader, l.leaderEpoch, l.leaderEpochStart = true, epoch, l.logEnd
+	l.leader = true
+	l.leaderEpoch = epoch
+	l.leaderEpochStart = l.logEnd
 }
 
 // Restart is a restart of the only replica: a new leader epoch, and the leader does not

@@ -58,7 +58,9 @@ func (k *KDC) start(ctx context.Context, lib string, principals []string) error 
 		"-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.net.preferIPv4Stack=true",
 		"-cp", filepath.Join(lib, "*"), "org.apache.hadoop.minikdc.MiniKdc", k.dir, config, k.keytab(),
 	}, principals...)...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = k.dir, output, output
+	cmd.Dir = k.dir
+	cmd.Stdout = output
+	cmd.Stderr = output
 	if k.process, err = kafka.StartProcess(cmd); err != nil {
 		return fmt.Errorf("start the KDC: %w", err)
 	}

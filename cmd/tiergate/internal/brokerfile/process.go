@@ -39,7 +39,8 @@ func splitCommand(words []string) (options []string, file string, overrides prop
 		if word == "--override" && i+1 < len(words) {
 			setting, ok = words[i+1], true
 		}
-		if key, value, _ := strings.Cut(setting, "="); ok {
+		key, value, _ := strings.Cut(setting, "=")
+		if ok {
 			overrides[key] = value
 		}
 	}

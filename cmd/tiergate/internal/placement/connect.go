@@ -39,7 +39,8 @@ type Options struct {
 func Connect(ctx context.Context, b *brokerfile.Broker, o Options) (*Cluster, error) {
 	named := len(o.Servers) > 0
 	if !named {
-		if o.Servers = []string{b.Address}; b.Address == "" {
+		o.Servers = []string{b.Address}
+		if b.Address == "" {
 			return nil, fmt.Errorf("%s has no address for the inter-broker listener %s: name that of another broker with -b HOST:PORT", b.File, b.Listener)
 		}
 	}
@@ -80,7 +81,9 @@ func (c *Cluster) Lacks(rights string) error {
 
 func newCluster(b *brokerfile.Broker, o Options) (*Cluster, error) {
 	options := upstream.Options{BootstrapServers: o.Servers, ClientID: "tiergate-" + o.Command, Version: o.Software, Control: o.Control}
-	options.SASL, options.Names, options.Explain = b.Client.SASL, b.Names, clusters.ExplainTLSAs(b.Names)
+	options.SASL = b.Client.SASL
+	options.Names = b.Names
+	options.Explain = clusters.ExplainTLSAs(b.Names)
 	if b.Client.TLS != nil {
 		options.TLS = b.Client.TLS.ConfigFor
 		if o.TLS != nil {

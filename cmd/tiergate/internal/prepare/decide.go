@@ -112,7 +112,9 @@ func (r *run) decide(ctx context.Context, partitions []*partition, place func(*c
 	facts, configs := policy.Gather(limited, r.cluster, v, v.Replicas), r.cluster.Configs(limited, topicsOf(partitions))
 	all, byLeader := make([]*candidate, len(facts)), map[int32][]*candidate{}
 	for i, f := range facts {
-		f.Config, f.End, f.OwnBytes = configs[f.Topic], 0, 0
+		f.Config = configs[f.Topic]
+		f.End = 0
+		f.OwnBytes = 0
 		c := &candidate{Facts: f}
 		if err := place(c); err != nil {
 			return nil, err

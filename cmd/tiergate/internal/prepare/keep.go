@@ -47,7 +47,8 @@ func (k *Keep) UnmarshalText(text []byte) error {
 // cannot be looked up becomes unknown.
 func (k Keep) lower(ctx context.Context, leader kmsg.Requestor, all []*candidate) {
 	for _, c := range all {
-		if local := c.LeaderEnd - c.LocalStart; k.bytes > 0 && c.LeaderBytes > 0 {
+		local := c.LeaderEnd - c.LocalStart
+		if k.bytes > 0 && c.LeaderBytes > 0 {
 			kept := math.Ceil(min(float64(k.bytes)/float64(c.LeaderBytes), 1) * float64(local))
 			c.Pending = min(c.Pending, c.LeaderEnd-int64(kept))
 		}

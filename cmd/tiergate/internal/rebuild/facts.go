@@ -55,7 +55,11 @@ func (s *factSource) fill(ctx context.Context, all []*policy.Facts) (late map[lo
 	late = map[lookup.Partition]bool{}
 	for _, f := range all {
 		if k := s.known[f.Partition]; k != nil && time.Since(k.at) < factsTTL {
-			f.Assigned, f.Config, f.LeaderBytes, f.OwnBytes, f.Starting = k.Assigned, k.Config, k.LeaderBytes, k.OwnBytes, k.Starting
+			f.Assigned = k.Assigned
+			f.Config = k.Config
+			f.LeaderBytes = k.LeaderBytes
+			f.OwnBytes = k.OwnBytes
+			f.Starting = k.Starting
 		} else {
 			late[f.Partition] = true
 		}
@@ -100,7 +104,9 @@ func (s *factSource) refresh(ctx context.Context, all []*policy.Facts) (needed [
 func complete(ctx context.Context, c *placement.Cluster, all []*policy.Facts) {
 	byID, topics := map[lookup.Partition]*policy.Facts{}, map[string]bool{}
 	for _, f := range all {
-		f.LeaderBytes, f.OwnBytes, byID[f.Partition], topics[f.Topic] = placement.Unknown, placement.Unknown, f, true
+		f.LeaderBytes, f.OwnBytes = placement.Unknown, placement.Unknown
+		byID[f.Partition] = f
+		topics[f.Topic] = true
 	}
 	names := slices.Sorted(maps.Keys(topics))
 	configs := c.Configs(ctx, names)

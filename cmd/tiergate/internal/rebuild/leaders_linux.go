@@ -209,7 +209,9 @@ func (p *redirection) standIn(ctx context.Context, l *leader, k *keys) error {
 		}
 	}
 	e.Address, e.Listen = l.listener.Addr().String(), func() (net.Listener, error) { return l.listener, nil }
-	l.endpoint, l.keys, l.expires = e, k, expires
+	l.endpoint = e
+	l.keys = k
+	l.expires = expires
 	return nil
 }
 

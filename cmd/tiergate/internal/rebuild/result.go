@@ -119,7 +119,9 @@ func (r *run) result(ctx context.Context, found *findings, unfinished []replica.
 			return !a.InSync && !v.Lists(r.broker.ID) && !histories[a.Partition].chosen
 		}))
 	}
-	res.Replicas, res.InSync, res.Read = len(v.Replicas), len(v.Replicas)-len(v.Behind()), found.read
+	res.Replicas = len(v.Replicas)
+	res.InSync = len(v.Replicas) - len(v.Behind())
+	res.Read = found.read
 	res.Doubts = r.doubts(v, found, unfinished)
 	for _, n := range v.Brokers {
 		res.bootstrap = cmp.Or(res.bootstrap, n.Address())

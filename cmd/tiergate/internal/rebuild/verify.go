@@ -141,7 +141,8 @@ func (r *run) prove(ctx context.Context) {
 	}
 	limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	if s := r.read(limited, map[lookup.Partition]bool{p: true})[p]; ctx.Err() == nil {
+	s := r.read(limited, map[lookup.Partition]bool{p: true})[p]
+	if ctx.Err() == nil {
 		r.mover.wasRead(cmp.Or(s, &survey.Replica{State: survey.Unknown}))
 	}
 }

@@ -92,7 +92,9 @@ func (w *watch) round(ctx context.Context) error {
 	v, runs, now := w.view.Load(), w.path.brokerRuns(), w.clock.now()
 	active := runs && v.Lists(w.broker.ID)
 	if !active || now.Sub(w.last) > maxWatchGap {
-		w.leaders, w.followers, w.held = map[int32]*leaderWatch{}, nil, nil
+		w.leaders = map[int32]*leaderWatch{}
+		w.followers = nil
+		w.held = nil
 	}
 	w.last = now
 	if !active {
@@ -148,7 +150,10 @@ func (w *watch) noteTraffic(r reading, followed []placement.Assigned) (moving ma
 		if now.dials != l.dials && !l.fetching && responded {
 			l.vainDials, l.dialed = l.vainDials+1, r.now
 		}
-		l.traffic, l.moving, l.heldBack, leaders[id] = now, false, false, l
+		l.traffic = now
+		l.moving = false
+		l.heldBack = false
+		leaders[id] = l
 	}
 	w.leaders, moving = leaders, map[lookup.Partition]bool{}
 	for _, s := range w.path.unfinished() {
@@ -201,7 +206,9 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 				unseen = append(unseen, a.String())
 			}
 		case own >= min(f.mark, end):
-			f.mark, f.since, f.read = end, r.now, r.now
+			f.mark = end
+			f.since = r.now
+			f.read = r.now
 		default:
 			f.read = r.now
 			// A fetcher that downloads is not freed if tiergate leaves, but further skips would block it again.
