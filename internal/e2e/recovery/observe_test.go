@@ -277,13 +277,17 @@ func (c *cluster) originalSegments(partitions []partition) map[partition][]int64
 	for _, p := range partitions {
 		paths, err := filepath.Glob(filepath.Join(saved, "*", p.String()+"-*", "*.log"))
 		c.must(err)
-		if len(paths) != remoteEnd/2 {
-			c.t.Fatalf("the snapshot of remote storage has these segments of %s: %v", p, paths)
-		}
+		// An election during an upload leaves two copies of a segment.
+		uploaded := map[int64]bool{}
 		for _, path := range paths {
+			base := baseOffset(filepath.Base(path))
+			uploaded[base] = true
 			if _, err := os.Stat(c.RemoteDir() + strings.TrimPrefix(path, saved)); err == nil {
-				segments[p] = append(segments[p], baseOffset(filepath.Base(path)))
+				segments[p] = append(segments[p], base)
 			}
+		}
+		if len(uploaded) != remoteEnd/2 {
+			c.t.Fatalf("the snapshot of remote storage has these segments of %s: %v", p, paths)
 		}
 	}
 	return segments
