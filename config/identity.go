@@ -242,6 +242,8 @@ func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {
 		d.Fault(path+".crl_url", "invalid URL %q: want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl",
 			i.CRLURL)
 	}
-	d.positive([]positive{{path + ".max_cached", int64(i.MaxCached), "a positive number of certificates",
-		"every connection costs a signature"}})
+	d.positive([]positive{{
+		path + ".max_cached", int64(i.MaxCached), "a positive number of certificates",
+		"every connection costs a signature",
+	}})
 }

@@ -92,18 +92,30 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 		d.listeners(strictyaml.Join(c.path, "listeners"), c.Listeners, names)
 	}
 	d.positive([]positive{
-		{strictyaml.Join(c.path, "upstream.metadata_refresh"), int64(c.Upstream.MetadataRefresh),
-			wantDuration, "brokers are queried without a pause"},
-		{strictyaml.Join(c.path, "tiering.status_ttl"), int64(c.Tiering.StatusTTL),
-			wantDuration, "brokers are queried for every -6 request"},
-		{strictyaml.Join(c.path, "tiering.unknown_ttl"), int64(c.Tiering.UnknownTTL),
-			wantDuration, "a lookup that failed is repeated for every -6 request"},
-		{strictyaml.Join(c.path, "tiering.max_topics"), int64(c.Tiering.MaxTopics), "a positive number of topics",
-			"the remote storage status of topics is not cached"},
-		{strictyaml.Join(c.path, "tiering.max_tiered_partitions"), int64(c.Tiering.MaxTieredPartitions), "a positive number of partitions",
-			"no tiered offset is known"},
-		{strictyaml.Join(c.path, "tiering.max_in_flight_segments"), int64(c.Tiering.MaxInFlightSegments), "a positive number of segments",
-			"no upload is recorded"},
+		{
+			strictyaml.Join(c.path, "upstream.metadata_refresh"), int64(c.Upstream.MetadataRefresh),
+			wantDuration, "brokers are queried without a pause",
+		},
+		{
+			strictyaml.Join(c.path, "tiering.status_ttl"), int64(c.Tiering.StatusTTL),
+			wantDuration, "brokers are queried for every -6 request",
+		},
+		{
+			strictyaml.Join(c.path, "tiering.unknown_ttl"), int64(c.Tiering.UnknownTTL),
+			wantDuration, "a lookup that failed is repeated for every -6 request",
+		},
+		{
+			strictyaml.Join(c.path, "tiering.max_topics"), int64(c.Tiering.MaxTopics), "a positive number of topics",
+			"the remote storage status of topics is not cached",
+		},
+		{
+			strictyaml.Join(c.path, "tiering.max_tiered_partitions"), int64(c.Tiering.MaxTieredPartitions), "a positive number of partitions",
+			"no tiered offset is known",
+		},
+		{
+			strictyaml.Join(c.path, "tiering.max_in_flight_segments"), int64(c.Tiering.MaxInFlightSegments), "a positive number of segments",
+			"no upload is recorded",
+		},
 	})
 	if m := c.Monitor; m != nil {
 		if m.Interval > 0 && time.Duration(m.Interval) < shortestInterval {
@@ -116,8 +128,10 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 		}
 		d.positive([]positive{
 			{strictyaml.Join(c.path, "monitor.interval"), int64(m.Interval), wantDuration, "brokers are queried without a pause"},
-			{strictyaml.Join(c.path, "monitor.max_partitions"), int64(m.MaxPartitions), "a positive number of partitions",
-				"nothing is monitored"},
+			{
+				strictyaml.Join(c.path, "monitor.max_partitions"), int64(m.MaxPartitions), "a positive number of partitions",
+				"nothing is monitored",
+			},
 		})
 	}
 	d.security(c)
@@ -307,8 +321,10 @@ func (d *decoder) limits(l Limits) {
 		{"limits.progress_timeout", int64(l.ProgressTimeout), wantDuration, "every frame times out"},
 		{"limits.lookup_timeout", int64(l.LookupTimeout), wantDuration, "every lookup request times out"},
 		{"limits.linger_timeout", int64(l.LingerTimeout), wantDuration, "connections are closed before their last response"},
-		{"limits.drain_timeout", int64(l.DrainTimeout), wantDuration,
-			"open exchanges are cut off at the stop (a second signal stops at once too)"},
+		{
+			"limits.drain_timeout", int64(l.DrainTimeout), wantDuration,
+			"open exchanges are cut off at the stop (a second signal stops at once too)",
+		},
 	})
 	if path, size := "limits.max_socket_buffer_bytes", l.MaxSocketBufferBytes; d.Given(path) &&
 		size != 0 && (size < 1<<20 || size > 512<<20) {

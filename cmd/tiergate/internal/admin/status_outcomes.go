@@ -23,10 +23,14 @@ var pendingUploadMeanings = map[string]status.Cell{
 	"none_all_uploaded": {Text: "No offset (-1): all records are uploaded or deleted."},
 	"none_not_tiered":   {Text: "No offset (-1): remote storage is off for the topic."},
 	"none_no_records":   {Text: "No offset (-1): the partition is empty, or its leader knows of no upload although local records were deleted."},
-	"none_unknown_remote_storage": {Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.",
-		Mark: status.Warn},
-	"none_unknown_uploads": {Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.",
-		Mark: status.Warn},
+	"none_unknown_remote_storage": {
+		Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.",
+		Mark: status.Warn,
+	},
+	"none_unknown_uploads": {
+		Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.",
+		Mark: status.Warn,
+	},
 	"error": {Text: "The client got this error instead of an offset."},
 }
 

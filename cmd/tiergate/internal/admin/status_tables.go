@@ -37,8 +37,10 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		Facts: []status.Fact{
 			{Name: "Sessions", Value: number.Grouped(total)},
 			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
-			{Name: "Memory of sessions",
-				Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
+			{
+				Name:  "Memory of sessions",
+				Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes),
+			},
 			{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
 			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
 		},
@@ -108,8 +110,10 @@ func brokerTable(found []check.Cluster, at time.Time) status.Table {
 	}
 	for _, b := range found {
 		for _, r := range b.Brokers() {
-			mark := map[check.Support]status.Mark{check.Native: status.Good, check.Synthesised: status.Good,
-				check.Unsupported: status.Bad, check.Unreachable: status.Bad}[r.Support]
+			mark := map[check.Support]status.Mark{
+				check.Native: status.Good, check.Synthesised: status.Good,
+				check.Unsupported: status.Bad, check.Unreachable: status.Bad,
+			}[r.Support]
 			broker := status.Texts(r.Node, r.Address, r.Rack, string(b.Name), r.AdvertisedAs, r.Kafka, r.ListOffsets, r.TieredStorage)
 			support, why := status.Cell{Text: string(r.Support), Mark: mark}, status.Cell{Text: r.Why}
 			t.Rows = append(t.Rows, append(broker, support, why))
@@ -122,8 +126,14 @@ func addressTable(rows []listeners.Row) status.Table {
 	t := status.Table{
 		ID: "listeners", Title: "Listeners", Caption: "Addresses that tiergate listens on, and the broker behind each.",
 		Empty: "There is no listener.",
-		Columns: []status.Column{{Title: "Listener"}, {Title: "Cluster"}, {Title: "Serves"},
-			{Title: "Advertised as"}, {Title: "Listens on"}, {Title: "Broker", Kind: status.Long}},
+		Columns: []status.Column{
+			{Title: "Listener"},
+			{Title: "Cluster"},
+			{Title: "Serves"},
+			{Title: "Advertised as"},
+			{Title: "Listens on"},
+			{Title: "Broker", Kind: status.Long},
+		},
 	}
 	for _, r := range rows {
 		t.Rows = append(t.Rows, status.Texts(r.Listener, r.Cluster, r.Serves, r.Advertised, r.Listens, r.Broker))
@@ -142,8 +152,13 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 	t := status.Table{
 		ID: "certificates", Title: "Certificates", Caption: "Of each file, the certificate that expires first; among authorities the last.",
 		Empty: "No TLS is configured.",
-		Columns: []status.Column{{Title: "For"}, {Title: "File"},
-			{Title: "Subject", Kind: status.Long}, {Title: "Expires"}, {Title: "State"}},
+		Columns: []status.Column{
+			{Title: "For"},
+			{Title: "File"},
+			{Title: "Subject", Kind: status.Long},
+			{Title: "Expires"},
+			{Title: "State"},
+		},
 	}
 	for _, l := range lives {
 		state := status.Cell{Text: "valid for " + number.Duration(l.NotAfter.Sub(now))}
@@ -163,10 +178,14 @@ func certificateTable(lives []certs.Life, now time.Time) status.Table {
 // settingTables shows the configuration: what it sets, and the defaults besides.
 func settingTables(all []config.Setting) []status.Table {
 	columns := func() []status.Column { return []status.Column{{Title: "Key"}, {Title: "Value", Kind: status.Long}} }
-	set := status.Table{ID: "configuration", Title: "Configuration", Caption: "The configuration in use, without defaults.",
-		Columns: columns()}
-	defaults := status.Table{ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.",
-		Columns: columns(), Folded: true}
+	set := status.Table{
+		ID: "configuration", Title: "Configuration", Caption: "The configuration in use, without defaults.",
+		Columns: columns(),
+	}
+	defaults := status.Table{
+		ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.",
+		Columns: columns(), Folded: true,
+	}
 	for _, s := range all {
 		t := &set
 		if s.Default {
@@ -182,8 +201,12 @@ func warningTable(lines []gateway.Warning) status.Table {
 		ID: "log", Title: "Warnings",
 		Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings),
 		Empty:   "None since the start.",
-		Columns: []status.Column{{Title: "Time"}, {Title: "Level"},
-			{Title: "Message", Kind: status.Long}, {Title: "Attributes", Kind: status.Long}},
+		Columns: []status.Column{
+			{Title: "Time"},
+			{Title: "Level"},
+			{Title: "Message", Kind: status.Long},
+			{Title: "Attributes", Kind: status.Long},
+		},
 	}
 	for _, l := range lines {
 		at := status.Cell{Text: l.Time.UTC().Format(time.DateTime)}

@@ -134,8 +134,11 @@ func diskTable(to []*clusters.Cluster) status.Table {
 		ID: "disks", Title: "Disks", Caption: "Log folders of the brokers, and the space of their file systems.",
 		Empty: "No broker has reported its space. The upload monitor needs DESCRIBE on the cluster for that.",
 		Columns: []status.Column{
-			{Title: "Node", Kind: status.Number}, {Title: "Cluster"}, {Title: "Folder", Kind: status.Long},
-			{Title: "Usable", Kind: status.Number}, {Title: "Total", Kind: status.Number},
+			{Title: "Node", Kind: status.Number},
+			{Title: "Cluster"},
+			{Title: "Folder", Kind: status.Long},
+			{Title: "Usable", Kind: status.Number},
+			{Title: "Total", Kind: status.Number},
 		},
 	}
 	type disk struct {

@@ -138,8 +138,10 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 // Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so
 // Explain adds the errors of the other bootstrap servers.
 func (c *Client) Explain(err error) error {
-	explainer := login.Explainer{Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
-		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names())}
+	explainer := login.Explainer{
+		Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
+		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names()),
+	}
 	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))
 	for _, server := range c.servers {
 		last, _ := c.refused.Load(server)

@@ -53,8 +53,10 @@ type brokerJSON struct {
 
 // PrintJSON writes the report for programs.
 func (f Report) PrintJSON(w io.Writer) error {
-	all := reportJSON{Clusters: []clusterJSON{}, Problems: printable(f.Problems()),
-		Insecure: printable(f.warnings()), Notes: printable(f.notes())}
+	all := reportJSON{
+		Clusters: []clusterJSON{}, Problems: printable(f.Problems()),
+		Insecure: printable(f.warnings()), Notes: printable(f.notes()),
+	}
 	all.OK = len(all.Problems) == 0
 	all.Warnings = printable(f.risks())
 	for _, c := range f.Clusters {
@@ -77,8 +79,10 @@ func (f Report) PrintJSON(w io.Writer) error {
 
 func (r brokerRow) json(mode rewrite.PendingUpload) brokerJSON {
 	by, why := supportOf(r.Capability, mode)
-	b := brokerJSON{Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack),
-		AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why)}
+	b := brokerJSON{
+		Address: program.Printable(r.Address()), Rack: program.Printable(r.Rack),
+		AdvertisedAs: printable(r.advertised), Support: by, Why: program.Printable(why),
+	}
 	if r.NodeID >= 0 {
 		b.NodeID = &r.NodeID
 	}

@@ -137,8 +137,10 @@ func (f Report) brokerTable(brokers []namedBroker) terminal.Table {
 		if b.faulty() {
 			b.Why = "see below"
 		}
-		lines = append(lines, []string{string(b.cluster), b.Node, b.Address, b.AdvertisedAs,
-			b.Kafka, b.ListOffsets, b.TieredStorage, string(b.Support), b.Why})
+		lines = append(lines, []string{
+			string(b.cluster), b.Node, b.Address, b.AdvertisedAs,
+			b.Kafka, b.ListOffsets, b.TieredStorage, string(b.Support), b.Why,
+		})
 	}
 	for i := range lines {
 		if f.bare {

@@ -141,8 +141,10 @@ var errNoResponseYet = errors.New("no response yet: load the page again")
 func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cluster {
 	found := Cluster{cfg: cfg, NamedCluster: of, direct: map[string]upstream.Capability{}}
 	silent := func(n codec.Node) upstream.Capability {
-		return upstream.Capability{NodeID: n.NodeID, Host: n.Host, Port: n.Port,
-			Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet}
+		return upstream.Capability{
+			NodeID: n.NodeID, Host: n.Host, Port: n.Port,
+			Rack: n.Rack, Versions: codec.NoVersions(), Err: errNoResponseYet,
+		}
 	}
 	for _, n := range nodes {
 		found.nodes = append(found.nodes, silent(n))

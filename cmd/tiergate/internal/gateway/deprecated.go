@@ -29,8 +29,10 @@ var deprecatedMetrics = []deprecatedMetric{
 	{name: "pending_upload_requests_total", from: "pending_upload_seconds_count"},
 	{name: "pending_upload_asks_total", from: "pending_upload_lookup_requests_sum"},
 	{name: "pending_upload_epoch_rounds_total", from: "pending_upload_epoch_rounds_sum"},
-	{name: "pending_upload_unknown_verdicts_total", from: "pending_upload_partitions_total",
-		only: [2]string{"outcome", "none_unknown_remote_storage"}},
+	{
+		name: "pending_upload_unknown_verdicts_total", from: "pending_upload_partitions_total",
+		only: [2]string{"outcome", "none_unknown_remote_storage"},
+	},
 	{name: "upstream_verdict_cache_entries", from: "upstream_remote_storage_cache_entries"},
 	{name: "upstream_verdict_cache_evictions_total", from: "upstream_remote_storage_cache_evictions_total"},
 	{name: "upstream_verdict_cache_hits_total", from: "upstream_remote_storage_cache_hits_total"},

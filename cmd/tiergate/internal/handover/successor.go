@@ -51,8 +51,10 @@ func StartSuccessor(
 	ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener, state State,
 ) (pid int, err error) {
 	_, noSystemd := os.Stat("/run/systemd/system") // see sd_booted(3)
-	this := launch{os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"),
-		os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET")}
+	this := launch{
+		os.Getpid(), startedBy, noSystemd == nil, os.Getenv("SYSTEMD_EXEC_PID"),
+		os.Getenv("INVOCATION_ID"), os.Getenv("NOTIFY_SOCKET"),
+	}
 	if err := this.ends(); err != nil {
 		return 0, err
 	}

@@ -31,10 +31,14 @@ type Dialer interface {
 
 // The modes of the PROXY protocol, by their names in the configuration. The zero values are off.
 var (
-	acceptProxy = map[config.ProxyProtocol]proxy.ProxyProtocol{config.ProxyProtocolOptional: proxy.ProxyProtocolOptional,
-		config.ProxyProtocolRequired: proxy.ProxyProtocolRequired}
-	sendProxy = map[config.SendProxyProtocol]proxy.SendProxy{config.SendProxyProtocolV1: proxy.SendProxyV1,
-		config.SendProxyProtocolV2: proxy.SendProxyV2}
+	acceptProxy = map[config.ProxyProtocol]proxy.ProxyProtocol{
+		config.ProxyProtocolOptional: proxy.ProxyProtocolOptional,
+		config.ProxyProtocolRequired: proxy.ProxyProtocolRequired,
+	}
+	sendProxy = map[config.SendProxyProtocol]proxy.SendProxy{
+		config.SendProxyProtocolV1: proxy.SendProxyV1,
+		config.SendProxyProtocolV2: proxy.SendProxyV2,
+	}
 )
 
 // Endpoints returns every listen address of a cluster, in the order of the configuration.

@@ -50,15 +50,19 @@ func Map(of config.NamedCluster, nodes []codec.Node) []Row {
 	}
 	var rows []Row
 	for _, l := range of.Listeners {
-		list := []Row{{Serves: "bootstrap", Advertised: "-", Listens: l.Bootstrap.String(),
-			Broker: "any of " + strings.Join(BootstrapServers(of), ", ")}}
+		list := []Row{{
+			Serves: "bootstrap", Advertised: "-", Listens: l.Bootstrap.String(),
+			Broker: "any of " + strings.Join(BootstrapServers(of), ", "),
+		}}
 		switch l.Kind() {
 		case config.KindRange:
 			list = append(list, nodeRows(l, known)...)
 		case config.KindAddresses:
 			for _, a := range l.NodeAddresses {
-				list = append(list, Row{Serves: nodeName(a.NodeID), Advertised: a.Advertised.String(),
-					Listens: a.Bind.String(), Broker: cmp.Or(known[a.NodeID], brokerUnknown)})
+				list = append(list, Row{
+					Serves: nodeName(a.NodeID), Advertised: a.Advertised.String(),
+					Listens: a.Bind.String(), Broker: cmp.Or(known[a.NodeID], brokerUnknown),
+				})
 			}
 		case config.KindSNI:
 			list[0].Listens = fmt.Sprintf("%v for %s", l.SNI.Bind, l.SNI.BootstrapHost)
@@ -158,8 +162,10 @@ func listens(l config.Listener) []any {
 		for i, a := range l.NodeAddresses {
 			nodes[i] = fmt.Sprintf("%d at %v advertised as %v", a.NodeID, a.Bind, a.Advertised)
 		}
-		return []any{"bootstrap", l.Bootstrap.String(),
-			"node_addresses", strings.Join(nodes, ", "), "unmapped_nodes", l.UnmappedNodes.String()}
+		return []any{
+			"bootstrap", l.Bootstrap.String(),
+			"node_addresses", strings.Join(nodes, ", "), "unmapped_nodes", l.UnmappedNodes.String(),
+		}
 	case config.KindSNI:
 		return []any{
 			"sni", l.SNI.Bind.String(), "bootstrap_host", string(l.SNI.BootstrapHost), "node_host", l.SNI.NodeHost.String(),

@@ -49,8 +49,10 @@ func columns() [columnCount]column {
 		columnLogStart:      {"LOG START", "log_start", codec.EarliestTimestamp, 1},
 		columnLocalLogStart: {"LOCAL START", "local_log_start", codec.EarliestLocalTimestamp, codec.ListOffsetsLocal},
 		columnLatestTiered:  {"LATEST TIERED", "latest_tiered", codec.LatestTieredTimestamp, codec.ListOffsetsTiered},
-		columnPendingUpload: {"PENDING UPLOAD", "earliest_pending_upload",
-			codec.EarliestPendingUploadTimestamp, codec.ListOffsetsPendingUpload},
+		columnPendingUpload: {
+			"PENDING UPLOAD", "earliest_pending_upload",
+			codec.EarliestPendingUploadTimestamp, codec.ListOffsetsPendingUpload,
+		},
 		columnEnd: {"END", "end", codec.LatestTimestamp, 1},
 	}
 }

@@ -44,7 +44,7 @@ type Options struct {
 	DiscardLocal []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"With --restore: set these logs aside, although they have records that only this disk has. Also TIERGATE_DISCARD_LOCAL."`
 	AcceptLoss   []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"Let the broker start, although that can lose records of these partitions. Also TIERGATE_ACCEPT_LOSS."`
 
-	Protect        bool   `group:"Before every start" help:"Exit with 0 whatever went wrong, except with 2 if a start would lose a partition. For init containers and ExecStartPre."`
+	Protect        bool   `group:"Before every start" help:"Exit with 0 after any failure, except with 2 if a start would lose a partition, and with 64 for an invalid flag. For init containers and ExecStartPre."`
 	BestEffort     bool   `group:"Before every start" help:"Exit with 0 whatever went wrong, also if a start would lose a partition."`
 	TerminationLog string `group:"Before every start" placeholder:"FILE" help:"Write the result to this file too, in at most 4,096 bytes, and give advice that fits a pod."`
 
