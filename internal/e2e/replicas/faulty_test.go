@@ -24,7 +24,7 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// steady is the controller, and the broker with the internal topics. Faults hit the brokers 2 to 4.
+// steady is the controller, and the leader of the internal topics. Faults hit the brokers 2 to 4.
 const steady = 1
 
 // faulty is a cluster whose brokers can lose remote storage one by one.
@@ -62,8 +62,12 @@ func launchFaulty(t *testing.T, version string, mode replication.Mode, propertie
 		for i := range n {
 			all = append(all, &partition{topic: topic, index: i, leader: steady})
 		}
-		f.reassign(all, steady)
-		f.awaitISR(all, steady)
+		replicas := []int32{steady}
+		if topic == codec.RemoteLogMetadata {
+			replicas = append(replicas, 3) // No replica skips while this topic has a single replica.
+		}
+		f.reassign(all, replicas...)
+		f.awaitISR(all, replicas...)
 	}
 	return f
 }
