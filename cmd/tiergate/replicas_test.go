@@ -4,7 +4,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"strings"
@@ -21,14 +20,13 @@ import (
 
 func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode int, want ...string) {
 	t.Helper()
-	var out bytes.Buffer
-	code := run(append([]string{"replicas", "-b", cluster.Addresses()[0]}, args...), program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &out)
-	rest, found := out.String(), true
+	out, code := runCommand(t, append([]string{"replicas", "-b", cluster.Addresses()[0]}, args...)...)
+	rest, found := out, true
 	for i := 0; i < len(want) && found; i++ {
 		_, rest, found = strings.Cut(rest, want[i])
 	}
 	if code != wantCode || !found {
-		t.Errorf("exit code %d\n%s\nwant %d, and in this order\n%s", code, &out, wantCode, strings.Join(want, "\n"))
+		t.Errorf("exit code %d\n%s\nwant %d, and in this order\n%s", code, out, wantCode, strings.Join(want, "\n"))
 	}
 }
 

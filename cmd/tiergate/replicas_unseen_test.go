@@ -89,11 +89,10 @@ func TestStatusAndCheckOfUnseenReplicas(t *testing.T) {
 		}
 	}
 
-	var out strings.Builder
-	code := run([]string{"check", "--config", p.file()}, program.Stop{Soon: t.Context(), Now: t.Context()}, &out, &out)
+	out, code := runCommand(t, "check", "--config", p.file())
 	for _, want := range []string{"WARNING: __remote_log_metadata has retention.bytes=5000.", `note: the upload monitor cannot see 1 topic, such as "payments"`} {
-		if code != program.ExitOK || !strings.Contains(out.String(), want) || strings.Count(out.String(), "WARNING") != 1 {
-			t.Errorf("exit code %d, want 0 and %q in\n%s", code, want, &out)
+		if code != program.ExitOK || !strings.Contains(out, want) || strings.Count(out, "WARNING") != 1 {
+			t.Errorf("exit code %d, want 0 and %q in\n%s", code, want, out)
 		}
 	}
 }
