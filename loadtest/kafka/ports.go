@@ -37,11 +37,9 @@ func FreePorts(n int) ([]int, error) {
 // freeFrom returns the n ports from first on if all of them can be bound.
 func freeFrom(first, n int) (ports []int, ok bool) {
 	for port := first; port < first+n; port++ {
-		l, err := net.Listen("tcp4", Loopback(port))
-		if err != nil {
+		if !canBind(port) {
 			return nil, false
 		}
-		defer l.Close()
 		ports = append(ports, port)
 	}
 	return ports, reservePorts(ports)
