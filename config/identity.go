@@ -142,7 +142,7 @@ func (d *decoder) clientIdentity(c located) {
 			d.Fault(at, "missing: %s; want a tls block with client_ca_file", why)
 		case l.TLS == nil || d.Faulty[at+".client_auth"] || d.Faulty[at+".client_ca_file"]:
 		case d.Missing(at + ".client_ca_file"):
-			d.Fault(at+".client_ca_file", "missing: %s; want the authorities that issue them", why)
+			d.Fault(at+".client_ca_file", "missing: %s; want the CAs that issue client certificates", why)
 		case l.TLS.ClientAuth != ClientAuthRequire:
 			d.Fault(at+".client_auth", "invalid value %q: %s; want require", l.TLS.ClientAuth, why)
 		}
@@ -239,7 +239,7 @@ func (d *decoder) issuer(path string, i *Issuer, pair *tls.Certificate) {
 	}
 	if at, err := url.Parse(string(i.CRLURL)); d.Given(path+".crl_url") &&
 		(err != nil || at.Scheme == "" || at.String() != string(i.CRLURL)) {
-		d.Fault(path+".crl_url", "invalid URL %q: want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl",
+		d.Fault(path+".crl_url", "invalid URL %q: want the URL of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl",
 			i.CRLURL)
 	}
 	d.positive([]positive{{

@@ -78,7 +78,7 @@ func TestClientIdentityFaults(t *testing.T) {
 	const valid = "client_identity: {allowed_subjects: ['*'], " + issuer + "}"
 
 	check(valid, "", "listeners[0].tls: missing: "+why+"; want a tls block with client_ca_file")
-	check(valid, "    tls: {cert_file: both.pem}\n", "listeners[0].tls.client_ca_file: missing: "+why+"; want the authorities that issue them")
+	check(valid, "    tls: {cert_file: both.pem}\n", "listeners[0].tls.client_ca_file: missing: "+why+"; want the CAs that issue client certificates")
 	check(valid, "    tls: {cert_file: both.pem, client_ca_file: ca.pem, client_auth: request}\n", `listeners[0].tls.client_auth: invalid value "request": `+why+"; want require")
 	check("cert_file: both.pem, share_identity: true, "+valid, verifyingListener,
 		"share_identity: conflicts with client_identity, which gives each client its own identity: remove one of them")
@@ -105,10 +105,10 @@ func TestClientIdentityFaults(t *testing.T) {
 	block("allowed_subjects: CN=a, allowed_uris: ['a://b'], certificates: [{cert_file: both.pem}]",
 		"allowed_uris[0]: no certificate has the URI name 'a://b': add one to certificates, or set issuer")
 	block("allowed_subjects: CN=a, issuer: {cert_file: issuer.pem, crl_url: a.crl}",
-		`issuer.crl_url: invalid URL "a.crl": want that of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl`)
+		`issuer.crl_url: invalid URL "a.crl": want the URL of the issuer's revocation list, e.g. http://pki.example.com/issuer.crl`)
 	block("allowed_subjects: [CN=a]", "client_identity: missing certificates for the brokers: want issuer, certificates, or both")
 	block("allowed_subjects: [CN=a], issuer: {cert_file: both.pem, lifetime: 25h, max_cached: 0}",
-		`issuer.cert_file: "both.pem" is not the certificate of an authority; want basicConstraints CA:TRUE`,
+		`issuer.cert_file: "both.pem" is not a CA certificate; want basicConstraints CA:TRUE`,
 		`issuer.lifetime: invalid value "25h": want from 1m to 24h`,
 		`issuer.max_cached: invalid value "0": want a positive number of certificates; otherwise every connection costs a signature`)
 	block("allowed_subjects: [CN=a], issuer: {}", "issuer.cert_file: missing: want "+wantCertFile)
@@ -122,7 +122,7 @@ func TestClientIdentityFaults(t *testing.T) {
 		"allowed_subjects[1]: no certificate has the subject 'CN=b*': add one to certificates, or set issuer")
 
 	check("skip_hostname_verification: true", "",
-		"skip_hostname_verification: missing ca_file: anybody can get a certificate of the system's authorities; want those of the brokers")
+		"skip_hostname_verification: missing ca_file: anybody can get a certificate from the system's CAs; want the CAs of the brokers")
 	check("skip_hostname_verification: true, insecure_skip_verify: true", "",
 		"skip_hostname_verification: has no effect with insecure_skip_verify, which accepts every certificate: remove one of them")
 }

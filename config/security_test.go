@@ -168,7 +168,7 @@ func TestSecurityFaults(t *testing.T) {
 	listener("{cert_file: a.pem, key_file: a.key, client_ca_file: empty}",
 		`f:6:62: listeners[0].tls.client_ca_file: "empty" is not a PEM file; want one that begins with -----BEGIN CERTIFICATE-----`)
 	listener("{cert_file: a.pem, key_file: a.key, client_auth: require}",
-		`f:6:59: listeners[0].tls.client_auth: missing client_ca_file: "require" needs the authorities that issue client certificates`)
+		`f:6:59: listeners[0].tls.client_auth: missing client_ca_file: "require" needs the CAs that issue client certificates`)
 	listener("{cert_file: a.pem, key_file: a.key, client_ca_file: ca.pem, client_auth: none}",
 		`f:6:62: listeners[0].tls.client_ca_file: has no effect with client_auth none: remove one of them`)
 	listener("{cert_file: a.pem, key_file: a.key, client_auth: optional, min_version: 1.1}",

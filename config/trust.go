@@ -145,6 +145,6 @@ func (d *decoder) revocations(block string, t *ListenerTLS) {
 		d.Fault(path, "%v", err)
 	}
 	for _, text := range lists.Outdated(time.Now()) {
-		d.Note(path, fmt.Sprintf("%s, so the clients of that authority are refused: replace the file", text))
+		d.Note(path, fmt.Sprintf("%s, so clients with a certificate from that CA are refused: replace the file", text))
 	}
 }

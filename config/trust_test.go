@@ -26,7 +26,7 @@ func TestSeveralAuthorities(t *testing.T) {
 	for keys, want := range map[string]string{
 		"client_ca_file: trusted":                          "1 of trusted",
 		"client_ca_file: [trusted, a.pem]":                 "2 of trusted, a.pem",
-		"client_ca_file: keys":                             `client_ca_file: "keys" is a folder without a valid certificate in PEM or DER`,
+		"client_ca_file: keys":                             `client_ca_file: "keys" is a directory without a valid certificate in PEM or DER`,
 		"client_ca_file: [ca.pem, none]":                   `client_ca_file: "none" cannot be read: no such file or directory`,
 		"client_ca_file: []":                               "client_ca_file: invalid value (an empty list): want " + wantFile + ", or a list of them",
 		"client_ca_file: ['']":                             `client_ca_file[0]: invalid file name "": want ` + wantFile,

@@ -42,7 +42,7 @@ func TestMistypedFiles(t *testing.T) {
 	for more, want := range map[string]string{
 		"log: {level = debug}":           `f:11:7: log.level: found = after a key: want a colon and a space, "level: ..."`,
 		"log.level: debug":               "f:11:1: log.level: a key has no dots: want a block for each part, log: {level: ...}",
-		"monitor: {enabled: true}":       "f:11:11: monitor.enabled: unknown key: the block itself turns this on; remove the key, and to turn it off the whole block",
+		"monitor: {enabled: true}":       "f:11:11: monitor.enabled: unknown key: the block itself turns this on; remove the key, or remove the whole block to turn it off",
 		"monitor:\n  topics: *\n":        `f:12:12: invalid YAML: text that begins with * needs quotes, as in "*"`,
 		"monitor: {topics: [*]}":         `f:11:21: invalid YAML: text that begins with * needs quotes, as in "*"`,
 		"limits: {drain_timeout: never}": `f:11:25: limits.drain_timeout: invalid duration "never": this time cannot be turned off; want ` + wantDuration,

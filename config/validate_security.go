@@ -77,7 +77,7 @@ func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
 	case t.ClientAuth == ClientAuthNone && hasCAs:
 		d.Fault(path+".client_ca_file", "has no effect with client_auth none: remove one of them")
 	case t.ClientAuth != ClientAuthNone && !hasCAs:
-		d.Fault(path+".client_auth", "missing client_ca_file: %q needs the authorities that issue client certificates", t.ClientAuth)
+		d.Fault(path+".client_auth", "missing client_ca_file: %q needs the CAs that issue client certificates", t.ClientAuth)
 	}
 }
 
@@ -101,7 +101,7 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	}
 	if t.SkipHostnameVerification && !t.InsecureSkipVerify && d.Missing(path+".ca_file") {
 		d.Fault(path+".skip_hostname_verification",
-			"missing ca_file: anybody can get a certificate of the system's authorities; want those of the brokers")
+			"missing ca_file: anybody can get a certificate from the system's CAs; want the CAs of the brokers")
 	}
 	if t.InsecureSkipVerify {
 		for _, key := range []string{".ca_file", ".server_name", ".skip_hostname_verification"} {

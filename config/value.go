@@ -66,7 +66,7 @@ const (
 	wantSize         = `a number of bytes, plain or with KiB, MiB or GiB, e.g. 33554432 or 32MiB`
 	wantPositiveSize = `a positive number of bytes, plain or with KiB, MiB or GiB, e.g. 33554432 or 32MiB`
 	wantName         = `at most 64 letters, digits, ".", "_" and "-"`
-	wantFile         = `a file name, absolute or relative to the folder of this file`
+	wantFile         = `a file name, absolute or relative to the directory of this file`
 	wantCertFile     = `a PEM file with the certificate, followed by its intermediates, or a key store (PKCS #12, JKS)`
 	wantKeyFile      = `a PEM file with the private key of the certificate`
 	wantText         = `text that is not empty`

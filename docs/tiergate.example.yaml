@@ -16,16 +16,16 @@ upstream:
   #   hosts:
   #     kafka-0.internal: "10.0.0.10"
   #     kafka-1.internal: ["10.0.0.11", "2001:db8::11"]
-  # TLS to brokers. tls: {} is enough if a public authority signs their certificates.
-  # File names are relative to the folder of this file.
+  # TLS to brokers. tls: {} is enough if a public CA signs their certificates.
+  # File names are relative to the directory of this file.
   # tls:
-  #   ca_file: tls/kafka-ca.pem         # or a folder, or a list; default: the system's authorities
+  #   ca_file: tls/kafka-ca.pem         # or a directory, or a list; default: the system's CAs
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
   #   key_file: tls/tiergate.key        # default: the key in cert_file
   #   key_alias: kafka                  # for a store with several keys
-  #   share_identity: false             # true: clients are meant to have the rights of cert_file
+  #   share_identity: false             # true: clients are meant to have the permissions of cert_file
   #   server_name: kafka.internal       # default: the host that is dialed
-  #   skip_hostname_verification: false # true: verifies the authority only
+  #   skip_hostname_verification: false # true: verifies the CA only
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
   #   client_identity:                  # brokers see the subject of each client's certificate
@@ -94,7 +94,7 @@ listeners:
     # tls:
     #   cert_file: tls/server.pem       # valid for advertised_host; followed by its intermediates
     #   key_file: tls/server.key
-    #   client_ca_file: tls/clients.pem # authorities of client certificates (mTLS)
+    #   client_ca_file: tls/clients.pem # CAs of client certificates (mTLS)
     #   client_crl_file: tls/clients.crl # their revocation lists
     #   client_auth: require            # none, request or require
     #   min_version: "1.2"              # or "1.3"

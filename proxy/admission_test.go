@@ -60,7 +60,7 @@ func TestSessionsAreSharedAmongClientAddresses(t *testing.T) {
 	}
 	served(t, dialFrom(t, s, "127.0.0.2"))
 	ended(greedy[1]) // the first waits for a response
-	j.awaitLine(t, "WARN session closed: the limit of sessions is reached, and a client of another address gets this place", "reason=displaced", "client=127.0.0.1:", "the limit is 4")
+	j.awaitLine(t, "WARN session closed: the session limit is reached, and this session makes room for a client of another address", "reason=displaced", "client=127.0.0.1:", "the limit is 4")
 	served(t, greedy[2])
 	served(t, dialFrom(t, s, "127.0.0.2"))
 	ended(greedy[3])

@@ -138,23 +138,24 @@ func newMetrics(s *Server) (*metrics, error) {
 		return track(m, prometheus.NewCounterVec(prometheus.CounterOpts(gauge(name, help)), labels))
 	}
 	m.lag = track(m, prometheus.NewHistogram(latencyOpts("loop_lag_seconds",
-		"Time that an event loop takes to begin something new, measured once a second for each loop in use. "+
-			"It grows when the CPU time is not enough.")))
+		"Time until an event loop starts a new task, measured once a second for each loop in use. "+
+			"It grows when tiergate is short of CPU time.")))
 	m.sessions = gauges("sessions", "Sessions that are open now: a client connection and its broker connection.", "listener")
 	m.opened = counters("sessions_opened_total", "Client connections that were accepted.", "listener")
 	m.ended = counters("sessions_ended_total", "Sessions that ended, by reason.", "reason")
 	m.frames = counters("frames_total",
-		"Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count.", "api", "direction")
+		"Client requests and their responses, by API. tiergate's own lookup requests are not counted.", "api", "direction")
 	m.unknown = counters("unknown_requests_total",
-		"Requests with an API key or version that is newer than this release of tiergate. They pass like all others.", "unknown")
+		"Requests with an API key or version that is newer than this release of tiergate. They are forwarded like all others.", "unknown")
 	m.stalls = counters("stalls_total",
 		"Times that a client or broker stopped reading: it read nothing for a second or two although bytes were pending.", "side")
 	m.stalled = gauges("stalled_sessions", "Sessions whose client or broker has stopped reading for now.", "side")
 	m.long = gauges("long_stalled_sessions",
-		"Those of tiergate_stalled_sessions whose client or broker has read nothing for 5 minutes.", "side")
+		"Stalled sessions (tiergate_stalled_sessions) whose client or broker has read nothing for 5 minutes.", "side")
 	m.bytes = counters("received_bytes_total", "Bytes received: requests from clients, responses from brokers.", "direction")
 	m.unmapped = counters("unmapped_nodes_total", "Broker addresses in responses whose node has no address on the listener.", "listener")
-	m.refused = counters("connections_refused_total", "Client connections that got no session: a limit, or a failed handshake.", "reason")
+	m.refused = counters("connections_refused_total", "Client connections that got no session because of a limit or a failed "+
+		"handshake.", "reason")
 	m.buffered = track(m, prometheus.NewGaugeFunc(gauge("buffered_bytes",
 		"Memory that sessions keep, bounded by max_buffered_bytes: incomplete frames, rewritten copies, pending output, lookups."),
 		func() float64 { return float64(s.account.total.Load()) }))
@@ -183,7 +184,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		func() float64 { return float64(s.active.Load()) }))
 	m.moves = counters("session_moves_total", "Times that a session moved to another event loop.").WithLabelValues()
 	m.unspliced = counters("pipes_missed_total", "Pieces of large frames that were copied because no pipe was left.").WithLabelValues()
-	m.events = counters("loop_events_total", "Events of sockets that woke an event loop, by whether anything could be done.", "outcome")
+	m.events = counters("loop_events_total", "Socket events that woke an event loop, by whether there was work to do.", "outcome")
 	m.calls = counters("loop_system_calls_total", "System calls of the event loops, by call. Their waits for events are not counted.", "call")
 	m.touch()
 	return m, m.register()

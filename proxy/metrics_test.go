@@ -43,7 +43,7 @@ tiergate_sessions{listener="test"} 1
 # HELP tiergate_sessions_opened_total Client connections that were accepted.
 # TYPE tiergate_sessions_opened_total counter
 tiergate_sessions_opened_total{listener="test"} 2
-# HELP tiergate_frames_total Requests of clients and the responses to them, by API. Those that tiergate makes for lookups do not count.
+# HELP tiergate_frames_total Client requests and their responses, by API. tiergate's own lookup requests are not counted.
 # TYPE tiergate_frames_total counter
 tiergate_frames_total{api="ApiVersions",direction="requests"} 0
 tiergate_frames_total{api="ApiVersions",direction="responses"} 0
@@ -53,7 +53,7 @@ tiergate_frames_total{api="Metadata",direction="requests"} 2
 tiergate_frames_total{api="Metadata",direction="responses"} 2
 tiergate_frames_total{api="unknown",direction="requests"} 2
 tiergate_frames_total{api="unknown",direction="responses"} 2
-# HELP tiergate_unknown_requests_total Requests with an API key or version that is newer than this release of tiergate. They pass like all others.
+# HELP tiergate_unknown_requests_total Requests with an API key or version that is newer than this release of tiergate. They are forwarded like all others.
 # TYPE tiergate_unknown_requests_total counter
 tiergate_unknown_requests_total{unknown="api_key"} 2
 tiergate_unknown_requests_total{unknown="api_version"} 1

@@ -79,7 +79,7 @@ func ExplainTLS(with Peer, err error) error {
 			"want it as UTF8String", with)
 	case strings.Contains(text, "client didn't provide a certificate"):
 		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
-			"a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file"
+			"a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file"
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"),
 		strings.Contains(text, "older than TLS 1.3"):
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
@@ -95,8 +95,8 @@ func (e *endpoint) explainStandIn(err error) error {
 	if e.Identities == nil {
 		return err
 	}
-	const causes = "the broker does not accept the certificate of client_identity: it does not trust its authority, that authority may not " +
-		"give these names, or its revocation check fails; tiergate check says which"
+	const causes = "the broker does not accept the certificate of client_identity: the broker does not trust its CA, that CA may not " +
+		"issue these names, or the revocation check fails; tiergate check says which"
 	return &explainedError{strings.Replace(err.Error(), ownRefused, causes, 1), err}
 }
 
@@ -137,7 +137,7 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		if !invalid.Cert.Equal(leaf) {
-			whose = fmt.Sprintf("the certificate of an authority (%s) of the %s's", invalid.Cert.Subject, with)
+			whose = fmt.Sprintf("a CA certificate (%s) in the %s's chain", invalid.Cert.Subject, with)
 		}
 		if time.Now().Before(invalid.Cert.NotBefore) {
 			return fmt.Sprintf("%s is not valid before %s", whose, invalid.Cert.NotBefore.Format(time.RFC3339))
@@ -156,11 +156,12 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 			whose, weakAlgorithm.FindString(unknown.Error()))
 	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "possibly because"): // an authority of that name was found
 		_, cause, _ := strings.Cut(unknown.Error(), "possibly because of ")
-		return fmt.Sprintf("%s cannot be verified with the authority of its name (%s): %s", whose, leaf.Issuer, strings.TrimSuffix(cause, ")"))
+		return fmt.Sprintf("%s cannot be verified with the trusted CA that has its issuer's name (%s): "+
+			"%s", whose, leaf.Issuer, strings.TrimSuffix(cause, ")"))
 	case errors.As(err, &unknown) && string(leaf.RawSubject) == string(leaf.RawIssuer):
 		return fmt.Sprintf("%s is self-signed and not in %s", whose, trusted(with))
 	case errors.As(err, &unknown):
-		return fmt.Sprintf("%s comes from an authority (%s) that is not in %s", whose, leaf.Issuer, trusted(with))
+		return fmt.Sprintf("%s comes from a CA (%s) that is not in %s", whose, leaf.Issuer, trusted(with))
 	}
 	return fmt.Sprintf("%s cannot be used: %s", whose, strings.TrimPrefix(err.Err.Error(), "x509: "))
 }
@@ -179,13 +180,13 @@ func explainCritical(sent []*x509.Certificate, with Peer) string {
 		}
 		return fmt.Sprintf("'%s' has %s", c.Subject, constraints)
 	}
-	return fmt.Sprintf("its authority in %s has an unsupported critical extension, or %s", trusted(with), constraints)
+	return fmt.Sprintf("its CA in %s has an unsupported critical extension, or %s", trusted(with), constraints)
 }
 
 // trusted names the setting that holds the CAs for a peer's certificate.
 func trusted(with Peer) string {
 	if with == PeerBroker {
-		return "upstream.tls.ca_file or, without one, the system's"
+		return "upstream.tls.ca_file or, without one, the system's CAs"
 	}
 	return "client_ca_file"
 }

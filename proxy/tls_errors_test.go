@@ -132,21 +132,21 @@ func TestTLSWords(t *testing.T) {
 		},
 		{
 			"unknown authority", client, server(issued(t, other, authority.Leaf{Name: "broker", Hosts: hosts})),
-			"the broker's certificate (CN=broker) comes from an authority (CN=theirs) that is not in upstream.tls.ca_file or, without one, the system's",
+			"the broker's certificate (CN=broker) comes from a CA (CN=theirs) that is not in upstream.tls.ca_file or, without one, the system's CAs",
 			refused("bad certificate"),
 		},
 		{
 			"self-signed", client, server(issued(t, nil, authority.Leaf{Name: "broker", Hosts: hosts})),
-			"the broker's certificate (CN=broker) is self-signed and not in upstream.tls.ca_file or, without one, the system's",
+			"the broker's certificate (CN=broker) is self-signed and not in upstream.tls.ca_file or, without one, the system's CAs",
 			refused("bad certificate"),
 		},
 		{
 			"client without a certificate", client, mutual,
-			unwanted("certificate required"), "the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file",
+			unwanted("certificate required"), "the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file",
 		},
 		{
 			"client of another authority", with(issued(t, other, authority.Leaf{Name: "app"})), mutual,
-			unwanted("unknown certificate authority"), "the client's certificate (CN=app) comes from an authority (CN=theirs) that is not in client_ca_file",
+			unwanted("unknown certificate authority"), "the client's certificate (CN=app) comes from a CA (CN=theirs) that is not in client_ca_file",
 		},
 		{
 			"expired client", with(issued(t, ca, authority.Leaf{Name: "app", NotBefore: long, NotAfter: long.AddDate(1, 0, 0)})), mutual,

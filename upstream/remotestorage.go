@@ -240,7 +240,7 @@ func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[strin
 			status, why.reason, why.err = topicStatus(resp)
 		} else {
 			why.reason = reasonAbsent
-			why.err = errors.New("the DescribeConfigs response leaves the topic out")
+			why.err = errors.New("the DescribeConfigs response omits the topic")
 		}
 		if why.reason.lasts() {
 			status = codec.RemoteStorageUnknown
@@ -369,7 +369,7 @@ func brokerRemoteStorage(ctx context.Context, broker login.Requester, nodeID int
 	}
 	resp, ok := resps[name]
 	if !ok {
-		return codec.RemoteStorageUnavailable, reasonAbsent, errors.New("the DescribeConfigs response leaves the broker out")
+		return codec.RemoteStorageUnavailable, reasonAbsent, errors.New("the DescribeConfigs response omits the broker")
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return codec.RemoteStorageUnavailable, errorReason(err), err

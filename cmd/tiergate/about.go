@@ -26,7 +26,7 @@ type VersionCmd struct{}
 // Help returns the text for --help.
 func (c *VersionCmd) Help() string {
 	return `Prints one line: the version, the commit it was built from, the Go release and the platform.
-A note on standard error says if this build needs more CPU time, because of cgo or an untested Go.
+If this build needs more CPU time, because it uses cgo or an untested Go release, a note on standard error says so.
 
 Example:
 

@@ -14,7 +14,7 @@ import (
 // CheckCmd is `tiergate check`.
 type CheckCmd struct {
 	File            string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
-	Config          string `short:"c" placeholder:"FILE" help:"The configuration, in place of the argument."`
+	Config          string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
 	JSON            bool   `name:"json" help:"Print one JSON object."`
 	bootstrap.Flags `embed:""`
 }
@@ -33,9 +33,10 @@ func (c *CheckCmd) source() (bootstrap.Source, error) {
 func (c *CheckCmd) Help() string {
 	return `Checks the file, then connects to every broker of the cluster. Prints the address that is advertised for each broker, and how ` +
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
-		`It says whether replicas pass through tiergate, and what they get. ` +
+		`It also says whether replication passes through tiergate, and whether replicas can skip uploaded records. ` +
 		`It opens no port, so it can run beside a serving tiergate. Problems, insecure settings and notes are printed below the tables, one per line. ` +
-		`Only a line with "PROBLEM" changes the exit code. In a terminal that is too small it prints less; a pipe gets everything.
+		`Only a line with "PROBLEM" changes the exit code. If the terminal is too small, some details are left out. ` +
+		`Output to a pipe is always complete.
 
 With --bootstrap-server it checks only the brokers.
 

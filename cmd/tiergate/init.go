@@ -21,7 +21,8 @@ type InitCmd struct {
 // Help returns the text for --help.
 func (c *InitCmd) Help() string {
 	return `Reads the broker list, and prints a configuration with a port of 127.0.0.1 for each broker. ` +
-		`It names the files and variables that have secrets, and never a secret itself. Notes on standard error say which variables to set.
+		`The configuration refers to secrets by file or environment variable, and never contains one. ` +
+		`Notes on standard error say which variables to set.
 
 Example:
 
@@ -29,7 +30,7 @@ Example:
 
 Exit codes:
 
-    0   it was printed
+    0   the configuration was printed
     1   no broker can be reached
     64  invalid command line`
 }

@@ -23,7 +23,7 @@ func TestSharedIdentity(t *testing.T) {
 	const (
 		certificate = "  tls: {ca_file: ca.pem, cert_file: tls.crt, key_file: tls.key"
 		mutual      = "    tls: {cert_file: tls.crt, key_file: tls.key, client_ca_file: ca.pem"
-		shared      = "INSECURE: upstream.tls.cert_file is set without upstream.sasl, so brokers that identify users by certificate give every client the rights of tiergate"
+		shared      = "INSECURE: upstream.tls.cert_file is set without upstream.sasl, so brokers that identify users by certificate give every client tiergate's permissions"
 		open        = ", even a client without any credential (listener clients)"
 		remedy      = "; set upstream.tls.client_identity, use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
 	)

@@ -48,7 +48,7 @@ monitor: {interval: 1s}`)
 		page = strings.TrimPrefix(p.get(t, "/metrics"), "200 ")
 		return strings.Contains(page, "\ntiergate_replicas_held_back{")
 	})
-	wantRows(t, p.get(t, "/status"), "held-back", `orders-0\|\d\|clients\|[ \dms]+\|no_epochs\|It has no leader epochs.*`)
+	wantRows(t, p.get(t, "/status"), "held-back", `orders-0\|\d\|clients\|[ \dms]+\|no_epochs\|The replica has no leader epochs.*`)
 	return page
 }
 

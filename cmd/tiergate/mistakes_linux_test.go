@@ -70,7 +70,7 @@ func mistakes() []mistake {
 		},
 		{
 			name: "other authority", port: "mutual", flags: "--tls-ca other.pem", properties: "security.protocol=SSL\nssl.truststore.location=other.pem",
-			cause: `comes from an authority \(CN=ca\) that is not in .*WHERE`, flag: "--tls-ca",
+			cause: `comes from a CA \(CN=ca\) that is not in .*WHERE`, flag: "--tls-ca",
 		},
 		{
 			name: "no client certificate", port: "mutual", flags: "--tls-ca ca.pem", properties: ssl,

@@ -27,20 +27,24 @@ Exit codes:
 
 // Help returns the text for --help.
 func (c *ReloadCmd) Help() string {
-	return `Lets a running tiergate read its configuration file again, and waits for the result. Either the whole new configuration is used, or the ` +
-		`previous one stays in use. Connections stay open, unless their address is gone.
+	return `Makes a running tiergate read its configuration file again, and waits for the result. ` +
+		`Either the whole new configuration is used, or the ` +
+		`previous one stays in use. Connections stay open, unless the new configuration no longer has their address.
 
-It asks the admin port for the process, and sends it SIGHUP. So it must run on the same machine, in the same container, as the same user or root.` + changeExitCodes
+The command gets the process id from the admin port, and sends SIGHUP. ` +
+		`Run it on the same machine and in the same container, as the same user or as root.` + changeExitCodes
 }
 
 // Help returns the text for --help.
 func (c *UpgradeCmd) Help() string {
-	return `Lets a running tiergate start its program again, which may be a new version by now, with the same command line. The new process takes over the ` +
+	return `Makes a running tiergate start its binary again, with the same command line. The binary may be a newer version. ` +
+		`The new process takes over the ` +
 		`listening sockets, so that no connection is refused. The old process ends when its requests are finished. ` +
 		`The command is refused where the new process would end or be unsupervised: in a container, under systemd without Type=notify, under runit, s6, daemontools ` +
 		`or OpenRC's supervise-daemon, and under supervisord.
 
-It asks the admin port for the process, and sends it SIGUSR2. So it must run on the same machine, in the same container, as the same user or root.` + changeExitCodes
+The command gets the process id from the admin port, and sends SIGUSR2. ` +
+		`Run it on the same machine and in the same container, as the same user or as root.` + changeExitCodes
 }
 
 // Run waits until the configuration was reloaded.

@@ -32,7 +32,7 @@ With --json, each line is an object with the keys topic, partition, replica, lea
 		`state and damaged. A value that is not known is null, and so is leader if the partition has none. ` +
 		`A replica that is not intact also has reason, and may have error. An inconsistent replica has transaction_offset. ` +
 		`With --read, a replica with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
-		`A replica that must and can be rebuilt has repair: the replicas of two reassignments, without and restored.
+		`If a replica must be rebuilt and can be, it has repair, with the replica lists of two reassignments: "without" and "restored".
 
 Examples:
 

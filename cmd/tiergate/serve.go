@@ -25,7 +25,7 @@ import (
 // ServeCmd is `tiergate serve`.
 type ServeCmd struct {
 	File            string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
-	Config          string `short:"c" placeholder:"FILE" help:"The configuration, in place of the argument."`
+	Config          string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
 	DryRun          bool   `help:"Check the file and print the map of addresses; open no port and no connection."`
 	Trace           string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
 	bootstrap.Ports `embed:"" group:"Listening, with --bootstrap-servers"`
@@ -45,12 +45,14 @@ func (c *ServeCmd) source() (bootstrap.Source, error) {
 // Help returns the text for --help.
 func (c *ServeCmd) Help() string {
 	return `Listens on every address of the configuration and connects clients to their brokers until SIGTERM or SIGINT. ` +
-		`If one address cannot be bound, the command fails; only a port that an outgoing connection holds is logged and waited for. ` +
+		`If an address cannot be bound, the command fails. ` +
+		`But if an outgoing connection holds the port, tiergate logs that and waits for it. ` +
 		`The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
-With --bootstrap-server it serves what "tiergate init" prints: on 127.0.0.1, with a port for each broker that it finds at the start. ` +
-		`These ports have no TLS, and clients log in with their own SASL. It prints what they need for that.
+With --bootstrap-server, tiergate uses the configuration that "tiergate init" would print: ` +
+		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
+		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need.
 
 At the first signal /readyz returns 503, no further client is accepted, and requests in progress have limits.drain_timeout to finish. ` +
 		`A second signal closes all connections at once. SIGHUP reloads the configuration and the files of all tls blocks: see "tiergate reload". SIGUSR2 starts a new process that takes over: see "tiergate upgrade".

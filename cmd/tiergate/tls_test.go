@@ -230,11 +230,11 @@ func TestClientSideTLSFaults(t *testing.T) {
 		},
 		{
 			"no certificate", mutual, with(ca.Pool()),
-			refused + `the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its authority is not in client_ca_file" suppressed=0`,
+			refused + `the client sent no certificate, and this listener wants one (client_auth: require); a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file" suppressed=0`,
 		},
 		{
 			"certificate of an unknown authority", mutual, with(ca.Pool(), stranger),
-			refused + `the client's certificate (CN=app) comes from an authority (CN=other) that is not in client_ca_file" suppressed=0`,
+			refused + `the client's certificate (CN=app) comes from a CA (CN=other) that is not in client_ca_file" suppressed=0`,
 		},
 		{
 			"requested, expired", strings.Replace(mutual, "}", ", client_auth: request}", 1), with(ca.Pool(), expired),
@@ -306,11 +306,11 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 		},
 		{
 			"self-signed", ptr(issue(t, nil, loopback("kafka"))), block,
-			"the broker's certificate (CN=kafka) is self-signed and not in upstream.tls.ca_file or, without one, the system's",
+			"the broker's certificate (CN=kafka) is self-signed and not in upstream.tls.ca_file or, without one, the system's CAs",
 		},
 		{
 			"unknown authority", &good, "  tls: {}\n",
-			"the broker's certificate (CN=kafka) comes from an authority (CN=ca) that is not in upstream.tls.ca_file or, without one, the system's",
+			"the broker's certificate (CN=kafka) comes from a CA (CN=ca) that is not in upstream.tls.ca_file or, without one, the system's CAs",
 		},
 		{
 			"TLS to a plaintext port", nil, block,

@@ -61,8 +61,8 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 		},
 		{
 			"unknown authority", saslTLS, "  tls: {}\n",
-			service + `BROKER: TLS handshake: the broker's certificate (CN=kafka) comes from an authority (CN=test) that is not in upstream.tls.ca_file or, without one, the system's"`,
-			dialing + `BROKER: TLS handshake: the broker's certificate (CN=kafka) comes from an authority (CN=test) that is not in upstream.tls.ca_file or, without one, the system's" suppressed=0`,
+			service + `BROKER: TLS handshake: the broker's certificate (CN=kafka) comes from a CA (CN=test) that is not in upstream.tls.ca_file or, without one, the system's CAs"`,
+			dialing + `BROKER: TLS handshake: the broker's certificate (CN=kafka) comes from a CA (CN=test) that is not in upstream.tls.ca_file or, without one, the system's CAs" suppressed=0`,
 		},
 		{
 			// JSSE says so after the handshake of TLS 1.3.

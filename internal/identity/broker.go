@@ -48,7 +48,7 @@ func checkAsBroker(sent []*x509.Certificate, chains [][]*x509.Certificate) (err 
 			!slices.EqualFunc(path, chain[:len(chain)-1], (*x509.Certificate).Equal) {
 			if err == nil {
 				err = errors.New(
-					"the chain that the client sent is invalid, and Java tries no other; want it without expired or replaced authorities")
+					"the chain that the client sent is invalid, and Java tries no other; want a chain without expired or replaced CAs")
 			}
 		} else if err = checkChain(chain); err == nil {
 			return nil
@@ -101,7 +101,7 @@ func checkClient(c *x509.Certificate) error {
 // checkChain checks a chain, which begins with the client's certificate.
 func checkChain(chain []*x509.Certificate) error {
 	if len(chain)-2 > maxIntermediates {
-		return fmt.Errorf("it has %d intermediate authorities; want at most %d", len(chain)-2, maxIntermediates)
+		return fmt.Errorf("it has %d intermediate CAs; want at most %d", len(chain)-2, maxIntermediates)
 	}
 	for i, c := range chain {
 		if key, ok := c.PublicKey.(*ecdsa.PublicKey); ok && key.Params().BitSize < 256 {
@@ -116,7 +116,7 @@ func checkChain(chain []*x509.Certificate) error {
 			return fmt.Errorf("'%s' %w", c.Subject, err)
 		}
 		if _, has := extension(c, oidKeyUsage); i > 0 && has && c.KeyUsage&x509.KeyUsageCertSign == 0 {
-			return fmt.Errorf("the keyUsage of its authority '%s' lacks keyCertSign", c.Subject)
+			return fmt.Errorf("the keyUsage of its CA '%s' lacks keyCertSign", c.Subject)
 		}
 		if err := checkConstraints(c, chain[:i]); err != nil {
 			return err
@@ -156,7 +156,7 @@ func WhyRefused(pair *tls.Certificate, trusted [][]byte) string {
 		return slices.ContainsFunc(trusted, func(name []byte) bool { return bytes.Equal(name, c.RawIssuer) })
 	})
 	if !known {
-		return "its authority is not among those that the broker names; check its ssl.truststore"
+		return "its CA is not among those that the broker names; check its ssl.truststore"
 	}
 	if err = checkClient(chain[0]); err == nil {
 		err = checkChain(chain)
@@ -165,9 +165,10 @@ func WhyRefused(pair *tls.Certificate, trusted [][]byte) string {
 	case err != nil:
 		return err.Error()
 	case len(chain[0].CRLDistributionPoints) == 0:
-		return "the broker trusts an authority of that name, so it probably checks revocation, and this certificate has no CRL distribution point; " +
-			"set issuer.crl_url, or supply a certificate that has one; otherwise compare the authority's key with that in ssl.truststore"
+		return "the broker trusts a CA of that name, so it probably checks revocation, " +
+			"and this certificate has no CRL distribution point; " +
+			"set issuer.crl_url, or supply a certificate that has one; otherwise compare the CA's key with the key in ssl.truststore"
 	}
-	return "the broker trusts an authority of that name, so the certificate is probably revoked, or the broker cannot get the revocation list " +
-		chain[0].CRLDistributionPoints[0] + "; otherwise compare the authority's key with that in ssl.truststore"
+	return "the broker trusts a CA of that name, so the certificate is probably revoked, or the broker cannot get the revocation list " +
+		chain[0].CRLDistributionPoints[0] + "; otherwise compare the CA's key with the key in ssl.truststore"
 }

@@ -38,7 +38,7 @@ type issued struct {
 func CheckIssuer(c *x509.Certificate) error {
 	switch {
 	case !c.IsCA:
-		return errors.New("is not the certificate of an authority; want basicConstraints CA:TRUE")
+		return errors.New("is not a CA certificate; want basicConstraints CA:TRUE")
 	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
 		return errors.New("may not sign certificates; want keyUsage keyCertSign")
 	}

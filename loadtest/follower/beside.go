@@ -215,7 +215,8 @@ func succeeds(ctx context.Context, tiergate *replication.Command, log *slog.Logg
 func RebuildTable(rows []Rebuilt) report.Table {
 	t := report.Table{
 		Title: "A wiped broker behind a link of 50 MiB/s",
-		Text: "60 partitions with three replicas, a quarter wholly local, a third led by the lost broker. Sent is all that the broker's " +
+		Text: "60 partitions with three replicas, a quarter entirely local, a third led by the lost broker. " +
+			"Sent is all that the broker's " +
 			"interface received. Not uploaded is the backlog at the start, and what a producer wrote meanwhile. " +
 			"The time starts with the broker's process, and when the broker was ready.",
 		Head: []string{"Kafka", "way", "sent, MiB", "not uploaded, MiB", "ratio", "in sync, s", "after it was ready, s"},

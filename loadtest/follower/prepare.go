@@ -76,7 +76,7 @@ func ShowPrepare(ctx context.Context, o PrepareOptions) error {
 		return err
 	}
 	_, err = fmt.Fprintf(o.Out, "\n%-18s %12s %12s  %s\n%s%s\nAs leader, the prepared broker delivers the same %s records as the other one.\n"+
-		"The remote storage is a local folder, and no network limits the copy.\n",
+		"The remote storage is a local directory, and no network limits the copy.\n",
 		"", "FROM OFFSET", "COPIED", "IN SYNC AFTER IT WAS READY",
 		shownRow("Kafka alone", alone), shownRow(string(Prepared), prepared), number.Grouped(int64(s.partitions)*t.end))
 	return err

@@ -151,7 +151,7 @@ func Launch(ctx context.Context, options Options) (*Cluster, error) {
 	}
 	c := &Cluster{jars: jars, options: options, log: log}
 	if c.dir, err = newFolder(options.Dir, "tiergate-kafka-"+options.Version+"-"); err != nil {
-		return nil, fmt.Errorf("folder of the cluster: %w", err)
+		return nil, fmt.Errorf("directory of the cluster: %w", err)
 	}
 	if err = c.launch(ctx); err == nil {
 		c.client, err = c.Client()

@@ -170,7 +170,7 @@ func cacheDir() (string, error) {
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		return "", fmt.Errorf("%w: set %s to a folder for the jars of Kafka", err, CacheEnv)
+		return "", fmt.Errorf("%w: set %s to a directory for Kafka's jars", err, CacheEnv)
 	}
 	return filepath.Join(cache, "tiergate", "kafka"), nil
 }

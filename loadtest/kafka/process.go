@@ -177,7 +177,7 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 			return nil
 		}
 		if ctxErr := pause(ctx, 50*time.Millisecond); ctxErr != nil {
-			return fmt.Errorf("waited in vain for %s (%w); at last: %w", what, ctxErr, err)
+			return fmt.Errorf("gave up waiting for %s (%w); last error: %w", what, ctxErr, err)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (c *Cluster) tieredProperties() map[string]string {
 // writeProperties writes the node's server.properties.
 func (n *Node) writeProperties() error {
 	if err := os.MkdirAll(n.dir, 0o755); err != nil {
-		return fmt.Errorf("folder of node %d: %w", n.options.NodeID, err)
+		return fmt.Errorf("directory of node %d: %w", n.options.NodeID, err)
 	}
 	p := n.cluster.properties(n)
 	var keys []string

@@ -15,19 +15,19 @@ import (
 
 // Flags are the command line of a Login, for kong.
 type Flags struct {
-	CommandConfig     string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. Instead of the flags below."`
+	CommandConfig     string    `placeholder:"FILE" help:"Properties file of Kafka's Java clients, with security.protocol, ssl.* and sasl.*. It replaces the flags below."`
 	TLS               bool      `name:"tls" help:"Connect with TLS. Implied by the other --tls flags."`
 	TLSCA             string    `name:"tls-ca" placeholder:"FILE" help:"CA certificates that verify the brokers: PEM, PKCS #12, JKS or a directory. Default: the system's."`
 	TLSCert           string    `name:"tls-cert" placeholder:"FILE" help:"Client certificate with its chain: PEM, PKCS #12 or JKS."`
 	TLSKey            string    `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert, PEM. Default: the key in that file."`
-	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use, if --tls-cert is a store with several. Default: that whose authority the broker names."`
-	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"Contains the password of --tls-cert or --tls-key."`
-	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"Contains the password of --tls-ca."`
+	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use if --tls-cert is a store with several keys. Default: the key whose CA the broker names."`
+	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"File with the password of --tls-cert or --tls-key."`
+	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"File with the password of --tls-ca."`
 	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM."`
 	SASLUsername      string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM; the principal for GSSAPI."`
-	SASLPasswordFile  string    `name:"sasl-password-file" placeholder:"FILE" help:"Contains the password for PLAIN and SCRAM."`
-	SASLTokenFile     string    `name:"sasl-token-file" placeholder:"FILE" help:"Contains the token for OAUTHBEARER."`
-	SASLKeytabFile    string    `name:"sasl-keytab-file" placeholder:"FILE" help:"Keytab for GSSAPI. KRB5_CONFIG names another file than /etc/krb5.conf."`
+	SASLPasswordFile  string    `name:"sasl-password-file" placeholder:"FILE" help:"File with the password for PLAIN and SCRAM."`
+	SASLTokenFile     string    `name:"sasl-token-file" placeholder:"FILE" help:"File with the token for OAUTHBEARER."`
+	SASLKeytabFile    string    `name:"sasl-keytab-file" placeholder:"FILE" help:"Keytab for GSSAPI. Set KRB5_CONFIG to use a file other than /etc/krb5.conf."`
 	SASLServiceName   string    `name:"sasl-service-name" placeholder:"NAME" help:"First part of the brokers' principals, for GSSAPI. Default: kafka."`
 }
 

@@ -63,7 +63,7 @@ func TestFormsOfProperties(t *testing.T) {
 		},
 		{
 			"one store for both", "security.protocol=SSL\nssl.keystore.location=STORES/openssl.p12\nssl.keystore.password=changeit\n" +
-				"ssl.truststore.location=STORES/openssl.p12\nssl.truststore.password=changeit\n", fmt.Sprintf("TLS ca=client as=client %q has no trusted entry: as in Java, the certificate of a key is trusted, but not the authorities of its chain "+
+				"ssl.truststore.location=STORES/openssl.p12\nssl.truststore.password=changeit\n", fmt.Sprintf("TLS ca=client as=client %q has no trusted entry: as in Java, the certificate of a key is trusted, but not the CAs of its chain "+
 				"(keytool -importcert -alias ca -file CA.pem -keystore STORE)", stores+"openssl.p12"),
 		},
 		{"authority imported first", "security.protocol=SSL\nssl.keystore.location=STORES/ca-first.p12\nssl.keystore.password=changeit\n", "TLS as=client"},

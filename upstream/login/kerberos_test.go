@@ -51,7 +51,7 @@ func TestKerberosFaults(t *testing.T) {
 	t.Setenv("KRB5_CONFIG", "none:krb5.conf")
 	for k, want := range map[Kerberos]string{
 		{Keytab: "keytab"}:                      "no Kerberos ticket for kafka at 127.0.0.1:1: no response of the KDC (tcp/" + kdc.Addr().String() + ": silent)",
-		{Keytab: "cut"}:                         `"cut" is damaged or not a keytab; want one of kadmin, ktutil or ktpass`,
+		{Keytab: "cut"}:                         `"cut" is damaged or not a keytab; want a keytab from kadmin, ktutil or ktpass`,
 		{Keytab: "none"}:                        "keytab: open none: no such file or directory",
 		{Keytab: "keytab", Config: "none"}:      "krb5.conf: open none: no such file or directory",
 		{Keytab: "keytab", Config: "loop.conf"}: "krb5.conf: more than 100 files are included",

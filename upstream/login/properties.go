@@ -346,7 +346,7 @@ func (p javaProperties) oauth(s *SASL, options map[string]string) error {
 	}
 	if options["oauth.ssl.truststore.location"] != "" {
 		return errors.New("sasl.jaas.config: oauth.ssl.truststore.location is not supported: remove it, and name a PEM file " +
-			"with the authorities of the token endpoint in the environment variable SSL_CERT_FILE")
+			"with the CAs of the token endpoint in the environment variable SSL_CERT_FILE")
 	}
 	return s.setEndpoint(endpoint)
 }

@@ -183,7 +183,7 @@ func (r *resolver) fromFolder(from *provider, path, key string) (string, error) 
 	if err := from.allows(path); err != nil {
 		return "", err
 	}
-	const missing = noValue("that folder has no such file")
+	const missing = noValue("that directory has no such file")
 	if key != filepath.Base(key) {
 		return "", missing
 	}

@@ -38,7 +38,7 @@ func TestPasswordsOfProperties(t *testing.T) {
 		providers + jaas + `password="${env:SECRET}";`:                                         "secret=of the environment",
 		providers + jaas + `password="${file:DIR/client.properties:a.b}";` + "\na.b=ä":         "secret=ä a.b",
 		providers + plain + "sasl.username=a\nsasl.password=${dir:DIR:password}":               "secret=secret",
-		providers + jaas + `password="${dir:DIR:none}";`:                                       ":none}: that folder has no such file",
+		providers + jaas + `password="${dir:DIR:none}";`:                                       ":none}: that directory has no such file",
 		providers + jaas + `password="${file:DIR/none:a}";`:                                    "/none: no such file or directory",
 		providers + "config.providers.dir.param.allowed.paths=/usr\nssl.a=${dir:DIR:password}": ": config.providers.dir.param.allowed.paths does not allow it",
 		providers + "config.providers.env.param.allowlist.pattern=S\nssl.a=${env:SECRET}":      "${env:SECRET}: config.providers.env.param.allowlist.pattern does not allow it",

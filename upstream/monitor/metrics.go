@@ -43,7 +43,7 @@ func newMetrics(m *Monitor) *metrics {
 		of:       m,
 		requests: prometheus.NewCounter(prometheus.CounterOpts(opts("requests_total", "Requests of the upload monitor to brokers."))),
 		rounds: prometheus.NewCounterVec(prometheus.CounterOpts(opts("rounds_total",
-			"Rounds of the upload monitor, by result; failed: an offset of a partition is missing.")), []string{"result"}),
+			"Rounds of the upload monitor, by result. A round has failed if an offset of any partition is missing.")), []string{"result"}),
 		skipped: prometheus.NewGauge(prometheus.GaugeOpts(opts("partitions_over_limit",
 			"Partitions that are not monitored because of monitor.max_partitions."))),
 		duration: prometheus.NewGauge(prometheus.GaugeOpts(opts("round_duration_seconds", "Duration of the last round."))),
@@ -66,10 +66,11 @@ func newMetrics(m *Monitor) *metrics {
 		stalled: desc("upload_stalled_seconds",
 			"Time for which records were appended while the first pending record stayed the same.", one...),
 		overdue: desc("upload_overdue_seconds",
-			"Time for which the oldest closed segment has been due for upload; 0 if none is known to be.", one...),
+			"Time for which the oldest closed segment has been due for upload; 0 if no segment is known to be due.", one...),
 		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
-		replicas:     desc("replicas", "Replicas of the monitored topics, by state; damaged: as leader it would delete remote data.", "state"),
+		replicas: desc("replicas", "Replicas of the monitored topics, by state. "+
+			"A damaged replica would delete remote data as leader.", "state"),
 		hidden: desc("topics_hidden",
 			"Topics that are not monitored because the service client may not describe them. Absent if that is not known."),
 
@@ -83,8 +84,8 @@ func newMetrics(m *Monitor) *metrics {
 			"Estimate of the topic's bytes that are not in remote storage yet. Absent unless all partitions are known.", "topic"),
 		topicKept: desc("topic_local_retention_overdue_seconds",
 			"Highest known local_retention_overdue_seconds of the topic's partitions.", "topic"),
-		usableBytes: desc("log_dir_usable_bytes", "Free space of the file system of a broker's log folder.", "node", "dir"),
-		totalBytes:  desc("log_dir_total_bytes", "Size of the file system of a broker's log folder.", "node", "dir"),
+		usableBytes: desc("log_dir_usable_bytes", "Free space on the file system of a broker's log directory.", "node", "dir"),
+		totalBytes:  desc("log_dir_total_bytes", "Size of the file system of a broker's log directory.", "node", "dir"),
 
 		topicPartitions: desc("topic_partitions", "Monitored partitions of the topic.", "topic"),
 		topicUnknown:    desc("topic_partitions_unknown", "Monitored partitions of the topic whose pending records are unknown.", "topic"),

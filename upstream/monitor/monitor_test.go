@@ -269,7 +269,7 @@ func TestUnreachable(t *testing.T) {
 # HELP tiergate_monitor_partitions_without_offsets Monitored partitions whose offsets could not be read in the last round, or do not show what is uploaded although copying is enabled.
 # TYPE tiergate_monitor_partitions_without_offsets gauge
 tiergate_monitor_partitions_without_offsets 1
-# HELP tiergate_monitor_rounds_total Rounds of the upload monitor, by result; failed: an offset of a partition is missing.
+# HELP tiergate_monitor_rounds_total Rounds of the upload monitor, by result. A round has failed if an offset of any partition is missing.
 # TYPE tiergate_monitor_rounds_total counter
 tiergate_monitor_rounds_total{result="failed"} 2
 tiergate_monitor_rounds_total{result="ok"} 0
@@ -453,7 +453,7 @@ func TestMisleading(t *testing.T) {
 func TestAbsentTopic(t *testing.T) {
 	b := newBed(t, sim.Options{Topics: sim.SampleTopics()}, Options{Topics: []string{"ordres", "click?", "nothing-*"}})
 	for range 2 {
-		if got, want := fmt.Sprint(b.round(t.Context())), `topic "ordres" does not exist, or the service client lacks the right DESCRIBE`; got != want {
+		if got, want := fmt.Sprint(b.round(t.Context())), `topic "ordres" does not exist, or the service client lacks the DESCRIBE permission`; got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -114,7 +114,8 @@ func (m *Monitor) discover(ctx context.Context) error {
 	m.absent = nil
 	for _, name := range m.opts.Topics {
 		if !listed[name] && !isPattern(name) {
-			m.absent = errors.Join(m.absent, fmt.Errorf("topic %q does not exist, or the service client lacks the right DESCRIBE", name))
+			m.absent = errors.Join(m.absent, fmt.Errorf("topic %q does not exist, "+
+				"or the service client lacks the DESCRIBE permission", name))
 		}
 	}
 	for _, p := range m.Partitions() {

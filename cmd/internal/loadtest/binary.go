@@ -11,7 +11,7 @@ import (
 
 // BinaryFlag is the flag of commands that start tiergate.
 type BinaryFlag struct {
-	Tiergate string `help:"The tiergate binary. Default: the one beside this program, else a build of the repository of the working directory, else the one in PATH." placeholder:"FILE" type:"existingfile"`
+	Tiergate string `help:"The tiergate binary. By default, it is looked for beside this program, then built from the repository in the working directory, then looked for in PATH." placeholder:"FILE" type:"existingfile"`
 }
 
 // binary returns the program, built in folder if it is not given.

@@ -21,9 +21,9 @@ type ClientRecoveryCmd struct {
 	Event       []string `help:"Play only these events. May be repeated." placeholder:"NAME"`
 	Client      []string `help:"Run only these clients: java, librdkafka or franz-go. May be repeated." placeholder:"NAME"`
 	Listener    []string `help:"Use only this kind of listener: nodes or sni." placeholder:"KIND"`
-	Copies      int      `help:"Number of equal clients on each route." default:"1" placeholder:"N"`
+	Copies      int      `help:"Number of identical clients on each route." default:"1" placeholder:"N"`
 	Rounds      int      `help:"How often each event is played." default:"1" placeholder:"N"`
-	ExtraRounds int      `help:"Most rounds that are added while a pause through tiergate is too long." default:"3" placeholder:"N"`
+	ExtraRounds int      `help:"Maximum number of extra rounds, which are played while a pause through tiergate is too long." default:"3" placeholder:"N"`
 	Kafka       string   `help:"Version of the brokers and of the Java clients, 3.9.0 or later. Default: 4.1.1." placeholder:"VERSION"`
 	BinaryFlag  `embed:""`
 	Out         string `help:"Directory for the report, and for configurations and logs." default:"bin/client-recovery" placeholder:"DIR"`

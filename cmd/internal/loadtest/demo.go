@@ -31,7 +31,7 @@ This process simulates a Kafka 4.1 cluster with tiered storage, and runs tiergat
 		`It requests the earliest pending upload offset (ListOffsets timestamp -6) of every partition, directly and through ` +
 		`tiergate. It compares tiergate's responses with those of a Kafka 4.2+ broker for the same log.
 
-The simulated topics have records: clients can produce and consume. Only remote storage has no data, just offsets that change.
+The simulated topics have records: clients can produce and consume. Remote storage holds no data: only its offsets are simulated.
 
 Examples:
 

@@ -22,8 +22,8 @@ const maxSegments = 36
 
 // FollowerCmd is `tiergate-loadtest follower`.
 type FollowerCmd struct {
-	Kafka            []string `help:"Kafka versions; each gets its own brokers. Default: an older one and a native one." placeholder:"VERSION"`
-	Only             string   `help:"all: the next three; table: small topics, every case; headline: 50 partitions and 2 GiB; cost: acks=all with and without tiergate; rebuild: tiergate prepare and rebuild beside Kafka's own ways, as root." enum:"all,table,headline,cost,rebuild" default:"all"`
+	Kafka            []string `help:"Kafka versions. Each gets its own brokers. Default: one version without -6, and one that supports it." placeholder:"VERSION"`
+	Only             string   `help:"What to measure. table: every case, on small topics. headline: 50 partitions with 2 GiB. cost: acks=all with and without tiergate. all: these three. rebuild: tiergate prepare and rebuild, compared with Kafka alone; it needs root." enum:"all,table,headline,cost,rebuild" default:"all"`
 	Segments         int      `help:"With --only rebuild, the uploaded segments of 4 MiB in each of the 60 partitions." default:"24" placeholder:"N"`
 	BinaryFlag       `embed:""`
 	Out              string `help:"Directory for report.json, report.html and report.md; the first two have every decision." default:"bin/follower" placeholder:"DIR"`
@@ -50,7 +50,7 @@ Examples:
 Exit codes:
 
     0   every replica is in sync and complete, and starts at the same offset in all versions
-    1   a replica is not, or the run could not start, or failed
+    1   a replica fails these checks, or the run could not start, or failed
     64  invalid command line`
 }
 

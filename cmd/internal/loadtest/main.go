@@ -22,8 +22,8 @@ type Env struct {
 
 type cli struct {
 	Demo           DemoCmd           `cmd:"" help:"Show what tiergate does, on a simulated cluster, without Kafka."`
-	Prepare        PrepareCmd        `cmd:"" help:"Show a wiped real broker with \"tiergate prepare\", beside Kafka alone."`
-	Run            RunCmd            `cmd:"" help:"Run a scenario, and report."`
+	Prepare        PrepareCmd        `cmd:"" help:"Show a wiped real broker with \"tiergate prepare\", compared with Kafka alone."`
+	Run            RunCmd            `cmd:"" help:"Run a scenario, and write a report."`
 	Scenarios      ScenariosCmd      `cmd:"" help:"List the built-in scenarios, or show one."`
 	Compare        CompareCmd        `cmd:"" help:"Compare two reports, and name the figures that became worse."`
 	Follower       FollowerCmd       `cmd:"" help:"Measure what -6 saves replicas that catch up (KIP-1023)."`

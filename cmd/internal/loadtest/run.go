@@ -32,7 +32,7 @@ type RunCmd struct {
 // Help returns the text for --help.
 func (c *RunCmd) Help() string {
 	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a summary. ` +
-		`The report is in the folder of --out: report.html has plots, report.json is for "compare".
+		`The report is written to the directory that --out names. report.html has the plots, and "compare" reads report.json.
 
 Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
 
@@ -50,7 +50,7 @@ Exit codes:
 
     0   everything was measured and verified, and every bound of the scenario holds
     1   the scenario is invalid, or the run could not start, or failed
-    2   a record was lost, doubled, out of order or corrupt, a response was wrong, a bound does not hold, or a measurement is missing
+    2   a record was lost, duplicated, out of order or corrupt, a response was wrong, a bound does not hold, or a measurement is missing
     64  invalid command line`
 }
 

@@ -279,7 +279,7 @@ func TestExpiry(t *testing.T) {
 	b.poll()
 	b.logged()
 	if err := testutil.GatherAndCompare(b.metrics, strings.NewReader(fmt.Sprintf(`
-# HELP tiergate_certificate_expiry_timestamp_seconds When the certificates of a file expire, in Unix time: in cert_file the first one to expire, in files of authorities the last one.
+# HELP tiergate_certificate_expiry_timestamp_seconds When the certificates of a file expire, in Unix time. For cert_file this is the earliest expiry, and for a CA file the latest.
 # TYPE tiergate_certificate_expiry_timestamp_seconds gauge
 tiergate_certificate_expiry_timestamp_seconds{file="cert_file",listener="clients",use="listener"} %g
 `, float64(day(12).Unix()))), "tiergate_certificate_expiry_timestamp_seconds"); err != nil {

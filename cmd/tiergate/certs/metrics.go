@@ -26,7 +26,8 @@ func newMetrics(s *Store, r prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		store: s,
 		expiry: prometheus.NewDesc("tiergate_certificate_expiry_timestamp_seconds",
-			"When the certificates of a file expire, in Unix time: in cert_file the first one to expire, in files of authorities the last one.",
+			"When the certificates of a file expire, in Unix time. "+
+				"For cert_file this is the earliest expiry, and for a CA file the latest.",
 			s.labels("use", "listener", "cluster", "file"), nil),
 		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "tiergate_tls_reloads_total",

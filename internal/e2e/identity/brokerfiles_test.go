@@ -94,7 +94,7 @@ func TestBrokersOwnFiles(t *testing.T) {
 		if err != nil {
 			t.Errorf("%v:\n%s", err, out)
 		}
-		tiergate(t, 1, "That path starts in the broker's working folder", "prepare", "--dry-run", "-b", first, "--override", keyStore)
+		tiergate(t, 1, "That path is relative to the broker's working directory", "prepare", "--dry-run", "-b", first, "--override", keyStore)
 	})
 	if os.Getenv(inNamespace) == "" {
 		return

@@ -153,7 +153,7 @@ func (o *oracle) forms(t *testing.T) []form {
 		{"chain of 12", leaf(deep), "the client sent 12 certificates", ""},
 		{"authority with P-224", leaf(ca(curve(elliptic.P224()))), "has the curve P-224", ""},
 		{"self-signed", leaf(nil), "self-signed", ""},
-		{"another key with the root's name", leaf(sign(t, nil, subject("CN=root"), isCA)), "cannot be verified with the authority of its name", ""},
+		{"another key with the root's name", leaf(sign(t, nil, subject("CN=root"), isCA)), "cannot be verified with the trusted CA that has its issuer's name", ""},
 
 		{"SHA-1", openssl(p256, "-sha1"), "signed with ECDSA-SHA1", "SHA-1"},
 		{"RSA-PSS key", openssl("rsa-pss", ""), "RSA-PSS", "RSA-PSS"},
@@ -166,7 +166,7 @@ func (o *oracle) forms(t *testing.T) []form {
 		{"intermediate for servers only", leaf(ca(purposes(x509.ExtKeyUsageServerAuth))), "incompatible key usage", "`extendedKeyUsage`"},
 		{"long subject", plain(subject("CN=" + strings.Repeat("a", 1100))), "want at most 1024", "subject above 1 KiB"},
 		{"1,000 names", plain(names(many...)), "want at most 16384", "16 KiB"},
-		{"chain of 7", leaf(below(below(below(below(second))))), "6 intermediate authorities", "more than 5 intermediates"},
+		{"chain of 7", leaf(below(below(below(below(second))))), "6 intermediate CAs", "more than 5 intermediates"},
 		{"excluded directory, and an umlaut", leaf(ca(excludes(directory("O=admins"))), subject("O=Müller", "CN=a")), "exclude dirName", "other characters than ASCII"},
 	}
 }

@@ -266,7 +266,7 @@ func (c cluster) hostName(t *testing.T) {
 
 // Without client_identity, a client without any credential has the rights of tiergate.
 func (c cluster) sharedIdentity(t *testing.T) {
-	const warning = "every client the rights of tiergate, even a client without any credential"
+	const warning = "every client tiergate's permissions, even a client without any credential"
 	f := c.newFront(t, anyHost, fmt.Sprintf("tls: {cert_file: %q}", c.file("broker.pem")))
 	f.check(t, 0, warning)
 	f.start(t)

@@ -70,7 +70,7 @@ func (o *oracle) revocation(t *testing.T) {
 	wantText(t, "check without lists", check(o.newProxy(t, bySubject, identities(allowed+supplied), verifying, 1)), "so a revoked client is served")
 	p := o.newProxy(t, bySubject, identities(allowed+"issuer: {cert_file: issuer.pem}"), verifying, 1).start(t)
 	wantText(t, "check without crl_url", check(p), "checks revocation, and this certificate has no CRL distribution point; set issuer.crl_url")
-	wantText(t, "a session without crl_url", p.outcome(t, 0, clients["good"]), "its revocation check fails")
+	wantText(t, "a session without crl_url", p.outcome(t, 0, clients["good"]), "the revocation check fails")
 
 	for _, keys := range []string{supplied, fmt.Sprintf("issuer: {cert_file: issuer.pem, crl_url: %q}", server.URL+"/issuer.crl")} {
 		p = o.newProxy(t, bySubject, identities(allowed+keys), verifying+", client_crl_file: published", 1).start(t)

@@ -51,7 +51,7 @@ func javaForms() []storeForm {
 		changeit, pem = "ssl.truststore.password=changeit", "ssl.truststore.type=PEM"
 		jaas          = withPlain + "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
 		class         = "config.providers=p\nconfig.providers.p.class=org.apache.kafka.common.config.provider."
-		several       = `several keys of authorities that the broker trusts: "consumer" (CN=consumer), "producer" (CN=producer); set ssl.keystore.alias`
+		several       = `several keys from CAs that the broker trusts: "consumer" (CN=consumer), "producer" (CN=producer); set ssl.keystore.alias`
 	)
 	return []storeForm{
 		{"OpenSSL 3", keys("consumer.p12", ""), "consumer", ""},

@@ -102,7 +102,7 @@ func (known extents) measure(n *Node) (extent, Place, error) {
 	if n.Kind == yaml.AliasNode {
 		e, ok := known[n.Alias]
 		if !ok {
-			return e, PlaceOf(n), errors.New("the alias is inside of its own anchor, or that is in another document")
+			return e, PlaceOf(n), errors.New("the alias is inside its own anchor, or the anchor is in another document")
 		}
 		return e, Place{}, nil
 	}

@@ -120,7 +120,7 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 	}
 	switch elsewhere := d.elsewhere(e.Key); {
 	case d.switches[path] && (e.Key == "enabled" || e.Key == "enable"):
-		d.FaultAt(e.At, key, "unknown key: the block itself turns this on; remove the key, and to turn it off the whole block")
+		d.FaultAt(e.At, key, "unknown key: the block itself turns this on; remove the key, or remove the whole block to turn it off")
 	case strings.Contains(e.Key, ".") && slices.Contains(elsewhere, strconv.Quote(key)):
 		d.FaultAt(e.At, key, "a key has no dots: want a block for each part, %s: ...%s",
 			strings.ReplaceAll(e.Key, ".", ": {"), strings.Repeat("}", strings.Count(e.Key, ".")))

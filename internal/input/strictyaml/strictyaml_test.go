@@ -57,7 +57,7 @@ func TestVariables(t *testing.T) {
 		"text: ${env:A}": "${env:A} f:1:7: text: this ${...} is used as text: a variable is ${NAME} or ${NAME:-default}",
 		"n: ${A}":        `f:1:4: n: invalid value "${A}" (the values of variables are not shown): want a whole number`,
 		"text: ${NONE}": "f:1:7: text: the environment variable NONE is not set: set it, give a default as in ${NONE:-value}, " +
-			"or write $${NONE} for this very text",
+			"or write $${NONE} for the literal text",
 		"text: " + strings.Repeat("${LARGE}", 10_000): "f:1:7: text: the values of the variables are larger than 4 MiB together",
 	})
 }
@@ -69,7 +69,7 @@ func TestAnchors(t *testing.T) {
 
 		"defaults: &a {}":  "f:1:1: defaults: unknown key: a key that only defines an anchor must begin with x-",
 		"text: *a":         "f:1:7: invalid YAML: an alias has no anchor above it; text that begins with * needs quotes",
-		"map: &a {<<: *a}": "f:1:14: the alias is inside of its own anchor, or that is in another document",
+		"map: &a {<<: *a}": "f:1:14: the alias is inside its own anchor, or the anchor is in another document",
 	})
 }
 

@@ -63,7 +63,8 @@ func (d *Decoder) expand(path string, n *Node) (string, bool) {
 		case d.Faulty[path]:
 			return ""
 		case !isSet:
-			d.Fault(path, "the environment variable %[1]s is not set: set it, give a default as in ${%[1]s:-value}, or write $${%[1]s} for this very text", m[2])
+			d.Fault(path, "the environment variable %[1]s is not set: "+
+				"set it, give a default as in ${%[1]s:-value}, or write $${%[1]s} for the literal text", m[2])
 		case MaxSize.Check(d.expandedBytes) != nil:
 			d.Fault(path, "the values of the variables are larger than %d MiB together", MaxSize)
 		}

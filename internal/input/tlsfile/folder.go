@@ -80,7 +80,7 @@ func FolderAuthorities(folder File, files []File) ([]*x509.Certificate, error) {
 		})...)
 	}
 	if len(all) == 0 {
-		return nil, &Error{folder.Name, errors.New("is a folder without a valid certificate in PEM or DER")}
+		return nil, &Error{folder.Name, errors.New("is a directory without a valid certificate in PEM or DER")}
 	}
 	return all, nil
 }

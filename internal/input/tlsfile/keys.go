@@ -62,7 +62,7 @@ func (k Keys) Choose(request *tls.CertificateRequestInfo) (*tls.Certificate, err
 	chosen := fitting[0].pair
 	for _, key := range fitting[1:] {
 		if !sameNames(chosen.Leaf, key.pair.Leaf) {
-			return nil, fmt.Errorf("%q has several keys of authorities that the broker trusts: %s; set %s to choose one",
+			return nil, fmt.Errorf("%q has several keys from CAs that the broker trusts: %s; set %s to choose one",
 				k.file, describe(fitting), k.setting)
 		}
 		if now := time.Now(); now.Before(chosen.Leaf.NotBefore) || now.After(chosen.Leaf.NotAfter) {

@@ -115,7 +115,7 @@ func privateKey(content []byte, password Password) (crypto.PrivateKey, error) {
 	}
 	switch _, notDER := x509.ParseCertificate(content); {
 	case isStore(content):
-		return nil, errors.New("is a key store; want it as the file of the certificate, and no other file")
+		return nil, errors.New("is a key store; want it as the certificate file, with no separate key file")
 	case len(all) < begun:
 		return nil, errDamaged(len(all), begun)
 	case len(all) > 0:

@@ -71,7 +71,7 @@ func trustedOf(f File, password Password) ([][]byte, error) {
 		return nil, errors.New("has no certificate that is marked as trusted, which Java requires too; want the certificates as PEM " +
 			"(openssl pkcs12 -nokeys -in OLD -out NEW.pem)")
 	case len(s.trusted) == 0 && slices.ContainsFunc(s.keys, func(key storedKey) bool { return len(key.chain)+len(s.pool) > 1 }):
-		f.warn("has no trusted entry: as in Java, the certificate of a key is trusted, but not the authorities of its chain " +
+		f.warn("has no trusted entry: as in Java, the certificate of a key is trusted, but not the CAs of its chain " +
 			"(keytool -importcert -alias ca -file CA.pem -keystore STORE)")
 	}
 	return all, nil
@@ -123,7 +123,7 @@ func (k storedKey) pair(pool []*x509.Certificate, storePassword, keyPassword Pas
 	case isRefused(err) && storePassword.Text == "":
 		return nil, storePassword.refused()
 	case isRefused(err) && keyPassword == storePassword:
-		return nil, errors.New("contains a key whose password is not that of the store; want both passwords")
+		return nil, errors.New("contains a key whose password differs from the store's; want both passwords")
 	case isRefused(err) && k.chain == nil: // keytool ignores the password of a key in PKCS #12
 		if private, _ = k.open(storePassword); private == nil {
 			return nil, err

@@ -86,7 +86,7 @@ func TestChoose(t *testing.T) {
 	}
 	for trusted, want := range map[string]string{
 		"a": "1", "b": "2", "c": "-1",
-		"ab": `"f" has several keys of authorities that the broker trusts: "0" (CN=renewed), "1" (CN=renewed), "2" (CN=other); set alias to choose one`,
+		"ab": `"f" has several keys from CAs that the broker trusts: "0" (CN=renewed), "1" (CN=renewed), "2" (CN=other); set alias to choose one`,
 	} {
 		request := &tls.CertificateRequestInfo{Version: tls.VersionTLS13, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256}}
 		for _, name := range trusted {

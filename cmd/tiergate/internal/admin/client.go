@@ -48,7 +48,7 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 	for {
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("no result from process %d: see its log, and if admin.address has changed, /readyz there: %w",
+			return 0, fmt.Errorf("no result from process %d: see its log; if admin.address has changed, see /readyz at the new address: %w",
 				before.PID, ctx.Err())
 		case <-ticker.C:
 		}
@@ -57,7 +57,8 @@ func (c Client) Change(ctx context.Context, s syscall.Signal) (pid int, err erro
 		switch {
 		case err != nil && s == gateway.SignalUpgrade && ended:
 			return 0, fmt.Errorf(
-				"process %d has ended, and nothing responds at %s (--admin): if admin.address has changed, see /readyz there, else the log",
+				"process %d has ended, and nothing responds at %s (--admin): "+
+					"if admin.address has changed, see /readyz at the new address; otherwise see the log",
 				before.PID, c.Admin)
 		case err != nil: // tried again: the port is being handed over
 		case now.PID != before.PID && s == gateway.SignalReload:

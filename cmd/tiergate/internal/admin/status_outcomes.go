@@ -28,7 +28,7 @@ var pendingUploadMeanings = map[string]status.Cell{
 		Mark: status.Warn,
 	},
 	"none_unknown_uploads": {
-		Text: "No offset (-1), but records may be pending: __remote_log_metadata does not tell what is uploaded.",
+		Text: "No offset (-1), but records may be pending: __remote_log_metadata does not show what is uploaded.",
 		Mark: status.Warn,
 	},
 	"error": {Text: "The client got this error instead of an offset."},
@@ -38,8 +38,8 @@ var pendingUploadMeanings = map[string]status.Cell{
 func pendingUploadTable(totals proxy.Totals) status.Table {
 	t := status.Table{
 		ID: "pending-upload", Title: "-6 requests",
-		Caption: "What clients got for the pending upload offset (-6) where tiergate serves it.",
-		Empty:   "tiergate has served none since the start.",
+		Caption: "Outcomes of the requests for the pending upload offset (-6) that tiergate served itself.",
+		Empty:   "tiergate has served no such request since it started.",
 		Columns: []status.Column{{Title: "Outcome"}, {Title: "Partitions", Kind: status.Number}, {Title: "Meaning", Kind: status.Long}},
 	}
 	frequent := func(a, b proxy.Outcome) int { return cmp.Compare(b.Count, a.Count) }
@@ -58,7 +58,7 @@ func pendingUploadTable(totals proxy.Totals) status.Table {
 
 // replicaMeanings explain the outcomes of tiergate_replica_bootstrap_partitions_total.
 var replicaMeanings = map[string]string{
-	"skipped":             "The replica copies only what is not uploaded yet.",
+	"skipped":             "The replica copies only the records that are not uploaded yet.",
 	"nothing_to_skip":     "The leader knows of no uploaded record that is still local, or no record is pending.",
 	"aborted_transaction": "The replica would forget an aborted transaction, so it copies all local records.",
 	"epoch_boundary":      "The pending records begin with a new leader epoch, so the replica copies all local records.",
@@ -93,9 +93,9 @@ func replicaTables(all []proxy.Outcome) []status.Table {
 
 // heldBackMeanings explain the reasons of tiergate_replicas_held_back.
 var heldBackMeanings = map[replica.Reason]string{
-	replica.NoEpochs:       "It has no leader epochs, and must build them. Check that its broker can read remote storage.",
-	replica.UncheckedStart: "It began at another offset than the one that was checked, and is built again.",
-	replica.Unknown:        "It may lack its leader epochs, and the lookups at the leader fail. The log has the error.",
+	replica.NoEpochs:       "The replica has no leader epochs, and must build them. Check that its broker can read remote storage.",
+	replica.UncheckedStart: "The replica did not start at the offset that tiergate had checked, so it is built again.",
+	replica.Unknown:        "The replica may lack its leader epochs, and the lookups at the leader fail. The log has the error.",
 }
 
 // heldBackTables returns the table of the replicas that are kept out of the ISR, the longest held first. There is no

@@ -46,7 +46,8 @@ func (s surveyed) problems() (list []string) {
 	}
 	if s.offline > 0 {
 		list = append(list,
-			program.Count(s.offline, "offline replica")+" on a running broker: a log folder has failed; tiergate replicas names the broker")
+			program.Count(s.offline, "offline replica")+" on a running broker: a log directory has failed; "+
+				"tiergate replicas names the broker")
 	}
 	if len(s.hidden) > 0 {
 		list = append(list,

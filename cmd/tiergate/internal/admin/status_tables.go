@@ -150,7 +150,8 @@ func errorText(err error) string {
 
 func certificateTable(lives []certs.Life, now time.Time) status.Table {
 	t := status.Table{
-		ID: "certificates", Title: "Certificates", Caption: "Of each file, the certificate that expires first; among authorities the last.",
+		ID: "certificates", Title: "Certificates", Caption: "The certificate of each file that expires first. " +
+			"For a CA file, the one that expires last.",
 		Empty: "No TLS is configured.",
 		Columns: []status.Column{
 			{Title: "For"},
@@ -183,7 +184,7 @@ func settingTables(all []config.Setting) []status.Table {
 		Columns: columns(),
 	}
 	defaults := status.Table{
-		ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default.",
+		ID: "defaults", Title: "Defaults in use", Caption: "Keys that have their default value.",
 		Columns: columns(), Folded: true,
 	}
 	for _, s := range all {
@@ -199,8 +200,8 @@ func settingTables(all []config.Setting) []status.Table {
 func warningTable(lines []gateway.Warning) status.Table {
 	t := status.Table{
 		ID: "log", Title: "Warnings",
-		Caption: fmt.Sprintf("The last warnings and errors of the log, the newest first, at most %d.", gateway.MaxWarnings),
-		Empty:   "None since the start.",
+		Caption: fmt.Sprintf("The latest warnings and errors in the log, newest first. At most %d are shown.", gateway.MaxWarnings),
+		Empty:   "There have been none since tiergate started.",
 		Columns: []status.Column{
 			{Title: "Time"},
 			{Title: "Level"},

@@ -32,8 +32,9 @@ type monitored struct {
 func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
 	t = status.Table{
 		ID: "uploads", Title: "Uploads",
-		Caption: "Partitions that are furthest behind remote storage. Oldest is the age of the first pending record, and Overdue how long a closed segment has been due for upload.",
-		Empty:   "The upload monitor has no partitions yet.",
+		Caption: "Partitions that are furthest behind remote storage. " +
+			"Oldest is the age of the first pending record. Overdue is how long a closed segment has been due for upload.",
+		Empty: "The upload monitor has no partitions yet.",
 		Columns: []status.Column{
 			{Title: "Partition"},
 			{Title: "Cluster"},
@@ -131,12 +132,12 @@ func offsetText(offset int64) string {
 // diskTable shows the log directories of the brokers, beginning with the directory that has the least space.
 func diskTable(to []*clusters.Cluster) status.Table {
 	t := status.Table{
-		ID: "disks", Title: "Disks", Caption: "Log folders of the brokers, and the space of their file systems.",
+		ID: "disks", Title: "Disks", Caption: "The brokers' log directories, and the space on their file systems.",
 		Empty: "No broker has reported its space. The upload monitor needs DESCRIBE on the cluster for that.",
 		Columns: []status.Column{
 			{Title: "Node", Kind: status.Number},
 			{Title: "Cluster"},
-			{Title: "Folder", Kind: status.Long},
+			{Title: "Directory", Kind: status.Long},
 			{Title: "Usable", Kind: status.Number},
 			{Title: "Total", Kind: status.Number},
 		},

@@ -21,8 +21,8 @@ import (
 
 // Ports are the flags that say where a generated configuration listens. All ports are on loopback.
 type Ports struct {
-	Port  uint16 `placeholder:"PORT" help:"Port of 127.0.0.1 for clients; those for the nodes follow it. Default: 9192."`
-	Admin string `placeholder:"HOST:PORT" help:"The admin.address. Default: 127.0.0.1:9644."`
+	Port  uint16 `placeholder:"PORT" help:"Port on 127.0.0.1 that clients connect to. The brokers' ports follow it. Default: 9192."`
+	Admin string `placeholder:"HOST:PORT" help:"Address of the admin port (admin.address). Default: 127.0.0.1:9644."`
 }
 
 const (
@@ -37,13 +37,13 @@ const OtherPorts = "choose other ports with both --port and --admin, e.g. --port
 // Init returns the text of a configuration file. It names files and variables, never a secret.
 func (c *Cluster) Init(at Ports) (string, error) {
 	if c.login.SASL != nil && c.login.SASL.DelegationToken {
-		return "", errors.New("a configuration cannot have a delegation token, which expires: use the credentials of a user")
+		return "", errors.New("a configuration cannot use a delegation token, which expires: use the credentials of a user")
 	}
 	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.Keytab == "" {
-		return "", errors.New("a configuration cannot have the tickets of kinit, which expire: use a keytab")
+		return "", errors.New("a configuration cannot use the tickets of kinit, which expire: use a keytab")
 	}
 	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.KDCs != "" {
-		return "", errors.New("a configuration cannot have -Djava.security.krb5.kdc of KAFKA_OPTS: name the KDCs in a krb5.conf")
+		return "", errors.New("a configuration cannot use -Djava.security.krb5.kdc from KAFKA_OPTS: name the KDCs in a krb5.conf")
 	}
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err

@@ -50,7 +50,7 @@ func TestLoginOfProperties(t *testing.T) {
 	}}
 	text, err := c.Init(Ports{})
 	for _, want := range []string{
-		"skip_hostname_verification: true", "ca_file: ca.pem # write the authorities", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
+		"skip_hostname_verification: true", "ca_file: ca.pem # write the CA certificates", `cert_file: "/k.p12"`, "keystore_password_env: TIERGATE_KEYSTORE_PASSWORD #",
 		" password_env: TIERGATE_PASSWORD #", `idp/token"`, `scopes: ["a"]`, `extensions: ["c=d"]`,
 	} {
 		if err != nil || !strings.Contains(text, want) || strings.Contains(text, "u:secret") {
@@ -62,7 +62,7 @@ func TestLoginOfProperties(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := (Loaded{Config: cfg, Login: as}).Insecure(); len(got) != 1 || !strings.Contains(got[0], "give every client the rights of tiergate") {
+	if got := (Loaded{Config: cfg, Login: as}).Insecure(); len(got) != 1 || !strings.Contains(got[0], "give every client tiergate's permissions") {
 		t.Errorf("warnings %q, want that of a shared certificate", got)
 	}
 }

@@ -32,7 +32,7 @@ const (
 
 // Flags are the command-line flags that name a cluster.
 type Flags struct {
-	BootstrapServers []string `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers of the cluster; then no file is needed."`
+	BootstrapServers []string `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers of the cluster. With this flag, no configuration file is needed."`
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL, with --bootstrap-servers"`
 }
 

@@ -82,7 +82,7 @@ func (c *Cluster) tls() (b block) {
 	b.password("keystore_password", f.TLSPasswordFile)
 	b.password("key_password", f.TLSPasswordFile)
 	if len(t.CAs) > 0 && ca == "" {
-		b.missing("ca_file", "ca.pem", "the authorities")
+		b.missing("ca_file", "ca.pem", "the CA certificates")
 	}
 	if t.Certificate != nil && cert == "" {
 		b.missing("cert_file", "client.pem", "the certificate and key")

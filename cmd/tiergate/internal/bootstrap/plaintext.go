@@ -148,7 +148,7 @@ func (c *Cluster) clientHelp(listener string) string {
 		kafkas = ours
 	}
 	return text + fmt.Sprintf("Try: tiergate offsets -b %s%s\n"+
-		"Or, of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n",
+		"Or, with the tools of Kafka 4.2 or later: kafka-get-offsets.sh --bootstrap-server %[1]s --time earliest-pending-upload%[3]s\n",
 		listener, ours, kafkas)
 }
 

@@ -74,7 +74,7 @@ func (b *Broker) CordonedLogDirs() string { return properties(b.Properties).get(
 func (b *Broker) CheckCluster(id string) error {
 	switch {
 	case b.ClusterID != "" && b.ClusterID != id:
-		return fmt.Errorf("the log folder belongs to the cluster %q, but the bootstrap servers to %q", b.ClusterID, id)
+		return fmt.Errorf("the log directory belongs to the cluster %q, but the bootstrap servers belong to %q", b.ClusterID, id)
 	case b.ClusterID == "" && b.configuredCluster != "" && !sameClusterID(b.configuredCluster, id):
 		return fmt.Errorf("%s has the cluster id %q, but the bootstrap servers belong to %q", b.File, b.configuredCluster, id)
 	}
@@ -112,7 +112,7 @@ func (b *Broker) take(s settings) error {
 				"If a shell command sets that property, give it with --override")
 		}
 		return errors.New(tiering + " is not true: want the file of a broker with tiered storage. " +
-			"If it gets that with --override, give tiergate the same --override")
+			"If the broker gets that property with --override, give tiergate the same --override")
 	}
 	b.Listener = strings.ToUpper(cmp.Or(s.get(listener), s.get(protocol), "PLAINTEXT"))
 	if address := s.addressOf(b.Listener); !strings.Contains(address, "${") { // otherwise a placeholder has no value
@@ -166,7 +166,7 @@ func (b *Broker) readLogDirs() error {
 			continue // wiped, or for another user
 		}
 		if cluster := meta["cluster.id"]; cluster != "" && b.ClusterID != "" && cluster != b.ClusterID {
-			return fmt.Errorf("%s belongs to the cluster %q, but another log folder to %q", file, cluster, b.ClusterID)
+			return fmt.Errorf("%s belongs to the cluster %q, but another log directory belongs to %q", file, cluster, b.ClusterID)
 		}
 		b.ClusterID = cmp.Or(b.ClusterID, meta["cluster.id"])
 		id, err := strconv.ParseInt(cmp.Or(meta["node.id"], meta["broker.id"]), 10, 32)

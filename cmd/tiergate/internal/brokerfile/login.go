@@ -64,13 +64,13 @@ func (r *reader) takeTLS(b *Broker, s settings, of string) error {
 	if trustErr != nil {
 		trust.TLS = given
 		if !hasTrust {
-			r.note(fmt.Sprintf("The system's authorities are used, since the broker's cannot be read: %v", trustErr))
+			r.note(fmt.Sprintf("The system's CAs are used, because the broker's trust store cannot be read: %v", trustErr))
 		}
 	}
 	if keyErr != nil {
 		key.TLS = given
 		if !hasKey {
-			r.note(fmt.Sprintf("No client certificate is used, since the broker's cannot be read: %v", keyErr))
+			r.note(fmt.Sprintf("No client certificate is used, because the broker's key store cannot be read: %v", keyErr))
 		}
 	}
 	algorithm, isSet := p["ssl.endpoint.identification.algorithm"]
@@ -156,7 +156,7 @@ func (r *reader) hinted(err error) error {
 		return fmt.Errorf("%w\nRun tiergate as the broker's user", err)
 	case !errors.Is(file, fs.ErrNotExist) || r.BrokerPID != 0:
 	case !filepath.IsAbs(file.Path) && file.Path != r.File && file.Path != r.JAASFile:
-		return fmt.Errorf("%w\nThat path starts in the broker's working folder: run tiergate there", err)
+		return fmt.Errorf("%w\nThat path is relative to the broker's working directory: run tiergate there", err)
 	default:
 		if pid := inContainer(file.Path); pid != 0 {
 			return fmt.Errorf("%w\nThe broker with the process id %d has that path in its container: "+

@@ -158,8 +158,8 @@ func (r *reader) logDirs(s settings) ([]string, error) {
 	var dirs []string
 	for _, dir := range s.logDirs() {
 		if !filepath.IsAbs(dir) && !r.ReadOnly {
-			return nil, fmt.Errorf("%s has the relative path %q, and the broker's working folder is unknown: "+
-				"give each log folder with --log-dir", key, dir)
+			return nil, fmt.Errorf("%s has the relative path %q, and the broker's working directory is unknown: "+
+				"give each log directory with --log-dir", key, dir)
 		}
 		path, err := filepath.Abs(dir)
 		if err != nil {
@@ -206,7 +206,7 @@ func (r *reader) findProcess(written properties, named []string) error {
 		}
 	}
 	if len(running) > 1 {
-		return fmt.Errorf("the processes %v are brokers with this file: choose one with --node-id or --log-dir",
+		return fmt.Errorf("the broker processes %v all use this file: choose one with --node-id or --log-dir",
 			slices.Sorted(maps.Keys(running)))
 	}
 	return nil

@@ -22,9 +22,9 @@ type Flags struct {
 	SecretsDir   string   `placeholder:"DIR" help:"Read Strimzi's placeholders for Kubernetes Secrets from DIR/SECRET/KEY."`
 	NodeID       *int32   `name:"node-id" placeholder:"ID" help:"The broker's node.id."`
 	NodeIDOffset int32    `name:"node-id-offset" placeholder:"N" help:"Add N to --node-id, for a node.id that is the index of a pod plus N."`
-	LogDir       []string `placeholder:"DIR" help:"Its log.dirs; may be repeated. The process that has locked one is the broker."`
+	LogDir       []string `placeholder:"DIR" help:"A log directory of the broker; may be repeated. The process that holds its lock is taken to be the broker."`
 	Override     []string `sep:"none" placeholder:"KEY=VALUE" help:"A property that the broker gets with --override; may be repeated. Default: those of the running broker."`
-	JAASFile     string   `name:"jaas-file" placeholder:"FILE" help:"Its JAAS file with the section KafkaServer. Default: that of the running broker, or of KAFKA_OPTS."`
+	JAASFile     string   `name:"jaas-file" placeholder:"FILE" help:"The broker's JAAS file, with a KafkaServer section. Default: the file of the running broker, or the one in KAFKA_OPTS."`
 	BrokerPID    int      `name:"broker-pid" placeholder:"PID" help:"Read the broker's files and variables as this process sees them, for a broker in another container."`
 }
 
@@ -108,7 +108,7 @@ func (o *Source) check() error {
 	case o.Image != "" && images[o.Image] == nil:
 		return fmt.Errorf("invalid --image %q: want apache, confluent or bitnami", o.Image)
 	case o.Image == "confluent" && o.File != "":
-		return errors.New("the image of Confluent reads no file: give either --image or the file")
+		return errors.New("Confluent's image reads no file: give either --image or the file")
 	case len(o.Override) > 0 && !o.hasSettings():
 		return errors.New("--override needs the broker's file, or --image")
 	case o.SecretsDir != "" && !o.hasSettings():

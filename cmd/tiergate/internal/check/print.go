@@ -72,7 +72,7 @@ func (f Report) summary(size terminal.Size) string {
 		}
 	}
 	above = size.Wrap(above + heading)
-	below = size.Wrap(below + "A pipe or --json gets all details.\n" + f.verdict())
+	below = size.Wrap(below + "For all details, use --json or a pipe.\n" + f.verdict())
 	if room := max(size.Room(above+below)-1, minBrokers+1); len(brokers) > room {
 		slices.SortStableFunc(brokers, func(a, b namedBroker) int { return cmp.Compare(a.rank(), b.rank()) })
 		below = size.Wrap(more(brokers[room-1:])) + below

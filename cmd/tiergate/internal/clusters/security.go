@@ -126,7 +126,8 @@ func sharedIdentity(listeners []config.Listener) string {
 			open = append(open, "listener "+string(l.Name))
 		}
 	}
-	text := "upstream.tls.cert_file is set without upstream.sasl, so brokers that identify users by certificate give every client the rights of tiergate"
+	text := "upstream.tls.cert_file is set without upstream.sasl, " +
+		"so brokers that identify users by certificate give every client tiergate's permissions"
 	if len(open) > 0 {
 		text += ", even a client without any credential (" + strings.Join(open, ", ") + ")"
 	}

@@ -79,7 +79,7 @@ func newChanges(metrics prometheus.Registerer) *changes {
 	c := &changes{
 		requested: make(chan chan error), successor: make(chan int, 1), ended: make(chan struct{}),
 		succeeded: gauge("config_last_reload_successful",
-			"Whether the last reload or upgrade succeeded: 1 or 0. After a failed one the previous configuration stays in use."),
+			"Whether the last reload or upgrade succeeded: 1 or 0. After a failure, the previous configuration stays in use."),
 		succeededAt: gauge("config_last_reload_success_timestamp_seconds", "When the configuration in use was loaded, in Unix time."),
 		process:     Process{PID: os.Getpid(), Start: host.ProcessStart(os.Getpid())},
 	}

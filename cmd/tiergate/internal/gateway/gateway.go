@@ -167,7 +167,7 @@ func (g *Gateway) Snapshot() Snapshot {
 // process. Prometheus's global registry is not used.
 func newRegistry(b host.Build, log *output.Queue) *prometheus.Registry {
 	info := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: "tiergate", Name: "build_info", Help: "Always 1; the labels have the version.",
+		Namespace: "tiergate", Name: "build_info", Help: "Always 1. The labels show the version.",
 		ConstLabels: prometheus.Labels{"version": b.Version, "revision": b.Revision, "goversion": b.Go},
 	}, func() float64 { return 1 })
 	dropped := prometheus.NewCounterFunc(prometheus.CounterOpts{

@@ -10,7 +10,7 @@ import "github.com/prometheus/client_golang/prometheus"
 func (g *Gateway) reportScheduler() {
 	tuning := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Namespace: "tiergate", Name: "scheduler_tuning",
-		Help: "Whether a measure on Go's scheduler is in effect: 1 or 0. See runtime.scheduler_tuning.",
+		Help: "Whether a tuning of Go's scheduler is in effect: 1 or 0. See runtime.scheduler_tuning.",
 	}, []string{"measure"})
 	fields := []any{"event_loops", g.server.Loops()}
 	report := func(measure string, inEffect bool) {

@@ -88,7 +88,7 @@ func StartSuccessor(
 			return cmd.Process.Pid, nil
 		}
 	case <-ctx.Done():
-		text = fmt.Sprintf("it did not serve in time: %v", ctx.Err())
+		text = fmt.Sprintf("it did not start serving in time: %v", ctx.Err())
 	}
 	_ = cmd.Process.Kill()
 	exitErr := <-ended

@@ -170,7 +170,7 @@ func (r row) why() string {
 		return "The partition of " + codec.RemoteLogMetadata + " that describes the remote segments has no leader. " +
 			"Start a broker that still has that partition on its disk."
 	case r.State == survey.Unreadable:
-		return "As leader it would not deliver those records. The broker's log has the cause. " +
+		return "As leader, that broker would not deliver those records. The broker's log has the cause. " +
 			"Compare the bucket, credentials and keys of its plug-in with those of the other brokers."
 	case r.Reason == survey.Offline:
 		return "offline, although the broker runs: a log directory has failed. Replace that disk, and restart the broker."
@@ -180,13 +180,14 @@ func (r row) why() string {
 	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.TopicAuthorizationFailed):
 		return "--read needs READ on the topic."
 	case r.Reason == survey.NotRead:
-		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". Run this command again, if need be with a longer --timeout."
+		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
+			"Run this command again, with a longer --timeout if necessary."
 	case r.Err != nil:
 		return sentence(r.Err) + ". Check that broker, and run this command again."
 	case r.Reason == survey.NoLeader:
 		return "no leader returned a log start to compare with. Run this command again when the leader responds."
 	}
-	return "a finding could not be confirmed. Run this command again, if need be with a longer --timeout."
+	return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary."
 }
 
 // finding describes a replica that has a problem of its own.

@@ -30,10 +30,10 @@ type Options struct {
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
 	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
 	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, and compare the replicas' transactions. Needs READ on the topics."`
-	Sample           int           `default:"10" placeholder:"N" help:"Most replicas that --read reads through one broker (${default})."`
+	Sample           int           `default:"10" placeholder:"N" help:"Maximum number of replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
-	Watch            bool          `help:"Print the replicas again and again, until Ctrl-C."`
+	Watch            bool          `help:"Keep printing the replicas until Ctrl-C."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL"`
 }

@@ -20,7 +20,7 @@ import (
 func TestResponsesOfTheKDC(t *testing.T) {
 	const (
 		accepted = "<nil>"
-		damaged  = "damaged, or not that to the request"
+		damaged  = "damaged, or does not match the request"
 		other    = "which is not the requested one"
 	)
 	inLogin := func(alter func(*issue)) func(*issue) {

@@ -39,7 +39,7 @@ func readKeytab(name string, of principal) ([]key, error) {
 func parseKeytab(name string, content []byte, of principal) (keys []key, err error) {
 	table := keytab.New()
 	if guarded(func() error { return table.Unmarshal(content) }) != nil { // its error quotes the keys
-		return nil, fmt.Errorf("%q is damaged or not a keytab; want one of kadmin, ktutil or ktpass", name)
+		return nil, fmt.Errorf("%q is damaged or not a keytab; want a keytab from kadmin, ktutil or ktpass", name)
 	}
 	var others []string
 	for _, entry := range table.Entries {
@@ -98,7 +98,7 @@ func readCache(o Options, c *config) (owner principal, tickets []*ticket, err er
 	case !ok:
 		return owner, nil, fmt.Errorf("%q is not a ticket cache of kinit", name)
 	case o.Principal != "" && !parsePrincipal(o.Principal, owner.realm).equal(owner):
-		return owner, nil, fmt.Errorf("the ticket cache %q is that of %q; want that of %q", name, owner, o.Principal)
+		return owner, nil, fmt.Errorf("the ticket cache %q belongs to %q; want a cache of %q", name, owner, o.Principal)
 	}
 	return owner, tickets, nil
 }

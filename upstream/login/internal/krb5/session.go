@@ -29,7 +29,7 @@ import (
 // maxHops bounds the realms on the way to a service.
 const maxHops = 10
 
-var errResponse = errors.New("the KDC's response is damaged, or not that to the request")
+var errResponse = errors.New("the KDC's response is damaged, or does not match the request")
 
 // session is one reading of the files, and the ticket-granting ticket that was got with them.
 type session struct {
