@@ -580,7 +580,8 @@ func TestBrokerLeavesDuringALookUp(t *testing.T) {
 		old.before = func(now int) bool { return now != n }
 		s := newServerWithoutTicks(t, b.dial, rewrite.Rules{})
 		c := connect(t, s)
-		mustWrite(t, c, frameOfRequest(old.offsetsRequest(11, -6), 1), request(3, 1, 2))
+		// One write, because a second one could come after the session has ended.
+		mustWrite(t, c, slices.Concat(frameOfRequest(old.offsetsRequest(11, -6), 1), request(3, 1, 2)))
 		_ = ending(t, c)
 		c.Close()
 		awaitSessions(t, s, 0)
