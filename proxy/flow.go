@@ -12,56 +12,55 @@ import (
 	"tiergate/rewrite"
 )
 
-// stall says why a flow of requests does not go on although the sockets would.
+// stall says why a flow is stopped although its sockets could move bytes. Most stalls apply only to requests.
 type stall uint8
 
 const (
 	stallNone stall = iota
 	// stallDial: the broker connection is not open yet.
 	stallDial
-	// stallInflight: MaxInflight requests have no response.
+	// stallInflight: MaxInflight requests are waiting for their responses.
 	stallInflight
-	// stallLookup: a response is being made from lookups; requests after it wait, as they
-	// would at the broker.
+	// stallLookup: the proxy is building a response from lookups. Later requests wait, as they would at the broker.
 	stallLookup
-	// stallHandshake: a SaslHandshake of version 0 has no response yet, and that says how
-	// the next bytes are framed.
+	// stallHandshake: a SaslHandshake of version 0 is waiting for its response, which decides how the next bytes are
+	// framed.
 	stallHandshake
-	// stallMemory: the account of memory has no room for the next piece of a frame that is
-	// collected. Responses wait like this too.
+	// stallMemory: the memory account has no room for the next piece of a collected frame. This stall also applies to
+	// responses.
 	stallMemory
-	// stallMachine: a -6 lookup is worked on off the loop, and nothing of its session may
-	// change. Responses wait like this too.
+	// stallMachine: a -6 request is being processed off the loop, and the session must not change meanwhile. This stall
+	// also applies to responses.
 	stallMachine
 	// stallInvalid: the client sent invalid bytes. Responses to its earlier requests are still delivered.
 	stallInvalid
-	// stallClosed: the session only sends what is unsent.
+	// stallClosed: the session is closing, and only sends its unsent bytes.
 	stallClosed
 )
 
-// part says what becomes of the rest of the frame that a flow is in.
+// part says how a flow treats the rest of its current frame.
 type part uint8
 
 const (
-	// partPass streams to the other side.
+	// partPass streams the bytes to the other side.
 	partPass part = iota
-	// partHold is collected.
+	// partHold collects the whole frame.
 	partHold
-	// partFront is collected until the handler can change what it wants to; the rest of the
-	// frame is then partPass.
+	// partFront collects bytes until the handler has enough to make its changes. The rest of the frame is then
+	// partPass.
 	partFront
-	// partWalk streams to the other side while flow.stream follows its structure; its end
-	// is then collected.
+	// partWalk streams the bytes to the other side while flow.stream follows their structure. Only the end of the frame
+	// is collected.
 	partWalk
-	// partSkim is dropped, but for its first bytes, which are collected.
+	// partSkim collects the first bytes of the frame, and drops the others.
 	partSkim
 )
 
-// Signals of frameHandler.open: the frame is left where it is.
+// frameHandler.open returns these errors if it cannot begin the frame yet. The frame's bytes are not consumed.
 var (
-	// errNeedMore: the head is not there whole.
+	// errNeedMore: the frame's head is incomplete.
 	errNeedMore = errors.New("need more bytes")
-	// errStalled: the flow has stalled, and the frame is not begun.
+	// errStalled: the flow has stalled in front of the frame.
 	errStalled = errors.New("stalled")
 )
 
@@ -69,23 +68,24 @@ var (
 type flow struct {
 	session  *session
 	from, to *reactor.Conn
-	// handler reads heads and changes frames: those of requests or of responses.
+	// handler reads the heads of frames and changes frames. Requests and responses have different handlers.
 	handler frameHandler
 	limits  codec.Limits
 	// sender is the direction: PeerClient for requests, PeerBroker for responses.
 	sender Peer
 	stall  stall
-	// scheduled: the flow continues after the events of this round.
+	// scheduled is set if the flow will continue after the events of this round.
 	scheduled bool
-	// begun: a frame was seen. done: the sender's close was seen and passed on.
+	// begun is set once the flow has seen a frame. done is set once it has seen the sender's close and passed it on.
 	begun, done bool
-	// bulk: the present frame, or the one before, is large enough to be spliced. The next may be
-	// too, so only its head is read at first.
+	// bulk is set if the current or the previous frame is large enough to be spliced. The next frame is probably large
+	// too, so at first only its head is read.
 	bulk bool
-	// limited: the sending socket has the limit buffers.unsent. Whoever replaces that socket clears it.
+	// limited is set once the limit buffers.unsent has been applied to the sending socket. Code that replaces that
+	// socket must clear it.
 	limited bool
-	// carry are bytes that were read and not scanned: an incomplete head (then starved is set), or
-	// what was read when the flow stalled.
+	// carry holds bytes that were read but not scanned yet. If starved is set, they are an incomplete head. Otherwise
+	// they were left over when the flow stalled.
 	starved bool
 	carry   []byte
 
@@ -96,58 +96,58 @@ type flow struct {
 	wait    memoryWait
 }
 
-// frameState is a flow's position in its present frame.
+// frameState is a flow's position in its current frame.
 type frameState struct {
-	// left is how many of its bytes have not come yet.
+	// left is the number of the frame's bytes that have not arrived yet.
 	left int64
 	part part
-	// entered: it is a request that is in the exchanges already.
+	// entered is set if the frame is a request that has already been added to the exchanges.
 	entered bool
-	// spliced: some of the bytes that stream now went through a pipe.
+	// spliced is set if some of the bytes that are being streamed went through a pipe.
 	spliced bool
-	// slow: it was incomplete at a tick. Its rest gets no low-water mark and is not corked, so that
-	// deadlines here and at the peer see the progress of a slow sender.
+	// slow is set if the frame was incomplete at a tick. The rest of such a frame gets no low-water mark and is not
+	// corked, so that the proxy's and the peer's deadlines see the progress of a slow sender.
 	slow bool
-	// stream parses it in partWalk; opaque is how many bytes pass before stream must look again.
+	// stream parses the frame in partWalk. opaque is the number of bytes that may pass before stream must see the frame
+	// again.
 	stream *rewrite.Stream
 	opaque int64
-	// partial collects it, or its front. A front is parsed again when lookAt bytes are there: twice
-	// as many as the last time, which keeps the cost linear.
+	// partial collects the frame, or its front. A front is parsed again once it has lookAt bytes. lookAt doubles each
+	// time, which keeps the total cost linear.
 	partial []byte
 	lookAt  int
 }
 
-// input is what a flow has received.
+// input counts and times what a flow has received.
 type input struct {
 	// at is when bytes were last read or peeked: see stopwatch.
 	at            time.Duration
 	bytes, frames uint64
-	// pace sizes the low-water marks; progress watches a frame that is collected.
+	// pace sizes the low-water marks. progress detects a collected frame that has stopped arriving.
 	pace     pace
 	progress progress
 }
 
 // frameHandler is what differs between requests and responses.
 type frameHandler interface {
-	// open reads the head of a frame (at least its size field) and says what becomes of
-	// the frame. errNeedMore and errStalled mean that nothing was
-	// done and the call will come again; any other error ends the session.
+	// open reads the head of a frame, which has at least the size field, and returns how to treat the frame.
+	// errNeedMore and errStalled mean that open has changed nothing and will be called again. Any other error ends the
+	// session.
 	open(head []byte) (part, error)
-	// collected is called with a whole frame of partHold, with the first bytes of one of partSkim
-	// that has ended, or with the first bytes, at least
-	// the fixed fields, of a frame of partFront, of which more bytes follow; there errNeedMore
-	// wants a call with a longer front. It may change frame, which is the flow's again
-	// afterwards. What it returns takes the place of frame on the flow's other side and may
-	// be frame, a part of it, another slice, or nothing.
+	// collected receives the collected bytes of a frame. For partHold, they are the whole frame. For partSkim, they are
+	// the first bytes of a frame that has ended. For partFront, they are at least the fixed fields, and more is the
+	// number of bytes that follow. In that case, collected may return errNeedMore to be called again with a longer
+	// front.
+	//
+	// collected may change frame, but must not keep it. The flow writes the result to the other side in place of frame.
+	// The result may be frame, a part of it, another slice, or empty.
 	collected(frame []byte, more int64) ([]byte, error)
-	// opaque reports whether the frame whose head has begun to come, but is not there
-	// whole, would pass as it is.
+	// opaque reports whether the next frame, whose head is still incomplete, would pass unchanged.
 	opaque() bool
 }
 
-// pump moves bytes until one side would block, the flow stalls, or it has moved limit bytes or more.
-// In the last case the caller must call it again, if the flow is still flowing.
-// An error is a protocol error, and must end the session.
+// pump moves bytes until one side would block, the flow stalls, or at least limit bytes have moved. In the last case,
+// the caller must call pump again if the flow is still flowing. An error is a protocol error, and must end the session.
 func (f *flow) pump(limit int) (moved int, err error) {
 	for {
 		f.to.Flush()
@@ -158,8 +158,8 @@ func (f *flow) pump(limit int) (moved int, err error) {
 			f.to.Shutdown()
 			return moved, nil
 		case f.stall == stallClosed:
-			// A broker may drop its TLS connection, and responses with it, once it has read our end: it
-			// comes after them.
+			// When a broker reads the close, it may drop its TLS connection together with unsent responses. So the
+			// close is passed on only after the responses have arrived.
 			if f.session.state == stateClosing || f.session.responses.done {
 				f.to.Shutdown()
 			}
@@ -195,7 +195,7 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		}
 		if len(window) == 0 {
 			if f.from.CanRead() {
-				// TLS records without data in them.
+				// The read has found only TLS records without data, and more may follow.
 				f.schedule()
 			}
 			return moved, nil
@@ -238,7 +238,7 @@ func (f *flow) schedule() {
 	}
 }
 
-// Run is for schedule.
+// Run implements reactor.Task. The loop calls it after schedule.
 func (f *flow) Run() {
 	f.scheduled = false
 	if s := f.session; s.state != stateEnded {
@@ -246,10 +246,10 @@ func (f *flow) Run() {
 	}
 }
 
-// encrypted reports whether one side has TLS.
+// encrypted reports whether either side uses TLS.
 func (f *flow) encrypted() bool { return f.from.Encrypted() || f.to.Encrypted() }
 
-// watch has the reactor report new bytes if the flow can use them.
+// watch tells the reactor to report new bytes, unless the flow cannot use them now.
 func (f *flow) watch() error {
 	if err := f.from.SetLowWater(f.lowWater()); err != nil {
 		return err
@@ -261,15 +261,14 @@ func (f *flow) watch() error {
 	return f.from.Watch()
 }
 
-// blocked reports whether the flow would not read now, although there were bytes. One that
-// is scheduled to go on would.
+// blocked reports whether the flow would leave new bytes unread. A scheduled flow is not blocked, because it is about
+// to continue.
 func (f *flow) blocked() bool {
 	return !f.scheduled && (f.to.HasUnsent() || f.stall != stallNone && f.stall != stallClosed)
 }
 
-// fill returns the bytes to scan next: what was carried over, and what one read adds
-// where that is needed. The result points into the loop's buffer; it is empty when
-// there is nothing to do.
+// fill returns the bytes to scan next. These are the bytes that were carried over and, if more are needed, the bytes of
+// one read. The result points into the loop's buffer, and is empty if there is nothing to do.
 func (f *flow) fill() ([]byte, error) {
 	buf := f.session.loop.buf
 	n := copy(buf, f.carry)
@@ -285,9 +284,9 @@ func (f *flow) fill() ([]byte, error) {
 	size := reactor.ReadSize
 	switch rest := f.streams(); {
 	case f.bulk && rest > 0:
-		size = int(min(rest, reactor.ReadSize)) // of a spliced frame
+		size = int(min(rest, reactor.ReadSize)) // Read no further than the end of the large frame.
 	case f.bulk:
-		size = spliceReadSize // the head of the next
+		size = spliceReadSize // Read only the next frame's head, so that its body can be spliced.
 	}
 	m, err := f.from.Read(buf[n:min(n+size, len(buf))])
 	if err != nil || m == 0 {
@@ -297,7 +296,7 @@ func (f *flow) fill() ([]byte, error) {
 	return buf[:n+m], nil
 }
 
-// keep carries over what a scan left.
+// keep copies the bytes that a scan left over, because the loop's buffer is about to be reused.
 func (f *flow) keep(rest []byte) {
 	if len(rest) == 0 {
 		f.carry, f.starved = nil, false
@@ -306,15 +305,15 @@ func (f *flow) keep(rest []byte) {
 	f.carry = append(f.carry[:0], rest...)
 }
 
-// finish passes the end of the direction on, after everything that came before it.
+// finish passes the sender's close on to the other side, after all bytes that came before it.
 func (f *flow) finish(err error) {
 	if !errors.Is(err, reactor.ErrClosed) {
 		f.noteTLS(err)
-		// Reset: nothing can be sent there either.
+		// After a reset or a TLS error, nothing can be sent to this peer either.
 		f.from.Abandon()
 	}
-	// The start of a frame that never came whole: the other side is to see what it
-	// would have seen without us, unless the frame was one that we change.
+	// If the last frame is incomplete, the other side gets its first bytes, as it would without a proxy. The exception
+	// is a frame that the proxy would have changed.
 	if f.frame.left > 0 || f.handler.opaque() {
 		f.to.Write(f.carry)
 	}
@@ -324,9 +323,8 @@ func (f *flow) finish(err error) {
 	f.to.Shutdown()
 }
 
-// discard reads and drops what still comes in a session that only finishes what is
-// unsent. Closing a socket with unread bytes would reset it, and a reset may overtake
-// the last response.
+// discard reads and drops the bytes that still arrive in a closing session. Closing a socket with unread bytes would
+// reset the connection, and the reset could overtake the last response.
 func (f *flow) discard() {
 	f.carry, f.frame.partial = nil, nil
 	for budget := f.session.loop.budget; f.from.CanRead() && budget > 0; {
@@ -341,7 +339,7 @@ func (f *flow) discard() {
 		budget -= n
 	}
 	if f.from.CanRead() {
-		// What is left brings no further edge.
+		// Events are edge-triggered, so the remaining bytes will cause no further event.
 		f.schedule()
 	}
 }

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// A flow's first mark is firstLowWater bytes. Later ones follow the sender's rate, between
-	// minLowWater and maxLowWater, which is what a loop's first pipe takes.
+	// A flow's first low-water mark is firstLowWater bytes. Later marks follow the sender's rate, between minLowWater
+	// and maxLowWater. maxLowWater is the capacity of a loop's first pipe.
 	minLowWater   = 4 << 10
 	firstLowWater = 64 << 10
 	maxLowWater   = 1 << 20
-	// maxLowWaterWait is how long the bytes of one mark should take to arrive. A frame is delayed by
-	// as much if its other connection is no faster.
+	// maxLowWaterWait is how long the bytes of one mark should take to arrive. A mark delays a frame by up to this
+	// time, if the connection to the receiver is no faster than the sender.
 	maxLowWaterWait = 5 * time.Millisecond
 )
 
 // pace estimates how many bytes of a frame arrive in maxLowWaterWait. The zero value is ready.
 type pace struct {
 	bytes int64
-	// since and received are the flow's time and count of bytes when it began to wait for a mark.
-	// since is 0 while it waits for none.
+	// since and received are the time and the flow's byte count when the flow began to wait for a mark. since is 0
+	// while the flow is not waiting for one.
 	since    time.Duration
 	received uint64
 }
@@ -31,8 +31,8 @@ type pace struct {
 // limit returns the largest mark, in bytes.
 func (p *pace) limit() int64 { return cmp.Or(p.bytes, firstLowWater) }
 
-// observe ends a wait in which bytes have come. The limit at most doubles, since a slow connection
-// has fast bursts.
+// observe updates the estimate if bytes have arrived during a wait. The estimate at most doubles each time, because
+// even a slow connection has fast bursts.
 func (p *pace) observe(now time.Duration, received uint64) {
 	if p.since == 0 || received == p.received {
 		return
@@ -41,13 +41,13 @@ func (p *pace) observe(now time.Duration, received uint64) {
 	p.bytes, p.since = max(minLowWater, min(seen, 2*p.limit(), maxLowWater)), 0
 }
 
-// lowWater returns how many bytes are worth a wake-up; 0 means any. A large frame comes segment by
-// segment, and its size field says how many bytes must follow. The mark is never above that, so
-// the last byte of a frame always wakes the loop.
+// lowWater returns how many bytes must arrive before the loop is woken, or 0 if any byte should wake it. A large frame
+// arrives segment by segment, and its size field says how many bytes must follow. The mark is never above that number,
+// so the last byte of a frame always wakes the loop.
 func (f *flow) lowWater() int {
 	f.input.pace.observe(f.input.at, f.input.bytes)
 	streaming := (f.frame.part == partPass || f.frame.part == partWalk) && f.stall == stallNone && len(f.carry) == 0
-	// A mark may enlarge the receive buffer, which is not for clients that the broker has not accepted.
+	// A mark can enlarge the receive buffer, so a client gets none until the broker has accepted it.
 	if !streaming || !f.splicable(f.frame.left) || f.frame.slow || !f.session.seen.authenticated {
 		return 0
 	}

@@ -22,98 +22,97 @@ import (
 	"tiergate/rewrite/pendingupload"
 )
 
-// RemoteStorage tells whether topics have remote storage on. The proxy needs it only for
-// rule 2 of -6.
+// RemoteStorage reports whether remote storage is enabled for topics. The proxy needs this for -6 of a partition that
+// has no upload yet (rule 2).
 type RemoteStorage interface {
-	// CachedRemoteStorage returns what is known now. It never blocks: loops call it.
+	// CachedRemoteStorage returns the status that is in memory. It must not block, because event loops call it.
 	CachedRemoteStorage(topic string) codec.RemoteStorage
-	// ResolveRemoteStorage requests what is not known and blocks until it has responses or
-	// ctx ends. Topics that had none are unavailable, and may be absent from the result. It
-	// is called off the loops, concurrently.
+	// ResolveRemoteStorage requests the statuses that are not in memory, and blocks until it has them or ctx ends. A
+	// topic without a response counts as unavailable, and may be absent from the result. It is called concurrently, and
+	// never on an event loop.
 	ResolveRemoteStorage(ctx context.Context, topics []string) map[string]codec.RemoteStorage
-	// ObserveRemoteStorage takes topics that a broker's response to -5 proved tiered.
-	// It never blocks: loops call it.
+	// ObserveRemoteStorage records topics that must be tiered, because a broker returned an offset for -5. It must not
+	// block, because event loops call it.
 	ObserveRemoteStorage(topics []string)
 }
 
-// Uploads tells what is uploaded of partitions, where brokers have no -5. Both methods
-// return one element for each partition, block until ctx ends at the most, and are called
-// off the loops, concurrently.
+// Uploads reports how far partitions are uploaded, for brokers that do not support -5. Both methods return one element
+// for each partition, and block at most until ctx ends. They are called concurrently, and never on an event loop.
 type Uploads interface {
 	rewrite.Uploads
-	// ResolveUploads returns what is known. It may be some seconds old.
+	// ResolveUploads returns the uploads that are known now. The result may be some seconds old.
 	ResolveUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded
-	// ResolveCurrentUploads returns what was known to the brokers at the time of the call.
+	// ResolveCurrentUploads returns a result that includes every upload that the brokers knew of at the time of the
+	// call.
 	ResolveCurrentUploads(ctx context.Context, of []pendingupload.Partition) []pendingupload.Uploaded
 }
 
 // Endpoint is one address that the proxy listens on.
 type Endpoint struct {
-	// Listener is the name of the configured listener that the endpoint belongs to: a
-	// metric label and a log attribute.
+	// Listener is the name of the configured listener that the endpoint belongs to. It appears in metric labels and in
+	// the log.
 	Listener string
-	// Address is host:port to listen on.
+	// Address is the host:port to listen on.
 	Address string
-	// Listen, where it is set, opens the socket instead of the server. The listener's Addr must be Address, and its
-	// connections must be a *net.TCPConn or embed one. The server closes it.
+	// Listen, if set, opens the socket in place of the server. The listener's Addr must be Address, and each of its
+	// connections must be a *net.TCPConn or embed one. The server closes the listener.
 	Listen func() (net.Listener, error)
-	// Broker says in words which broker is behind: "bootstrap", "node 3",
-	// "kafka-0:9092". For logs only.
+	// Broker describes the broker behind the endpoint for the log, such as "bootstrap", "node 3" or "kafka-0:9092".
 	Broker string
 	// Dial opens the broker side of this endpoint's sessions.
 	Dial Dial
-	// DialName, where it is set, is called instead of Dial, in the same way. serverName is
-	// the server name of the client's TLS handshake (SNI); empty without one.
-	// It needs TLS.
+	// DialName, if set, is called instead of Dial, under the same rules. serverName is the server name (SNI) in the
+	// client's TLS handshake, or empty if the client sent none. DialName requires TLS.
 	DialName func(ctx context.Context, serverName string) (net.Conn, error)
-	// ProxyProtocol says whether clients' connections begin with a header of the PROXY
-	// protocol. Default off.
+	// ProxyProtocol says whether client connections begin with a PROXY protocol header. It is off by default.
 	ProxyProtocol ProxyProtocol
-	// SendProxy is the version of such a header that brokers are sent. Default off.
+	// SendProxy is the version of the PROXY protocol header that is sent to brokers. It is off by default.
 	SendProxy SendProxy
-	// TLS gives the configuration for the next client's handshake; nil means plaintext.
-	// Called concurrently, off the loops: it may give a new one after a reload.
-	// With DynamicRecordSizingDisabled it is used as it is; else each handshake gets a copy
-	// that has it, with ticket keys of its own, so that no session is ever resumed.
+	// TLS returns the configuration for the next handshake with a client, which may differ after a reload. If TLS is
+	// nil, clients use plaintext. It is called concurrently, and never on an event loop.
+	//
+	// The configuration should have DynamicRecordSizingDisabled. Otherwise each handshake gets a copy with that
+	// setting. Each copy has its own ticket keys, so no TLS session is ever resumed.
 	TLS func() *tls.Config
-	// BrokerTLS gives the configuration for the next handshake with a broker; nil means
-	// plaintext. serverName is what the dialed connection's ServerName method says, or
-	// empty when it has none.
+	// BrokerTLS returns the configuration for the next handshake with a broker. If BrokerTLS is nil, broker connections
+	// use plaintext. serverName comes from the ServerName method of the dialed connection, and is empty if the
+	// connection has no such method.
 	BrokerTLS func(serverName string) *tls.Config
-	// Identities, unless nil, has each session connect to its broker with a certificate of its
-	// client's subject. Other clients are refused. It needs TLS and BrokerTLS.
+	// Identities, if set, makes each session connect to its broker with a certificate that has the client's subject.
+	// Clients for which it has no certificate are refused. Identities requires TLS and BrokerTLS.
 	Identities *identity.Forwarder
 	// Rules say how the endpoint's sessions treat requests and responses, and must not change. Nil means the zero
 	// value. The endpoints of one listener should share their Rules, so that the broker list is parsed once for all
 	// of them (see rewrite.Scratch).
 	Rules *rewrite.Rules
-	// RemoteStorage are those of the endpoint's cluster. Required unless Rules have -6 off.
+	// RemoteStorage describes the topics of the endpoint's cluster. It is required unless Rules turn -6 off.
 	RemoteStorage RemoteStorage
-	// Uploads are those of the endpoint's cluster; nil leaves brokers without -5 alone.
+	// Uploads describes the uploads of the endpoint's cluster. If it is nil, the proxy does not serve -5 and -6 for
+	// brokers that lack -5.
 	Uploads Uploads
-	// Brokers is the own client of the endpoint's cluster. Without it, a replica does not skip while
-	// another one is out of sync.
+	// Brokers is tiergate's own client for the endpoint's cluster. If it is nil, a replica does not skip while another
+	// replica is out of sync.
 	Brokers replica.Brokers
-	// Mover, unless nil, chooses the replicas that skip, also in the middle of a copy.
+	// Mover, if set, chooses the replicas that skip. It can also choose a replica in the middle of its copy.
 	Mover replica.Mover
 }
 
 // Options configure a Server. A limit that is zero has the default of docs/configuration.md,
 // unless its comment says otherwise.
 type Options struct {
-	// Endpoints are bound by Start, all or none.
+	// Endpoints are the addresses to listen on. Start binds either all of them or none.
 	Endpoints []Endpoint
-	// Inherited are sockets that listen already, from the process before this one. Start uses
-	// those at an endpoint's address, and closes the others. The server owns them.
+	// Inherited are listening sockets that the previous process has handed over. Start uses those whose address belongs
+	// to an endpoint, and closes the others. The server owns all of them.
 	Inherited []net.Listener
 	// Loops is the number of event loops. Default: GOMAXPROCS.
 	Loops int
-	// SetProcessors, unless nil, has the loops follow the need: sessions are kept on as few as the CPU time of
-	// the process requires, on Linux. It is given how many processors Go needs for that, and must set
-	// GOMAXPROCS. With nil, new sessions go to all loops in turn. Only Start reads it.
+	// SetProcessors, if set, makes the number of active loops follow the load on Linux: sessions are kept on as few
+	// loops as the CPU time of the process requires. The function receives the number of processors that Go needs for
+	// these loops, and must set GOMAXPROCS. If it is nil, new sessions go to all loops in turn. Only Start reads it.
 	SetProcessors func(n int)
-	// CycleLoops is for tests: with SetProcessors, the number of active loops changes every second,
-	// whatever the need, so that sessions move all the time. Only Start reads it.
+	// CycleLoops is for tests. Together with SetProcessors, it changes the number of active loops every second
+	// regardless of the load, so that sessions keep moving. Only Start reads it.
 	CycleLoops bool
 	// NoYield keeps the loops from yielding to goroutines (docs/gnet.md). Only Start reads it.
 	NoYield bool
@@ -121,66 +120,70 @@ type Options struct {
 	MaxRequestBytes int32
 	// MaxResponseBytes bounds the size field of a response.
 	MaxResponseBytes int32
-	// MaxHeldBytes bounds what is collected of a single frame to be changed.
+	// MaxHeldBytes bounds how much of a single frame the proxy buffers in order to change it.
 	MaxHeldBytes int
-	// MaxUnauthenticatedBytes bounds a request that is collected while the broker has responded
-	// only to ApiVersions and SASL.
+	// MaxUnauthenticatedBytes bounds a buffered request of a client that may not be authenticated yet, which is a
+	// client that has had responses only to ApiVersions and SASL requests.
 	MaxUnauthenticatedBytes int
-	// MaxBufferedBytes bounds what all sessions together keep in memory: see account.
+	// MaxBufferedBytes bounds the bytes that all sessions together keep in memory: see account.
 	MaxBufferedBytes int64
-	// MaxSessions bounds the sessions of all endpoints: see admission. 0: only MaxDescriptors does.
+	// MaxSessions bounds the sessions of all endpoints together: see admission. If it is 0, only MaxDescriptors limits
+	// them.
 	MaxSessions int
-	// MaxDescriptors is the process's RLIMIT_NOFILE. It bounds sessions, which have two descriptors
-	// each, pipes and pending connections, so that some are left for all else. 0: no limit.
+	// MaxDescriptors is the RLIMIT_NOFILE of the process. It bounds sessions (two descriptors each), pipes and pending
+	// connections, so that some descriptors are left for other uses. 0 means no limit.
 	MaxDescriptors int
-	// MaxSessionsPerClient bounds the sessions of one client address. 0: no limit.
+	// MaxSessionsPerClient bounds the sessions of one client address. 0 means no limit.
 	MaxSessionsPerClient int
-	// AcceptRate bounds accepted connections a second over all endpoints; the rest wait in
-	// the kernel's accept queue. 0: no limit.
+	// AcceptRate bounds the connections that all endpoints together accept per second. Further connections wait in the
+	// kernel's accept queue. 0 means no limit.
 	AcceptRate int
-	// IdleTimeout ends a session in which no byte has moved and no response is outstanding. 0: never.
+	// IdleTimeout ends a session in which no byte has moved for this long, unless a response is outstanding. 0 means
+	// never.
 	IdleTimeout time.Duration
-	// MaxInflight is the number of exchanges of one session at which its client is not read.
+	// MaxInflight bounds the requests of one session that await a response. At the limit, the proxy stops reading from
+	// the client.
 	MaxInflight int
-	// MaxPipes bounds the pipes of 512 KiB that large frames are spliced through, over all loops
-	// (Linux only). Without a pipe, bytes are copied. Negative means none.
+	// MaxPipes bounds the pipes of all loops together (Linux only). Large frames are spliced through pipes of 512 KiB,
+	// and are copied if no pipe is left. A negative value means no pipes.
 	MaxPipes int
-	// MaxSocketBufferBytes limits the receive buffer of a socket, and its unsent bytes to half as much
-	// (Linux only). Negative leaves the buffers to the kernel.
+	// MaxSocketBufferBytes limits the receive buffer of a socket, and limits its unsent bytes to half as much (Linux
+	// only). A negative value leaves the buffers to the kernel.
 	MaxSocketBufferBytes int
-	// DialTimeout bounds opening the broker side, all addresses together.
+	// DialTimeout bounds the time to connect to a broker, for all of its addresses together.
 	DialTimeout time.Duration
 	// HandshakeTimeout bounds one TLS handshake, on either side. For a client it includes the wait
 	// for its first byte, the PROXY protocol header and the wait for other handshakes.
 	HandshakeTimeout time.Duration
-	// MaxHandshakes bounds the TLS handshakes with clients that are computed at once: see handshakeSlots.
+	// MaxHandshakes bounds how many TLS handshakes with clients are computed at the same time: see handshakeSlots.
 	MaxHandshakes int
 	// MaxPendingConnections bounds the client connections whose PROXY protocol header or TLS
 	// handshake is incomplete: see pending.
 	MaxPendingConnections int
-	// RemoteStorageTimeout bounds one lookup of remote.storage.enable; after it the status is unavailable.
+	// RemoteStorageTimeout bounds one lookup of remote.storage.enable. After a timeout, the status counts as
+	// unavailable.
 	RemoteStorageTimeout time.Duration
 	// FirstRequestTimeout bounds how long a client may take to begin its first request.
 	FirstRequestTimeout time.Duration
-	// ProgressTimeout bounds how long a frame that is collected may take to arrive, or wait for its
-	// reader, with less than 64 KiB moved. A response that streams has no such limit.
+	// ProgressTimeout bounds how long a collected frame may move less than 64 KiB, while it arrives or while it waits
+	// for its reader. A response that is streamed has no such limit.
 	ProgressTimeout time.Duration
-	// LookupTimeout bounds the silence of a broker that works on a lookup request.
+	// LookupTimeout bounds how long a broker may send nothing while a lookup request is outstanding.
 	LookupTimeout time.Duration
 	// LingerTimeout bounds how long a half-closed or closing session stays while no byte moves.
 	LingerTimeout time.Duration
-	// DrainTimeout bounds how long sessions stay whose address leads elsewhere after Reconfigure.
+	// DrainTimeout bounds how long a session may stay after Reconfigure has pointed its address elsewhere.
 	DrainTimeout time.Duration
-	// Trace writes the frames of one client. Default nil: none.
+	// Trace, if set, prints the frames of one client.
 	Trace *Trace
-	// Logger gets one line per error. Default: discard.
+	// Logger gets one line for each error. By default, the lines are discarded.
 	Logger *slog.Logger
-	// Registerer gets the proxy's metrics. Default: none are registered.
+	// Registerer, if set, gets the proxy's metrics.
 	Registerer prometheus.Registerer
 }
 
-// complete fills in defaults and checks the endpoints. It returns how many sessions there can
-// be; 0: any number.
+// complete fills in the defaults and checks the endpoints. It returns the maximum number of sessions, or 0 if there is
+// no limit.
 func (o *Options) complete() (sessions int, err error) {
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, limits.MaxRequestBytes)
 	o.MaxResponseBytes = cmp.Or(o.MaxResponseBytes, limits.MaxResponseBytes)

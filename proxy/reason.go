@@ -11,7 +11,7 @@ import (
 	"tiergate/rewrite"
 )
 
-// reason says why a session ended: the closed set of a metric's label.
+// reason says why a session ended. The values are a closed set, because they are the label of a metric.
 type reason uint8
 
 const (
@@ -51,10 +51,10 @@ func (r reason) sentence() string { return reasonTexts[r].sentence }
 // isError reports whether the reason is logged as a warning.
 func (r reason) isError() bool { return r >= reasonDial }
 
-// refusal reports whether the client should try again, here or elsewhere: neither its own bytes nor
-// the broker's response caused the end.
+// refusal reports whether the client should try again, at this address or another. That is so if neither the client's
+// own bytes nor the broker's response caused the end.
 func (r reason) refusal() bool {
-	switch r { //nolint:exhaustive // all others are no refusals
+	switch r { //nolint:exhaustive // the other reasons are not refusals
 	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced,
 		reasonNoRequest, reasonNoProgress, reasonLookupTimeout, reasonRevoked, reasonThrottled, reasonMoved:
 		return true

@@ -13,36 +13,37 @@ import (
 	"tiergate/proxy/reactor"
 )
 
-// closeState is why and when a session ends. The zero value is a session that goes on.
+// closeState records why and when a session ends. A session that is not ending has the zero value.
 type closeState struct {
-	// reason is why stateClosing was entered.
+	// reason is why the session entered stateClosing.
 	reason reason
 	// first is the side that closed its direction first, or nil.
 	first *reactor.Conn
-	// protocolErr is why a peer's bytes are invalid; tlsErr is why its TLS ended.
+	// protocolErr says why a peer's bytes are invalid. tlsErr says why a peer's TLS ended.
 	protocolErr, tlsErr error
-	// deadline ends the session; zero means never.
+	// deadline is when the session is ended by force. The zero time means never.
 	deadline time.Time
-	// moved is how many bytes had been received or acknowledged at the last tick: see linger.
+	// moved is how many bytes had been received or acknowledged at the last tick. linger uses it to detect progress.
 	moved uint64
 }
 
-// closingTimeout is how long peers have to close their side in stateClosing. A peer that has not
-// received its last bytes gets longer: see delivering.
+// closingTimeout is how long the peers have to close their side in stateClosing. A peer that has not received its last
+// bytes gets more time: see delivering.
 const closingTimeout = 2 * time.Second
 
-// errBrokerReset ends a session whose client must get a reset too.
+// errBrokerReset ends a session whose broker has reset the connection. The client then gets a reset too.
 var errBrokerReset = errors.New("connection reset")
 
-// resetEarly reports whether a failed read is the broker's reset before the session was served, as when
-// a broker is killed. The client would mistake an ordinary end for missing TLS or SASL.
+// resetEarly reports whether a read failed because the broker reset the connection before the session was served, as
+// happens when a broker is killed. The reset must be passed on, because the client would mistake an ordinary close at
+// this point for missing TLS or SASL.
 func (f *flow) resetEarly(err error) bool {
 	s := f.session
 	return f.sender == PeerBroker && !s.seen.served && s.state == stateOpen && errors.Is(err, syscall.ECONNRESET)
 }
 
-// fail ends the session after a protocol error in a flow. As at a broker, the requests in front of
-// the invalid bytes are still served.
+// fail ends the session after a protocol error in a flow. If the client sent the invalid bytes, its earlier requests
+// are still served, as a broker would serve them.
 func (s *session) fail(f *flow, err error) {
 	s.ending.protocolErr = err
 	switch why := reasonOf(err); {
@@ -68,7 +69,7 @@ func (s *session) settle() {
 		}
 	}
 	if s.ending.protocolErr != nil && s.client.HungUp() {
-		// The client is not read after its invalid bytes, so its flow cannot pass the close on.
+		// Nothing is read from a client after its invalid bytes, so the flow of requests cannot pass its close on.
 		s.broker.Shutdown()
 	}
 	switch {
@@ -87,8 +88,9 @@ func (s *session) settle() {
 	}
 }
 
-// endIfRevoked ends the session if a reload has removed its subject, or has turned Identities on: then
-// its broker connection has tiergate's own certificate.
+// endIfRevoked ends the session if a reload no longer allows the client's subject, and reports whether it did. It also
+// ends the session if the reload has turned Identities on, because the session's broker connection still uses
+// tiergate's own certificate.
 func (s *session) endIfRevoked() bool {
 	now := s.endpoint.socket.endpoint.Load()
 	if now == s.endpoint || now.Identities == nil || now.Identities.Allows(s.subject) {
@@ -98,17 +100,17 @@ func (s *session) endIfRevoked() bool {
 	return true
 }
 
-// gone reports whether neither direction of a connection is left, as after a reset.
+// gone reports whether a connection can neither be read nor written, as after a reset.
 func gone(c *reactor.Conn) bool { return c.Ended() && c.Shut() }
 
-// leaving reports whether the session ends as soon as nothing is under way: the server drains,
-// or the session's route has ended and the client has had a response, or expects none. Then an
-// ordinary end makes it connect again.
+// leaving reports whether the session should end as soon as it is idle. That is so while the server drains. It is also
+// so if the session's route has ended, once the client has had a response or expects none: from then on, an ordinary
+// close makes the client connect again.
 func (s *session) leaving() bool {
 	return s.loop.draining || (s.seen.authenticated || s.seen.oneWay) && s.endpoint.route.over()
 }
 
-// endReason says which side left first.
+// endReason returns the reason for which the session is closing, or else says which side closed first.
 func (s *session) endReason() reason {
 	if s.state == stateClosing {
 		return s.ending.reason
@@ -122,8 +124,8 @@ func (s *session) endReason() reason {
 // idle reports whether no exchange is under way in either direction.
 func (s *session) idle() bool { return s.requests.frame.left == 0 && s.delivered() }
 
-// onlyProduces reports whether nothing is under way but requests without a response. A busy
-// producer with acks=0 may never be idle.
+// onlyProduces reports whether the only requests in progress are those that get no response. Such a session may leave
+// too, because a busy producer with acks=0 may never be idle.
 func (s *session) onlyProduces() bool {
 	return s.seen.oneWay && s.requests.stall == stallNone && s.requests.frame.part != partHold && s.responded()
 }
@@ -136,8 +138,9 @@ func (s *session) responded() bool {
 	return s.exchanges.len() == 0 && s.lookup == nil && s.memory.working == 0 && s.responses.frame.left == 0 && !s.client.HasUnsent()
 }
 
-// leave closes a session that is leaving. The client gets the end first, and the broker after the
-// client's own end: requests with acks=0 that are on their way would be lost without an error.
+// leave closes a session that is leaving. It shuts down the direction to the client first, and the direction to the
+// broker only after the client has closed too. Otherwise, requests with acks=0 that are still on their way would be
+// lost without an error.
 func (s *session) leave() {
 	if s.requests.stall != stallNone {
 		s.close(reasonDrained)
@@ -151,7 +154,7 @@ func (s *session) leave() {
 	s.settle()
 }
 
-// close ends the session without losing what was sent to either side.
+// close begins an orderly end of the session, which loses nothing that was already written to either side.
 func (s *session) close(why reason) {
 	s.state, s.ending.reason = stateClosing, why
 	s.ending.deadline = s.loop.now.Add(closingTimeout)
@@ -163,8 +166,8 @@ func (s *session) close(why reason) {
 	s.settle()
 }
 
-// delivering reports whether a closing session stays after its deadline, because a peer has not received
-// its last bytes. It stays until no byte has moved for LingerTimeout.
+// delivering reports whether a closing session must stay beyond its deadline, because a peer has not received its last
+// bytes. Such a session stays until no byte has moved for LingerTimeout.
 func (s *session) delivering() bool {
 	now := s.loop.now
 	if s.state != stateClosing || now.Sub(s.ending.deadline) >= s.opts().LingerTimeout || s.endpoint.route.expired(now) {
@@ -174,10 +177,10 @@ func (s *session) delivering() bool {
 	return unread || s.client.Delivering() || s.broker.Delivering()
 }
 
-// linger moves ending.deadline. A session one side of which has ended its direction lives on
-// for LingerTimeout after bytes have moved the last time: the other side may take long
-// to read what it was sent. An end that is not read yet, since output to the other side is pending,
-// counts.
+// linger extends the deadline of a half-closed or closing session while bytes still move. After one side has closed its
+// direction, the other side may take long to read what it was sent. So the session stays for LingerTimeout after the
+// last byte has moved. A close counts even if the proxy has not read it yet, which happens while output to the other
+// side is pending.
 func (s *session) linger() {
 	ended := s.requests.done || s.responses.done || s.client.HungUp() || s.broker.HungUp()
 	if !ended && s.state != stateClosing {
@@ -189,7 +192,7 @@ func (s *session) linger() {
 	case s.state == stateOpen && (moved != s.ending.moved || s.ending.deadline.IsZero()):
 		s.ending.deadline = now.Add(s.opts().LingerTimeout)
 	case s.state == stateClosing && moved != s.ending.moved && now.After(s.ending.deadline):
-		s.ending.deadline = now // delivering counts from here
+		s.ending.deadline = now // delivering measures LingerTimeout from this time.
 	}
 	s.ending.moved = moved
 }
@@ -212,7 +215,7 @@ func (s *session) end(why reason, err error) {
 	s.cancel()
 	s.leaveNode()
 	if !s.seen.served && !why.refusal() && !errors.Is(err, errBrokerReset) {
-		// Only refusals reset the client, as a broker that is down does: it then tries again.
+		// The client gets a reset only if it should try again, as it would with a broker that is down.
 		s.client.EndOnClose()
 	}
 	s.client.Close()
@@ -229,8 +232,8 @@ func (s *session) end(why reason, err error) {
 	s.endpoint.logEnd(s, why, err)
 }
 
-// noteTLS keeps why TLS ended, where the peer said so or its records cannot be read. In TLS 1.3
-// a broker says only after the handshake what it thinks of our certificate.
+// noteTLS records why TLS ended, if the peer sent an alert or its records cannot be decrypted. In TLS 1.3, a broker
+// refuses tiergate's certificate only after the handshake, so that refusal arrives here too.
 func (f *flow) noteTLS(err error) {
 	s, with := f.session, f.sender
 	switch {

@@ -11,22 +11,21 @@ import (
 )
 
 const (
-	// spliceMin is how much of an opaque frame must be left for its bytes to go through a
-	// pipe. Below it two more system calls cost more than the copy that they save, by the CPU
-	// time of all processes involved (docs/performance-detail.md has the table).
+	// spliceMin is how many bytes of an opaque frame must be left for them to go through a pipe. For fewer bytes, the
+	// two extra system calls cost more than the copy that they save, measured as the CPU time of all processes
+	// involved. docs/performance-detail.md has the figures.
 	spliceMin = 48 << 10
-	// spliceTail is the same for a frame of which a part was spliced: a shorter rest is read
-	// and written.
+	// spliceTail replaces spliceMin once a part of the frame has been spliced. A shorter rest is copied.
 	spliceTail = 4 << 10
-	// spliceReadSize is what is read, or looked at, at the front of the frame after a large
-	// one: enough for most heads, and little to copy.
+	// spliceReadSize is how many bytes are read or peeked from the frame that follows a large frame. It is enough for
+	// most heads, and cheap to copy.
 	spliceReadSize = 256
 )
 
-// piped reports whether large frames of the flow go through pipes, if there are any.
+// piped reports whether the flow can use pipes for its large frames.
 func (f *flow) piped() bool { return reactor.CanSplice && !f.encrypted() }
 
-// splicable reports whether n bytes that pass are enough to be spliced.
+// splicable reports whether n unchanged bytes are worth splicing in this flow.
 func (f *flow) splicable(n int64) bool { return n >= spliceMin && f.piped() }
 
 // splices reports whether the next bytes of the flow can go through a pipe.
@@ -38,9 +37,9 @@ func (f *flow) splices() bool {
 	return f.streams() >= least && len(f.carry) == 0 && f.from.CanRead() && !f.to.Shut() && f.piped()
 }
 
-// splice moves bytes from socket to pipe to socket: of the present frame, and of the large frames behind
-// it that are there already and fit. Sent one by one, each would cost a system call and a short segment. ok is
-// false when there is no pipe. An error is a protocol error.
+// splice moves bytes from one socket through a pipe to the other socket. After the current frame, it adds the large
+// frames that have already arrived and fit into the pipe. Sent one by one, each of them would cost a system call and a
+// short segment. ok is false if no pipe is available. An error is a protocol error.
 func (f *flow) splice() (moved int, ok bool, err error) {
 	defer f.to.Flush()
 	for {
@@ -65,15 +64,16 @@ func (f *flow) splice() (moved int, ok bool, err error) {
 		if !f.peeks() {
 			return moved, true, nil
 		}
-		// The end of the direction is not taken here: the session would close before the pipe is empty.
+		// PeekAhead leaves the sender's close for a later read. Otherwise the session would close before the pipe is
+		// empty.
 		if _, err := f.beginPeeked(f.from.PeekAhead(f.head())); err != nil || !f.splices() {
 			return moved, true, err
 		}
 	}
 }
 
-// peeks reports whether the next frame follows a large one, and may be begun without reading its head, which
-// is then spliced with the rest. A frame that will be changed must be read: its size field may change.
+// peeks reports whether the next frame may be begun by peeking at its head, so that the head is spliced with the rest.
+// This is done only after a large frame. A frame that will be changed must be read, because its size field may change.
 func (f *flow) peeks() bool {
 	return f.bulk && f.frame.left == 0 && len(f.carry) == 0 && f.from.CanRead() && f.piped() && f.handler.opaque()
 }
@@ -81,8 +81,8 @@ func (f *flow) peeks() bool {
 // head is the buffer for a peek.
 func (f *flow) head() []byte { return f.session.loop.buf[:spliceReadSize] }
 
-// peek begins the next frame if peeks allows it. It reports whether there is something to do for the caller
-// but to read.
+// peek begins the next frame if peeks allows it. It reports whether the state of the flow has changed. If it has not,
+// the caller goes on to read.
 func (f *flow) peek() (bool, error) {
 	if !f.peeks() {
 		return false, nil
@@ -95,19 +95,19 @@ func (f *flow) peek() (bool, error) {
 	return f.beginPeeked(n)
 }
 
-// beginPeeked is the rest of peek, with n bytes in head.
+// beginPeeked begins the frame whose first n bytes are in head. Its results are those of peek.
 func (f *flow) beginPeeked(n int) (bool, error) {
 	if n == 0 {
 		return false, nil
 	}
 	if f.sender == PeerClient && n >= codec.RequestFixedLen && codec.RequestKey(f.head()) == saslHandshakeKey {
-		return false, nil // it may stall the flow, and must be sent before
+		return false, nil // A handshake may stall the flow, so it must be read and sent first.
 	}
 	f.input.at = f.session.loop.watch.time()
 	err := f.begin(f.head()[:n])
 	switch {
 	case errors.Is(err, errNeedMore):
-		return false, nil // it is read, and carried over until more has come
+		return false, nil // The caller reads the incomplete head, and carries it over.
 	case errors.Is(err, errStalled):
 		return true, nil
 	}

@@ -3,11 +3,11 @@
 
 package reactor
 
-// backlog is bytes that wait to be written, oldest first. The zero value is empty, and an
-// empty one keeps no memory.
+// backlog holds bytes that wait to be written, oldest first. The zero value is empty, and an empty backlog keeps no
+// memory.
 type backlog struct {
 	bytes []byte
-	// done is how many of them were written.
+	// done is the number of bytes that have been written.
 	done int
 }
 
@@ -20,7 +20,7 @@ func (b *backlog) memory() int { return cap(b.bytes) }
 // front returns the bytes that wait.
 func (b *backlog) front() []byte { return b.bytes[b.done:] }
 
-// drop takes the first n bytes off.
+// drop removes the first n waiting bytes.
 func (b *backlog) drop(n int) {
 	if b.done += n; b.done == len(b.bytes) {
 		*b = backlog{}
@@ -30,13 +30,13 @@ func (b *backlog) drop(n int) {
 // add appends a copy of p.
 func (b *backlog) add(p []byte) {
 	if b.done > 0 && len(b.bytes)+len(p) > cap(b.bytes) {
-		// Rather than to grow by bytes that were written already.
+		// The slice must grow anyway, so leave the written bytes behind.
 		b.bytes, b.done = append([]byte(nil), b.bytes[b.done:]...), 0
 	}
 	b.bytes = append(b.bytes, p...)
 }
 
-// give appends p, which is the backlog's from then on.
+// give appends p and takes ownership of it, which saves a copy if the backlog is empty.
 func (b *backlog) give(p []byte) {
 	if b.len() > 0 {
 		b.add(p)

@@ -9,33 +9,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Conn is one socket of a loop, plaintext or with TLS. The zero value is not open: it has no
-// bytes and takes none. All methods are for the loop's goroutine. None calls the owner.
+// Conn is one socket of a loop, with or without TLS. The zero value is not open, and can neither be read nor written.
+// Only the loop's goroutine may call the methods, and no method calls the owner.
 type Conn struct {
 	loop  *Loop
 	owner Owner
 	fd    int
-	// open: the descriptor is ours. It is neither before Open nor after Close.
+	// open is set from Open until Close, while the Conn owns the descriptor.
 	open bool
-	// readable and writable are set by edges from the poller and cleared by EAGAIN, or
-	// by a read or write that moved less than it could. A connected socket has room, so
-	// writable is true from the start.
+	// readable and writable are set by the poller's events. They are cleared by EAGAIN, and by a short read or write. A
+	// newly connected socket has room, so writable starts as true.
 	readable, writable bool
 	// interest is what the poller reports; see watch.
 	interest Interest
-	// hungUp: the peer has ended its direction. A short read then does not mean that
-	// the socket is drained, since the end itself brings no further edge.
+	// hungUp is set once the peer has closed its direction. A short read then no longer means that the socket is
+	// drained: the close itself must still be read, and it causes no further event.
 	hungUp bool
-	// ended: read returned the end, or failed: nothing more comes from here.
+	// ended is set once a read has returned the peer's close or an error. Nothing more can be read.
 	ended bool
-	// shut: our direction was shut down, or writing failed: nothing more goes there.
+	// shut is set once the sending direction was shut down or a write has failed. Nothing more can be written.
 	shut bool
 	// lowWater is the mark that the socket has; see SetLowWater.
 	lowWater int
-	// unsent are bytes for this socket that it did not take yet. Under TLS they are
-	// plaintext that is not encrypted yet, and come after tls.sealed.
+	// unsent holds the bytes that the socket has not taken yet. With TLS they are still plaintext, and are sent after
+	// tls.sealed.
 	unsent backlog
-	// piped is a pipe with bytes for this socket, or nil. They come before unsent.
+	// piped is a pipe with bytes for this socket, or nil. Its bytes are sent before unsent.
 	piped *pipe
 	// taken counts the bytes that the socket took.
 	taken uint64
@@ -43,20 +42,20 @@ type Conn struct {
 	tls *TLS
 }
 
-// Owner is who a connection belongs to.
+// Owner receives the events of a connection.
 type Owner interface {
-	// Event is called on the loop when something has changed: for each of e that is true, the
-	// owner reads or writes until the connection has no more.
+	// Event is called on the loop when the socket's state has changed. For each direction that e reports, the owner
+	// reads or writes until the connection would block.
 	Event(c *Conn, e Edges)
 }
 
-// Open makes c the connection of a socket that the loop owns from then on. Events come after
-// Start.
+// Open initializes c with a socket, which the loop owns from then on. Events arrive only after Start.
 func (c *Conn) Open(l *Loop, s Socket, o Owner) {
 	*c = Conn{loop: l, owner: o, fd: s.fd, tls: s.tls, open: true, writable: true}
 }
 
-// Start has the poller report events. The connection is open also when it fails.
+// Start registers the socket with the poller. If Start fails, the connection is still open, and the owner must close
+// it.
 func (c *Conn) Start() error {
 	if err := c.loop.poller.Add(c.fd); err != nil {
 		return err
@@ -66,7 +65,8 @@ func (c *Conn) Start() error {
 	return nil
 }
 
-// Close closes the socket; bytes that it has not taken are lost. What is not open stays so.
+// Close closes the socket. Bytes that the socket has not taken are lost. Closing a connection that is not open does
+// nothing.
 func (c *Conn) Close() {
 	if !c.open {
 		return
@@ -80,30 +80,29 @@ func (c *Conn) Close() {
 	_ = c.loop.sys.Close(c.fd)
 }
 
-// ResetOnClose lets the close of the socket, also the one by the kernel when the process is
-// killed, reset the connection (RST) instead of ending it (FIN).
+// ResetOnClose makes a close of the socket send RST instead of FIN. This also applies when the kernel closes the socket
+// of a killed process.
 func (c *Conn) ResetOnClose() { _ = c.loop.sys.Linger(c.fd, &unix.Linger{Onoff: 1}) }
 
 // EndOnClose undoes ResetOnClose.
 func (c *Conn) EndOnClose() { _ = c.loop.sys.Linger(c.fd, &unix.Linger{}) }
 
-// CanRead reports whether reading may give bytes, or the end, now.
+// CanRead reports whether a read may now return bytes or the peer's close.
 func (c *Conn) CanRead() bool {
 	return !c.ended && (c.readable || c.tls != nil && c.tls.pending)
 }
 
-// AssumeReadable lets the owner read before the poller has reported new bytes. As after an event, the
-// owner then reads until there are none.
+// AssumeReadable lets the owner read before the poller has reported new bytes. As after an event, the owner must then
+// read until no bytes are left.
 func (c *Conn) AssumeReadable() { c.readable = true }
 
-// Ended reports whether reading is over: nothing more comes.
+// Ended reports whether nothing more can be read.
 func (c *Conn) Ended() bool { return c.ended }
 
-// HungUp reports whether the peer has ended its direction; bytes before that end may still be
-// there to read.
+// HungUp reports whether the peer has closed its direction. Bytes that it sent earlier may still be unread.
 func (c *Conn) HungUp() bool { return c.hungUp }
 
-// Shut reports whether writing is over: our direction has ended, or the peer is gone.
+// Shut reports whether nothing more can be written, because of Shutdown or because the peer is gone.
 func (c *Conn) Shut() bool { return c.shut }
 
 // HasUnsent reports whether bytes wait for the socket, in memory or in a pipe.
@@ -142,13 +141,13 @@ func (c *Conn) Unsent() int {
 // Taken returns how many bytes the socket has taken since Open.
 func (c *Conn) Taken() uint64 { return c.taken }
 
-// Memory returns how many bytes the connection keeps allocated for either direction. With TLS,
-// the buffer for one record is not in it: it stays as long as the connection.
+// Memory returns how many bytes the connection keeps allocated for both directions. It leaves out the buffer for one
+// TLS record, which lives as long as the connection.
 func (c *Conn) Memory() int {
 	if c.tls == nil {
 		return c.unsent.memory()
 	}
-	return c.unsent.memory() + c.tls.sealed.memory() + cap(c.tls.wire.in) + 2*max(0, c.tls.hidden-maxRecord) // a buffer that doubles
+	return c.unsent.memory() + c.tls.sealed.memory() + cap(c.tls.wire.in) + 2*max(0, c.tls.hidden-maxRecord) // crypto/tls doubles its buffer
 }
 
 // State is what a connection knows of its socket, for tests and other diagnostics.
@@ -156,7 +155,7 @@ type State struct {
 	Descriptor         int
 	Readable, Writable bool
 	Interest           Interest
-	// Piped: bytes wait in a pipe.
+	// Piped is set if bytes wait in a pipe.
 	Piped bool
 	// ReadAhead is how many bytes of ciphertext were read and not decrypted.
 	ReadAhead int
@@ -171,10 +170,10 @@ func (c *Conn) State() State {
 	return s
 }
 
-// Watch has the poller report what an owner waits for that reads all there is, and nothing else:
-// an event that changes nothing wakes the loop in vain. The owner calls Watch or Pause after each
-// piece of work with the connection. Interest changes only when it must, since each change costs
-// a system call.
+// Watch sets the poller's interest for an owner that reads all bytes as they arrive. The poller then reports only what
+// the owner waits for, because any other event would wake the loop for nothing. The owner calls Watch or Pause after
+// each piece of work on the connection. The interest is changed only when necessary, because each change costs a system
+// call.
 func (c *Conn) Watch() error {
 	if c.ended || !c.readable {
 		return c.watch(c.interest | InterestRead)
@@ -182,8 +181,8 @@ func (c *Conn) Watch() error {
 	return c.watch(c.interest)
 }
 
-// Pause is Watch for an owner that cannot use more bytes now: of a socket that is known to have
-// some, no more are reported.
+// Pause replaces Watch for an owner that cannot use more bytes now. Once the socket is known to have bytes, the poller
+// stops reporting new ones.
 func (c *Conn) Pause() error {
 	if c.ended || !c.readable {
 		return c.watch(c.interest | InterestRead)
@@ -191,9 +190,11 @@ func (c *Conn) Pause() error {
 	return c.watch(c.interest &^ InterestRead)
 }
 
-// SetLowWater has the socket reported as readable only when it has so many bytes; 0 means any. Its end,
-// a failure and a full receive buffer are reported too. An owner that uses marks calls it with each
-// Watch and Pause, because it does nothing until the socket is drained. Not every system has marks.
+// SetLowWater makes the poller report the socket as readable only when it has at least this many bytes. 0 means any
+// number. The peer's close, a failure and a full receive buffer are always reported.
+//
+// SetLowWater does nothing until the socket is drained, so an owner that uses marks must call it with each Watch and
+// Pause. It also does nothing on systems without low-water marks.
 func (c *Conn) SetLowWater(bytes int) error {
 	if bytes == c.lowWater || c.readable || c.ended || c.loop.sys.LowWater == nil {
 		return nil
@@ -222,14 +223,15 @@ func (c *Conn) TrimReceiveBuffer(limit int) {
 	}
 }
 
-// LimitUnsent bounds what the socket takes beyond the bytes that are in flight.
+// LimitUnsent bounds how many bytes the socket queues beyond those that are in flight.
 func (c *Conn) LimitUnsent(bytes int) {
 	if c.loop.sys.LimitUnsent != nil && !c.shut {
 		c.loop.sys.LimitUnsent(c.fd, bytes)
 	}
 }
 
-// watch sets the interest: as given in reading, and in writing where unsent bytes wait for room.
+// watch sets the poller's interest. It takes the interest in reading from want, and adds an interest in writing if
+// unsent bytes are waiting for room.
 func (c *Conn) watch(want Interest) error {
 	want &^= InterestWrite
 	if c.HasUnsent() && !c.writable {

@@ -1,43 +1,40 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package reactor moves bytes between sockets without a goroutine for each: event loops,
-// their poller, connections with TLS, and pipes in the kernel. It knows nothing of Kafka.
+// Package reactor moves bytes between sockets without a goroutine for each socket. It provides event loops, their
+// poller, connections with TLS, and kernel pipes. It knows nothing of Kafka.
 //
 // # How it is used
 //
 // A Loop is one goroutine around a Poller. Its owner makes it with NewLoop and calls Run in a
 // goroutine. Other goroutines reach it by Post, and end it by Stop.
 //
-// A connection begins in package net, on any goroutine: accepted or dialed, then a TLS Handshake
-// where it has one. Detach takes the Socket out of it, and Post brings that to a loop. There
-// Conn.Open and Conn.Start register it.
+// A connection begins in package net, on any goroutine. It is accepted or dialed there, and Handshake adds TLS if
+// needed. Detach takes the Socket out of the net.Conn, and Post brings the Socket to a loop. On the loop, Conn.Open and
+// Conn.Start register it.
 //
 //	net.Conn ──► Handshake ──► Detach ──► Post ──► Conn.Open, Start ──► Owner.Event ... Close
 //	any goroutine                         │ the loop's goroutine
 //
-// Events are edge-triggered. In Event the owner reads until Read returns 0 bytes, or until it
-// has done enough and calls Schedule to go on after the events of other connections. Not
-// reading is the back-pressure: the kernel's window closes and the sender waits. Afterwards the
-// owner calls Watch, or Pause if it cannot use more bytes now.
+// Events are edge-triggered. In Event, the owner reads until Read returns 0 bytes. It may also stop early and call
+// Schedule, to continue after the events of other connections. Afterwards the owner calls Watch, or Pause if it cannot
+// use more bytes now. Back-pressure comes from not reading: the TCP window closes, and the sender waits.
 //
 // # Who owns the bytes
 //
-// Read fills the caller's slice. Write keeps a copy of what the socket does not take;
-// WriteOwned keeps the slice itself, which is the connection's from then on. Splice leaves it in
-// a pipe. An owner that stops reading from one side while HasUnsent is true for the other thus
-// bounds the memory of both: what one Read brings, each way.
+// Read fills the caller's slice. If the socket does not take all bytes, Write keeps a copy of the rest, WriteOwned
+// keeps the caller's slice itself, and Splice leaves the rest in a pipe. An owner should stop reading from one
+// connection while HasUnsent is true for the other. The memory of the pair is then limited to one Read in each
+// direction.
 //
 // # Which goroutine
 //
-// Loop.Post, Loop.Stop, Handshake, Detach and Socket.Reset may be called by any goroutine,
-// everything else by the loop's only. So there are no locks. The package starts no goroutine, and
-// has no ticker: the owner calls Tick about once a second. A connection moves to another loop by
-// Conn.Leave on the one, and Conn.Join on the other.
+// Any goroutine may call Loop.Post, Loop.Stop, Handshake, Detach and Socket.Reset. Everything else is for the loop's
+// goroutine only, so there are no locks. The package starts no goroutine and has no ticker: the owner calls Tick about
+// once a second. To move a connection to another loop, call Conn.Leave on the old loop and Conn.Join on the new one.
 //
 // # Errors
 //
-// Writing does not fail: when the peer is gone, bytes are dropped, and reading tells why. Errors
-// of Start, Watch and Pause mean that this machine lacks something; the owner closes the
-// connection then.
+// Writes return no error. If the peer is gone, the bytes are dropped, and the next read returns the cause. An error of
+// Start, Watch or Pause means that this machine is short of a resource, and the owner must close the connection.
 package reactor

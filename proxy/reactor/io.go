@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrClosed is how reading says that the peer has ended its direction.
+// ErrClosed is returned by a read after the peer has closed its direction.
 var ErrClosed = errors.New("closed by the peer")
 
-// Read fills p from the connection. n is 0 with a nil error when there is nothing now;
-// after ErrClosed or another error nothing more will come.
+// Read fills p from the connection. It returns 0 and a nil error if no bytes are available now. After ErrClosed or any
+// other error, nothing more can be read.
 func (c *Conn) Read(p []byte) (int, error) {
 	if c.tls != nil {
 		return c.readTLS(p)
@@ -58,8 +58,8 @@ func (c *Conn) Peek(p []byte) (int, error) {
 	}
 }
 
-// PeekAhead is Peek that does not take the end: a later read finds that. After a failure nothing can be
-// sent any more.
+// PeekAhead is like Peek, but leaves the peer's close for a later read to find. If the connection has failed, PeekAhead
+// abandons it, so nothing more can be sent.
 func (c *Conn) PeekAhead(p []byte) int {
 	n, err := c.Peek(p)
 	c.ended = false
@@ -69,8 +69,8 @@ func (c *Conn) PeekAhead(p []byte) int {
 	return n
 }
 
-// received turns the result of a system call that takes bytes from the socket into that of
-// Read. call names it in errors.
+// received converts the result of a system call that takes bytes from the socket into the result of Read. call is the
+// system call's name, for errors.
 func (c *Conn) received(call string, n int, err error) (int, error) {
 	switch {
 	case err == nil && n == 0:
@@ -85,14 +85,13 @@ func (c *Conn) received(call string, n int, err error) (int, error) {
 	}
 }
 
-// Write gives p to the socket, and keeps a copy of what it does not take: p is the
-// caller's again on return. When writing fails the peer is gone; that is no error
-// here, since what the peer sent before may still be there to read. Bytes for a peer
-// that is gone are dropped.
+// Write gives p to the socket, and keeps a copy of the bytes that the socket does not take. The caller may reuse p
+// afterwards. If the write fails, the peer is gone, and the bytes are dropped. That is not reported as an error,
+// because bytes that the peer sent earlier may still be unread.
 func (c *Conn) Write(p []byte) { c.unsent.add(c.offer(p, c.loop.sys.Send)) }
 
-// WriteOwned is Write for bytes that become the connection's: what it does not take at once is
-// kept without a copy.
+// WriteOwned is like Write, but takes ownership of p. It keeps the bytes that the socket does not take without copying
+// them.
 func (c *Conn) WriteOwned(p []byte) {
 	if rest := len(c.offer(p, c.loop.sys.Send)); rest > 0 {
 		c.unsent.give(p)
@@ -100,12 +99,12 @@ func (c *Conn) WriteOwned(p []byte) {
 	}
 }
 
-// WriteMore is Write for bytes that are of no use without those that follow: the socket may keep a
-// short segment until then, or for about 200 ms (MSG_MORE).
+// WriteMore is like Write, for bytes that the peer cannot use without those that follow. The socket may hold back a
+// short segment until the next write, or for about 200 ms (MSG_MORE).
 func (c *Conn) WriteMore(p []byte) { c.unsent.add(c.offer(p, c.loop.sys.SendMore)) }
 
-// offer writes as much of p as the socket takes now, and returns the rest: all of p while
-// other bytes wait, nothing when the peer is gone.
+// offer writes as much of p as the socket takes now, and returns the rest. It returns all of p if earlier bytes are
+// still waiting, and nothing if the peer is gone.
 func (c *Conn) offer(p []byte, send func(fd int, p []byte) (int, error)) []byte {
 	for len(p) > 0 && !c.HasUnsent() && c.writable && !c.shut {
 		if c.tls == nil {
@@ -134,7 +133,7 @@ func (c *Conn) Flush() {
 		return
 	}
 	unsent := c.unsent
-	c.unsent = backlog{} // what offer writes does not wait behind itself
+	c.unsent = backlog{} // offer writes nothing while there are unsent bytes.
 	rest := c.offer(unsent.front(), c.loop.sys.Send)
 	if !c.shut {
 		unsent.drop(unsent.len() - len(rest))
@@ -142,8 +141,8 @@ func (c *Conn) Flush() {
 	}
 }
 
-// push writes until all is written or the socket takes no more, and returns how much
-// was written. A failed write shuts our direction.
+// push writes until all of p is written or the socket is full, and returns the number of bytes written. After a failed
+// write, it abandons the connection.
 func (c *Conn) push(p []byte, send func(fd int, p []byte) (int, error)) (done int) {
 	for done < len(p) {
 		c.loop.counts.Writes++
@@ -154,8 +153,7 @@ func (c *Conn) push(p []byte, send func(fd int, p []byte) (int, error)) (done in
 			c.loop.counts.Bytes += uint64(n)
 			c.taken += uint64(n)
 			if done < len(p) {
-				// A short write means that the socket's buffer is full; the edge that says
-				// it has room again comes after that.
+				// A short write means that the socket's buffer is full. The poller will report when it has room again.
 				c.writable = false
 				return done
 			}
@@ -180,14 +178,15 @@ func (c *Conn) Abandon() {
 	c.dropPipe()
 }
 
-// Shutdown ends our direction once there are no unsent bytes.
+// Shutdown closes the sending direction. It does nothing while there are unsent bytes, so the owner must call it again
+// after they are sent.
 func (c *Conn) Shutdown() {
 	if !c.shut && !c.HasUnsent() {
 		c.notifyClose()
 	}
 	if !c.shut && !c.HasUnsent() {
 		c.shut = true
-		// It fails only when the peer is gone, which reading will show.
+		// This fails only if the peer is gone, which the next read will show.
 		_ = c.loop.sys.Shutdown(c.fd, unix.SHUT_WR)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// ReadSize is the most that one read takes from a socket, in bytes. 64 KiB costs a bulk
-// transfer nothing against larger sizes and bounds what a stalled connection keeps.
+// ReadSize is the maximum number of bytes that one read takes from a socket. Bulk transfers are as fast with 64 KiB as
+// with larger sizes, and the size bounds the memory of a stalled connection.
 const ReadSize = 64 << 10
 
 // Loop is one goroutine, its poller and its connections. All methods but Post and Stop are for
@@ -17,18 +17,18 @@ const ReadSize = 64 << 10
 type Loop struct {
 	sys    *System
 	poller Poller
-	// conns finds a connection by its descriptor. An event of a descriptor that is not here
-	// is stale: its connection was closed earlier in the same round.
+	// conns maps descriptors to connections. An event for a descriptor that is not in the map is stale: its connection
+	// was closed earlier in the same round.
 	conns map[int]*Conn
 	// cipherIn and cipherOut hold ciphertext, and only during one call of a connection.
 	cipherIn, cipherOut []byte
-	// scheduled are tasks for after the events of the round that runs. spare is the slice that
-	// scheduled was before.
+	// scheduled holds the tasks that run after the events of the current round. spare is the previous round's slice,
+	// which is kept to save an allocation.
 	scheduled, spare []Task
 	pipes            pipes
 	counts           Counts
 	refusals         refusals
-	// noLowWater: the system has refused SO_RCVLOWAT.
+	// noLowWater is set once the system has refused SO_RCVLOWAT.
 	noLowWater bool
 }
 
@@ -38,21 +38,21 @@ type Task interface {
 	Run()
 }
 
-// Counts are what a loop has done.
+// Counts are the statistics of a loop.
 type Counts struct {
-	// Controls are system calls that change what is waited for.
+	// Controls counts the system calls that change which events are reported.
 	Controls uint64
-	// Reads and Writes are those of sockets, Splices those between a socket and a pipe.
+	// Reads and Writes count the system calls on sockets, and Splices those between a socket and a pipe.
 	Reads, Writes, Splices uint64
-	// Bytes is what the latter have moved; a splice from a socket and one to a socket count both.
+	// Bytes counts the bytes that reads, writes and splices have moved. A spliced byte counts twice: into the pipe, and
+	// out of it.
 	Bytes uint64
-	// Pipes is how many more pipes are open than before, PipesMissed how often there was none
-	// for a splice.
+	// Pipes is the change in the number of open pipes. PipesMissed counts how often no pipe was available for a splice.
 	Pipes       int
 	PipesMissed uint64
 }
 
-// NewLoop makes a loop, which owns the poller from then on. It may have maxPipes pipes.
+// NewLoop returns a loop that owns the poller, and may open up to maxPipes pipes.
 func NewLoop(p Poller, sys *System, maxPipes int) *Loop {
 	return &Loop{
 		sys: sys, poller: p, conns: map[int]*Conn{}, cipherIn: make([]byte, ReadSize),
@@ -60,11 +60,12 @@ func NewLoop(p Poller, sys *System, maxPipes int) *Loop {
 	}
 }
 
-// SharePipes has the pipes of l and other count together, against the limit of each. It comes before Run.
+// SharePipes makes the open pipes of l and other count together against each loop's limit. It must be called before
+// Run.
 func (l *Loop) SharePipes(other *Loop) { l.pipes.all = other.pipes.all }
 
-// Run serves events until a posted stop, or until the poller fails. Connections that are open
-// then stay open: their owners close them, and then the loop.
+// Run serves events until Stop is called or the poller fails. It leaves the connections open: their owners must close
+// them, and then close the loop.
 func (l *Loop) Run() error { return l.poller.Run(l.event, l.runScheduled) }
 
 // Close closes the poller and the pipes. All connections must be closed.
@@ -73,15 +74,14 @@ func (l *Loop) Close() {
 	l.pipes.close()
 }
 
-// Post has f run on the loop, after what was posted before. Safe for any goroutine. After the
-// loop's stop was posted, f never runs. It fails where the loop cannot be woken.
+// Post runs f on the loop, after all functions that were posted earlier. Any goroutine may call it. After Stop, f never
+// runs. Post fails if the loop cannot be woken.
 func (l *Loop) Post(f func()) error { return l.poller.Post(f) }
 
 // Stop ends Run after the tasks posted before it. Safe for any goroutine.
 func (l *Loop) Stop() { l.poller.Stop() }
 
-// Schedule has t run once after the other events of this round, so that one connection with
-// much to do does not hold up the others.
+// Schedule runs t once, after the other events of this round, so that a busy connection does not hold up the others.
 func (l *Loop) Schedule(t Task) {
 	l.scheduled = append(l.scheduled, t)
 	if len(l.scheduled) == 1 {
@@ -89,7 +89,7 @@ func (l *Loop) Schedule(t Task) {
 	}
 }
 
-// Unschedule undoes Schedule. It is for posted functions.
+// Unschedule undoes Schedule. Only posted functions may call it.
 func (l *Loop) Unschedule(t Task) {
 	l.scheduled = slices.DeleteFunc(l.scheduled, func(other Task) bool { return other == t })
 }
@@ -110,8 +110,8 @@ func (l *Loop) Tick() { l.pipes.trim() }
 // ClosePipes gives all unused pipes back to the system.
 func (l *Loop) ClosePipes() { l.pipes.close() }
 
-// Moved returns how many bytes have moved since the last TakeCounts: an event after which it is
-// the same was useless.
+// Moved returns how many bytes have moved since the last TakeCounts. If an event leaves this number unchanged, the
+// event was useless.
 func (l *Loop) Moved() uint64 { return l.counts.Bytes }
 
 // TakeCounts returns what the loop has done since the last call.

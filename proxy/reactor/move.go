@@ -5,8 +5,8 @@ package reactor
 
 import "errors"
 
-// Remover is a Poller that can stop watching a socket which stays open. Connections can only leave a
-// loop that has one.
+// Remover is a Poller that can stop watching a socket without closing it. Connections can leave a loop only if its
+// poller is a Remover.
 type Remover interface {
 	// Remove undoes Add.
 	Remove(fd int) error
@@ -18,8 +18,8 @@ func (l *Loop) CanMove() bool {
 	return ok
 }
 
-// Leave takes a started connection off its loop, with its unsent bytes and their pipe. Nothing may use
-// it until Join. After an error it stays on its loop, and its owner closes it.
+// Leave takes a started connection off its loop, together with its unsent bytes and their pipe. The connection must not
+// be used until Join. If Leave fails, the connection stays on its loop, and its owner must close it.
 func (c *Conn) Leave() error {
 	remover, ok := c.loop.poller.(Remover)
 	if !ok {
@@ -33,8 +33,8 @@ func (c *Conn) Leave() error {
 	return nil
 }
 
-// Join puts a connection that has left its loop on l, and is for l's goroutine. Start and Watch follow:
-// the poller then reports what has happened in between.
+// Join puts a connection on l after it has left another loop. It must be called on l's goroutine, and be followed by
+// Start and Watch. The poller then reports what happened during the move.
 func (c *Conn) Join(l *Loop) {
 	c.loop = l
 	l.pipes.own(c.piped, 1)

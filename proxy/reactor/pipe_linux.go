@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// pipeMin is the least capacity of a pipe that is worth its use.
+	// pipeMin is the smallest capacity at which a pipe is better than copying.
 	pipeMin = 128 << 10
 	// pipeSize is the capacity of a pipe. The kernel's default of 64 KiB would
 	// need eight times the system calls.
 	pipeSize = 512 << 10
-	// firstPipeSize is that of a loop's first pipe, which carries everything while no reader lags. It takes
-	// what a Fetch response has of a partition by default, and is the most that Linux allows by default.
+	// firstPipeSize is the capacity of a loop's first pipe, which carries all traffic as long as no reader lags. 1 MiB
+	// is Kafka's default for one partition in a Fetch response, and Linux's default maximum for a pipe.
 	firstPipeSize = 1 << 20
 )
 
@@ -40,23 +40,23 @@ type pipe struct {
 	filled int
 }
 
-// pipes are the idle pipes of a loop and how many it may have.
+// pipes is a loop's pool of pipes.
 type pipes struct {
 	sys  *System
 	idle []*pipe
 	open int
-	// all is how many are open on the loops that share limit. An unprivileged user may have 64 MiB in
-	// pipes (/proc/sys/fs/pipe-user-pages-soft).
+	// all counts the open pipes of all loops that share limit. An unprivileged user may have 64 MiB in pipes
+	// (/proc/sys/fs/pipe-user-pages-soft).
 	all   *atomic.Int64
 	limit int
-	// counted is what open was at the last count; none is how often there was no pipe since.
+	// counted is the value of open at the last call of count. none is how often take has found no pipe since then.
 	counted  int
 	none     uint64
 	refusals refusals
 }
 
-// take returns an empty pipe, or nil when there are as many as allowed or the system
-// has none: the bytes are copied then.
+// take returns an empty pipe. It returns nil if the limit is reached or the system has no pipe left, and the caller
+// then copies the bytes.
 func (p *pipes) take() *pipe {
 	if n := len(p.idle); n > 0 {
 		taken := p.idle[n-1]
@@ -85,11 +85,12 @@ func (p *pipes) make() *pipe {
 	}
 	size, err := p.resize(fds[1])
 	if err != nil || size < pipeMin {
-		// The soft limit of this user is reached: such a small pipe is worse than copying.
+		// This user's soft limit is reached, and such a small pipe is worse than copying.
 		_ = p.sys.Close(fds[0])
 		_ = p.sys.Close(fds[1])
 		if isRefusal(err) {
-			// That limit gives EPERM too, and passes. So the next frame tries again.
+			// The soft limit also causes EPERM, but only for a while. So pipes stay enabled, and the next frame tries
+			// again.
 			p.refusals.report("fcntl F_SETPIPE_SZ", err)
 		}
 		return nil
@@ -98,7 +99,7 @@ func (p *pipes) make() *pipe {
 	return &pipe{read: fds[0], write: fds[1], size: size}
 }
 
-// resize gives a new pipe its capacity, and returns that.
+// resize sets the capacity of a new pipe, and returns the capacity that it got.
 func (p *pipes) resize(fd int) (int, error) {
 	if p.open == 0 {
 		if size, err := p.sys.Resize(fd, firstPipeSize); err == nil {
@@ -108,7 +109,7 @@ func (p *pipes) resize(fd int) (int, error) {
 	return p.sys.Resize(fd, pipeSize)
 }
 
-// disable opens no more pipes, because the system has refused a call.
+// disable stops the use of pipes, because the system has refused a call.
 func (p *pipes) disable(call string, err error) {
 	p.limit = 0
 	p.close()
@@ -126,7 +127,7 @@ func (p *pipes) spliceRefused(err error) bool {
 	return isRefusal(err)
 }
 
-// give takes a pipe back. One that holds bytes is closed.
+// give returns a pipe to the pool. If the pipe still holds bytes, it is closed instead.
 func (p *pipes) give(back *pipe) {
 	if back.filled == 0 {
 		p.idle = append(p.idle, back)
@@ -143,14 +144,15 @@ func (p *pipes) drop(old *pipe) {
 	p.all.Add(-1)
 }
 
-// own counts a connection's pipe, if it has one, that comes from another loop (1) or goes there (-1).
+// own adjusts the count of open pipes when a connection joins the loop (n is 1) or leaves it (n is -1). moved is the
+// connection's pipe, or nil.
 func (p *pipes) own(moved *pipe, n int) {
 	if moved != nil {
 		p.open += n
 	}
 }
 
-// trim closes one idle pipe: a tick calls it, so that a quiet loop gives its pipes back.
+// trim closes one idle pipe. It is called at each tick, so that a quiet loop gives its pipes back to the system.
 func (p *pipes) trim() {
 	if n := len(p.idle); n > 0 {
 		p.drop(p.idle[n-1])

@@ -9,18 +9,18 @@ package reactor
 type Poller interface {
 	// Add registers a socket for InterestRead, edge-triggered.
 	Add(fd int) error
-	// Modify changes a socket's interest. What is so already is reported anew.
+	// Modify changes a socket's interest. If the socket is already ready for the new interest, that is reported again.
 	Modify(fd int, from, to Interest) error
-	// Post has f run between events, after what was posted before. Safe for any goroutine.
-	// After Stop was posted, f never runs.
+	// Post runs f between events, after all functions that were posted earlier. Any goroutine may call it. After Stop,
+	// f never runs.
 	Post(f func()) error
 	// Stop ends Run after the tasks posted before it. Safe for any goroutine.
 	Stop()
-	// Again has the function again called after the events of the present round.
+	// Again makes Run call its argument "again" after the events of the current round.
 	Again()
-	// Run calls event for each socket that changed, and again when Again was called.
+	// Run calls event for each socket whose state has changed. It calls "again" after each call of Again.
 	Run(event func(fd int, e Edges), again func()) error
-	// Count adds the system calls since the last Count.
+	// Count adds to c the system calls that were made since the last Count.
 	Count(c *Counts)
 	// Close closes the poller, after Run.
 	Close()
@@ -28,15 +28,14 @@ type Poller interface {
 
 // PollerOptions are the settings of a poller.
 type PollerOptions struct {
-	// WatchRuntime has the loop yield to goroutines as soon as their sockets are ready. One loop of a
-	// process should have it. It has an effect only on Linux.
+	// WatchRuntime makes the loop yield to goroutines as soon as their sockets are ready. Set it for one loop of a
+	// process. It has an effect only on Linux.
 	WatchRuntime bool
 	// NoYield leaves Go's scheduler alone: the loop never yields, whatever WatchRuntime says.
 	NoYield bool
 }
 
-// Interest is what the poller reports of a socket, beside the end of the peer's direction
-// and failures.
+// Interest selects the events that the poller reports for a socket. The peer's close and failures are always reported.
 type Interest uint8
 
 // The directions of a socket.
@@ -47,11 +46,11 @@ const (
 
 // Edges are what one event of the poller says about a socket.
 type Edges struct {
-	// Readable: there are new bytes, or the end. Writable: there is room again.
+	// Readable means that new bytes or the peer's close have arrived. Writable means that the socket has room again.
 	Readable, Writable bool
-	// HungUp: the peer has ended its direction. Failed: the connection is gone.
+	// HungUp means that the peer has closed its direction. Failed means that the connection is gone.
 	HungUp, Failed bool
-	// Urgent: the peer has sent TCP urgent data (MSG_OOB). Reads and splices stop there as if the
+	// Urgent means that the peer has sent TCP urgent data (MSG_OOB). Reads and splices stop at that data as if the
 	// socket were drained. Only Linux reports it.
 	Urgent bool
 }

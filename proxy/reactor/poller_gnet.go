@@ -19,20 +19,20 @@ import (
 // gnetPoller is gnet's poller, over epoll or kqueue.
 type gnetPoller struct {
 	gnet *netpoll.Poller
-	// wakeRead is readable when a round is to follow: that is after the events of the
-	// round that runs. (A task that posts itself would not do: netpoll runs tasks until
-	// none is left.)
+	// wakeRead and wakeSend are the ends of a pipe. Again writes to it, which causes another round after the events of
+	// the current one. A task that posts itself would starve the sockets, because netpoll runs tasks until none is
+	// left.
 	wakeRead, wakeSend int
-	// controls counts the calls that change what is waited for.
+	// controls counts the system calls that change which events are reported.
 	controls uint64
 	// scheduler is nil if the loop never yields.
 	scheduler *scheduler
 	// runtimePoller is the descriptor of the Go runtime's poller, or -1 if it is not watched.
 	runtimePoller int
-	// runtimeEvents limits the events of runtimePoller that are served.
+	// runtimeEvents limits how many events of runtimePoller are served in a row.
 	runtimeEvents burst
-	// yield is set when other goroutines may wait for the loop's processor. gnet yields only when there
-	// is no event, which may be never.
+	// yield is set if other goroutines may be waiting for the loop's processor. gnet itself yields only when there is
+	// no event, which may never happen under load.
 	yield bool
 }
 
@@ -102,20 +102,21 @@ func (p *gnetPoller) open(o PollerOptions) (err error) {
 	if p.scheduler, err = openScheduler(); err != nil || !o.WatchRuntime {
 		return err
 	}
-	// If it cannot be watched, goroutines wait as in any Go program whose processors are busy.
+	// If the runtime's poller cannot be watched, goroutines wait as long as in any Go program whose processors are
+	// busy.
 	if fd, found := p.scheduler.runtimePoller(); found && p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true) == nil {
 		p.runtimePoller = fd
 	}
 	return nil
 }
 
-// WatchesRuntime reports whether p has its loop yield as PollerOptions.WatchRuntime asks. Safe for any goroutine.
+// WatchesRuntime reports whether PollerOptions.WatchRuntime is in effect for p. Any goroutine may call it.
 func WatchesRuntime(p Poller) bool {
 	gnet, ok := p.(*gnetPoller)
 	return ok && gnet.runtimePoller >= 0
 }
 
-// Close closes the poller, after run.
+// Close implements Poller.
 func (p *gnetPoller) Close() {
 	_ = unix.Close(p.wakeRead)
 	_ = unix.Close(p.wakeSend)
@@ -125,8 +126,7 @@ func (p *gnetPoller) Close() {
 	}
 }
 
-// Post has f run between events, after what was posted before. Safe for any goroutine.
-// After stop was posted, f never runs.
+// Post implements Poller.
 func (p *gnetPoller) Post(f func()) error {
 	// High priority keeps all tasks in one queue, and so in order.
 	return p.gnet.Trigger(queue.HighPriority, func(any) error {
@@ -136,24 +136,24 @@ func (p *gnetPoller) Post(f func()) error {
 	}, nil)
 }
 
-// Stop ends run after the tasks posted before it. Safe for any goroutine.
+// Stop implements Poller.
 func (p *gnetPoller) Stop() {
 	_ = p.gnet.Trigger(queue.HighPriority, func(any) error { return gneterrors.ErrEngineShutdown }, nil)
 }
 
-// Again has the function again called after the events of the present round.
+// Again implements Poller.
 func (p *gnetPoller) Again() {
-	// A full pipe wakes too.
+	// The write fails if the pipe is full, but a full pipe wakes the loop too.
 	_, _ = unix.Write(p.wakeSend, []byte{0})
 }
 
-// Count adds the system calls since the last count. gnet's waits cannot be counted here.
+// Count implements Poller. It cannot count gnet's waits for events.
 func (p *gnetPoller) Count(c *Counts) {
 	c.Controls += p.controls
 	p.controls = 0
 }
 
-// Run calls event for each socket that changed, and again when Again was called.
+// Run implements Poller.
 func (p *gnetPoller) Run(event func(fd int, e Edges), again func()) error {
 	err := p.gnet.Polling(func(fd int, ev netpoll.IOEvent, flags netpoll.IOFlags) error {
 		if fd == p.runtimePoller && !p.runtimeEvents.allow(time.Now()) {
@@ -173,7 +173,7 @@ func (p *gnetPoller) Run(event func(fd int, e Edges), again func()) error {
 			again()
 		case p.runtimePoller:
 			p.scheduler.yield()
-			p.yield = true // to the goroutines that this has made runnable
+			p.yield = true // The runtime's poll has made more goroutines runnable.
 		default:
 			event(fd, edgesOf(ev, flags))
 		}

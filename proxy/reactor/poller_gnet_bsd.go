@@ -10,17 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Add registers a socket for both directions, always: kqueue reports them apart.
+// Add always registers a socket for both directions, because kqueue reports them separately.
 func (p *gnetPoller) Add(fd int) error {
 	p.controls++
 	return p.gnet.AddReadWrite(&netpoll.PollAttachment{FD: fd}, true)
 }
 
-// Modify does nothing; see add.
+// Modify does nothing, because Add has registered both directions.
 func (*gnetPoller) Modify(int, Interest, Interest) error { return nil }
 
-// edgesOf reads a kqueue event: one filter each, with the end of the peer's direction
-// as a flag.
+// edgesOf translates a kqueue event. Each event is for one filter, and a flag marks the peer's close.
 func edgesOf(ev netpoll.IOEvent, flags netpoll.IOFlags) Edges {
 	failed := netpoll.IsErrorEvent(ev, flags)
 	return Edges{

@@ -16,15 +16,15 @@ func (p *gnetPoller) Add(fd int) error {
 	return p.gnet.AddRead(&netpoll.PollAttachment{FD: fd}, true)
 }
 
-// Remove undoes Add. gnet has that for epoll only.
+// Remove undoes Add. gnet supports this only for epoll.
 func (p *gnetPoller) Remove(fd int) error {
 	p.controls++
 	return p.gnet.Delete(fd)
 }
 
-// Modify changes what is reported of a socket. gnet has no way to change a socket to
-// writing alone or to nothing: it is registered anew for writing then, which reports at
-// once that it has room, if it has.
+// Modify changes the events that are reported for a socket. gnet cannot change the interest to writing alone, or to
+// nothing. In these cases the socket is removed and registered again for writing, which causes an event at once if it
+// has room.
 func (p *gnetPoller) Modify(fd int, from, to Interest) error {
 	p.controls++
 	at := &netpoll.PollAttachment{FD: fd}
@@ -35,7 +35,7 @@ func (p *gnetPoller) Modify(fd int, from, to Interest) error {
 		return p.gnet.ModRead(at, true)
 	case from&InterestRead == 0:
 		p.controls--
-		return nil // for writing already
+		return nil // The socket is already registered for writing alone.
 	}
 	p.controls++
 	return errors.Join(p.gnet.Delete(fd), p.gnet.AddWrite(at, true))

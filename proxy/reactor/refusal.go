@@ -16,7 +16,7 @@ func isRefusal(err error) bool {
 	return slices.Contains([]unix.Errno{unix.EPERM, unix.EACCES, unix.ENOSYS, unix.EINVAL, unix.EOPNOTSUPP, unix.ENOPROTOOPT}, errno)
 }
 
-// refusals gets the system calls that were refused. It may be nil.
+// refusals is called for each system call that was refused. It may be nil.
 type refusals func(call string, err error)
 
 func (r refusals) report(call string, err error) {
@@ -25,6 +25,6 @@ func (r refusals) report(call string, err error) {
 	}
 }
 
-// OnRefusal has f called on the loop when the system refuses a call that is needed only for speed. The
-// loop does without it. f may be called again for the same call.
+// OnRefusal sets a function that the loop calls when the system refuses a system call that is needed only for speed.
+// The loop continues without that system call. f may be called more than once for the same one.
 func (l *Loop) OnRefusal(f func(call string, err error)) { l.refusals, l.pipes.refusals = f, f }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxYield is the longest wait of a loop that yields. It then runs as soon as the running goroutine
-	// blocks or is preempted. After runtime.Gosched it would wait for all goroutines.
+	// maxYield is the longest time that a yielding loop waits. After it, the loop runs as soon as the current goroutine
+	// blocks or is preempted. With runtime.Gosched, the loop would have to wait for all runnable goroutines.
 	maxYield = time.Millisecond
 	// searchedDescriptors bounds the search for the runtime's epoll. The runtime opens it for its first
 	// file or timer, so only inherited descriptors and a few others have lower numbers.
@@ -27,7 +27,7 @@ const (
 // 10 to 18 ms. A loop keeps its processor during short waits. So while all loops have traffic, each step
 // of a new connection would take that long (docs/gnet.md).
 type scheduler struct {
-	// fd is an eventfd, and file has it in the runtime's epoll.
+	// fd is an eventfd. Wrapping it in file registers it with the runtime's epoll.
 	fd   int
 	file *os.File
 }
@@ -40,8 +40,9 @@ func openScheduler() (*scheduler, error) {
 	return &scheduler{fd: fd, file: os.NewFile(uintptr(fd), "eventfd")}, nil
 }
 
-// runtimePoller returns the descriptor of the runtime's epoll, which stays the runtime's. It is readable
-// while goroutines have events. Go has no function for it, but only that epoll has the eventfd already.
+// runtimePoller returns the descriptor of the runtime's epoll, which is readable while goroutines have events. The
+// runtime still owns it. Go does not expose this descriptor, so runtimePoller searches for it: it is the only epoll
+// that already contains the eventfd.
 func (s *scheduler) runtimePoller() (fd int, found bool) {
 	for fd := range searchedDescriptors {
 		switch err := unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, s.fd, &unix.EpollEvent{}); {
@@ -71,7 +72,7 @@ func (s *scheduler) yield() {
 		_, err := unix.Write(s.fd, binary.NativeEndian.AppendUint64(nil, 1))
 		return err != nil
 	})
-	_ = s.file.SetReadDeadline(time.Time{}) // or its timer would wake a thread
+	_ = s.file.SetReadDeadline(time.Time{}) // Otherwise the deadline's timer would wake a thread.
 }
 
 func (s *scheduler) close() { _ = s.file.Close() }

@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Socket is a connected socket on its way to a loop, with its TLS if it has any. Whoever has it
-// owns the descriptor, and gives it to Conn.Open or to Reset.
+// Socket is a connected socket on its way to a loop, with its TLS state if it uses TLS. The holder of a Socket owns the
+// descriptor, and must pass it to Conn.Open or call Reset.
 type Socket struct {
 	fd  int
 	tls *TLS
 }
 
-// Detach takes the descriptor out of a connection of package net, which is closed in any case.
-// tls is what Handshake made over c, or nil. It may be called by any goroutine.
+// Detach takes the descriptor out of c, and closes c even if it fails. tls is the result of Handshake on c, or nil. Any
+// goroutine may call Detach.
 func Detach(c net.Conn, tls *TLS) (Socket, error) {
 	fd, err := detach(c)
 	if tls != nil {
@@ -44,7 +44,7 @@ func detach(c net.Conn) (int, error) {
 	fd, dupErr := -1, error(nil)
 	err = raw.Control(func(old uintptr) {
 		if fd, dupErr = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0); dupErr != nil {
-			_ = setLinger(int(old), &unix.Linger{Onoff: 1}) // reset: a client is to try again
+			_ = setLinger(int(old), &unix.Linger{Onoff: 1}) // A reset makes a client try again.
 		}
 	})
 	// Closing the original also takes it out of Go's own poller, explicitly; the
@@ -56,8 +56,7 @@ func detach(c net.Conn) (int, error) {
 	return fd, nil
 }
 
-// Reset closes a socket that no loop gets, and resets the connection (RST). It may be called by
-// any goroutine.
+// Reset closes a socket that will not be given to a loop, and resets the connection (RST). Any goroutine may call it.
 func (s Socket) Reset() {
 	_ = setLinger(s.fd, &unix.Linger{Onoff: 1})
 	_ = unix.Close(s.fd)

@@ -9,17 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Splice moves up to limit bytes from one plaintext connection to c inside the kernel, like a
-// Read and a Write; c must have no unsent bytes. What c does not take stays in a pipe, unsent. ok
-// is false, and nothing was done, when there is no pipe or the system refuses to splice.
+// Splice moves up to limit bytes from a plaintext connection to c inside the kernel. It has the effect of a Read and a
+// Write. c must have no unsent bytes. Bytes that c does not take stay in a pipe, and count as unsent. If no pipe is
+// available or the system refuses to splice, Splice does nothing and ok is false.
 func (c *Conn) Splice(from *Conn, limit int64) (n int, ok bool, err error) {
 	n, ok, err = c.Gather(from, limit)
 	c.Flush()
 	return n, ok, err
 }
 
-// Gather is Splice that leaves the bytes in the pipe until Flush. Further calls add to them, so that all
-// are sent with one system call, in full segments. n is 0 too when the pipe is full.
+// Gather is like Splice, but leaves the bytes in the pipe until Flush. Further calls add to them, so that all are sent
+// with one system call, in full segments. n is also 0 if the pipe is full.
 func (c *Conn) Gather(from *Conn, limit int64) (n int, ok bool, err error) {
 	if c.piped == nil {
 		if c.piped = c.loop.pipes.take(); c.piped == nil {
@@ -48,7 +48,7 @@ func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 			continue
 		}
 		if errors.Is(err, unix.EAGAIN) && p.filled > 0 {
-			return 0, false, nil // the pipe may be full: that says nothing of the socket
+			return 0, false, nil // The pipe may be full, so the socket may still be readable.
 		}
 		if err != nil && c.loop.pipes.spliceRefused(err) {
 			return 0, true, err
@@ -61,8 +61,8 @@ func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 	}
 }
 
-// flushPipe empties the pipe into the socket as far as it takes it, and gives the pipe
-// back when it is empty.
+// flushPipe moves as many bytes from the pipe to the socket as the socket takes. It gives the pipe back once it is
+// empty.
 func (c *Conn) flushPipe() {
 	p := c.piped
 	for p.filled > 0 && c.writable && !c.shut {

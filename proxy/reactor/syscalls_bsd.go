@@ -10,8 +10,8 @@ import "golang.org/x/sys/unix"
 // receive reads from a socket.
 func receive(fd int, p []byte) (int, error) { return unix.Read(fd, p) }
 
-// peek is receive that leaves the bytes where they are. There is no splice here, so nothing
-// ever does.
+// peek is like receive, but leaves the bytes in the socket. Peeking is only useful for splicing, which these systems
+// lack.
 func peek(fd int, p []byte) (int, error) {
 	n, _, err := unix.Recvfrom(fd, p, unix.MSG_DONTWAIT|unix.MSG_PEEK)
 	return n, err
@@ -20,9 +20,8 @@ func peek(fd int, p []byte) (int, error) {
 // send writes to a socket.
 func send(fd int, p []byte) (int, error) { return unix.Write(fd, p) }
 
-// sendMore is send for bytes that others follow at once. There is no splice here, so
-// nothing ever does.
+// sendMore is the same as send, because these systems have no MSG_MORE.
 func sendMore(fd int, p []byte) (int, error) { return send(fd, p) }
 
-// unacknowledged is System.Unacknowledged: not known here.
+// unacknowledged implements System.Unacknowledged. The number is unknown on these systems.
 func unacknowledged(int) int { return 0 }

@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The system calls that move bytes never block, so the scheduler need not know of them
-// either. Those of sockets, recvfrom and sendto, cost less than read and write, which
-// pass through the file system's layer: 7 % of a small exchange. unix.RawSyscall6 reaches
-// syscall.RawSyscall6 through two more calls, which cost 1 %.
+// The system calls that move bytes never block, so they are raw calls, which bypass Go's scheduler. recvfrom and sendto
+// are cheaper than read and write, which pass through the file system layer: the difference is 7 % of a small exchange.
+// syscall.RawSyscall6 is used directly, because unix.RawSyscall6 adds two function calls, which cost 1 %.
 
 // receive reads from a socket.
 func receive(fd int, p []byte) (int, error) { return receiveFrom(fd, p, unix.MSG_DONTWAIT) }
@@ -35,7 +34,7 @@ func send(fd int, p []byte) (int, error) {
 	return sendTo(fd, p, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 }
 
-// sendMore is send for bytes that others follow.
+// sendMore is like send, but tells the kernel that more bytes follow.
 func sendMore(fd int, p []byte) (int, error) {
 	return sendTo(fd, p, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL|unix.MSG_MORE)
 }

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Under the race detector the system calls are those of package syscall, which tell it that
-// what was done before a send is seen by who receives, in packages syscall and net.
+// Under the race detector, reads and writes go through package syscall. It tells the detector that everything before a
+// send happens before the matching receive in the packages syscall and net.
 
 // receive reads from a socket.
 func receive(fd int, p []byte) (int, error) { return syscall.Read(fd, p) }
@@ -26,7 +26,7 @@ func peek(fd int, p []byte) (int, error) {
 // send writes to a socket.
 func send(fd int, p []byte) (int, error) { return syscall.Write(fd, p) }
 
-// sendMore is send for bytes that others follow.
+// sendMore is like send, but tells the kernel that more bytes follow.
 func sendMore(fd int, p []byte) (int, error) {
 	return unix.SendmsgN(fd, p, nil, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL|unix.MSG_MORE)
 }

@@ -9,18 +9,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// System is what a loop and its connections use of the operating system beside the poller: one
-// call each, so that what is made of its result and its error stays in this package. Tests put
-// their own in place of Kernel's, to have calls fail that do so rarely, and to do without
-// sockets. No call may block.
+// System lists the system calls that a loop and its connections use, apart from the poller. Each function is a thin
+// wrapper, so that results and errors are interpreted in this package. Tests replace the functions of Kernel to cause
+// rare failures, or to run without sockets. No function may block.
 type System struct {
-	// Receive and Send move bytes of a socket. Peek is Receive that leaves them there, SendMore
-	// is Send for bytes that others follow.
+	// Receive and Send read from and write to a socket. Peek is like Receive, but leaves the bytes in the socket.
+	// SendMore is like Send, but tells the kernel that more bytes follow.
 	Receive, Peek, Send, SendMore func(fd int, p []byte) (int, error)
 	// Linger sets SO_LINGER: whether closing resets the connection.
 	Linger func(fd int, l *unix.Linger) error
-	// LowWater sets SO_RCVLOWAT. The poller reports a socket that has so many bytes already. It is
-	// nil on systems that do not promise that.
+	// LowWater sets SO_RCVLOWAT. If the socket already has that many bytes, the poller must report it. LowWater is nil
+	// on systems that do not guarantee this.
 	LowWater func(fd, bytes int) error
 	// TrimReceiveBuffer takes back what autotuning has added to a socket's receive buffer beyond limit bytes.
 	// It and LimitUnsent are nil on systems without them.
@@ -44,7 +43,7 @@ type System struct {
 	Pipe func(fds []int, flags int) error
 	// ReadPipe takes bytes out of a pipe as read(2) does.
 	ReadPipe func(fd int, p []byte) (int, error)
-	// Resize sets the capacity of the pipe behind a descriptor and returns what it is then.
+	// Resize sets the capacity of a pipe, and returns the capacity that the pipe got.
 	Resize func(fd, size int) (int, error)
 }
 

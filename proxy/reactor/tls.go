@@ -16,32 +16,31 @@ import (
 type TLS struct {
 	conn *tls.Conn
 	wire *wire
-	// sealed are records that the socket did not take yet.
+	// sealed holds encrypted records that the socket has not taken yet.
 	sealed backlog
-	// pending: reading may give plaintext although the socket has nothing, since
-	// ciphertext was read ahead.
+	// pending is set if ciphertext was read ahead, so that a read may return plaintext although the socket is empty.
 	pending bool
-	// notified: close_notify was sent.
+	// notified is set once close_notify was sent.
 	notified bool
-	// notice is the length of that record.
+	// notice is the length of the close_notify record.
 	notice int
-	// broken is why reading ends once the data before it has been read.
+	// broken is the error that a read returns after the data in front of it has been read.
 	broken error
-	// hidden is how many bytes of ciphertext were taken since the last plaintext: those of an
-	// incomplete record or handshake message, which crypto/tls keeps.
+	// hidden counts the bytes of ciphertext that crypto/tls has taken since it last returned plaintext. They belong to
+	// an incomplete record or handshake message, which crypto/tls buffers.
 	hidden int
-	// updates is how many bytes of responses to key updates were written since nothing was
-	// unsent.
+	// updates counts the bytes of responses to key updates that were written since the connection last had no unsent
+	// bytes.
 	updates int
 }
 
-// wire is what crypto/tls takes for its connection. During the handshake, which runs on
-// a goroutine of its own, it is the real one; afterwards it is memory.
+// wire is the net.Conn under crypto/tls. During the handshake, which runs on its own goroutine, wire uses the real
+// connection. Afterwards it reads and writes memory.
 type wire struct {
 	net net.Conn
 	in  []byte
 	out []byte
-	// err is what reading ends in once in is empty.
+	// err is the error that Read returns once in is empty.
 	err error
 	// taken is how many bytes the last call of readTLS has taken from in.
 	taken int
@@ -72,8 +71,8 @@ func (w *wire) Read(p []byte) (int, error) {
 	}
 }
 
-// Write takes everything: crypto/tls could not go on after a failed write. What is fed
-// in is bounded by sealedPiece.
+// Write always takes all bytes, because crypto/tls cannot continue after a failed write. sealedPiece bounds how much is
+// written at a time.
 func (w *wire) Write(p []byte) (int, error) {
 	if w.net != nil {
 		return w.net.Write(p)
@@ -96,14 +95,14 @@ func (w *wire) SetDeadline(time.Time) error      { return nil }
 func (w *wire) SetReadDeadline(time.Time) error  { return nil }
 func (w *wire) SetWriteDeadline(time.Time) error { return nil }
 
-// Handshake runs a TLS handshake over c. side is tls.Server or tls.Client, prefix was read from
-// c already. It blocks until ctx ends, so it is for goroutines other than loops. Detach then
-// takes the descriptor; bytes that the handshake read ahead stay in the result. When it fails, c
-// is closed and the error is that of crypto/tls.
+// Handshake runs a TLS handshake over c. side is tls.Server or tls.Client, and prefix holds bytes that were already
+// read from c. Handshake blocks, at most until ctx ends, so a loop must not call it. Pass the result to Detach: it
+// keeps the bytes that the handshake has read ahead. If the handshake fails, c is closed, and the error of crypto/tls
+// is returned.
 func Handshake(ctx context.Context, c net.Conn, prefix []byte, side func(net.Conn, *tls.Config) *tls.Conn, config *tls.Config) (*TLS, error) {
 	w := &wire{net: c, in: prefix}
 	if !config.DynamicRecordSizingDisabled {
-		// Large records: small ones would only cost CPU time where much is sent.
+		// Always send large records, because small ones only cost more CPU time in bulk transfers.
 		config = config.Clone()
 		config.DynamicRecordSizingDisabled = true
 	}

@@ -22,8 +22,8 @@ func (c *Conn) ServerName() string {
 	return c.tls.conn.ConnectionState().ServerName
 }
 
-// Cost returns how many bytes the last Read has taken from the socket, where that may be far
-// more than it gave: with TLS. It is 0 without.
+// Cost returns how many bytes of ciphertext the last Read has consumed, which can be far more than the plaintext that
+// it returned. Without TLS, Cost returns 0.
 func (c *Conn) Cost() int {
 	if c.tls == nil {
 		return 0
@@ -53,7 +53,7 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 		switch {
 		case err == nil:
 		case errors.Is(err, againError{}):
-			w.in = nil // all was taken
+			w.in = nil // crypto/tls has consumed all ciphertext.
 			if !c.readable {
 				c.tls.pending = false
 				return n, nil
@@ -71,9 +71,9 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 					w.err = err
 				}
 			}
-			w.in = in[:m:m] // the rest of the array is the loop's
+			w.in = in[:m:m] // The rest of the array belongs to the loop.
 		case n > 0:
-			// It is for the next call: crypto/tls does not return every error again.
+			// Keep the error for the next call, because crypto/tls does not repeat every error.
 			c.tls.broken = err
 			w.in = nil
 			c.tls.pending = true
@@ -89,35 +89,35 @@ func (c *Conn) readTLS(p []byte) (n int, err error) {
 			return 0, fmt.Errorf("TLS: %w", err)
 		}
 	}
-	// The loop's buffer is another session's next. Only a small p, or a peer that sends
-	// little but key updates, leaves something.
+	// Another session uses the loop's buffer next, so copy the remaining ciphertext. Some remains only if p is small,
+	// or if the peer sends mostly key updates.
 	w.in = bytes.Clone(w.in)
 	c.tls.pending = true
 	return n, nil
 }
 
-// maxRecord is more than the plaintext of a TLS record has (RFC 8446, 5.1: 2^14 bytes): what
-// crypto/tls may hold back of an unfinished record. So much room is left in p when
-// ciphertext is read: then all of it goes into p, and nothing is left to be kept.
+// maxRecord exceeds the plaintext of one TLS record (2^14 bytes, RFC 8446, 5.1), and so also what crypto/tls can hold
+// back of an incomplete record. readTLS leaves this much room in p when it reads ciphertext. All plaintext then fits
+// into p, and no ciphertext has to be kept.
 const maxRecord = 17 << 10
 
-// A peer may send key updates without end, 16 for each byte of data (crypto/tls,
-// maxUselessRecords), and request a response to each. So one call of readTLS takes little more
-// than maxTaken bytes, which Cost returns, for the sake of other connections; and reading fails
-// when the peer does not read the responses and maxKeyUpdates bytes wait for it.
+// A peer may send key updates without end, 16 for each byte of data (maxUselessRecords in crypto/tls), and request a
+// response to each. Two limits contain that. One call of readTLS consumes little more than maxTaken bytes, and Cost
+// reports them, so that other connections get their turn. And if the peer does not read the responses, reading fails
+// once maxKeyUpdates bytes are waiting for it.
 const (
-	// maxTaken is more than a read takes that gives what it can.
+	// maxTaken exceeds what a read of ordinary records consumes.
 	maxTaken      = 4 * ReadSize
 	maxKeyUpdates = 64 << 10
 )
 
-// ErrTLS is what reading ends in when the peer's records cannot be read on. An alert is an
-// error of crypto/tls instead; see IsAlert.
+// ErrTLS is returned by a read if the peer's records cannot be decrypted or parsed. An alert from the peer is returned
+// as an error of crypto/tls instead: see IsAlert.
 var ErrTLS = errors.New("TLS is broken")
 
 var errKeyUpdates = fmt.Errorf("%w: the peer requests key updates and does not read them", ErrTLS)
 
-// sendKeyUpdates sends what reading has made crypto/tls write: responses to key updates, or an
+// sendKeyUpdates sends the records that crypto/tls has written during a read. They are responses to key updates, or an
 // alert.
 func (c *Conn) sendKeyUpdates() error {
 	w := c.tls.wire
@@ -142,12 +142,12 @@ func IsAlert(err error) bool {
 	return errors.As(err, &remote) && remote.Op == "remote error"
 }
 
-// encrypt returns the ciphertext of p, in a buffer of the loop that the next call uses
-// again.
+// encrypt returns the ciphertext of p. The result points into a buffer of the loop, and is valid only until the next
+// call.
 func (c *Conn) encrypt(p []byte) []byte {
 	l, w := c.loop, c.tls.wire
 	w.out = l.cipherOut[:0]
-	// It fails only after an alert, which reading reports.
+	// This fails only after an alert, which the next read reports.
 	_, _ = c.tls.conn.Write(p)
 	out := w.out
 	w.out = nil
@@ -172,9 +172,8 @@ func (c *Conn) notifyClose() {
 	c.tls.wire.out = nil
 }
 
-// sealedPiece is how much plaintext is encrypted at a time. What the socket does not take
-// of it waits as records; what comes after waits as plaintext, so that a large response
-// is in memory once.
+// sealedPiece is how much plaintext is encrypted at a time. If the socket does not take a whole piece, the rest of the
+// piece waits as records, and all later bytes wait as plaintext. So a large response is in memory only once.
 const sealedPiece = 64 << 10
 
 // writeSealed gives records to the socket, after those that wait.
