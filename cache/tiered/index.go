@@ -11,17 +11,18 @@ import (
 
 // Limits bound the memory of an Index. Zero values mean the defaults.
 type Limits struct {
-	// Partitions with an uploaded or unfinished segment, those of deleted topics too.
-	// Default 200,000, about 50 MB. A partition past it is unknown, and so is every one that
-	// has no records from then on.
+	// Partitions bounds the partitions with an uploaded or unfinished segment, including those of deleted topics. The
+	// default is 200,000, which take about 50 MB. Once a partition has found no room, every partition that is not in
+	// the index is unknown.
 	Partitions int
-	// Epochs of one partition; past it the oldest is forgotten. Default 128.
+	// Epochs bounds the leader epochs of one partition. Beyond the limit, the oldest epoch is forgotten. The default is
+	// 128.
 	Epochs int
-	// InFlight segments of one partition; past it the oldest is evicted. Default 1,024: a
-	// copy that fails leaves one behind on Kafka 3.6 to 3.9, each task interval (30 s).
+	// InFlight bounds the segments in flight of one partition. Beyond the limit, the oldest is evicted. The default is
+	// 1,024, because on Kafka 3.6 to 3.9 a failing copy leaves one segment behind in each task interval (30 s).
 	InFlight int
-	// AllInFlight segments of all partitions. Default 100,000, about 10 MB. Past it each
-	// partition keeps the one that began last, and no other.
+	// AllInFlight bounds the segments in flight of all partitions together. The default is 100,000, which take about 10
+	// MB. Beyond the limit, each new segment evicts the oldest one of its partition, if there is one.
 	AllInFlight int
 }
 
@@ -37,25 +38,25 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Counts are what an Index holds now, and totals since its beginning.
+// Counts describe what an Index holds now, and what it has read since it was created.
 type Counts struct {
-	// Partitions that have records, and Unknown ones among them.
+	// Partitions counts the partitions that have records. Unknown counts those of them whose offsets are unknown.
 	Partitions, Unknown int
-	// Epochs over all partitions.
+	// Epochs counts the leader epochs of all partitions.
 	Epochs int
-	// InFlight segments: begun, neither finished nor deleted.
+	// InFlight counts the segments whose copy has begun, and that are neither finished nor deleted.
 	InFlight int
-	// Records read, those refused among them, and segments evicted. A record is refused when
-	// it is of a partition that finds no room.
+	// Records counts all records that were read. Refused counts those whose partition found no room. Evictions counts
+	// the evicted segments.
 	Records, Refused, Evictions uint64
 }
 
-// Highest is what is known of a partition.
+// Highest has the highest tiered offsets of a partition.
 type Highest struct {
 	// Epochs have the highest tiered offset of each leader epoch that uploaded something,
 	// newest epoch first.
 	Epochs []EpochOffset
-	// Cut says that there were more epochs, older than all of these.
+	// Cut is set if older epochs were forgotten because of Limits.Epochs.
 	Cut bool
 }
 
@@ -64,22 +65,22 @@ type partitionID struct {
 	partition int32
 }
 
-// partition is what is remembered of a partition.
+// partition is the state of one partition in the index.
 type partition struct {
-	highest []EpochOffset // by epoch
+	highest []EpochOffset // sorted by epoch
 	cut     bool          // older epochs were forgotten
-	lost    bool          // unknown for good
-	flights *flights      // nil: nothing in flight, nothing evicted
+	lost    bool          // the offsets are permanently unknown
+	flights *flights      // nil if no segment is in flight or evicted
 }
 
 // flights are the segments in flight of a partition.
 type flights struct {
 	segments []flight      // in the order in which they began
-	evicted  []EpochOffset // by epoch: the highest end of the segments that were evicted
-	missed   bool          // a segment was finished that may be an evicted one
+	evicted  []EpochOffset // the highest offsets of the evicted segments, sorted by epoch
+	missed   bool          // an unknown segment has finished, and it may be an evicted one
 }
 
-// flight is a segment in flight: what it will add when it is finished.
+// flight is a segment in flight, with the offsets that it will add when it is finished.
 type flight struct {
 	segment UUID
 	highest []EpochOffset
@@ -88,7 +89,7 @@ type flight struct {
 // source is one partition of the metadata topic.
 type source struct {
 	position int64 // offset of the next record
-	fault    error // why nothing can be known of its partitions
+	fault    error // why the partitions that it describes are unknown
 }
 
 // Index derives highest tiered offsets. It is not safe for concurrent use.
@@ -98,10 +99,10 @@ type Index struct {
 	partitions map[partitionID]*partition
 	full       bool // a partition found no room
 	counts     Counts
-	rec        record // of the last Apply, to use its memory again
+	rec        record // reused by each Apply, to save allocations
 }
 
-// New returns an Index that has read nothing of a metadata topic of so many partitions.
+// New returns an empty Index. sources is the number of partitions of the metadata topic.
 func New(sources int, limits Limits) *Index {
 	return &Index{limits: limits.withDefaults(), sources: make([]source, sources), partitions: make(map[partitionID]*partition)}
 }
@@ -109,27 +110,25 @@ func New(sources int, limits Limits) *Index {
 // Sources returns the number of partitions of the metadata topic.
 func (x *Index) Sources() int { return len(x.sources) }
 
-// Position returns the offset after the last record of a metadata partition; 0 at first.
+// Position returns the offset after the last record that was applied from a metadata partition. It starts at 0.
 func (x *Index) Position(source int32) int64 { return x.sources[source].position }
 
-// Seek says that a metadata partition is read from an offset on, without those before it.
+// Seek sets the position of a metadata partition, for a reader that starts at this offset.
 func (x *Index) Seek(source int32, offset int64) { x.sources[source].position = offset }
 
-// Fail makes every partition unknown, for good, whose records are in a metadata partition.
-// The first error stays.
+// Fail permanently marks as unknown all partitions that a metadata partition describes. Only the first error is kept.
 func (x *Index) Fail(source int32, err error) {
 	if s := &x.sources[source]; s.fault == nil {
 		s.fault = err
 	}
 }
 
-// Fault returns why nothing is known of the partitions whose records are in a metadata
-// partition, or nil.
+// Fault returns why the partitions that a metadata partition describes are unknown, or nil.
 func (x *Index) Fault(source int32) error { return x.sources[source].fault }
 
-// Apply takes the record at offset of a metadata partition; nil is the value of a
-// tombstone. Records of one metadata partition must come in order. Of value nothing is
-// kept. An error has made partitions unknown already (see Fault), and is for the log.
+// Apply processes the record at an offset of a metadata partition. value is nil for a tombstone, and is not kept. The
+// records of one metadata partition must be applied in order. An error only needs to be logged: Apply has already
+// marked the affected partitions as unknown (see Fault).
 func (x *Index) Apply(source int32, offset int64, value []byte) error {
 	x.sources[source].position = offset + 1
 	x.counts.Records++
@@ -142,7 +141,7 @@ func (x *Index) Apply(source int32, offset int64, value []byte) error {
 		return err
 	}
 	if r.key == keyPartitionDelete {
-		return nil // no version of Kafka writes it; the id of a deleted topic is looked up no more
+		return nil // No version of Kafka writes this record, and nobody looks up the id of a deleted topic.
 	}
 	astray := MetadataPartition(r.topic, r.partition, len(x.sources)) != source
 	p := x.partitions[partitionID{r.topic, r.partition}]
@@ -152,7 +151,7 @@ func (x *Index) Apply(source int32, offset int64, value []byte) error {
 	switch {
 	case p == nil: // no room, or an update of a segment that is not in flight
 	case astray:
-		p.lost = true // the order of its records is not known
+		p.lost = true // Records in different metadata partitions have no known order.
 	case r.key == keySegment:
 		x.begin(p, r)
 	default:
@@ -161,7 +160,7 @@ func (x *Index) Apply(source int32, offset int64, value []byte) error {
 	return nil
 }
 
-// add returns a new partition; nil when there is no room.
+// add adds a partition, or returns nil if there is no room.
 func (x *Index) add(id partitionID) *partition {
 	if len(x.partitions) >= x.limits.Partitions {
 		x.full = true
@@ -173,7 +172,7 @@ func (x *Index) add(id partitionID) *partition {
 	return p
 }
 
-// begin takes a segment into flight, unless it can add nothing any more.
+// begin records a segment as in flight, unless the partition already has offsets that are as high.
 func (x *Index) begin(p *partition, r *record) {
 	if p.has(r.highest) {
 		return
@@ -181,7 +180,7 @@ func (x *Index) begin(p *partition, r *record) {
 	if p.flights == nil {
 		p.flights = &flights{}
 	}
-	x.take(p, r.segment) // in case it begins again
+	x.take(p, r.segment) // The same record may have been sent twice.
 	p.flights.segments = append(p.flights.segments, flight{r.segment, slices.Clone(r.highest)})
 	x.counts.InFlight++
 	if n := len(p.flights.segments); n > x.limits.InFlight || n > 1 && x.counts.InFlight > x.limits.AllInFlight {
@@ -189,8 +188,7 @@ func (x *Index) begin(p *partition, r *record) {
 	}
 }
 
-// evict forgets the segment that has been in flight for longest, except for what it
-// would add.
+// evict forgets the segment that has been in flight for longest. It keeps only the offsets that the segment would add.
 func (x *Index) evict(p *partition) {
 	f := p.flights.segments[0]
 	x.take(p, f.segment)
@@ -203,9 +201,9 @@ func (x *Index) evict(p *partition) {
 	x.counts.Evictions++
 }
 
-// update takes a segment that is finished or to be deleted out of flight. One that is
-// not in flight adds nothing, unless it was evicted: RemotePartitionMetadataStore ignores
-// it too.
+// update handles a record which says that a segment is finished or is being deleted. If the segment is not in flight,
+// the record is ignored, as RemotePartitionMetadataStore does. But if it may be an evicted segment that has finished,
+// the partition becomes unknown.
 func (x *Index) update(p *partition, r *record) {
 	if p.flights == nil {
 		return
@@ -221,7 +219,7 @@ func (x *Index) update(p *partition, r *record) {
 	p.settle()
 }
 
-// take takes a segment out of flight, if it is in flight.
+// take removes a segment from those in flight, and reports whether it was there.
 func (x *Index) take(p *partition, segment UUID) (flight, bool) {
 	i := slices.IndexFunc(p.flights.segments, func(f flight) bool { return f.segment == segment })
 	if i < 0 {
@@ -233,8 +231,8 @@ func (x *Index) take(p *partition, segment UUID) (flight, bool) {
 	return f, true
 }
 
-// finish adds what a segment has, and forgets those that can add nothing any more:
-// segments whose copy failed, and what was evicted.
+// finish adds the offsets of a finished segment. It then forgets the segments in flight and the evicted offsets that
+// are no higher, because their copies have failed and no longer matter.
 func (x *Index) finish(p *partition, f flight) {
 	before := len(p.highest)
 	for _, e := range f.highest {
@@ -252,8 +250,8 @@ func (x *Index) finish(p *partition, f flight) {
 	}
 }
 
-// settle frees the flights that are none, and forgets a finished segment that was not an
-// evicted one, or has nothing to add any more.
+// settle cleans up once no evicted offsets are left. An unknown finished segment then cannot matter, so missed is
+// cleared. If no segment is in flight either, flights is freed.
 func (p *partition) settle() {
 	if len(p.flights.evicted) > 0 {
 		return
@@ -269,7 +267,8 @@ func (p *partition) known() bool {
 	return !p.lost && (p.flights == nil || !p.flights.missed)
 }
 
-// has says whether p has every epoch of want as high, or keeps none that is as old.
+// has reports whether p's offset is at least as high as the one in want, for every epoch of want. Epochs that p has
+// forgotten because of their age are ignored.
 func (p *partition) has(want []EpochOffset) bool {
 	for _, e := range want {
 		i, found := search(p.highest, e.Epoch)
@@ -281,8 +280,8 @@ func (p *partition) has(want []EpochOffset) bool {
 	return true
 }
 
-// Highest returns what is known of a partition. A partition without an uploaded segment
-// is known too, and has no epochs. The slice is the caller's.
+// Highest returns the highest tiered offsets of a partition, and whether they are known. A partition without an
+// uploaded segment is known, and has no epochs. The caller owns the slice.
 func (x *Index) Highest(topic UUID, number int32) (Highest, bool) {
 	if len(x.sources) == 0 || x.sources[MetadataPartition(topic, number, len(x.sources))].fault != nil {
 		return Highest{}, false
@@ -311,12 +310,12 @@ func (x *Index) Counts() Counts {
 	return n
 }
 
-// search finds the place of an epoch.
+// search returns the index at which an epoch is, or would be inserted.
 func search(in []EpochOffset, epoch int32) (int, bool) {
 	return slices.BinarySearchFunc(in, epoch, func(e EpochOffset, epoch int32) int { return cmp.Compare(e.Epoch, epoch) })
 }
 
-// raise sets the offset of an epoch unless it is as high already.
+// raise sets the offset of an epoch, unless the epoch already has a higher one.
 func raise(in []EpochOffset, e EpochOffset) []EpochOffset {
 	i, found := search(in, e.Epoch)
 	if !found {

@@ -5,8 +5,8 @@ package tiered
 
 import "encoding/binary"
 
-// MetadataPartition returns the partition of the metadata topic, which has n, that holds
-// the records of a partition (RemoteLogMetadataTopicPartitioner.metadataPartition).
+// MetadataPartition returns the partition of the metadata topic that holds the records of a partition. n is the number
+// of partitions of the metadata topic. Source: RemoteLogMetadataTopicPartitioner.metadataPartition.
 func MetadataPartition(topic UUID, partition int32, n int) int32 {
 	// Objects.hash(leastSignificantBits, mostSignificantBits, partition), in int32.
 	hash := uint32(1)

@@ -11,9 +11,8 @@ import (
 	"tiergate/codec"
 )
 
-// The head of a record's value, from AbstractApiMessageSerde and RemoteLogMetadataSerde:
-// three unsigned varints, the frame version, the API key and the message version. The
-// body follows, which is flexible from version 0 on.
+// A record's value begins with three unsigned varints: the frame version, the API key and the message version. The body
+// follows, and uses the flexible encoding in all versions. Sources: AbstractApiMessageSerde and RemoteLogMetadataSerde.
 const (
 	frameVersion   = 1
 	messageVersion = 0
@@ -47,22 +46,23 @@ type EpochOffset struct {
 	Offset int64
 }
 
-// record is what a record's value says, as far as it matters here.
+// record has the fields of a metadata record that this package needs.
 type record struct {
 	key       int8
 	topic     UUID
 	partition int32
 	segment   UUID
 	state     int8
-	// highest is, of a record that begins a segment, the last offset that the segment has
-	// of each of its epochs, by epoch.
+	// highest has the segment's last offset in each of its leader epochs, sorted by epoch. It is set only for a record
+	// that begins a segment.
 	highest []EpochOffset
-	// starts has the first offset of each epoch in it, in any order. start and end are its first and last offset.
+	// starts has the segment's first offset in each of its leader epochs, in any order. start and end are the first and
+	// the last offset of the segment.
 	starts                   []EpochOffset
 	start, end, maxTimestamp int64
 }
 
-// parse reads the value of a record. The slices of r are used again.
+// parse reads the value of a record into r, and reuses the slices of r.
 func parse(value []byte, r *record) error {
 	c := codec.NewCursor(value, codec.Flexible)
 	frame, key, version := c.Uvarint(), c.Uvarint(), c.Uvarint()
@@ -109,7 +109,7 @@ func (r *record) readSegment(c *codec.Cursor) {
 	c.Bytes() // CustomMetadata
 	r.state = c.Int8()
 	c.Tags()
-	// What RemoteLogSegmentMetadata and RemoteLogMetadataCache refuse too.
+	// Kafka refuses the same records, in RemoteLogSegmentMetadata and RemoteLogMetadataCache.
 	switch {
 	case c.Err() != nil:
 	case r.state != copyStarted:
@@ -124,9 +124,9 @@ func (r *record) readSegment(c *codec.Cursor) {
 	}
 }
 
-// ends turns the start of each epoch into the last offset of it: the one before the
-// start of the next higher epoch, and end for the last
-// (RemoteLogMetadataCache.highestOffsetForEpoch). Epochs come in the order of a hash map.
+// ends converts the first offset of each epoch into its last offset, in place. An epoch ends just before the next
+// higher epoch starts, and the highest epoch ends at end (RemoteLogMetadataCache.highestOffsetForEpoch). The epochs
+// must be sorted first, because Kafka writes them in the order of a hash map.
 func ends(starts []EpochOffset, end int64) []EpochOffset {
 	slices.SortStableFunc(starts, func(a, b EpochOffset) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	out := starts[:0]
@@ -135,7 +135,7 @@ func ends(starts []EpochOffset, end int64) []EpochOffset {
 		case i+1 == len(starts):
 			e.Offset = end
 		case starts[i+1].Epoch == e.Epoch:
-			continue // the later of two counts, as in a map
+			continue // If an epoch appears twice, the later entry wins, as in Kafka's map.
 		default:
 			e.Offset = starts[i+1].Offset - 1
 		}

@@ -11,17 +11,17 @@ import (
 	"slices"
 )
 
-// Why a partition has no Log.
+// Segments.Log returns these errors if the segments of a partition form no log.
 var (
-	// ErrNoSegment: no copy has finished, or all segments are deleted.
+	// ErrNoSegment means that no copy has finished, or that all segments are deleted.
 	ErrNoSegment = errors.New("remote storage has no segment of it")
-	// ErrGap: there are segments on both sides of offsets that none has.
+	// ErrGap means that some offsets between two segments are in no segment.
 	ErrGap = errors.New("its remote log has a gap")
-	// ErrAmbiguous: segments of two histories end where the newer ones begin.
+	// ErrAmbiguous means that segments of two different histories end where the newer segments begin.
 	ErrAmbiguous = errors.New("its remote segments are of histories that cannot be told apart")
 )
 
-// ErrFull is returned by Segments.Apply for one segment more than its limit.
+// ErrFull is returned by Segments.Apply when a segment exceeds the limit.
 var ErrFull = errors.New("too many remote segments")
 
 // Segments collects the remote segments of chosen partitions from all records of their metadata partition. A segment
@@ -33,7 +33,8 @@ type Segments struct {
 }
 
 type remoteSegment struct {
-	// epochs are in order. The first begins at start, or above it if the log did at the time of the copy.
+	// epochs are sorted. The first epoch begins at start, or above it if the log start was higher at the time of the
+	// copy.
 	epochs                   []EpochOffset
 	start, end, maxTimestamp int64
 	finished                 bool
@@ -41,7 +42,7 @@ type remoteSegment struct {
 
 func (s *remoteSegment) first() EpochOffset { return s.epochs[0] }
 
-// epochAt returns the leader epoch of one of its offsets.
+// epochAt returns the leader epoch of an offset in the segment.
 func (s *remoteSegment) epochAt(offset int64) int32 {
 	i := len(s.epochs) - 1
 	for i > 0 && s.epochs[i].Offset > offset {
@@ -55,12 +56,12 @@ func NewSegments(limit int) *Segments {
 	return &Segments{partitions: map[partitionID]map[UUID]*remoteSegment{}, room: limit}
 }
 
-// Choose adds a partition, before the first record.
+// Choose selects a partition whose segments are collected. It must be called before the first Apply.
 func (x *Segments) Choose(topic UUID, partition int32) {
 	x.partitions[partitionID{topic, partition}] = map[UUID]*remoteSegment{}
 }
 
-// Apply takes the value of the next record. After an error, nothing is known of any partition.
+// Apply processes the value of the next record. After an error, the results for all partitions are invalid.
 func (x *Segments) Apply(value []byte) error {
 	r := &x.rec
 	if err := parse(value, r); err != nil {
@@ -79,7 +80,7 @@ func (x *Segments) Apply(value []byte) error {
 		epochs, err := r.epochs()
 		segments[r.segment] = &remoteSegment{epochs: epochs, start: r.start, end: r.end, maxTimestamp: r.maxTimestamp}
 		return err
-	case r.key == keySegment || known == nil: // sent twice, or of a segment that is deleted
+	case r.key == keySegment || known == nil: // The record was sent twice, or its segment is already deleted.
 	case r.state == copyFinished:
 		known.finished = true
 	default:
@@ -111,24 +112,26 @@ func (r *record) epochs() ([]EpochOffset, error) {
 	return epochs, nil
 }
 
-// Log is what remote storage has of a partition.
+// Log describes the records of a partition that are in remote storage.
 type Log struct {
 	// Epochs have the first offset of each leader epoch, in order. The first is the log start.
 	Epochs []EpochOffset
 	// End is the offset after the last record.
 	End int64
-	// MaxTimestamp is that of the newest record, in milliseconds; below 0: none has one.
+	// MaxTimestamp is the highest timestamp of any record, in milliseconds. It is negative if no record has one.
 	MaxTimestamp int64
 	// FirstSegmentEnd is the offset after the oldest segment.
 	FirstSegmentEnd int64
 }
 
-// Log follows the newest leader epoch back through the segments whose copy has finished. After an unclean election,
-// others are of a history that the log has lost.
+// Log returns the log that the finished segments of a partition form. It starts at the newest leader epoch, and follows
+// that history backwards. After an unclean election, some segments can belong to a history that the log has lost. These
+// are left out.
 //
-// Two segments with the same leader epoch at an offset have the same records up to it. So a segment continues the log
-// downwards if it shares an offset and its epoch, or ends in the epoch with which the log begins. Where that epoch begins
-// with a segment, nothing links the two, and all older segments must agree on the epoch before it.
+// If two segments have the same leader epoch at an offset, they have the same records up to that offset. So an older
+// segment continues the log if it shares an offset and that offset's epoch with the log, or if it ends in the epoch
+// with which the log begins. If that epoch begins exactly at a segment boundary, nothing links the two sides. Then all
+// older segments that reach the boundary must agree on the epoch in front of it.
 func (x *Segments) Log(topic UUID, partition int32) (Log, error) {
 	var below []*remoteSegment
 	for _, s := range x.partitions[partitionID{topic, partition}] {
@@ -140,9 +143,10 @@ func (x *Segments) Log(topic UUID, partition int32) (Log, error) {
 		return Log{}, ErrNoSegment
 	}
 	slices.SortFunc(below, func(a, b *remoteSegment) int { return cmp.Or(cmp.Compare(b.end, a.end), cmp.Compare(a.start, b.start)) })
-	s := slices.MaxFunc(below, func(a, b *remoteSegment) int { return cmp.Compare(a.epochAt(a.end), b.epochAt(b.end)) }) // the first of equals
+	// If several segments end in the newest epoch, MaxFunc returns the first, which has the highest end.
+	s := slices.MaxFunc(below, func(a, b *remoteSegment) int { return cmp.Compare(a.epochAt(a.end), b.epochAt(b.end)) })
 	log := Log{End: s.end + 1, MaxTimestamp: -1}
-	var reaching []*remoteSegment // those that have the offset before the log's first
+	var reaching []*remoteSegment // the segments that contain the offset just below the log's current start
 	for from := (EpochOffset{-1, log.End}); s != nil; {
 		log.prepend(s, from.Offset)
 		if from = s.first(); from.Offset > s.start {
@@ -164,7 +168,8 @@ func (x *Segments) Log(topic UUID, partition int32) (Log, error) {
 	return log, nil
 }
 
-// prepend adds the part of a segment below an offset. The epochs are in reverse order.
+// prepend adds to the log the part of a segment that is below an offset. While the log is built, its epochs are in
+// reverse order.
 func (log *Log) prepend(s *remoteSegment, below int64) {
 	log.MaxTimestamp = max(log.MaxTimestamp, s.maxTimestamp)
 	log.FirstSegmentEnd = s.end + 1
@@ -179,7 +184,7 @@ func (log *Log) prepend(s *remoteSegment, below int64) {
 	}
 }
 
-// continuation returns the segment that has the log's offset before from, or nil.
+// continuation returns the segment that continues the log below from, or nil if there is none.
 func continuation(reaching []*remoteSegment, from EpochOffset) (older *remoteSegment, err error) {
 	for _, s := range reaching {
 		switch epoch := s.epochAt(from.Offset - 1); {
