@@ -10,25 +10,25 @@
 //   - Relay is a TCP relay in front of one address. NewLatency, NewBandwidth and NewCut are faults
 //     of one or several relays. Faults of different kinds may overlap.
 //
-// Faults that choose connections have a seed: the same seed and the same number of connections
-// give the same choice.
+// A fault that chooses connections at random has a seed. With the same seed and the same number of connections, it
+// makes the same choice.
 //
 // A relay handles streams of bytes and not packets. It cannot lose, duplicate or reorder a
 // packet, and its kernel acknowledges the bytes that it discards. Use netem(8) for such faults.
 //
-// # Why the relay is our own
+// # Why not toxiproxy
 //
 // Shopify's toxiproxy 2.5.0 does not work as a library here:
 //
-//   - A client that does not read (a slow consumer) blocks Toxics.AddToxicJson for ever, and
-//     by its lock every new connection: a toxic is added between two goroutines while one
-//     blocks in a send to the other (link.go, AddToxic and InterruptToxic). Removing a toxic
-//     gives up after 5 s and drops bytes (RemoveToxic, WriteOutput): the stream has a hole.
-//   - A connection that is cut while bytes are in flight leaks a goroutine: when the write
-//     ends (ToxicLink.write) nothing drains the channels after it.
-//   - reset_peer affects only later connections. Existing ones end with FIN, at the next byte,
-//     because ToxicLink.Start calls SetLinger(0).
-//   - The end of one direction closes both (ToxicLink.write closes its output), so a response
-//     after a half-close is lost.
-//   - Jitter uses the global source of randomness, without a seed.
+//   - If a client does not read (a slow consumer), Toxics.AddToxicJson blocks forever. It holds a lock meanwhile, so
+//     every new connection blocks too. The cause is that a toxic is inserted between two goroutines while one is
+//     blocked in a send to the other (link.go, AddToxic and InterruptToxic). Removing a toxic gives up after 5 s and
+//     drops bytes, which leaves a hole in the stream (RemoveToxic, WriteOutput).
+//   - Cutting a connection with bytes in flight leaks a goroutine, because nothing drains the channels after
+//     ToxicLink.write has ended.
+//   - reset_peer affects only later connections, because it is ToxicLink.Start that calls SetLinger(0). Existing
+//     connections end with FIN at their next byte.
+//   - The end of one direction closes both (ToxicLink.write closes its output), so a response after a half-close is
+//     lost.
+//   - Jitter uses the global source of randomness, so it cannot be seeded.
 package fault

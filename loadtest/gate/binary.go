@@ -18,9 +18,9 @@ import (
 // BinaryEnv names the environment variable with which the Makefile passes one binary to all tests.
 const BinaryEnv = "TIERGATE_TEST_BINARY"
 
-// Binary returns the path of tiergate. It is the first of these: the file that BinaryEnv names, the
-// program beside this one, a build into folder of the repository that the working directory is in,
-// and the program in PATH. With flags of go build, such as -race, the repository comes first.
+// Binary returns the path of tiergate. It tries, in this order: the file that BinaryEnv names, the tiergate beside this
+// program, a build of the repository that contains the working directory, and the tiergate in PATH. A build is written
+// to the directory folder. If flags for go build are given, such as -race, the build comes first.
 func Binary(ctx context.Context, folder string, flags ...string) (string, error) {
 	path, root := prebuilt(), buildRoot()
 	if root != "" && (path == "" || len(flags) > 0) {

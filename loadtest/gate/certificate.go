@@ -13,8 +13,8 @@ import (
 	"tiergate/internal/lab/authority"
 )
 
-// Certificate writes a self-signed certificate for 127.0.0.1 and its key (ECDSA on P-256) into one
-// file of folder. It returns the file's name and the configuration of clients that trust it.
+// Certificate writes a self-signed certificate for 127.0.0.1 and its key (ECDSA on P-256) into one file in the
+// directory folder. It returns the file's path, and a configuration for clients that trust the certificate.
 func Certificate(folder string) (file string, clients *tls.Config, err error) {
 	pair, err := authority.SelfSigned(authority.Leaf{Name: "127.0.0.1", Hosts: []string{"127.0.0.1"}})
 	if err != nil {

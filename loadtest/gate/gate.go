@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package gate runs tiergate as its users do: a process with a configuration file, whose
-// admin server says when it is ready. It knows the program from the outside only.
+// Package gate runs tiergate as its users do: as a process with a configuration file, whose admin port reports when it
+// is ready. It uses none of tiergate's internals. It also runs the proxies that tiergate is compared with.
 package gate
 
 import (
@@ -23,7 +23,7 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// Options of a gate.
+// Options configure a Gate.
 type Options struct {
 	// Binary is the program; see Binary.
 	Binary string
@@ -46,8 +46,8 @@ type Options struct {
 	MaxFiles int
 }
 
-// Gate is a tiergate process, or several one after the other with one configuration. Its
-// methods are for one goroutine, but for Get and Metric.
+// Gate is a tiergate process, which can be stopped and started again with the same configuration. Only Get and Metric
+// may be called concurrently.
 type Gate struct {
 	options Options
 	process *kafka.Process
@@ -101,7 +101,7 @@ func (g *Gate) AdminAddress() string { return g.options.Admin }
 // LogPath is the file that the process logs to, over all its runs.
 func (g *Gate) LogPath() string { return filepath.Join(g.options.Folder, g.options.Log) }
 
-// Process is the one that was started last; nil before.
+// Process returns the process that was started last, or nil before the first start.
 func (g *Gate) Process() *kafka.Process { return g.process }
 
 // Start starts the process and waits until it is ready. A process that does not become
@@ -156,8 +156,7 @@ func (g *Gate) AwaitReady(ctx context.Context, limit time.Duration) error {
 	})
 }
 
-// client opens a connection for each request: there is no connection that a restart of
-// tiergate could have closed.
+// client opens a new connection for each request, so that it never uses one that a restart of tiergate has closed.
 var client = http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 // Get returns a page of the admin server. A status other than 200 is an error.
@@ -204,8 +203,8 @@ func Series(page string) iter.Seq2[string, float64] {
 	}
 }
 
-// Metric returns the sum of all series of a metric whose labels hold each of the given
-// ones, written as in `mode="splice"`; 0 when there is none.
+// Metric returns the sum of all series of a metric that have all of the given labels, or 0 if there is no such series.
+// A label is written as in `mode="splice"`.
 func (g *Gate) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
 	page, err := g.Get(ctx, "/metrics")
 	if err != nil {
@@ -233,8 +232,7 @@ func (g *Gate) LogTail() string {
 	return strings.TrimSpace(string(log[max(0, len(log)-16*1024):]))
 }
 
-// Stop ends the process as a supervisor does, with SIGTERM. Another exit code than 0 is
-// an error.
+// Stop ends the process with SIGTERM, as a supervisor does. An exit code other than 0 is an error.
 func (g *Gate) Stop() error {
 	if err := g.process.Terminate(context.Background()); err != nil {
 		return err

@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// haproxy returns the command that runs HAProxy in the foreground, at its best for each kind of
-// work, found by trying: splice in both directions more than halves the CPU time of bulk and is
-// worse than none, also as splice-auto, for small frames. Pipes of 1 MiB save no more than those of
-// 512 KiB. Producers of large batches cost it a few percent less if it copies their small responses.
+// haproxy returns the command that runs HAProxy in the foreground, with the best settings that were found for each kind
+// of work. For bulk transfers, splicing in both directions more than halves the CPU time. For small frames it is worse
+// than copying, and so is splice-auto. Pipes of 1 MiB save no more than pipes of 512 KiB. For producers of large
+// batches, copying the small responses saves a few percent.
 func (r Relay) haproxy() (*exec.Cmd, error) {
 	splice, bufsize, bind := "", 16<<10, ""
 	switch {

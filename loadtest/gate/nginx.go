@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// findNginx returns the path of nginx, also where only root has sbin in the path, and the line
-// that loads its stream module, which is empty if the module is built in.
+// findNginx returns the path of nginx, even if /usr/sbin is not in PATH. It also returns the line that loads the stream
+// module, which is empty if the module is built in.
 func findNginx() (path, module string, err error) {
 	if path, err = exec.LookPath(Nginx); err != nil {
 		if path, err = exec.LookPath("/usr/sbin/nginx"); err != nil {
@@ -36,9 +36,9 @@ func findNginx() (path, module string, err error) {
 	return path, "load_module " + module + ";", err
 }
 
-// nginx returns the command that runs nginx in the foreground, at its best for this job: a large
-// buffer for bulk (each direction of a connection has one), and a listening socket for each
-// worker, so that connections spread over them.
+// nginx returns the command that runs nginx in the foreground, with its best settings for this job. Bulk transfers get
+// a large buffer for each direction of a connection. Each worker has its own listening socket, so that connections
+// spread over the workers.
 func (r Relay) nginx() (*exec.Cmd, error) {
 	path, module, err := findNginx()
 	if err != nil {

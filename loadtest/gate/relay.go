@@ -32,22 +32,22 @@ type Relay struct {
 	Program string
 	// Listen and Broker are host:port.
 	Listen, Broker string
-	// Threads is how many threads that move bytes it may have.
+	// Threads is the maximum number of threads that move bytes.
 	Threads int
-	// Folder keeps its configuration; one for each relay.
+	// Folder is the directory for the relay's configuration. Each relay needs its own.
 	Folder string
-	// Stderr takes its messages.
+	// Stderr receives the relay's messages.
 	Stderr io.Writer
 	Work   Work
 }
 
-// Work is the kind of work that a proxy is set for. The zero value is large frames over plain TCP.
+// Work is the kind of traffic that a proxy is configured for. The zero value means large frames over plain TCP.
 type Work struct {
-	// Small: frames of up to a few KiB.
+	// Small is set for frames of up to a few KiB.
 	Small bool
-	// Buffered: frames that cost HAProxy least if it copies them through large buffers.
+	// Buffered is set for traffic that costs HAProxy least if it copies the bytes through large buffers.
 	Buffered bool
-	// Requests: only the requests are large.
+	// Requests is set if only the requests are large.
 	Requests bool
 	// Certificate is a file with certificate and key, if clients use TLS.
 	Certificate string
@@ -109,8 +109,8 @@ func (r Relay) command() (*exec.Cmd, error) {
 	return cmd, err
 }
 
-// ready reports whether the relay accepts connections, and has all its workers: the sockets of
-// nginx listen earlier. stop ends the wait for a process that has ended.
+// ready returns nil if the relay accepts connections and has all its workers. The sockets of nginx listen before its
+// workers have started. If the process has ended, ready calls stop to end the wait.
 func (r Relay) ready(ctx context.Context, process *kafka.Process, stop func()) error {
 	if !process.Running() {
 		stop()

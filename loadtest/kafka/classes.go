@@ -20,15 +20,15 @@ import (
 // about a third of the CPU time of a start. The first cluster of a version lists those classes,
 // and a later one builds the archive.
 //
-// The value is the path of its files without their endings, and empty if there can be none.
+// The value is the path of the archive's files without their extensions. It is empty if no archive is possible.
 type classArchive string
 
-// archiveAfter is how many starts it takes to save what building the archive costs. It is built
-// after that many, so a version that runs rarely pays nothing.
+// archiveAfter is the number of starts after which the archive is built. That many starts would have saved what
+// building it costs, and a version that runs rarely pays nothing.
 const archiveAfter = 5
 
-// classes returns the archive for these jars and the java in PATH. It fits no other, and no jars
-// that were moved or copied.
+// classes returns the archive for these jars and the java in PATH. An archive does not work with another Java, or with
+// jars that were moved or copied, so its name is a hash of both.
 func (j Jars) classes() classArchive {
 	java, err := exec.LookPath("java")
 	if err != nil {
@@ -54,8 +54,8 @@ func (a classArchive) has(name string) bool {
 	return a != "" && err == nil
 }
 
-// options are those of a Java whose class path begins with the jars. Java ignores an archive that does not
-// fit, and must not say so in a tool's output.
+// options returns the options that make Java use the archive. The class path must begin with the jars. Java ignores an
+// archive that does not fit, and its message about that is turned off to keep a tool's output clean.
 func (a classArchive) options() []string {
 	if !a.has(a.file()) {
 		return nil
@@ -63,7 +63,8 @@ func (a classArchive) options() []string {
 	return []string{"-XX:SharedArchiveFile=" + a.file(), "-Xlog:cds*=off"}
 }
 
-// brokerOptions have a broker use the archive, or else list its classes in the file loaded.
+// brokerOptions returns the options that make a broker use the archive. If there is no list of classes yet, they make
+// the broker write one to the file loaded.
 func (a classArchive) brokerOptions(loaded string) []string {
 	if a != "" && !a.has(a.list()) {
 		return []string{"-XX:DumpLoadedClassList=" + loaded}
@@ -71,7 +72,8 @@ func (a classArchive) brokerOptions(loaded string) []string {
 	return a.options()
 }
 
-// keepList keeps the whole lines that a running broker has written to the file loaded.
+// keepList saves the list of classes that a running broker has written to the file loaded, without an incomplete last
+// line.
 func (a classArchive) keepList(loaded string) error {
 	if a == "" || a.has(a.list()) {
 		return nil
@@ -87,7 +89,7 @@ func (a classArchive) keepList(loaded string) error {
 	})
 }
 
-// count notes that more nodes start, a byte for each, and returns how many did before.
+// count records that more nodes start, as one byte for each in a file, and returns how many have started before.
 func (a classArchive) count(nodes int) (int64, error) {
 	f, err := os.OpenFile(string(a)+".starts", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -127,7 +129,7 @@ func (a classArchive) prepare(ctx context.Context, classPath string, nodes int) 
 	})
 }
 
-// publish has a file appear whole or not at all: half an archive crashes Java.
+// publish makes a file appear whole or not at all, because an incomplete archive crashes Java.
 func publish(name string, write func(tmp string) error) error {
 	dir, err := os.MkdirTemp(filepath.Dir(name), ".classes.")
 	if err != nil {

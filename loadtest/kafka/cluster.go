@@ -28,28 +28,28 @@ type TieredStorage uint8
 const (
 	// TieredStorageOff is remote.log.storage.system.enable=false.
 	TieredStorageOff TieredStorage = iota
-	// TieredStorageOn is a LocalTieredStorage in a folder that all nodes share.
+	// TieredStorageOn uses Kafka's LocalTieredStorage, in a directory that all nodes share.
 	TieredStorageOn
 )
 
 // Options describe a cluster. Version is required; everything else has a default.
 type Options struct {
-	// Version of Kafka, such as Kafka41.
+	// Version is the Kafka version, such as Kafka41.
 	Version string
-	// Nodes of the cluster. Default: one with node id 1.
+	// Nodes are the nodes of the cluster. The default is one node with id 1.
 	Nodes []NodeOptions
-	// TieredStorage of every node. Default: off.
+	// TieredStorage applies to every node. It is off by default.
 	TieredStorage TieredStorage
-	// Properties of every node, stronger than those of the launcher.
+	// Properties apply to every node, and override those of the launcher.
 	Properties map[string]string
 	// HeapMiB is the largest heap of a node. Default 384.
 	HeapMiB int
-	// JVM are more options of the nodes' Java.
+	// JVM has additional Java options for all nodes.
 	JVM []string
-	// Dir is where Launch creates a folder for the files of the cluster, which Close removes.
-	// Default: the system's folder for temporary files.
+	// Dir is where Launch creates a directory for the files of the cluster, which Close removes. The default is the
+	// system's temporary directory.
 	Dir string
-	// Dial connects the cluster's own clients to the nodes. Default: that of package net.
+	// Dial connects the cluster's own clients to the nodes. The default is the dialer of package net.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Logger gets the progress. Default: none.
 	Logger *slog.Logger
@@ -63,8 +63,8 @@ const (
 	RoleCombined Role = "broker,controller"
 	// RoleBroker is a broker only. Another node is the controller.
 	RoleBroker Role = "broker"
-	// RoleController is a controller only ("isolated"): it has the controller's listener and
-	// no other, so no client of brokers reaches it.
+	// RoleController is a controller only ("isolated"). It has no listener other than the controller's, so ordinary
+	// clients cannot reach it.
 	RoleController Role = "controller"
 )
 
@@ -74,15 +74,14 @@ type NodeOptions struct {
 	NodeID int32
 	// Role is what the node is. Default: RoleCombined.
 	Role Role
-	// Listeners in addition to PLAINTEXT, which every node has for other brokers and for
-	// Cluster's own clients.
+	// Listeners are added to PLAINTEXT, which every broker has for other brokers and for the cluster's own clients.
 	Listeners []Listener
-	// Properties of this node, stronger than Options.Properties.
+	// Properties apply to this node, and override Options.Properties.
 	Properties map[string]string
-	// JVM are more options of this node's Java, beside Options.JVM.
+	// JVM has Java options for this node, in addition to Options.JVM.
 	JVM []string
-	// Version of Kafka that this node runs, as in a rolling upgrade: Options.Version formats it, and
-	// so decides metadata.version. Default: Options.Version.
+	// Version is the Kafka version that this node runs, as during a rolling upgrade. The node is still formatted with
+	// Options.Version, which so decides metadata.version. The default is Options.Version.
 	Version string
 	// Host is the IP address at which the node listens. Default: 127.0.0.1.
 	Host string
@@ -92,18 +91,18 @@ type NodeOptions struct {
 
 // Listener is one more listener of a node.
 type Listener struct {
-	// Name, in capital letters, not PLAINTEXT or CONTROLLER.
+	// Name is in capital letters, and must not be PLAINTEXT or CONTROLLER.
 	Name string
-	// Protocol is PLAINTEXT (the default), SSL, SASL_PLAINTEXT or SASL_SSL. What the
-	// last three need besides goes into NodeOptions.Properties.
+	// Protocol is PLAINTEXT (the default), SSL, SASL_PLAINTEXT or SASL_SSL. Put the further settings that the last
+	// three need into NodeOptions.Properties.
 	Protocol string
-	// Port on the node's Host. Default: a free one.
+	// Port is the port on the node's Host. The default is a free port.
 	Port int
 	// Advertised is the host:port that is advertised to clients of this listener. Default: its
 	// own address.
 	Advertised string
-	// AdvertisedHost is advertised with the listener's own port, if Advertised is empty. A name
-	// that does not resolve shows which clients use it.
+	// AdvertisedHost is advertised with the listener's own port, if Advertised is empty. A test can use a name that
+	// does not resolve, to show which clients connect to the advertised address.
 	AdvertisedHost string
 }
 
@@ -164,8 +163,8 @@ func Launch(ctx context.Context, options Options) (*Cluster, error) {
 	return c, nil
 }
 
-// newFolder creates a folder whose name begins with prefix, and returns its absolute path, because
-// brokers run in folders of their own.
+// newFolder creates a directory whose name begins with prefix. It returns the absolute path, because each broker runs
+// in its own working directory.
 func newFolder(parent, prefix string) (string, error) {
 	if parent != "" {
 		if err := os.MkdirAll(parent, 0o755); err != nil {
@@ -215,7 +214,7 @@ func (c *Cluster) launch(ctx context.Context) error {
 	return nil
 }
 
-// layout gives every node its ports, folder and properties.
+// layout gives every node its ports, directory and properties.
 func (c *Cluster) layout() error {
 	nodes := c.options.Nodes
 	if len(nodes) == 0 {
@@ -286,7 +285,7 @@ func (c *Cluster) SetFeature(ctx context.Context, name string, level int16) erro
 	})
 }
 
-// Close kills every node and removes the folder of the cluster. Calling it again has no effect.
+// Close kills every node and removes the directory of the cluster. Calling it again has no effect.
 func (c *Cluster) Close() {
 	if c.client != nil {
 		c.client.Close()
@@ -299,7 +298,7 @@ func (c *Cluster) Close() {
 	}
 }
 
-// Admin returns a client of the PLAINTEXT listeners that Close closes.
+// Admin returns an admin client for the PLAINTEXT listeners. Cluster.Close closes it.
 func (c *Cluster) Admin() *kadm.Client { return c.admin }
 
 // Jars returns the jars that the cluster began with, for tools of the same version.
@@ -335,9 +334,8 @@ func (c *Cluster) BootstrapServers() []string {
 	return addrs
 }
 
-// Client returns a new franz-go client of the PLAINTEXT listeners, which the caller
-// must close. It produces uncompressed unless opts say otherwise: compressed records
-// fill no segment.
+// Client returns a new franz-go client for the PLAINTEXT listeners, which the caller must close. By default it does not
+// compress, because the tests' records would then be too small to fill segments.
 func (c *Cluster) Client(opts ...kgo.Opt) (*kgo.Client, error) {
 	all := append([]kgo.Opt{
 		kgo.SeedBrokers(c.BootstrapServers()...),

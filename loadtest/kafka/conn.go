@@ -126,9 +126,10 @@ func (c *Conn) Discard(ctx context.Context) (correlationID int32, size int, err 
 	return correlationID, size, err
 }
 
-// interruptReads has reads fail if ctx ends before stop is called.
+// interruptReads makes reads fail if ctx ends before stop is called.
 func (c *Conn) interruptReads(ctx context.Context) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) }) // fails once it is closed, as the read then does
+	// Setting the deadline fails only on a closed connection, where the read fails anyway.
+	return context.AfterFunc(ctx, func() { _ = c.conn.SetReadDeadline(time.Unix(1, 0)) })
 }
 
 // Request sends one request and returns its decoded response. No other request may be in flight.
@@ -200,19 +201,19 @@ func DecodeResponse(key, version int16, frame []byte) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// SASLHandshake is the version of SaslHandshake, and with it how tokens travel.
+// SASLHandshake is the version of SaslHandshake, which decides how tokens are framed.
 type SASLHandshake int16
 
 const (
-	// SASLHandshakeV0 is followed by tokens that are framed by their size and nothing
-	// else (KIP-43). Kafka 4.0 has it no more (KIP-896).
+	// SASLHandshakeV0 is followed by raw tokens, which have only a size field (KIP-43). Kafka 4.0 has removed it
+	// (KIP-896).
 	SASLHandshakeV0 SASLHandshake = 0
 	// SASLHandshakeV1 is followed by SaslAuthenticate requests (KIP-152).
 	SASLHandshakeV1 SASLHandshake = 1
 )
 
-// Authenticate authenticates the connection, for the first time or again. It returns how
-// long that lasts; 0: for ever, or not known.
+// Authenticate authenticates the connection, or authenticates it again. It returns the lifetime of the session, or 0 if
+// that is unlimited or unknown.
 func (c *Conn) Authenticate(ctx context.Context, as SASLHandshake, mechanism sasl.Mechanism) (time.Duration, error) {
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Version, handshake.Mechanism = int16(as), mechanism.Name()

@@ -1,20 +1,19 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package kafka runs real Kafka brokers for the load test and for tests: Kafka's own jars, fetched
-// once per version with Maven, started as plain Java processes, without containers.
+// Package kafka runs real Kafka brokers for the load test and for tests. It fetches Kafka's own jars with Maven, once
+// for each version, and starts them as plain Java processes without containers.
 //
-// What it offers, from the bottom up:
+// These are the main entry points:
 //
-//   - Fetch fills <repository>/.cache/kafka/<version>, and outside the repository tiergate/kafka in
-//     the user's cache (CacheEnv names another folder). Check returns an error that names what the
-//     machine lacks for that.
-//   - Launch runs one broker or several (combined KRaft roles), with tiered
-//     storage in a local folder or without. A broker keeps its ports and its logs over
-//     Stop, Kill and Start, so that restarts add leader epochs.
-//   - Jars.Run runs a Java command line tool of any version by class name.
-//   - Conn is a raw client: any request at any version, pipelined, bytes in and out.
+//   - Fetch downloads the jars into <repository>/.cache/kafka/<version>. Outside the repository, it uses
+//     tiergate/kafka in the user's cache directory. The variable CacheEnv can name another directory. Check reports
+//     which programs this machine lacks.
+//   - Launch runs one or more brokers with combined KRaft roles, optionally with tiered storage in a local directory.
+//     A broker keeps its ports and its logs across Stop, Kill and Start, so restarts add leader epochs.
+//   - Jars.Run runs one of Kafka's command line tools, of any version, by its class name.
+//   - Conn is a raw client. It can pipeline any request at any version, and gives access to the bytes.
 //
-// Everything listens on loopback, unless a node has a Host. Every process belongs to its own process group and,
-// on Linux, dies with the process that started it.
+// Everything listens on loopback, unless a node has a Host. Every process has its own process group. On Linux, it dies
+// with the process that started it.
 package kafka

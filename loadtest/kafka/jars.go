@@ -19,9 +19,9 @@ import (
 	"time"
 )
 
-// The versions that the tests run. Older ones lack the -6 timestamp: 3.6 to 3.8 end
-// ListOffsets at version 8, where -5 is missing too, 3.9 at 9, 4.0 and 4.1 at 10. Kafka43
-// is native and the oracle.
+// These are the Kafka versions that the tests run. Versions before 4.2 lack the timestamp -6. The highest ListOffsets
+// version is 8 in Kafka 3.6 to 3.8, which also lack -5, 9 in Kafka 3.9, and 10 in Kafka 4.0 and 4.1. Kafka43 supports
+// -6 itself, and is the tests' reference.
 const (
 	Kafka36 = "3.6.2"
 	Kafka37 = "3.7.2"
@@ -36,7 +36,7 @@ const (
 	KafkaNewest = Kafka44
 )
 
-// AtLeast reports whether a version of the form 4.1.1 is that of a release or a later one.
+// AtLeast reports whether a version of the form 4.1.1 is major.minor or later.
 func AtLeast(version string, major, minor int) bool {
 	var numbers []int
 	for part := range strings.SplitSeq(version, ".") {
@@ -49,9 +49,9 @@ func AtLeast(version string, major, minor int) bool {
 // CacheEnv names the environment variable that moves the cache of jars elsewhere.
 const CacheEnv = "TIERGATE_KAFKA_CACHE"
 
-// Jars is a folder with everything that one Kafka version needs to run.
+// Jars is a directory with everything that one Kafka version needs to run.
 type Jars struct {
-	// Version of Kafka.
+	// Version is the Kafka version.
 	Version string
 	// Dir holds lib/*.jar, and the pom.xml that they came from.
 	Dir string
@@ -87,14 +87,14 @@ func FetchClients(ctx context.Context, version string, log *slog.Logger) (string
 	return filepath.Join(dir, "lib", "kafka-clients-"+version+".jar"), err
 }
 
-// FetchLibrary returns the folder of the cache for that purpose and version. Its lib has a jar of
-// Maven's repositories, and those that it needs.
+// FetchLibrary returns the cache directory for that purpose and version. Its subdirectory lib has one jar from Maven's
+// repositories, and the jars that it depends on.
 func FetchLibrary(ctx context.Context, purpose, group, name, version string, log *slog.Logger) (string, error) {
 	return fetch(ctx, purpose+"-"+version, pom(artifact{group, name, version, ""}), log)
 }
 
-// fetch returns the folder of that name in the cache, with the pom and, in lib, its jars. What is
-// missing is fetched with Maven first, under a lock that parallel test processes share.
+// fetch returns the cache directory of that name, which has the pom and, in lib, its jars. If the directory is missing,
+// fetch first fills it with Maven, under a lock that parallel test processes share.
 func fetch(ctx context.Context, name string, pom []byte, log *slog.Logger) (string, error) {
 	if dir, err := cached(name, pom); err == nil {
 		return dir, nil
@@ -126,7 +126,7 @@ func fetch(ctx context.Context, name string, pom []byte, log *slog.Logger) (stri
 	return dir, nil
 }
 
-// runMaven fills a temporary folder, which is renamed to dir when it is complete.
+// runMaven fills a temporary directory, and renames it to dir when it is complete.
 func runMaven(ctx context.Context, dir string, pom []byte) error {
 	tmp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".")
 	if err != nil {
@@ -145,7 +145,7 @@ func runMaven(ctx context.Context, dir string, pom []byte) error {
 	return errors.Join(os.RemoveAll(dir), os.Rename(tmp, dir))
 }
 
-// cached returns a folder of the cache, if it was made from this pom.
+// cached returns a cache directory, or an error unless it was made from this pom.
 func cached(name string, pom []byte) (string, error) {
 	cache, err := cacheDir()
 	if err != nil {
@@ -159,8 +159,9 @@ func cached(name string, pom []byte) (string, error) {
 	return dir, err
 }
 
-// cacheDir returns the folder of all versions: CacheEnv; or .cache/kafka of the repository that the
-// working directory is in (go test runs in the package's folder); or tiergate/kafka in the user's cache.
+// cacheDir returns the directory that holds all versions. If the variable CacheEnv is set, it names that directory.
+// Otherwise it is .cache/kafka in the repository that contains the working directory (go test runs in the package's
+// directory). Outside the repository, it is tiergate/kafka in the user's cache directory.
 func cacheDir() (string, error) {
 	if dir := os.Getenv(CacheEnv); dir != "" {
 		return filepath.Abs(dir)
@@ -198,10 +199,10 @@ func Repository() (string, error) {
 // artifact is a jar in Maven's repositories.
 type artifact struct{ group, name, version, classifier string }
 
-// brokerJars is the pom of what a broker with LocalTieredStorage and the command line tools need.
-// LocalTieredStorage is in the test jar of kafka-storage, and needs that of
-// kafka-clients. slf4j-simple prints the brokers' log: Kafka 4 names no backend of
-// slf4j 1.7, and that of 3.9 (reload4j) is left out so that there is one.
+// brokerJars returns the pom for a broker with LocalTieredStorage, and for the command line tools. LocalTieredStorage
+// is in the test jar of kafka-storage, and needs the test jar of kafka-clients. slf4j-simple prints the brokers' log,
+// because Kafka 4 depends on no backend for slf4j 1.7. Kafka 3.9's own backend (reload4j) is excluded, so that there is
+// only one.
 func brokerJars(version string) []byte {
 	tests := "test"
 	if AtLeast(version, 4, 4) {
@@ -239,7 +240,7 @@ func pom(artifacts ...artifact) []byte {
 `)
 }
 
-// tail returns at most n last bytes, from the start of a line where there is one.
+// tail returns at most the last n bytes. If possible, the result begins at the start of a line.
 func tail(b []byte, n int) []byte {
 	if len(b) <= n {
 		return b

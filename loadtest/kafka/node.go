@@ -53,8 +53,8 @@ func (n *Node) Address() string { return n.at(n.listeners[0].Port) }
 // with (KIP-631); no client needs it.
 func (n *Node) ControllerAddress() string { return n.at(n.controllerPort) }
 
-// ListenerAddress returns the address at which the broker itself listens under that
-// name, whatever it advertises; it panics for a name that the node does not have.
+// ListenerAddress returns the address on which the broker listens for the named listener, which may differ from the
+// advertised address. It panics if the node has no such listener.
 func (n *Node) ListenerAddress(name string) string {
 	i := slices.IndexFunc(n.listeners, func(l Listener) bool { return l.Name == name })
 	if i < 0 {
@@ -63,8 +63,7 @@ func (n *Node) ListenerAddress(name string) string {
 	return n.at(n.listeners[i].Port)
 }
 
-// MoveListener gives a listener of a node that is down another port, which the node has
-// from its next start on.
+// MoveListener gives a listener another port, from the node's next start on. The node must be down.
 func (n *Node) MoveListener(name string) error {
 	i := slices.IndexFunc(n.listeners, func(l Listener) bool { return l.Name == name })
 	if i < 0 || n.Running() {
@@ -78,9 +77,9 @@ func (n *Node) MoveListener(name string) error {
 	return n.writeProperties()
 }
 
-// SetProperty sets one of the properties of a node that is down, which the node has from its
-// next start on. A dynamic config would come too late for what a broker does at its start: it
-// starts its followers before it applies them (BrokerMetadataPublisher).
+// SetProperty sets a property, from the node's next start on. The node must be down. A dynamic config would come too
+// late for some tests, because a broker starts its followers before it applies dynamic configs
+// (BrokerMetadataPublisher).
 func (n *Node) SetProperty(name, value string) error {
 	if n.Running() {
 		return fmt.Errorf("node %d is running", n.options.NodeID)
@@ -96,8 +95,8 @@ func (n *Node) SetProperty(name, value string) error {
 // Version returns the version of Kafka that the node runs or was last set to run.
 func (n *Node) Version() string { return n.jars.Version }
 
-// SetVersion has a node that is down run another version from its next start on, on the
-// data that it has, as in a rolling upgrade. The jars are fetched if need be.
+// SetVersion makes the node run another version on its existing data from its next start on, as in a rolling upgrade.
+// The node must be down. The jars are fetched if necessary.
 func (n *Node) SetVersion(ctx context.Context, version string) error {
 	if n.Running() {
 		return fmt.Errorf("node %d is running", n.options.NodeID)
@@ -181,7 +180,7 @@ func (n *Node) Wipe(ctx context.Context) error {
 	return n.format(ctx)
 }
 
-// format writes the metadata that a KRaft node wants to find before its first start.
+// format writes the metadata that a KRaft node needs before its first start.
 func (n *Node) format(ctx context.Context) error {
 	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", clusterID, "-c", n.PropertiesPath()}})
 	if err == nil && r.ExitCode != 0 {
@@ -230,8 +229,8 @@ func (n *Node) launch() error {
 	return nil
 }
 
-// waitReady waits until the broker responds to ApiVersions, is in its own Metadata, every
-// partition that it is in sync for has a leader, and tiered storage has initialised.
+// waitReady waits until the broker is fully up. It must respond to ApiVersions and appear in its own Metadata. Every
+// partition for which it is in sync must have a leader, and tiered storage must be initialized.
 func (n *Node) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, WaitTimeout)
 	defer cancel()
@@ -253,7 +252,7 @@ func (n *Node) waitReady(ctx context.Context) error {
 	return fmt.Errorf("node %d of Kafka %s: %w\n%s", n.options.NodeID, n.jars.Version, err, n.LogTail())
 }
 
-// ready is nil when the broker is as waitReady wants it.
+// ready returns nil if the conditions of waitReady hold.
 func (n *Node) ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -281,18 +280,18 @@ func (n *Node) ready(ctx context.Context) error {
 	return n.started()
 }
 
-// Lines of the broker's log, the same in 3.9 to 4.4.
+// These lines appear in the broker's log, and are the same in Kafka 3.9 to 4.4.
 const (
-	// All listeners are bound. One of them may respond while another still fails to bind,
-	// which ends the broker.
+	// startedLine means that all listeners are bound. Before it, one listener may already respond while another fails
+	// to bind, which ends the broker.
 	startedLine = "Kafka Server started"
-	// Tiered storage has its metadata topic. A broker that is stopped before that hangs for
-	// ever: TopicBasedRemoteLogMetadataManager.close joins the thread that waits for the
-	// topic, and the broker does not respond any more.
+	// remoteMetadataLine means that tiered storage has its metadata topic. A broker that is stopped before this line
+	// hangs forever: TopicBasedRemoteLogMetadataManager.close joins the thread that waits for the topic, and the broker
+	// no longer responds.
 	remoteMetadataLine = "Initialized topic-based RLMM resources successfully"
 )
 
-// started returns nil if the log of this run has the line that everything is up. No response of
+// started returns nil if the log of this run says that everything is up. The log must be read, because no response of
 // the broker has that information.
 func (n *Node) started() error {
 	log, err := os.ReadFile(n.LogPath())

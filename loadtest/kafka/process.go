@@ -93,7 +93,7 @@ func (p *Process) Kill() {
 	<-p.done
 }
 
-// signal has no effect on a process that has ended: its group id may be another's.
+// signal does nothing if the process has ended, because its group id may have been reused.
 func (p *Process) signal(sig syscall.Signal) {
 	if p.Running() {
 		_ = signalGroup(p.pid, sig) // it may have ended in between
@@ -112,8 +112,8 @@ func exitCode(err error) (code int, ok bool) {
 	return 0, false
 }
 
-// logTail returns the last lines of a log file for an error message, and before them the
-// last errors: a broker that gives up writes hundreds of lines about its shutdown.
+// logTail returns the last errors and the last lines of a log file, for an error message. The errors are picked out
+// because a broker that gives up writes hundreds of lines about its shutdown.
 func logTail(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -122,8 +122,8 @@ func logTail(path string) string {
 	return fmt.Sprintf("--- errors in %s\n%s--- its last lines\n%s", path, tail(errorLines(b), 4*1024), tail(b, 3*1024))
 }
 
-// errorLines returns the lines of level ERROR with the first few lines of what follows
-// each, the exception and where it came from.
+// errorLines returns the lines of level ERROR. Each comes with the next few lines, which have the exception and its
+// origin.
 func errorLines(log []byte) []byte {
 	const follow = 4
 	var out []byte
@@ -168,8 +168,8 @@ func Download(ctx context.Context, f func() error) error {
 	return err
 }
 
-// Poll calls cond every 50 ms until it returns nil, and gives up when ctx ends: the
-// error then is that of the last call.
+// Poll calls cond every 50 ms until it returns nil. If ctx ends first, Poll returns an error that includes the last
+// error of cond.
 func Poll(ctx context.Context, what string, cond func(context.Context) error) error {
 	for {
 		err := cond(ctx)

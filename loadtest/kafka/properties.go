@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// clusterID is any 22 characters of base64 (a Kafka Uuid); one for all clusters, since
-// none of them meets another.
+// clusterID is an arbitrary Kafka Uuid, which is 22 characters of base64. All clusters can share it, because they never
+// connect to each other.
 const clusterID = "dGllcmdhdGUtdGVzdHMtMQ"
 
 // baseProperties make a small, quick broker and controller.
@@ -48,15 +48,16 @@ func (n *Node) baseProperties() map[string]string {
 		// A started broker takes its partitions at its next heartbeat. In 4.1 this is also the time that
 		// the controller has for a response.
 		"broker.heartbeat.interval.ms": "1000",
-		// Controllers of a busy machine that do not hear of each other for the default of 2 s elect a new
-		// leader, again and again, and meanwhile no topic is created. One that is stopped resigns at once.
+		// On a busy machine, controllers may not hear from each other for the default of 2 s. They then keep electing a
+		// new leader, and no topic can be created. The longer timeout does not delay a restart, because a controller
+		// that is stopped resigns at once.
 		"controller.quorum.fetch.timeout.ms":   "10000",
 		"controller.quorum.request.timeout.ms": "10000",
 		// A broker ends if it is not registered by then. The default of a minute is short on a
 		// machine that is busy with other brokers.
 		"initial.broker.registration.timeout.ms": strconv.FormatInt(WaitTimeout.Milliseconds(), 10),
 
-		// Two cores and a small heap. The log cleaner alone would take 128 MiB of it.
+		// These settings fit two cores and a small heap. By default, the log cleaner alone would take 128 MiB.
 		"num.network.threads":                          "2",
 		"num.io.threads":                               "4",
 		"background.threads":                           "2",
@@ -72,7 +73,7 @@ func (n *Node) baseProperties() map[string]string {
 		"share.coordinator.state.topic.replication.factor": replicas,
 		"share.coordinator.state.topic.min.isr":            "1",
 
-		// Retention, and the copying of tiered topics, within a second or so.
+		// With these intervals, retention and uploads happen within about a second.
 		"log.retention.check.interval.ms": "500",
 		"log.initial.task.delay.ms":       "500",
 		"log.segment.delete.delay.ms":     "500",
@@ -80,15 +81,15 @@ func (n *Node) baseProperties() map[string]string {
 	if n.isBroker() {
 		p["advertised.listeners"] = strings.Join(advertised, ",")
 	} else {
-		p["listener.security.protocol.map"] += ",PLAINTEXT:PLAINTEXT" // checked, although there is none
+		p["listener.security.protocol.map"] += ",PLAINTEXT:PLAINTEXT" // Kafka requires the entry, although there is no such listener.
 	}
 	return p
 }
 
-// Undisturbed returns properties with which brokers that wait for a processor stay what they are: by
-// default a broker is fenced after 9 s, which is an election, the controller is replaced after 2 s, and
-// a replica leaves the ISR after 30 s. A broker that is killed is fenced later, too, and one that is
-// restarted cannot register before its earlier session has ended.
+// Undisturbed returns properties that keep a cluster stable while its brokers wait for a processor. By default, a
+// broker is fenced after 9 s, which causes elections, the controller is replaced after 2 s, and a replica leaves the
+// ISR after 30 s. The longer timeouts have a price: a killed broker is also fenced later, and a restarted broker cannot
+// register until its earlier session has ended.
 func Undisturbed() map[string]string {
 	return map[string]string{
 		"broker.session.timeout.ms":          "15000",
@@ -97,8 +98,7 @@ func Undisturbed() map[string]string {
 	}
 }
 
-// tieredProperties switch tiered storage on: KIP-405, with the storage that Kafka's own
-// tests use, a folder.
+// tieredProperties turn tiered storage on (KIP-405). The remote storage is a local directory, as in Kafka's own tests.
 func (c *Cluster) tieredProperties() map[string]string {
 	return map[string]string{
 		"remote.log.storage.system.enable":                         "true",
@@ -137,5 +137,5 @@ func (n *Node) writeProperties() error {
 	return nil
 }
 
-// RemoteDir is the folder of the remote storage that all nodes share.
+// RemoteDir is the directory of the remote storage that all nodes share.
 func (c *Cluster) RemoteDir() string { return filepath.Join(c.dir, "remote") }

@@ -20,13 +20,13 @@ type Tool struct {
 	Class string
 	// Args are its arguments.
 	Args []string
-	// JVM are more options of its Java.
+	// JVM has additional Java options.
 	JVM []string
 	// ClassPath holds more classes, such as a test's own.
 	ClassPath string
 	// Env are more environment variables, as name=value.
 	Env []string
-	// Stdin is what it reads; nil for nothing.
+	// Stdin is the tool's standard input, or nil.
 	Stdin io.Reader
 }
 
@@ -41,8 +41,8 @@ func (r Result) String() string {
 	return fmt.Sprintf("exit code %d\n--- stdout\n%s\n--- stderr\n%s", r.ExitCode, r.Stdout, r.Stderr)
 }
 
-// Command returns a tool's command, not started, which is to run in dir: the logging of the
-// test jars creates files where a tool runs.
+// Command returns the command for a tool, without starting it. It runs in dir, because the logging of Kafka's test jars
+// creates files in the working directory.
 func (j Jars) Command(tool Tool, dir string) *exec.Cmd {
 	args := append([]string{
 		"-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto",

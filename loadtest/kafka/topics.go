@@ -135,7 +135,7 @@ func MetadataRequest(name string) *kmsg.MetadataRequest {
 	return req
 }
 
-// TopicMetadata requests the metadata of a topic from a broker; kadm may use its cache.
+// TopicMetadata requests the metadata of a topic from a broker. Unlike kadm, it never uses a cache.
 func TopicMetadata(ctx context.Context, broker kmsg.Requestor, name string) (kmsg.MetadataResponseTopic, error) {
 	resp, err := MetadataRequest(name).RequestWith(ctx, broker)
 	if err == nil && len(resp.Topics) != 1 {

@@ -20,18 +20,18 @@ import (
 	"tiergate/upstream/login"
 )
 
-// access is how clients connect: the addresses to begin with, TLS and SASL.
+// access has what a client needs to connect: the bootstrap addresses, TLS and SASL.
 type access struct {
 	bootstrap []string
 	tls       *tls.Config    // nil: plaintext
 	sasl      sasl.Mechanism // nil: none
 }
 
-// access is how clients connect to the brokers directly.
+// access returns the settings for direct connections to the brokers.
 func (c *cluster) access() access { return access{c.bootstrap, c.tls, c.sasl} }
 
-// access is how clients connect to the target. A started tiergate has plaintext listeners, and
-// SASL passes through it.
+// access returns the settings for connections through the target. A tiergate that the run starts has plaintext
+// listeners, and passes SASL through.
 func (t *target) access() access {
 	a := access{t.bootstrap, t.cluster.tls, t.cluster.sasl}
 	if t.spec.Kind == TargetTiergate {
@@ -56,8 +56,8 @@ func (a access) dial(ctx context.Context, address string) (*kafka.Conn, error) {
 // secretEnv is the environment variable for the password of a started tiergate.
 const secretEnv = "TIERGATE_LOADTEST_SECRET"
 
-// upstreamLogin returns the keys below upstream with which a started tiergate connects like l, and
-// its environment. Certificates are written into folder.
+// upstreamLogin returns the keys of the upstream block, and the environment variables, that make tiergate log in as l
+// does. It writes certificates into the directory folder.
 func upstreamLogin(l login.Login, folder string) (yaml string, env []string, err error) {
 	var b strings.Builder
 	if l.TLS != nil {
@@ -85,7 +85,7 @@ func upstreamLogin(l login.Login, folder string) (yaml string, env []string, err
 		env = []string{secretEnv + "=" + secret}
 		fmt.Fprintf(&b, "    username: %q\n    password_env: %s\n", s.Username, secretEnv)
 	}
-	if s.TokenFile != "" { // not copied: another program may renew it during the run
+	if s.TokenFile != "" { // The file is not copied, because another program may renew the token.
 		path, err := filepath.Abs(s.TokenFile)
 		if err != nil {
 			return "", nil, err

@@ -10,11 +10,11 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// state is the broker's own state of a partition: the offsets for -2, -4, -5 and -1.
+// state has the offsets that the broker itself returned for a partition: -2, -4, -5 and -1.
 type state struct{ kafka.Lookups }
 
-// pending returns the -6 offset that follows from a state: the rules of KIP-1023, which were
-// compared with native brokers. tiered is whether the topic has remote storage.
+// pending returns the -6 offset that follows from a state by the rules of KIP-1023. These rules were compared with
+// brokers that support -6. tiered says whether the topic has remote storage.
 func (s state) pending(tiered bool) int64 {
 	x := s.Start.Offset
 	switch {
@@ -29,9 +29,9 @@ func (s state) pending(tiered bool) int64 {
 	return x
 }
 
-// first is the lowest valid -6 offset from this state on. The uploaded part and the log start
-// only grow. An exception is a new leader that does not know yet what is uploaded: it returns
-// the log start.
+// first returns the lowest -6 offset that is valid in this state or a later one. That works because the uploaded part
+// and the log start only grow. The exception is a new leader that does not know yet what is uploaded, which returns the
+// log start.
 func (s state) first() int64 {
 	if s.Tiered.Offset < 0 {
 		return s.Start.Offset
@@ -43,7 +43,7 @@ func (s state) first() int64 {
 // snapshot and whose responses were received before a later one.
 type offsets struct {
 	count        int64
-	lowest, most int64 // of those above -1
+	lowest, most int64 // the range of the offsets other than -1
 	none         int64 // number of those that are -1
 	lowestEpoch  int32
 	mostEpoch    int32
@@ -63,19 +63,18 @@ func (a *offsets) add(offset int64, epoch int32) {
 	a.lowestEpoch, a.mostEpoch = min(a.lowestEpoch, epoch), max(a.mostEpoch, epoch)
 }
 
-// change is what a partition went through between two snapshots.
+// change has the states of a partition in two snapshots.
 type change struct {
 	before, after state
-	// disturbed: a restart or a new leader came in between, so a leader may know less than the one
-	// before.
+	// disturbed is set if a restart or a leader change happened between the snapshots. The later leader may then know
+	// less about the uploads than the earlier one.
 	disturbed bool
 }
 
-// check returns why the offsets between two states are wrong, or "". A broker's offsets only
-// grow; before was read before the requests were sent, and after was read after the responses
-// were received. So an offset above -1 must be between the two states, below the end, with an
-// epoch between the two. -1 is right if it follows from either state, or if the uploaded part
-// can have reached the end in between.
+// check returns why the offsets are wrong, or "" if they are possible. c.before was read before the requests were sent,
+// c.after was read after the responses had arrived, and a broker's offsets only grow. So an offset other than -1 must
+// be between the two states and below the end, and its epoch must be between their epochs. -1 is correct if it follows
+// from either state, or if the upload may have reached the end in between.
 func (a *offsets) check(c change, tiered bool) string {
 	before, after := c.before, c.after
 	low, high := before.first(), after.first()
@@ -102,16 +101,16 @@ func disturbance(before, after state) bool {
 		before.Tiered.Offset < 0 && after.Tiered.Offset >= 0 && before.Local != before.Start
 }
 
-// window is all requests that were sent after snapshot from and got their responses before
-// snapshot to was begun.
+// window identifies the requests that were sent after the snapshot "from", and whose responses arrived before the
+// snapshot "to" began.
 type window struct{ from, to int }
 
 // truth compares -6 offsets with snapshots of the brokers' own state.
 type truth struct {
 	tiered  bool
-	states  map[int][]state // by number of the snapshot; those that windows still need
-	shaken  map[int]bool    // by number of the snapshot: whether the attempt before it failed
-	latest  int             // snapshot, -1 at first
+	states  map[int][]state // the snapshots that windows still need, by number
+	shaken  map[int]bool    // whether the attempt before a snapshot failed, by number
+	latest  int             // number of the latest snapshot, -1 at first
 	windows map[window][]offsets
 	counts  report.Counts
 	notes   []string
@@ -144,8 +143,8 @@ func (t *truth) snapshot(s []state, shaken bool) {
 	}
 }
 
-// window returns the offsets, by partition, of the requests that were sent when sent was the
-// latest snapshot, and that snapshot number begun will be compared with.
+// window returns the summaries, by partition, for the requests between two snapshots. sent is the latest snapshot at
+// the time of the request. begun is the first snapshot that begins after the response.
 func (t *truth) window(sent, begun, partitions int) []offsets {
 	w := window{sent, begun}
 	if t.windows[w] == nil {
@@ -158,7 +157,7 @@ func (t *truth) window(sent, begun, partitions int) []offsets {
 func (t *truth) compare(w window, list []offsets) {
 	before, after := t.states[w.from], t.states[w.to]
 	if before == nil || after == nil {
-		return // a request that took more than ten snapshots: not compared, not counted
+		return // A request that took more than ten snapshots is neither compared nor counted.
 	}
 	shaken := false
 	for n := w.from + 1; n <= w.to; n++ {

@@ -19,7 +19,7 @@ import (
 //go:embed scenarios/*.yaml
 var builtin embed.FS // only read
 
-// Scenarios returns the built-in scenarios by name.
+// Scenarios returns the built-in scenarios, sorted by name.
 func Scenarios() ([]*Scenario, error) {
 	files, err := fs.Glob(builtin, "scenarios/*.yaml")
 	if err != nil {
@@ -40,7 +40,7 @@ func Scenarios() ([]*Scenario, error) {
 	return list, nil
 }
 
-// Open returns the scenario of a file or, if there is no such file, the built-in one.
+// Open reads the scenario in a file. If there is no such file, it returns the built-in scenario of that name.
 func Open(name string) (*Scenario, error) {
 	text, err := textfile.Read(name, strictyaml.MaxSize)
 	if err == nil {

@@ -16,7 +16,7 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// clientsJob has clients that do one operation after the other, of one of two kinds:
+// clientsJob runs clients that do one operation after another. There are two kinds:
 //
 //   - connections: open a connection, request ApiVersions and Metadata on it, and close it after
 //     the hold time. A client of kgo for each would cost more than the connection.

@@ -31,12 +31,12 @@ import (
 	"tiergate/upstream/login"
 )
 
-// cluster is running brokers. admin connects to them directly.
+// cluster is a set of running brokers. The client admin connects to them directly.
 type cluster struct {
 	spec Cluster
 	real *kafka.Cluster // of kind: real
 	sim  *sim.Cluster   // of kind: sim
-	// server of kind: frames.
+	// server is the process of a cluster of kind frames.
 	server *kafka.Process
 	admin  *kgo.Client
 	// bootstrap are the direct addresses.
@@ -44,7 +44,8 @@ type cluster struct {
 	tls       *tls.Config
 	sasl      sasl.Mechanism
 	topics    map[string]*sharedTopic
-	// remaining are the topics that the run has created and not deleted, with the error if it tried.
+	// remaining has the topics that the run has created and not deleted yet. If a deletion failed, the value is its
+	// error.
 	remaining map[string]error
 }
 
@@ -65,8 +66,8 @@ func baseOptions(a access) []kgo.Opt {
 		kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.MetadataMaxAge(30 * time.Second),
 		kgo.DisableClientMetrics(),
-		// By default the client takes EOF before the first response as a sign of TLS, and
-		// does not retry. Here the fault injection cut the connection.
+		// By default, the client takes EOF before the first response as a sign of missing TLS, and does not retry. Here
+		// such an EOF comes from an injected fault.
 		kgo.AlwaysRetryEOF(),
 	}
 	if a.sasl != nil {
@@ -136,12 +137,13 @@ func (c *cluster) close() {
 	}
 }
 
-// listenerFor is one more listener on every broker of a real cluster, for one target.
+// listenerFor is an additional listener on every broker of a real cluster, which only one target uses.
 type listenerFor struct {
 	name string
 	// ports are where the brokers listen, by the index of the node.
 	ports []int
-	// advertised are the advertised addresses; nil: the listener's own.
+	// advertised are the addresses that the brokers advertise. If it is nil, they advertise the listener's own
+	// addresses.
 	advertised []string
 }
 
@@ -149,7 +151,7 @@ func (c *cluster) startReal(ctx context.Context, listeners []listenerFor, log *s
 	o := kafka.Options{
 		Version: c.spec.Version, HeapMiB: int(c.spec.Heap >> 20), JVM: c.spec.JVM, Dir: c.spec.Dir, Logger: log,
 		Properties: map[string]string{
-			// For throughput: the launcher's defaults are for small brokers.
+			// The launcher's defaults are meant for small brokers, and would limit the throughput.
 			"socket.send.buffer.bytes": "-1", "socket.receive.buffer.bytes": "-1", // the kernel's own tuning
 			"log.retention.check.interval.ms": "1000", "message.max.bytes": strconv.Itoa(16 << 20),
 		},
@@ -231,7 +233,8 @@ func (c *cluster) createTopic(ctx context.Context, t Topic) error {
 		t.Replicas = min(t.Replicas, c.spec.Brokers)
 	}
 	names, partitions := []string{t.Name}, int32(t.Partitions)
-	// A broker creates topics also if the request is given up: only its response tells whose they are.
+	// The request is not canceled, because the broker would create the topic anyway. Only the response shows whether
+	// this run created the topic, and so may delete it.
 	if err := kafka.RequestTopics(context.WithoutCancel(ctx), c.admin, names, partitions, int16(t.Replicas), configs); err != nil {
 		return err
 	}
@@ -239,7 +242,7 @@ func (c *cluster) createTopic(ctx context.Context, t Topic) error {
 	return kafka.AwaitLeaders(ctx, c.admin, names, partitions)
 }
 
-// deleteTopics deletes topics, to free disk space. Those that were created and stay are in c.remaining.
+// deleteTopics deletes topics to free disk space. If a topic of this run cannot be deleted, it stays in c.remaining.
 func (c *cluster) deleteTopics(ctx context.Context, names ...string) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -253,8 +256,8 @@ func (c *cluster) deleteTopics(ctx context.Context, names ...string) {
 	}
 }
 
-// deleteRemaining deletes the remaining topics of an existing cluster, also if ctx is canceled because
-// the run stops at once. It returns a sentence for each topic that stays.
+// deleteRemaining deletes the topics that this run has left on an existing cluster, even if ctx is canceled. It returns
+// a sentence for each topic that could not be deleted.
 func (c *cluster) deleteRemaining(ctx context.Context) []string {
 	if c.spec.Kind != ClusterExisting {
 		return nil

@@ -20,13 +20,13 @@ type consumer struct {
 	topic  string
 	client *kgo.Client
 	gauge  *gauge
-	// timed: the latency of each record is measured, from when it was due until it arrived.
+	// timed is set if each record's latency is measured, from when it was due until it arrived.
 	timed   bool
 	reading *reading
 	mine    []int32
 	// next is the offset after the last one that arrived, by partition.
 	next map[int32]int64
-	// rate bounds the records per second of a slow consumer; 0: no bound.
+	// rate bounds the records per second of a slow consumer. 0 means no bound.
 	rate float64
 }
 
@@ -105,7 +105,7 @@ func (c *consumer) take(r *kgo.Record, now time.Time) int {
 	return size
 }
 
-// most is the largest number of records of a poll. For a slow consumer it is the number for a
+// most returns the maximum number of records for one poll, or 0 for no limit. A slow consumer gets the records of a
 // tenth of a second.
 func (c *consumer) most() int {
 	if c.rate > 0 {
@@ -114,9 +114,9 @@ func (c *consumer) most() int {
 	return 0
 }
 
-// fetchError returns an error that is not retried. The client also reports errors that it
-// retries: brokers that restart, leaders that move, and UNKNOWN_SERVER_ERROR, which brokers
-// return until remote storage is up.
+// fetchError returns the first error that the client does not retry. The client also reports errors that it does retry,
+// and these are only counted: brokers that restart, leaders that move, and UNKNOWN_SERVER_ERROR, which brokers return
+// until remote storage is up.
 func fetchError(ctx context.Context, fetches kgo.Fetches, g *gauge) error {
 	for _, e := range fetches.Errors() {
 		var k *kerr.Error
@@ -228,7 +228,7 @@ func (p *recordPool) GetRecords(n int) []kgo.Record {
 	if v, ok := p.pool.Get().(*[]kgo.Record); ok && cap(*v) >= n {
 		return (*v)[:0]
 	}
-	return make([]kgo.Record, 0, n) // no more, because the whole slice is cleared when it comes back
+	return make([]kgo.Record, 0, n) // No spare capacity, because the whole slice is cleared on return.
 }
 
 // PutRecords is kgo.PoolRecords.

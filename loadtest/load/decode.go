@@ -16,13 +16,14 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// Error is every fault of one scenario file, sorted by place; at least one.
+// Error lists the faults of one scenario file, sorted by position. It has at least one.
 type Error = strictyaml.Error
 
-// decoder adds the tags of a Scenario to the YAML decoder.
+// decoder extends the YAML decoder with the struct tags of Scenario.
 type decoder struct{ *strictyaml.Decoder }
 
-// Parse parses a scenario. An *Error has all its faults; file is its name in them.
+// Parse parses a scenario. If the scenario is invalid, it returns an *Error with all faults. file is the name that
+// appears in them.
 func Parse(file string, source []byte) (*Scenario, error) {
 	d := &decoder{}
 	d.Decoder = strictyaml.NewDecoder(file, strictyaml.Schema{
@@ -41,7 +42,7 @@ func Parse(file string, source []byte) (*Scenario, error) {
 	return s, nil
 }
 
-// targetConfig reads Target.Config, whose values are YAML: a block becomes its text.
+// targetConfig reads Target.Config. Its values are passed on to tiergate as YAML, so a block is kept as text.
 func (d *decoder) targetConfig(path string, n *strictyaml.Node, target any) bool {
 	config, ok := target.(*map[string]string)
 	if !ok || !strings.HasSuffix(path, "].config") || !strictyaml.IsMapping(n) {
@@ -76,7 +77,7 @@ func setDefaults(block reflect.Value) {
 	}
 }
 
-// groups are names for several kinds, in the tags of keys.
+// groups returns the names that stand for several kinds in the struct tag "for".
 func groups() map[string]string {
 	return map[string]string{
 		"producing": "produce produce-consume group-churn",
@@ -87,7 +88,7 @@ func groups() map[string]string {
 	}
 }
 
-// set parses the text of a tag, which is valid.
+// set stores the value of a struct tag. Tags are constants, so parsing cannot fail.
 func set(into reflect.Value, text string) {
 	target := into.Addr().Interface()
 	_ = cmp.Or(scalarOf(target), strictyaml.Basic(target)).Parse(text)
@@ -129,7 +130,7 @@ func (d *decoder) addresses(path string, list []string) []string {
 	return all
 }
 
-// check checks a value against the tags of its key. kind is that of its block, if it has one.
+// check checks a value against the struct tags of its key. kind is the kind of the enclosing block, if that has one.
 func (d *decoder) check(path string, v reflect.Value, tag reflect.StructTag, kind reflect.Value) {
 	if words := tag.Get("oneof"); words != "" {
 		v.SetString(spelled(v.String(), strings.Fields(words)...))

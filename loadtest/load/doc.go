@@ -4,25 +4,23 @@
 // Package load is the load-test harness: it reads a scenario, starts clusters and proxies,
 // puts load on them and verifies every record.
 //
-//   - Scenario is the YAML file, parsed strictly (Parse). Scenarios lists the built-in ones.
-//   - Run runs a scenario: its phases in order, and the rounds of each phase. In a round every
-//     target has a turn, in rotated order, so that a noisy minute affects all targets. The
-//     result is a report.Run.
-//   - A turn has a new topic for each workload, new clients, a warm-up that is not measured,
-//     the measured time with its faults, and the verification: producers stop, and every
-//     record is read back through the target.
+//   - Scenario is the content of a YAML file, which Parse checks strictly. Scenarios lists the built-in ones.
+//   - Run runs the phases of a scenario in order, and returns a report.Run. A phase has several rounds. In each round,
+//     every target (a proxy, or the direct connection) has one turn. The order of the targets rotates, so that a noisy
+//     minute affects all of them.
+//   - A turn starts with new clients and a new topic for each workload. A warm-up that is not measured is followed by
+//     the measured time, with its faults. Then the producers stop, and every record is read back through the target.
 //
-// Why the figures are meaningful:
+// Three rules make the figures meaningful:
 //
-//   - Open loop: a record is due at its time even if the target does not keep up, and its
-//     latency counts from then. A stall of the target delays every record that is due
-//     meanwhile, not only those in flight (coordinated omission).
-//   - Records are numbered per producer and partition and have a checksum (see stamp). An
-//     acknowledged record that is not read back is lost. Duplicates, reordered and corrupt
-//     records are counted too.
-//   - -6 offsets are compared with lookups on the brokers themselves before and after: see
-//     bounds.go.
+//   - The load is an open loop. A record is due at a fixed time even if the target does not keep up, and its latency
+//     counts from that time. So a stall of the target shows in every record that is due meanwhile, and not only in
+//     those in flight. This avoids coordinated omission.
+//   - Records are numbered per producer and partition, and have a checksum (see stamp). An acknowledged record that is
+//     not read back counts as lost. Duplicated, reordered and corrupt records are counted too.
+//   - The offsets for -6 are compared with offsets that the brokers themselves returned before and after the request
+//     (see bounds.go).
 //
-// The harness is a client of the product, like its users: of its packages it imports only
-// codec and upstream/login, and it starts the binary.
+// The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
+// only codec, upstream/login and the parsers in internal/input.
 package load

@@ -14,7 +14,7 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// marks enclose the part of a document that a run of a scenario writes.
+// marks returns the two lines that enclose a scenario's results in a document.
 func marks(scenario string) (begin, end string) {
 	return fmt.Sprintf("<!-- loadtest %s: begin -->", scenario), fmt.Sprintf("<!-- loadtest %s: end -->", scenario)
 }

@@ -17,8 +17,8 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// relayedSides returns the sides of a target where connections go through a relay. A relay
-// costs time, so there is one only if a fault of the scenario needs it.
+// relayedSides returns the sides of a target on which connections go through a relay. A relay adds latency, so it is
+// used only if a fault of the scenario needs it.
 func (s *Scenario) relayedSides(t Target) map[Side]bool {
 	sides := make(map[Side]bool)
 	for _, p := range s.Phases {
@@ -90,8 +90,8 @@ func (u *turn) repeat(ctx context.Context, spec *FaultAt, start time.Time) {
 	}
 }
 
-// revive starts the brokers that should be up after the faults and are not, so that all records can
-// be read back, and notes them: such a broker has ended by itself, or did not start again.
+// revive starts the brokers that are still down after the faults, so that all records can be read back. It notes them
+// in the report, because such a broker has ended by itself or has failed to restart.
 func (u *turn) revive() {
 	brokers := u.target.cluster.real
 	if brokers == nil {
@@ -115,7 +115,7 @@ func (u *turn) revive() {
 	}
 }
 
-// mark adds a mark to the report, and note a missing result.
+// mark adds a mark to the report.
 func (r *runner) mark(m report.Mark) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -184,8 +184,8 @@ func (u *turn) fault(spec *FaultAt) (f fault.Fault, why string) {
 	return fault.NewCut(spec.Kind, spec.Share, u.number, relays...), ""
 }
 
-// topicOf is the topic of a workload in this turn, or a shared one. It is empty if the run has created
-// neither: a topic of an existing cluster may have the name.
+// topicOf returns the topic of the named workload in this turn, or the shared topic of that name. If the run has
+// created neither, it returns "", so that a fault never touches a foreign topic of an existing cluster.
 func (u *turn) topicOf(name string) string {
 	for _, j := range u.jobs {
 		if r, ok := j.(*recordsJob); ok && r.spec.Name == name {

@@ -26,20 +26,20 @@ import (
 //   - frames-idle: connections that do one exchange each, and then nothing.
 //   - frames-stalled: clients request a frame in the warm-up, and read it in the measured time.
 //
-// The last two have a given amount of work, and end the measured time when it is done.
+// The last two do a fixed amount of work, and end the measured time when it is done.
 type framesJob struct {
 	setting
 	generator *raw.Generator
 	gauge     *gauge
-	// open is how many descriptors the server had before.
+	// open is the number of descriptors that the server had open before the job.
 	open int
 }
 
-// settleTime is how long idle connections stay before memory is read: a few ticks of any proxy's
+// settleTime is how long idle connections stay open before memory is measured. It gives every proxy a few rounds of its
 // housekeeping.
 const settleTime = 3 * time.Second
 
-// bulk reports whether throughput counts, and not operations.
+// bulk reports whether the workload is measured in bytes rather than in operations.
 func (w *Workload) bulk() bool {
 	return w.Kind == WorkloadStalled || w.Kind == WorkloadFrames && w.Frame > 4<<10 && (w.API == "fetch" || w.API == "produce")
 }
@@ -93,7 +93,7 @@ func (j *framesJob) prepare(ctx context.Context) (err error) {
 	} else {
 		j.gauge.begun = true // its operations begin with the measured time
 	}
-	for range 3 { // what the first scrapes of metrics take is no cost of connections
+	for range 3 { // The first scrapes allocate memory, which must not count as a cost of connections.
 		if j.spec.Kind != WorkloadIdle || j.target.metrics == "" {
 			break
 		}
@@ -131,7 +131,7 @@ func (j *framesJob) run(ctx context.Context, stop <-chan struct{}) error {
 	return err
 }
 
-// idle opens the connections, in batches that no proxy's accept queue is too short for.
+// idle opens the connections, in batches that are small enough for every proxy's accept queue.
 func (j *framesJob) idle(ctx context.Context) error {
 	for open := 0; open < j.spec.Clients; {
 		n := min(100, j.spec.Clients-open)
@@ -160,7 +160,7 @@ func (j *framesJob) finish(ctx context.Context) error {
 	return j.generator.Drain(ctx)
 }
 
-// close resets the connections, and waits until the server has lost them.
+// close resets the connections, and waits until the server has closed its side of them.
 func (j *framesJob) close(ctx context.Context) {
 	if j.generator == nil {
 		return
@@ -196,7 +196,7 @@ func (j *framesJob) figures(w *watch, r *report.Round) map[report.Figure]float64
 	return f
 }
 
-// reportCounts adds what a turn has counted to the figures of an earlier round.
+// reportCounts adds the system calls and events of a counting turn to the figures of the matching measured round.
 func (u *turn) reportCounts(w *watch, t *report.Target) {
 	for _, j := range u.jobs {
 		for _, m := range j.measured() {
@@ -230,7 +230,7 @@ func (u *turn) reportCounts(w *watch, t *report.Target) {
 // loopCounts are what tiergate's loops have counted since it started.
 type loopCounts struct{ events, useless, requests, responses float64 }
 
-// loopCounts reads them once they hold still: loops report about once a second.
+// loopCounts reads the counts once they have stopped changing. Loops publish them only about once a second.
 func (t *target) loopCounts(ctx context.Context) (loopCounts, error) {
 	before, err := t.readLoops(ctx)
 	for err == nil && pause(ctx, nil, 1500*time.Millisecond) {
@@ -261,8 +261,8 @@ func (t *target) readLoops(ctx context.Context) (c loopCounts, err error) {
 	return c, err
 }
 
-// since adds what was counted since before to the other counts. The loops count the warm-up too, so
-// the numbers are scaled to the bytes of the measured time.
+// since stores in "into" what was counted since "before". The loops also count the warm-up, so the numbers are scaled
+// to the bytes of the measured time.
 func (c loopCounts) since(before loopCounts, into map[report.Figure]float64, bytes float64) {
 	if all := max(c.requests-before.requests, c.responses-before.responses); all > 0 {
 		into[report.FigureEvents] = (c.events - before.events) * bytes / all

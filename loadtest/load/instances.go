@@ -18,10 +18,10 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// instances are the tiergates of one target behind HAProxy, which advertise its ports.
+// instances are the tiergate processes of one target behind HAProxy. They advertise HAProxy's ports.
 //
-// There is one more than the scenario names: the spare, which the fault instance-add starts.
-// HAProxy knows its address from the start, and finds it by the health check.
+// There is one instance more than the scenario names. This spare is started by the fault instance-add. HAProxy knows
+// its address from the start, and begins to use it when its health check passes.
 type instances struct {
 	target   *target
 	balancer balancer.Balancer
@@ -108,7 +108,7 @@ func (n *instances) stop(ctx context.Context, i int) error {
 	return p.Terminate(ctx)
 }
 
-// describe names an instance and its connections, which show whether a fault has met any client.
+// describe names an instance and counts its connections, which shows whether a fault has affected any client.
 func (n *instances) describe(ctx context.Context, i int) (string, error) {
 	connections, err := n.balancer.Connections(ctx, i)
 	if err != nil {

@@ -18,13 +18,13 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// job is one workload in one turn. The runner calls its methods in this order, each once, and
-// close in any case.
+// job is one workload in one turn. The runner calls each method once, in this order. It calls close even after an
+// error.
 type job interface {
 	// prepare creates topics and clients.
 	prepare(ctx context.Context) error
-	// run puts load on the target until stop is closed, and finishes started operations. ctx is
-	// canceled only to stop at once.
+	// run puts load on the target until stop is closed, and then finishes the operations that it has started. ctx is
+	// canceled only if the run must stop at once.
 	run(ctx context.Context, stop <-chan struct{}) error
 	// finish reads every record back and verifies it.
 	finish(ctx context.Context) error
@@ -34,12 +34,12 @@ type job interface {
 	close(ctx context.Context)
 }
 
-// figurer is a job with figures that do not follow from its meter.
+// figurer is a job with additional figures that cannot be computed from its meter.
 type figurer interface {
 	figures(w *watch, r *report.Round) map[report.Figure]float64
 }
 
-// measured is a workload of the report, without rounds.
+// measured is a workload of the report while it is being measured. It has no rounds yet.
 type measured struct {
 	workload report.Workload
 	meter    *meter
@@ -50,7 +50,7 @@ type measured struct {
 	notes []string
 }
 
-// mostNotes is enough to find the cause of faults.
+// mostNotes bounds the notes of a workload. The first few faults are enough to find their cause.
 const mostNotes = 10
 
 // add adds results of the verification.
@@ -72,7 +72,7 @@ type setting struct {
 	phase   string
 	target  *target
 	cluster *cluster
-	// number is in every record of this turn; topic is the name of a new topic.
+	// number is stamped into every record of this turn. topic is the name for the turn's new topic.
 	number uint64
 	topic  string
 	// begun is closed when the measured time begins.
@@ -118,7 +118,7 @@ func (s *setting) measure(suffix, text, operation, latency string, l loop) *meas
 	}
 }
 
-// loop is open if the workload has a rate.
+// loop returns openLoop if the workload has a rate, and closedLoop otherwise.
 func (s *setting) loop() loop {
 	if s.spec.Rate > 0 {
 		return openLoop
@@ -136,8 +136,8 @@ func (s *setting) pace(m *meter, start time.Time, i, n int) *pace {
 	return p
 }
 
-// finishTimeout bounds finishing operations in flight and, while records are read back, the time
-// without a new one.
+// finishTimeout bounds the time to finish the operations in flight. While records are read back, it bounds the time
+// without a new record.
 const finishTimeout = 2 * time.Minute
 
 var errStalled = fmt.Errorf("no record arrived for %v", finishTimeout)
@@ -266,7 +266,7 @@ func (j *recordsJob) verify(ctx context.Context) error {
 	if j.group != nil {
 		g.Go(func() error { return j.group.finish(ctx) })
 	}
-	// Records that were not read are not lost: the error has the position.
+	// If reading failed, the unread records do not count as lost. The error says how far the reading got.
 	err, x := g.Wait(), whole
 	if err != nil {
 		x = partial
@@ -343,13 +343,13 @@ func (j *consumeJob) run(ctx context.Context, stop <-chan struct{}) error {
 	return g.Wait()
 }
 
-// take adds what a consumer has read so far to the result. Records that are missing are before others.
+// take adds what a consumer has read so far to the result. A record counts as missing only if a later one has arrived.
 func (j *consumeJob) take(c *consumer) {
 	counts := c.reading.result(partial, func(p int32) bool { return slices.Contains(c.mine, p) })
 	j.got.add(counts, c.reading.faults()...)
 }
 
-// finish reads to the end once more, so that records are noticed that never arrive.
+// finish reads to the end once more, to notice records that never arrive.
 func (j *consumeJob) finish(ctx context.Context) error {
 	var g errgroup.Group // without a context: one failure does not stop the others
 	for _, c := range j.consumers {

@@ -14,7 +14,7 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// leaders returns the partitions of the topic by the address of their leader, and its id.
+// leaders returns the topic's partitions by the address of their leader, and the topic id.
 func (s *setting) leaders(ctx context.Context) (leaders map[string][]int32, id [16]byte, err error) {
 	req := kafka.MetadataRequest(s.spec.Topic)
 	conn, err := s.dialFor(ctx, s.target.bootstrap[0], req)

@@ -16,8 +16,8 @@ import (
 // ledger records what was sent to one topic. Its methods are safe for concurrent use.
 type ledger struct {
 	run uint64 // in every record's value
-	// mayLose: acknowledged records may be lost, as with acks 0. mayDouble: records may arrive
-	// twice and out of order, as without idempotence.
+	// mayLose is set if acknowledged records may be lost, as with acks=0. mayDouble is set if records may arrive twice
+	// or out of order, as without idempotence.
 	mayLose, mayDouble bool
 
 	mu      sync.Mutex
@@ -35,9 +35,9 @@ type stream struct {
 	next atomic.Uint64
 
 	mu sync.Mutex
-	// acked records must arrive, aborted ones must not; others may.
+	// Records in acked must arrive, and records in aborted must not. All others may arrive or not.
 	acked, aborted bitmap
-	// failed records are not acknowledged by the commit of their transaction.
+	// Records in failed do not become acknowledged when their transaction commits.
 	failed bitmap
 	sent   int64
 }
@@ -101,7 +101,7 @@ func (s *stream) isAborted(number uint64) bool {
 	return s.aborted.has(number)
 }
 
-// bitmap is a set of numbers that grows.
+// bitmap is a set of numbers. It grows as needed.
 type bitmap []uint64
 
 func (b *bitmap) add(n uint64) (was bool) {
@@ -151,12 +151,12 @@ type reading struct {
 	notes   []string
 }
 
-// seen is what arrived of one stream.
+// seen records what has arrived of one stream.
 type seen struct {
 	of                            *stream
 	numbers                       bitmap
 	received, doubled, outOfOrder int64
-	phantom                       int64  // was aborted, or never sent
+	phantom                       int64  // records that were aborted or never sent
 	end                           uint64 // one above the highest number that arrived
 }
 
@@ -198,7 +198,7 @@ func (r *reading) stream(k streamKey) *seen {
 	return s
 }
 
-// arrive returns what is wrong with the record, if anything.
+// arrive records the arrival of a record, and returns what is wrong with it, or "".
 func (s *seen) arrive(number uint64) string {
 	s.received++
 	switch {
@@ -223,13 +223,13 @@ func (r *reading) note(format string, args ...any) {
 	}
 }
 
-// extent is how far a reading went.
+// extent says how far a reading went.
 type extent uint8
 
 const (
-	// whole readings end at the end of the partitions: all acknowledged records must be there.
+	// A whole reading reaches the end of the partitions, so all acknowledged records must have arrived.
 	whole extent = iota
-	// partial readings end earlier: all acknowledged records before that must be there.
+	// A partial reading ends earlier, so only the acknowledged records before its last record must have arrived.
 	partial
 )
 
@@ -255,8 +255,8 @@ func (s *seen) missing(end uint64) (count int64, first uint64) {
 	return s.of.acked.without(s.numbers, end)
 }
 
-// result compares what arrived with what was sent, in the partitions for which mine returns
-// true. Producers and consumers are done.
+// result compares what arrived with what was sent, in the partitions for which mine returns true. Producers and
+// consumers must have finished.
 func (r *reading) result(x extent, mine func(partition int32) bool) report.Counts {
 	c := report.Counts{Corrupt: r.corrupt, Received: r.corrupt}
 	r.each(func(k streamKey, s *seen) {

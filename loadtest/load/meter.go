@@ -10,23 +10,23 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// loop is when the time of an operation begins.
+// loop says from when the latency of an operation is measured.
 type loop uint8
 
 const (
-	// closedLoop: when the client sends it. Operations that end outside the measured time are
+	// closedLoop measures from when the client sends the operation. Operations that end outside the measured time are
 	// not counted.
 	closedLoop loop = iota
-	// openLoop: when it was due. All operations that were due in the measured time are counted,
+	// openLoop measures from when the operation was due. All operations that were due in the measured time are counted,
 	// however late they end.
 	openLoop
 )
 
-// meter measures one workload in one turn: one point a second, and one histogram of all. Each
-// client records into a gauge.
+// meter measures one workload in one turn. It keeps one point for each second, and one histogram of all latencies. Each
+// client records into its own gauge.
 type meter struct {
 	loop loop
-	// source measures the producers of this meter's consumers; nil: none.
+	// source is the meter of the producers whose records this meter's consumers read, or nil.
 	source *meter
 
 	mu     sync.Mutex
@@ -50,8 +50,8 @@ type gauge struct {
 	errors     int64
 	retriable  int64
 	longest    time.Duration // see waited
-	begun      bool          // an operation has ended, also in the warm-up
-	succeeded  bool          // and one was not an error
+	begun      bool          // an operation has ended, possibly in the warm-up
+	succeeded  bool          // an operation has ended without an error
 }
 
 func newMeter(l loop) *meter {
@@ -124,8 +124,8 @@ func (g *gauge) retry() {
 	g.retriable++
 }
 
-// waited records how long a client has tried to do an operation, if its latency is only that of the
-// last attempt. The part in the warm-up does not count.
+// waited records how long a client has been trying an operation, for workloads whose latency covers only the last
+// attempt. Time in the warm-up does not count.
 func (g *gauge) waited(from, to time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -134,8 +134,8 @@ func (g *gauge) waited(from, to time.Time) {
 	}
 }
 
-// begun reports whether an operation has ended, or none can be expected: all records of the source
-// have failed so far.
+// begun reports whether an operation has ended. It also returns true if none can be expected, because all records of
+// the source have failed so far.
 func (m *meter) begun() bool {
 	if m.source != nil {
 		if begun, succeeded := m.source.state(); begun && !succeeded {
@@ -221,7 +221,7 @@ func (m *meter) ended() time.Time {
 	return m.end
 }
 
-// round returns the measured round. All clients are done.
+// round returns the measured round. All clients must have finished.
 func (m *meter) round(number int) report.Round {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -72,13 +72,13 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	return &c, missing, nil
 }
 
-// measures reports whether all targets of a bound are part of the run; of those of best_of, one.
+// measures reports whether the run has all targets that a bound needs. Of the targets in best_of, one is enough.
 func (s *Scenario) measures(b Bound) bool {
 	isTarget := func(name string) bool { return s.target(name) != nil }
 	return isTarget(b.Target) && (b.Against == "" || isTarget(b.Against)) && (b.BestOf == nil || slices.ContainsFunc(b.BestOf, isTarget))
 }
 
-// onlyPhases removes the phases whose names begin with none of these, and their bounds.
+// onlyPhases keeps only the phases whose names begin with one of the given texts, and removes the bounds of the others.
 func (s *Scenario) onlyPhases(beginnings []string) error {
 	if len(beginnings) == 0 {
 		return nil

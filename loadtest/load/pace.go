@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// pace computes when operations are due: number n at start + n/rate, independent of earlier
-// ones. It belongs to one goroutine.
+// pace computes when operations are due. Operation n is due at start + n/rate, however long the earlier ones took. Only
+// one goroutine may use a pace.
 type pace struct {
 	start time.Time
-	gap   float64 // nanoseconds between two
+	gap   float64 // nanoseconds between two operations
 	next  int64
 	timer *time.Timer
-	// ended returns when the measured time ended, once stop is closed. A stalled client notices
-	// stop late. end is its result.
+	// ended returns when the measured time ended, and is called once stop is closed. The current time would not do,
+	// because a stalled client notices stop late. end keeps the result.
 	ended func() time.Time
 	end   time.Time
 }
@@ -24,8 +24,7 @@ type pace struct {
 // shortestWait is the shortest timer. Operations that are due within it are sent together.
 const shortestWait = 100 * time.Microsecond
 
-// newPace returns the pace of client i of n clients, which take turns and do rate operations a
-// second together.
+// newPace returns the pace of client i of n. The clients take turns, and together do rate operations per second.
 func newPace(start time.Time, rate float64, i, n int) *pace {
 	gap := float64(n) * float64(time.Second) / rate
 	return &pace{start: start.Add(time.Duration(gap * float64(i) / float64(n))), gap: gap, timer: time.NewTimer(0), ended: time.Now}
@@ -36,13 +35,12 @@ func (p *pace) due() time.Time {
 	return p.start.Add(time.Duration(float64(p.next) * p.gap))
 }
 
-// catchUp is how long after the end operations are still started that were due before it, if
-// a target did not keep up.
+// catchUp is how long after the end of the measured time a client still starts overdue operations, if the target did
+// not keep up.
 const catchUp = time.Minute
 
-// wait waits until the next operation is due and returns that time. It returns false at the
-// end: stop is closed and no operation is left that was due before, or ctx has ended. Without a
-// pace, in a closed loop, an operation is due now.
+// wait waits until the next operation is due, and returns its due time. It returns false if ctx has ended, or if stop
+// is closed and no overdue operation is left. In a closed loop p is nil, and an operation is always due now.
 func (p *pace) wait(ctx context.Context, stop <-chan struct{}) (time.Time, bool) {
 	if p == nil {
 		return time.Now(), pause(ctx, stop, 0)

@@ -19,8 +19,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// pendingUploadJob has clients that request one timestamp of every partition of a topic, each
-// on its own connections. A client sends the next request after the response.
+// pendingUploadJob runs clients that request one timestamp for every partition of a topic. Each client has its own
+// connections, and sends the next request after the response.
 type pendingUploadJob struct {
 	setting
 	shared  *sharedTopic
@@ -100,7 +100,7 @@ func (j *pendingUploadJob) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
 	var err error
-	for range 2 { // one more, because the latest one may be begun and not complete
+	for range 2 { // Twice, because the latest snapshot may have begun without completing.
 		err = errors.Join(err, kafka.Poll(ctx, "the brokers' own state", j.snapshot))
 	}
 	j.mu.Lock()
@@ -118,7 +118,7 @@ func (j *pendingUploadJob) close(context.Context) {
 	}
 }
 
-// offsetClient is one client.
+// offsetClient is one client of a pendingUploadJob.
 type offsetClient struct {
 	job   *pendingUploadJob
 	gauge *gauge
@@ -127,12 +127,12 @@ type offsetClient struct {
 	next  int32 // correlation id
 }
 
-// offsetConn is its connection to one broker, and the request for the broker's partitions.
+// offsetConn is a client's connection to one broker, with the request for that broker's partitions.
 type offsetConn struct {
 	conn    *kafka.Conn
 	version int16
 	frame   []byte
-	// partitions is how many the request has.
+	// partitions is the number of partitions in the request.
 	partitions int
 	began      time.Time
 	sent       int // the latest snapshot when it was sent

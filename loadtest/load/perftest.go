@@ -27,7 +27,7 @@ type perfTestJob struct {
 	rate float64
 }
 
-// perfTestTime is about how long a tool of the built-in scenario runs on two cores.
+// perfTestTime is roughly how long one of Kafka's tools runs in the built-in scenario, on two cores.
 const perfTestTime = 6 * time.Second
 
 // perfTool is one of the two tools.
@@ -51,7 +51,7 @@ func (t perfTool) parse(r kafka.Result, want int) (float64, error) {
 	if r.ExitCode != 0 || found == nil {
 		return 0, fmt.Errorf("%s has no result: %v", t.class, r)
 	}
-	if found[1] != strconv.Itoa(want) { // its exit code is 0 also then
+	if found[1] != strconv.Itoa(want) { // The tool exits with 0 even if records are missing.
 		return 0, fmt.Errorf("%s counted %s records, want %d: %v", t.class, found[1], want, r)
 	}
 	return strconv.ParseFloat(found[2], 64)
@@ -79,8 +79,8 @@ func (j *perfTestJob) prepare(ctx context.Context) error {
 	return err
 }
 
-// source is the topic that consumers read. Java's producer fills it once, directly, so that it has
-// that producer's batches.
+// source returns the topic that consumers read. Java's producer fills it once, without a proxy, so that its batches are
+// those of a Java producer.
 func (j *perfTestJob) source() string {
 	return fmt.Sprintf("load-perf-test-%d-%d-%d", j.spec.Records, int64(j.spec.RecordSize), j.spec.Partitions)
 }
@@ -89,7 +89,7 @@ func bootstrapServers(addresses []string) string {
 	return "bootstrap.servers=" + strings.Join(addresses, ",") + "\n"
 }
 
-// run lets the tool finish also after stop. Its records then do not count.
+// run lets the tool finish even after stop is closed. Its records then do not count.
 func (j *perfTestJob) run(ctx context.Context, stop <-chan struct{}) (err error) {
 	select {
 	case <-j.begun:
@@ -102,7 +102,7 @@ func (j *perfTestJob) run(ctx context.Context, stop <-chan struct{}) (err error)
 		if err != nil {
 			return err
 		}
-		// One cipher suite for all proxies, as with frames.
+		// All proxies use the same cipher suite, as in the workloads of frames.
 		properties += "security.protocol=SSL\nssl.cipher.suites=TLS_AES_128_GCM_SHA256\nssl.truststore.type=PEM\n" +
 			"ssl.truststore.location=" + filepath.ToSlash(trusted) + "\n"
 	}
@@ -125,7 +125,7 @@ func (j *perfTestJob) produce(ctx context.Context, topic, properties string) (ra
 
 // start runs a tool to its end, and returns its records per second.
 func (j *perfTestJob) start(ctx context.Context, t perfTool, properties string, args ...string) (float64, error) {
-	file, err := filepath.Abs(filepath.Join(j.target.folder, "client.properties")) // a tool runs in another folder
+	file, err := filepath.Abs(filepath.Join(j.target.folder, "client.properties")) // The tool runs in another directory.
 	if err == nil {
 		err = os.WriteFile(file, []byte(properties), 0o600)
 	}
@@ -134,7 +134,8 @@ func (j *perfTestJob) start(ctx context.Context, t perfTool, properties string, 
 	}
 	result, err := j.cluster.real.Jars().Run(ctx, kafka.Tool{
 		Class: "org.apache.kafka.tools." + t.class, Args: slices.Concat(args, []string{t.config, file}),
-		// Heap and compilers as in Kafka's scripts. The locale decides how numbers are printed.
+		// The heap and the compilers are those of Kafka's scripts. The locale is fixed, because it decides how numbers
+		// are printed.
 		JVM: []string{"-Xmx512m", "-XX:TieredStopAtLevel=4", "-Duser.language=en", "-Duser.country=US"},
 	})
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so
 // that each record costs only its number, time and checksum.
 type producer struct {
-	// life is canceled to drop records in flight. The context of run also ends if another client
-	// fails, and would make records fail that use it.
+	// life is canceled to drop the records in flight. Records cannot use the context of run, because that also ends
+	// when another client fails, which would make them fail too.
 	life   context.Context
 	spec   *Workload
 	id     uint32
@@ -45,8 +45,8 @@ type slot struct {
 	done   func(*kgo.Record, error)
 }
 
-// burstBytes is sent to one partition before the next one, so that records form batches. A
-// producer with sticky partitions does the same.
+// burstBytes is how much is sent to one partition before the producer moves to the next, so that records form batches.
+// Kafka's sticky partitioner does the same.
 const burstBytes = 64 << 10
 
 // newProducer returns producer number id.
@@ -202,8 +202,8 @@ func (p *producer) runTransactions(ctx context.Context, stop <-chan struct{}, pa
 	}
 }
 
-// begin begins a transaction. A client whose producer id has a fatal error can begin none, as after a
-// transaction that has timed out. A new client then replaces it, until stop.
+// begin begins a transaction. If the client's producer id has a fatal error, as after a transaction timeout, it cannot
+// begin one. begin then replaces the client and tries again, until stop is closed.
 func (p *producer) begin(ctx context.Context, stop <-chan struct{}) error {
 	for {
 		err := p.client.BeginTransaction()
@@ -223,7 +223,8 @@ type numbered struct {
 	number uint64
 }
 
-// transaction runs a transaction that has begun. open is whether there is time for another one.
+// transaction sends the records of a transaction that has begun, and ends it. open reports whether there is time for
+// another transaction.
 func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *pace, end kgo.TransactionEndTry) (open bool, err error) {
 	var sent []numbered
 	for open = true; open && len(sent) < p.spec.Transaction; {
@@ -232,7 +233,7 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 			sent = append(sent, numbered{s.stream, s.number})
 		}
 	}
-	if end == kgo.TryAbort { // before the abort, because from here on no record may arrive
+	if end == kgo.TryAbort { // Mark the records first, because none of them may ever reach a consumer.
 		for _, n := range sent {
 			n.of.abort(n.number)
 		}

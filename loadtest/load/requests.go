@@ -33,7 +33,7 @@ type repeater struct {
 	conn    *kafka.Conn
 	request kmsg.Request
 	gauge   *gauge
-	// records is how many bytes of records the first response had. No response is shorter.
+	// records is the number of bytes of records in the first response. No later response may be shorter.
 	records int
 }
 
@@ -86,7 +86,7 @@ func (j *requestsJob) request(topicID [16]byte, partitions []int32) kmsg.Request
 	return req
 }
 
-// first does one exchange and returns the errors in the response: they are not to be measured.
+// first does one exchange and returns the errors in the response, so that the job does not measure failing requests.
 func (c *repeater) first(ctx context.Context) error {
 	response, err := c.conn.Request(ctx, c.request)
 	switch r := response.(type) {

@@ -29,27 +29,28 @@ type Options struct {
 	Scenario *Scenario
 	// Tool is the version of the harness, for the report.
 	Tool string
-	// Cluster overrides the scenario's clusters: "real", "sim", or addresses of an existing
-	// cluster, separated by commas. Empty: no override.
+	// Cluster, if set, overrides the scenario's clusters. It is "real", "sim", or the addresses of an existing cluster,
+	// separated by commas.
 	Cluster string
-	// Targets are the names of the targets to use. Empty: all.
+	// Targets are the names of the targets to use. By default, all are used.
 	Targets []string
 	// Login is how clients connect to existing clusters and external targets.
 	Login login.Login
-	// Duration overrides the measured time of every phase, Rounds the number of rounds. 0: no
-	// override.
+	// Duration overrides the measured time of every phase, and Rounds the number of rounds. 0 keeps the scenario's
+	// value.
 	Duration time.Duration
 	Rounds   int
-	// Phases are names of phases, or their beginnings: only these run. Empty: all.
+	// Phases, if set, selects the phases whose names begin with one of these texts.
 	Phases []string
-	// Folder keeps configurations and logs of started processes. Empty: a temporary folder.
+	// Folder is the directory for the configurations and logs of started processes. By default, a temporary directory
+	// is used.
 	Folder string
-	// Profile records a CPU profile of tiergate in each turn, in the target's folder.
+	// Profile records a CPU profile of tiergate in each turn, and writes it to the target's directory.
 	Profile bool
 	// Progress is notified of what the run does.
 	Progress Progress
-	// Now is canceled to stop at once. The context of Run is canceled to end the run early, with
-	// verification and report of what was measured.
+	// Cancel Now to stop the run at once. Cancel the context of Run instead to end the run early, but still verify and
+	// report what was measured.
 	Now context.Context
 }
 
@@ -61,13 +62,14 @@ type Progress interface {
 	Second(s Second)
 }
 
-// Second is a second of a turn.
+// Second is the state of a turn after one of its seconds.
 type Second struct {
 	Phase, Target string
 	Round, Rounds int
-	// Elapsed of Duration, of the measured time; below 0 in the warm-up.
+	// Elapsed is how much of the measured time has passed, and is negative during the warm-up. Duration is the whole
+	// measured time.
 	Elapsed, Duration time.Duration
-	// Workloads are names, and Points the latest points of each.
+	// Workloads are the names of the workloads, and Points has the latest point of each.
 	Workloads []string
 	Points    []report.Point
 }
@@ -80,7 +82,8 @@ type runner struct {
 	clusters map[string]*cluster
 	targets  []*target
 	report   *report.Run
-	// certificate is the file for targets whose clients use TLS, with the configuration tls.
+	// certificate is the certificate file for targets that terminate TLS. tls is the matching configuration for
+	// clients.
 	certificate string
 	tls         *tls.Config
 	number      uint64 // of the next topic; in every record
@@ -275,7 +278,7 @@ func (r *runner) phase(ctx context.Context, p *Phase) error {
 			}
 			if err := r.turn(ctx, p, t, round+1); err != nil {
 				err = fmt.Errorf("round %d, target %s: %w", round+1, t.spec.Name, err)
-				// That another proxy cannot do it is a result too.
+				// If another proxy fails a workload of frames, that is a result, and the run goes on without it.
 				if t.cluster.server == nil || !t.spec.relays() || ctx.Err() != nil {
 					return err
 				}
@@ -287,8 +290,7 @@ func (r *runner) phase(ctx context.Context, p *Phase) error {
 	return r.stopFrames(r.Now, targets...)
 }
 
-// stopFrames stops targets of workloads of frames: they are started for each phase, set for its
-// kind of work.
+// stopFrames stops the targets of workloads of frames. Each phase starts them again, configured for its kind of work.
 func (r *runner) stopFrames(ctx context.Context, targets ...*target) error {
 	var errs []error
 	for _, t := range targets {

@@ -12,9 +12,9 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Scenario describes a run. docs/loadtest.md has every key with unit and default. The tags of keys
-// are checked by the decoder: default, min (the least value), oneof (the words that are allowed) and
-// for (the kinds that have the key; see groups).
+// Scenario describes a run. docs/loadtest.md lists every key with its unit and default. The decoder applies these
+// struct tags: "default", "min" (the lowest value), "oneof" (the allowed words) and "for" (the kinds that have the key;
+// see groups).
 type Scenario struct {
 	Name     string    `yaml:"name"`
 	About    string    `yaml:"about" expand:"no"`
@@ -28,39 +28,39 @@ type Scenario struct {
 	Text string
 }
 
-// Cluster is where brokers come from.
+// Cluster describes the brokers that a run uses.
 type Cluster struct {
 	Name string      `yaml:"name"`
 	Kind ClusterKind `yaml:"kind" oneof:"real sim existing frames" default:"real"`
-	// Version of Kafka, of real or simulated brokers.
+	// Version is the Kafka version of real or simulated brokers.
 	Version string `yaml:"version" default:"4.1.1"`
-	// Brokers is their number.
+	// Brokers is the number of brokers.
 	Brokers int  `yaml:"brokers" default:"1"`
 	Tiered  bool `yaml:"tiered" default:"true"`
 	// Heap is the largest heap of a real broker.
 	Heap Size `yaml:"heap" min:"64MiB" default:"384MiB"`
 	// JVM are additional Java options of real brokers.
 	JVM []string `yaml:"jvm"`
-	// Dir is where a folder for the files of a real cluster is created, and removed at the end.
+	// Dir is where the run creates a directory for the files of a real cluster. That directory is removed at the end.
 	Dir        string            `yaml:"dir"`
 	Properties map[string]string `yaml:"properties"`
 	// Bootstrap are the addresses of an existing cluster.
 	Bootstrap []string `yaml:"bootstrap" for:"existing"`
-	// login is how clients connect to an existing cluster; from Options.
+	// login is how clients connect to an existing cluster. It comes from Options.
 	login login.Login
 }
 
-// Topic exists before the first phase on every cluster, and is shared by workloads.
+// Topic is a topic that workloads share. It is created on every cluster before the first phase.
 type Topic struct {
 	Name       string            `yaml:"name"`
 	Partitions int               `yaml:"partitions" min:"1" default:"1"`
 	Replicas   int               `yaml:"replicas" min:"1" default:"1"`
 	Tiered     bool              `yaml:"tiered"`
 	Configs    map[string]string `yaml:"configs"`
-	// Records are produced before the first phase, in all partitions together.
+	// Records is the number of records that are produced before the first phase, in all partitions together.
 	Records    int  `yaml:"records" min:"0"`
 	RecordSize Size `yaml:"record_size" min:"40" default:"1KiB"`
-	// Uploaded: wait until every partition with records has some that are only in remote storage.
+	// Uploaded makes the run wait until every partition with records has some that are only in remote storage.
 	Uploaded bool `yaml:"uploaded"`
 	// Flow is how many records per second are appended all the time, so that offsets change.
 	Flow int `yaml:"flow" min:"0"`
@@ -70,35 +70,35 @@ type Topic struct {
 type Target struct {
 	Name string     `yaml:"name"`
 	Kind TargetKind `yaml:"kind" oneof:"direct tiergate haproxy nginx copy external"`
-	// Cluster is the name of a cluster; empty: the first one.
+	// Cluster is the name of a cluster. The default is the first cluster.
 	Cluster string `yaml:"cluster"`
 	// Baseline is the target to compare this one with.
 	Baseline string `yaml:"baseline"`
 	// Bootstrap are the addresses of an external target.
 	Bootstrap []string `yaml:"bootstrap" for:"external"`
-	// Binary of tiergate; empty: built from this repository.
+	// Binary is the path of tiergate. If it is empty, gate.Binary finds or builds one.
 	Binary string `yaml:"binary" for:"tiergate"`
 	Mode   Mode   `yaml:"mode" oneof:"rewrite direct" default:"rewrite" for:"tiergate"`
 	// Config has more top-level keys of tiergate's configuration.
 	Config map[string]string `yaml:"config" for:"tiergate"`
-	// Instances is the number of tiergates behind HAProxy; 0: one, without HAProxy.
+	// Instances is the number of tiergate processes behind HAProxy. 0 means one process, without HAProxy.
 	Instances int `yaml:"instances" min:"0" for:"tiergate"`
-	// Threads is how many threads transfer bytes; 0: one per core.
+	// Threads is how many threads transfer bytes. 0 means one for each core.
 	Threads int `yaml:"threads" min:"0" for:"tiergate haproxy nginx copy"`
 	// Metrics is the URL of an external target's Prometheus endpoint.
 	Metrics string `yaml:"metrics" for:"external"`
 }
 
-// Phase is workloads that run at the same time, on one target after the other.
+// Phase is a set of workloads that run at the same time, on one target after another.
 type Phase struct {
 	Name string `yaml:"name"`
-	// OneByOne: the workloads run one after the other, each like a phase of its own.
+	// OneByOne makes the workloads run one after another, each as a phase of its own.
 	OneByOne bool `yaml:"one_by_one"`
-	// Targets of the phase; empty: all.
+	// Targets are the targets of the phase. The default is all targets.
 	Targets []string `yaml:"targets"`
 	Rounds  int      `yaml:"rounds" min:"1" default:"1"`
-	// Counting is how many rounds more count system calls, and the first of them events. Nothing else
-	// is taken from them, because counting slows a target down.
+	// Counting is the number of extra rounds that count system calls. The first of them also counts events. No other
+	// figure is taken from these rounds, because counting slows a target down.
 	Counting  int        `yaml:"counting" min:"0"`
 	WarmUp    Duration   `yaml:"warm_up"`
 	Duration  Duration   `yaml:"duration" default:"10s"`
@@ -106,18 +106,18 @@ type Phase struct {
 	Faults    []FaultAt  `yaml:"faults"`
 }
 
-// Workload is what some clients do.
+// Workload describes what a group of clients does.
 type Workload struct {
 	Name string       `yaml:"name"`
 	Kind WorkloadKind `yaml:"kind" oneof:"produce consume produce-consume catch-up group-churn connections admin requests pending-upload tiering-changes frames frames-idle frames-stalled producer-perf-test consumer-perf-test"`
-	// Targets that it runs on; empty: those of the phase.
+	// Targets are the targets that the workload runs on. The default is those of the phase.
 	Targets []string `yaml:"targets"`
-	// Topic is one of Scenario.Topics; empty: a new one for each turn. It has no effect with
-	// connections and admin, where earlier releases accepted it.
+	// Topic names one of Scenario.Topics. If it is empty, each turn gets a new topic. For the kinds connections and
+	// admin it has no effect, but is accepted because earlier releases accepted it.
 	Topic string `yaml:"topic" for:"consume catch-up requests pending-upload connections admin"`
 	// Clients is the number of producers, consumers, members or connections.
 	Clients int `yaml:"clients" min:"1" default:"1"`
-	// Records is how many one of Kafka's own tools transfers in a turn.
+	// Records is how many records one of Kafka's own tools transfers in a turn.
 	Records int `yaml:"records" min:"1" default:"100000" for:"tools"`
 
 	Partitions int               `yaml:"partitions" min:"1" default:"12" for:"producing tools"`
@@ -131,20 +131,20 @@ type Workload struct {
 	Compression string   `yaml:"compression" oneof:"none gzip snappy lz4 zstd" default:"none" for:"producing"`
 	Keys        int      `yaml:"keys" min:"0" for:"producing"`
 	Idempotent  bool     `yaml:"idempotent" default:"true" for:"producing"`
-	// Transaction is the number of records in one; 0: none.
+	// Transaction is the number of records in each transaction. 0 means no transactions.
 	Transaction int     `yaml:"transaction" min:"0" for:"producing"`
 	AbortShare  float64 `yaml:"abort_share" for:"producing"`
 	// InFlight bounds the records of a producer that are not acknowledged.
 	InFlight int `yaml:"in_flight" min:"1" default:"10000" for:"producing"`
 	Requests int `yaml:"requests_in_flight" min:"1" default:"5" for:"producing framed"`
 
-	// Rate is of all clients together, per second: records, connections or requests. 0: a
-	// closed loop, as many as possible.
+	// Rate is the number of records, connections or requests per second, of all clients together. 0 means a closed
+	// loop, which does as many as possible.
 	Rate   float64 `yaml:"rate" min:"0" for:"producing connections admin frames"`
 	RateOf *RateOf `yaml:"rate_of" for:"producing connections admin frames"`
 
 	Consumers int `yaml:"consumers" min:"1" default:"1" for:"produce-consume group-churn"`
-	// ConsumeRate bounds the records per second of each consumer; 0: no bound.
+	// ConsumeRate bounds the records per second of each consumer. 0 means no bound.
 	ConsumeRate float64 `yaml:"consume_rate" min:"0" for:"reading"`
 	FetchBytes  Size    `yaml:"fetch_bytes" min:"1" default:"1MiB" for:"reading requests"`
 
@@ -156,8 +156,8 @@ type Workload struct {
 	// Timestamp is the timestamp that pending-upload requests.
 	Timestamp int `yaml:"timestamp" default:"-6" for:"pending-upload"`
 
-	// API is what is requested. Frame is the length of the larger frame. TLS is whether clients use
-	// TLS, which the target terminates.
+	// API is the kind of request. Frame is the size of the larger of request and response. TLS makes clients use TLS,
+	// which the target terminates.
 	API   string `yaml:"api" oneof:"fetch produce list-offsets metadata" default:"fetch" for:"framed requests"`
 	Frame Size   `yaml:"frame" min:"64" default:"1MiB" for:"framed"`
 	TLS   bool   `yaml:"tls" for:"framed tools"`
@@ -176,7 +176,7 @@ type FaultAt struct {
 	Kind fault.Kind `yaml:"kind" oneof:"broker-restart broker-kill proxy-restart instance-kill instance-add rolling-restart leader-move latency bandwidth cut-fin cut-rst half-open blackhole"`
 	// Within delays every start by a random time up to this.
 	Within Duration `yaml:"within"`
-	// For is how long it lasts. Every is the time between two starts; 0: once.
+	// For is how long the fault lasts. Every is the time between two starts, or 0 for a fault that happens once.
 	For   Duration `yaml:"for"`
 	Every Duration `yaml:"every"`
 	// Node is the index of the broker.
@@ -184,11 +184,11 @@ type FaultAt struct {
 	// Topic is a shared topic, or a workload that creates one.
 	Topic string `yaml:"topic" for:"leader-move"`
 	Side  Side   `yaml:"side" oneof:"clients brokers" default:"clients" for:"relayed"`
-	// Share of the connections.
+	// Share is the share of the connections that the fault affects.
 	Share   float64  `yaml:"share" default:"1" for:"cut-fin cut-rst half-open"`
 	Latency Duration `yaml:"latency" for:"latency"`
 	Jitter  Duration `yaml:"jitter" for:"latency"`
-	// Rate in bytes per second.
+	// Rate is the bandwidth in bytes per second.
 	Rate Size `yaml:"rate" for:"bandwidth"`
 }
 
@@ -197,12 +197,12 @@ type Bound struct {
 	Text     string `yaml:"text" expand:"no"`
 	Target   string `yaml:"target"`
 	Workload string `yaml:"workload"`
-	// Workloads is a bound for each of several workloads.
+	// Workloads applies the bound to each of several workloads.
 	Workloads []string `yaml:"workloads"`
 	Figure    string   `yaml:"figure"`
 	By        string   `yaml:"by"`
 	Against   string   `yaml:"against"`
-	// BestOf are targets instead of Against: the best one counts.
+	// BestOf replaces Against with several targets, of which the best one counts.
 	BestOf          []string `yaml:"best_of"`
 	AgainstWorkload string   `yaml:"against_workload"`
 	AtLeast         *float64 `yaml:"at_least"`
@@ -242,7 +242,7 @@ func (s *Scenario) fill() {
 	}
 }
 
-// oneByOne returns the phases, with one for each workload of those that run one by one.
+// oneByOne returns the phases. A phase with OneByOne is replaced by one phase for each of its workloads.
 func (s *Scenario) oneByOne() []Phase {
 	var list []Phase
 	for _, p := range s.Phases {

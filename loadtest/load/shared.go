@@ -24,7 +24,7 @@ type sharedTopic struct {
 	// starts and ends are the offsets after the records were produced.
 	starts, ends map[int32]int64
 
-	// The flow: a producer, and on a simulated cluster the uploads.
+	// These fields belong to the flow, which is the producer of Topic.Flow and, on a simulated cluster, the uploads.
 	stop    chan struct{}
 	flowing errgroup.Group
 	giveUp  func() // ends a flow that does not come to an end by itself
@@ -59,7 +59,7 @@ func (c *cluster) createShared(ctx context.Context, spec Topic, number uint64) e
 	for p := range int32(spec.Partitions) {
 		t.starts[p] = 0
 	}
-	// Before awaitUpload, because the flow may be what ends the segments.
+	// The flow starts before awaitUpload, because its records may be needed to close the segments.
 	if err := t.flow(c); err != nil {
 		return fmt.Errorf("flow of topic %s: %w", spec.Name, err)
 	}
@@ -127,13 +127,14 @@ func (t *sharedTopic) awaitUpload(ctx context.Context, c *cluster) error {
 	}
 }
 
-// The last simActive records of a simulated log are not uploaded, the last simLocal are local.
+// The last simActive records of a simulated log are not uploaded, and the last simLocal records are local.
 const (
 	simActive = 5
 	simLocal  = 20
 )
 
-// upload uploads the simulated logs: of all partitions in turn 0, later of every fourth.
+// upload advances the uploads of the simulated logs. Turn 0 covers all partitions, and each later turn covers every
+// fourth.
 func (t *sharedTopic) upload(c *cluster, turn int) error {
 	for p := range int32(t.spec.Partitions) {
 		if turn > 0 && int(p)%4 != turn%4 {

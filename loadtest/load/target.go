@@ -22,7 +22,7 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// outputLog is the file in a target's folder that its processes write to.
+// outputLog is the file in a target's directory that its processes write to.
 const outputLog = "output.log"
 
 // target is a started target.
@@ -36,31 +36,31 @@ type target struct {
 	// metrics is the URL of the Prometheus endpoint, or empty.
 	metrics string
 
-	// listener of the brokers for this target; nil: the common listener.
+	// listener is the brokers' listener for this target. If it is nil, the target uses the common listener.
 	listener *listenerFor
-	// listens are the listen addresses of the target's processes, by index of the node, if they
-	// use the brokers' advertised addresses.
+	// listens has the listen addresses of the target's processes, by index of the node. It is set only for a target
+	// that listens on the brokers' advertised addresses.
 	listens []string
-	// relays for faults.
+	// relays are the relays that inject faults.
 	relays map[Side][]*fault.Relay
 	folder string
-	// secrets is the folder of certificates and keys, which are removed at the end.
+	// secrets is the directory of certificates and keys. It is removed at the end.
 	secrets string
 	log     *os.File // outputLog, for processes other than tiergate
 
 	// instances is nil unless the target is several tiergates behind HAProxy.
 	instances *instances
 
-	// launch starts the processes; nil for targets without processes. work is what they are set for.
+	// launch starts the processes, and is nil for a target without processes. work is the kind of traffic that they are
+	// configured for.
 	launch func(context.Context) ([]*kafka.Process, error)
 	work   gate.Work
 	mu     sync.Mutex
 	up     []*kafka.Process
 }
 
-// newTarget reserves the ports of a target before its brokers start. A real cluster gets a
-// listener for the target, which advertises the address for the target's clients. relayed is
-// the sides that have a relay for faults.
+// newTarget reserves the ports of a target before its brokers start. A real cluster gets a listener for the target,
+// which advertises the address that the target's clients use. relayed says which sides need a relay for faults.
 func newTarget(spec Target, c Cluster, index int, folder string, relayed map[Side]bool) (*target, error) {
 	t := &target{spec: spec, folder: filepath.Join(folder, spec.Name), relays: make(map[Side][]*fault.Relay)}
 	if err := os.MkdirAll(t.folder, 0o755); err != nil {
@@ -85,8 +85,8 @@ func newTarget(spec Target, c Cluster, index int, folder string, relayed map[Sid
 //
 //	clients > relay > target > relay > listener
 //
-// Each is optional. The listener advertises the address that clients connect to first. For a
-// target that rewrites addresses it advertises the address that the target connects to.
+// The relays and the target are optional. The listener advertises the first address in this chain. But if the target
+// rewrites addresses, the listener advertises the address that the target connects to.
 func (t *target) reserve(n, index int) error {
 	ports, err := kafka.FreePorts(2 * n)
 	if err != nil {
@@ -176,7 +176,7 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 			TargetCopy: "a pair of io.Copy in Go for each connection, %d threads",
 		}[t.spec.Kind], t.threads())
 	}
-	if err == nil && c.server == nil { // else each phase starts it, set for its work
+	if err == nil && c.server == nil { // With a cluster of frames, each phase starts the target itself.
 		err = t.start(ctx)
 	}
 	if err != nil {
@@ -185,7 +185,7 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 	return nil
 }
 
-// advertised are the addresses that clients of a target connect to that rewrites no addresses.
+// advertised returns the addresses that clients connect to, for a target that rewrites no addresses.
 func (t *target) advertised() []string {
 	if t.listener == nil {
 		return t.listens
@@ -277,7 +277,7 @@ func (t *target) close() {
 		t.log.Close()
 	}
 	if t.secrets != "" {
-		_ = os.RemoveAll(t.secrets) // in the system's temporary folder
+		_ = os.RemoveAll(t.secrets) // It is in the system's temporary directory.
 	}
 }
 
@@ -426,11 +426,11 @@ func (t *target) tiergateListener(ctx context.Context) (string, error) {
 	return b.String(), nil
 }
 
-// front is where a target that rewrites addresses takes connections.
+// front describes the ports on which a target that rewrites addresses accepts connections.
 type front struct {
 	nodes []int32
-	// ports has the bootstrap port, and then one for each node. advertised has the address of each
-	// for clients, which is a relay's if faults need one.
+	// ports has the bootstrap port, followed by one port for each node. advertised has the address at which clients
+	// reach each port, which is a relay's address if faults need one.
 	ports      []int
 	advertised []string
 }

@@ -21,16 +21,15 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// tieringJob repeatedly changes whether topics are tiered, half of the time through the target
-// and half of the time directly, and requests -6 of them all the time. Nothing is ever
-// uploaded, so the right offset is that of the first record for a tiered topic, and -1
-// otherwise.
+// tieringJob repeatedly turns the tiering of topics on and off, while it keeps requesting -6 for them. Half of the
+// changes go through the target, and half go directly to the brokers. Nothing is ever uploaded, so the correct offset
+// is the first record's offset for a tiered topic, and -1 otherwise.
 type tieringJob struct {
 	setting
 }
 
-// How long the old offset is still right after every broker has a change, for changes through
-// the target and for direct ones. docs/earliest-pending-upload.md documents these times.
+// After every broker has a change, the old offset is still accepted for this long: freshThrough for a change through
+// the target, and freshPast for a direct change. docs/earliest-pending-upload.md documents these times.
 const (
 	freshThrough = 3 * time.Second
 	freshPast    = 15 * time.Second
@@ -84,7 +83,7 @@ func (j *tieringJob) close(ctx context.Context) {
 	j.cluster.deleteTopics(ctx, j.topics()...) // the next turn uses new topics
 }
 
-// switched is one topic of one partition.
+// switched is a topic with one partition whose tiering is switched.
 type switched struct {
 	job     *tieringJob
 	name    string
@@ -94,7 +93,7 @@ type switched struct {
 	gauge   *gauge
 }
 
-// tiering is a change.
+// tiering is the state of a topic after a change.
 type tiering struct {
 	tiered, anew bool // anew: the topic is deleted and created
 }
@@ -133,7 +132,7 @@ func (s *switched) run(ctx context.Context, stop <-chan struct{}, first int) err
 	return nil
 }
 
-// change makes one change, and sends requests until the old offset is wrong for a while.
+// change makes one change. It then sends requests until some time after the old offset has become wrong.
 func (s *switched) change(ctx context.Context, admin *kadm.Client, to, from tiering, fresh time.Duration) error {
 	var id kadm.TopicID
 	now := to
@@ -164,9 +163,9 @@ func (s *switched) change(ctx context.Context, admin *kadm.Client, to, from tier
 	return nil
 }
 
-// compare counts an offset. age is how long every broker had the change when the request was
-// sent. Brokers may execute a request late that a client has retried. So an offset that seems
-// wrong does not count if the topic was deleted or created again since then.
+// compare checks and counts an offset. age is how long every broker had had the change when the request was sent. If a
+// client has retried a deletion or creation, a broker may still execute the first attempt later. So an offset that
+// seems wrong is not counted if the topic has been deleted or created again meanwhile.
 func (s *switched) compare(ctx context.Context, offset int64, to, from tiering, age, fresh time.Duration, id kadm.TopicID) {
 	want := map[bool]int64{true: 0, false: -1}
 	if offset != want[to.tiered] && (age >= fresh || offset != want[from.tiered]) {
@@ -247,8 +246,8 @@ func (s *switched) produce(ctx context.Context) error {
 	return client.ProduceSync(ctx, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")).FirstErr()
 }
 
-// settled returns an error unless every broker of the cluster has the changed topic with its
-// records. The id identifies the topic among those of that name.
+// settled returns an error unless every broker has the changed topic with its records. It also returns the topic id,
+// which tells the topic from earlier ones with the same name.
 func (s *switched) settled(ctx context.Context, to tiering) (id kadm.TopicID, err error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()

@@ -25,7 +25,7 @@ type turn struct {
 	round  int
 	jobs   []job
 	faults *faults
-	// counting: the turn counts system calls and events, see Phase.Counting.
+	// counting is set if the turn counts system calls and events: see Phase.Counting.
 	counting                bool
 	loopsBefore, loopsAfter loopCounts
 	begun                   chan struct{} // closed when the measured time begins
@@ -74,8 +74,8 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 	return errors.Join(err, t.endTurn(r.Now))
 }
 
-// setTarget starts the target anew unless it runs, set for the work of the phase. Where memory is
-// measured, each turn has a new process.
+// setTarget restarts the target, unless it is already running with the configuration for this phase's work. If the
+// phase measures memory, each turn gets a new process.
 func (u *turn) setTarget(ctx context.Context) error {
 	t, frames := u.target, u.target.cluster.server != nil
 	work, fresh := gate.Work{Small: frames, Requests: true}, frames && len(t.pids()) == 0
@@ -109,7 +109,7 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 	for _, j := range u.jobs {
 		g.Go(func() error { return j.run(running, stop) })
 	}
-	ended := make(chan error, 1) // also earlier than stop, if the amount of work is given
+	ended := make(chan error, 1) // Jobs with a fixed amount of work end before stop is closed.
 	go func() { ended <- g.Wait() }()
 	w := newWatch(u)
 	wait := func() error {

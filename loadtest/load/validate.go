@@ -199,7 +199,7 @@ func (v *validator) clusterOf(path string, w WorkloadKind, c *Cluster) {
 	}
 }
 
-// refuses returns what is wanted instead if a cluster cannot serve a workload, or "".
+// refuses returns "" if the cluster can serve the workload. Otherwise it returns what the scenario needs instead.
 func (c *Cluster) refuses(w WorkloadKind) (want string) {
 	switch {
 	case w == WorkloadTiering && c.Kind == ClusterSim:

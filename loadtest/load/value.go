@@ -23,7 +23,7 @@ const (
 
 var errNegative = errors.New("found a negative value")
 
-// scalarOf returns how a target is read from text; nil if its kind says so.
+// scalarOf returns the parser for a value of target's type, or nil if the decoder's own parser fits.
 func scalarOf(target any) *strictyaml.Scalar {
 	switch target := target.(type) {
 	case *Duration:
@@ -186,7 +186,7 @@ func (a *Acks) parse(s string) error {
 	return nil
 }
 
-// Side is the connections of a target that a fault affects.
+// Side selects the connections of a target that a fault affects.
 type Side string
 
 // The sides.

@@ -30,10 +30,10 @@ type watch struct {
 	names  []string
 	start  time.Time
 	end    time.Time
-	// initial is the usage at start, before that of the previous point.
+	// initial is the usage at the start of the measured time. before is the usage at the previous sample.
 	initial, before used
 	process         []report.ProcessPoint
-	// counter counts system calls in a turn that counts, and counts are its result.
+	// counter counts system calls in a counting turn, and counts is its result.
 	counter  *machine.Counter
 	counts   map[report.Figure]float64
 	scraper  *scraper
@@ -51,14 +51,13 @@ func newWatch(u *turn) *watch {
 	return w
 }
 
-// used is the usage of the target's processes, of the harness, of a server of frames, and of the
-// whole machine, until now.
+// used is the usage so far of the target's processes, the harness, the server of frames, and the whole machine.
 type used struct {
 	machine.Usage
 	harness, server, machine time.Duration
 }
 
-// used reads the usage from the kernel. What has ended, or is unknown, is left out.
+// used reads the usage from the kernel. It leaves out processes that have ended, and figures that are unknown.
 func (w *watch) used() used {
 	var u used
 	for _, pid := range w.turnOf.target.pids() {
@@ -104,8 +103,8 @@ func (w *watch) begin() {
 	}
 }
 
-// profile records a CPU profile of tiergate, of at most half a minute, that ends before the turn does.
-// The end of given work is not known, so that profile may be longer than the turn.
+// profile records a CPU profile of tiergate, which lasts at most 30 seconds and ends before the turn does. In a phase
+// with a fixed amount of work, the end of the turn is not known, so the profile may outlast it.
 func (w *watch) profile(ctx context.Context) {
 	u := w.turnOf
 	seconds := min(30, max(1, int(time.Duration(u.phase.Duration).Seconds())-1))
@@ -215,7 +214,7 @@ func (w *watch) finish() {
 	for _, m := range w.meters {
 		m.finish(w.end)
 	}
-	// All of given work counts, so all of its CPU time must.
+	// A fixed amount of work counts in full, so all of its CPU time must be sampled too.
 	if len(w.process) == 0 || w.turnOf.phase.givenWork() || w.end.Sub(w.start).Seconds() > float64(len(w.process))+0.1 {
 		w.sample()
 	}
@@ -252,8 +251,8 @@ func newScraper(url string, start time.Time) *scraper {
 	return &scraper{url: url, start: start, series: make(map[string]*report.Metric)}
 }
 
-// scrapeEvery is often enough for plots. A scrape takes tiergate 5 ms of CPU time, and proxies that it
-// is compared with have no metrics: every 2 seconds, that was 3 % of what it used to transfer bytes.
+// scrapeEvery is often enough for plots. More scrapes would be unfair, because the other proxies have no metrics. A
+// scrape costs tiergate 5 ms of CPU time, and one every 2 seconds added 3 % to its CPU time for transferring bytes.
 const scrapeEvery = 10 * time.Second
 
 func (s *scraper) run(ctx context.Context) {
@@ -270,8 +269,8 @@ func (s *scraper) run(ctx context.Context) {
 	}
 }
 
-// scrape adds a point to every series: of tiergate's own metrics, and a few of the process. Buckets
-// of histograms are left out.
+// scrape adds a point to the series of all of tiergate's own metrics, and of a few process metrics. It leaves out the
+// buckets of histograms.
 func (s *scraper) scrape(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package machine describes the machine of a run, and reads from the kernel what processes use:
-// CPU time, memory, and how often they call it. On other systems than Linux, usage is unknown.
+// Package machine describes the machine of a run, and reads from the kernel how much CPU time, memory and system calls
+// processes use. The usage is known only on Linux.
 package machine
 
 import (

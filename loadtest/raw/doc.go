@@ -1,17 +1,17 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package raw sends and receives frames of Kafka's protocol as fast as one thread can, so that
-// the cores are left to the proxy in between. It runs on Linux only.
+// Package raw sends and receives Kafka frames as fast as one thread can, so that the other cores are left to the proxy
+// under test. It runs only on Linux.
 //
-//   - Generator keeps requests in flight on its connections. A proxy sees Fetch 11, Produce 9,
-//     ListOffsets 9 and Metadata 12, with client ids and correlation ids.
-//   - The server responds in a process of its own (StartServer). It also responds to ApiVersions,
-//     so that the clients that a proxy has of its own can use it as a broker.
-//   - Both send from memory that is prepared, and drop large frames inside the kernel (recv(2),
-//     MSG_TRUNC). With Load.Compare, every byte of the responses is compared instead.
+//   - Generator keeps requests in flight on its connections. They are Fetch 11, Produce 9, ListOffsets 9 and
+//     Metadata 12, with client ids and correlation ids.
+//   - StartServer starts the server in a separate process. The server also responds to ApiVersions, so that a proxy's
+//     own clients accept it as a broker.
+//   - Both sides send prepared frames, and discard large frames inside the kernel (recv(2) with MSG_TRUNC). With
+//     Load.Compare, the generator compares every byte of the responses instead.
 //
-// The package also has the simplest proxy in Go (Copy), as a peer of others.
+// The package also has Copy, the simplest possible proxy in Go, which other proxies are compared with.
 package raw
 
 import (

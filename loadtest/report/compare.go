@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Bounds of Compare.
+// These thresholds decide what Compare calls a change.
 const (
 	// leastRounds is the number of rounds needed to distinguish a change from noise. If two
 	// runs differ by chance only, all rounds of the second are worse than all of the first
@@ -41,15 +41,15 @@ const (
 type Change struct {
 	Target, Workload string
 	Figure           Figure
-	// Beside is the baseline by which both runs' figures are divided, round by round, to
-	// eliminate the state of the machine; empty for absolute figures.
+	// Beside names the baseline that the figures of both runs are divided by, round by round, to cancel out the state
+	// of the machine. It is empty for absolute figures.
 	Beside string
 	A, B   Spread
 	// Ratio is the median of B divided by that of A.
 	Ratio    float64
 	Tendency Tendency
-	// Context: the target is the baseline of others, so a change is one of the brokers or the
-	// machine, and not a regression.
+	// Context is set if the target is the baseline of other targets. A change then comes from the brokers or the
+	// machine, and is not a regression.
 	Context bool
 }
 
@@ -58,7 +58,7 @@ type Comparison struct {
 	Changes []Change
 	// Failures are the reasons why the second run failed.
 	Failures []string
-	// Notes are differences that make the runs hard to compare: sentences without a full stop.
+	// Notes describe differences that make the runs hard to compare. They are sentences without a full stop.
 	Notes []string
 }
 
@@ -123,9 +123,9 @@ func changes(a, b *Run, target, workload string) []Change {
 	return found
 }
 
-// compared returns the figures of a workload that two runs are compared by. Higher percentiles
-// have too few operations. CPU and memory are those of all workloads of a phase, and are
-// compared once, with the first workload.
+// compared returns the figures by which two runs of a workload are compared. Percentiles above p99 are left out,
+// because they rest on too few operations. CPU and memory belong to all workloads of a phase, so they are compared only
+// with its first workload.
 func (t *Target) compared(workload string) []Figure {
 	w := t.Workload(workload)
 	work, cost := w.work()
@@ -137,7 +137,7 @@ func (t *Target) compared(workload string) []Figure {
 	return found
 }
 
-// used reports whether the figure is one of the target's processes.
+// used reports whether the figure describes the target's processes.
 func (f Figure) used() bool { return f.shape().kind >= ofUse }
 
 // decide sets Ratio and Tendency.

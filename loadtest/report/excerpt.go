@@ -36,7 +36,7 @@ func Excerpt(r *Run) string {
 	return d.markdown()
 }
 
-// shortRows returns the bounds in rows. The workloads in which a scenario's bound is held share one.
+// shortRows groups the bounds into rows. If a scenario's bound is held in several workloads, they share one row.
 func (r *Run) shortRows() [][]Checked {
 	var rows [][]Checked
 	for _, b := range r.Bounds {
@@ -53,7 +53,7 @@ func (r *Run) shortRows() [][]Checked {
 	return rows
 }
 
-// general returns the bound without what differs between its workloads.
+// general returns the bound without the fields that differ between its workloads.
 func (b Bound) general() Bound {
 	b.Text, b.Workload = strings.TrimSuffix(b.Text, ", "+b.Workload), ""
 	if b.BestOf != nil {
@@ -62,7 +62,7 @@ func (b Bound) general() Bound {
 	return b
 }
 
-// mostNames is how many workloads a row names. More are counted.
+// mostNames is how many workloads a row lists by name. A row with more shows their number instead.
 const mostNames = 3
 
 // joined returns the text of a bound that is held in several workloads, and the range of their

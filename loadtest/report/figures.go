@@ -11,16 +11,16 @@ import (
 // shape is how a figure is shown.
 type shape struct {
 	figure Figure
-	// words are its name, and head the heading of its column, with %s for the operations.
+	// words is the figure's name. head is the heading of its column, with %s for the name of the operations.
 	words, head string
-	// unit is that of Number, and scale the divisor that converts a value to it: MB and GB are
-	// powers of ten, KiB and MiB of two.
+	// unit is the unit that Number shows, and scale is the divisor that converts a value to it. MB and GB are powers of
+	// ten, and KiB and MiB are powers of two.
 	unit  string
 	scale float64
 	kind  figureKind
 }
 
-// figureKind is what a figure tells about.
+// figureKind says what a figure measures.
 type figureKind uint8
 
 const (
@@ -61,7 +61,7 @@ func shapes() []shape {
 	}
 }
 
-// shape returns how the figure is shown; an unknown one, of a later version, by its own name.
+// shape returns how the figure is shown. An unknown figure, from a later version, is shown by its own name.
 func (f Figure) shape() shape {
 	for _, s := range shapes() {
 		if s.figure == f {
@@ -95,7 +95,7 @@ type Spread struct {
 	Median, Min, Max float64
 	// Rounds is how many rounds have the figure.
 	Rounds int
-	// Interval is that of the median; nil if there are too few rounds.
+	// Interval is the confidence interval of the median, or nil if there are too few rounds.
 	Interval *Interval
 }
 
@@ -226,9 +226,9 @@ func (t *Turn) PeakRSS() float64 {
 	return most
 }
 
-// Value returns a figure of a workload in a round, or NaN if it is unknown. CPU and memory of
-// single workloads are unknown: all workloads of a phase have the same figures, and the cost is
-// relative to the bytes or operations of all of them.
+// Value returns a figure of a workload in a round, or NaN if it is unknown. CPU and memory cannot be attributed to
+// single workloads. So all workloads of a phase have the same figures for them, and the cost is relative to the bytes
+// or operations of all workloads together.
 func (t *Target) Value(w *Workload, round int, f Figure) float64 {
 	r, turn := w.Round(round), t.Turn(w.Phase, round)
 	if r == nil {
@@ -323,8 +323,7 @@ func (r *Run) Difference(target, against, workload string, f Figure) Spread {
 func divide(a, b float64) float64   { return a / b }
 func subtract(a, b float64) float64 { return a - b }
 
-// best returns which of the targets is best in a figure of a workload by its median; "" if none
-// has it.
+// best returns the target with the best median in a figure of a workload, or "" if no target has the figure.
 func (r *Run) best(workload string, f Figure, targets []string) string {
 	best, value := "", math.NaN()
 	for _, name := range targets {

@@ -11,8 +11,8 @@ import (
 	"slices"
 )
 
-// The parts of the page. It loads nothing else: a report is one file, which can be read without
-// a network, and years later.
+// These parts are embedded in the page, which loads nothing else. A report is one file that can be read without a
+// network, even years later.
 var (
 	//go:embed uplot/uPlot.iife.min.js
 	library string
@@ -45,12 +45,12 @@ func HTML(w io.Writer, r *Run) error {
 	}
 	p := page{
 		document: r.document(), Summary: r.summary(), Plots: r.plots(), Scenario: r.Scenario.Text,
-		// Files of this package, not of a run.
+		// These can be trusted, because they are files of this package and not data of a run.
 		Library: template.JS(library), Script: template.JS(script), Style: template.CSS(libraryStyle + style),
 	}
 	for i := range p.Sections {
 		s := &p.Sections[i]
-		if s.Phase { // it may have the name of another section
+		if s.Phase { // A phase may have the same name as another section.
 			s.Title = "Phase " + s.Title
 		}
 		s.Plots = slices.DeleteFunc(s.Plots, func(name string) bool { return !p.Plots.has(name) })

@@ -5,7 +5,7 @@ package report
 
 import "math"
 
-// confidence is the least probability that an Interval contains the true median.
+// confidence is the minimum probability that an Interval contains the true median.
 const confidence = 0.95
 
 // Interval is a 95 % confidence interval of a median.
@@ -14,7 +14,7 @@ type Interval struct {
 	High float64 `json:"high"`
 }
 
-// medianInterval returns the interval of sorted values, or nil if there are too few: below six.
+// medianInterval returns the confidence interval for the median of sorted values, or nil if there are fewer than six.
 //
 // It is the interval of the sign test, which assumes independent rounds but no distribution. Each
 // value is below the true median with a probability of 1/2, so the number of such values is

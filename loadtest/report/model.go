@@ -17,7 +17,7 @@ const Format = 1
 // alike. In a turn all workloads of the phase run at the same time against one target. Figures
 // are compared within a round.
 //
-// Bytes are bytes, seconds are seconds, latencies are microseconds, times are absolute.
+// Sizes are in bytes, durations in seconds, and latencies in microseconds. Times are absolute.
 type Run struct {
 	Format int `json:"format"`
 	// Tool is the version of the load test.
@@ -25,9 +25,9 @@ type Run struct {
 	// Started is when the run began and Seconds how long it took, warm-up included.
 	Started time.Time `json:"started"`
 	Seconds float64   `json:"seconds"`
-	// Interrupted: the run was ended early.
+	// Interrupted is set if the run was ended early.
 	Interrupted bool `json:"interrupted,omitempty"`
-	// Simulated: a cluster was simulated, so the figures mean nothing.
+	// Simulated is set if a cluster was simulated, which makes the figures meaningless.
 	Simulated   bool        `json:"simulated,omitempty"`
 	Environment Environment `json:"environment"`
 	Scenario    Scenario    `json:"scenario"`
@@ -38,13 +38,13 @@ type Run struct {
 	Marks []Mark `json:"marks,omitempty"`
 	// Bounds are the scenario's bounds on the figures; see Check.
 	Bounds []Bound `json:"bounds,omitempty"`
-	// Tables are results of another shape, such as those of the followers.
+	// Tables hold results that do not fit into Targets, such as those of the followers.
 	Tables []Table `json:"tables,omitempty"`
-	// Faults are what did not hold beside counts and bounds: sentences without a full stop.
+	// Faults describe the failed checks other than counts and bounds. They are sentences without a full stop.
 	Faults []string `json:"faults,omitempty"`
 	// Result is computed by Evaluate from the other fields.
 	Result Result `json:"verdict"`
-	// Missing is what was not measured and why: sentences without a full stop.
+	// Missing says what was not measured, and why. Its elements are sentences without a full stop.
 	Missing []string `json:"missing,omitempty"`
 }
 
@@ -52,9 +52,9 @@ type Run struct {
 type Environment struct {
 	CPU   string `json:"cpu"`
 	Cores int    `json:"cores"`
-	// Memory of the machine in bytes.
+	// Memory is the machine's memory in bytes.
 	Memory int64 `json:"memory_bytes,omitempty"`
-	// System and Kernel are such as "linux/amd64" and "6.1.0".
+	// System is a value such as "linux/amd64", and Kernel a value such as "6.1.0".
 	System string `json:"system"`
 	Kernel string `json:"kernel,omitempty"`
 	// Congestion is TCP's congestion control.
@@ -105,9 +105,9 @@ type Target struct {
 	// Baseline is the name of the target that the tables compare this one with; empty for a
 	// baseline itself.
 	Baseline string `json:"baseline,omitempty"`
-	// Workloads in the order of the scenario.
+	// Workloads are in the order of the scenario.
 	Workloads []Workload `json:"workloads"`
-	// Turns in the order in which they took place.
+	// Turns are in the order in which they took place.
 	Turns []Turn `json:"turns"`
 }
 
@@ -134,21 +134,21 @@ type ProcessPoint struct {
 	// CPU is the CPU time of the target's processes in seconds: of the proxy, not of the
 	// brokers. It is 0 for TargetDirect.
 	CPU float64 `json:"cpu_s"`
-	// CPUHarness is that of the load test itself, and CPUMachine that of all processes on the
-	// machine; 0 if unknown.
+	// CPUHarness is the CPU time of the load test itself, and CPUMachine that of all processes on the machine. They are
+	// 0 if unknown.
 	CPUHarness float64 `json:"cpu_harness_s,omitempty"`
 	CPUMachine float64 `json:"cpu_machine_s,omitempty"`
 	// RSS is the resident memory of the target's processes at the end, in bytes.
 	RSS int64 `json:"rss_bytes"`
-	// Peak is the most since the turn began, warm-up included; 0 if unknown.
+	// Peak is the highest resident memory since the turn began, including the warm-up. It is 0 if unknown.
 	Peak int64 `json:"peak_bytes,omitempty"`
 }
 
 // Metric is one series of a Prometheus endpoint.
 type Metric struct {
-	// Name with its labels, as in the text format: tiergate_exchanges_total{api="Fetch"}.
+	// Name includes the labels, as in the text format: tiergate_exchanges_total{api="Fetch"}.
 	Name string `json:"name"`
-	// Counter: the value only grows, and plots show its growth.
+	// Counter is set if the value only grows. Plots then show its growth per second.
 	Counter bool          `json:"counter,omitempty"`
 	Points  []MetricPoint `json:"points"`
 }
@@ -159,7 +159,7 @@ type MetricPoint struct {
 	Value  float64 `json:"value"`
 }
 
-// The Operations of workloads that are compared by bytes; others are compared by operations.
+// Workloads with one of these values of Operation are compared by bytes. All others are compared by operations.
 const (
 	OperationRecords = "records"
 	OperationFrames  = "frames"
@@ -175,20 +175,20 @@ type Workload struct {
 	Phase string `json:"phase"`
 	// Text is a description in one line: sizes, rates, numbers of clients.
 	Text string `json:"text,omitempty"`
-	// Operation is what Operations count, in the plural: OperationRecords, "responses".
+	// Operation names what the workload counts, in the plural, such as OperationRecords or "responses".
 	Operation string `json:"operation"`
 	// Latency defines the latencies, such as "from the time a record was due until it was
 	// acknowledged"; empty if there are none.
 	Latency string `json:"latency,omitempty"`
-	// Planned is the planned number of rounds; 0: Run.Rounds.
+	// Planned is the planned number of rounds. If it is 0, Run.Rounds applies.
 	Planned int `json:"planned_rounds,omitempty"`
-	// Rounds in their order.
+	// Rounds are in the order in which they took place.
 	Rounds []Round `json:"rounds"`
 }
 
 // Round is one workload in one turn of one target.
 type Round struct {
-	// Round is that of the Turn.
+	// Round is the number of the round, as in the Turn.
 	Round int `json:"round"`
 	// Start and Seconds are the measured time, without the warm-up. A workload with a given
 	// amount of work may end before the turn does.
@@ -197,10 +197,10 @@ type Round struct {
 	// Series has one point for each started second. The last one is shorter if Seconds is not
 	// a whole number.
 	Series []Point `json:"series"`
-	// Latency is of all operations of the round, or nil.
+	// Latency has the latencies of all operations of the round, or is nil.
 	Latency *Histogram `json:"latency_us,omitempty"`
 	Counts  Counts     `json:"counts"`
-	// Figures are those that do not follow from the fields above and from the Turn.
+	// Figures holds the figures that cannot be computed from the other fields and the Turn.
 	Figures map[Figure]float64 `json:"figures,omitempty"`
 }
 
@@ -208,14 +208,14 @@ type Round struct {
 type Point struct {
 	// Second is where the interval begins, in seconds since the start of the round.
 	Second float64 `json:"second"`
-	// Bytes are those of keys and values, before compression, that were acknowledged
-	// (producers) or arrived (consumers). Workloads without records count the bytes of
-	// their responses.
+	// Bytes counts the bytes of keys and values, before compression, that were acknowledged to producers or arrived at
+	// consumers. Workloads without records count the bytes of their responses.
 	Bytes int64 `json:"bytes"`
-	// Operations that ended, and Errors, those of them that failed.
+	// Operations counts the operations that ended. Errors counts those of them that failed.
 	Operations int64 `json:"operations"`
 	Errors     int64 `json:"errors,omitempty"`
-	// Latencies of the operations that ended in this second, in microseconds; 0 if there are none.
+	// These are the latencies of the operations that ended in this second, in microseconds. They are 0 if there were
+	// none.
 	P50  float64 `json:"p50_us"`
 	P99  float64 `json:"p99_us"`
 	P999 float64 `json:"p999_us"`
@@ -224,26 +224,25 @@ type Point struct {
 
 // Counts are the results of verification in a round.
 type Counts struct {
-	// Sent are acknowledged records, Received those that consumers received, duplicates
-	// included.
+	// Sent counts the acknowledged records. Received counts the records that consumers received, including duplicates.
 	Sent     int64 `json:"sent,omitempty"`
 	Received int64 `json:"received,omitempty"`
-	// Lost are acknowledged records that were never received.
+	// Lost counts the acknowledged records that were never received.
 	Lost int64 `json:"lost,omitempty"`
-	// Duplicated are records that were received more than once; DuplicatesAllowed too, if the
-	// scenario allows it: producers that are not idempotent, groups that rebalance.
+	// Duplicated counts the records that were received more than once. If the scenario allows duplicates, they count as
+	// DuplicatesAllowed instead. That is so for producers without idempotence, and for groups that rebalance.
 	Duplicated        int64 `json:"duplicated,omitempty"`
 	DuplicatesAllowed int64 `json:"duplicates_allowed,omitempty"`
-	// Reordered were received after a later record of the same producer and partition.
+	// Reordered counts the records that were received after a later record of the same producer and partition.
 	Reordered int64 `json:"reordered,omitempty"`
-	// Corrupt had a wrong checksum.
+	// Corrupt counts the records with a wrong checksum, and those that were aborted or never sent.
 	Corrupt int64 `json:"corrupt,omitempty"`
-	// Errors are operations that failed after retries, Retriable are retries, which are
-	// expected under faults.
+	// Errors counts the operations that failed after retries. Retriable counts the retries, which are expected under
+	// faults.
 	Errors    int64 `json:"errors,omitempty"`
 	Retriable int64 `json:"retriable,omitempty"`
-	// Responses are offsets in responses (one per partition) that were compared, Wrong those
-	// of them that were wrong.
+	// Responses counts the offsets that were compared, one for each partition in a response. Wrong counts those that
+	// were wrong.
 	Responses int64 `json:"answers,omitempty"`
 	Wrong     int64 `json:"wrong,omitempty"`
 }
@@ -253,7 +252,7 @@ type Mark struct {
 	At time.Time `json:"at"`
 	// Until is when it ended; zero for an instant event.
 	Until time.Time `json:"until,omitzero"`
-	// Kind is that of a fault of package fault, or another single word.
+	// Kind is a fault.Kind, or another single word.
 	Kind string `json:"kind"`
 	// Text describes the event and its outcome in one line.
 	Text string `json:"text"`
@@ -276,7 +275,7 @@ const (
 	FigureCPUPerMillion Figure = "cpu_per_million" // CPU seconds of the target per 10^6 operations
 	FigurePeakRSS       Figure = "peak_rss"        // bytes
 
-	// Only in Round.Figures.
+	// These figures exist only in Round.Figures.
 	FigurePause         Figure = "longest_pause"      // microseconds that a client waited for an operation, retries included; only with faults
 	FigureCPUOfAll      Figure = "cpu_of_all_per_gb"  // CPU seconds of target, clients and server per 10^9 bytes
 	FigureRSS           Figure = "rss"                // bytes at the end
@@ -285,7 +284,7 @@ const (
 	FigureRSSConnection Figure = "rss_per_connection" // bytes, without those at rest
 	FigureRSSStalled    Figure = "rss_stalled"        // most bytes while clients do not read
 
-	// Also only there: how often the target did something, per 10^9 bytes or per 1,000 operations.
+	// These also exist only in Round.Figures. They count events per 10^9 bytes or per 1,000 operations.
 	FigureCalls    Figure = "system_calls"
 	FigureWaits    Figure = "epoll_waits"
 	FigureBlocking Figure = "blocking_waits" // epoll waits that may block
@@ -308,9 +307,8 @@ const (
 	ByDifference By = "difference"
 	// ByValue: the median over rounds of the target's figure.
 	ByValue By = "value"
-	// BySpread: the target's median divided by the worst round of Against. A target that is not
-	// worse than Against beyond the spread of its rounds has at most 1, or at least 1 if more is
-	// better.
+	// BySpread: the target's median divided by the worst round of Against. If the target is no worse than that round,
+	// the value is at most 1, or at least 1 for a figure in which more is better.
 	BySpread By = "spread"
 )
 
@@ -324,7 +322,7 @@ type Bound struct {
 	By       By     `json:"by"`
 	// Against is the other target, empty with ByValue.
 	Against string `json:"against,omitempty"`
-	// BestOf are targets instead of Against: the one that is best in the figure counts.
+	// BestOf replaces Against with several targets, of which the best one in the figure counts.
 	BestOf []string `json:"best_of,omitempty"`
 	// AgainstWorkload is the other workload, if it has another name.
 	AgainstWorkload string   `json:"against_workload,omitempty"`
@@ -332,17 +330,17 @@ type Bound struct {
 	AtMost          *float64 `json:"at_most,omitempty"`
 }
 
-// Table is a result of another shape. It may have only Items.
+// Table is a result that does not fit into Targets. It may consist of Items alone.
 type Table struct {
 	Title string `json:"title"`
 	// Text is shown below the title, and Items as a list below that; both may be empty.
 	Text  string   `json:"text,omitempty"`
 	Items []string `json:"items,omitempty"`
-	// Detail: only the page has the table.
+	// Detail is set if the table appears only on the HTML page.
 	Detail bool       `json:"detail,omitempty"`
 	Head   []string   `json:"head"`
 	Rows   [][]string `json:"rows"`
-	// Missing names the rows that are no valid measurement, as Run.Missing does.
+	// Missing names the rows that are not valid measurements, in the form of Run.Missing.
 	Missing []string `json:"missing,omitempty"`
 }
 

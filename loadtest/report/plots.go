@@ -24,7 +24,7 @@ type plotGroup struct {
 	Plots []plot `json:"plots"`
 }
 
-// Groups of plots that belong to no workload. No workload can have such a name.
+// These groups of plots belong to no workload. The leading space keeps their names apart from those of workloads.
 const (
 	usagePlots   = " usage"
 	metricsPlots = " metrics"
@@ -66,7 +66,7 @@ type band struct {
 	Kind  string  `json:"kind"`
 }
 
-// value is a number with four significant figures, or null for NaN.
+// value is a number that is written with five significant figures, or as null if it is NaN.
 type value float64
 
 // MarshalJSON rounds the value to keep the page small.
@@ -107,7 +107,8 @@ func (p *plots) has(name string) bool {
 	return slices.ContainsFunc(p.Groups, func(g plotGroup) bool { return g.Name == name })
 }
 
-// add adds a group of the plots that have a line, if there are any. Single dots say less than the tables.
+// add adds a group with those plots that have a line, if there are any. Plots with only single dots are left out,
+// because they say less than the tables.
 func (p *plots) add(name string, all ...plot) {
 	all = slices.DeleteFunc(all, func(one plot) bool { return !slices.ContainsFunc(one.Series, sequence.isLine) })
 	if len(all) > 0 {
@@ -115,7 +116,7 @@ func (p *plots) add(name string, all ...plot) {
 	}
 }
 
-// isLine reports whether two known points follow each other, and not both at 0.
+// isLine reports whether the sequence has two consecutive known points that are not both 0.
 func (s sequence) isLine() bool {
 	for i := 1; i < len(s.Y); i++ {
 		if math.Abs(float64(s.Y[i-1]))+math.Abs(float64(s.Y[i])) > 0 { // false with NaN
@@ -125,7 +126,7 @@ func (s sequence) isLine() bool {
 	return false
 }
 
-// least is the shortest interval in seconds with a point.
+// least is the shortest interval that gets a point in a plot, in seconds.
 const least = 0.25
 
 // overRounds returns a line of a target's workload; at is called for each point.

@@ -19,7 +19,8 @@ type Checked struct {
 	Value float64
 	// Held reports whether the value is within the bound; false if it is NaN.
 	Held bool
-	// Interval is that of a ratio or a difference; nil for other bounds, and with too few rounds.
+	// Interval is the confidence interval of a ratio or a difference. It is nil for other bounds, and if there are too
+	// few rounds.
 	Interval *Interval
 	// Verdict takes the noise of the rounds into account, which Held does not.
 	Verdict Verdict
@@ -149,7 +150,8 @@ func Evaluate(r *Run) Result {
 type counting struct {
 	head string
 	of   func(*Counts) *int64
-	// A count of faults has words for the result, and is among the records or offsets of another.
+	// fault is set for a count of faults, and describes them in the result. among returns the total that they are a
+	// part of.
 	fault string
 	among func(*Counts) *int64
 }

@@ -24,9 +24,9 @@ type section struct {
 	Tables []Table
 	// Plots are the names of groups of plots.
 	Plots []string
-	// Folded: the page shows the section on a click.
+	// Folded is set if the page shows the section only after a click.
 	Folded bool
-	// Phase: the title is a name from the scenario.
+	// Phase is set if the title is a phase name from the scenario.
 	Phase bool
 }
 
@@ -56,7 +56,7 @@ func count(n int, what string) string {
 	return number.Grouped(n) + " " + what + "s"
 }
 
-// usedEnvironment is the environment without the peers that are installed, but did not run.
+// usedEnvironment returns the environment without the other proxies that are installed but did not run.
 func (r *Run) usedEnvironment() Environment {
 	var ran []string
 	for _, t := range r.Targets {
@@ -305,7 +305,7 @@ func (r *Run) figuresTable(names []string, figures []Figure) Table {
 	return table
 }
 
-// callsTable has how often the targets did something for the work of a workload.
+// callsTable shows the system calls and events of each target, relative to the work of a workload.
 func (r *Run) callsTable(names []string) Table {
 	table := r.figuresTable(names, figuresOf(ofCalls))
 	if len(table.Head) == 1 {
@@ -471,7 +471,8 @@ func opponents(all []Checked) string {
 	return strings.Join(slices.Compact(names), ", ")
 }
 
-// words is the verdict, and what the result of the run makes of one that is open.
+// words returns the verdict. If the verdict is open and the median misses the bound, it says so, because that fails the
+// run.
 func (c Checked) words() string {
 	switch {
 	case math.IsNaN(c.Value):
@@ -482,8 +483,8 @@ func (c Checked) words() string {
 	return string(c.Verdict)
 }
 
-// verifiedTable has a row for each workload of each target, and a column for each count that is
-// not 0 in all rows. Columns of faults are shown wherever there could be one.
+// verifiedTable has a row for each workload of each target, and a column for each count that is not always 0. A column
+// of faults is shown even if it is 0, as long as such a fault was possible.
 func (r *Run) verifiedTable() Table {
 	var all Counts
 	var rows []Counts

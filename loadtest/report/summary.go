@@ -11,7 +11,7 @@ import (
 	"tiergate/internal/number"
 )
 
-// Limits of the summary. The report has the rest.
+// These constants limit the length of the summary. The full report has the rest.
 const (
 	mostReasons     = 8
 	mostSummaryRows = 10

@@ -61,7 +61,7 @@ func ratioText(v float64) string {
 	return strconv.FormatFloat(v, 'f', 2, 64) + "×"
 }
 
-// text shows the median, and then the least and the most.
+// text shows the median, followed by the lowest and the highest value.
 func (s Spread) text(show func(float64) string) string {
 	if s.Rounds < 2 || !s.Known() {
 		return show(s.Median)
@@ -69,7 +69,7 @@ func (s Spread) text(show func(float64) string) string {
 	return fmt.Sprintf("%s (%s)", show(s.Median), span(s.Min, s.Max, show))
 }
 
-// estimate shows the median and its interval. If there is no interval, it is text.
+// estimate shows the median and its confidence interval. Without an interval, it returns the same as text.
 func (s Spread) estimate(show func(float64) string) string {
 	if s.Interval == nil {
 		return s.text(show)
@@ -77,8 +77,8 @@ func (s Spread) estimate(show func(float64) string) string {
 	return fmt.Sprintf("%s [%s]", show(s.Median), span(s.Interval.Low, s.Interval.High, show))
 }
 
-// span shows two values, and their unit once at the end. Ratios and rates have no prefix that a
-// reader could mistake, so their signs are left out.
+// span shows a range of two values, with their unit once at the end. The suffixes of ratios and rates ("×" and "/s")
+// are left out, because they have no scale that a reader could mistake.
 func span(from, to float64, show func(float64) string) string {
 	low, _, _ := strings.Cut(show(from), " ")
 	high, unit, _ := strings.Cut(show(to), " ")

@@ -1,7 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package loadtest has the commands of tiergate-loadtest, which two main packages build.
+// Package loadtest implements the commands of tiergate-loadtest. Two main packages build the same program from it,
+// under its current and its old name.
 package loadtest
 
 import (

@@ -1,9 +1,9 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package authority is a certificate authority for tests: it issues what a test wants
-// for, expired and for the wrong host too, and writes it as the PEM files that tiergate
-// and Kafka's brokers (ssl.keystore.type=PEM, KIP-651) read.
+// Package authority is a certificate authority (CA) for tests. It issues any certificate that a test needs, including
+// expired ones and ones for the wrong host. It writes them as PEM files, which both tiergate and Kafka's brokers can
+// read (ssl.keystore.type=PEM, KIP-651).
 package authority
 
 import (

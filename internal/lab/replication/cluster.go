@@ -3,9 +3,9 @@
 
 // Package replication runs real Kafka brokers with tiered storage that replicate through tiergate.
 //
-// Each broker has an inter-broker listener that advertises the port of its own tiergate process,
-// a direct listener. The clients of this package use the brokers' PLAINTEXT listeners, so that
-// nothing but the brokers' requests passes through tiergate.
+// Each broker has its own tiergate process with a direct listener, and advertises that port for its inter-broker
+// listener. The clients of this package use the brokers' PLAINTEXT listeners, so that only the brokers' requests pass
+// through tiergate.
 package replication
 
 import (

@@ -1,29 +1,25 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package sim is a Kafka cluster in the process that responds as a release with
-// tiered storage does. Clients reach it over TCP on 127.0.0.1.
+// Package sim simulates a Kafka cluster with tiered storage inside the process. Clients reach it over TCP on 127.0.0.1.
 //
-// Two things work together. kfake (github.com/twmb/franz-go/pkg/kfake) is the
-// cluster: connections, leaders, produce, fetch, groups, transactions, ACLs, and every
-// check that comes before a look at the log (unknown topic, not leader, fenced or
-// unknown leader epoch, a timestamp that the version does not have). tierlog models
-// are the logs: of every response that depends on what is local and what is uploaded,
-// the numbers are a model's.
+// The simulation has two parts. kfake (github.com/twmb/franz-go/pkg/kfake) provides the cluster: connections, leaders,
+// produce, fetch, groups, transactions and ACLs. It also makes every check that a broker makes before it looks at the
+// log: unknown topic, not leader, fenced or unknown leader epoch, and a timestamp that the request's version does not
+// support. The models of package tierlog provide the logs. If a response depends on what is local and what is uploaded,
+// its numbers come from a model.
 //
-// What is real: records. What a model says was appended is produced into kfake, in
-// batches of the same leader epochs, and what clients produce or delete in kfake is
-// brought into the model before its next response. So a consumer can read from any
-// offset that the simulation names. Topics with Records: NoRecords have offsets only.
+// The records are real. Records that are appended to a model are also produced into kfake, in batches with the same
+// leader epochs. If clients produce or delete records in kfake, the model is updated before its next response. So a
+// consumer can read from any offset that the simulation returns. Topics with Records set to NoRecords have only
+// offsets.
 //
-// What is simulated: there are no segment files and no object store. "Uploaded" and
-// "deleted locally" are numbers in a model, moved by Cluster.Update, and a fetch of
-// uploaded records is served by kfake from memory. kfake serves ListOffsets for -3 and for
-// real timestamps. A broker's "remote.log.storage.system.enable" is a response to
-// DescribeConfigs and changes nothing else. Replication does not exist: the replicas
-// that Metadata names have the offsets of the leader, or those of Cluster.SetReplica.
+// Storage is simulated: there are no segment files and no object store. "Uploaded" and "deleted locally" are offsets in
+// a model, which Cluster.Update moves. kfake serves fetches of uploaded records from memory, and also serves
+// ListOffsets for -3 and for real timestamps. A broker's remote.log.storage.system.enable appears in DescribeConfigs,
+// and has no other effect. There is no replication: the replicas in Metadata have the leader's offsets, unless
+// Cluster.SetReplica has set others.
 //
-// Responses are a broker's where brokers differ from the obvious: partitions of a
-// ListOffsets response come in another order than they were requested in, and a
-// partition that is named twice comes back once, with INVALID_REQUEST.
+// The simulation copies two surprising habits of real brokers. The partitions of a ListOffsets response are not in the
+// order of the request. And a partition that is requested twice is returned once, with INVALID_REQUEST.
 package sim

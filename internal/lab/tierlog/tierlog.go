@@ -1,15 +1,13 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package tierlog is a plain model of one partition's log with tiered storage, in
-// memory. It responds to ListOffsets as a broker of Kafka 3.9 to 4.1 does, the same
-// question as a native broker of 4.2 or later does, and OffsetForLeaderEpoch. Tests
-// compare with it, and the simulated broker responds from it.
+// Package tierlog is a simple in-memory model of one partition's log with tiered storage. It computes the responses to
+// ListOffsets, both of Kafka 3.9 to 4.1 and of Kafka 4.2 or later, and the responses to OffsetForLeaderEpoch. Tests use
+// the model as their reference, and the simulated cluster responds from it.
 //
-// Nothing here is taken from the product, so that the two can disagree. Sources:
-// Kafka's UnifiedLog.fetchOffsetByTimestamp and fetchEarliestPendingUploadOffset,
-// Partition.fetchOffsetForTimestamp, ReplicaManager.fetchOffset and
-// LeaderEpochFileCache.
+// The model shares no code with the proxy, so that a mistake in either one shows up as a difference. Its sources are
+// Kafka's UnifiedLog.fetchOffsetByTimestamp and fetchEarliestPendingUploadOffset, Partition.fetchOffsetForTimestamp,
+// ReplicaManager.fetchOffset and LeaderEpochFileCache.
 //
 // The model holds offsets and leader epochs only, no records. The record at offset o
 // has timestamp o.
