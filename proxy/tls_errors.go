@@ -154,7 +154,7 @@ func explainCertificate(with Peer, err *tls.CertificateVerificationError) string
 	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "insecure algorithm"):
 		return fmt.Sprintf("%s cannot be used: it or an intermediate is signed with %s; want SHA-256 or better",
 			whose, weakAlgorithm.FindString(unknown.Error()))
-	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "possibly because"): // an authority of that name was found
+	case errors.As(err, &unknown) && strings.Contains(unknown.Error(), "possibly because"): // a CA of that name was found
 		_, cause, _ := strings.Cut(unknown.Error(), "possibly because of ")
 		return fmt.Sprintf("%s cannot be verified with the trusted CA that has its issuer's name (%s): "+
 			"%s", whose, leaf.Issuer, strings.TrimSuffix(cause, ")"))

@@ -19,22 +19,22 @@ import (
 
 const mib = 1 << 20
 
-// attack is a row of the table.
+// attack describes one attack, which is one row of the result.
 type attack struct {
 	name string
 	// words say what the attack does.
 	words string
-	// limits are lines of that block of the configuration, listener of the listener's.
+	// limits has additional lines for the configuration's limits block, and listener for its listener.
 	limits, listener string
 	// maxBuffered is limits.max_buffered_bytes; 0 for the default.
 	maxBuffered int64
-	// files is the number of descriptors that tiergate may have; 0 for this process's.
+	// files is the number of descriptors that tiergate may open. 0 keeps the limit of this process.
 	files int
-	// tls: clients connect with TLS. stalled: stderr is a full pipe that nobody reads.
+	// tls is set if clients connect with TLS. stalled is set if tiergate's stderr is a full pipe that nobody reads.
 	tls, stalled bool
-	// relayed: the attack is made on HAProxy as well.
+	// relayed is set if the attack is also made on HAProxy.
 	relayed bool
-	// ordinary: what the attack requests is legitimate, and must arrive.
+	// ordinary is set if the attack's requests are legitimate, so that their responses must arrive.
 	ordinary bool
 	broker   script
 	run      func(ctx context.Context, s *scene)
@@ -57,8 +57,9 @@ func attacks() []attack {
 			relayed: true, run: halfFrames(40, 32*mib, 320<<10, 100*time.Millisecond),
 		},
 		{
-			// At this limit the frames above are refused for their size field. These are collected.
-			// The broker drops what HAProxy passes on: collecting a gigabyte would stall the clients in its process.
+			// With this limit, the frames of the attack above are refused because of their size field. These frames are
+			// small enough to be collected. The broker discards what HAProxy passes on, because collecting a gigabyte
+			// would stall the clients that share its process.
 			name: "growing frames", words: "120 connections announce 8 MiB each and stop 8 bytes before the end", maxBuffered: 64 * mib,
 			broker: script{silentAbove: mib}, relayed: true, run: halfFrames(120, 8*mib, 8*mib, 0),
 		},
@@ -141,7 +142,7 @@ func attacks() []attack {
 	}
 }
 
-// greet makes a session of a client that has had its first responses.
+// greet exchanges a client's first requests, so that the proxy treats the client as authenticated.
 func greet(c net.Conn) bool {
 	for _, request := range [][]byte{apiVersions(), metadata(ordinaryClient)} {
 		if _, err := ask(c, request); err != nil {
@@ -151,8 +152,8 @@ func greet(c net.Conn) bool {
 	return true
 }
 
-// halfFrames announces a request that is collected whole, and sends it piece by piece,
-// all but its last bytes. Every second connection has had responses before.
+// halfFrames announces a request that the proxy collects as a whole, and sends it piece by piece, except for its last
+// bytes. Every second connection has exchanged ordinary requests before.
 func halfFrames(n, size, piece int, pause time.Duration) func(context.Context, *scene) {
 	return func(ctx context.Context, s *scene) {
 		request := make([]byte, size)
@@ -186,7 +187,7 @@ func neverRead(ctx context.Context, s *scene) {
 	})
 }
 
-// pendingUploads requests -6 of so many partitions again and again.
+// pendingUploads opens n connections, which keep requesting -6 for the given number of partitions.
 func pendingUploads(n, partitions int, pause time.Duration) func(context.Context, *scene) {
 	return func(ctx context.Context, s *scene) { s.askAgain(ctx, n, listOffsets(partitions), pause) }
 }
@@ -224,13 +225,13 @@ func exchange(c net.Conn, request []byte) error {
 	return err
 }
 
-// flood resets connections as soon as they are there.
+// flood opens connections and resets them at once.
 func flood(ctx context.Context, s *scene) {
 	const n, rate = 20, 2000
 	s.attackers(ctx, s.address, n, n*time.Second/rate, func(_ context.Context, _ int, c *net.TCPConn) { _ = c.SetLinger(0) })
 }
 
-// idle sends a request at most, and waits.
+// idle opens n connections, which send the request if there is one, and then wait.
 func idle(n int, request []byte) func(context.Context, *scene) {
 	return func(ctx context.Context, s *scene) {
 		s.attackers(ctx, s.address, n, time.Second, func(_ context.Context, _ int, c *net.TCPConn) {
@@ -250,7 +251,7 @@ func oneByte(ctx context.Context, s *scene) {
 	})
 }
 
-// garbage sends texts in turns, and waits for hold before it closes.
+// garbage sends one of the texts on each connection, and resets the connection after the time hold.
 func garbage(n int, hold time.Duration, texts []string) func(context.Context, *scene) {
 	return func(ctx context.Context, s *scene) {
 		s.attackers(ctx, s.address, n, 50*time.Millisecond, func(ctx context.Context, i int, c *net.TCPConn) {
@@ -278,7 +279,7 @@ func headers() []string {
 	}
 }
 
-// silentBroker asks the second broker, which responds to ApiVersions only.
+// silentBroker sends requests to the second broker, which responds only to ApiVersions.
 func silentBroker(ctx context.Context, s *scene) {
 	s.attackers(ctx, s.second, 100, 100*time.Millisecond, func(ctx context.Context, i int, c *net.TCPConn) {
 		if _, err := ask(c, apiVersions()); err != nil {

@@ -20,8 +20,7 @@ import (
 	"tiergate/codec"
 )
 
-// The log of every partition: it is tiered, and uploaded up to offset 99, so that -6 is
-// answered 100.
+// Every partition has the same log. It is tiered and uploaded up to offset 99, so -6 returns 100.
 const (
 	lastUploaded    = 99
 	logEnd          = 200
@@ -41,7 +40,7 @@ const (
 	// ordinaryMetadata is the size of Metadata responses to well-behaved clients: that of
 	// a few thousand partitions, which is not small for a proxy's buffers.
 	ordinaryMetadata = 200_000
-	// largestRequest is what the broker collects; a larger request is read and dropped.
+	// largestRequest is the largest request that the broker buffers. A larger one is read and dropped.
 	largestRequest = 24 << 20
 	// bigRequest is the size from which requests are decoded one at a time.
 	bigRequest = 1 << 20
@@ -52,11 +51,11 @@ type script struct {
 	// asked is the request that gets a large response, of about large bytes.
 	asked []byte
 	large int
-	// brokers is how many brokers the Metadata of largeTopic names.
+	// brokers is how many brokers the large Metadata response names.
 	brokers int
-	// silentAbove is the size from which requests are never answered; 0 for none.
+	// silentAbove is the size above which a request gets no response. 0 means that all get one.
 	silentAbove int
-	// second makes node 1 a broker that answers nothing but ApiVersions.
+	// second adds node 1, a broker that responds only to ApiVersions.
 	second bool
 	// selfDial gives node 1 the address at which tiergate listens for it.
 	selfDial bool
@@ -65,9 +64,9 @@ type script struct {
 // broker is one node of a scripted cluster.
 type broker struct {
 	script script
-	// mute brokers answer ApiVersions only.
+	// mute is set if the broker responds only to ApiVersions.
 	mute bool
-	// addresses of the nodes, by node id.
+	// addresses has the address of each node, by node id.
 	addresses []string
 	listener  net.Listener
 	running   sync.WaitGroup
@@ -76,12 +75,11 @@ type broker struct {
 	conns map[net.Conn]struct{}
 	// large is the body of the large response, made before the first connection.
 	large []byte
-	// decoding is held while a big request is decoded: one takes 200 MB.
+	// decoding is held while a big request is decoded, because decoding one takes 200 MB.
 	decoding sync.Mutex
 }
 
-// listen starts a broker at a port of the kernel's choice; its addresses are set before
-// the first connection.
+// listen opens the broker's socket on a free port. The caller must set addresses before the first connection is served.
 func (b *broker) listen() (err error) {
 	b.conns = map[net.Conn]struct{}{}
 	b.listener, err = net.Listen("tcp4", "127.0.0.1:0")
@@ -125,7 +123,7 @@ func (b *broker) close() {
 	b.running.Wait()
 }
 
-// converse answers the requests of a connection in order.
+// converse responds to the requests of a connection, in order.
 func (b *broker) converse(c net.Conn) error {
 	in := bufio.NewReaderSize(c, 16<<10)
 	for {
@@ -162,8 +160,8 @@ func readSize(r io.Reader) (int, error) {
 	return int(binary.BigEndian.Uint32(b[:])), err
 }
 
-// response returns the response to a request without its size field; nothing when there
-// is none.
+// response returns the response to a request frame that lacks its size field. head is nil if the request gets no
+// response.
 func (b *broker) response(frame []byte) (head, body []byte, err error) {
 	if len(frame) > bigRequest {
 		b.decoding.Lock()
@@ -228,7 +226,7 @@ func (b *broker) answer(request kmsg.Request) kmsg.Response {
 	return response
 }
 
-// nodes names n brokers; those beyond the real ones have ports where nothing listens.
+// nodes adds n brokers to the response. Those beyond the real brokers get ports on which nothing listens.
 func (b *broker) nodes(r *kmsg.MetadataResponse, n int) {
 	r.ControllerID = 0
 	for id := range n {

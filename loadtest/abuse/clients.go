@@ -54,7 +54,7 @@ func listOffsets(n int) []byte {
 	return frame(ordinaryClient, r, 11)
 }
 
-// produce is the shape of a Produce request; the broker stores nothing.
+// produce returns a well-formed Produce request. Its records are only filler, because the broker stores nothing.
 func produce() []byte {
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Records = make([]byte, 200)
@@ -71,12 +71,12 @@ func produce() []byte {
 type way struct {
 	address string
 	tls     *tls.Config
-	// first is sent before everything else.
+	// first is sent at the start of each connection. It is the PROXY header, if the listener needs one.
 	first string
 }
 
-// exchange does what a client does that has just started: it connects, and each of its
-// requests must get its response.
+// exchange acts like a client that has just started. It connects and sends four requests, each of which must get its
+// response.
 func (w way) exchange(ctx context.Context, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -161,7 +161,7 @@ type tally struct {
 // served is how many clients completed every exchange in time.
 func (t *tally) served() string { return fmt.Sprintf("%d of %d", t.clients-len(t.missedAt), t.clients) }
 
-// note takes the result of an exchange of client i.
+// note records the result of one exchange of client i.
 func (t *tally) note(i int, took time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -177,7 +177,7 @@ func (t *tally) note(i int, took time.Duration, err error) {
 	t.missedAt[i] = struct{}{}
 }
 
-// use runs n clients until ctx ends, each exchange to its end, and returns what happened.
+// use runs n clients until ctx ends, and returns their results. An exchange that has begun is completed.
 func (w way) use(ctx context.Context, n int, within time.Duration) *tally {
 	t := &tally{clients: n, missedAt: map[int]struct{}{}}
 	var running sync.WaitGroup
@@ -195,7 +195,7 @@ func (w way) use(ctx context.Context, n int, within time.Duration) *tally {
 	return t
 }
 
-// wait is false when ctx ended first.
+// wait sleeps for d. It returns false if ctx ends first.
 func wait(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

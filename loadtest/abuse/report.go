@@ -16,8 +16,8 @@ type row struct {
 	target  string
 	usage   usage
 	clients *tally
-	// connections that the attack opened, large responses that it read to the end, and those
-	// instead of which its connection was closed.
+	// connections counts the connections that the attack opened. responses counts the large responses that it read to
+	// the end, and refused the large requests whose connection was closed instead.
 	connections, responses, refused int64
 	// faults are sentences that say what did not hold.
 	faults []string

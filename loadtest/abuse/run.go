@@ -31,15 +31,15 @@ const (
 	// allowance is the resident memory that tiergate may have beyond max_buffered_bytes: the
 	// program, Go's garbage, sessions, and buffers of loops.
 	allowance = 128 * mib
-	// drainTimeout is limits.drain_timeout, and stopTimeout how long after SIGTERM the
-	// process may run: what remains is for the machine.
+	// drainTimeout is limits.drain_timeout. stopTimeout is how long the process may run after SIGTERM, with a margin
+	// for a slow machine.
 	drainTimeout = 2 * time.Second
 	stopTimeout  = drainTimeout + 5*time.Second
-	// readyTimeout is how long /readyz may take to be 200 when the clients have ended.
+	// readyTimeout is how long /readyz may take to return 200 after the clients have ended.
 	readyTimeout = 5 * time.Second
-	// sampling is the time between two looks at the process.
+	// sampling is the time between two samples of the process's usage.
 	sampling = 100 * time.Millisecond
-	// tooMuch is the resident memory at which the process is killed, for the machine's sake.
+	// tooMuch is the resident memory at which the process is killed, to protect the machine.
 	tooMuch = 4 << 30
 	// controls is the number of clients that use the broker without a proxy.
 	controls = 5
@@ -58,16 +58,15 @@ type Options struct {
 	Within time.Duration
 	// Clients is the number of well-behaved clients.
 	Clients int
-	// Folder keeps configurations and logs.
+	// Folder is the directory for configurations and logs.
 	Folder string
 	// Progress gets a line for every attack that is over.
 	Progress io.Writer
 }
 
-// Run makes the attacks, one after the other. It returns tables for a report, the first one with a
-// row for each attack and proxy, and what did not hold for tiergate: sentences without a full stop.
-// An error means that a row could not be measured. Run needs Linux: memory and CPU time come from
-// /proc.
+// Run makes the attacks one after another. It returns the tables for a report, of which the first has a row for each
+// attack and proxy. It also returns the checks that tiergate failed, as sentences without a full stop. An error means
+// that a row could not be measured. Run needs Linux, because it reads memory and CPU time from /proc.
 func Run(ctx context.Context, o Options) (t []report.Table, faults []string, err error) {
 	if _, err := machine.Of(os.Getpid()); err != nil {
 		return t, nil, err
@@ -157,7 +156,8 @@ func measure(ctx context.Context, o Options, a attack, target string) (row, erro
 	return r, ctx.Err()
 }
 
-// faults says what did not hold. It ends the process, while the attack goes on.
+// faults returns the checks that the proxy has failed. The last check stops tiergate while the attack is still going
+// on.
 func (s *scene) faults(r row) (list []string) {
 	if len(r.clients.missedAt) > 0 {
 		list = append(list, fmt.Sprintf("%s clients were served in time: first %s", r.clients.served(), r.clients.first))
@@ -202,7 +202,7 @@ type usage struct {
 	cores          float64
 }
 
-// watch looks at a process from time to time until ctx ends, and kills one that uses too much.
+// watch samples the usage of a process until ctx ends. It kills the process if that uses too much memory.
 func watch(ctx context.Context, p *kafka.Process) usage {
 	var u usage
 	began := time.Now()

@@ -39,8 +39,8 @@ type scene struct {
 	clients                way
 	// logs is a full pipe that nobody reads, or nil.
 	logs *os.File
-	// connections that the attack has opened, large responses that it has read, and those
-	// instead of which the connection was closed.
+	// connections counts the connections that the attack opened. responses counts the large responses that it read to
+	// the end, and refused the large requests whose connection was closed instead.
 	connections, responses, refused atomic.Int64
 }
 
@@ -74,7 +74,7 @@ func set(ctx context.Context, o Options, a attack, target string) (*scene, error
 	return s, nil
 }
 
-// slug is a name for a folder.
+// slug converts the name of an attack into a directory name.
 func slug(name string) string {
 	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(" ,", r) }), "-")
 }
@@ -169,8 +169,8 @@ limits:
 	return nil
 }
 
-// openPipe makes the pipe of the log, and returns its end for tiergate. That end has a file
-// description of its own, so that ours alone is non-blocking.
+// openPipe creates the pipe for the log, and returns tiergate's end. That end is opened separately, so that it stays
+// blocking while the end in this process is non-blocking.
 func (s *scene) openPipe() (*os.File, error) {
 	name := filepath.Join(s.folder, "stderr")
 	if err := unix.Mkfifo(name, 0o600); err != nil && !errors.Is(err, os.ErrExist) {
@@ -183,7 +183,8 @@ func (s *scene) openPipe() (*os.File, error) {
 	return os.OpenFile(name, os.O_WRONLY, 0)
 }
 
-// prepareClients makes clients use the listener as the attack wants it, and returns its keys.
+// prepareClients sets up the well-behaved clients for the attack's kind of listener, and returns the listener's
+// additional keys.
 func (s *scene) prepareClients() (string, error) {
 	if s.attack.listener != "" {
 		s.clients.first = proxyHeader
@@ -196,9 +197,8 @@ func (s *scene) prepareClients() (string, error) {
 	return fmt.Sprintf("tls: {cert_file: %q, key_file: %q}", file, file), err
 }
 
-// attackers keeps n connections to address open until ctx ends. Each is given to f with
-// its number, is closed when f returns, and is followed by the next one after pause. The
-// first ones are spread over one pause.
+// attackers keeps n connections to address open until ctx ends. Each connection is passed to f with its number, is
+// closed when f returns, and is replaced after pause. The first connections are spread over one pause.
 func (s *scene) attackers(ctx context.Context, address string, n int, pause time.Duration, f func(ctx context.Context, i int, c *net.TCPConn)) {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: 5 * time.Second}
 	var running sync.WaitGroup

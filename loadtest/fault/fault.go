@@ -61,18 +61,18 @@ func OfConnections() []Kind {
 // different faults are independent.
 type Fault struct {
 	Kind Kind
-	// Begin starts the fault and waits until it is in force. After an error it may be partly in
-	// force: End cleans up.
+	// Begin starts the fault and waits until it is in force. After an error, the fault may be partly in force, and End
+	// cleans up.
 	Begin func(context.Context) error
 	// End undoes the fault and waits until that is done; cuts cannot be undone. It must be
 	// called after Begin, also after an error.
 	End func(context.Context) error
-	// String describes the fault in one line; after Begin, its effect.
+	// String describes the fault in one line. After Begin, it describes the effect that the fault had.
 	String func() string
 }
 
-// NewRestart returns a fault that calls stop, which waits until a broker or a proxy is down, and at
-// the end start, which waits until it serves. what is its name in the report, such as "broker 2".
+// NewRestart returns a fault that calls stop when it begins, and start when it ends. stop must wait until the broker or
+// proxy is down, and start until it serves again. what names it in the report, such as "broker 2".
 func NewRestart(kind Kind, what string, stop, start func(context.Context) error) Fault {
 	text := what + " stopped and started"
 	if kind == KindBrokerKill {
@@ -81,9 +81,9 @@ func NewRestart(kind Kind, what string, stop, start func(context.Context) error)
 	return Fault{kind, stop, start, func() string { return text }}
 }
 
-// Play begins a fault, waits, and ends it, also if ctx ends first: otherwise a broker that is
-// stopping would be killed. It waits kafka.WaitTimeout at most for the beginning and the end. The mark is
-// valid also with an error.
+// Play begins a fault, waits, and ends it. If ctx ends, only the wait is cut short, because a broker that is stopping
+// would otherwise be killed. Beginning and ending each take at most kafka.WaitTimeout. The mark is valid even if there
+// is an error.
 func Play(ctx context.Context, f Fault, lasting time.Duration) (report.Mark, error) {
 	mark := report.Mark{At: time.Now(), Kind: string(f.Kind)}
 	begin, begun := context.WithTimeout(context.WithoutCancel(ctx), kafka.WaitTimeout)

@@ -18,8 +18,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// leaderMove makes the next replica in sync the leader: it changes the order of the replicas,
-// of which the first is the preferred leader, and requests its election.
+// leaderMove makes the next in-sync replica the leader. It moves that replica to the front of the replica list, which
+// makes it the preferred leader, and requests a preferred election.
 type leaderMove struct {
 	client *kgo.Client
 	admin  *kadm.Client
@@ -29,9 +29,9 @@ type leaderMove struct {
 	moved  int
 }
 
-// NewLeaderMove returns a fault that gives another leader to every partition of a topic with a
-// second replica in sync, by a change of the replicas' order and a preferred election. The end
-// reverts that. While no partition has such a replica, as after a restart, it waits. The caller closes the client.
+// NewLeaderMove returns a fault that moves the leadership of every partition of a topic that has a second replica in
+// sync. It reorders the replicas and runs a preferred election, and reverts both at its end. If no partition has such a
+// replica yet, as after a restart, it waits for one. The caller must close the client.
 func NewLeaderMove(client *kgo.Client, topic string) Fault {
 	l := &leaderMove{client: client, admin: kadm.NewClient(client), topic: topic}
 	return Fault{KindLeaderMove, l.begin, l.end, l.text}

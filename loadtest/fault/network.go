@@ -55,7 +55,7 @@ type cut struct {
 	share  float64
 	random *rand.Rand
 	relays []*Relay
-	// hit are the connections of the last Begin, of is how many were open.
+	// hit has the connections that the last Begin affected. of is how many connections were open then.
 	hit   []*pair
 	of    int
 	begun bool
@@ -67,7 +67,7 @@ type way struct {
 	act  func(*pair) bool
 }
 
-// ways returns that of each kind of cut.
+// ways returns the way of each kind of cut.
 func ways() map[Kind]way {
 	return map[Kind]way{
 		KindCutFIN:    {"cut by FIN", (*pair).finish},
@@ -77,8 +77,8 @@ func ways() map[Kind]way {
 	}
 }
 
-// NewCut returns a fault of a random share, above 0 and up to 1, of the open connections, at least
-// one:
+// NewCut returns a fault that affects a random share of the open connections, and at least one. share is above 0 and at
+// most 1.
 //
 //   - KindCutFIN and KindCutRST cut them. Bytes that the relay has buffered for them are lost.
 //   - KindHalfOpen makes them silent: for each peer, the other one accepts all bytes and sends

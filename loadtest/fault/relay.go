@@ -41,7 +41,7 @@ type Relay struct {
 	link     atomic.Pointer[link]
 	running  sync.WaitGroup
 	stop     context.CancelFunc // ends dials
-	// swallow: new connections are silent from the start.
+	// swallow is set while new connections are silent from the start.
 	swallow atomic.Bool
 
 	mu     sync.Mutex
@@ -60,7 +60,7 @@ type condition struct {
 	rate int64
 }
 
-// link is the condition in force. It is immutable; changed is closed when it is replaced.
+// link is the condition that is in force. It never changes: it is replaced, and then its channel changed is closed.
 type link struct {
 	condition
 	limits  [directions]*rate.Limiter // nil without a limit
@@ -185,7 +185,7 @@ func newLink(c condition) *link {
 	return l
 }
 
-// delay is the delay of bytes; luck is between -1 and 1.
+// delay returns how long to delay bytes. luck is a random number between -1 and 1, which scales the jitter.
 func (l *link) delay(luck float64) time.Duration {
 	return l.latency + time.Duration(luck*float64(l.jitter))
 }

@@ -66,7 +66,7 @@ func (s *stream) put(c chunk) bool {
 	}
 }
 
-// write sends the chunks of the queue when they are due, until FIN or while the pair is passing.
+// write sends the chunks of the queue when they are due. It ends after FIN, or when the pair stops passing.
 func (s *stream) write() {
 	for {
 		select {
@@ -124,7 +124,8 @@ func (s *stream) send(b []byte) bool {
 	return true
 }
 
-// wait waits for a time under a condition. again: the condition changed first.
+// wait waits for d. ok is false if the wait was cut short, and again is true if the cause was a change of the
+// condition.
 func (s *stream) wait(d time.Duration, under *link) (ok, again bool) {
 	if d <= 0 {
 		return true, false

@@ -15,13 +15,13 @@ import (
 )
 
 // LocalRemote is partition 0 of a topic in the remote storage of the launcher's clusters,
-// LocalTieredStorage: one folder per topic partition, and in it for every segment a .log file, a
+// LocalTieredStorage: one directory per topic partition, and in it for every segment a .log file, a
 // .leader_epoch_checkpoint file and others. Its value is the pattern of the .log files.
 //
 // Deprecated: only the simulated replica needs it; Run measures a real broker.
 type LocalRemote string
 
-// Segment looks for the segment in the folder. Uploads go on; one that is not whole yet is
+// Segment looks for the segment in the directory. Uploads go on; one that is not whole yet is
 // none, as it is for the broker's metadata.
 func (l LocalRemote) Segment(offset int64, epoch int32) (Segment, bool, error) {
 	files, err := segmentFiles(string(l))

@@ -18,12 +18,12 @@ import (
 
 // Usage is what processes have used, together with their children.
 type Usage struct {
-	// CPU is the time since they were started.
+	// CPU is the CPU time since the processes were started.
 	CPU time.Duration
-	// Resident memory in bytes, now, and at most since they were started or since ResetPeak.
-	// Pages that processes share count for each of them.
+	// RSS is the resident memory now, in bytes. Peak is its maximum since the processes were started, or since
+	// ResetPeak. Shared pages count for each process that has them.
 	RSS, Peak int64
-	// RSSAnon is the part of RSS that is not pages of files, such as the program's.
+	// RSSAnon is the part of RSS that is not backed by files. So it leaves out the program's own code.
 	RSSAnon int64
 }
 

@@ -20,8 +20,8 @@ import (
 	"tiergate/loadtest/report"
 )
 
-// perfEvents is what perf counts, and the figure of each. A wait has another name on each
-// architecture; those that a kernel does not have are left out by available.
+// perfEvents returns the events that perf counts, each with its figure. The system call for an epoll wait differs
+// between architectures, so events that this kernel lacks are skipped: see available.
 func perfEvents() []perfEvent {
 	const timeout = "timeout!=0"
 	return []perfEvent{
@@ -143,7 +143,7 @@ func (p *Counter) closeFiles() {
 	}
 }
 
-// command has perf do something and waits until it is done.
+// command sends a command to perf, and waits until perf has acknowledged it.
 func (p *Counter) command(text string) error {
 	if _, err := io.WriteString(p.control, text+"\n"); err != nil {
 		return err

@@ -14,7 +14,8 @@ type BinaryFlag struct {
 	Tiergate string `help:"The tiergate binary. By default, it is looked for beside this program, then built from the repository in the working directory, then looked for in PATH." placeholder:"FILE" type:"existingfile"`
 }
 
-// binary returns the program, built in folder if it is not given.
+// binary returns the path of tiergate. If the flag is not set, gate.Binary finds one, or builds it in the directory
+// folder.
 func (f BinaryFlag) binary(ctx context.Context, folder string) (string, error) {
 	if f.Tiergate != "" {
 		return f.Tiergate, nil

@@ -26,7 +26,7 @@ func tables(env *Env, name string, began time.Time, faults []string, all []repor
 	return r
 }
 
-// reportFolder creates the folder of a report, says where it is, and returns its absolute path.
+// reportFolder creates the directory of a report, prints where it is, and returns its absolute path.
 func reportFolder(name string, env *Env) (string, error) {
 	folder, err := filepath.Abs(name)
 	if err != nil {
@@ -39,7 +39,7 @@ func reportFolder(name string, env *Env) (string, error) {
 	return folder, nil
 }
 
-// write prints a summary, writes the report's files to a folder, and inserts an excerpt into the
+// write prints a summary, writes the report's files to a directory, and inserts an excerpt into the
 // document doc, if there is one. It returns the error of the run, or the exit code for the result.
 func write(r *report.Run, folder, doc string, env *Env, runErr error) error {
 	for name, write := range map[string]func(io.Writer) error{

@@ -106,13 +106,13 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	return write(r, c.Out, c.Doc, env, runErr)
 }
 
-// logFolder creates the folder of the report, and in it an empty one for configurations and logs.
+// logFolder creates the directory of the report, and an empty subdirectory for configurations and logs.
 func logFolder(out string, env *Env) (string, error) {
 	folder, err := reportFolder(out, env)
 	if err != nil {
 		return "", err
 	}
-	logs := filepath.Join(folder, "loadtest-logs") // replaced, so it has a name that nothing else in the folder has
+	logs := filepath.Join(folder, "loadtest-logs") // It is replaced, so its name must be unlikely to exist.
 	if err := os.RemoveAll(logs); err != nil {
 		return "", err
 	}

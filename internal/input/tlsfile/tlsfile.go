@@ -174,7 +174,7 @@ func plainPair(cert, key File, password Password) (*tls.Certificate, error) {
 	switch leaf := leafOf(private, list); {
 	case leaf < 0:
 		return nil, &Error{key.Name, fmt.Errorf("is not the key of the certificate in %q; want the matching key", cert.Name)}
-	case leaf > 0: // in any order, and perhaps with unrelated authorities
+	case leaf > 0: // in any order, and perhaps with unrelated CAs
 		list = chainOf(list[leaf], list)
 	}
 	return pairOf(private, list), nil

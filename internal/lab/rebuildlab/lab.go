@@ -156,7 +156,7 @@ func (l *Lab) Close() {
 	if l.network != nil {
 		l.network.Close()
 	}
-	_ = os.RemoveAll(l.dir) // a temporary folder
+	_ = os.RemoveAll(l.dir) // a temporary directory
 }
 
 // Host returns the namespace of a node.
@@ -187,7 +187,7 @@ func (l *Lab) Nft(node int32, script string) error {
 	return nil
 }
 
-// remoteOf is the link by which a node reaches the folder of remote storage.
+// remoteOf is the link by which a node reaches the directory of remote storage.
 func (l *Lab) remoteOf(node int32) string {
 	return filepath.Join(l.dir, "remote-"+strconv.Itoa(int(node)))
 }

@@ -211,7 +211,7 @@ func (c *Cluster) Close() {
 	for _, p := range c.proxies {
 		p.gate.Kill()
 	}
-	_ = os.RemoveAll(c.dir) // a temporary folder
+	_ = os.RemoveAll(c.dir) // a temporary directory
 }
 
 // Gate returns the tiergate in front of a node, to read its log and metrics, or to stop and start it.

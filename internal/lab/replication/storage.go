@@ -32,7 +32,7 @@ type Fault struct {
 	Fails bool
 }
 
-// NewStorage compiles the plug-in for a version of Kafka into a folder, which must exist. It needs javac.
+// NewStorage compiles the plug-in for a version of Kafka into a directory, which must exist. It needs javac.
 func NewStorage(ctx context.Context, version, dir string) (*Storage, error) {
 	jars, err := kafka.Fetch(ctx, version, slog.New(slog.DiscardHandler))
 	if err != nil {

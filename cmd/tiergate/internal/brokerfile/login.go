@@ -96,7 +96,7 @@ func (r *reader) takeTLS(b *Broker, s settings, of string) error {
 	return nil
 }
 
-// combined returns the authorities of one with the key of another.
+// combined returns the CAs of one TLS configuration with the key of another.
 func combined(trust, key *login.TLS) *login.TLS {
 	t := *key
 	t.CAs = trust.CAs

@@ -52,7 +52,7 @@ type settings struct {
 	properties
 	// faults say why a key's variable has no value.
 	faults map[string]error
-	// dir is the working folder; empty: unknown.
+	// dir is the working directory, or empty if that is unknown.
 	dir string
 	// jaasFile is the JAAS file that the broker's image passes to Java, or empty.
 	jaasFile string
@@ -96,7 +96,7 @@ func (s settings) logDirsKey() string {
 	return "log.dirs"
 }
 
-// logDirs are relative only if the working folder is unknown.
+// logDirs are relative only if the working directory is unknown.
 func (s settings) logDirs() []string {
 	dirs := parse.List(cmp.Or(s.get(s.logDirsKey()), defaultLogDir))
 	for i, dir := range dirs {

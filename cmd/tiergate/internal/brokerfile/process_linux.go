@@ -164,7 +164,7 @@ func enter(pid int) (process, error) {
 	return p, nil
 }
 
-// LockHolder returns the id of the process that runs on the log folders, or 0. Source: LogManager.lockLogDirs.
+// LockHolder returns the id of the process that has locked the log directories, or 0. Source: LogManager.lockLogDirs.
 func LockHolder(logDirs []string) (pid int, err error) {
 	for _, dir := range logDirs {
 		holder, dirErr := redirect.LockHolder(filepath.Join(dir, ".lock"))

@@ -15,5 +15,5 @@ func inContainer(string) int { return 0 }
 
 func enter(int) (process, error) { return process{}, errors.New("--broker-pid needs Linux") }
 
-// LockHolder cannot tell which process runs on the log folders: that needs Linux.
+// LockHolder cannot tell which process has locked the log directories, because that needs Linux.
 func LockHolder([]string) (pid int, err error) { return 0, errors.ErrUnsupported }
