@@ -108,7 +108,7 @@ func (o *Source) check() error {
 	case o.Image != "" && images[o.Image] == nil:
 		return fmt.Errorf("invalid --image %q: want apache, confluent or bitnami", o.Image)
 	case o.Image == "confluent" && o.File != "":
-		return errors.New("Confluent's image reads no file: give either --image or the file")
+		return errors.New("the Confluent image reads no file: give either --image or the file")
 	case len(o.Override) > 0 && !o.hasSettings():
 		return errors.New("--override needs the broker's file, or --image")
 	case o.SecretsDir != "" && !o.hasSettings():
