@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
 )
 
@@ -83,9 +84,7 @@ func (c *Cluster) clusterID(ctx context.Context, address string) (string, error)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, c.opts.DialTimeout+c.opts.RequestTimeout)
 	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // none; nil requests all
-	resp, err := client.SeedBrokers()[0].RetriableRequest(ctx, req)
+	resp, err := client.SeedBrokers()[0].RetriableRequest(ctx, lookup.BrokersRequest())
 	if err != nil {
 		return "", err
 	}

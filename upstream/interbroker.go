@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
 )
 
@@ -53,9 +54,7 @@ const (
 )
 
 func interBroker(ctx context.Context, broker login.Requester) (InterBroker, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // none; nil requests all
-	resp, err := broker.Request(ctx, req)
+	resp, err := broker.Request(ctx, lookup.BrokersRequest())
 	if err != nil {
 		return InterBroker{}, err
 	}

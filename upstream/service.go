@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cache"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
 )
 
@@ -177,12 +177,7 @@ type listedBrokers struct {
 }
 
 func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // empty: no topics; null would be all of them
-	resp, err := req.RequestWith(ctx, from)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	resp, err := lookup.Metadata(ctx, from, []string{})
 	if err != nil {
 		return listedBrokers{}, fmt.Errorf("no broker list: %w", c.explain(err))
 	}
@@ -233,15 +228,7 @@ func describe(nodes []codec.Node) string {
 func describeConfigs(
 	ctx context.Context, to login.Requester, kind kmsg.ConfigResourceType, resources, configs []string,
 ) (map[string]kmsg.DescribeConfigsResponseResource, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	for _, name := range resources {
-		r := kmsg.NewDescribeConfigsRequestResource()
-		r.ResourceType = kind
-		r.ResourceName = name
-		r.ConfigNames = configs
-		req.Resources = append(req.Resources, r)
-	}
-	resp, err := to.Request(ctx, req)
+	resp, err := to.Request(ctx, lookup.ConfigsRequest(kind, resources, configs...))
 	if err != nil {
 		return nil, err
 	}

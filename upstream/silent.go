@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 // silentAfter is how long a broker may send nothing before a failure counts as silence. It is below the default
@@ -123,9 +124,7 @@ func (s *silence) probe(address string) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(s.cluster.running, s.cluster.opts.DialTimeout+s.cluster.opts.RequestTimeout)
 	defer cancel()
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // none; nil requests all
-	_, err = req.RequestWith(ctx, client.SeedBrokers()[0])
+	_, err = lookup.BrokersRequest().RequestWith(ctx, client.SeedBrokers()[0])
 	return err
 }
 

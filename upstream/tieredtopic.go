@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 // metadataTopic is the topic __remote_log_metadata as a broker describes it.
@@ -22,11 +23,7 @@ type metadataTopic struct {
 
 // describeMetadataTopic sends its request to any broker. It needs DESCRIBE on the topic, which READ implies.
 func describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTopic, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	t := kmsg.NewMetadataRequestTopic()
-	t.Topic = kmsg.StringPtr(codec.RemoteLogMetadata)
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, client)
+	resp, err := lookup.MetadataRequest([]string{codec.RemoteLogMetadata}).RequestWith(ctx, client)
 	if err != nil {
 		return metadataTopic{}, fmt.Errorf("topic %s: %w", codec.RemoteLogMetadata, err)
 	}

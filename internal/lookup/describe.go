@@ -19,6 +19,15 @@ const (
 	describeConfigsVersion = 4
 )
 
+// ConfigsRequest returns a request for the named configs of topics or brokers. Without names, it requests all configs.
+func ConfigsRequest(kind kmsg.ConfigResourceType, resources []string, names ...string) *kmsg.DescribeConfigsRequest {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, resource := range resources {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: resource, ConfigNames: names})
+	}
+	return req
+}
+
 // Config has the values of one topic. A config that the broker does not have is missing.
 type Config struct {
 	Values map[string]string
@@ -31,12 +40,8 @@ type Config struct {
 func TopicConfigs(ctx context.Context, broker kmsg.Requestor, topics []string, names ...string) (_ map[string]Config, err error) {
 	all := make(map[string]Config, len(topics))
 	for chunk := range slices.Chunk(topics, topicsPerRequest) {
-		req := &kmsg.DescribeConfigsRequest{Version: describeConfigsVersion}
-		for _, topic := range chunk {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: names,
-			})
-		}
+		req := ConfigsRequest(kmsg.ConfigResourceTypeTopic, chunk, names...)
+		req.Version = describeConfigsVersion
 		var resp *kmsg.DescribeConfigsResponse
 		if err == nil {
 			resp, err = req.RequestWith(ctx, broker)

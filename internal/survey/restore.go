@@ -27,7 +27,7 @@ func RestoreRisks(ctx context.Context, client kmsg.Requestor) (warnings []string
 		}
 		return fmt.Errorf("the %s of %s could not be checked: %w", what, topic, err)
 	}
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}}).RequestWith(ctx, client)
+	resp, err := lookup.MetadataRequest([]string{topic}).RequestWith(ctx, client)
 	switch {
 	case err != nil:
 	case len(resp.Topics) != 1:

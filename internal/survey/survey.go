@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lookup"
 )
 
 // maxReadings bounds how often a partition is read: a leader change, a finding, and its confirmation.
@@ -150,14 +152,7 @@ func (s *survey) readAgain(ctx context.Context, partitions []*Partition) (open [
 
 // metadata describes topics, and notes the brokers.
 func (s *survey) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
-	}
-	resp, err := req.RequestWith(ctx, s.cluster)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	resp, err := lookup.Metadata(ctx, s.cluster, slices.Compact(slices.Sorted(slices.Values(topics))))
 	if err != nil {
 		return nil, err
 	}

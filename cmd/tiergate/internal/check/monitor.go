@@ -17,6 +17,7 @@ import (
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/codec"
 	"tiergate/config"
+	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
@@ -91,7 +92,7 @@ func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, se
 }
 
 func listTopics(ctx context.Context, client kmsg.Requestor) (map[string]kmsg.MetadataResponseTopic, error) {
-	req := kmsg.NewPtrMetadataRequest()
+	req := lookup.MetadataRequest(nil)
 	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {

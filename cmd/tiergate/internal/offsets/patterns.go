@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 func isPattern(topic string) bool { return strings.ContainsAny(topic, "*?") }
@@ -27,7 +28,7 @@ func Topics(ctx context.Context, client kmsg.Requestor, selected []string) ([]st
 
 // listTopics returns all topics except internal ones.
 func listTopics(ctx context.Context, client kmsg.Requestor) (names []string, err error) {
-	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client)
+	resp, err := lookup.MetadataRequest(nil).RequestWith(ctx, client)
 	if err != nil {
 		return nil, fmt.Errorf("no broker can be reached: %w", err)
 	}

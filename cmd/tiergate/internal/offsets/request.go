@@ -21,6 +21,7 @@ import (
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/upload"
 )
 
@@ -138,10 +139,7 @@ func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []stri
 
 // requestPartitions fills in the rows, without offsets.
 func (t *offsetTable) requestPartitions(ctx context.Context, client *bootstrap.Client, topics []string) error {
-	req := kmsg.NewPtrMetadataRequest()
-	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
-	}
+	req := lookup.MetadataRequest(slices.Compact(slices.Sorted(slices.Values(topics))))
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
 		return fmt.Errorf("no broker can be reached: %w", err)

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -72,17 +71,11 @@ func TopicsOf(replicas []Assigned) []string {
 
 // Describe requests the metadata of topics; nil: of all.
 func (c *Cluster) Describe(ctx context.Context, from kmsg.Requestor, topics []string) (*View, error) {
-	resp, err := metadataRequest(topics).RequestWith(ctx, from)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	resp, err := lookup.Metadata(ctx, from, topics)
 	if err != nil {
 		return nil, fmt.Errorf("no metadata from the cluster: %w", err)
 	}
-	v := &View{}
-	for _, n := range resp.Brokers {
-		v.Brokers = append(v.Brokers, codec.Node{NodeID: n.NodeID, Host: n.Host, Port: n.Port})
-	}
+	v := &View{Brokers: lookup.Brokers(resp)}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if t.Topic != nil && slices.Contains(p.Replicas, c.Self) {
@@ -96,17 +89,6 @@ func (c *Cluster) Describe(ctx context.Context, from kmsg.Requestor, topics []st
 	}
 	slices.SortFunc(v.Replicas, func(a, b Assigned) int { return a.Compare(b.Partition) })
 	return v, nil
-}
-
-func metadataRequest(topics []string) *kmsg.MetadataRequest {
-	req := &kmsg.MetadataRequest{}
-	if topics != nil {
-		req.Topics = []kmsg.MetadataRequestTopic{}
-	}
-	for _, topic := range topics {
-		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
-	}
-	return req
 }
 
 // TopicConfig is what the policy needs of a topic. The other fields are valid if Err is nil.

@@ -14,11 +14,10 @@ import (
 	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/brokerfile"
 	"tiergate/cmd/tiergate/internal/clusters"
-	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/upstream"
 	"tiergate/upstream/login"
 )
@@ -110,7 +109,7 @@ func (c *Cluster) Close() {
 
 // CheckListener checks that the broker list has the addresses from which the broker replicates.
 func (c *Cluster) CheckListener(ctx context.Context, b *brokerfile.Broker) error {
-	resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.Client)
+	resp, err := lookup.BrokersRequest().RequestWith(ctx, c.Client)
 	if err != nil {
 		return err
 	}
@@ -118,11 +117,11 @@ func (c *Cluster) CheckListener(ctx context.Context, b *brokerfile.Broker) error
 		return fmt.Errorf("the log folder belongs to the cluster %q, but the bootstrap servers to %q", b.ClusterID, *id)
 	}
 	err = errors.New("no other broker is running, so there is no leader to copy from")
-	for _, n := range resp.Brokers {
+	for _, n := range lookup.Brokers(resp) {
 		if n.NodeID == c.Self {
 			continue
 		}
-		address := codec.Node{Host: n.Host, Port: n.Port}.Address()
+		address := n.Address()
 		var found upstream.InterBroker
 		switch found, err = c.InterBrokerOf(ctx, address); {
 		case errors.Is(err, kerr.ClusterAuthorizationFailed):

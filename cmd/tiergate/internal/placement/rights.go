@@ -16,6 +16,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 // CheckVersions returns an error if a leader cannot report what is uploaded.
@@ -70,7 +71,7 @@ func (c *Cluster) CheckRights(ctx context.Context, v *View, chosen func(topic st
 			stored[p.Topic] = true
 		}
 	}
-	req := metadataRequest(slices.AppendSeq([]string{}, maps.Keys(stored)))
+	req := lookup.MetadataRequest(slices.AppendSeq([]string{}, maps.Keys(stored)))
 	req.IncludeTopicAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.Client)
 	if err != nil {

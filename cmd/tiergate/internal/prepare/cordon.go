@@ -11,11 +11,11 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/logdir"
+	"tiergate/internal/lookup"
 )
 
 // cordonAsConfigured marks the log directories that cordoned.log.dirs names (KIP-1066). That is all there is to know of a
@@ -28,19 +28,14 @@ func (r *run) cordonAsConfigured() {
 func (r *run) cordonAsReported(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	req := kmsg.NewPtrDescribeLogDirsRequest()
-	req.Topics = []kmsg.DescribeLogDirsRequestTopic{} // nil would list every partition
-	resp, err := req.RequestWith(ctx, r.cluster.Client.Broker(int(r.broker.ID)))
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	dirs, err := lookup.LogDirs(ctx, r.cluster.Client.Broker(int(r.broker.ID)), []lookup.Partition{}) // nil would list every partition
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return r.cluster.Lacks("DESCRIBE on the cluster")
 	} else if err != nil {
 		return fmt.Errorf("node %d does not describe its log directories: %w", r.broker.ID, err)
 	}
 	var paths []string
-	for _, dir := range resp.Dirs {
+	for _, dir := range dirs {
 		if dir.IsCordoned {
 			paths = append(paths, dir.Dir)
 		}

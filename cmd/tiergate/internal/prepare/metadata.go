@@ -38,24 +38,11 @@ type metadata struct {
 func describe(ctx context.Context, from kmsg.Requestor, topics []string) (*metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	req := &kmsg.MetadataRequest{}
-	if topics != nil {
-		req.Topics = make([]kmsg.MetadataRequestTopic, len(topics))
-	}
-	for i := range topics {
-		req.Topics[i].Topic = &topics[i]
-	}
-	resp, err := req.RequestWith(ctx, from)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	resp, err := lookup.Metadata(ctx, from, topics)
 	if err != nil {
 		return nil, fmt.Errorf("no metadata from the cluster: %w", err)
 	}
-	m := &metadata{clusterID: *cmp.Or(resp.ClusterID, new("")), partitions: map[lookup.Partition]*partition{}}
-	for _, n := range resp.Brokers {
-		m.brokers = append(m.brokers, codec.Node{NodeID: n.NodeID, Host: n.Host, Port: n.Port})
-	}
+	m := &metadata{clusterID: *cmp.Or(resp.ClusterID, new("")), brokers: lookup.Brokers(resp), partitions: map[lookup.Partition]*partition{}}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			id := lookup.Partition{Topic: *cmp.Or(t.Topic, new("")), Index: p.Partition}

@@ -185,9 +185,7 @@ func (r *run) readLag(ctx context.Context, v *placement.View) lagTime {
 
 func lagOf(ctx context.Context, broker kmsg.Requestor, id int32) time.Duration {
 	const name = "replica.lag.time.max.ms"
-	req := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(id)), ConfigNames: []string{name}},
-	}}
+	req := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(id))}, name)
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil || len(resp.Resources) != 1 {
 		return defaultLag
