@@ -32,7 +32,7 @@ type Loaded struct {
 	// LogStart is the log start offset, FirstRecord the first offset on the disk, and End the offset after the last record.
 	LogStart, FirstRecord, End int64
 	// Epochs begin below End.
-	Epochs []Epoch
+	Epochs []lookup.EpochStart
 	// CleanShutdown means that Kafka will not verify the segments.
 	CleanShutdown bool
 }
@@ -123,7 +123,7 @@ func (log *Loaded) applyBounds() {
 	if len(log.Epochs) > 0 {
 		log.Epochs[0].Offset = max(log.Epochs[0].Offset, log.LogStart)
 	}
-	log.Epochs = slices.DeleteFunc(log.Epochs, func(e Epoch) bool { return e.Offset >= log.End })
+	log.Epochs = slices.DeleteFunc(log.Epochs, func(e lookup.EpochStart) bool { return e.Offset >= log.End })
 }
 
 // current returns the directory that Kafka serves the partition from, while it also has a copy for another log directory.
@@ -217,10 +217,10 @@ func (f *Folder) segments() ([]segment, error) {
 	return segments, nil
 }
 
-func (f *Folder) readEpochs() ([]Epoch, error) {
-	var epochs []Epoch
+func (f *Folder) readEpochs() ([]lookup.EpochStart, error) {
+	var epochs []lookup.EpochStart
 	err := f.Dir.readCheckpoint(filepath.Join(f.String(), epochsFile), func(line string) error {
-		var e Epoch
+		var e lookup.EpochStart
 		if _, err := fmt.Sscanf(line, "%d %d", &e.Epoch, &e.Offset); err != nil {
 			return err
 		}
@@ -231,7 +231,7 @@ func (f *Folder) readEpochs() ([]Epoch, error) {
 }
 
 // withEpoch appends an epoch, in place of those that it contradicts. Source: LeaderEpochFileCache.assign.
-func withEpoch(epochs []Epoch, e Epoch) []Epoch {
+func withEpoch(epochs []lookup.EpochStart, e lookup.EpochStart) []lookup.EpochStart {
 	for len(epochs) > 0 && (epochs[len(epochs)-1].Epoch >= e.Epoch || epochs[len(epochs)-1].Offset >= e.Offset) {
 		epochs = epochs[:len(epochs)-1]
 	}
@@ -280,7 +280,7 @@ func (f *Folder) verify(ctx context.Context, base int64, log *Loaded) (whole boo
 		}
 		epoch := int32(binary.BigEndian.Uint32(head[epochPosition:]))
 		if n := len(log.Epochs); epoch >= 0 && (n == 0 || epoch > log.Epochs[n-1].Epoch) {
-			log.Epochs = withEpoch(log.Epochs, Epoch{Epoch: epoch, Offset: batch.First})
+			log.Epochs = withEpoch(log.Epochs, lookup.EpochStart{Epoch: epoch, Offset: batch.First})
 		}
 		log.End = batch.Last + 1
 	}

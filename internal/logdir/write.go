@@ -47,18 +47,12 @@ func deletedName(p lookup.Partition, id string) string {
 	return p.Topic[:min(len(p.Topic), maxName-len(suffix))] + suffix
 }
 
-// Epoch is the first offset of a leader epoch.
-type Epoch struct {
-	Epoch  int32
-	Offset int64
-}
-
 // Log is a log whose records are all in remote storage.
 type Log struct {
 	lookup.Partition
 	TopicID [16]byte
 	// Epochs are in order. The first begins at the log start.
-	Epochs []Epoch
+	Epochs []lookup.EpochStart
 	// End is the offset of the next record.
 	End int64
 }
@@ -67,7 +61,7 @@ func (l Log) check() error {
 	if !topicName.MatchString(l.Topic) || l.Index < 0 || l.TopicID == [16]byte{} || len(l.Epochs) == 0 {
 		return errors.New("invalid name, topic id or leader epochs")
 	}
-	before := Epoch{-1, -1}
+	before := lookup.EpochStart{Epoch: -1, Offset: -1}
 	for _, e := range l.Epochs {
 		if e.Epoch <= before.Epoch || e.Offset <= before.Offset || e.Offset >= l.End {
 			return fmt.Errorf("invalid leader epoch %d at offset %d", e.Epoch, e.Offset)

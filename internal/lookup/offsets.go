@@ -27,6 +27,12 @@ type Offset struct {
 // Known reports whether there is an offset.
 func (o Offset) Known() bool { return o.Err == nil && o.Offset >= 0 }
 
+// EpochStart is the first offset of a leader epoch.
+type EpochStart struct {
+	Epoch  int32
+	Offset int64
+}
+
 // ListOffsets returns the offset of each row's timestamp, in the order of the rows.
 func ListOffsets(ctx context.Context, broker kmsg.Requestor, replica int32, rows []Row) ([]Offset, error) {
 	req := kmsg.NewPtrListOffsetsRequest()

@@ -49,12 +49,6 @@ type Target struct {
 	OtherMetadataManager bool
 }
 
-// EpochStart is the first offset of a leader epoch.
-type EpochStart struct {
-	Epoch  int32
-	Offset int64
-}
-
 // Exact is where a replica may start. Only Outcome and Err are set unless it is Skipped.
 type Exact struct {
 	Outcome Outcome
@@ -64,7 +58,7 @@ type Exact struct {
 	// Start is above the leader's local start, and begins a batch.
 	LogStart, Start int64
 	// Epochs are those of the offsets from LogStart up to Start, in order.
-	Epochs []EpochStart
+	Epochs []lookup.EpochStart
 }
 
 // exactStart is a replica whose start is being decided.

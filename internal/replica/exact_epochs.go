@@ -65,7 +65,7 @@ func (s *epochSearch) take(before lookup.Offset) {
 		s.fail(errEpochsChanged)
 	default:
 		if before.Offset < s.result.Start {
-			s.result.Epochs = append(s.result.Epochs, EpochStart{s.epoch, before.Offset})
+			s.result.Epochs = append(s.result.Epochs, lookup.EpochStart{Epoch: s.epoch, Offset: before.Offset})
 		}
 		s.epoch, s.end = before.Epoch, before.Offset
 	}
@@ -79,7 +79,7 @@ func (s *epochSearch) finish() bool {
 	if s.epoch != s.log.start.epoch {
 		return false
 	}
-	s.result.Epochs = append(s.result.Epochs, EpochStart{s.epoch, s.result.LogStart})
+	s.result.Epochs = append(s.result.Epochs, lookup.EpochStart{Epoch: s.epoch, Offset: s.result.LogStart})
 	slices.Reverse(s.result.Epochs)
 	return true
 }

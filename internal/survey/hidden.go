@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -65,10 +64,7 @@ func (s *survey) findHidden(ctx context.Context, patterns, seen []string) (hidde
 		delete(names, topic)
 	}
 	others := slices.DeleteFunc(slices.Collect(maps.Keys(names)), func(topic string) bool {
-		return codec.NeverTiered(topic) || !slices.ContainsFunc(patterns, func(pattern string) bool {
-			matched, _ := path.Match(pattern, topic)
-			return matched
-		})
+		return codec.NeverTiered(topic) || !lookup.Matches(topic, patterns...)
 	})
 	if others, err = s.denied(ctx, others); err == nil { // a topic may also be new, or deleted
 		hidden.Topics, err = Tiered(ctx, s.cluster, others)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"slices"
 	"time"
 
@@ -43,7 +42,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	var names []string
 	for name, t := range topics {
 		if !t.IsInternal && !codec.NeverTiered(name) &&
-			(len(m.Topics) == 0 || matches(name, m.Topics...)) && !matches(name, m.ExcludeTopics...) {
+			(len(m.Topics) == 0 || lookup.Matches(name, m.Topics...)) && !lookup.Matches(name, m.ExcludeTopics...) {
 			names = append(names, name)
 		}
 	}
@@ -52,7 +51,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	names = slices.DeleteFunc(names, func(name string) bool { return storage[name] == codec.RemoteStorageDisabled })
 	var notes []string
 	for _, pattern := range m.Topics {
-		if !slices.ContainsFunc(names, func(name string) bool { return matches(name, pattern) }) {
+		if !slices.ContainsFunc(names, func(name string) bool { return lookup.Matches(name, pattern) }) {
 			notes = append(notes,
 				fmt.Sprintf("%q of monitor.topics selects no topic with remote storage that the service client may DESCRIBE; "+
 					"patterns are not regular expressions: * stands for any text, ? for any character", pattern))
@@ -80,7 +79,7 @@ func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, se
 	if err != nil {
 		return []string{"it is unknown whether the upload monitor sees all topics: " + err.Error()}
 	}
-	if topics := slices.DeleteFunc(hidden.Topics, func(name string) bool { return matches(name, m.ExcludeTopics...) }); len(topics) > 0 {
+	if topics := slices.DeleteFunc(hidden.Topics, func(name string) bool { return lookup.Matches(name, m.ExcludeTopics...) }); len(topics) > 0 {
 		notes = append(notes,
 			fmt.Sprintf("the upload monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
 				program.Count(len(topics), "topic"), topics[0]))
@@ -105,11 +104,4 @@ func listTopics(ctx context.Context, client kmsg.Requestor) (map[string]kmsg.Met
 		}
 	}
 	return topics, nil
-}
-
-func matches(topic string, patterns ...config.TopicPattern) bool {
-	return slices.ContainsFunc(patterns, func(pattern config.TopicPattern) bool {
-		matched, _ := path.Match(string(pattern), topic) // the configuration has checked it
-		return matched
-	})
 }

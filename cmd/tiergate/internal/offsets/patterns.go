@@ -6,7 +6,6 @@ package offsets
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -57,7 +56,7 @@ func expand(ctx context.Context, client kmsg.Requestor, topics []string) ([]stri
 		}
 		before := len(names)
 		for _, name := range all {
-			if matched, _ := path.Match(pattern, name); matched {
+			if lookup.Matches(name, pattern) {
 				names = append(names, name)
 			}
 		}

@@ -19,7 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/logdir"
 	"tiergate/internal/lookup"
 )
 
@@ -32,7 +31,7 @@ type simLog struct {
 	leader, leaderEpoch        int32
 	replicas, isr, elr         []int32
 	start, local, pending, end int64
-	epochs                     []logdir.Epoch
+	epochs                     []lookup.EpochStart
 	// aborted has first and last offsets. stable is the last stable offset; 0: the end.
 	aborted [][2]int64
 	stable  int64
@@ -45,7 +44,7 @@ type simLog struct {
 func usualLog() *simLog {
 	return &simLog{
 		topicID: [16]byte{1}, leader: 1, leaderEpoch: 7, replicas: []int32{1, 2, self}, isr: []int32{1, 2},
-		start: 50, local: 100, pending: 400, end: 500, epochs: []logdir.Epoch{{Epoch: 1, Offset: 50}, {Epoch: 4, Offset: 200}, {Epoch: 7, Offset: 450}},
+		start: 50, local: 100, pending: 400, end: 500, epochs: []lookup.EpochStart{{Epoch: 1, Offset: 50}, {Epoch: 4, Offset: 200}, {Epoch: 7, Offset: 450}},
 	}
 }
 

@@ -90,7 +90,7 @@ func (r *run) prepareAll(ctx context.Context, partitions []*partition, place fun
 		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
 			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
 				sentence(again[0].why)))
-		if err := cmp.Or(sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
+		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
 			return err
 		}
 		partitions = partitions[:0:0]
@@ -149,9 +149,13 @@ func (r *run) applyPolicy(c *candidate) {
 
 // target describes the broker to the safety rule.
 func (r *run) target() replica.Target {
-	const topicBased = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
+	return replica.Target{Node: r.broker.ID, OtherMetadataManager: r.hasOtherMetadataManager()}
+}
+
+// hasOtherMetadataManager reports whether the broker keeps the metadata of remote segments outside __remote_log_metadata.
+func (r *run) hasOtherMetadataManager() bool {
 	manager := strings.TrimSpace(r.broker.Properties["remote.log.metadata.manager.class.name"])
-	return replica.Target{Node: r.broker.ID, OtherMetadataManager: manager != "" && manager != topicBased}
+	return manager != "" && manager != topicBasedManager
 }
 
 // findStarts applies --keep-local and the safety rule to the candidates of one leader.
@@ -179,11 +183,7 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 			c.why, c.again = policy.Reason(found.Outcome.String()), found.Outcome == replica.Failed || found.Outcome == replica.Timeout
 		default:
 			c.Pending = found.Start
-			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start}
-			c.log.Epochs = make([]logdir.Epoch, len(found.Epochs))
-			for i, e := range found.Epochs {
-				c.log.Epochs[i] = logdir.Epoch(e)
-			}
+			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start, Epochs: found.Epochs}
 			r.applyPolicy(c) // a start that has moved back saves less
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/logdir"
+	"tiergate/internal/lookup"
 )
 
 // TestRandomHistories draws a log, and a fault that begins at any request. A folder may be missing, but never wrong.
@@ -25,7 +25,7 @@ func TestRandomHistories(t *testing.T) {
 			s, random := newScene(t), rand.New(rand.NewPCG(seed, 0))
 			batch := func(from, to int64) int64 { return from + 10*random.Int64N((to-from)/10) }
 			s.start = batch(0, 100)
-			s.local, s.epochs = batch(s.start, 200), []logdir.Epoch{{Epoch: random.Int32N(2), Offset: s.start}}
+			s.local, s.epochs = batch(s.start, 200), []lookup.EpochStart{{Epoch: random.Int32N(2), Offset: s.start}}
 			for e := s.epochs[0]; ; s.epochs = append(s.epochs, e) {
 				if e.Epoch, e.Offset = e.Epoch+1+random.Int32N(2), e.Offset+batch(10, 200); e.Offset >= s.end {
 					break

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/placement"
@@ -143,14 +142,13 @@ func claimOf(node int32, p *partition, eligible eligibleReplicas, known bool) re
 
 // refuseByConfig notes why the remote log of a partition cannot be read, if the configs tell.
 func (r *run) refuseByConfig(j *judgment, config placement.TopicConfig) {
-	manager := strings.TrimSpace(r.broker.Properties["remote.log.metadata.manager.class.name"])
 	switch {
 	case codec.NeverTiered(j.Topic), config.Err == nil && !config.Tiered:
 		j.refusal = notTiered
 	case config.Err != nil:
 		j.refusal = noConfig
 		j.remote.err = config.Err
-	case manager != "" && manager != topicBasedManager:
+	case r.hasOtherMetadataManager():
 		j.refusal = otherManager
 	}
 }

@@ -64,15 +64,13 @@ func (o *Options) policy() policy.Policy {
 
 // flagsFor returns what the operator has allowed for a partition.
 func (o *Options) flagsFor(p lookup.Partition) recovery.Flags {
-	matches := func(pattern string) bool {
-		topic, _ := path.Match(pattern, p.Topic)
-		partition, _ := path.Match(pattern, patternOf(p))
-		return topic || partition
+	matches := func(patterns []string) bool {
+		return lookup.Matches(p.Topic, patterns...) || lookup.Matches(patternOf(p), patterns...)
 	}
 	return recovery.Flags{
 		Restore:      o.Restore && o.policy().Chosen(p.Topic),
-		DiscardLocal: slices.ContainsFunc(o.DiscardLocal, matches),
-		AcceptLoss:   slices.ContainsFunc(o.AcceptLoss, matches),
+		DiscardLocal: matches(o.DiscardLocal),
+		AcceptLoss:   matches(o.AcceptLoss),
 	}
 }
 

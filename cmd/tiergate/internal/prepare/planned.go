@@ -169,7 +169,7 @@ func (r *run) await(ctx context.Context, wanted []*partition) (arrived []*partit
 				r.display.progress("copying", len(arrived), len(wanted), fmt.Sprintf("%d of %d replicas are in sync.", len(arrived), len(wanted)))
 			}
 		}
-		if err := sleep(ctx, max(lookEvery, 4*time.Since(began))); err != nil {
+		if err := program.Sleep(ctx, max(lookEvery, 4*time.Since(began))); err != nil {
 			return nil, err
 		}
 	}
@@ -235,7 +235,7 @@ func (r *run) prove(ctx context.Context, arrived []*partition) error {
 		if !isOpen {
 			break
 		}
-		if err := sleep(ctx, 2*lookEvery); err != nil {
+		if err := program.Sleep(ctx, 2*lookEvery); err != nil {
 			return err
 		}
 	}

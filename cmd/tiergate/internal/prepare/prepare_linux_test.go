@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tiergate/codec"
-	"tiergate/internal/logdir"
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 )
@@ -150,7 +149,7 @@ func TestStoppedBroker(t *testing.T) {
 		"a dry run":                   {func(s *scene) { s.DryRun = true }, 0, `"skips":true`, ""},
 		"a dry run without numbers":   {func(s *scene) { s.DryRun, s.end = true, -1 }, 2, `"end":"incomplete"`, ""},
 		"an epoch begins below X":     {func(s *scene) { s.epochs[2].Offset = 390 }, 0, "", atX + ", 7 390"},
-		"epoch 0":                     {func(s *scene) { s.start, s.epochs = 0, []logdir.Epoch{{}} }, 0, "", "400: 0 0"},
+		"epoch 0":                     {func(s *scene) { s.start, s.epochs = 0, []lookup.EpochStart{{}} }, 0, "", "400: 0 0"},
 		"a leader without epochs":     {func(s *scene) { s.epochs = s.epochs[1:] }, 0, "leader_damaged", ""},
 		"an open transaction below X": {func(s *scene) { s.stable = 395 }, 0, `"failed"`, ""},
 		"no list of aborts": {func(s *scene) {
@@ -160,7 +159,9 @@ func TestStoppedBroker(t *testing.T) {
 		}, 0, `"failed"`, ""},
 		"an election meanwhile": {func(s *scene) { on(s, func(int32, kmsg.Request, *kmsg.FetchResponse) { s.leaderEpoch++ }) }, 0, `"failed"`, ""},
 		"retention meanwhile": {func(s *scene) {
-			on(s, func(int32, kmsg.Request, *kmsg.FetchResponse) { s.epochs = []logdir.Epoch{{Epoch: 4, Offset: 250}} })
+			on(s, func(int32, kmsg.Request, *kmsg.FetchResponse) {
+				s.epochs = []lookup.EpochStart{{Epoch: 4, Offset: 250}}
+			})
 		}, 0, `"failed"`, ""},
 		"copying is disabled":   {func(s *scene) { s.configs["remote.log.copy.disable"] = "true" }, 0, "copy_disabled", ""},
 		"unclean elections":     {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, 0, "unclean_election", ""},
@@ -233,7 +234,7 @@ func (s *scene) many(topics, partitions, epochs int) {
 	clear(s.logs)
 	s.start, s.epochs = 0, nil
 	for i := range epochs {
-		s.epochs = append(s.epochs, logdir.Epoch{Epoch: int32(2 * i), Offset: int64(i)})
+		s.epochs = append(s.epochs, lookup.EpochStart{Epoch: int32(2 * i), Offset: int64(i)})
 	}
 	for i := range topics * partitions {
 		l := *s.simLog

@@ -69,7 +69,7 @@ func (r *run) openPatiently(ctx context.Context) error {
 		}
 		r.display.progress("connecting", 0, 1, fmt.Sprintf("Node %d may have lost its logs. Waiting up to %s for another broker to respond.",
 			r.broker.ID, number.Duration(r.options.Wait)))
-		if sleep(ctx, 2*lookEvery) != nil {
+		if program.Sleep(ctx, 2*lookEvery) != nil {
 			return err
 		}
 		r.close()

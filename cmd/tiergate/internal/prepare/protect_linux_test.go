@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/logdir"
+	"tiergate/internal/lookup"
 )
 
 // hasEmptyLog gives the broker what Kafka creates on a wiped disk.
@@ -133,7 +133,7 @@ func TestARestoredLogIsTakenBackFromAShorterLeader(t *testing.T) {
 	s.expect(t.Context(), 0, "", atX)
 	s.Restore = false
 	s.leader = 1
-	s.epochs = []logdir.Epoch{{Epoch: 1, Offset: 50}, {Epoch: 7, Offset: 100}}
+	s.epochs = []lookup.EpochStart{{Epoch: 1, Offset: 50}, {Epoch: 7, Offset: 100}}
 	s.pending = 0
 	s.expect(t.Context(), 0, `"action":"set_aside"`, "")
 }

@@ -18,6 +18,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lookup"
 	"tiergate/internal/number"
+	"tiergate/internal/program"
 )
 
 const (
@@ -114,7 +115,7 @@ func (m *metadataReader) retry(ctx context.Context, source *partition, f func(co
 		err := f(limited, m.cluster.Client.Broker(int(source.leader)))
 		cancel()
 		mayPass := refusalOf(err) == metadataOffline || refusalOf(err) == metadataStalled
-		if !mayPass || try == fetchTries || sleep(ctx, 2*lookEvery) != nil {
+		if !mayPass || try == fetchTries || program.Sleep(ctx, 2*lookEvery) != nil {
 			return err
 		}
 		if now, err := describe(ctx, m.cluster.Client, []string{source.Topic}); err == nil && now.partitions[source.Partition] != nil {

@@ -128,7 +128,7 @@ func (j *judgment) candidate() *candidate {
 	c.Partition = j.Partition
 	c.Leader = -1
 	for _, e := range j.remote.Epochs {
-		c.log.Epochs = append(c.log.Epochs, logdir.Epoch(e))
+		c.log.Epochs = append(c.log.Epochs, lookup.EpochStart(e))
 	}
 	if j.folder != nil {
 		c.dir = j.folder.Dir

@@ -113,7 +113,7 @@ func (r *run) close() {
 
 // lookAfter waits, and then reads the metadata again.
 func (r *run) lookAfter(ctx context.Context, pause time.Duration) error {
-	if err := sleep(ctx, pause); err != nil {
+	if err := program.Sleep(ctx, pause); err != nil {
 		return err
 	}
 	return r.look(ctx)
@@ -147,14 +147,4 @@ func (r *run) bootstrap() string {
 		return strings.Join(servers, ",")
 	}
 	return r.broker.Address
-}
-
-// sleep returns the error of ctx if that ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"tiergate/internal/program"
 )
 
 // clock is the time of a run.
@@ -23,7 +25,9 @@ type systemClock struct{}
 
 func (systemClock) now() time.Time { return time.Now() }
 
-func (systemClock) sleep(ctx context.Context, d time.Duration) bool { return sleep(ctx, d) }
+func (systemClock) sleep(ctx context.Context, d time.Duration) bool {
+	return program.Sleep(ctx, d) == nil
+}
 
 func (systemClock) withTimeout(ctx context.Context, d time.Duration, cause error) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, cause)
@@ -33,18 +37,9 @@ func (systemClock) every(pause time.Duration, f func(context.Context)) (stop fun
 	ctx, cancel := context.WithCancel(context.Background())
 	var loop sync.WaitGroup
 	loop.Go(func() {
-		for sleep(ctx, pause) {
+		for program.Sleep(ctx, pause) == nil {
 			f(ctx)
 		}
 	})
 	return func() { cancel(); loop.Wait() }
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/internal/redirect"
 	"tiergate/internal/replica"
 	"tiergate/proxy"
@@ -60,7 +61,7 @@ func (l *leader) Observe(e replica.Event) {
 // follow keeps the redirect on the addresses of the other brokers and its keys current, until ctx ends.
 func (p *redirection) follow(ctx context.Context) error {
 	var brokers []codec.Node
-	for sleep(ctx, followEvery) {
+	for program.Sleep(ctx, followEvery) == nil {
 		renewed, err := p.keys.renew(ctx)
 		if renewed {
 			clear(p.resolved)

@@ -19,6 +19,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/brokerfile"
 	"tiergate/codec"
+	"tiergate/internal/program"
 	"tiergate/internal/redirect"
 	"tiergate/internal/replica"
 	"tiergate/proxy"
@@ -199,7 +200,7 @@ func (p *redirection) keep(ctx context.Context) error {
 	var current *redirect.Process
 	var renewed, counted time.Time
 	var refused uint64
-	for more := true; more; more = sleep(ctx, watchEvery) {
+	for more := true; more; more = program.Sleep(ctx, watchEvery) == nil {
 		if err := p.findBroker(); err != nil {
 			return err
 		}
