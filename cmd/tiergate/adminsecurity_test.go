@@ -39,10 +39,7 @@ func startSecureAdmin(t *testing.T, dir string) *secureAdmin {
 			t.Fatal(err)
 		}
 	}
-	first, err := freePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 3)
 	p := newProcess(t, dir, "127.0.0.1:"+strconv.Itoa(first+2), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, bootstrap: "127.0.0.1:%d", nodes: "127.0.0.1:%d-%d", advertised_host: 127.0.0.1}]`, cluster.Addresses()[0], first, first+1, first+1))
@@ -52,10 +49,7 @@ listeners: [{name: clients, bootstrap: "127.0.0.1:%d", nodes: "127.0.0.1:%d-%d",
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}
 	t.Cleanup(transport.CloseIdleConnections)
 	s := &secureAdmin{p, http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait(); p.check(t) })
+	p.launch(t)
 	fixture.Await(t, "readiness", func() bool { return s.status(t, "/readyz", "") == http.StatusOK })
 	return s
 }

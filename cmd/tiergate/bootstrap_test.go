@@ -81,16 +81,10 @@ func TestLoginWithoutAConfiguration(t *testing.T) {
 		printed, _, _ := strings.Cut(f(key, append([]string{"init"}, flags...)...), "\nnote: ") // of standard error
 		f("by tiergate", "check", write("init.yaml", printed))
 
-		first, err := freePorts(8)
-		if err != nil {
-			t.Fatal(err)
-		}
+		first, _ := reservePorts(t, 8)
 		p := newProcess(t, dir, "127.0.0.1:"+strconv.Itoa(first), "")
 		p.cmd.Args = append([]string{"tiergate", "serve", "--admin", p.admin, "--port", strconv.Itoa(first + 1)}, flags...)
-		t.Cleanup(func() {
-			_ = p.cmd.Process.Kill()
-			_ = p.cmd.Wait()
-			p.check(t)
+		t.Cleanup(func() { // This runs after the process has ended.
 			if strings.Contains(p.out.String()+p.log.String(), "s3cr3t") {
 				t.Error("serve shows the secret")
 			}

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -27,12 +26,7 @@ import (
 func TestReloadOfAnotherProgram(t *testing.T) {
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") }))
 	defer other.Close()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.CommandContext(t.Context(), self, "reload", "--admin", strings.TrimPrefix(other.URL, "http://"))
-	cmd.Args[0] = "tiergate"
+	cmd := tiergate(t, "reload", "--admin", strings.TrimPrefix(other.URL, "http://"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, _ := cmd.CombinedOutput()
 	if code, want := cmd.ProcessState.ExitCode(), "is not the admin port of a tiergate on this machine"; code != 1 || !strings.Contains(string(out), want) {

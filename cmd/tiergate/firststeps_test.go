@@ -74,18 +74,10 @@ func TestFirstStepsWithSASLAndTLS(t *testing.T) {
 	properties := filepath.Join(dir, "my client.properties")
 	saveAs(t, properties, "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.location="+filepath.Join(dir, "ca.pem")+
 		"\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"alice\" password=\"s3cr3t\";")
-	first, err := freePorts(8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 8)
 	address := "127.0.0.1:" + strconv.Itoa(first+1)
 	p := newProcess(t, dir, "127.0.0.1:"+strconv.Itoa(first), "")
 	p.cmd.Args = []string{"tiergate", "serve", "--admin", p.admin, "--port", strconv.Itoa(first + 1), "-b", broker, "--command-config", properties}
-	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-		p.check(t)
-	})
 	p.start(t)
 
 	wantCommand(t, program.ExitFault, "this port has no TLS, and requires SASL (PLAIN", "offsets", "-b", address)

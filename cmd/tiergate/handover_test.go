@@ -209,10 +209,7 @@ func TestUpgradeWithoutBrokerList(t *testing.T) {
 func TestUpgradeWithAClusterDown(t *testing.T) {
 	t.Parallel()
 	one, two := startSim(t, sim.Options{Brokers: 1}), startSim(t, sim.Options{Brokers: 1})
-	first, err := freePorts(9)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 9)
 	cluster := func(name, broker string, port int) string {
 		return fmt.Sprintf(`
   - name: %s
@@ -220,7 +217,7 @@ func TestUpgradeWithAClusterDown(t *testing.T) {
     listeners: [{name: %[1]s, bootstrap: "127.0.0.1:%[3]d", nodes: "127.0.0.1:%[4]d-%[4]d", advertised_host: 127.0.0.1}]`, name, broker, port, port+1)
 	}
 	down := fmt.Sprintf("127.0.0.1:%d", first+7)
-	prepared := &serving{exited: make(chan struct{})}
+	prepared := &serving{}
 	prepared.process = newProcess(t, t.TempDir(), fmt.Sprintf("127.0.0.1:%d", first+8), "clusters:"+cluster("one", one.Addresses()[0], first)+cluster("two", two.Addresses()[0], first+2))
 	s := startReplaceable(t, prepared)
 	s.edit(t, "clusters:", "clusters:"+cluster("new", down, first+4))

@@ -67,11 +67,7 @@ func TestNoAddressLeaks(t *testing.T) {
 	t.Parallel()
 	const partitions, rounds = 6, 5
 	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: []sim.Topic{ledger(partitions)}})
-	first, err := freePorts(5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 5)
 	startProcess(t, t.TempDir(), at(4), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_host: tiergate.test}]

@@ -78,11 +78,7 @@ func TestInsideAndOutside(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := fixture.CertificateFolder(t, leaf)
-	first, err := freePorts(10)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 10)
 	named := func(host string, i int) string { return fmt.Sprintf("%s:%d", host, first+i) }
 	p := startProcess(t, dir, at(9), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
@@ -182,11 +178,7 @@ func TestSeveralClusters(t *testing.T) {
 	const partitions = 3
 	one := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})
 	two := startSim(t, sim.Options{Brokers: 2, Version: sim.Kafka43, Topics: []sim.Topic{ledger(partitions)}})
-	first, err := freePorts(8)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 8)
 	named := func(host string, i int) string { return fmt.Sprintf("%s:%d", host, first+i) }
 	p := startProcess(t, t.TempDir(), at(7), fmt.Sprintf(`
 clusters:
@@ -235,11 +227,7 @@ func TestBrokersComeAndGo(t *testing.T) {
 	t.Parallel()
 	const partitions = 6
 	cluster := startSim(t, sim.Options{Topics: []sim.Topic{ledger(partitions)}})
-	first, err := freePorts(6)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 6)
 	p := startProcess(t, t.TempDir(), at(5), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q], metadata_refresh: 1s}
 listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_host: tiergate.test}]
@@ -330,11 +318,7 @@ func TestUnmappedNodesAreServed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	first, err := freePorts(12)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 12)
 	listener := func(mode string, i int) string {
 		return fmt.Sprintf("  - {name: %s, bootstrap: %q, nodes: \"127.0.0.1:%d-%d\", advertised_host: %s.test, unmapped_nodes: %s}\n",
 			mode, at(i), first+i+1, first+i+2, mode, mode)

@@ -33,12 +33,9 @@ func TestMonitorSeriesHaveNoGap(t *testing.T) {
 			}
 		},
 	})
-	first, err := freePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 1)
 	brokers := cluster.Addresses()
-	s := startReplaceable(t, &serving{exited: make(chan struct{}), process: newProcess(t, t.TempDir(), "127.0.0.1:"+strconv.Itoa(first),
+	s := startReplaceable(t, &serving{process: newProcess(t, t.TempDir(), "127.0.0.1:"+strconv.Itoa(first),
 		fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {topics: [clicks], interval: 1s}", brokers[0]))})
 	const series = "\n" + `tiergate_monitor_records_pending{partition="0",topic="clicks"} 4`
 	fixture.Await(t, "a round", func() bool { return strings.Contains(s.get(t, "/metrics"), series) })

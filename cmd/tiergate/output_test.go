@@ -28,48 +28,19 @@ import (
 type serving struct {
 	*process
 	bootstrap string
-	exited    chan struct{}
 }
 
 // newServing prepares such a process.
 func newServing(t *testing.T) *serving {
 	t.Helper()
 	cluster := startSim(t, sim.Options{Brokers: 1})
-	first, err := freePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
-	s := &serving{bootstrap: at(0), exited: make(chan struct{})}
+	first, at := reservePorts(t, 3)
+	s := &serving{bootstrap: at(0)}
 	s.process = newProcess(t, t.TempDir(), at(2), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_host: 127.0.0.1}]
 `, cluster.Addresses()[0], at(0), first+1, first+1))
 	return s
-}
-
-// launch starts the process, which is killed at the end of the test.
-func (s *serving) launch(t *testing.T) {
-	t.Helper()
-	if err := s.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		_ = s.cmd.Wait()
-		close(s.exited)
-	}()
-	t.Cleanup(func() {
-		_ = s.cmd.Process.Kill()
-		<-s.exited
-		s.check(t)
-	})
-}
-
-// start launches the process and waits until it is ready.
-func (s *serving) start(t *testing.T) {
-	t.Helper()
-	s.launch(t)
-	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
 }
 
 // wantServed causes faults that are logged, and checks that another client is served
@@ -234,10 +205,7 @@ func TestCertificateBecomesFIFO(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	port, err := freePorts(2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	port, _ := reservePorts(t, 2)
 	file, err := os.ReadFile(s.cmd.Args[len(s.cmd.Args)-1])
 	if err != nil {
 		t.Fatal(err)

@@ -44,10 +44,7 @@ func startAdvertising(t *testing.T, nodes ...string) string {
 // reset, and tiergate does not connect to itself.
 func TestServeDoesNotDialItself(t *testing.T) {
 	t.Parallel()
-	first, err := freePorts(7)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 7)
 	at := func(i int) string { return net.JoinHostPort("localhost", strconv.Itoa(first+i)) }
 	other := startAdvertising(t, at(1))
 	broker := startAdvertising(t, at(1), at(4))
@@ -92,7 +89,7 @@ clusters:
 	}
 
 	var out strings.Builder
-	err = (&CheckCmd{Config: filepath.Join(dir, "tiergate.yaml")}).Run(t.Context(), &Streams{Out: &out, Err: queued(t, io.Discard)})
+	err := (&CheckCmd{Config: filepath.Join(dir, "tiergate.yaml")}).Run(t.Context(), &Streams{Out: &out, Err: queued(t, io.Discard)})
 	want := fmt.Sprintf("PROBLEM: cluster \"a\": node 0 (%s) cannot be reached: %s: 127.0.0.1:%d: tiergate itself listens on this address", at(1), at(1), first+1)
 	if err == nil || !strings.Contains(out.String(), want) {
 		t.Errorf("check: %v\n%s\nwant %s", err, out.String(), want)

@@ -29,6 +29,30 @@ type process struct {
 	admin string
 	log   fixture.LockedBuffer
 	out   fixture.LockedBuffer
+	// exited is closed when the process has ended.
+	exited chan struct{}
+}
+
+// tiergate returns a command that runs the test's binary as tiergate.
+func tiergate(t *testing.T, args ...string) *exec.Cmd {
+	t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(self, args...)
+	cmd.Args[0] = "tiergate" // TestMain runs the command of that name
+	return cmd
+}
+
+// reservePorts returns the first of n neighbouring free ports, and a function for the loopback address of each.
+func reservePorts(t *testing.T, n int) (first int, at func(i int) string) {
+	t.Helper()
+	first, err := freePorts(n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return first, func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
 }
 
 // newProcess writes a configuration and prepares the command that serves it. Its output goes
@@ -39,22 +63,32 @@ func newProcess(t *testing.T, dir, admin, yaml string) *process {
 	if err := os.WriteFile(file, fmt.Appendf(nil, "%s\nadmin: {address: %q}\n", yaml, admin), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &process{admin: admin, cmd: exec.Command(self, "serve", "--config", file)}
-	p.cmd.Args[0] = "tiergate" // TestMain runs the command of that name
+	p := &process{admin: admin, cmd: tiergate(t, "serve", "--config", file), exited: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.log
 	return p
 }
 
-// start starts the process and waits until it is ready.
-func (p *process) start(t *testing.T) {
+// launch starts the process. At the end of the test it is killed, and its log is checked.
+func (p *process) launch(t *testing.T) {
 	t.Helper()
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	go func() {
+		_ = p.cmd.Wait()
+		close(p.exited)
+	}()
+	t.Cleanup(func() {
+		_ = p.cmd.Process.Kill()
+		<-p.exited
+		p.check(t)
+	})
+}
+
+// start launches the process and waits until it is ready.
+func (p *process) start(t *testing.T) {
+	t.Helper()
+	p.launch(t)
 	p.awaitReady(t)
 }
 
@@ -76,18 +110,12 @@ func startProcess(t *testing.T, dir, admin, yaml string) *process {
 func launchProcess(t *testing.T, dir, admin, yaml string) *process {
 	t.Helper()
 	p := newProcess(t, dir, admin, yaml)
+	p.launch(t)
 	t.Cleanup(func() {
-		if p.cmd.Process == nil {
-			return
-		}
 		_ = p.cmd.Process.Signal(syscall.SIGTERM)
 		_ = p.cmd.Process.Signal(syscall.SIGTERM) // cuts sessions whose clients stay
-		_ = p.cmd.Wait()
-		p.check(t)
+		<-p.exited
 	})
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
 	return p
 }
 
@@ -178,11 +206,7 @@ func startTwoListeners(t *testing.T, cluster *sim.Cluster, host, settings string
 	if err != nil {
 		t.Fatal(err)
 	}
-	first, err := freePorts(6)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at = func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
+	first, at := reservePorts(t, 6)
 	return startProcess(t, fixture.CertificateFolder(t, leaf), at(5), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 %s

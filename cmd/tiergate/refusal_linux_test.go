@@ -13,7 +13,6 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 	"unsafe"
@@ -136,12 +135,8 @@ func TestRestrictedProcess(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := startSim(t, sim.Options{Brokers: 1})
-			first, err := freePorts(2)
-			if err != nil {
-				t.Fatal(err)
-			}
-			at := func(i int) string { return "127.0.0.1:" + strconv.Itoa(first+i) }
-			s := &serving{exited: make(chan struct{}), process: newProcess(t, t.TempDir(), at(1), fmt.Sprintf(`
+			first, at := reservePorts(t, 2)
+			s := &serving{process: newProcess(t, t.TempDir(), at(1), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, direct: {%q: %q}}]
 `, cluster.Addresses()[0], at(0), echoFrames(t)))}

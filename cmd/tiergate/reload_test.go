@@ -98,10 +98,7 @@ func exchange(c net.Conn) error {
 func TestReloadCommand(t *testing.T) {
 	t.Parallel()
 	s := newServing(t)
-	more, err := freePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	more, _ := reservePorts(t, 3)
 	s.start(t)
 	kept := session(t, s.bootstrap)
 	const end = "advertised_host: 127.0.0.1}]"
@@ -240,10 +237,7 @@ func TestAdminControl(t *testing.T) {
 // A reload that takes longer than receiving a request may take has its result all the same.
 func TestSlowReloadHasAResult(t *testing.T) {
 	t.Parallel()
-	port, err := freePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	port, _ := reservePorts(t, 1)
 	silent := fmt.Sprintf("127.0.0.1:%d", port)
 	s := newServing(t)
 	s.edit(t, "admin: {", "admin: {control: true, ")

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -57,13 +56,7 @@ func wantNoSecrets(t *testing.T, what, text string) {
 // command runs tiergate to its end and returns its output.
 func command(t *testing.T, args ...string) (output string, err error) {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(self, args...)
-	cmd.Args[0] = "tiergate" // TestMain runs the command of that name
-	out, err := cmd.CombinedOutput()
+	out, err := tiergate(t, args...).CombinedOutput()
 	return string(out), err
 }
 
@@ -79,10 +72,7 @@ func TestNoSecretIsLogged(t *testing.T) {
 	})
 	for _, user := range []struct{ name, password string }{{"accepted", servicePassword}, {"refused", wrongPassword}} {
 		t.Run(user.name, func(t *testing.T) {
-			first, err := freePorts(3)
-			if err != nil {
-				t.Fatal(err)
-			}
+			first, _ := reservePorts(t, 3)
 			bootstrap, admin := fmt.Sprintf("127.0.0.1:%d", first), fmt.Sprintf("127.0.0.1:%d", first+2)
 			dir := t.TempDir()
 			if err := os.WriteFile(filepath.Join(dir, "password"), []byte(user.password+"\n"), 0o600); err != nil {
@@ -95,10 +85,7 @@ upstream:
 listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_host: 127.0.0.1}]
 log: {level: debug}
 `, cluster.Addresses()[0], bootstrap, first+1, first+1))
-			if err := p.cmd.Start(); err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = p.cmd.Process.Kill(); _ = p.cmd.Wait(); p.check(t) })
+			p.launch(t)
 			fixture.Await(t, "the map of addresses", func() bool { return p.out.String() != "" })
 
 			if err := authenticate(t, bootstrap, clientPassword); err != nil {

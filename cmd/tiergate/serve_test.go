@@ -34,10 +34,7 @@ func queued(t *testing.T, w io.Writer) *output.Queue {
 // inFrontOf returns a configuration with free ports.
 func inFrontOf(t *testing.T, cluster *sim.Cluster) *config.Config {
 	t.Helper()
-	first, err := freePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first, _ := reservePorts(t, 3)
 	return fixture.Config(t, fmt.Sprintf(`
 upstream: {bootstrap_servers: ["%s"]}
 listeners: [{name: clients, bootstrap: "127.0.0.1:%d", nodes: "127.0.0.1:%d-%d", advertised_host: 127.0.0.1}]
