@@ -4,6 +4,7 @@
 package survey
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -32,6 +33,16 @@ const (
 	// Intact: it has the leader epochs of the whole log.
 	Intact State = "intact"
 )
+
+var stateSentences = map[State]string{
+	Damaged:  "DAMAGED: as leader it would delete remote data",
+	Suspect:  "its log start is above the leader's",
+	Building: "it has not read its leader epochs from remote storage",
+	Unknown:  "its state could not be read",
+}
+
+// Sentence says why a replica in this state is not verified. For a state without a sentence, it returns the name.
+func (s State) Sentence() string { return cmp.Or(stateSentences[s], string(s)) }
 
 // States returns the states of a survey without Options.Transactions, the worst first.
 func States() []State { return []State{Damaged, Unreadable, Suspect, Unknown, Building, Intact} }

@@ -20,12 +20,9 @@ import (
 // maxRows bounds a list that people read. --json has all of it.
 const maxRows = 200
 
+// doubtSentences explain the states for which this command does not use survey.State.Sentence.
 var doubtSentences = map[string]string{
-	string(survey.Damaged):    "DAMAGED: as leader it would delete remote data",
 	string(survey.Unreadable): "the broker CANNOT READ it from remote storage: see its log",
-	string(survey.Suspect):    "its log start is above the leader's",
-	string(survey.Building):   "it has not read its leader epochs from remote storage",
-	string(survey.Unknown):    "its state could not be read",
 	canceled:                  "its reassignment was canceled",
 	topicDeleted:              "its topic was deleted",
 	wrongTopic:                "its topic was deleted and created again, and the broker has opened the old directory: restart the broker",
@@ -133,7 +130,7 @@ func (res *result) arrivalText(check string) string {
 	}
 	var why terminal.Groups
 	for _, d := range res.Doubts {
-		why.Add(cmp.Or(doubtSentences[d.State], d.State), d.id().String())
+		why.Add(cmp.Or(doubtSentences[d.State], survey.State(d.State).Sentence()), d.id().String())
 	}
 	switch {
 	case len(res.Doubts) > 0:

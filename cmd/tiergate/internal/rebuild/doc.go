@@ -4,11 +4,12 @@
 // Package rebuild is `tiergate rebuild`: it leads the replication of one local broker through the
 // proxy, until all of its replicas are in sync.
 //
-//	the checks beforehand       options.go, prepare.go
+//	the checks beforehand       options.go, preflight.go
 //	which replicas skip         mover.go, facts.go; internal/replica decides whether that is safe
-//	stepping in and out         path.go, path_linux.go, leaders_linux.go, internal/redirect
+//	the redirect                path.go, path_linux.go, leaders_linux.go, internal/redirect
 //	TLS in a leader's place     keys.go, certificates.go
 //	whether tiergate does harm  watch.go
-//	the run and its end         run.go, verify.go, lost.go; plan.go for --dry-run
-//	what people see             display.go, result.go
+//	the run and its end         run.go, verify.go, lost.go; dryrun.go for --dry-run
+//	the result                  collect.go, result.go
+//	what people see             display.go, text.go
 package rebuild

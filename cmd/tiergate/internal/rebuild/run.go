@@ -155,7 +155,7 @@ func (r *run) rebuild(stop program.Stop) error {
 	path := r.path
 	unfinished, traffic := path.unfinished(), path.traffic()
 	r.closePath(stop.Now)
-	res := r.result(stop.Now, found, unfinished, traffic)
+	res := r.collectResult(stop.Now, found, unfinished, traffic)
 	res.Seconds, res.ReceivedBytes = r.clock.now().Sub(began).Round(100*time.Millisecond).Seconds(), path.received()
 	var failure error
 	switch cause := context.Cause(ctx); {

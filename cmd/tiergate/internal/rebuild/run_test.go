@@ -268,7 +268,7 @@ func TestExitCodes(t *testing.T) {
 
 func TestEveryDoubtHasASentence(t *testing.T) {
 	for _, s := range survey.States() {
-		if s != survey.Intact && doubtSentences[string(s)] == "" {
+		if s != survey.Intact && doubtSentences[string(s)] == "" && s.Sentence() == string(s) {
 			t.Errorf("%s has none", s)
 		}
 	}
