@@ -139,7 +139,7 @@ func (r *replicaMetrics) warnOfMetadata(s *Server, d replica.Decision, fields []
 
 func (r *replicaMetrics) warnUnchecked(s *Server, why replica.Reason, fields []any) {
 	const msg = "replica not held back, although it may lack its leader epochs; if its topic has remote storage, run tiergate replicas"
-	if why != replica.NoRight {
+	if why != replica.NoPermission {
 		s.log.Warn(msg, fields...)
 	} else if n, ok := r.noRights.allow(); ok { // each empty partition of such a topic has it
 		s.log.Warn(msg+", and grant DESCRIBE on it to the brokers and to tiergate", append(fields, "similar", n)...)

@@ -152,7 +152,7 @@ func TestEmptyReplicaInTheISRStays(t *testing.T) {
 }
 
 // A log start without an epoch means old message formats only where nothing is tiered.
-func TestLeaderWithoutEpochsExcusesNoTieredReplica(t *testing.T) {
+func TestLeaderWithoutEpochsExemptsNoTieredReplica(t *testing.T) {
 	for _, c := range []struct{ local, tiered, wantEnd int64 }{{0, -1, 270}, {100, -1, 0}, {0, 399, 0}} {
 		w := newWorld(usualLeader(), requested, nil)
 		w.local, w.tiered, w.oldFormat = c.local, c.tiered, true

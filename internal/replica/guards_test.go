@@ -25,7 +25,7 @@ func TestRemovedReplicaIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestExcuseOfTheISRExpires(t *testing.T) {
+func TestExemptionOfTheISRExpires(t *testing.T) {
 	w := newWorld(usualLeader(), requested, nil)
 	w.isr = append(w.isr, self)
 	w.failDownload(450)

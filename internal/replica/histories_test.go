@@ -128,7 +128,7 @@ func (h *history) drawFaults(random *rand.Rand) {
 	lasting(fmt.Sprint("failures after ", timeout), func() { h.noStorage, h.timeout, h.longestBuild = true, timeout, max(h.longestBuild, timeout) }, func() { h.noStorage = false })
 	lasting("no metadata of segments", func() { h.blind = true }, func() { h.blind = false })
 	lasting("fenced", func() { h.fenced = true }, func() { h.fenced = false })
-	denies := pick(random, noRights, []kmsg.Key{kmsg.Fetch}, []kmsg.Key{kmsg.DescribeConfigs})
+	denies := pick(random, allLookups, []kmsg.Key{kmsg.Fetch}, []kmsg.Key{kmsg.DescribeConfigs})
 	lasting(fmt.Sprint("denied ", denies), each(func(w *world) { w.denies = denies }), each(func(w *world) { w.denies = nil }))
 	ownErr := pick[error](random, kerr.TopicAuthorizationFailed, context.DeadlineExceeded)
 	lasting(fmt.Sprint("own client: ", ownErr), func() { h.ownErr = ownErr }, func() { h.ownErr = nil })

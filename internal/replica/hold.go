@@ -79,7 +79,7 @@ func (r *round) holdBack(ctx context.Context, checks []*check) []*check {
 	return slices.DeleteFunc(checks, func(c *check) bool { return c.hidden() })
 }
 
-// settleByLeader settles what the leader's metadata and offsets excuse.
+// settleByLeader settles what the leader's metadata and offsets show to be harmless.
 func (r *round) settleByLeader(c *check) (settled bool) {
 	p := c.p
 	if c.doubt(r.now) == 0 {
@@ -95,17 +95,17 @@ func (r *round) settleByLeader(c *check) (settled bool) {
 	case err != nil:
 		r.settleUnknown(c, err)
 	case c.offset() <= c.log.start.offset:
-		r.excuse(c, c.log.start.offset)
+		r.exempt(c, c.log.start.offset)
 	case c.offset() < c.log.local.offset:
-		r.excuse(c, c.offset()) // the leader itself has it build the epochs
+		r.exempt(c, c.offset()) // the leader itself has it build the epochs
 	case slices.Contains(state.ISR, p.replica):
 		// The end of a replica in the ISR must not go back. One that is empty may be above a new leader's log start.
-		r.excuse(c, c.offset())
+		r.exempt(c, c.offset())
 		r.post(p, 0)
 	case !slices.Contains(state.Replicas, p.replica):
-		r.excuse(c, c.offset())
+		r.exempt(c, c.offset())
 	case c.log.start.epoch < 0 && !c.showsUploads():
-		r.excuse(c, math.MaxInt64) // records of the old message formats have no epochs, and are never tiered
+		r.exempt(c, math.MaxInt64) // records of the old message formats have no epochs, and are never tiered
 	default:
 		return false
 	}
@@ -113,9 +113,9 @@ func (r *round) settleByLeader(c *check) (settled bool) {
 }
 
 // showsUploads reports whether the leader's offsets prove that the topic has remote storage.
-func (c *check) showsUploads() bool { return !c.log.whollyLocal() || c.log.pending() >= 0 }
+func (c *check) showsUploads() bool { return !c.log.entirelyLocal() || c.log.pending() >= 0 }
 
-// settleUntiered excuses the topics without remote storage, and returns the other checks. A new leader does not know
+// settleUntiered exempts the topics without remote storage, and returns the other checks. A new leader does not know
 // at once what is uploaded, so only the config tells.
 func (r *round) settleUntiered(ctx context.Context, checks []*check) []*check {
 	const enable = "remote.storage.enable"
@@ -137,7 +137,7 @@ func (r *round) settleUntiered(ctx context.Context, checks []*check) []*check {
 		config, ok := configs[c.p.topic]
 		untiered := ok && config.Err == nil && config.Values[enable] != "true"
 		if untiered {
-			r.excuse(c, math.MaxInt64)
+			r.exempt(c, math.MaxInt64)
 		}
 		return untiered
 	})
@@ -177,7 +177,7 @@ func (r *round) settleByFollower(ctx context.Context, checks []*check) {
 		case starts[i].Offset >= c.offset():
 			r.rewindEmpty(c)
 		default:
-			r.excuse(c, c.offset())
+			r.exempt(c, c.offset())
 			r.letThrough(c, HasRecords)
 		}
 	}
@@ -191,8 +191,8 @@ func (r *round) settleUnknown(c *check, err error) {
 	}
 	switch {
 	case denied(err), errors.Is(err, errNoClient):
-		r.excuse(c, c.offset())
-		r.letThrough(c, NoRight)
+		r.exempt(c, c.offset())
+		r.letThrough(c, NoPermission)
 	case !r.now.Before(p.deadline):
 		r.letThrough(c, Unknown) // its next Fetch is looked into again
 	default:
@@ -219,8 +219,8 @@ func (r *round) rewindEmpty(c *check) {
 	r.post(p, doubt)
 }
 
-// excuse lets a replica fetch without epochs for a while, up to an offset.
-func (r *round) excuse(c *check, upTo int64) {
+// exempt lets a replica fetch without epochs for a while, up to an offset.
+func (r *round) exempt(c *check, upTo int64) {
 	p := c.p
 	p.harmless, p.harmlessUntil = upTo, r.now.Add(harmlessFor)
 	p.endDoubt()

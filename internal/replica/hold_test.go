@@ -17,7 +17,7 @@ import (
 	"tiergate/rewrite"
 )
 
-var noRights = []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets, kmsg.Fetch, kmsg.DescribeConfigs}
+var allLookups = []kmsg.Key{kmsg.Metadata, kmsg.ListOffsets, kmsg.Fetch, kmsg.DescribeConfigs}
 
 // emptyEpochFile is what an operator does to a corrupt leader-epoch-checkpoint.
 func (w *world) emptyEpochFile() {
@@ -55,8 +55,8 @@ func TestOnlyAnEmptyLogIsRewound(t *testing.T) {
 		"nobody may read the config": {plainLeader, full, func(w *world) {
 			w.denies, w.ownErr = []kmsg.Key{kmsg.DescribeConfigs}, kerr.TopicAuthorizationFailed
 		}, 0, 1, "unchecked denied"},
-		"the brokers have no right": {plainLeader, func(w *world) {
-			w.start, w.local, w.denies = 450, 450, noRights
+		"the brokers have no permission": {plainLeader, func(w *world) {
+			w.start, w.local, w.denies = 450, 450, allLookups
 			w.dropLog(450)
 			w.reread()
 		}, func(*world) {}, 450, 1, "unchecked denied"},
@@ -132,9 +132,9 @@ func TestReplicaOfAnUnknownTopicIsShown(t *testing.T) {
 
 func TestMoverHearsWhyItGetsNoCandidate(t *testing.T) {
 	w := newWorld(localLeader(), requested, &always{Move})
-	w.denies = noRights
+	w.denies = allLookups
 	if w.run(20) < 0 || !slices.Equal(w.story(), []string{"denied -1"}) || w.events[0].Topic != "t" {
-		t.Errorf("no right: %+v", w.events)
+		t.Errorf("no permission: %+v", w.events)
 	}
 	w = newWorld(localLeader(), requested, &always{Move})
 	w.old = true

@@ -34,7 +34,7 @@ type leader struct {
 	highest    int16
 	// oldFormat: its records have no epochs.
 	oldFormat, copyDisabled bool
-	// untiered: the topic has no remote storage. denies are the requests for which the brokers lack the right.
+	// untiered: the topic has no remote storage. denies are the requests for which the brokers lack the permission.
 	untiered bool
 	denies   []kmsg.Key
 	// thirdLog is the log start and end of the third replica; nil while that is offline.

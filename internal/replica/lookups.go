@@ -52,7 +52,7 @@ func (l leaderLog) pending() int64 {
 	return l.tiered.offset + 1
 }
 
-func (l leaderLog) whollyLocal() bool { return l.local.offset <= l.start.offset }
+func (l leaderLog) entirelyLocal() bool { return l.local.offset <= l.start.offset }
 
 // at returns the field of a timestamp.
 func (l *leaderLog) at(timestamp int64) *position {

@@ -130,8 +130,8 @@ const (
 	Moving
 	// HasRecords: it has no leader epochs, but a rewind would drop records.
 	HasRecords
-	// NoRight: it may lack its epochs, and the lookups are denied.
-	NoRight
+	// NoPermission: it may lack its epochs, and the lookups are denied.
+	NoPermission
 )
 
 // String returns the name that logs and metrics use.

@@ -138,7 +138,7 @@ func (f *fetcher) find(name *string, id [16]byte) *world {
 	return nil
 }
 
-// Request implements kmsg.Requestor with the rights of the brokers. Each topic has a leader that knows only "t".
+// Request implements kmsg.Requestor with the permissions of the brokers. Each topic has a leader that knows only "t".
 func (f *fetcher) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	return f.request(ctx, request, func(w *world) bool { return slices.Contains(w.denies, kmsg.Key(request.Key())) })
 }

@@ -74,7 +74,7 @@ func (q Question) decideFor(ctx context.Context, t *topic, log leaderLog) Decisi
 // rule has every condition of a skip. The one that transfers records comes last.
 func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, error) {
 	x, local := log.pending(), log.local.offset
-	if x < local || x >= log.end.offset || x == local && log.whollyLocal() {
+	if x < local || x >= log.end.offset || x == local && log.entirelyLocal() {
 		return NothingToSkip, nil
 	}
 	if x == local {
@@ -112,7 +112,7 @@ func (q Question) rule(ctx context.Context, t *topic, log leaderLog) (Outcome, e
 	switch first, err := q.firstAborted(ctx, t, x-1, x); {
 	case err != nil:
 		return Failed, err
-	case first < local && !log.whollyLocal():
+	case first < local && !log.entirelyLocal():
 		return NoSafeStart, nil
 	case first < x:
 		return AbortedTransaction, nil

@@ -97,7 +97,7 @@ func (f *Follower) serve(
 	case p.skips():
 		got.Offset, got.LeaderEpoch = d.Start, p.epoch
 		p.becomeOffered()
-	case p.whollyLocal && timestamp == codec.EarliestPendingUploadTimestamp && !f.pace.fetched.IsZero():
+	case p.entirelyLocal && timestamp == codec.EarliestPendingUploadTimestamp && !f.pace.fetched.IsZero():
 		d.Start = local
 		got.ErrorCode = kerr.OffsetNotAvailable.Code
 		got.Offset = -1
@@ -125,7 +125,7 @@ func (f *Follower) keepsDecision(p *partition, local int64) bool {
 		return false
 	case inTime:
 		return true
-	case p.whollyLocal && p.expired < maxDoublings-1:
+	case p.entirelyLocal && p.expired < maxDoublings-1:
 		p.expired++ // a copy from S would succeed at once, and prove nothing
 		return false
 	}

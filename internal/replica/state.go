@@ -45,9 +45,9 @@ type start struct {
 	// decision serves the follower's retries until the time until.
 	decision Decision
 	until    time.Time
-	// epoch is the leader epoch of X, and whollyLocal whether the leader had its whole log at the decision.
-	epoch       int32
-	whollyLocal bool
+	// epoch is the leader epoch of X, and entirelyLocal whether the leader had its whole log at the decision.
+	epoch         int32
+	entirelyLocal bool
 	// retried: a Fetch has had the topic's id since the last ListOffsets, so the name means the same topic.
 	retried bool
 
@@ -66,7 +66,7 @@ func (s *start) gotX() bool { return s.state == offered || s.state == withdrawn 
 func (s *start) becomeDecided(d Decision, log leaderLog, now time.Time) {
 	s.decision = d
 	s.epoch = log.tiered.epoch
-	s.whollyLocal = log.err == nil && log.whollyLocal()
+	s.entirelyLocal = log.err == nil && log.entirelyLocal()
 	switch {
 	case d.Outcome != Skipped:
 		s.state, s.until = refused, now.Add(refusalTTL)
@@ -90,7 +90,7 @@ func (s *start) becomeProbing() {
 	s.state = probing
 	s.decision = Decision{Outcome: NotBuilt}
 	s.expired = s.expired + 1
-	if s.whollyLocal {
+	if s.entirelyLocal {
 		s.state = copying
 	}
 }

@@ -60,7 +60,7 @@ func (s *survey) readRemote(ctx context.Context, partitions []*Partition) {
 			})
 		}
 		brokers.Wait()
-		s.excuseDeleted(ctx, byNode)
+		s.ignoreDeleted(ctx, byNode)
 		last := round == maxRounds || ctx.Err() != nil
 		for id, trials := range byNode {
 			trials = slices.DeleteFunc(trials, func(t *trial) bool {
@@ -160,8 +160,8 @@ func (n *node) readBatch(ctx context.Context, p *Partition, offset int64, isolat
 	return got, errNoRecords
 }
 
-// excuseDeleted does not count a failure if the leader's log start has passed the offset meanwhile.
-func (s *survey) excuseDeleted(ctx context.Context, byNode map[int32][]*trial) {
+// ignoreDeleted does not count a failure if the leader's log start has passed the offset meanwhile.
+func (s *survey) ignoreDeleted(ctx context.Context, byNode map[int32][]*trial) {
 	var queries []*query
 	failed := map[*Partition][]*trial{}
 	for _, trials := range byNode {

@@ -73,9 +73,9 @@ func isOtherProtocol(err error) bool {
 		errors.Is(err, kerr.IllegalSaslState) || errors.Is(err, kerr.UnsupportedSaslMechanism)
 }
 
-// Lacks returns the error for rights that the client does not have, such as "DESCRIBE on the cluster".
-func (c *Cluster) Lacks(rights string) error {
-	return fmt.Errorf("%s lacks %s\nAllow that with kafka-acls.sh, or add that principal to super.users", c.Principal(), rights)
+// Lacks returns the error for permissions that the client does not have, such as "DESCRIBE on the cluster".
+func (c *Cluster) Lacks(permissions string) error {
+	return fmt.Errorf("%s lacks %s\nAllow that with kafka-acls.sh, or add that principal to super.users", c.Principal(), permissions)
 }
 
 func newCluster(b *brokerfile.Broker, o Options) (*Cluster, error) {

@@ -19,9 +19,9 @@ import (
 	"tiergate/internal/lookup"
 )
 
-// CheckRights returns an error if the client may not do all that a run needs. Metadata omits the
+// CheckPermissions returns an error if the client may not do all that a run needs. Metadata omits the
 // topics that it may not describe, so their names are taken from the brokers' log folders.
-func (c *Cluster) CheckRights(ctx context.Context, v *View, chosen func(topic string) bool) error {
+func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(topic string) bool) error {
 	stored := map[string]bool{}
 	for _, n := range v.Brokers {
 		sizes, err := c.Sizes(ctx, n.NodeID, nil)

@@ -180,7 +180,8 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 		case errors.Is(found.Err, replica.ErrMetadataDenied):
 			c.why = metadataHidden
 		case found.Outcome != replica.Skipped:
-			c.why, c.again = policy.Reason(found.Outcome.String()), found.Outcome == replica.Failed || found.Outcome == replica.Timeout
+			c.why = policy.Reason(found.Outcome.String())
+			c.again = found.Outcome == replica.Failed || found.Outcome == replica.Timeout
 		default:
 			c.Pending = found.Start
 			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start, Epochs: found.Epochs}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// proofPatience is how long replicas that are in sync may take to be proven.
-	proofPatience = 30 * time.Second
+	// verifyPatience is how long replicas that are in sync may take to be verified.
+	verifyPatience = 30 * time.Second
 	// cleanUpTimeout bounds the removal of unused folders at the end.
 	cleanUpTimeout = time.Minute
 )
@@ -82,7 +82,7 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.prove(ctx, arrived)
+	return r.verify(ctx, arrived)
 }
 
 // sayReady tells the operator that the plans may be executed now, and how.
@@ -201,8 +201,8 @@ func (r *run) advance(ctx context.Context, m *metadata, open []*arrival, arrived
 	return open, arrived, r.remove(ctx, stale)
 }
 
-// prove checks that the replicas have the leader epochs of their remote logs, and that the broker can read these.
-func (r *run) prove(ctx context.Context, arrived []*partition) error {
+// verify checks that the replicas have the leader epochs of their remote logs, and that the broker can read these.
+func (r *run) verify(ctx context.Context, arrived []*partition) error {
 	topics, err := survey.Tiered(ctx, r.cluster.Client, topicsOf(arrived))
 	if err != nil {
 		return err
@@ -218,9 +218,9 @@ func (r *run) prove(ctx context.Context, arrived []*partition) error {
 	}}
 	stopWaiting := program.Waiting(r.display.stderr, func() string { return "the proof" })
 	defer stopWaiting()
-	deadline := time.Now().Add(proofPatience)
+	deadline := time.Now().Add(verifyPatience)
 	for len(states) > 0 && time.Now().Before(deadline) {
-		limited, cancel := context.WithTimeout(ctx, proofPatience)
+		limited, cancel := context.WithTimeout(ctx, verifyPatience)
 		partitions, _ := survey.Take(limited, r.cluster.Client, topics, options) // what is missing stays unknown
 		cancel()
 		for _, p := range partitions {

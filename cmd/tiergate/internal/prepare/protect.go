@@ -29,8 +29,8 @@ func WithoutEmptyFlags(args []string) []string {
 	})
 }
 
-// excuse returns the flag that turns this exit code into 0, or "".
-func (r *run) excuse(code int, err error) string {
+// overridingFlag returns the flag that turns this exit code into 0, or "".
+func (r *run) overridingFlag(code int, err error) string {
 	switch {
 	case code == program.ExitOK, code == program.ExitUsage && !errors.Is(err, errOmitted):
 		return ""
@@ -44,10 +44,10 @@ func (r *run) excuse(code int, err error) string {
 
 // exit writes the termination message, and returns what the command returns.
 func (r *run) exit(code int, err error) error {
-	excuse := r.excuse(code, err)
-	r.writeTerminationLog(code, err, excuse)
-	if excuse != "" {
-		return &program.Exit{Code: program.ExitOK, Err: errors.Join(err, fmt.Errorf("the exit code is 0 because of %s", excuse))}
+	flag := r.overridingFlag(code, err)
+	r.writeTerminationLog(code, err, flag)
+	if flag != "" {
+		return &program.Exit{Code: program.ExitOK, Err: errors.Join(err, fmt.Errorf("the exit code is 0 because of %s", flag))}
 	}
 	if code == program.ExitOK && err == nil {
 		return nil

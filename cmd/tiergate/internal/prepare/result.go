@@ -154,7 +154,7 @@ func (r *run) finish(end string) {
 	res.Seconds = time.Since(r.began).Round(100 * time.Millisecond).Seconds()
 	res.finished = end == endComplete
 	res.End = r.outcome(end)
-	res.Excused = r.excuse(exitCodes[res.End], nil) != ""
+	res.Excused = r.overridingFlag(exitCodes[res.End], nil) != ""
 	res.Next = r.nextSteps()
 	r.summary = r.text(plan)
 	if !r.options.JSON {

@@ -138,7 +138,7 @@ func (r *run) checkCluster(ctx context.Context, partitions []*partition) error {
 	if err := r.cluster.CheckVersions(ctx); err != nil {
 		return err
 	}
-	return r.cluster.CheckRights(ctx, r.metadata.view(r.broker.ID, partitions), p.Chosen)
+	return r.cluster.CheckPermissions(ctx, r.metadata.view(r.broker.ID, partitions), p.Chosen)
 }
 
 // bootstrap returns the addresses for the commands that the output suggests. Any one of them may be of a stopped broker.

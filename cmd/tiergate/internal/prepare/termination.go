@@ -63,16 +63,16 @@ func flagInPod(flag string) string {
 }
 
 // writeTerminationLog writes the outcome for `kubectl describe pod`. Its first words tell the four outcomes apart.
-func (r *run) writeTerminationLog(code int, err error, excuse string) {
+func (r *run) writeTerminationLog(code int, err error, flag string) {
 	if r.options.TerminationLog == "" {
 		return
 	}
 	var message string
 	switch held := r.result != nil && r.result.HeldBack; {
-	case excuse != "" && held:
-		message = "NOT CHECKED: the broker starts because of " + excuse + ", ALTHOUGH THAT CAN LOSE PARTITIONS.\n"
-	case excuse != "":
-		message = "NOT CHECKED: tiergate could not check or prepare everything, and the broker starts because of " + excuse + ".\n"
+	case flag != "" && held:
+		message = "NOT CHECKED: the broker starts because of " + flag + ", ALTHOUGH THAT CAN LOSE PARTITIONS.\n"
+	case flag != "":
+		message = "NOT CHECKED: tiergate could not check or prepare everything, and the broker starts because of " + flag + ".\n"
 	case held:
 		message = "HELD BACK: "
 	case code != program.ExitOK:

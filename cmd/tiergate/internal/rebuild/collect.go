@@ -48,12 +48,13 @@ func (r *run) collectResult(ctx context.Context, found *findings, unfinished []r
 	}
 	configs := r.cluster.Configs(ctx, placement.TopicsOf(v.Replicas))
 	for _, a := range v.Replicas {
-		f := histories[a.Partition]
-		res.SavedBytes, res.DroppedBytes = res.SavedBytes+f.total.saved, res.DroppedBytes+f.total.dropped
-		if f.start > 0 {
-			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, f.start})
+		h := histories[a.Partition]
+		res.SavedBytes += h.total.saved
+		res.DroppedBytes += h.total.dropped
+		if h.start > 0 {
+			res.Skipped = append(res.Skipped, skip{a.Topic, a.Index, h.start})
 		} else if _, ok := r.wasBehind[a.Partition]; ok {
-			res.Copied = append(res.Copied, copied{a.Topic, a.Index, r.whyCopied(a, f, configs[a.Topic], counts)})
+			res.Copied = append(res.Copied, copied{a.Topic, a.Index, r.whyCopied(a, h, configs[a.Topic], counts)})
 		}
 	}
 	return res
@@ -74,7 +75,8 @@ func (r *run) lastSurvey(ctx context.Context, replicas []placement.Assigned) *fi
 			break
 		}
 		again := r.survey(ctx, building)
-		found.open, found.damaged = append(slices.DeleteFunc(found.open, isBuilding), again.open...), append(found.damaged, again.damaged...)
+		found.open = append(slices.DeleteFunc(found.open, isBuilding), again.open...)
+		found.damaged = append(found.damaged, again.damaged...)
 	}
 	return found
 }
@@ -109,7 +111,7 @@ func (r *run) doubts(v *placement.View, found *findings, unfinished []replica.St
 }
 
 // whyCopied returns the reason for a replica that was out of sync, and has not skipped.
-func (r *run) whyCopied(a placement.Assigned, f history, config placement.TopicConfig, counts map[int32]traffic) policy.Reason {
+func (r *run) whyCopied(a placement.Assigned, h history, config placement.TopicConfig, counts map[int32]traffic) policy.Reason {
 	switch {
 	case a.Offline:
 		return policy.Offline
@@ -117,8 +119,8 @@ func (r *run) whyCopied(a placement.Assigned, f history, config placement.TopicC
 		return policy.OnlyReplica
 	case config.Err == nil && !config.Tiered:
 		return policy.NotTiered
-	case f.why != "":
-		return f.why
+	case h.why != "":
+		return h.why
 	case !r.policy.Chosen(a.Topic):
 		return policy.NotChosen
 	case r.mover.wasDenied():

@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// planTimeout bounds a dry run, and decisionsAtOnce its lookups at the same time.
-	planTimeout     = 5 * time.Minute
+	// dryRunTimeout bounds a dry run, and decisionsAtOnce its lookups at the same time.
+	dryRunTimeout   = 5 * time.Minute
 	decisionsAtOnce = 8
 )
 
-// plan is --dry-run.
-func (r *run) plan(ctx context.Context) error {
-	limited, cancel := context.WithTimeout(ctx, planTimeout)
+// dryRun prints what would become of each replica.
+func (r *run) dryRun(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, dryRunTimeout)
 	defer cancel()
 	r.closePath(ctx)
 	c, v := r.cluster, r.view.Load()
@@ -44,7 +44,7 @@ func (r *run) plan(ctx context.Context) error {
 		return down || pid == 0 && err == nil && runtime.GOOS == "linux"
 	})
 	all, configs := policy.Gather(limited, c, v, v.Replicas), c.Configs(limited, placement.TopicsOf(v.Replicas))
-	plan := make([]policy.Planned, len(all))
+	predictions := make([]policy.Planned, len(all))
 	var decisions errgroup.Group
 	decisions.SetLimit(decisionsAtOnce)
 	for i := range all {
@@ -53,7 +53,7 @@ func (r *run) plan(ctx context.Context) error {
 		if down {
 			f.End, f.InSync = 0, false
 		}
-		decisions.Go(func() error { plan[i] = r.planFor(limited, f); return nil })
+		decisions.Go(func() error { predictions[i] = r.predict(limited, f); return nil })
 	}
 	_ = decisions.Wait() // they return nil
 	if ctx.Err() != nil {
@@ -61,19 +61,19 @@ func (r *run) plan(ctx context.Context) error {
 	}
 	r.display.flush()
 	if r.options.JSON {
-		for _, p := range plan {
+		for _, p := range predictions {
 			r.display.printJSON(p)
 		}
 	} else {
-		fmt.Fprint(r.display.out, planText(r.broker.ID, plan, r.display.size()))
+		fmt.Fprint(r.display.out, dryRunText(r.broker.ID, predictions, r.display.size()))
 	}
-	if slices.ContainsFunc(plan, func(p policy.Planned) bool { return p.Copied == nil }) {
+	if slices.ContainsFunc(predictions, func(p policy.Planned) bool { return p.Copied == nil }) {
 		return &program.Exit{Code: program.ExitIncomplete}
 	}
 	return nil
 }
 
-func (r *run) planFor(ctx context.Context, f *policy.Facts) policy.Planned {
+func (r *run) predict(ctx context.Context, f *policy.Facts) policy.Planned {
 	p := policy.Planned{Event: "plan", Topic: f.Topic, Partition: f.Index, Reason: r.policy.Against(f)}
 	switch {
 	case f.Offline:
@@ -103,9 +103,9 @@ func (r *run) planFor(ctx context.Context, f *policy.Facts) policy.Planned {
 	return p
 }
 
-func planText(node int32, plan []policy.Planned, size terminal.Size) string {
-	if len(plan) == 0 {
+func dryRunText(node int32, predictions []policy.Planned, size terminal.Size) string {
+	if len(predictions) == 0 {
 		return fmt.Sprintf("Node %d has no replicas. A run would wait for a reassignment.\n", node)
 	}
-	return policy.PlanText(node, plan, size, policy.Reason.Sentence)
+	return policy.PlanText(node, predictions, size, policy.Reason.Sentence)
 }

@@ -177,7 +177,7 @@ type namedConn struct {
 
 func (c namedConn) ServerName() string { return c.name }
 
-// standIn proves that tiergate can stand in for a leader with some keys, and gives it an endpoint with a port.
+// standIn checks that tiergate can stand in for a leader with some keys, and gives it an endpoint with a port.
 func (p *redirection) standIn(ctx context.Context, l *leader, k *keys) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -363,12 +363,12 @@ func (m *mover) letGo(replicas []lookup.Partition, d time.Duration) {
 	var names []string
 	now := m.now()
 	for _, p := range replicas {
-		if f := m.history(p); !now.Before(f.free) {
-			f.free = now.Add(d)
+		if h := m.history(p); !now.Before(h.free) {
+			h.free = now.Add(d)
 			m.waitEnd = now
 			names = append(names, p.String())
-			if f.chosen {
-				f.why = policy.NoProgress
+			if h.chosen {
+				h.why = policy.NoProgress
 			}
 		}
 	}
@@ -437,8 +437,8 @@ func (m *mover) snapshot() map[lookup.Partition]history {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	all := make(map[lookup.Partition]history, len(m.histories))
-	for p, f := range m.histories {
-		all[p] = *f
+	for p, h := range m.histories {
+		all[p] = *h
 	}
 	return all
 }

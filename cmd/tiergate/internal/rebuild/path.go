@@ -32,10 +32,10 @@ type notHereError struct {
 
 // replicationPath leads the broker's replication through the proxy.
 type replicationPath interface {
-	// check proves all that stepIn needs.
+	// check verifies all that startRedirect needs.
 	check(ctx context.Context, o pathOptions, brokers []codec.Node) error
-	// stepIn redirects the broker whenever it runs. fail is called if that cannot go on.
-	stepIn(fail func(error))
+	// startRedirect redirects the broker whenever it runs. fail is called if that cannot go on.
+	startRedirect(fail func(error))
 	brokerRuns() bool
 	// unfinished returns the replicas that are held back, or whose skip is under way.
 	unfinished() []replica.Status

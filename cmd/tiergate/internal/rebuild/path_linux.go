@@ -64,7 +64,7 @@ type redirection struct {
 
 func openProc() (*os.Root, error) { return os.OpenRoot("/proc") }
 
-// openPath proves privilege and kernel. It redirects nothing yet.
+// openPath checks the privilege and the kernel. It redirects nothing yet.
 func openPath(node int32, proc *os.Root) (replicationPath, func(string, string, syscall.RawConn) error, error) {
 	table, err := redirect.Open(fmt.Sprintf("tiergate_rebuild_%d", node))
 	switch {
@@ -183,7 +183,7 @@ func (p *redirection) findBroker() error {
 	return nil
 }
 
-func (p *redirection) stepIn(fail func(error)) {
+func (p *redirection) startRedirect(fail func(error)) {
 	ctx, stop := context.WithCancel(context.Background())
 	p.stop = stop
 	for _, work := range []func(context.Context) error{p.follow, p.keep} {

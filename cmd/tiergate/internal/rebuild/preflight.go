@@ -31,15 +31,15 @@ import (
 )
 
 const (
-	// prepareTimeout bounds the checks before the redirect begins.
-	prepareTimeout = 2 * time.Minute
+	// preflightTimeout bounds the checks before the redirect begins.
+	preflightTimeout = 2 * time.Minute
 	// The replica.lag.time.max.ms by which tiergate goes: Kafka's default, and the bounds of what the leaders report.
 	defaultLag, minLag, maxLag = 30 * time.Second, 9 * time.Second, time.Minute
 )
 
-// prepare proves what the run needs, and changes nothing. A dry run refuses the same.
-func (r *run) prepare(ctx context.Context, software string) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+// preflight checks what the run needs, and changes nothing. A dry run refuses the same.
+func (r *run) preflight(ctx context.Context, software string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
 	o := r.options
 	connect := placement.Options{Servers: o.BootstrapServers, Command: "rebuild", Software: software}
@@ -59,7 +59,7 @@ func (r *run) prepare(ctx context.Context, software string) (err error) {
 	if err := c.CheckListener(ctx, b); err != nil {
 		return err
 	}
-	if err := cmp.Or(c.CheckVersions(ctx), c.CheckRights(ctx, v, r.policy.Chosen)); err != nil {
+	if err := cmp.Or(c.CheckVersions(ctx), c.CheckPermissions(ctx, v, r.policy.Chosen)); err != nil {
 		return err
 	}
 	for _, note := range r.policy.Unmatched(b.ID, placement.TopicsOf(v.Replicas)) {

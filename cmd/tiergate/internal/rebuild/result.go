@@ -73,7 +73,7 @@ func (d doubt) partition() lookup.Partition {
 	return lookup.Partition{Topic: d.Topic, Index: d.Partition}
 }
 
-func (res *result) whole() bool {
+func (res *result) isComplete() bool {
 	return res.current && res.Replicas > 0 && res.InSync == res.Replicas && len(res.Doubts) == 0
 }
 

@@ -51,7 +51,7 @@ type run struct {
 	// These two pass in real time. surveyPause is survey.Options.Pause.
 	surveyPause, factsPatience time.Duration
 
-	// prepare sets these. proc is /proc from before --broker-pid. A dry run may have no path.
+	// preflight sets these. proc is /proc from before --broker-pid. A dry run may have no path.
 	proc    *os.Root
 	broker  *brokerfile.Broker
 	keys    *keyring
@@ -65,7 +65,7 @@ type run struct {
 	failure atomic.Pointer[error]
 
 	// wasBehind are the replicas that were seen out of sync.
-	wasBehind  map[lookup.Partition]standing
+	wasBehind  map[lookup.Partition]logEnd
 	lost       losses
 	stallNoted time.Time
 }
@@ -73,12 +73,12 @@ type run struct {
 func newRun(o *Options, out, stderr io.Writer) *run {
 	return &run{
 		options: o, display: newDisplay(o, out, stderr), clock: systemClock{}, openPath: openPath, policy: o.policy(),
-		wasBehind: map[lookup.Partition]standing{}, lost: losses{}, factsPatience: factsPatience,
+		wasBehind: map[lookup.Partition]logEnd{}, lost: losses{}, factsPatience: factsPatience,
 	}
 }
 
-// standing is where a replica ends, and since when.
-type standing struct {
+// logEnd is the offset at which a replica's log ends, and the time since which it has ended there.
+type logEnd struct {
 	end   int64
 	since time.Time
 }
@@ -92,7 +92,7 @@ func (r *run) do(stop program.Stop, software string) error {
 		stop.Soon, cancel = r.clock.withTimeout(stop.Soon, timeout, errTimeout)
 		defer cancel()
 	}
-	err := r.prepare(stop.Soon, software)
+	err := r.preflight(stop.Soon, software)
 	switch {
 	case err != nil && signalled.Err() != nil:
 		return &program.Exit{Code: program.ExitCutShort, Err: errors.New("stopped; nothing was changed")}
@@ -101,7 +101,7 @@ func (r *run) do(stop program.Stop, software string) error {
 	case err != nil:
 		return err
 	case r.options.DryRun:
-		return r.plan(signalled)
+		return r.dryRun(signalled)
 	}
 	return r.rebuild(stop)
 }
@@ -145,7 +145,7 @@ func (r *run) rebuild(stop program.Stop) error {
 		found = r.verified(ctx)
 	}
 	if found == nil || len(found.open) > 0 {
-		r.path.stepIn(fail)
+		r.path.startRedirect(fail)
 		w := &watch{run: r}
 		stopWatch := r.clock.every(watchPause, func(ctx context.Context) { fail(w.round(ctx)) })
 		found = r.await(ctx)
@@ -156,13 +156,14 @@ func (r *run) rebuild(stop program.Stop) error {
 	unfinished, traffic := path.unfinished(), path.traffic()
 	r.closePath(stop.Now)
 	res := r.collectResult(stop.Now, found, unfinished, traffic)
-	res.Seconds, res.ReceivedBytes = r.clock.now().Sub(began).Round(100*time.Millisecond).Seconds(), path.received()
+	res.Seconds = r.clock.now().Sub(began).Round(100 * time.Millisecond).Seconds()
+	res.ReceivedBytes = path.received()
 	var failure error
 	switch cause := context.Cause(ctx); {
 	case r.failure.Load() != nil:
 		failure = *r.failure.Load()
 		res.End, res.Cause = endFailed, failure.Error()
-	case res.whole():
+	case res.isComplete():
 		res.End = endComplete
 	case found != nil:
 		res.End = endInDoubt
@@ -229,7 +230,7 @@ func (r *run) look(ctx context.Context) progress {
 	now, histories := r.clock.now(), r.mover.snapshot()
 	for _, f := range policy.Gather(limited, r.cluster, v, behind) {
 		if before, ok := r.wasBehind[f.Partition]; !ok || before.end != f.End || f.End < 0 || histories[f.Partition].held { // the watch has those
-			r.wasBehind[f.Partition] = standing{f.End, now}
+			r.wasBehind[f.Partition] = logEnd{f.End, now}
 		} else if now.Sub(before.since) > stalledAfter {
 			stalled = append(stalled, f.String())
 		}
@@ -244,9 +245,9 @@ func (r *run) look(ctx context.Context) progress {
 		r.display.note(fmt.Sprintf("No progress for a minute in %s. That is normal under a tight throttle. "+
 			"If the broker has logged \"Offset mismatch\" for them, restart it while tiergate runs.", terminal.Listed(stalled)))
 	}
-	for _, f := range histories {
-		p.SavedBytes += f.total.saved
-		if f.start > 0 {
+	for _, h := range histories {
+		p.SavedBytes += h.total.saved
+		if h.start > 0 {
 			p.Skipped++
 		}
 	}

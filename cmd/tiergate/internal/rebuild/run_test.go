@@ -67,11 +67,11 @@ func TestExitCodes(t *testing.T) {
 		"a skip": {0, []string{`"start":1000`, "delivers its records", `"read_from_remote_storage":1`, "use --keep-waiting"}, nil, 4, 4, func(w *world) {
 			w.script = at(steps{1: w.move, 2: w.built, 4: func() { w.join(uploaded(1000)) }})
 		}},
-		"whole anyway": {0, []string{`"reason":"in_sync"`}, nil, 2, 2, func(w *world) { w.script = at(steps{2: func() { w.join(nil) }}) }},
+		"in sync anyway": {0, []string{`"reason":"in_sync"`}, nil, 2, 2, func(w *world) { w.script = at(steps{2: func() { w.join(nil) }}) }},
 		"copied past tiergate": {0, []string{`"reason":"not_seen"`}, nil, 2, 2, func(w *world) {
 			w.cut, w.script = true, at(steps{2: func() { w.join(nil) }})
 		}},
-		"the broker lacks a right": {0, []string{`"reason":"denied"`}, nil, 2, 2, func(w *world) {
+		"the broker lacks a permission": {0, []string{`"reason":"denied"`}, nil, 2, 2, func(w *world) {
 			denied := replica.Event{Topic: topic, Partition: 1, Replica: self, Decision: replica.Decision{Outcome: replica.Denied}}
 			w.script = at(steps{1: func() { w.mover.Observe(denied) }, 2: func() { w.join(nil) }})
 		}},
@@ -259,8 +259,8 @@ func TestExitCodes(t *testing.T) {
 			if code != c.code || lacks || has || w.second() < c.least || w.second() > c.most {
 				t.Errorf("got %d after %d s, want %d after %d to %d s, with %q and without %q:\n%s", code, w.second(), c.code, c.least, c.most, c.want, c.not, output)
 			}
-			if w.options.DryRun && w.steppedIn {
-				t.Error("a dry run has stepped in")
+			if w.options.DryRun && w.redirecting {
+				t.Error("a dry run has started to redirect")
 			}
 		})
 	}
@@ -275,8 +275,8 @@ func TestEveryDoubtHasASentence(t *testing.T) {
 }
 
 func TestOldCountsProveNothing(t *testing.T) {
-	if res := (&result{Replicas: 1, InSync: 1}); res.whole() {
-		t.Error("a result without metadata from the end of the run is whole")
+	if res := (&result{Replicas: 1, InSync: 1}); res.isComplete() {
+		t.Error("a result without metadata from the end of the run is complete")
 	}
 }
 
@@ -285,7 +285,7 @@ func TestABrokerWhoseProcessHasEndedIsNotVerified(t *testing.T) {
 	w.join(nil)
 	r := w.newRun()
 	defer r.close()
-	w.must(r.prepare(t.Context(), "test"))
+	w.must(r.preflight(t.Context(), "test"))
 	for _, w.runs = range []bool{true, false} {
 		if found := r.verified(t.Context()); (found != nil) != w.runs {
 			t.Errorf("it runs: %t; got %+v", w.runs, found)

@@ -26,7 +26,7 @@ const (
 // findings are what a survey says of the broker's replicas.
 type findings struct {
 	damaged []doubt
-	// open are those that may still turn out to be whole.
+	// open are those that may still turn out to be intact.
 	open []doubt
 	// read counts the replicas whose remote records the broker has delivered.
 	read int

@@ -27,10 +27,10 @@ const (
 	watchTimeout = 2 * time.Second
 	// After a longer gap between two rounds, tiergate itself did not run, and the watch begins anew.
 	maxWatchGap = 2 * (watchPause + watchTimeout)
-	// maxVainDials is in how many rounds the broker may dial a leader without a Fetch getting through. Dials that are
-	// more than dialGap apart are unrelated.
-	maxVainDials = 3
-	dialGap      = 3 * time.Second
+	// maxDialsWithoutFetch is the number of rounds in which the broker may dial a leader without a Fetch getting through.
+	// Dials that are more than dialGap apart are unrelated.
+	maxDialsWithoutFetch = 3
+	dialGap              = 3 * time.Second
 )
 
 // lagTime is the leaders' replica.lag.time.max.ms. The limits of the watch are parts of it.
@@ -56,7 +56,7 @@ type watch struct {
 	last      time.Time
 	leaders   map[int32]*leaderWatch
 	followers map[lookup.Partition]follower
-	held      map[lookup.Partition]standing
+	held      map[lookup.Partition]logEnd
 }
 
 // leaderWatch is how the broker gets on with one leader.
@@ -64,9 +64,9 @@ type leaderWatch struct {
 	traffic
 	// fetching: a Fetch has come since the last round. moving and heldBack: the leader has such replicas.
 	fetching, moving, heldBack bool
-	// vainDials counts the rounds with a dial since the last Fetch. The last of them was at dialed.
-	vainDials int
-	dialed    time.Time
+	// dialsWithoutFetch counts the rounds with a dial since the last Fetch. The last of them was at dialed.
+	dialsWithoutFetch int
+	dialed            time.Time
 	// downloading is when the broker may last have waited for remote storage, and not for tiergate.
 	downloading time.Time
 }
@@ -145,10 +145,11 @@ func (w *watch) noteTraffic(r reading, followed []placement.Assigned) (moving ma
 		l := cmp.Or(w.leaders[id], &leaderWatch{traffic: now})
 		l.fetching = now.fetches != l.fetches
 		if l.fetching || !responded || r.now.Sub(l.dialed) > dialGap {
-			l.vainDials = 0
+			l.dialsWithoutFetch = 0
 		}
 		if now.dials != l.dials && !l.fetching && responded {
-			l.vainDials, l.dialed = l.vainDials+1, r.now
+			l.dialsWithoutFetch++
+			l.dialed = r.now
 		}
 		l.traffic = now
 		l.moving = false
@@ -161,7 +162,8 @@ func (w *watch) noteTraffic(r reading, followed []placement.Assigned) (moving ma
 		if i, ok := slices.BinarySearchFunc(followed, p, placement.Assigned.Compare); ok {
 			l := leaders[followed[i].Leader]
 			moving[p] = s.Reason == replica.Moving
-			l.moving, l.heldBack = l.moving || moving[p], l.heldBack || s.Reason.HeldBack()
+			l.moving = l.moving || moving[p]
+			l.heldBack = l.heldBack || s.Reason.HeldBack()
 		}
 	}
 	for _, l := range leaders {
@@ -172,14 +174,14 @@ func (w *watch) noteTraffic(r reading, followed []placement.Assigned) (moving ma
 	return moving
 }
 
-// checkDials finds a leader that responds to tiergate's client, and that the broker dials in vain.
+// checkDials finds a leader that responds to tiergate's client, and to which the broker connects without ever fetching.
 func (w *watch) checkDials(ctx context.Context) error {
 	for _, id := range slices.Sorted(maps.Keys(w.leaders)) {
-		l, limit := w.leaders[id], maxVainDials
+		l, limit := w.leaders[id], maxDialsWithoutFetch
 		if l.moving { // the fetcher may be downloading, while the broker's other clients connect
 			limit *= 2
 		}
-		if l.vainDials >= limit {
+		if l.dialsWithoutFetch >= limit {
 			why := cmp.Or(w.path.explain(ctx, id), errors.New("it connects again and again, and sends no Fetch: see its log"))
 			return fmt.Errorf("the broker does not get through tiergate to node %d: %w", id, why)
 		}
@@ -239,27 +241,28 @@ func (w *watch) checkFollowers(r reading, followed []placement.Assigned) error {
 // checkHeld finds replicas that stand still while tiergate lets them wait or skip. One that is kept out of the ISR
 // for lack of leader epochs is not among them: leaving would let it in.
 func (w *watch) checkHeld(r reading, followed []placement.Assigned, moving map[lookup.Partition]bool) error {
-	next, histories, built := map[lookup.Partition]standing{}, w.mover.snapshot(), w.mover.lastBuilt()
+	next, histories, built := map[lookup.Partition]logEnd{}, w.mover.snapshot(), w.mover.lastBuilt()
 	var still []lookup.Partition
 	var stuck []string
 	for _, a := range followed {
-		f, end := histories[a.Partition], r.own.Of(a.Partition)
-		if a.InSync || end < 0 || !f.held && !moving[a.Partition] {
+		h, end := histories[a.Partition], r.own.Of(a.Partition)
+		if a.InSync || end < 0 || !h.held && !moving[a.Partition] {
 			continue
 		}
 		s, known := w.held[a.Partition]
 		if !known || s.end != end || built.After(s.since) { // those that wait for their turn advance with each skip
-			s = standing{end, r.now}
+			s = logEnd{end, r.now}
 		}
 		next[a.Partition] = s
 		limit := w.lag.giveUp()
-		if end != f.end {
+		if end != h.end {
 			limit = w.lag.download()
 		}
-		// Under a throttle, a follower leaves a partition out of its requests for some seconds.
-		deaf := moving[a.Partition] || r.now.Sub(f.asked) >= w.lag.letGo()
+		// tiergate can let go of a replica only in a Fetch that has it. Under a throttle, a follower leaves
+		// a partition out of its requests for some seconds.
+		cannotLetGo := moving[a.Partition] || r.now.Sub(h.asked) >= w.lag.letGo()
 		switch since := r.now.Sub(s.since); {
-		case since >= limit && deaf && w.leaders[a.Leader].fetching:
+		case since >= limit && cannotLetGo && w.leaders[a.Leader].fetching:
 			stuck = append(stuck, a.String())
 		case since >= w.lag.letGo():
 			still = append(still, a.Partition)

@@ -37,7 +37,7 @@ type world struct {
 	t       *testing.T
 	sim     *sim.Cluster
 	options Options
-	// script is called at each second of the run, after tiergate has stepped in.
+	// script is called at each second of the run, after the redirect has begun.
 	script          func(second int)
 	ctrlC           context.CancelFunc
 	began, time     time.Time
@@ -48,11 +48,11 @@ type world struct {
 
 	// The fake path.
 	pathOptions
-	fail               func(error)
-	runs, cut, dialing bool
-	steppedIn, closed  bool
-	board              []replica.Status
-	counts             traffic
+	fail                func(error)
+	runs, cut, dialing  bool
+	redirecting, closed bool
+	board               []replica.Status
+	counts              traffic
 
 	// mu guards what the simulated brokers read.
 	mu sync.Mutex
@@ -275,7 +275,7 @@ func (w *world) check(_ context.Context, o pathOptions, _ []codec.Node) error {
 	return w.checkErr
 }
 
-func (w *world) stepIn(fail func(error))              { w.steppedIn, w.fail = true, fail }
+func (w *world) startRedirect(fail func(error))       { w.redirecting, w.fail = true, fail }
 func (w *world) brokerRuns() bool                     { return w.runs }
 func (w *world) unfinished() []replica.Status         { return w.board }
 func (w *world) traffic() map[int32]traffic           { return map[int32]traffic{0: w.counts} }
