@@ -23,10 +23,10 @@ const (
 
 // SetAside takes the directory of a stopped broker out of Kafka's sight. If the directory has records, it is kept on the
 // same disk, and its new path is returned. Otherwise Kafka deletes it.
-func (f *Folder) SetAside() (kept string, err error) {
-	d := f.Dir
-	if _, recordless := f.Recordless(); recordless {
-		return "", d.rename(f.String(), deletedName(f.Partition, ""))
+func (pd *PartitionDir) SetAside() (kept string, err error) {
+	d := pd.Dir
+	if _, recordless := pd.Recordless(); recordless {
+		return "", d.rename(pd.String(), deletedName(pd.Partition, ""))
 	}
 	// The name of a partition can be as long as a file name, so the time gets a directory of its own.
 	parent := filepath.Join(keptDir, time.Now().UTC().Format("20060102T150405Z"))
@@ -35,8 +35,8 @@ func (f *Folder) SetAside() (kept string, err error) {
 			return "", fmt.Errorf("log directory %s: %w", d.Path, err)
 		}
 	}
-	name := filepath.Join(parent, f.String())
-	if err := d.root.Rename(f.String(), name); err != nil {
+	name := filepath.Join(parent, pd.String())
+	if err := d.root.Rename(pd.String(), name); err != nil {
 		return "", fmt.Errorf("log directory %s: %w", d.Path, err)
 	}
 	return filepath.Join(d.Path, name), cmp.Or(d.syncDir(parent), d.syncDir(keptDir))

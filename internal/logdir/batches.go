@@ -17,8 +17,8 @@ import (
 const maxBatch = 64 << 20
 
 // ReadBatches calls use for each record batch below end, in order. A batch is valid only during the call.
-func (f *Folder) ReadBatches(end int64, use func(batch []byte) error) error {
-	segments, err := f.segments()
+func (pd *PartitionDir) ReadBatches(end int64, use func(batch []byte) error) error {
+	segments, err := pd.segments()
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (f *Folder) ReadBatches(end int64, use func(batch []byte) error) error {
 		if next >= end {
 			break
 		}
-		if next, err = f.readSegment(s.base, end, use); err != nil {
+		if next, err = pd.readSegment(s.base, end, use); err != nil {
 			return err
 		}
 	}
@@ -38,8 +38,8 @@ func (f *Folder) ReadBatches(end int64, use func(batch []byte) error) error {
 }
 
 // readSegment returns the offset after the last batch that it has read.
-func (f *Folder) readSegment(base, end int64, use func(batch []byte) error) (next int64, err error) {
-	file, err := f.open(segmentName(base) + ".log")
+func (pd *PartitionDir) readSegment(base, end int64, use func(batch []byte) error) (next int64, err error) {
+	file, err := pd.open(segmentName(base) + ".log")
 	if err != nil {
 		return 0, err
 	}

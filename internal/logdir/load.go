@@ -69,34 +69,34 @@ func (l *Loader) stateOf(d *Dir) *dirState {
 // Load returns the log that Kafka will have. After an unclean shutdown, Kafka truncates the log at the first damaged batch
 // above the recovery point. Load looks for such a batch only in segments that begin below verifyBelow, since that can mean
 // reading gigabytes.
-func (l *Loader) Load(ctx context.Context, f *Folder, topicID [16]byte, verifyBelow int64) (Loaded, error) {
-	f, err := l.set.current(f)
+func (l *Loader) Load(ctx context.Context, pd *PartitionDir, topicID [16]byte, verifyBelow int64) (Loaded, error) {
+	pd, err := l.set.current(pd)
 	if err != nil {
 		return Loaded{}, err
 	}
-	if err := f.checkTopic(topicID); err != nil {
+	if err := pd.checkTopic(topicID); err != nil {
 		return Loaded{}, err
 	}
-	segments, err := f.segments()
+	segments, err := pd.segments()
 	if err != nil {
 		return Loaded{}, err
 	}
-	state := l.stateOf(f.Dir)
-	log := Loaded{LogStart: state.logStarts[f.Partition], FirstRecord: segments[0].base, CleanShutdown: state.clean}
-	if log.Epochs, err = f.readEpochs(); err != nil {
+	state := l.stateOf(pd.Dir)
+	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base, CleanShutdown: state.clean}
+	if log.Epochs, err = pd.readEpochs(); err != nil {
 		return Loaded{}, err
 	}
 	for i, s := range segments {
 		last := i == len(segments)-1
-		unflushed := !state.clean && (last || segments[i+1].base > state.recoveryPoints[f.Partition])
+		unflushed := !state.clean && (last || segments[i+1].base > state.recoveryPoints[pd.Partition])
 		verifies := (unflushed || !s.indexed) && s.base < verifyBelow
 		if !verifies {
 			if last {
-				log.End, err = f.endOfSegment(s.base)
+				log.End, err = pd.endOfSegment(s.base)
 			}
 			continue
 		}
-		whole, err := f.verify(ctx, s.base, &log)
+		whole, err := pd.verify(ctx, s.base, &log)
 		if err != nil {
 			return Loaded{}, err
 		}
@@ -127,17 +127,17 @@ func (log *Loaded) applyBounds() {
 }
 
 // current returns the directory that Kafka serves the partition from, while it also has a copy for another log directory.
-func (s *Set) current(f *Folder) (*Folder, error) {
-	if !f.Moving {
-		return f, nil
+func (s *Set) current(pd *PartitionDir) (*PartitionDir, error) {
+	if !pd.Moving {
+		return pd, nil
 	}
-	var found []*Folder
+	var found []*PartitionDir
 	for _, d := range s.Dirs {
 		if d.root == nil {
 			continue
 		}
-		if _, err := d.root.Stat(f.String()); err == nil {
-			found = append(found, &Folder{Partition: f.Partition, Dir: d})
+		if _, err := d.root.Stat(pd.String()); err == nil {
+			found = append(found, &PartitionDir{Partition: pd.Partition, Dir: d})
 		}
 	}
 	switch len(found) {
@@ -149,13 +149,13 @@ func (s *Set) current(f *Folder) (*Folder, error) {
 	return nil, fmt.Errorf("it is in both %s and %s", found[0].Dir.Path, found[1].Dir.Path)
 }
 
-func (f *Folder) open(name string) (*os.File, error) {
-	return f.Dir.root.Open(filepath.Join(f.String(), name))
+func (pd *PartitionDir) open(name string) (*os.File, error) {
+	return pd.Dir.root.Open(filepath.Join(pd.String(), name))
 }
 
 // checkTopic returns ErrDiscarded if Kafka will take the directory for that of another topic.
-func (f *Folder) checkTopic(id [16]byte) error {
-	file, err := f.open(idFile)
+func (pd *PartitionDir) checkTopic(id [16]byte) error {
+	file, err := pd.open(idFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ErrDiscarded
 	} else if err != nil {
@@ -190,8 +190,8 @@ func baseOf(name string) (base int64, isSegment bool) {
 }
 
 // segments returns at least one segment, in order. Kafka deletes files that end in .deleted or .cleaned.
-func (f *Folder) segments() ([]segment, error) {
-	entries, err := f.Dir.entries(f.String())
+func (pd *PartitionDir) segments() ([]segment, error) {
+	entries, err := pd.Dir.entries(pd.String())
 	if err != nil {
 		return nil, err
 	}
@@ -217,9 +217,9 @@ func (f *Folder) segments() ([]segment, error) {
 	return segments, nil
 }
 
-func (f *Folder) readEpochs() ([]lookup.EpochStart, error) {
+func (pd *PartitionDir) readEpochs() ([]lookup.EpochStart, error) {
 	var epochs []lookup.EpochStart
-	err := f.Dir.readCheckpoint(filepath.Join(f.String(), epochsFile), func(line string) error {
+	err := pd.Dir.readCheckpoint(filepath.Join(pd.String(), epochsFile), func(line string) error {
 		var e lookup.EpochStart
 		if _, err := fmt.Sscanf(line, "%d %d", &e.Epoch, &e.Offset); err != nil {
 			return err
@@ -247,8 +247,8 @@ const (
 
 // verify reads a segment, moves the log's end over its valid batches, and adds their epochs. It reports whether the whole
 // segment is valid.
-func (f *Folder) verify(ctx context.Context, base int64, log *Loaded) (whole bool, err error) {
-	file, err := f.open(segmentName(base) + ".log")
+func (pd *PartitionDir) verify(ctx context.Context, base int64, log *Loaded) (whole bool, err error) {
+	file, err := pd.open(segmentName(base) + ".log")
 	if err != nil {
 		return false, err
 	}
@@ -289,12 +289,12 @@ func (f *Folder) verify(ctx context.Context, base int64, log *Loaded) (whole boo
 
 // Recordless reports whether the directory has no record, by the names and sizes of a few files. end is then the offset
 // at which its log ends.
-func (f *Folder) Recordless() (end int64, recordless bool) {
+func (pd *PartitionDir) Recordless() (end int64, recordless bool) {
 	const mostFiles = 16 // A log of one segment has about six.
-	if f.Moving {
+	if pd.Moving {
 		return 0, false
 	}
-	dir, err := f.Dir.root.Open(f.String())
+	dir, err := pd.Dir.root.Open(pd.String())
 	if err != nil {
 		return 0, false
 	}
@@ -308,7 +308,7 @@ func (f *Folder) Recordless() (end int64, recordless bool) {
 		if !isSegment {
 			continue
 		}
-		if info, err := f.Dir.root.Stat(filepath.Join(f.String(), name)); err != nil || info.Size() > 0 {
+		if info, err := pd.Dir.root.Stat(filepath.Join(pd.String(), name)); err != nil || info.Size() > 0 {
 			return 0, false
 		}
 		end = max(end, base)

@@ -101,7 +101,7 @@ func TestLoad(t *testing.T) {
 		f := killedLog()
 		c.change(f)
 		s := f.open(t)
-		log, err := s.Loader().Load(t.Context(), s.Folder(loaded), sample.TopicID, math.MaxInt64)
+		log, err := s.Loader().Load(t.Context(), s.PartitionDir(loaded), sample.TopicID, math.MaxInt64)
 		if got := fmt.Sprint(log, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -111,13 +111,13 @@ func TestLoad(t *testing.T) {
 func TestSetAsideKeepsRecords(t *testing.T) {
 	s := killedLog().open(t)
 	before := tree(filepath.Join(s.Dirs[0].Path, "t-0"))
-	kept, err := s.Folder(loaded).SetAside()
+	kept, err := s.PartitionDir(loaded).SetAside()
 	if err != nil || tree(kept) != before {
 		t.Fatalf("got %v, and in %s:\n%s", err, kept, tree(kept))
 	}
 	s.Close()
-	for f := range open(t, s.Dirs[0].Path).Folders() {
-		t.Errorf("the next run finds %s", f)
+	for pd := range open(t, s.Dirs[0].Path).PartitionDirs() {
+		t.Errorf("the next run finds %s", pd)
 	}
 }
 

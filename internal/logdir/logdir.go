@@ -1,11 +1,11 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package logdir adds partition folders to a broker's log directories, so that the broker can start at any moment: after a
-// kill, a power cut or a full disk, each folder is whole or absent.
+// Package logdir adds partition directories to a broker's log directories, so that the broker can start at any moment: after a
+// kill, a power cut or a full disk, each partition directory is whole or absent.
 //
-// A folder is written under a name that Kafka deletes by itself, and then renamed. Kafka opens such a folder before it
-// deletes it, so each file in it is renamed into place too. Source: LogManager.loadLogs, LogLoader.
+// A partition directory is written under a name that Kafka deletes by itself, and then renamed. Kafka opens such a directory
+// before it deletes it, so each file in it is renamed into place too. Source: LogManager.loadLogs, LogLoader.
 package logdir
 
 import (
@@ -47,8 +47,8 @@ const (
 type Set struct {
 	Dirs []*Dir
 	// Running: a broker has locked them.
-	Running bool
-	folders map[lookup.Partition]*Folder
+	Running       bool
+	partitionDirs map[lookup.Partition]*PartitionDir
 }
 
 // Dir is one log directory.
@@ -65,12 +65,12 @@ type Dir struct {
 	owner      owner
 	formatted  bool
 	partitions int
-	// staged are the names of folders that a killed run has left half written.
+	// staged are the names of partition directories that a killed run has left half written.
 	staged []string
 }
 
-// Folder is the folder of a partition.
-type Folder struct {
+// PartitionDir is the directory of a partition, in a log directory.
+type PartitionDir struct {
 	lookup.Partition
 	Dir *Dir
 	// Moving: Kafka is copying it to another log directory, or only that copy is left.
@@ -79,7 +79,7 @@ type Folder struct {
 
 // Open reads the names in all log directories. With Write, it creates one that is missing where that is safe.
 func Open(paths []string, access Access) (*Set, error) {
-	s := &Set{folders: map[lookup.Partition]*Folder{}}
+	s := &Set{partitionDirs: map[lookup.Partition]*PartitionDir{}}
 	all := make([]string, len(paths))
 	for i, path := range paths {
 		all[i] = filepath.Clean(path)
@@ -87,7 +87,7 @@ func Open(paths []string, access Access) (*Set, error) {
 	// All paths are checked before the first directory is created.
 	for _, path := range all {
 		if err := checkPath(path, all); err != nil {
-			return nil, fmt.Errorf("log folder %s: %w", path, err)
+			return nil, fmt.Errorf("log directory %s: %w", path, err)
 		}
 	}
 	for i, path := range paths {
@@ -95,7 +95,7 @@ func Open(paths []string, access Access) (*Set, error) {
 		s.Dirs = append(s.Dirs, d)
 		if err := s.open(d, access); err != nil {
 			s.Close()
-			return nil, fmt.Errorf("log folder %s: %w", path, err)
+			return nil, fmt.Errorf("log directory %s: %w", path, err)
 		}
 	}
 	return s, nil
@@ -127,7 +127,7 @@ func (s *Set) open(d *Dir, access Access) (err error) {
 	return s.list(d)
 }
 
-// takeLocks reports whether a broker runs on the folder. Kafka's lock is one of fcntl (FileLock.java).
+// takeLocks reports whether a broker runs on the log directory. Kafka's lock is one of fcntl (FileLock.java).
 func (d *Dir) takeLocks(access Access) (running bool, err error) {
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
 	if access == Read {
@@ -161,7 +161,7 @@ func (d *Dir) takeLocks(access Access) (running bool, err error) {
 	return false, err
 }
 
-// createLock links a file that has its owner already: Kafka takes the folder offline if it cannot open its lock.
+// createLock links a file that has its owner already: Kafka takes the log directory offline if it cannot open its lock.
 func (d *Dir) createLock() (*os.File, error) {
 	const temporary = lockFile + ".tiergate"
 	if err := d.writeFile(temporary, nil); err != nil {
@@ -197,7 +197,7 @@ func (s *Set) list(d *Dir) error {
 			continue
 		}
 		d.partitions++
-		s.folders[p] = &Folder{Partition: p, Dir: d, Moving: moving || s.folders[p] != nil}
+		s.partitionDirs[p] = &PartitionDir{Partition: p, Dir: d, Moving: moving || s.partitionDirs[p] != nil}
 	}
 	return nil
 }
@@ -220,11 +220,11 @@ func (s *Set) Close() {
 	}
 }
 
-// Folder returns the folder that a partition had at Open, or nil.
-func (s *Set) Folder(p lookup.Partition) *Folder { return s.folders[p] }
+// PartitionDir returns the directory that a partition had at Open, or nil.
+func (s *Set) PartitionDir(p lookup.Partition) *PartitionDir { return s.partitionDirs[p] }
 
-// Folders returns all that were there at Open.
-func (s *Set) Folders() iter.Seq[*Folder] { return maps.Values(s.folders) }
+// PartitionDirs returns all partition directories that were there at Open.
+func (s *Set) PartitionDirs() iter.Seq[*PartitionDir] { return maps.Values(s.partitionDirs) }
 
 // Pick returns the log directory for one more partition. As in Kafka, that is the one with the fewest partitions,
 // and a cordoned one only if there is no other. Beside formatted directories, it picks among the unformatted ones,
@@ -244,7 +244,7 @@ func (s *Set) Pick() (*Dir, error) {
 	case len(suspect) == 1:
 		from = suspect
 	default:
-		return nil, fmt.Errorf("%s and %s are not formatted, but other log folders are: "+
+		return nil, fmt.Errorf("%s and %s are not formatted, but other log directories are: "+
 			"mount their disks, or run kafka-storage format first",
 			suspect[0].Path, suspect[1].Path)
 	}
@@ -265,8 +265,8 @@ func (s *Set) Formatted() bool {
 	return !slices.ContainsFunc(s.Dirs, func(d *Dir) bool { return !d.formatted })
 }
 
-// Forget notes that a folder is removed.
-func (s *Set) Forget(f *Folder) {
-	delete(s.folders, f.Partition)
-	f.Dir.partitions--
+// Forget notes that a partition directory is removed.
+func (s *Set) Forget(pd *PartitionDir) {
+	delete(s.partitionDirs, pd.Partition)
+	pd.Dir.partitions--
 }

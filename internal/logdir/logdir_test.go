@@ -31,7 +31,7 @@ func open(t *testing.T, paths ...string) *Set {
 	return s
 }
 
-// tree returns each file below a folder, with its content.
+// tree returns each file below a directory, with its content.
 func tree(dir string) (text string) {
 	filepath.WalkDir(dir, func(path string, e fs.DirEntry, _ error) error {
 		if content, _ := os.ReadFile(path); !e.IsDir() {
@@ -80,7 +80,7 @@ func TestNamesThatKafkaDeletes(t *testing.T) {
 	}
 }
 
-func TestStagedFoldersGoUnlessTheBrokerRuns(t *testing.T) {
+func TestStagedDirectoriesGoUnlessTheBrokerRuns(t *testing.T) {
 	dir := t.TempDir()
 	staged, kafkas := filepath.Join(dir, deletedName(sample.Partition, stagedMark)), filepath.Join(dir, deletedName(sample.Partition, ""))
 	os.Mkdir(staged, 0o755)
@@ -89,7 +89,7 @@ func TestStagedFoldersGoUnlessTheBrokerRuns(t *testing.T) {
 	for _, s.Running = range []bool{true, false} {
 		s.RemoveStaged()
 		_, stagedErr := os.Stat(staged)
-		if _, err := os.Stat(kafkas); err != nil || (stagedErr == nil) != s.Running || s.Folder(sample.Partition) != nil {
+		if _, err := os.Stat(kafkas); err != nil || (stagedErr == nil) != s.Running || s.PartitionDir(sample.Partition) != nil {
 			t.Errorf("running: %v: %v, %v", s.Running, stagedErr, err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestPickBesideADiskThatMayNotBeMounted(t *testing.T) {
 	}
 	s.Close()
 	if _, err := open(t, dirs...).Pick(); err == nil {
-		t.Error("it picks one of two folders that are not formatted")
+		t.Error("it picks one of two directories that are not formatted")
 	}
 }
 
@@ -148,7 +148,7 @@ func TestMeasure(t *testing.T) {
 		os.WriteFile(dir+"/t-0/00000000000000000000.log", batch(0), 0o644)
 		os.WriteFile(dir+"/t-0/00000000000000000010.log", slices.Concat(batch(10), batch(20), batch(30), make([]byte, 50)), 0o644)
 		os.WriteFile(dir+"/t-0/00000000000000000010.index", index, 0o644)
-		if end, size, err := open(t, dir).Folder(lookup.Partition{Topic: "t"}).Measure(); end != 40 || size != 450 || err != nil {
+		if end, size, err := open(t, dir).PartitionDir(lookup.Partition{Topic: "t"}).Measure(); end != 40 || size != 450 || err != nil {
 			t.Errorf("%s: got %d, %d, %v", name, end, size, err)
 		}
 	}

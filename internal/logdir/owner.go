@@ -42,7 +42,7 @@ func (d *Dir) findOwner() error {
 	return nil
 }
 
-// give hands a new file or folder over.
+// give hands a new file or directory over.
 func (o owner) give(f *os.File, mode fs.FileMode) error {
 	if os.Geteuid() != 0 {
 		// This fails if the user is not in the group. The user then writes here as the directory's owner, like the
@@ -54,7 +54,7 @@ func (o owner) give(f *os.File, mode fs.FileMode) error {
 	return f.Chmod(mode)
 }
 
-// create makes a log folder that belongs to the owner of its parent.
+// create makes a log directory that belongs to the owner of its parent.
 func create(path string) (*os.Root, error) {
 	parent, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {

@@ -67,7 +67,7 @@ func isFormatted(path string) bool {
 func checkMissing(path string, all []string) error {
 	parent := filepath.Dir(path)
 	if len(all) > 1 && !isOwnVolume(parent, all) {
-		return errors.New("it does not exist. Mount its disk, or create the folder if the disk is new")
+		return errors.New("it does not exist. Mount its disk, or create the directory if the disk is new")
 	}
 	_, err := os.Stat(parent)
 	return err

@@ -16,16 +16,16 @@ import (
 )
 
 func (d *Dir) entries(name string) ([]fs.DirEntry, error) {
-	folder, err := d.root.Open(name)
+	dir, err := d.root.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	defer folder.Close()
-	return folder.ReadDir(-1)
+	defer dir.Close()
+	return dir.ReadDir(-1)
 }
 
-// Unused reports whether the folder is as Add has left it. A broker that opens a log enlarges its indexes at once.
-func (f *Folder) Unused() bool { return !f.Moving && f.Dir.unused(f.String()) }
+// Unused reports whether the directory is as Add has left it. A broker that opens a log enlarges its indexes at once.
+func (pd *PartitionDir) Unused() bool { return !pd.Moving && pd.Dir.unused(pd.String()) }
 
 func (d *Dir) unused(name string) bool {
 	entries, err := d.entries(name)
@@ -41,12 +41,12 @@ func (d *Dir) unused(name string) bool {
 	})
 }
 
-// HasTopic reports whether the folder is known to be of the topic with that id.
-func (f *Folder) HasTopic(id [16]byte) bool { return f.checkTopic(id) == nil }
+// HasTopic reports whether the directory is known to be of the topic with that id.
+func (pd *PartitionDir) HasTopic(id [16]byte) bool { return pd.checkTopic(id) == nil }
 
 // Measure returns the offset after the last record of a stopped broker's log, and the size of its segments.
-func (f *Folder) Measure() (end, size int64, err error) {
-	entries, err := f.Dir.entries(f.String())
+func (pd *PartitionDir) Measure() (end, size int64, err error) {
+	entries, err := pd.Dir.entries(pd.String())
 	if err != nil {
 		return 0, 0, err
 	}
@@ -56,7 +56,7 @@ func (f *Folder) Measure() (end, size int64, err error) {
 		if !isSegment {
 			continue
 		}
-		info, err := f.Dir.root.Stat(filepath.Join(f.String(), e.Name()))
+		info, err := pd.Dir.root.Stat(filepath.Join(pd.String(), e.Name()))
 		if err != nil {
 			return 0, 0, err
 		}
@@ -66,18 +66,18 @@ func (f *Folder) Measure() (end, size int64, err error) {
 	if last < 0 {
 		return 0, 0, nil
 	}
-	end, err = f.endOfSegment(last)
+	end, err = pd.endOfSegment(last)
 	return end, size, err
 }
 
 // endOfSegment returns the offset after a segment's last batch. It reads only the heads of the last few batches.
-func (f *Folder) endOfSegment(base int64) (int64, error) {
-	file, err := f.open(segmentName(base) + ".log")
+func (pd *PartitionDir) endOfSegment(base int64) (int64, error) {
+	file, err := pd.open(segmentName(base) + ".log")
 	if err != nil {
 		return 0, err
 	}
 	defer file.Close()
-	end, found := scan(file, f.Dir.lastIndexed(filepath.Join(f.String(), segmentName(base)+".index")), base)
+	end, found := scan(file, pd.Dir.lastIndexed(filepath.Join(pd.String(), segmentName(base)+".index")), base)
 	if !found { // After a crash, the index can be ahead of the segment.
 		end, _ = scan(file, 0, base)
 	}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// rename fails if to exists. rename(2) would replace an empty folder, which a broker may have made just now.
+// rename fails if to exists. rename(2) would replace an empty directory, which a broker may have made just now.
 func (d *Dir) rename(from, to string) error {
 	fd := int(d.self.Fd())
 	err := unix.Renameat2(fd, from, fd, to, unix.RENAME_NOREPLACE)

@@ -20,7 +20,7 @@ import (
 const (
 	epochsFile = "leader-epoch-checkpoint"
 	idFile     = "partition.metadata"
-	// stagedMark begins the id in the name of a folder that tiergate is writing: "tiergate" in hex.
+	// stagedMark begins the id in the name of a directory that tiergate is writing: "tiergate" in hex.
 	stagedMark = "7469657267617465"
 	maxName    = 255
 )
@@ -89,14 +89,14 @@ func idFileOf(id [16]byte) []byte {
 	return []byte("version: 0\ntopic_id: " + base64.RawURLEncoding.EncodeToString(id[:]))
 }
 
-// Add makes the folder of a log, unless there is one: the error is then fs.ErrExist. It is safe for concurrent use.
-func (d *Dir) Add(l Log) (*Folder, error) {
-	return &Folder{Partition: l.Partition, Dir: d}, d.add(l, func() error { return nil })
+// Add makes the directory of a log, unless there is one: the error is then fs.ErrExist. It is safe for concurrent use.
+func (d *Dir) Add(l Log) (*PartitionDir, error) {
+	return &PartitionDir{Partition: l.Partition, Dir: d}, d.add(l, func() error { return nil })
 }
 
-// Replace gives the folder of a stopped broker to Kafka to delete, and puts that of a log in its place.
-func (f *Folder) Replace(l Log) error {
-	return f.Dir.add(l, func() error { return f.Dir.rename(f.String(), deletedName(f.Partition, "")) })
+// Replace renames a stopped broker's partition directory so that Kafka deletes it, and puts the directory of l in its place.
+func (pd *PartitionDir) Replace(l Log) error {
+	return pd.Dir.add(l, func() error { return pd.Dir.rename(pd.String(), deletedName(pd.Partition, "")) })
 }
 
 func (d *Dir) add(l Log, makeRoom func() error) (err error) {
@@ -129,7 +129,7 @@ func (d *Dir) stage(name string, l Log) error {
 	return d.syncDir(name)
 }
 
-// Sync makes the added folders outlast a power cut.
+// Sync makes the added partition directories outlast a power cut.
 func (s *Set) Sync() (err error) {
 	for _, d := range s.Dirs {
 		err = cmp.Or(err, d.self.Sync())
@@ -138,7 +138,7 @@ func (s *Set) Sync() (err error) {
 }
 
 // RemoveStaged removes what a killed run has left half written. A running broker may be deleting that itself, and
-// would take the log folder offline if it were gone. So it then stays until the broker's next start.
+// would take the log directory offline if it were gone. So it then stays until the broker's next start.
 func (s *Set) RemoveStaged() {
 	for _, d := range s.Dirs {
 		for _, name := range d.staged {
@@ -149,18 +149,18 @@ func (s *Set) RemoveStaged() {
 	}
 }
 
-// Remove deletes a folder that is Unused, and reports whether it was. The caller has made sure that the broker is not
+// Remove deletes a directory that is Unused, and reports whether it was. The caller has made sure that the broker is not
 // about to open it.
-func (f *Folder) Remove() (bool, error) {
-	d, aside := f.Dir, deletedName(f.Partition, stagedMark)
-	if !f.Unused() {
+func (pd *PartitionDir) Remove() (bool, error) {
+	d, aside := pd.Dir, deletedName(pd.Partition, stagedMark)
+	if !pd.Unused() {
 		return false, nil
 	}
-	if err := d.rename(f.String(), aside); err != nil {
-		return false, fmt.Errorf("%s: %w", filepath.Join(d.Path, f.String()), err)
+	if err := d.rename(pd.String(), aside); err != nil {
+		return false, fmt.Errorf("%s: %w", filepath.Join(d.Path, pd.String()), err)
 	}
 	if !d.unused(aside) { // the broker has opened it just now
-		return false, d.rename(aside, f.String())
+		return false, d.rename(aside, pd.String())
 	}
 	return true, d.root.RemoveAll(aside)
 }

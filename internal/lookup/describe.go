@@ -23,7 +23,9 @@ const (
 func ConfigsRequest(kind kmsg.ConfigResourceType, resources []string, names ...string) *kmsg.DescribeConfigsRequest {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, resource := range resources {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: resource, ConfigNames: names})
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kind, ResourceName: resource, ConfigNames: names,
+		})
 	}
 	return req
 }

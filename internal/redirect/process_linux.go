@@ -64,19 +64,19 @@ func LockHolder(file string) (int, error) {
 // FindProcess returns a process of this network namespace. proc is /proc. For a process of another
 // user it needs CAP_SYS_PTRACE.
 func FindProcess(proc *os.Root, pid int) (*Process, error) {
-	folder := strconv.Itoa(pid)
+	dir := strconv.Itoa(pid)
 	own, err := proc.Readlink("thread-self/ns/net")
 	if err != nil {
 		return nil, err
 	}
-	network, err := proc.Readlink(folder + "/ns/net")
+	network, err := proc.Readlink(dir + "/ns/net")
 	if err != nil {
 		return nil, err
 	}
 	if network != own {
 		return nil, ErrOtherNetwork
 	}
-	status, err := proc.ReadFile(folder + "/status")
+	status, err := proc.ReadFile(dir + "/status")
 	if err != nil {
 		return nil, err
 	}
@@ -121,15 +121,15 @@ func (p *Process) Owned(sockets ...Socket) ([]Socket, error) {
 
 // sockets returns the inodes of the process's sockets.
 func (p *Process) sockets() (map[uint32]bool, error) {
-	folder, err := p.proc.Open(strconv.Itoa(p.PID) + "/fd")
+	dir, err := p.proc.Open(strconv.Itoa(p.PID) + "/fd")
 	if err != nil {
 		return nil, err
 	}
-	defer folder.Close()
-	names, err := folder.Readdirnames(0)
+	defer dir.Close()
+	names, err := dir.Readdirnames(0)
 	open, link := map[uint32]bool{}, make([]byte, 32)
 	for _, name := range names {
-		n, err := unix.Readlinkat(int(folder.Fd()), name, link)
+		n, err := unix.Readlinkat(int(dir.Fd()), name, link)
 		if errors.Is(err, unix.ENOENT) {
 			continue // closed meanwhile
 		}

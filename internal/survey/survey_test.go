@@ -39,7 +39,7 @@ type cluster struct {
 	requests int
 	// configs has further configs of the topic; nil: they are denied.
 	configs map[string]string
-	// offline has a failed log folder. size is that of every local log.
+	// offline has a failed log directory. size is that of every local log.
 	offline int32
 	size    int64
 	// edit changes each response.

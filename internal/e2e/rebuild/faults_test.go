@@ -38,7 +38,7 @@ func TestFaults(t *testing.T) {
 	l.run("Ctrl-C while remote storage is unreadable", stoppedUnreadable)
 }
 
-// fault sends a signal some time after tiergate has stepped in or, if that time is not positive,
+// fault sends a signal some time after the redirect has begun or, if that time is not positive,
 // after the broker has dropped its first log.
 func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	moved := topics(name, 1, 2)
@@ -46,7 +46,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	pending := l.pending(moved...)
 	l.add(moved...)
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Stepped in"))
+	l.must(p.Await(l.ctx, "Redirecting"))
 	if after <= 0 {
 		l.awaitDrop(pending)
 	}
@@ -88,7 +88,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	if signal == syscall.SIGSTOP {
 		l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(moved...)...))
 		p.Signal(syscall.SIGCONT)
-		l.must(p.Await(l.ctx, "Stepped in again"))
+		l.must(p.Await(l.ctx, "Redirecting again"))
 		p.Signal(syscall.SIGINT)
 		l.ends(p, 0)
 	}
@@ -156,7 +156,7 @@ func stoppedUnreadable(l *lab) {
 	stop := l.fill(remote)
 	l.must(l.DisconnectRemote(l.node))
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Stepped in"))
+	l.must(p.Await(l.ctx, "Redirecting"))
 	l.await("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
 	l.must(l.Reassign(l.ctx, []int32{l.node}, remote))
 	l.must(p.Await(l.ctx, "could not read the leader epochs"))

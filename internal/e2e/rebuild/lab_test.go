@@ -244,7 +244,7 @@ func (l *lab) says(p *replication.Command, texts ...string) {
 func (l *lab) stepIn(flags ...string) *replication.Command {
 	l.t.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
-	l.must(p.Await(l.ctx, "Stepped in"))
+	l.must(p.Await(l.ctx, "Redirecting"))
 	for _, t := range bystanders { // the acknowledgement needs a new Fetch
 		l.must(l.AwaitISR(l.ctx, l.node, t.Name))
 		l.must(l.Write(l.ctx, t, 1))

@@ -145,7 +145,7 @@ func reassignment(l *lab) {
 	} else {
 		p = l.fromContainer("--json", "--keep-waiting")
 	}
-	l.must(p.Await(l.ctx, "Stepped in"))
+	l.must(p.Await(l.ctx, "Redirecting"))
 
 	if len(l.Flags) > 0 {
 		// This process has the broker's user, and must get the leader's certificate, not one of the issuer.

@@ -43,7 +43,7 @@ func TestThousandPartitions(t *testing.T) {
 
 	before := l.Logged("Shrinking ISR")
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Stepped in"))
+	l.must(p.Await(l.ctx, "Redirecting"))
 	with := move()
 	l.must(p.Await(l.ctx, `"replicas":1007,"in_sync":1007`))
 	usage, err := machine.Of(p.PID())

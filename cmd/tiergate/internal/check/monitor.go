@@ -79,7 +79,8 @@ func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, se
 	if err != nil {
 		return []string{"it is unknown whether the upload monitor sees all topics: " + err.Error()}
 	}
-	if topics := slices.DeleteFunc(hidden.Topics, func(name string) bool { return lookup.Matches(name, m.ExcludeTopics...) }); len(topics) > 0 {
+	isExcluded := func(name string) bool { return lookup.Matches(name, m.ExcludeTopics...) }
+	if topics := slices.DeleteFunc(hidden.Topics, isExcluded); len(topics) > 0 {
 		notes = append(notes,
 			fmt.Sprintf("the upload monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
 				program.Count(len(topics), "topic"), topics[0]))

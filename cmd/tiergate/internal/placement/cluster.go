@@ -37,7 +37,7 @@ type Assigned struct {
 	// Leader is a node id; -1: none.
 	Leader int32
 	InSync bool
-	// Offline: the broker is listed, and the replica's log folder has failed.
+	// Offline: the broker is listed, and the replica's log directory has failed.
 	Offline bool
 	// Alone: no other replica is in the ISR.
 	Alone bool

@@ -114,7 +114,7 @@ func (c *Cluster) CheckListener(ctx context.Context, b *brokerfile.Broker) error
 		return err
 	}
 	if id := resp.ClusterID; id != nil && b.ClusterID != "" && *id != b.ClusterID {
-		return fmt.Errorf("the log folder belongs to the cluster %q, but the bootstrap servers to %q", b.ClusterID, *id)
+		return fmt.Errorf("the log directory belongs to the cluster %q, but the bootstrap servers to %q", b.ClusterID, *id)
 	}
 	err = errors.New("no other broker is running, so there is no leader to copy from")
 	for _, n := range lookup.Brokers(resp) {

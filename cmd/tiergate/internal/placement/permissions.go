@@ -20,7 +20,7 @@ import (
 )
 
 // CheckPermissions returns an error if the client may not do all that a run needs. Metadata omits the
-// topics that it may not describe, so their names are taken from the brokers' log folders.
+// topics that it may not describe, so their names are taken from the brokers' log directories.
 func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(topic string) bool) error {
 	stored := map[string]bool{}
 	for _, n := range v.Brokers {
@@ -39,7 +39,8 @@ func (c *Cluster) CheckPermissions(ctx context.Context, v *View, chosen func(top
 		return fmt.Errorf("no metadata from the cluster: %w", err)
 	}
 	missing := map[string][]string{}
-	configs := c.Configs(ctx, slices.DeleteFunc(TopicsOf(v.Replicas), func(topic string) bool { return codec.NeverTiered(topic) || !chosen(topic) }))
+	neverSkips := func(topic string) bool { return codec.NeverTiered(topic) || !chosen(topic) }
+	configs := c.Configs(ctx, slices.DeleteFunc(TopicsOf(v.Replicas), neverSkips))
 	for _, t := range resp.Topics {
 		if t.Topic == nil {
 			continue

@@ -22,25 +22,25 @@ import (
 
 // Reasons that only this command has.
 const (
-	noLeader       policy.Reason = "no_leader"
-	leaderDamaged  policy.Reason = "leader_damaged"
-	metadataHidden policy.Reason = "metadata_denied"
-	keptLocal      policy.Reason = "kept_local"
-	mayLead        policy.Reason = "eligible_leader"
-	hasFolder      policy.Reason = "has_folder"
-	notWritten     policy.Reason = "not_written"
-	noLogDirChoice policy.Reason = "log_dir_refused"
+	noLeader        policy.Reason = "no_leader"
+	leaderDamaged   policy.Reason = "leader_damaged"
+	metadataHidden  policy.Reason = "metadata_denied"
+	keptLocal       policy.Reason = "kept_local"
+	mayLead         policy.Reason = "eligible_leader"
+	hasPartitionDir policy.Reason = "has_folder"
+	notWritten      policy.Reason = "not_written"
+	noLogDirChoice  policy.Reason = "log_dir_refused"
 )
 
 var sentences = map[policy.Reason]string{
-	noLeader:       "it has no leader",
-	leaderDamaged:  "its leader lacks the leader epochs of the remote log; \"tiergate replicas\" shows the repair",
-	keptLocal:      "--keep-local keeps all that it would copy",
-	mayLead:        "Kafka may elect this replica, so its log stays",
-	hasFolder:      "the broker has a folder for it",
-	notWritten:     "the run ended before its folder was written",
-	noLogDirChoice: "the broker did not accept a log folder for it",
-	metadataHidden: "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
+	noLeader:        "it has no leader",
+	leaderDamaged:   "its leader lacks the leader epochs of the remote log; \"tiergate replicas\" shows the repair",
+	keptLocal:       "--keep-local keeps all that it would copy",
+	mayLead:         "Kafka may elect this replica, so its log stays",
+	hasPartitionDir: "the broker has a directory for it",
+	notWritten:      "the run ended before its directory was written",
+	noLogDirChoice:  "the broker did not accept a log directory for it",
+	metadataHidden:  "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
 	policy.Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload, " +
 		"or each start that --keep-local allows",
 }
@@ -51,17 +51,17 @@ func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sent
 type candidate struct {
 	// Facts have the start as Pending.
 	policy.Facts
-	// old is the folder that it would replace, or nil.
-	old *logdir.Folder
-	// dir is the log folder that it must go to; nil: any.
+	// old is the partition directory that it would replace, or nil.
+	old *logdir.PartitionDir
+	// dir is the log directory that it must go to; nil: any.
 	dir *logdir.Dir
 	// why it is left to Kafka; empty if log is set.
 	why policy.Reason
 	log logdir.Log
 	// again: the reason may pass within seconds.
 	again bool
-	// folder is set once it is written.
-	folder *logdir.Folder
+	// partitionDir is set once it is written.
+	partitionDir *logdir.PartitionDir
 }
 
 func (c *candidate) id() lookup.Partition { return c.Partition }

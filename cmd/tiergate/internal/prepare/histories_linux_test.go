@@ -16,7 +16,7 @@ import (
 	"tiergate/internal/lookup"
 )
 
-// TestRandomHistories draws a log, and a fault that begins at any request. A folder may be missing, but never wrong.
+// TestRandomHistories draws a log, and a fault that begins at any request. A directory may be missing, but never wrong.
 func TestRandomHistories(t *testing.T) {
 	const sequences = 200
 	prepared := 0
@@ -61,7 +61,7 @@ func TestRandomHistories(t *testing.T) {
 			if code, out := s.run(t.Context()); code != 0 {
 				t.Fatalf("exit code %d:\n%s", code, out)
 			}
-			if got := s.folder(); got != "" {
+			if got := s.directory(); got != "" {
 				prepared++
 				history.check(t, got)
 			}
@@ -72,17 +72,17 @@ func TestRandomHistories(t *testing.T) {
 	}
 }
 
-func (l *simLog) check(t *testing.T, folder string) {
+func (l *simLog) check(t *testing.T, directory string) {
 	var start int64
 	var epochs []string
-	fmt.Sscanf(folder, "%d:", &start)
+	fmt.Sscanf(directory, "%d:", &start)
 	for _, e := range l.epochs {
 		if e.Offset < start {
 			epochs = append(epochs, fmt.Sprint(e.Epoch, " ", e.Offset))
 		}
 	}
 	inAbort := slices.ContainsFunc(l.aborted, func(a [2]int64) bool { return a[0] < start && a[1] >= start })
-	if inAbort || start <= l.local || start > l.pending || start%10 != 0 || folder != fmt.Sprint(start, ": ", strings.Join(epochs, ", ")) {
-		t.Errorf("the folder is %q for %+v", folder, *l)
+	if inAbort || start <= l.local || start > l.pending || start%10 != 0 || directory != fmt.Sprint(start, ": ", strings.Join(epochs, ", ")) {
+		t.Errorf("the directory is %q for %+v", directory, *l)
 	}
 }

@@ -32,9 +32,9 @@ type judgment struct {
 	*partition
 	recovery.Decision
 	facts recovery.Facts
-	// folder is the partition directory, or nil. loadErr says why it cannot be read.
-	folder  *logdir.Folder
-	loadErr error
+	// partitionDir is nil if the broker has none. loadErr says why it cannot be read.
+	partitionDir *logdir.PartitionDir
+	loadErr      error
 	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
 	remote  remoteLog
 	refusal reason
@@ -49,12 +49,12 @@ type judgment struct {
 func (r *run) judge(ctx context.Context, partitions []*partition) ([]*judgment, error) {
 	var leaderless, led []*judgment
 	for _, p := range partitions {
-		j := &judgment{partition: p, folder: r.dirs.Folder(p.Partition)}
+		j := &judgment{partition: p, partitionDir: r.dirs.PartitionDir(p.Partition)}
 		j.facts.Flags = r.options.flagsFor(p.Partition)
 		switch {
 		case p.leader < 0:
 			leaderless = append(leaderless, j)
-		case p.leader != r.broker.ID && j.folder != nil && (j.facts.Restore || startsAtItsEnd(j.folder)):
+		case p.leader != r.broker.ID && j.partitionDir != nil && (j.facts.Restore || startsAtItsEnd(j.partitionDir)):
 			led = append(led, j)
 		}
 	}
@@ -65,8 +65,8 @@ func (r *run) judge(ctx context.Context, partitions []*partition) ([]*judgment, 
 }
 
 // startsAtItsEnd reports whether a log is like those that tiergate writes: all of its records are in remote storage.
-func startsAtItsEnd(f *logdir.Folder) bool {
-	end, recordless := f.Recordless()
+func startsAtItsEnd(pd *logdir.PartitionDir) bool {
+	end, recordless := pd.Recordless()
 	return recordless && end > 0
 }
 
@@ -76,7 +76,7 @@ func (r *run) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []
 	}
 	r.addClaims(ctx, all)
 	// Outside a restore, an existing log matters only if Kafka may elect it.
-	all = slices.DeleteFunc(all, func(j *judgment) bool { return j.folder != nil && !j.facts.Restore && !j.facts.MayLead() })
+	all = slices.DeleteFunc(all, func(j *judgment) bool { return j.partitionDir != nil && !j.facts.Restore && !j.facts.MayLead() })
 	r.addRemoteLogs(ctx, loader, all)
 	r.addLocalLogs(ctx, loader, all)
 	r.askOthers(ctx, all)
@@ -89,7 +89,7 @@ func (r *run) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []
 // decide takes a decision. A log that has two directories cannot be replaced in one step, so it counts as unreadable then.
 func (j *judgment) decide(decision func() recovery.Decision) {
 	j.Decision = decision()
-	if j.Action != recovery.None && j.folder != nil && j.folder.Moving {
+	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving {
 		j.loadErr = errMoving
 		j.facts.Local = recovery.Local{Presence: recovery.CannotRead}
 		j.facts.DiscardLocal = false
@@ -116,7 +116,7 @@ func (r *run) addClaims(ctx context.Context, all []*judgment) {
 		config := configs[j.Topic]
 		j.facts.Unclean = config.Unclean || config.Err != nil
 		r.refuseByConfig(j, config)
-		if j.Topic == codec.RemoteLogMetadata && j.folder != nil && j.folder.HasTopic(j.topicID) {
+		if j.Topic == codec.RemoteLogMetadata && j.partitionDir != nil && j.partitionDir.HasTopic(j.topicID) {
 			hasMetadata = true
 			leadsMetadata = leadsMetadata || j.facts.MayLead()
 		}
@@ -161,11 +161,11 @@ func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*j
 		hasRunningOthers := len(j.facts.Stopped()) < len(j.facts.Others)
 		switch {
 		case j.refusal != "":
-		case j.folder == nil && !j.facts.Restore && (!j.facts.MayLead() || !hasRunningOthers):
+		case j.partitionDir == nil && !j.facts.Restore && (!j.facts.MayLead() || !hasRunningOthers):
 			j.refusal = r.notRestoredBecause()
 		default:
 			wanted = append(wanted, j.partition)
-			routine = routine && !j.facts.Restore && j.folder != nil && hasRecords(j.folder)
+			routine = routine && !j.facts.Restore && j.partitionDir != nil && hasRecords(j.partitionDir)
 		}
 	}
 	reader := &metadataReader{run: r, maxSegments: maxSegments}
@@ -195,7 +195,7 @@ func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*j
 func ownMetadata(ctx context.Context, loader *logdir.Loader, all []*judgment) map[lookup.Partition]*judgment {
 	own := map[lookup.Partition]*judgment{}
 	for _, j := range all {
-		if j.Topic != codec.RemoteLogMetadata || j.facts.Claim < recovery.Eligible || j.folder == nil || j.folder.Moving {
+		if j.Topic != codec.RemoteLogMetadata || j.facts.Claim < recovery.Eligible || j.partitionDir == nil || j.partitionDir.Moving {
 			continue
 		}
 		j.load(ctx, loader, math.MaxInt64)
@@ -207,8 +207,8 @@ func ownMetadata(ctx context.Context, loader *logdir.Loader, all []*judgment) ma
 	return own
 }
 
-func hasRecords(f *logdir.Folder) bool {
-	_, recordless := f.Recordless()
+func hasRecords(pd *logdir.PartitionDir) bool {
+	_, recordless := pd.Recordless()
 	return !recordless
 }
 
@@ -234,10 +234,10 @@ func (r *run) addLocalLogs(ctx context.Context, loader *logdir.Loader, all []*ju
 
 func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow int64) {
 	j.facts.Local = recovery.Local{Presence: recovery.NotFound}
-	if j.folder == nil {
+	if j.partitionDir == nil {
 		return
 	}
-	log, err := loader.Load(ctx, j.folder, j.topicID, verifyBelow)
+	log, err := loader.Load(ctx, j.partitionDir, j.topicID, verifyBelow)
 	if errors.Is(err, logdir.ErrDiscarded) {
 		return
 	} else if err != nil {
@@ -247,7 +247,7 @@ func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow 
 	}
 	j.facts.Local = recovery.Local{
 		Presence: recovery.Found, History: recovery.History{End: log.End}, LogStart: log.LogStart, FirstRecord: log.FirstRecord,
-		Unused: j.folder.Unused(), CleanShutdown: log.CleanShutdown,
+		Unused: j.partitionDir.Unused(), CleanShutdown: log.CleanShutdown,
 	}
 	for _, e := range log.Epochs {
 		j.facts.Local.Epochs = append(j.facts.Local.Epochs, recovery.Epoch(e))

@@ -14,13 +14,12 @@ import (
 	"tiergate/cmd/tiergate/internal/placement"
 	"tiergate/internal/logdir"
 	"tiergate/internal/lookup"
-	"tiergate/internal/program"
 )
 
-// removalsPerCheck bounds the time from the controller's response to the removal of a folder.
+// removalsPerCheck bounds the time from the controller's response to the removal of a directory.
 const removalsPerCheck = 100
 
-// removeLeftovers removes what a killed run has left. At a running broker an unused folder is not harmless: a later
+// removeLeftovers removes what a killed run has left. At a running broker an unused directory is not harmless: a later
 // topic of that name could not use it, and its replica would stay out of sync.
 func (r *run) removeLeftovers(ctx context.Context) error {
 	if r.options.DryRun {
@@ -32,42 +31,42 @@ func (r *run) removeLeftovers(ctx context.Context) error {
 	if !r.dirs.Running || !r.metadata.lists(r.broker.ID) {
 		return nil
 	}
-	var folders []*logdir.Folder
-	for f := range r.dirs.Folders() {
-		if !r.metadata.partitions[f.Partition].isOn(r.broker.ID) && f.Unused() {
-			folders = append(folders, f)
+	var partitionDirs []*logdir.PartitionDir
+	for pd := range r.dirs.PartitionDirs() {
+		if !r.metadata.partitions[pd.Partition].isOn(r.broker.ID) && pd.Unused() {
+			partitionDirs = append(partitionDirs, pd)
 		}
 	}
-	err := r.remove(ctx, folders)
+	err := r.remove(ctx, partitionDirs)
 	if n := len(r.result.Removed); n > 0 {
-		r.display.note(fmt.Sprintf("Removed %s that an earlier run had left unused.", program.Count(n, "folder")))
+		r.display.note(fmt.Sprintf("Removed %s that an earlier run had left unused.", countDirectories(n, "")))
 	}
 	return err
 }
 
-// remove removes the folders that the running broker has not opened, and is not about to.
-func (r *run) remove(ctx context.Context, folders []*logdir.Folder) error {
-	slices.SortFunc(folders, func(a, b *logdir.Folder) int { return a.Compare(b.Partition) })
-	for some := range slices.Chunk(folders, removalsPerCheck) {
+// remove removes the directories that the running broker has not opened, and is not about to.
+func (r *run) remove(ctx context.Context, partitionDirs []*logdir.PartitionDir) error {
+	slices.SortFunc(partitionDirs, func(a, b *logdir.PartitionDir) int { return a.Compare(b.Partition) })
+	for some := range slices.Chunk(partitionDirs, removalsPerCheck) {
 		partitions := make([]*partition, len(some))
-		for i, f := range some {
-			partitions[i] = &partition{Partition: f.Partition}
+		for i, pd := range some {
+			partitions[i] = &partition{Partition: pd.Partition}
 		}
 		coming, err := r.assigned(ctx, partitions)
 		if err != nil {
-			return fmt.Errorf("unused folders such as %s are left, since %w\nRun tiergate prepare again to remove them", some[0], err)
+			return fmt.Errorf("unused directories such as %s are left, since %w\nRun tiergate prepare again to remove them", some[0], err)
 		}
-		for _, f := range some {
-			if coming[f.Partition] {
+		for _, pd := range some {
+			if coming[pd.Partition] {
 				continue
 			}
-			removed, err := f.Remove()
+			removed, err := pd.Remove()
 			if err != nil {
 				return err
 			}
 			if removed {
-				r.dirs.Forget(f)
-				r.result.Removed = append(r.result.Removed, nameOf(f.Partition))
+				r.dirs.Forget(pd)
+				r.result.Removed = append(r.result.Removed, nameOf(pd.Partition))
 			}
 		}
 	}

@@ -53,9 +53,9 @@ func (r *run) readBroker(ctx context.Context) error {
 			"If the broker runs with ZooKeeper, use \"tiergate rebuild\"", b.File)
 	case !hasRoles:
 		return fmt.Errorf("%s has no process.roles, so the broker runs with ZooKeeper, "+
-			"where it would keep the folder of a topic that is deleted meanwhile. Use \"tiergate rebuild\" for it", b.File)
+			"where it would keep the directory of a topic that is deleted meanwhile. Use \"tiergate rebuild\" for it", b.File)
 	case len(b.LogDirs) < len(all):
-		return fmt.Errorf("the broker has %d log folders: give --log-dir for each, or for none", len(all))
+		return fmt.Errorf("the broker has %d log directories: give --log-dir for each, or for none", len(all))
 	}
 	return nil
 }
@@ -73,7 +73,8 @@ func (r *run) openLogDirs() error {
 	r.dirs = dirs
 	r.cordonAsConfigured()
 	if !dirs.Running && len(o.Plan) > 0 {
-		return fmt.Errorf("no broker runs on %s, and one that starts drops folders that are not its replicas yet. Start it first",
+		return fmt.Errorf("no broker runs on %s, and a broker that starts drops the directories of partitions "+
+			"that are not its replicas yet. Start it first",
 			terminal.Listed(r.broker.LogDirs))
 	}
 	if !dirs.Running && len(o.BootstrapServers) == 0 {

@@ -21,15 +21,15 @@ import (
 const (
 	// verifyPatience is how long replicas that are in sync may take to be verified.
 	verifyPatience = 30 * time.Second
-	// cleanUpTimeout bounds the removal of unused folders at the end.
+	// cleanUpTimeout bounds the removal of unused directories at the end.
 	cleanUpTimeout = time.Minute
 )
 
 // arrival is a replica that the plan brings to the broker.
 type arrival struct {
 	*partition
-	// folder is nil unless the replica was prepared.
-	folder *logdir.Folder
+	// partitionDir is nil unless the replica was prepared.
+	partitionDir *logdir.PartitionDir
 	// assigned says that the reassignment was seen to have begun.
 	assigned bool
 }
@@ -61,15 +61,15 @@ func (r *run) planned(stop program.Stop, plan []move) (err error) {
 	defer func() {
 		limited, cancel := context.WithTimeout(stop.Now, cleanUpTimeout)
 		defer cancel()
-		if failed := r.remove(limited, r.unusedFolders()); failed != nil {
+		if failed := r.remove(limited, r.unusedPartitionDirs()); failed != nil {
 			// Only the text is kept, because an error that wraps context.Canceled would not be printed.
 			err = errors.Join(uncanceled(err), errors.New(failed.Error()))
 		}
 	}()
 	err = r.prepareAll(ctx, wanted, func(c *candidate) error {
 		c.dir = dirs[c.Partition]
-		if r.metadata.partitions[c.Partition].isOn(self) || r.dirs.Folder(c.Partition) != nil {
-			c.why = hasFolder
+		if r.metadata.partitions[c.Partition].isOn(self) || r.dirs.PartitionDir(c.Partition) != nil {
+			c.why = hasPartitionDir
 		}
 		return nil
 	})
@@ -95,7 +95,7 @@ func (r *run) sayReady(plan []move) {
 		return
 	}
 	r.display.show(res.preparedText() + "Execute the plan now, or when its other brokers are prepared too. " +
-		"Leave this running: it shows the progress, and removes unused folders.\n" + howToExecute(plan, r.bootstrap()))
+		"Leave this running: it shows the progress, and removes unused directories.\n" + howToExecute(plan, r.bootstrap()))
 }
 
 // readMoves returns the partitions that the plan puts on the broker and that are not in sync there, with the log
@@ -116,7 +116,7 @@ func (r *run) readMoves(plan []move) ([]*partition, map[lookup.Partition]*logdir
 		if len(m.LogDirs) > 0 && m.LogDirs[i] != "any" && len(r.dirs.Dirs) > 1 {
 			at := slices.IndexFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return hasPath(d, m.LogDirs[i]) })
 			if at < 0 {
-				return nil, nil, fmt.Errorf("--plan: invalid log folder %q for %q: want any, or one of %s",
+				return nil, nil, fmt.Errorf("--plan: invalid log directory %q for %q: want any, or one of %s",
 					m.LogDirs[i], m.id(), terminal.Listed(r.broker.LogDirs))
 			}
 			dirs[m.id()] = r.dirs.Dirs[at]
@@ -130,24 +130,24 @@ func (r *run) readMoves(plan []move) ([]*partition, map[lookup.Partition]*logdir
 	return r.metadata.where(func(p *partition) bool { return wanted[p.Partition] }), dirs, nil
 }
 
-func (r *run) unusedFolders() (folders []*logdir.Folder) {
+func (r *run) unusedPartitionDirs() (partitionDirs []*logdir.PartitionDir) {
 	for _, c := range r.candidates {
-		if c.folder != nil && c.folder.Unused() {
-			folders = append(folders, c.folder)
+		if c.partitionDir != nil && c.partitionDir.Unused() {
+			partitionDirs = append(partitionDirs, c.partitionDir)
 		}
 	}
-	return folders
+	return partitionDirs
 }
 
 // await returns the replicas that got in sync, once no other is expected.
 func (r *run) await(ctx context.Context, wanted []*partition) (arrived []*partition, err error) {
-	folders := map[lookup.Partition]*logdir.Folder{}
+	partitionDirs := map[lookup.Partition]*logdir.PartitionDir{}
 	for _, c := range r.candidates {
-		folders[c.Partition] = c.folder
+		partitionDirs[c.Partition] = c.partitionDir
 	}
 	var open []*arrival
 	for _, p := range wanted {
-		open = append(open, &arrival{partition: p, folder: folders[p.Partition]})
+		open = append(open, &arrival{partition: p, partitionDir: partitionDirs[p.Partition]})
 	}
 	for {
 		began := time.Now()
@@ -177,15 +177,15 @@ func (r *run) await(ctx context.Context, wanted []*partition) (arrived []*partit
 
 // advance moves the replicas that are in sync from open to arrived, and gives up those that will not come.
 func (r *run) advance(ctx context.Context, m *metadata, open []*arrival, arrived []*partition) ([]*arrival, []*partition, error) {
-	var stale []*logdir.Folder
+	var stale []*logdir.PartitionDir
 	open = slices.DeleteFunc(open, func(a *arrival) bool {
 		switch now := m.partitions[a.Partition]; {
 		case now == nil || now.topicID != a.topicID:
 			state := topicDeleted
-			if a.folder != nil && now.isOn(r.broker.ID) && a.folder.HasTopic(a.topicID) {
+			if a.partitionDir != nil && now.isOn(r.broker.ID) && a.partitionDir.HasTopic(a.topicID) {
 				state = wrongTopic
-			} else if a.folder != nil {
-				stale = append(stale, a.folder)
+			} else if a.partitionDir != nil {
+				stale = append(stale, a.partitionDir)
 			}
 			r.result.doubt(a.Partition, state)
 		case slices.Contains(now.isr, r.broker.ID):
@@ -216,7 +216,7 @@ func (r *run) verify(ctx context.Context, arrived []*partition) error {
 	options := survey.Options{Node: &r.broker.ID, Read: true, Only: func(topic string, index int32) bool {
 		return states[lookup.Partition{Topic: topic, Index: index}] != ""
 	}}
-	stopWaiting := program.Waiting(r.display.stderr, func() string { return "the proof" })
+	stopWaiting := program.Waiting(r.display.stderr, func() string { return "the verification of the replicas" })
 	defer stopWaiting()
 	deadline := time.Now().Add(verifyPatience)
 	for len(states) > 0 && time.Now().Before(deadline) {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestPlan(t *testing.T) {
-	// opens does what a broker does to a folder that it adopts.
+	// opens does what a broker does to a directory that it adopts.
 	opens := func(s *scene) {
 		indexes, _ := filepath.Glob(s.dirs[0] + "/orders-0/*.index")
 		for _, index := range indexes {
@@ -25,39 +25,39 @@ func TestPlan(t *testing.T) {
 	executes := func(s *scene) { assigns(s); opens(s); s.isr = s.replicas }
 	for name, c := range map[string]struct {
 		// before changes the scene, and ready acts when the plan may be executed. stop is Ctrl-C after that.
-		before, ready func(*scene)
-		stop          bool
-		code          int
-		text, folder  string
+		before, ready   func(*scene)
+		stop            bool
+		code            int
+		text, directory string
 	}{
-		"executed":       {ready: executes, text: `"in_sync":1,"remote_read":true`, folder: atX},
+		"executed":       {ready: executes, text: `"in_sync":1,"remote_read":true`, directory: atX},
 		"not executed":   {stop: true, code: 3, text: `"removed":[{"topic":"orders"`},
-		"opened":         {ready: opens, stop: true, code: 3, text: `"removed":[]`, folder: atX},
-		"assigned":       {ready: assigns, stop: true, code: 3, text: `"removed":[]`, folder: atX},
+		"opened":         {ready: opens, stop: true, code: 3, text: `"removed":[]`, directory: atX},
+		"assigned":       {ready: assigns, stop: true, code: 3, text: `"removed":[]`, directory: atX},
 		"topic deleted":  {ready: func(s *scene) { clear(s.logs) }, code: 2, text: "topic_deleted"},
 		"topic made new": {ready: func(s *scene) { s.topicID[1] = 1 }, code: 2, text: "topic_deleted"},
-		"made new here":  {ready: func(s *scene) { s.topicID[1] = 1; assigns(s); opens(s) }, code: 2, text: "topic_recreated", folder: atX},
+		"made new here":  {ready: func(s *scene) { s.topicID[1] = 1; assigns(s); opens(s) }, code: 2, text: "topic_recreated", directory: atX},
 		"only the controller knows": {ready: func(s *scene) {
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListPartitionReassignmentsResponse) {
 				r.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{{Replicas: []int32{self}}}}}
 			})
-		}, stop: true, code: 3, text: `"removed":[]`, folder: atX},
+		}, stop: true, code: 3, text: `"removed":[]`, directory: atX},
 		"the controller is denied": {ready: func(s *scene) {
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListPartitionReassignmentsResponse) {
 				r.ErrorCode = kerr.ClusterAuthorizationFailed.Code
 			})
-		}, stop: true, code: 3, text: "unused folders such as orders-0 are left", folder: atX},
+		}, stop: true, code: 3, text: "unused directories such as orders-0 are left", directory: atX},
 		"remote storage is unreadable": {ready: func(s *scene) {
 			executes(s)
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.FetchResponse) {
 				r.Topics[0].Partitions[0].ErrorCode = kerr.UnknownServerError.Code
 			})
-		}, code: 2, text: `"state":"unreadable"`, folder: atX},
+		}, code: 2, text: `"state":"unreadable"`, directory: atX},
 		"executed already":  {before: assigns, ready: executes, text: "has_folder"},
 		"in sync already":   {before: executes, text: `"replicas":0`},
 		"an unknown topic":  {before: func(s *scene) { clear(s.logs) }, code: 1, text: `no partition "orders-0"`},
 		"a starting broker": {before: func(s *scene) { s.down[self] = true }, code: 1, text: "not in the broker list"},
-		"two log folders": {before: func(s *scene) {
+		"two log directories": {before: func(s *scene) {
 			s.dirs = append(s.dirs, s.tb.TempDir())
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.AlterReplicaLogDirsResponse) {
 				r.Topics[0].Partitions[0].ErrorCode = kerr.LogDirNotFound.Code
@@ -81,7 +81,7 @@ func TestPlan(t *testing.T) {
 					stop()
 				}
 			}
-			s.expect(ctx, c.code, c.text, c.folder)
+			s.expect(ctx, c.code, c.text, c.directory)
 		})
 	}
 }
@@ -106,11 +106,11 @@ func TestLeftoversOfAKill(t *testing.T) {
 	s.runs()
 	s.expect(t.Context(), 1, "is running", atX)
 	s.update(func() { s.replicas, s.down[self] = []int32{1, 2}, true })
-	s.expect(t.Context(), 1, "is running", atX) // a broker that is starting opens every folder
+	s.expect(t.Context(), 1, "is running", atX) // a broker that is starting opens every directory
 	s.update(func() { s.down[self], s.DryRun = false, true })
 	s.expect(t.Context(), 1, "is running", atX)
 	s.DryRun = false
-	s.expect(t.Context(), 1, "Removed 1 folder", "")
+	s.expect(t.Context(), 1, "Removed 1 directory", "")
 }
 
 func TestParsePlan(t *testing.T) {

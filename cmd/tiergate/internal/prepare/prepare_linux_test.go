@@ -25,7 +25,7 @@ import (
 
 var orders = lookup.Partition{Topic: "orders"}
 
-// scene is a broker with empty log folders, whose cluster has the partition orders-0.
+// scene is a broker with empty log directories, whose cluster has the partition orders-0.
 type scene struct {
 	*simCluster
 	*simLog
@@ -77,18 +77,18 @@ func (s *scene) run(ctx context.Context) (int, string) {
 	return 0, s.out.text.String()
 }
 
-func (s *scene) expect(ctx context.Context, code int, text, folder string) {
+func (s *scene) expect(ctx context.Context, code int, text, directory string) {
 	s.tb.Helper()
 	if got, out := s.run(ctx); got != code || !strings.Contains(out, text) {
 		s.tb.Errorf("got exit code %d and\n%s\nwant %d and %s", got, out, code, text)
 	}
-	if got := s.folder(); got != folder {
-		s.tb.Errorf("the folder is %q, want %q", got, folder)
+	if got := s.directory(); got != directory {
+		s.tb.Errorf("the directory is %q, want %q", got, directory)
 	}
 }
 
-// folder returns the first offset and the epochs of each folder of orders-0.
-func (s *scene) folder() (text string) {
+// directory returns the first offset and the epochs of each directory of orders-0.
+func (s *scene) directory() (text string) {
 	for _, dir := range s.dirs {
 		segments, _ := filepath.Glob(dir + "/orders-0/*.log")
 		epochs, _ := os.ReadFile(dir + "/orders-0/leader-epoch-checkpoint")
@@ -102,12 +102,12 @@ func (s *scene) folder() (text string) {
 
 // hasLog gives the broker a log of its own with one batch.
 func (s *scene) hasLog(first int64) {
-	folder := s.dirs[0] + "/orders-0/"
-	s.write(folder+fmt.Sprintf("%020d.log", first), batchOf(first, 10, func(int64) []byte { return nil }))
-	s.write(folder+"partition.metadata", []byte("version: 0\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA"))
+	directory := s.dirs[0] + "/orders-0/"
+	s.write(directory+fmt.Sprintf("%020d.log", first), batchOf(first, 10, func(int64) []byte { return nil }))
+	s.write(directory+"partition.metadata", []byte("version: 0\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA"))
 }
 
-// runs locks the log folders as a broker does. A lock of an open file conflicts with those of the same process too.
+// runs locks the log directories as a broker does. A lock of an open file conflicts with those of the same process too.
 func (s *scene) runs() {
 	for _, dir := range s.dirs {
 		f, err := os.Create(dir + "/.lock")
@@ -138,9 +138,9 @@ func TestStoppedBroker(t *testing.T) {
 		return func(s *scene) { s.write(s.dirs[0]+"/meta.properties", []byte(content)) }
 	}
 	for name, c := range map[string]struct {
-		change       func(*scene)
-		code         int
-		text, folder string
+		change          func(*scene)
+		code            int
+		text, directory string
 	}{
 		"usual":                       {func(*scene) {}, 0, `"start":400`, atX},
 		"for people":                  {func(s *scene) { s.JSON = false }, 0, " --node 3 --read\n", atX},
@@ -182,30 +182,30 @@ func TestStoppedBroker(t *testing.T) {
 			})
 		}, 0, `"step":"waiting"`, atX},
 
-		"it has a folder":          {func(s *scene) { s.hasLog(120) }, 0, `"prepared":[]`, "120: "},
-		"it has a future folder":   {func(s *scene) { s.write(s.dirs[0]+"/orders-0.0123-future/x", nil) }, 0, `"prepared":[]`, ""},
-		"in another log folder":    {func(s *scene) { s.hasLog(120); s.dirs = []string{s.tb.TempDir(), s.dirs[0]} }, 0, `"prepared":[]`, "120: "},
-		"replaced":                 {replaces(func(*scene) {}), 0, `"replaced":true`, atX},
-		"not one that is near":     {func(s *scene) { s.hasLog(385); s.Replace = true }, 0, "small_saving", "385: "},
-		"not one that is in sync":  {replaces(func(s *scene) { s.isr = s.replicas }), 0, "", "120: "},
-		"not one that may lead":    {replaces(func(s *scene) { s.elr = []int32{self} }), 0, "eligible_leader", "120: "},
-		"not without a leader":     {replaces(func(s *scene) { s.leader = -1 }), 0, "", "120: "},
-		"not that of another id":   {replaces(func(s *scene) { s.topicID[1] = 1 }), 0, "", "120: "},
-		"not one that is moving":   {replaces(func(s *scene) { s.write(s.dirs[0]+"/orders-0.0123-future/x", nil) }), 0, "", "120: "},
-		"the last replica":         {func(s *scene) { s.leader, s.isr, s.JSON = -1, []int32{self}, false }, 2, "A START WOULD LOSE 1 PARTITION", ""},
-		"the last one is another":  {func(s *scene) { s.leader, s.isr, s.JSON = -1, []int32{2}, false }, 2, "Another broker", ""},
-		"it is not fenced":         {func(s *scene) { s.down[self] = false }, 1, "still in the broker list", ""},
-		"it runs":                  {(*scene).runs, 1, "node 3 is running", ""},
-		"another cluster":          {meta("cluster.id=theirs\nnode.id=3"), 1, `belongs to the cluster "theirs"`, ""},
-		"another node":             {meta("cluster.id=ours\nnode.id=4"), 1, "belongs to node 4", ""},
-		"ZooKeeper":                {func(s *scene) { s.properties = "" }, 1, "ZooKeeper", ""},
-		"a disk is not mounted":    {func(s *scene) { s.dirs = append(s.dirs, s.dirs[0]+"/../absent") }, 1, "Mount its disk", ""},
-		"the only folder is new":   {func(s *scene) { s.dirs[0] += "/new" }, 0, "", atX},
-		"one of two is named":      {func(s *scene) { s.Broker.LogDir, s.dirs = s.dirs, append(s.dirs, s.tb.TempDir()) }, 1, "give --log-dir for each", ""},
-		"no other broker is named": {func(s *scene) { s.BootstrapServers = nil }, 1, "-b HOST:PORT", ""},
-		"a name that is a path":    {func(s *scene) { s.logs = map[lookup.Partition]*simLog{{Topic: "../orders"}: s.simLog} }, 1, "invalid name", ""},
-		"best effort":              {func(s *scene) { s.leader, s.BestEffort = -1, true }, 0, "because of --best-effort", ""},
-		"--timeout":                {func(s *scene) { s.down[self], s.Wait, s.Timeout = false, time.Hour, time.Second }, 2, "--timeout is over", ""},
+		"it has a directory":        {func(s *scene) { s.hasLog(120) }, 0, `"prepared":[]`, "120: "},
+		"it has a future directory": {func(s *scene) { s.write(s.dirs[0]+"/orders-0.0123-future/x", nil) }, 0, `"prepared":[]`, ""},
+		"in another log directory":  {func(s *scene) { s.hasLog(120); s.dirs = []string{s.tb.TempDir(), s.dirs[0]} }, 0, `"prepared":[]`, "120: "},
+		"replaced":                  {replaces(func(*scene) {}), 0, `"replaced":true`, atX},
+		"not one that is near":      {func(s *scene) { s.hasLog(385); s.Replace = true }, 0, "small_saving", "385: "},
+		"not one that is in sync":   {replaces(func(s *scene) { s.isr = s.replicas }), 0, "", "120: "},
+		"not one that may lead":     {replaces(func(s *scene) { s.elr = []int32{self} }), 0, "eligible_leader", "120: "},
+		"not without a leader":      {replaces(func(s *scene) { s.leader = -1 }), 0, "", "120: "},
+		"not that of another id":    {replaces(func(s *scene) { s.topicID[1] = 1 }), 0, "", "120: "},
+		"not one that is moving":    {replaces(func(s *scene) { s.write(s.dirs[0]+"/orders-0.0123-future/x", nil) }), 0, "", "120: "},
+		"the last replica":          {func(s *scene) { s.leader, s.isr, s.JSON = -1, []int32{self}, false }, 2, "A START WOULD LOSE 1 PARTITION", ""},
+		"the last one is another":   {func(s *scene) { s.leader, s.isr, s.JSON = -1, []int32{2}, false }, 2, "Another broker", ""},
+		"it is not fenced":          {func(s *scene) { s.down[self] = false }, 1, "still in the broker list", ""},
+		"it runs":                   {(*scene).runs, 1, "node 3 is running", ""},
+		"another cluster":           {meta("cluster.id=theirs\nnode.id=3"), 1, `belongs to the cluster "theirs"`, ""},
+		"another node":              {meta("cluster.id=ours\nnode.id=4"), 1, "belongs to node 4", ""},
+		"ZooKeeper":                 {func(s *scene) { s.properties = "" }, 1, "ZooKeeper", ""},
+		"a disk is not mounted":     {func(s *scene) { s.dirs = append(s.dirs, s.dirs[0]+"/../absent") }, 1, "Mount its disk", ""},
+		"the only directory is new": {func(s *scene) { s.dirs[0] += "/new" }, 0, "", atX},
+		"one of two is named":       {func(s *scene) { s.Broker.LogDir, s.dirs = s.dirs, append(s.dirs, s.tb.TempDir()) }, 1, "give --log-dir for each", ""},
+		"no other broker is named":  {func(s *scene) { s.BootstrapServers = nil }, 1, "-b HOST:PORT", ""},
+		"a name that is a path":     {func(s *scene) { s.logs = map[lookup.Partition]*simLog{{Topic: "../orders"}: s.simLog} }, 1, "invalid name", ""},
+		"best effort":               {func(s *scene) { s.leader, s.BestEffort = -1, true }, 0, "because of --best-effort", ""},
+		"--timeout":                 {func(s *scene) { s.down[self], s.Wait, s.Timeout = false, time.Hour, time.Second }, 2, "--timeout is over", ""},
 		"Kafka 3.8": {func(s *scene) {
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.ApiVersionsResponse) {
 				r.ApiKeys[codec.KeyListOffsets].MaxVersion = 8
@@ -215,12 +215,12 @@ func TestStoppedBroker(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newScene(t)
 			c.change(s)
-			s.expect(t.Context(), c.code, c.text, c.folder)
+			s.expect(t.Context(), c.code, c.text, c.directory)
 		})
 	}
 }
 
-func TestALogStartThatOutlastedItsFolder(t *testing.T) {
+func TestALogStartThatOutlastedItsDirectory(t *testing.T) {
 	s := newScene(t)
 	file := s.dirs[0] + "/log-start-offset-checkpoint"
 	s.write(file, []byte("0\n2\norders 0 300\nother 1 7\n"))
@@ -253,7 +253,7 @@ func TestRequestsAreBatchedByLeader(t *testing.T) {
 	}
 	for _, dir := range s.dirs {
 		if got, _ := filepath.Glob(dir + "/topic-*"); len(got) != 50 {
-			t.Errorf("%s has %d of 100 folders", dir, len(got))
+			t.Errorf("%s has %d of 100 directories", dir, len(got))
 		}
 	}
 }
@@ -297,7 +297,7 @@ func reportPeak(b *testing.B) {
 	b.ReportMetric(float64(usage.Maxrss)/1024, "peak-MiB")
 }
 
-// BenchmarkPrepare has 20,000 simulated partitions with 50 leader epochs each, 2 ms away. The folders are real.
+// BenchmarkPrepare has 20,000 simulated partitions with 50 leader epochs each, 2 ms away. The directories are real.
 func BenchmarkPrepare(b *testing.B) {
 	s := newScene(b)
 	s.many(400, 50, 50)

@@ -80,7 +80,7 @@ func (r *run) mayBeWiped() bool {
 	if !r.dirs.Formatted() || r.dirs.HeldBack() {
 		return true
 	}
-	for range r.dirs.Folders() {
+	for range r.dirs.PartitionDirs() {
 		return false
 	}
 	return true
@@ -111,8 +111,8 @@ func (r *run) holdMissingLogs() {
 		known[j.Partition] = true
 	}
 	for _, p := range r.replicas(func(p *partition) bool { return !known[p.Partition] && (p.leader < 0 || p.leader == r.broker.ID) }) {
-		folder := r.dirs.Folder(p.Partition)
-		if folder != nil && (folder.Moving || folder.HasTopic(p.topicID)) {
+		partitionDir := r.dirs.PartitionDir(p.Partition)
+		if partitionDir != nil && (partitionDir.Moving || partitionDir.HasTopic(p.topicID)) {
 			continue
 		}
 		j := &judgment{partition: p, refusal: unfinished}

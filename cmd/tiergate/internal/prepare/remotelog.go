@@ -188,7 +188,7 @@ func (m *metadataReader) fetchAll(ctx context.Context, source *partition, end in
 
 func (m *metadataReader) readOwn(ctx context.Context, source *partition, end int64, segments *tiered.Segments) error {
 	var next int64
-	return m.own[source.Partition].folder.ReadBatches(end, func(batch []byte) (err error) {
+	return m.own[source.Partition].partitionDir.ReadBatches(end, func(batch []byte) (err error) {
 		from := next
 		next, err = apply(&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, from, segments)
 		m.advance(next - from)

@@ -109,13 +109,13 @@ func (r *run) restore(ctx context.Context, all []*judgment) error {
 }
 
 func (r *run) setAside(j *judgment) (err error) {
-	if j.folder == nil || r.options.DryRun {
+	if j.partitionDir == nil || r.options.DryRun {
 		return nil
 	}
-	if j.keptIn, err = j.folder.SetAside(); err != nil {
+	if j.keptIn, err = j.partitionDir.SetAside(); err != nil {
 		return err
 	}
-	r.dirs.Forget(j.folder)
+	r.dirs.Forget(j.partitionDir)
 	if j.Action == recovery.SetAside {
 		return r.dirs.Sync()
 	}
@@ -130,8 +130,8 @@ func (j *judgment) candidate() *candidate {
 	for _, e := range j.remote.Epochs {
 		c.log.Epochs = append(c.log.Epochs, lookup.EpochStart(e))
 	}
-	if j.folder != nil {
-		c.dir = j.folder.Dir
+	if j.partitionDir != nil {
+		c.dir = j.partitionDir.Dir
 	}
 	return c
 }

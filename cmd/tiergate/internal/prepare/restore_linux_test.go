@@ -49,9 +49,9 @@ func TestRestore(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		change       change
-		code         int
-		text, folder string
+		change          change
+		code            int
+		text, directory string
 	}{
 		"usual": {
 			func(*scene, *simLog, [][]byte) {}, 0,
@@ -86,8 +86,8 @@ func TestRestore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, source, records := lostScene(t)
 			c.change(s, source, records)
-			s.expect(t.Context(), c.code, c.text, c.folder)
-			if got, _ := os.ReadFile(s.dirs[0] + "/log-start-offset-checkpoint"); c.folder == atX && string(got) != "0\n1\norders 0 50\n" {
+			s.expect(t.Context(), c.code, c.text, c.directory)
+			if got, _ := os.ReadFile(s.dirs[0] + "/log-start-offset-checkpoint"); c.directory == atX && string(got) != "0\n1\norders 0 50\n" {
 				t.Errorf("the log starts are %q", got)
 			}
 		})

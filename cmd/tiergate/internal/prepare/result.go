@@ -128,7 +128,7 @@ func (r *run) sum() []policy.Planned {
 	res.CopiedBytes = new(int64)
 	plan := make([]policy.Planned, len(r.candidates))
 	for i, c := range r.candidates {
-		if c.why == "" && (c.dir == nil || c.folder == nil && !r.options.DryRun) {
+		if c.why == "" && (c.dir == nil || c.partitionDir == nil && !r.options.DryRun) {
 			c.why = notWritten
 		}
 		plan[i] = policy.Planned{Event: "plan", Topic: c.Topic, Partition: c.Index, Skips: c.why == "", Reason: c.why}

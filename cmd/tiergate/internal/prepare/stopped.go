@@ -72,21 +72,21 @@ func (r *run) replicas(keep func(*partition) bool) []*partition {
 // lacksLog reports whether a replica has no directory, or one that --replace may give up. Whether Kafka may elect the
 // replica is checked later.
 func (r *run) lacksLog(p *partition) bool {
-	f := r.dirs.Folder(p.Partition)
-	if f == nil {
+	pd := r.dirs.PartitionDir(p.Partition)
+	if pd == nil {
 		return true
 	}
-	return r.options.Replace && p.leader >= 0 && !slices.Contains(p.isr, r.broker.ID) && !f.Moving && f.HasTopic(p.topicID)
+	return r.options.Replace && p.leader >= 0 && !slices.Contains(p.isr, r.broker.ID) && !pd.Moving && pd.HasTopic(p.topicID)
 }
 
 // leadsWithoutLog reports whether the cluster still takes the broker for the leader of a partition whose log may be lost.
 func (r *run) leadsWithoutLog(p *partition) bool {
-	f := r.dirs.Folder(p.Partition)
-	if p.leader != r.broker.ID || f == nil || f.Moving {
+	pd := r.dirs.PartitionDir(p.Partition)
+	if p.leader != r.broker.ID || pd == nil || pd.Moving {
 		return false
 	}
-	end, recordless := f.Recordless()
-	return recordless && end == 0 || !f.HasTopic(p.topicID)
+	end, recordless := pd.Recordless()
+	return recordless && end == 0 || !pd.HasTopic(p.topicID)
 }
 
 // awaitFenced waits until the cluster has noticed that the broker is down. Until then it leads, and is in sync.
@@ -110,13 +110,13 @@ func (r *run) awaitFenced(ctx context.Context) error {
 func (r *run) placeStopped(ctx context.Context, partitions []*partition) (func(*candidate) error, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	withLog := slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return r.dirs.Folder(p.Partition) == nil })
+	withLog := slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return r.dirs.PartitionDir(p.Partition) == nil })
 	eligible, err := describeEligible(ctx, r.cluster.Client, topicsOf(withLog))
 	if err != nil {
 		return nil, err
 	}
 	return func(c *candidate) (err error) {
-		c.old = r.dirs.Folder(c.Partition)
+		c.old = r.dirs.PartitionDir(c.Partition)
 		switch {
 		case c.old == nil:
 		case eligible[c.Partition].has(r.broker.ID):

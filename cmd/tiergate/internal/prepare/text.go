@@ -64,8 +64,8 @@ func (r *run) earlierText() string {
 		return ""
 	}
 	earlier := r.replicas(func(p *partition) bool {
-		f := r.dirs.Folder(p.Partition)
-		return p.leader >= 0 && f != nil && !r.lacksLog(p) && startsAtItsEnd(f) && f.Unused()
+		pd := r.dirs.PartitionDir(p.Partition)
+		return p.leader >= 0 && pd != nil && !r.lacksLog(p) && startsAtItsEnd(pd) && pd.Unused()
 	})
 	earlier = slices.DeleteFunc(earlier, func(p *partition) bool {
 		_, isCandidate := slices.BinarySearchFunc(r.candidates, p.Partition, (*candidate).Compare)
@@ -87,6 +87,14 @@ func (r *run) uncomparedText() string {
 		program.Count(len(trusted), "log"))
 }
 
+// countDirectories is program.Count for a noun whose plural is not regular. adjective is empty, or ends with a space.
+func countDirectories(n int, adjective string) string {
+	if n == 1 {
+		return "1 " + adjective + "directory"
+	}
+	return fmt.Sprintf("%d %sdirectories", n, adjective)
+}
+
 func (res *result) nothingText(o *Options) string {
 	switch {
 	case len(o.Plan) > 0:
@@ -94,7 +102,7 @@ func (res *result) nothingText(o *Options) string {
 	case res.Replicas == 0:
 		return fmt.Sprintf("Nothing to do: node %d has no replicas. Start it, and then use --plan before a reassignment.\n", res.Node)
 	}
-	return fmt.Sprintf("Nothing to do: node %d has a folder for each replica (%d).\n", res.Node, res.Replicas)
+	return fmt.Sprintf("Nothing to do: node %d has a directory for each replica (%d).\n", res.Node, res.Replicas)
 }
 
 func (res *result) preparedText() string {
@@ -126,7 +134,7 @@ func (res *result) arrivalText(check string) string {
 			res.Node, *res.InSync, program.Count(res.Replicas, "new replica"), res.Seconds)
 	}
 	if n := len(res.Removed); n > 0 {
-		fmt.Fprintf(&out, "Removed %s.\n", program.Count(n, "unused folder"))
+		fmt.Fprintf(&out, "Removed %s.\n", countDirectories(n, "unused "))
 	}
 	var why terminal.Groups
 	for _, d := range res.Doubts {
@@ -134,9 +142,9 @@ func (res *result) arrivalText(check string) string {
 	}
 	switch {
 	case len(res.Doubts) > 0:
-		fmt.Fprintf(&out, "NOT PROVEN, %s:\n%sThis shows their state:\n%s", program.Count(len(res.Doubts), "replica"), why, check)
+		fmt.Fprintf(&out, "NOT VERIFIED, %s:\n%sThis shows their state:\n%s", program.Count(len(res.Doubts), "replica"), why, check)
 	case res.End != endComplete:
-		out.WriteString("The run ended before its proof. For replicas that are in sync, this gives it:\n" + check)
+		out.WriteString("The run ended before it had verified the replicas. This verifies those that are in sync:\n" + check)
 	case res.RemoteRead:
 		out.WriteString("They are intact, and the broker has read a sample of them from remote storage.\n")
 	default:

@@ -69,15 +69,15 @@ func (c *candidate) write() (err error) {
 	if c.why != "" {
 		return nil
 	}
-	folder := c.old
-	if folder != nil {
-		err = folder.Replace(c.log)
-	} else if folder, err = c.dir.Add(c.log); errors.Is(err, fs.ErrExist) {
-		c.why = hasFolder // the plan was executed early
+	partitionDir := c.old
+	if partitionDir != nil {
+		err = partitionDir.Replace(c.log)
+	} else if partitionDir, err = c.dir.Add(c.log); errors.Is(err, fs.ErrExist) {
+		c.why = hasPartitionDir // the plan was executed early
 		return nil
 	}
 	if err == nil {
-		c.folder = folder
+		c.partitionDir = partitionDir
 	}
 	return err
 }
@@ -174,13 +174,13 @@ func (r *run) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidate) 
 	}
 	resp, err := req.RequestWith(ctx, r.cluster.Client.Broker(int(r.broker.ID)))
 	if err != nil {
-		return fmt.Errorf("node %d did not take the log folders of the new replicas: %w", r.broker.ID, err)
+		return fmt.Errorf("node %d did not take the log directories of the new replicas: %w", r.broker.ID, err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			switch c := open[lookup.Partition{Topic: t.Topic, Index: p.Partition}]; {
 			case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
-				return r.cluster.Lacks("ALTER on the cluster, to choose among the broker's log folders")
+				return r.cluster.Lacks("ALTER on the cluster, to choose among the broker's log directories")
 			case c != nil && p.ErrorCode == kerr.ReplicaNotAvailable.Code:
 				c.why = ""
 			}

@@ -37,7 +37,7 @@ func (r *run) noteLosses(v *placement.View, down func() bool) {
 	if down() {
 		found := losses{}
 		for _, a := range v.Replicas {
-			if a.Alone && !hasFolder(r.broker.LogDirs, a.Partition) {
+			if a.Alone && !hasPartitionDir(r.broker.LogDirs, a.Partition) {
 				found[a.Partition] = lossExpected
 			}
 		}
@@ -63,8 +63,8 @@ func (r *run) noteLosses(v *placement.View, down func() bool) {
 	}
 }
 
-// hasFolder is also true if that is not known.
-func hasFolder(logDirs []string, p lookup.Partition) bool {
+// hasPartitionDir reports whether any log directory has the partition. It also returns true if that is not known.
+func hasPartitionDir(logDirs []string, p lookup.Partition) bool {
 	return slices.ContainsFunc(logDirs, func(dir string) bool {
 		_, err := os.Stat(filepath.Join(dir, p.String()))
 		return !errors.Is(err, fs.ErrNotExist)

@@ -215,9 +215,9 @@ func (p *redirection) keep(ctx context.Context) error {
 			return err
 		}
 		if process != current {
-			p.display.note(fmt.Sprintf("Stepped in: process %d replicates through tiergate.", process.PID))
+			p.display.note(fmt.Sprintf("Redirecting: process %d replicates through tiergate.", process.PID))
 		} else if pause := time.Since(renewed); pause > lease {
-			p.display.note(fmt.Sprintf("tiergate did not run for %s, and the broker replicated directly. Stepped in again.",
+			p.display.note(fmt.Sprintf("tiergate did not run for %s, and the broker replicated directly. Redirecting again.",
 				pause.Round(time.Second)))
 		}
 		current, renewed = process, now

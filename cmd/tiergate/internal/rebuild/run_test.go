@@ -95,7 +95,7 @@ func TestExitCodes(t *testing.T) {
 				w.change(func() { w.listed, w.partitions[1].Leader, w.partitions[1].Replicas = true, 0, []int32{0, 1, self} })
 			}})
 		}},
-		"the only replica has its folder": {0, nil, []string{"prepare --restore", "lost"}, 2, 2, func(w *world) {
+		"the only replica has its directory": {0, nil, []string{"prepare --restore", "lost"}, 2, 2, func(w *world) {
 			w.stoppedAlone()
 			w.must(os.Mkdir(filepath.Join(w.options.Broker.LogDir[0], topic+"-1"), 0o700))
 			w.script = at(steps{2: func() { w.startAlone(nil) }})
@@ -167,10 +167,10 @@ func TestExitCodes(t *testing.T) {
 		"another cluster": {1, []string{`belongs to the cluster "other"`}, nil, 0, 0, func(w *world) {
 			w.must(os.WriteFile(filepath.Join(w.options.Broker.LogDir[0], "meta.properties"), []byte("cluster.id=other\n"), 0o600))
 		}},
-		"no privilege":      {1, []string{"no privilege"}, nil, 0, 0, func(w *world) { w.privileged = false }},
-		"a check fails":     {1, []string{"a firewall"}, []string{"result"}, 0, 0, func(w *world) { w.checkErr = errors.New("a firewall") }},
-		"other log folders": {1, []string{"give --log-dir"}, []string{"result"}, 0, 0, func(w *world) { w.runs = false }},
-		"other log folders, later": {1, []string{"give --log-dir", `"end":"failed"`}, nil, 3, 4, func(w *world) {
+		"no privilege":          {1, []string{"no privilege"}, nil, 0, 0, func(w *world) { w.privileged = false }},
+		"a check fails":         {1, []string{"a firewall"}, []string{"result"}, 0, 0, func(w *world) { w.checkErr = errors.New("a firewall") }},
+		"other log directories": {1, []string{"give --log-dir"}, []string{"result"}, 0, 0, func(w *world) { w.runs = false }},
+		"other log directories, later": {1, []string{"give --log-dir", `"end":"failed"`}, nil, 3, 4, func(w *world) {
 			w.runs, w.listed = false, false
 			w.script = at(steps{3: func() { w.change(func() { w.listed = true }) }})
 		}},

@@ -33,7 +33,7 @@ var doubtSentences = map[string]string{
 func (res *result) text() string {
 	var out strings.Builder
 	if res.End == endComplete {
-		fmt.Fprintf(&out, "Node %d is in sync: %s, proven whole, after %.1f s.\n", res.Node, program.Count(res.Replicas, "replica"), res.Seconds)
+		fmt.Fprintf(&out, "Node %d is in sync: %s, verified, after %.1f s.\n", res.Node, program.Count(res.Replicas, "replica"), res.Seconds)
 	} else {
 		how := map[string]string{endInDoubt: "Ended", endTimeout: "Timed out", endStopped: "Stopped", endFailed: "Failed"}[res.End]
 		fmt.Fprintf(&out, "%s after %.1f s. Node %d had %d of %s in sync.\n",
