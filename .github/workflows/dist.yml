@@ -18,7 +18,7 @@ jobs:
           fetch-depth: 0 # The version comes from git describe.
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod names the oldest patch release, which lacks security fixes.
           check-latest: true
       - run: make dist
       - uses: actions/upload-artifact@v4

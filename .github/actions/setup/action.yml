@@ -8,7 +8,7 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version-file: go.mod
+        go-version: "1.26" # go.mod names the oldest patch release, which lacks security fixes.
         check-latest: true
     - uses: actions/setup-java@v4
       with:
