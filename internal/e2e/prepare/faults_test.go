@@ -229,4 +229,11 @@ func TestThousandPartitions(t *testing.T) {
 	}
 	l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "wide")))
 	l.intact(2, "wide")
+
+	l.must(l.Node(2).Stop(l.ctx))
+	res = l.prepare(2, 0, "--protect")
+	t.Logf("a start with nothing to do took %.2f s", res.Seconds)
+	if len(res.Prepared) != 0 || res.HeldBack {
+		t.Errorf("an ordinary restart: %+v", res)
+	}
 }
