@@ -69,7 +69,7 @@ func javaForms() []storeForm {
 		{"keytool, with a secret key", keys("keytool.p12", ""), "consumer", ""},
 		{"keytool, as Java 8", keys("java8.p12", ""), "consumer", ""},
 		{"JKS with two passwords", keys("consumer.jks", "ssl.key.password=changekey"), "consumer", ""},
-		{"JKS without the key's password", keys("consumer.jks", ""), "", "password is not that of the store"},
+		{"JKS without the key's password", keys("consumer.jks", ""), "", "password differs from the store's"},
 		{"JKS with an umlaut", keys("umlaut.jks", `ssl.keystore.password=ge\u00e4ndert`+"\nssl.key.password=changeit"), "consumer", ""},
 		{"JCEKS", keys("consumer.jceks", "ssl.keystore.type=JCEKS"), "consumer", "is a JCEKS store; want PKCS #12 or JKS (keytool "},
 		{"PKCS #12 with two passwords", keys("two-passwords.p12", "ssl.key.password=changekey"), "consumer", ""},
