@@ -135,7 +135,7 @@ func TestRestrictedProcess(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster := startSim(t, sim.Options{Brokers: 1})
-			first, at := reservePorts(t, 2)
+			_, at := reservePorts(t, 2)
 			s := &serving{process: newProcess(t, t.TempDir(), at(1), fmt.Sprintf(`
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: clients, direct: {%q: %q}}]

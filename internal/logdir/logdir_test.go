@@ -19,7 +19,14 @@ import (
 	"tiergate/internal/lookup"
 )
 
-var sample = Log{Partition: lookup.Partition{Topic: "a.b-c", Index: 12}, TopicID: [16]byte{0xff}, Epochs: []lookup.EpochStart{{0, 5}, {3, 70}}, End: 2800}
+var sample = Log{
+	Partition: lookup.Partition{Topic: "a.b-c", Index: 12}, TopicID: [16]byte{0xff},
+	Epochs: []lookup.EpochStart{at(0, 5), at(3, 70)}, End: 2800,
+}
+
+func at(epoch int32, offset int64) lookup.EpochStart {
+	return lookup.EpochStart{Epoch: epoch, Offset: offset}
+}
 
 func open(t *testing.T, paths ...string) *Set {
 	t.Helper()
@@ -62,7 +69,7 @@ a.b-c-12/partition.metadata "version: 0\ntopic_id: _wAAAAAAAAAAAAAAAAAAAA"
 	if _, err := d.Add(other); !errors.Is(err, fs.ErrExist) || tree(dir) != want {
 		t.Errorf("got %v and\n%s", err, tree(dir))
 	}
-	for _, epochs := range [][]lookup.EpochStart{nil, {{-1, 0}}, {{0, 2800}}, {{1, 0}, {1, 5}}, {{1, 5}, {2, 5}}} {
+	for _, epochs := range [][]lookup.EpochStart{nil, {at(-1, 0)}, {at(0, 2800)}, {at(1, 0), at(1, 5)}, {at(1, 5), at(2, 5)}} {
 		if other.Index, other.Epochs = 14, epochs; other.check() == nil {
 			t.Errorf("%v are accepted", epochs)
 		}
