@@ -42,6 +42,8 @@ type routes struct {
 	cluster atomic.Pointer[Cluster]
 	// anyShared is true while shared is not empty. It keeps the loops away from the lock.
 	anyShared atomic.Bool
+	// lastNamed is the list that shared already reflects, or nil. Most responses repeat it, and need no lock either.
+	lastNamed atomic.Pointer[[]codec.Node]
 
 	mu sync.Mutex
 	// clusters are those that share the routes and are not closed. During a reload there are two, and
@@ -168,6 +170,7 @@ func (r *routes) mapChanged() {
 		seen[address] = true
 	}
 	r.shared = shared
+	r.lastNamed.Store(nil)
 	r.anyShared.Store(len(shared) > 0)
 	r.wake()
 }
@@ -183,12 +186,17 @@ func (r *routes) named(nodes []codec.Node) {
 	if !r.anyShared.Load() {
 		return
 	}
+	last := r.lastNamed.Load()
+	if last != nil && slices.Equal(*last, nodes) {
+		return
+	}
 	byAddress := map[string][]int32{}
 	for _, n := range nodes {
 		byAddress[n.Address()] = append(byAddress[n.Address()], n.NodeID)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.lastNamed.Store(new(slices.Clone(nodes)))
 	for address, ids := range byAddress {
 		slices.Sort(ids)
 		if before, shared := r.shared[address]; shared && !slices.Equal(before, ids) {

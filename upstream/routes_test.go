@@ -193,6 +193,20 @@ func endsWithin(c *Cluster, limit time.Duration, next func() route) int {
 	}
 }
 
+// An event loop observes every Metadata response, so a repeated list must be cheap even while nodes share an address.
+func TestRepeatedListOfSharedAddressesAllocatesNothing(t *testing.T) {
+	c := unreachableCluster(t, func() netip.Addr { return netip.Addr{} })
+	way := route{nodeID: 0, address: "127.0.0.1:9092"}
+	both := []codec.Node{nodeAt(t, 0, way.address), nodeAt(t, 1, way.address)}
+	if got := testing.AllocsPerRun(100, func() { c.ObserveNodes(both...) }); got != 0 {
+		t.Errorf("%v allocations, want 0", got)
+	}
+	c.ObserveNodes(both[1])
+	if _, displaced := c.routes.sharing(way); !displaced {
+		t.Error("a list without node 0 was not noticed")
+	}
+}
+
 func TestUnverifiedSuspicions(t *testing.T) {
 	first, second := netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("127.0.0.2")
 	way := route{nodeID: 0, address: "127.0.0.1:9092", ip: first}
