@@ -31,10 +31,12 @@ Examples:
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --protect
     tiergate prepare /etc/kafka/server.properties --plan reassignment.json
     tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --restore
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --restore --checked 2,3,4
 
 Exit codes:
 
-    0   the broker may start; with --plan: the replicas are in sync and verified
+    0   the broker may start, after --restore in the printed start order;
+        with --plan: the replicas are in sync and verified
     1   it failed; each partition directory is whole or absent
     2   a start would lose a partition, a replica is not verified, --timeout is
         over, or a dry run lacks numbers

@@ -473,12 +473,15 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	for _, node := range []int32{2, 3, 4} {
 		l.startPrepare(node, "--restore").wait(0)
 	}
+	l.startPrepare(3, "--restore", "--checked", "3,4").wait(2)
+	beforeStart := []string{"--restore", "--checked", "2,3,4"}
+	l.startPrepare(3, beforeStart...).wait(0)
 	l.must(l.Node(3).Start(l.ctx))
-	l.startPrepare(2, "--restore").wait(2)
-	l.runPrinted(l.prepare(2, 2, "--restore"), "kafka-leader-election.sh")
-	l.startPrepare(2, "--restore").wait(0)
+	l.startPrepare(2, beforeStart...).wait(2)
+	l.runPrinted(l.prepare(2, 2, beforeStart...), "kafka-leader-election.sh")
+	l.startPrepare(2, beforeStart...).wait(0)
 	l.must(l.Node(2).Start(l.ctx))
-	l.startPrepare(4, "--restore").wait(0)
+	l.startPrepare(4, beforeStart...).wait(0)
 	l.must(l.Node(4).Start(l.ctx))
 	p.start = p.end
 	l.delivers(p, want)

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -62,13 +63,15 @@ type operator struct {
 	partitions []partition
 	// skipped is a node on which the operator runs nothing, or 0.
 	skipped int32
+	// omitsChecked means that the operator never uses --checked.
+	omitsChecked bool
 	// latest is the latest result on each node.
 	latest map[int32]result
 	// after are the commands to run once all brokers run.
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
 	chosen map[partition]bool
-	// warned are the partitions that made the exit code 2 when the operator started the broker anyway.
+	// warned are the partitions that made the exit code 2 when the operator started the broker anyway, or had done so before.
 	warned map[partition]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
@@ -138,6 +141,10 @@ func (op *operator) prepare(node int32, flags ...string) result {
 	}
 	for _, row := range res.Rows {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
+		// A broker that started too early has done its harm before tiergate ran, and this reason tells of it.
+		if row.Reason == "leader_behind" {
+			op.warned[row.partition] = true
+		}
 	}
 	for _, s := range res.Next {
 		if s.Do == "after" && !slices.Contains(op.after, s.Command) {
@@ -185,11 +192,12 @@ func (op *operator) startInOrder(queue []int32) {
 func (op *operator) clear(node int32) (stopped []int32) {
 	flags := []string{"--restore"}
 	for range maxRunsBeforeStart {
-		res := op.prepare(node, flags...)
+		allFlags := op.withChecked(node, flags)
+		res := op.prepare(node, allFlags...)
 		if !res.HeldBack {
 			return stopped
 		}
-		op.checkPrinted(node, flags, res.Next)
+		op.checkPrinted(node, allFlags, res.Next)
 		for _, s := range res.Next {
 			if s.Do == "stop" && slices.Contains(s.Nodes, op.skipped) {
 				return stopped
@@ -226,6 +234,18 @@ func (op *operator) clear(node int32) (stopped []int32) {
 		op.t.Errorf("node %d is still held back after %d runs", node, maxRunsBeforeStart)
 	}
 	return stopped
+}
+
+// withChecked adds the list of the nodes on which the operator has run tiergate since they stopped.
+func (op *operator) withChecked(node int32, flags []string) []string {
+	if op.omitsChecked {
+		return flags
+	}
+	checked := fmt.Sprint("--checked=", node)
+	for _, other := range slices.Sorted(maps.Keys(op.latest)) {
+		checked += fmt.Sprint(",", other)
+	}
+	return append(slices.Clone(flags), checked)
 }
 
 // checkPrinted checks that people read the same commands that the JSON has.

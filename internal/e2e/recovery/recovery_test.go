@@ -33,9 +33,11 @@ type scene struct {
 	order []int32
 	// always makes the scene run without -all.
 	always bool
-	// play starts all brokers. It returns the partitions for which the operator has followed the output from the beginning.
-	play func(op *operator, cases []testCase, order []int32) (followed []partition)
+	play   play
 }
+
+// play starts all brokers. It returns the partitions for which the operator has followed the output from the beginning.
+type play func(op *operator, cases []testCase, order []int32) (followed []partition)
 
 var (
 	lastLeaderFirst = []int32{2, 3, 4}
@@ -46,7 +48,7 @@ var scenes = []scene{
 	{name: "follows", layout: 1, order: lastLeaderFirst, play: follow},
 	{name: "metadata-offline", layout: 2, order: []int32{4, 3, 2}, always: true, play: followWithMetadataOffline},
 	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, always: true, play: startTooEarly},
-	{name: "skips-3", layout: 3, order: lastLeaderFirst, always: true, play: skip(3)},
+	{name: "skips-3", layout: 3, order: lastLeaderFirst, always: true, play: withoutChecked(skip(3))},
 	{name: "ignores-the-output", layout: 3, order: lastLeaderFirst, play: ignore},
 	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "skips-2", layout: 4, order: lastLeaderLast, play: skip(2)},
@@ -83,12 +85,19 @@ func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
 }
 
 // skip follows the output on all brokers but one, and does not follow the start order.
-func skip(node int32) func(*operator, []testCase, []int32) []partition {
+func skip(node int32) play {
 	return func(op *operator, _ []testCase, order []int32) []partition {
 		op.skipped = node
 		op.restoreOnce(order)
 		op.startInOrder(order)
 		return nil
+	}
+}
+
+func withoutChecked(inner play) play {
+	return func(op *operator, cases []testCase, order []int32) []partition {
+		op.omitsChecked = true
+		return inner(op, cases, order)
 	}
 }
 

@@ -116,6 +116,7 @@ func (r *run) addClaims(ctx context.Context, all []*judgment) {
 		config := configs[j.Topic]
 		j.facts.Unclean = config.Unclean || config.Err != nil
 		r.refuseByConfig(j, config)
+		r.markUnchecked(j)
 		if j.Topic == codec.RemoteLogMetadata && j.partitionDir != nil && j.partitionDir.HasTopic(j.topicID) {
 			hasMetadata = true
 			leadsMetadata = leadsMetadata || j.facts.MayLead()
@@ -124,6 +125,16 @@ func (r *run) addClaims(ctx context.Context, all []*judgment) {
 	for _, j := range all {
 		j.facts.HasMetadata = hasMetadata
 		j.facts.LeadsMetadata = leadsMetadata
+	}
+}
+
+// markUnchecked marks the stopped replicas of a partition to restore that --checked leaves out.
+func (r *run) markUnchecked(j *judgment) {
+	if !j.facts.Restore || j.refusal == notTiered {
+		return
+	}
+	for i, other := range j.facts.Others {
+		j.facts.Others[i].Unchecked = !other.Running && r.options.leavesOut(other.Node)
 	}
 }
 

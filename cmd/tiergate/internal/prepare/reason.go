@@ -40,15 +40,16 @@ const (
 
 // These are about the local log, and about other replicas.
 const (
-	diverged        reason = "diverged"
-	epochsMissing   reason = "epochs_missing"
-	unreadableLog   reason = "unreadable_log"
-	longerReplica   reason = "longer_replica"
-	shortReplica    reason = "short_replica"
-	divergedReplica reason = "diverged_replica"
-	unknownReplica  reason = "unknown_replica"
-	uncleanElection reason = "unclean_election"
-	leaderBehind    reason = "leader_behind"
+	diverged         reason = "diverged"
+	epochsMissing    reason = "epochs_missing"
+	unreadableLog    reason = "unreadable_log"
+	longerReplica    reason = "longer_replica"
+	shortReplica     reason = "short_replica"
+	divergedReplica  reason = "diverged_replica"
+	unknownReplica   reason = "unknown_replica"
+	uncleanElection  reason = "unclean_election"
+	leaderBehind     reason = "leader_behind"
+	uncheckedReplica reason = "unchecked_replica"
 )
 
 const lastResort = "Bring back a broker that still has its disk. " +
@@ -83,7 +84,9 @@ var explanations = map[reason]string{
 	divergedReplica: "A running replica has other records after the end of remote storage. If this broker leads, the replica drops them.",
 	unknownReplica:  "A running broker did not say what it has of the partition. It may be starting, or the principal may lack READ.",
 	uncleanElection: "Unclean elections are enabled. If a shorter replica starts first, it leads, and the restored replica is damaged.",
-	leaderBehind:    "The leader lacks the last records of the local log. If this broker starts, it drops them.",
+	leaderBehind: "The leader lacks the last records of the local log. If this broker starts, it drops them. " +
+		"A leader that was wiped may also have deleted remote segments already.",
+	uncheckedReplica: "--checked leaves out a stopped broker. Its log may be the longest, or so short that it destroys the remote log as leader.",
 }
 
 // refusalOf returns the reason for an error of reading a remote log, or "" for nil.
@@ -149,6 +152,8 @@ func (r *run) reasonOf(j *judgment) reason {
 		return uncleanElection
 	case recovery.LeaderBehind:
 		return leaderBehind
+	case recovery.UncheckedReplica:
+		return uncheckedReplica
 	}
 	return unfinished
 }
@@ -171,6 +176,9 @@ func (j *judgment) detail() string {
 	case j.Problem == recovery.LeaderBehind:
 		return fmt.Sprintf("%s ends at offset %d here, and node %d has that history up to %d",
 			j.Partition, j.facts.Local.End, j.leader, j.leaderSays.leader.End)
+	case j.Problem == recovery.LongerReplica:
+		longest := slices.IndexFunc(j.facts.Others, func(other recovery.Replica) bool { return other.Node == j.Nodes[0] })
+		return fmt.Sprintf("Node %d has %s up to offset %d", j.Nodes[0], j.Partition, j.facts.Others[longest].End)
 	case j.Problem != recovery.NoProblem && j.loadErr != nil:
 		return j.loadErr.Error()
 	}

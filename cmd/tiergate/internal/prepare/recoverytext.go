@@ -81,7 +81,7 @@ func (res *result) restoredText() string {
 
 // localLogsText compares the logs that stay as they are with remote storage, where the operator needs that.
 func (r *run) localLogsText() string {
-	lines := [][]string{{"PARTITION", "LOCAL LOG", "LOCAL END", "REMOTE END", "HISTORIES PART AT"}}
+	lines := [][]string{{"PARTITION", "LOCAL LOG", "LOCAL END", "REMOTE END", "DIVERGES AT"}}
 	for _, j := range r.judgments {
 		matters := j.facts.Restore || j.Hold
 		if !matters || j.Action != recovery.None || j.facts.Local.Presence != recovery.Found || j.facts.Remote.Knowledge != recovery.Known {
@@ -119,7 +119,7 @@ func (r *run) changesText() string {
 	}
 	var out strings.Builder
 	if len(notNeeded) > 0 {
-		fmt.Fprintf(&out, "Another replica has more than remote storage, so these need no restore: %s.\n", terminal.Listed(notNeeded))
+		fmt.Fprintf(&out, "Another replica has more than remote storage, so Kafka will copy these partitions from it: %s.\n", terminal.Listed(notNeeded))
 	}
 	if len(contradicted) > 0 {
 		fmt.Fprintf(&out, "The leader lacks the end of these logs, so they are copied from it anew: %s. "+

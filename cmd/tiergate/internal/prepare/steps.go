@@ -89,7 +89,7 @@ func (r *run) stepsWhileHeld() []step {
 	if len(r.holding(metadataDenied, notChosen)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		steps = append(steps, step{Do: doFix, Text: "Fix the cause that is named above."})
 	}
-	steps = slices.Concat(steps, r.electionSteps(), r.stopSteps(), r.choiceSteps())
+	steps = slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(), r.choiceSteps())
 	again := step{Do: doAgain, Text: r.againText()}
 	if wanting := r.holding(notRequested); len(wanting) > 0 {
 		if stopped := stoppedOthers(wanting); len(stopped) > 0 && !r.inPod() {
@@ -103,11 +103,22 @@ func (r *run) stepsWhileHeld() []step {
 	return slices.Concat(steps, []step{again}, afterwards)
 }
 
+// uncheckedSteps send the operator to the stopped brokers that --checked leaves out.
+func (r *run) uncheckedSteps() []step {
+	nodes := nodesOf(r.holding(uncheckedReplica))
+	if len(nodes) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("Run this command on %s, and add the ids to --checked. If a broker will never return, just add its id.", nodeNames(nodes))
+	return []step{{Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
+}
+
 // electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
 // the assignment, so the running replicas in front of the right one are stopped for it.
 func (r *run) electionSteps() []step {
 	type election struct {
 		inFront    []int32
+		winners    []int32
 		partitions []name
 	}
 	elections := map[string]*election{}
@@ -119,12 +130,14 @@ func (r *run) electionSteps() []step {
 		if elections[key] == nil {
 			elections[key] = &election{inFront: sortedNodes(inFront)}
 		}
+		elections[key].winners = append(elections[key].winners, j.Nodes[0])
 		elections[key].partitions = append(elections[key].partitions, nameOf(j.Partition))
 	}
 	var steps []step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
-		steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("Nothing is known of the replicas on %s. "+
-			"If a disk there may have more, run this command there, and start that broker before you elect another.", nodeNames(stopped))})
+		steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("A stopped broker may have even more. "+
+			"Run this command on %s, unless you have done so. If it gives the start order 1 or 2, start that broker before the election.",
+			nodeNames(stopped))})
 	}
 	for _, key := range slices.Sorted(maps.Keys(elections)) {
 		e := elections[key]
@@ -132,8 +145,9 @@ func (r *run) electionSteps() []step {
 			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica.", nodeNames(e.inFront))
 			steps = append(steps, step{Do: doStop, Nodes: e.inFront, Text: text})
 		}
+		elect := fmt.Sprintf("Elect the longest running replica of each partition, on %s:", nodeNames(sortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			steps = append(steps, step{Do: doRun, Text: "Elect the running replicas that have most records:", Command: r.electUncleanly(some)})
+			steps = append(steps, step{Do: doRun, Text: elect, Command: r.electUncleanly(some)})
 		}
 		if len(e.inFront) > 0 {
 			steps = append(steps, step{Do: doResume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
@@ -143,20 +157,18 @@ func (r *run) electionSteps() []step {
 }
 
 func (r *run) stopSteps() []step {
-	var short, leading []int32
-	for _, j := range r.holding(shortReplica) {
-		short = append(short, j.Nodes...)
-	}
+	short := nodesOf(r.holding(shortReplica))
+	var leading []int32
 	for _, j := range r.holding(leaderBehind) {
 		if !j.leaderSays.hasWritten {
 			leading = append(leading, j.isr...) // Any of them would take over.
 		}
 	}
 	var steps []step
-	if nodes := sortedNodes(short); len(nodes) > 0 {
+	if len(short) > 0 {
 		steps = append(steps,
-			step{Do: doStop, Nodes: nodes, Text: fmt.Sprintf("Stop %s.", nodeNames(nodes))},
-			step{Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: "Run this command with --restore there, and do what it says."})
+			step{Do: doStop, Nodes: short, Text: fmt.Sprintf("Stop %s.", nodeNames(short))},
+			step{Do: doPrepare, Nodes: short, Flags: []string{"--restore"}, Text: "Run this command with --restore there, and do what it says."})
 	}
 	leading = slices.DeleteFunc(leading, func(node int32) bool { return slices.Contains(short, node) })
 	if nodes := sortedNodes(leading); len(nodes) > 0 {
@@ -204,10 +216,13 @@ func (r *run) stepsToStart() []step {
 	stopped := stoppedOthers(restoring)
 	start := step{Do: doStart, Nodes: []int32{r.broker.ID}, Text: "Start the broker."}
 	if len(stopped) > 0 && !r.options.Protect {
-		steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("Nothing is known of the replicas on %s. "+
-			"Run this command there too, BEFORE ANY OF THEM STARTS, unless you have done so.", nodeNames(stopped))})
-		start.Text = fmt.Sprintf("Start the brokers by their start order, the lowest first. THIS BROKER HAS START ORDER %d: %s "+
-			"Directly before each start, run this command again on that broker.", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
+		start.Text = fmt.Sprintf("THIS BROKER HAS START ORDER %d. %s", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
+		if len(r.options.Checked) == 0 {
+			steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("START NO BROKER until this command has also run on %s, "+
+				"whose disks it cannot see from here.", nodeNames(stopped))})
+			start.Text += " Directly before each start, run this command again on that broker, " +
+				"and add --checked with the ids of all nodes on which it has run."
+		}
 	}
 	if !r.dirs.Formatted() && !r.inPod() && !r.broker.StartScriptFormats() {
 		steps = append(steps, step{Do: doFormat, Command: r.formatCommand(), Text: "A log directory is not formatted. " +
@@ -229,10 +244,10 @@ func (r *run) stepsToStart() []step {
 }
 
 var startOrderSentences = map[int]string{
-	recovery.StartToBeAsked: "Kafka cannot elect it, and once it runs, the other brokers can compare their logs with its logs.",
-	recovery.StartToLead:    "Kafka can elect it, and it has more than remote storage.",
-	recovery.StartRestored:  "Kafka can elect it, and the others would then drop what they have beyond remote storage.",
-	recovery.StartToFollow:  "Kafka cannot elect it, and it has nothing beyond remote storage.",
+	recovery.StartToBeAsked: "Start it first. It will not lead by itself, but a later step may tell you to elect it.",
+	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. It has more than remote storage, and should lead.",
+	recovery.StartRestored:  "Start it ONLY AFTER the brokers with order 1 or 2, if there are any: they would drop their newer records.",
+	recovery.StartToFollow:  "Start it last. It has nothing beyond remote storage, and will follow the leader.",
 }
 
 func (r *run) formatCommand() string {
@@ -290,6 +305,15 @@ func (r *run) withLogin(flag string, words ...string) []string {
 // needsLoginFile reports whether the commands name a file of TLS and SASL settings that the operator must supply.
 func (r *run) needsLoginFile() bool {
 	return r.options.CommandConfig == "" && (r.broker.Client.TLS != nil || r.broker.Client.SASL != nil)
+}
+
+// nodesOf returns the other brokers that the problems are about.
+func nodesOf(all []*judgment) []int32 {
+	var nodes []int32
+	for _, j := range all {
+		nodes = append(nodes, j.Nodes...)
+	}
+	return sortedNodes(nodes)
 }
 
 func stoppedOthers(all []*judgment) []int32 {

@@ -40,6 +40,8 @@ const (
 	UncleanElection
 	// LeaderBehind means that the leader lacks the end of the local log.
 	LeaderBehind
+	// UncheckedReplica means that tiergate has not run on the stopped brokers in Nodes, so any of them may lead with a short log.
+	UncheckedReplica
 )
 
 // The order in which stopped brokers start.
@@ -178,6 +180,9 @@ func (f Facts) clusterHasMovedOn() bool {
 
 // problemOfOthers returns what makes a start harmful because of other replicas. Each such problem holds the broker back.
 func (f Facts) problemOfOthers() (Problem, []int32) {
+	if nodes := f.others(func(r Replica) bool { return r.Unchecked }); len(nodes) > 0 {
+		return UncheckedReplica, nodes
+	}
 	if nodes := f.running(f.wouldLeadBadly); len(nodes) > 0 {
 		return BadReplica, nodes
 	}
@@ -207,19 +212,17 @@ func (f Facts) problemOfOthers() (Problem, []int32) {
 
 // Stopped returns the other brokers that do not run.
 func (f Facts) Stopped() []int32 {
-	var nodes []int32
-	for _, r := range f.Others {
-		if !r.Running {
-			nodes = append(nodes, r.Node)
-		}
-	}
-	return nodes
+	return f.others(func(r Replica) bool { return !r.Running })
 }
 
 func (f Facts) running(matches func(Replica) bool) []int32 {
+	return f.others(func(r Replica) bool { return r.Running && matches(r) })
+}
+
+func (f Facts) others(matches func(Replica) bool) []int32 {
 	var nodes []int32
 	for _, r := range f.Others {
-		if r.Running && matches(r) {
+		if matches(r) {
 			nodes = append(nodes, r.Node)
 		}
 	}

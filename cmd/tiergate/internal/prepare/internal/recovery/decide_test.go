@@ -67,7 +67,7 @@ func (o *operator) follow(node int, d Decision) (stopped []int) {
 			o.prepare(int(other), o.flags[other])
 			stopped = append(stopped, int(other))
 		}
-	case NoProblem, NeedsRestore, NoRemoteLog, SilentReplica, LeaderBehind:
+	case NoProblem, NeedsRestore, NoRemoteLog, SilentReplica, LeaderBehind, UncheckedReplica:
 		o.Fatalf("%v: node %d has no way out of %+v", o.cluster, node, d)
 	}
 	return stopped

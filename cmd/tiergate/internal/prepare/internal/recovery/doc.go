@@ -49,6 +49,7 @@
 // # What is not covered
 //
 // Kafka may elect a stopped in-sync replica whose disk was wiped or rolled back. Only a run on that broker can see that.
+// If the operator lists the brokers that have had such a run, a broker is held back while another is missing from the list.
 //
 // Sources: PartitionChangeBuilder, ReplicationControlManager.handleBrokerShutdown, UnifiedLog.truncateTo,
 // RemoteLogManager.cleanupExpiredRemoteLogSegments.

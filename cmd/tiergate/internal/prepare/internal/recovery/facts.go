@@ -69,6 +69,8 @@ type Replica struct {
 	Node    int32
 	Claim   Claim
 	Running bool
+	// Unchecked means that the broker is stopped, and that the operator has not run tiergate on it.
+	Unchecked bool
 	// Responded means that the other fields are valid.
 	Responded bool
 	// LogStart and End are its offsets. HasEpochs means that it knows the leader epoch of its log start.
