@@ -58,7 +58,7 @@ func (r *Run) summary() section {
 func (r *Run) warning() string {
 	switch {
 	case r.Simulated:
-		return "The figures mean nothing: the brokers are simulated, in the process of the clients. Only the verification counts."
+		return "The figures mean nothing: the brokers are simulated, and share one process with the clients. Only the verification counts."
 	case r.Rounds == 1 && len(r.ratioSections()) > 0:
 		return "The ratios mean nothing: one round cannot tell a difference from noise."
 	}

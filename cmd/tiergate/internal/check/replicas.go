@@ -78,7 +78,7 @@ func replicasGet(mode rewrite.ReplicaBootstrap, c upstream.Capability) string {
 // replicaLines says whether the replicas of a cluster pass through tiergate, and what they get.
 func (b Cluster) replicaLines() []string {
 	if len(b.replicas) == 0 {
-		return []string{"replicas do not pass through tiergate: that needs a direct listener on a broker's inter-broker address"}
+		return []string{"replicas do not pass through tiergate: brokers replicate directly, which is the default"}
 	}
 	rules := rewrite.Rules{PendingUpload: b.EarliestPendingUpload, ReplicaBootstrap: b.ReplicaBootstrap}
 	var lines []string

@@ -61,8 +61,8 @@ var sentences = map[Reason]string{
 	Reason(replica.EpochBoundary.String()):      "a leader epoch ends where the upload ends",
 	Reason(replica.SegmentOverlap.String()):     "remote segments overlap at the end of the upload",
 	Reason(replica.CopyDisabled.String()):       "the topic has remote.log.copy.disable",
-	Reason(replica.LaggingReplica.String()): "another replica is down or still copying, and could destroy the remote log as leader; " +
-		"to add several, start tiergate on each broker before the reassignment",
+	Reason(replica.LaggingReplica.String()): "another replica is down or still copying, so a full copy is the safe choice; " +
+		"if a reassignment adds several replicas, start tiergate on each broker before the reassignment",
 	Reason(replica.MetadataAtRisk.String()): "__remote_log_metadata has a single replica, or none in sync on another broker; " +
 		"skipped records cannot be found without it",
 	Reason(replica.NotBuilt.String()):    "the broker did not build it from remote storage in time",

@@ -41,8 +41,7 @@ var sentences = map[policy.Reason]string{
 	notWritten:      "the run ended before its directory was written",
 	noLogDirChoice:  "the broker did not accept a log directory for it",
 	metadataHidden:  "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
-	policy.Reason(replica.AbortedTransaction.String()): "an aborted transaction spans the end of the upload, " +
-		"or each start that --keep-local allows",
+	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",
 }
 
 func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }

@@ -121,7 +121,7 @@ func whyNoLeader(p *survey.Partition) string {
 	case survey.CandidateUnknown:
 	}
 	return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
-		"If its disk is lost, run tiergate prepare --restore on it before it starts.", node)
+		"If its disk is lost, start no broker before tiergate prepare --restore has run on every stopped broker of the partition.", node)
 }
 
 // uncheckedTransactions returns a warning if the transactions of some replicas could not be compared.
