@@ -74,9 +74,9 @@ func (p password) read() (string, error) {
 	text, ok := os.LookupEnv(string(p.env))
 	switch {
 	case !ok:
-		return "", fmt.Errorf("the environment variable that %s_env names is not set", p.name)
+		return "", fmt.Errorf("the environment variable in %s_env is not set", p.name)
 	case text == "":
-		return "", fmt.Errorf("the environment variable that %s_env names is empty", p.name)
+		return "", fmt.Errorf("the environment variable in %s_env is empty", p.name)
 	}
 	return text, nil
 }

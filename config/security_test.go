@@ -206,9 +206,9 @@ func TestSecurityFaults(t *testing.T) {
 		`f:3:39: upstream.sasl.username: invalid text "": want text that is not empty`,
 		"f:3:58: upstream.sasl.password_file: the file is empty: "+fileWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_env: TIERGATE_TEST_NONE}",
-		"f:3:55: upstream.sasl.password_env: the environment variable that password_env names is not set: "+envWanted)
+		"f:3:55: upstream.sasl.password_env: the environment variable in password_env is not set: "+envWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_env: TIERGATE_TEST_PASSWORD}",
-		"f:3:55: upstream.sasl.password_env: the environment variable that password_env names is empty: "+envWanted)
+		"f:3:55: upstream.sasl.password_env: the environment variable in password_env is empty: "+envWanted)
 	upstream("sasl: {mechanism: PLAIN, username: u, password_file: password, password_env: TIERGATE_TEST_PASSWORD}",
 		`f:3:80: upstream.sasl.password_env: conflicts with password_file: remove one of them`)
 	upstream("sasl: {mechanism: PLAIN, username: u, password: secret}",

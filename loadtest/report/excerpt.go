@@ -122,10 +122,12 @@ func (r *Run) verified() string {
 		parts = append(parts, fmt.Sprintf(format, numbers...))
 	}
 	if c.Sent+c.Received > 0 {
-		add("%s records sent and %s received: %s lost, %s duplicated, %s out of order, %s corrupt", c.Sent, c.Received, c.Lost, c.Duplicated, c.Reordered, c.Corrupt)
-	}
-	if c.Received > c.Sent+c.Duplicated+c.DuplicatesAllowed {
-		add("the received records include ones that were written beforehand, or that have several readers")
+		received := "received"
+		if c.Received > c.Sent+c.Duplicated+c.DuplicatesAllowed {
+			received = "received (consumers also read prefilled topics, or share a topic)"
+		}
+		add("%s records sent and %s "+received+": %s lost, %s duplicated, %s out of order, %s corrupt",
+			c.Sent, c.Received, c.Lost, c.Duplicated, c.Reordered, c.Corrupt)
 	}
 	if c.DuplicatesAllowed > 0 {
 		add("%s duplicates that the scenario allows", c.DuplicatesAllowed)

@@ -36,8 +36,8 @@ func (r *Run) headline() []string {
 	if len(r.Targets) == 0 {
 		return lines
 	}
-	return append(lines, "Figures are medians over rounds; max, longest and peak are the most of all rounds. "+
-		"Ratios are within a round. Square brackets have the 95 % confidence interval, which needs six rounds; parentheses have the least and the most.")
+	return append(lines, "Figures are medians over rounds; max, longest and peak are the highest value of any round. "+
+		"A ratio compares two targets in the same round. Square brackets have the 95 % confidence interval, which needs six rounds; parentheses have the least and the most.")
 }
 
 // extent says how long the run took, and how much it measured.
@@ -393,7 +393,7 @@ func (r *Run) ratiosTable(names []string) Table {
 		{"CPU / best", FigureCPUPerMillion, r.toBest, ratioText},
 	}
 	table, rows := r.rowsOf(names, func(t *Target) bool { return t.Baseline != "" })
-	table.column("beside", rows, func(row row) (string, bool) { return row.target.Baseline, true })
+	table.column("compared with", rows, func(row row) (string, bool) { return row.target.Baseline, true })
 	labels := len(table.Head)
 	for _, c := range columns {
 		table.column(c.head, rows, func(row row) (string, bool) {

@@ -42,6 +42,7 @@ var sentences = map[policy.Reason]string{
 	noLogDirChoice:  "the broker did not accept a log directory for it",
 	metadataHidden:  "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
 	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",
+	policy.Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, so a full copy is the safe choice",
 }
 
 func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }

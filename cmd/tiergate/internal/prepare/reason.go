@@ -79,7 +79,7 @@ var explanations = map[reason]string{
 	diverged:        "The local log has records that remote storage lacks, and lacks records that remote storage has.",
 	epochsMissing:   "The local log does not know the start of the remote log, so as leader it would delete or hide remote segments.",
 	unreadableLog:   "tiergate cannot tell what Kafka will make of the local log.",
-	longerReplica:   "Running replicas HAVE MORE RECORDS. If this broker led, they would drop them.",
+	longerReplica:   "Running replicas HAVE MORE RECORDS than this broker. If this broker led, those records would be deleted.",
 	shortReplica:    "A running replica lacks records that remote storage or this broker has. Kafka may elect it, or truncate it.",
 	divergedReplica: "A running replica has other records after the end of remote storage. If this broker leads, the replica drops them.",
 	unknownReplica:  "A running broker did not say what it has of the partition. It may be starting, or the principal may lack READ.",
@@ -178,7 +178,7 @@ func (j *judgment) detail() string {
 			j.Partition, j.facts.Local.End, j.leader, j.leaderSays.leader.End)
 	case j.Problem == recovery.LongerReplica:
 		longest := slices.IndexFunc(j.facts.Others, func(other recovery.Replica) bool { return other.Node == j.Nodes[0] })
-		return fmt.Sprintf("Node %d has %s up to offset %d", j.Nodes[0], j.Partition, j.facts.Others[longest].End)
+		return fmt.Sprintf("The last offset of %s on node %d is %d", j.Partition, j.Nodes[0], j.facts.Others[longest].End-1)
 	case j.Problem != recovery.NoProblem && j.loadErr != nil:
 		return j.loadErr.Error()
 	}

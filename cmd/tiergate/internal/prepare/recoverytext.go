@@ -107,6 +107,7 @@ func (r *run) changesText() string {
 		case j.Action != recovery.SetAside:
 		case j.leader >= 0 && j.State == recovery.Longer:
 			contradicted = append(contradicted, j.String())
+		case r.result.hasPrepared(j.Partition): // Its new directory is reported with the prepared ones.
 		default:
 			notNeeded = append(notNeeded, j.String())
 		}

@@ -90,6 +90,12 @@ func nameOf(p lookup.Partition) name { return name{p.Topic, p.Index} }
 
 func (n name) id() lookup.Partition { return lookup.Partition{Topic: n.Topic, Index: n.Partition} }
 
+// hasPrepared reports whether this run has written a directory with which the replica skips.
+func (res *result) hasPrepared(p lookup.Partition) bool {
+	_, found := slices.BinarySearchFunc(res.Prepared, p, func(row prepared, p lookup.Partition) int { return row.id().Compare(p) })
+	return found
+}
+
 type prepared struct {
 	name
 	Start    int64  `json:"start"`

@@ -145,7 +145,7 @@ func (r *run) electionSteps() []step {
 			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica.", nodeNames(e.inFront))
 			steps = append(steps, step{Do: doStop, Nodes: e.inFront, Text: text})
 		}
-		elect := fmt.Sprintf("Elect the longest running replica of each partition, on %s:", nodeNames(sortedNodes(e.winners)))
+		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(sortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
 			steps = append(steps, step{Do: doRun, Text: elect, Command: r.electUncleanly(some)})
 		}
@@ -220,8 +220,8 @@ func (r *run) stepsToStart() []step {
 		if len(r.options.Checked) == 0 {
 			steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("START NO BROKER until this command has also run on %s, "+
 				"whose disks it cannot see from here.", nodeNames(stopped))})
-			start.Text += " Directly before each start, run this command again on that broker, " +
-				"and add --checked with the ids of all nodes on which it has run."
+			start.Text += " Just before you start it, run this command here again, " +
+				"and list the nodes on which you have run the command with --checked."
 		}
 	}
 	if !r.dirs.Formatted() && !r.inPod() && !r.broker.StartScriptFormats() {
@@ -246,7 +246,7 @@ func (r *run) stepsToStart() []step {
 var startOrderSentences = map[int]string{
 	recovery.StartToBeAsked: "Start it first. It will not lead by itself, but a later step may tell you to elect it.",
 	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. It has more than remote storage, and should lead.",
-	recovery.StartRestored:  "Start it ONLY AFTER the brokers with order 1 or 2, if there are any: they would drop their newer records.",
+	recovery.StartRestored:  "Start it ONLY AFTER any brokers with order 1 or 2. Otherwise it leads, and they drop their newer records.",
 	recovery.StartToFollow:  "Start it last. It has nothing beyond remote storage, and will follow the leader.",
 }
 

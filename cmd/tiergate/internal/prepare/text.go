@@ -50,6 +50,8 @@ func (r *run) text(plan []policy.Planned) string {
 		return details + res.arrivalText(commandIndent+r.checkCommand()+"\n")
 	case res.HeldBack && r.inPod():
 		return problems + r.stepsText() + details
+	case res.HeldBack && details != "":
+		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) + details + problems + r.stepsText()
 	case res.finished || res.HeldBack:
 		return details + problems + r.stepsText()
 	case isIdle && r.options.Protect:
