@@ -10,7 +10,7 @@
 //
 // An operator who follows the output must get every record that a disk or remote storage had. An operator who does not
 // must be no worse off than in the control, which is the same run without tiergate, or must have been told so with exit
-// code 2 for that partition.
+// code 2 for that partition. Two known limits about transactions are counted apart: see the verdicts.
 //
 // By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
 // versions, with 370 partitions each. This runs one piece:

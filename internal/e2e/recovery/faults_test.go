@@ -27,6 +27,10 @@ func notCommitted(offset int64) fault {
 	return fault(fmt.Sprint("read_committed lacks offset ", offset))
 }
 
+func abortedDelivered(offset int64) fault {
+	return fault(fmt.Sprint("read_committed gets the aborted offset ", offset))
+}
+
 // recoverableEnd is the offset up to which a disk or remote storage has the original history.
 func (tc testCase) recoverableEnd() int64 {
 	end := int64(remoteEnd)
@@ -82,7 +86,7 @@ func (tc testCase) recordFaults(r reading) (found []fault) {
 		case !isAborted && r.committed[offset] != want:
 			found = append(found, notCommitted(offset))
 		case isAborted && knowable && r.committed[offset] == want:
-			found = append(found, fault(fmt.Sprintf("read_committed gets the aborted offset %d", offset)))
+			found = append(found, abortedDelivered(offset))
 		}
 	}
 	delivered := slices.Collect(maps.Values(r.uncommitted))

@@ -22,6 +22,9 @@ const (
 	// warned is a loss that tiergate announced with exit code 2, for an operator who did not follow the output.
 	warned       verdict = "not followed, and told with exit code 2"
 	asKafkaAlone verdict = "not followed, and no worse than Kafka alone"
+	// markerUnseen is a known limit. Only the broker that the operator skipped had the marker of a transaction, so the
+	// transaction ends the wrong way. With Kafka alone it hangs, or the whole remote log is deleted.
+	markerUnseen verdict = "skipped the broker with a transaction's marker, without --checked"
 	failed       verdict = "FAILED"
 )
 
@@ -34,7 +37,7 @@ func (t tally) String() string {
 		counts[v]++
 	}
 	var parts []string
-	for _, v := range []verdict{recovered, recoveredByChoice, hanging, warned, asKafkaAlone, failed} {
+	for _, v := range []verdict{recovered, recoveredByChoice, hanging, warned, asKafkaAlone, markerUnseen, failed} {
 		parts = append(parts, fmt.Sprintf("%d %s", counts[v], v))
 	}
 	return fmt.Sprintf("%d different cases: %s", len(t), strings.Join(parts, "; "))
@@ -45,7 +48,7 @@ type judgment struct {
 	testCase
 	outcome *outcome
 	// These say what the operator did for the partition.
-	followed, chosen, warned bool
+	followed, chosen, warned, omitsChecked bool
 	// control returns the outcome with Kafka alone. Its first call takes a run of the brokers.
 	control func() *outcome
 }
@@ -73,10 +76,15 @@ func (j judgment) verdict() (verdict, string) {
 	}
 	alone := j.faults(j.control())
 	worse := slices.DeleteFunc(faults, func(f fault) bool { return slices.Contains(alone, f) })
-	if len(worse) > 0 {
-		return failed, fmt.Sprintf("Worse than Kafka alone, without exit code 2: %q\n%sKafka alone:\n%s", worse, j.outcome, j.control())
+	switch {
+	case len(worse) == 0:
+		return asKafkaAlone, ""
+	case j.onlyHangs(worse):
+		return hanging, "" // The operator has run the abort that `tiergate replicas` prints with exit code 2.
+	case j.omitsChecked && j.onlyMissesMarker(worse):
+		return markerUnseen, ""
 	}
-	return asKafkaAlone, ""
+	return failed, fmt.Sprintf("Worse than Kafka alone, without exit code 2: %q\n%sKafka alone:\n%s", worse, j.outcome, j.control())
 }
 
 // withoutDoubtfulReplicas leaves out the replicas that tiergate may ask the operator to give up.
@@ -87,6 +95,12 @@ func (tc testCase) withoutDoubtfulReplicas() testCase {
 		}
 	}
 	return tc
+}
+
+// onlyMissesMarker reports whether a disk has the marker of a transaction, and the only fault is that transaction's result.
+func (tc testCase) onlyMissesMarker(faults []fault) bool {
+	hasMarker := tc.crossing.hasMarker() && tc.recoverableEnd() > markerOffset
+	return hasMarker && len(faults) == 1 && (faults[0] == abortedDelivered(5) || faults[0] == notCommitted(5))
 }
 
 // onlyHangs reports whether a disk has records of a transaction whose marker no disk has, and whether that explains all faults.
