@@ -23,6 +23,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -38,17 +39,7 @@ type step struct {
 // shell runs a printed command, with Kafka's scripts on the PATH.
 func (l *lab) shell(command string) {
 	l.t.Helper()
-	for script, class := range map[string]string{
-		"kafka-configs.sh":         "kafka.admin.ConfigCommand",
-		"kafka-storage.sh":         "kafka.tools.StorageTool",
-		"kafka-leader-election.sh": "org.apache.kafka.tools.LeaderElectionCommand",
-		"kafka-consumer-groups.sh": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-		"kafka-share-groups.sh":    "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
-		"kafka-streams-groups.sh":  "org.apache.kafka.tools.streams.StreamsGroupCommand",
-	} {
-		java := strings.Join(l.Jars().Command(kafka.Tool{Class: class}, l.dir).Args, "' '")
-		l.must(os.WriteFile(filepath.Join(l.dir, script), []byte("#!/bin/sh\nexec '"+java+"' \"$@\"\n"), 0o755))
-	}
+	l.must(stand.WriteKafkaScripts(l.Jars(), l.dir))
 	cmd := exec.CommandContext(l.ctx, "sh", "-c", command)
 	cmd.Dir = l.dir
 	cmd.Env = append(os.Environ(), "PATH="+l.dir+":"+os.Getenv("PATH"))

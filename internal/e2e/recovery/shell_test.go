@@ -7,7 +7,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,22 +18,8 @@ import (
 
 // installCommands fills a directory with tiergate and with Kafka's scripts, which its jars do not include.
 func (c *cluster) installCommands() {
-	classes := map[string]string{
-		"kafka-configs.sh":             "kafka.admin.ConfigCommand",
-		"kafka-delete-records.sh":      "org.apache.kafka.tools.DeleteRecordsCommand",
-		"kafka-leader-election.sh":     "org.apache.kafka.tools.LeaderElectionCommand",
-		"kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-		"kafka-transactions.sh":        "org.apache.kafka.tools.TransactionsCommand",
-	}
-	if kafka.AtLeast(c.version, 4, 4) {
-		classes["kafka-configs.sh"] = "org.apache.kafka.tools.ConfigCommand"
-	}
 	c.must(os.Mkdir(c.commandsDir(), 0o755))
-	for name, class := range classes {
-		words := c.Jars().Command(kafka.Tool{Class: class}, c.dir).Args
-		script := fmt.Sprintf("#!/bin/sh\nexec %s \"$@\"\n", shellLine(words...))
-		c.must(os.WriteFile(filepath.Join(c.commandsDir(), name), []byte(script), 0o755))
-	}
+	c.must(stand.WriteKafkaScripts(c.Jars(), c.commandsDir()))
 	c.must(os.Symlink(stand.Binary(), filepath.Join(c.commandsDir(), "tiergate")))
 }
 

@@ -9,11 +9,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/kafka"
 )
 
 // tiergate runs a command, and returns its output and exit code.
@@ -91,23 +89,11 @@ func (c *cluster) survey(topics string, wantCode int, want string) (output strin
 	return output
 }
 
-// kafkaTools are the main classes behind Kafka's scripts.
-var kafkaTools = map[string]string{
-	"kafka-configs.sh":             "kafka.admin.ConfigCommand",
-	"kafka-transactions.sh":        "org.apache.kafka.tools.TransactionsCommand",
-	"kafka-leader-election.sh":     "org.apache.kafka.tools.LeaderElectionCommand",
-	"kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-}
-
 // followAdvice gives each command in tiergate's output to a shell, in order. It repeats --verify until nothing is in progress.
 func (c *cluster) followAdvice(output string) {
 	c.t.Helper()
 	dir := c.t.TempDir()
-	for script, class := range kafkaTools {
-		java := c.Jars().Command(kafka.Tool{Class: class}, dir)
-		content := "#!/bin/sh\nexec '" + strings.Join(java.Args, "' '") + "' \"$@\"\n"
-		c.must(os.WriteFile(filepath.Join(dir, script), []byte(content), 0o755))
-	}
+	c.must(stand.WriteKafkaScripts(c.Jars(), dir))
 	commands := printedCommands(output)
 	if len(commands) == 0 {
 		c.t.Fatalf("no command in the output:\n%s", output)
@@ -141,7 +127,7 @@ func printedCommands(output string) (commands []string) {
 		case inDocument:
 			commands[len(commands)-1] += line
 			inDocument = line != "EOF\n"
-		case program == "cat", kafkaTools[program] != "":
+		case program == "cat", strings.HasPrefix(program, "kafka-") && strings.HasSuffix(program, ".sh"):
 			commands = append(commands, line)
 			inDocument = program == "cat"
 		}
