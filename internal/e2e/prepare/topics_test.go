@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -20,6 +21,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -125,6 +127,10 @@ func (p *topic) reaches(timestamp, want int64) *topic {
 	return p.do(func() error {
 		return replication.Poll(p.l.ctx, fmt.Sprintf("offset %d to reach %d", timestamp, want), func(ctx context.Context) error {
 			got, err := p.offset(ctx, timestamp)
+			if errors.Is(err, kerr.LeaderNotAvailable) {
+				// The controller can miss the election of a broker on a new disk. The manual's remedy is a preferred election.
+				_, _ = p.l.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{p.name: {0: {}}})
+			}
 			if err == nil && got < want {
 				err = fmt.Errorf("it is %d", got)
 			}
