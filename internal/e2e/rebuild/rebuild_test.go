@@ -84,7 +84,7 @@ func rights(l *lab) {
 	password := l.t.TempDir() + "/password"
 	l.must(os.WriteFile(password, []byte("of the lab"), 0o600))
 	p, err := l.Rebuild(l.node, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", password)
-	l.refuses("needs DESCRIBE_CONFIGS on the cluster", p, err)
+	l.refuses("lacks DESCRIBE_CONFIGS on the cluster", p, err)
 }
 
 // wiped starts tiergate before a broker that has lost its disk, and that led a third of the partitions.

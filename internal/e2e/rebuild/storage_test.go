@@ -136,6 +136,7 @@ func silentStorage(l *lab, name string, with bool) {
 	stop()
 	l.t.Logf("%d downloads", l.downloads()-before)
 	l.storage(replication.Fault{})
+	<-time.After(silent.Delay) // A download that began during the fault would make tiergate's last read fail, and rightly so.
 	l.skips(l.stepOut(p, 0), 1)
 	l.finish(func() {}, moved)
 }
