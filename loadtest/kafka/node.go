@@ -275,6 +275,9 @@ func (n *Node) ready(ctx context.Context) error {
 		return err
 	}
 	if err := n.leads(resp.(*kmsg.MetadataResponse)); err != nil {
+		if election := n.missedElection(resp.(*kmsg.MetadataResponse)); election != nil {
+			_, _ = c.Request(ctx, election) // The next check shows whether it has worked.
+		}
 		return err
 	}
 	return n.started()
@@ -311,9 +314,36 @@ func (n *Node) started() error {
 	return nil
 }
 
+func (n *Node) isListed(m *kmsg.MetadataResponse) bool {
+	return slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.options.NodeID })
+}
+
+// missedElection returns a preferred election for the partitions that have no leader although this node runs and is in
+// their ISR, or nil. After a start on a new disk, the controller elects nobody if it unfences the broker before it has
+// learnt the broker's new directory id.
+func (n *Node) missedElection(m *kmsg.MetadataResponse) *kmsg.ElectLeadersRequest {
+	election := kmsg.NewPtrElectLeadersRequest()
+	election.Version = 2
+	election.TimeoutMillis = 5000
+	for _, t := range m.Topics {
+		topic := kmsg.ElectLeadersRequestTopic{Topic: *t.Topic}
+		for _, p := range t.Partitions {
+			if p.Leader < 0 && slices.Contains(p.ISR, n.options.NodeID) {
+				topic.Partitions = append(topic.Partitions, p.Partition)
+			}
+		}
+		if len(topic.Partitions) > 0 {
+			election.Topics = append(election.Topics, topic)
+		}
+	}
+	if len(election.Topics) == 0 || !n.isListed(m) {
+		return nil
+	}
+	return election
+}
+
 func (n *Node) leads(m *kmsg.MetadataResponse) error {
-	known := slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.options.NodeID })
-	if !known {
+	if !n.isListed(m) {
 		return fmt.Errorf("node %d is not among the %d brokers of its own metadata", n.options.NodeID, len(m.Brokers))
 	}
 	for _, t := range m.Topics {
