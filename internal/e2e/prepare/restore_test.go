@@ -225,6 +225,7 @@ func javaClients(l *lab) {
 	l.lose(2)
 	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.Output())
 	l.must(l.Node(2).Start(l.ctx))
+	p.reaches(codec.LatestTimestamp, end).must()
 	clients.awaitOutput(fmt.Sprintf("read %d ", end+60))
 	for offset, after := end, clients.Output()[before:]; offset < end+50; offset++ {
 		written := regexp.MustCompile(fmt.Sprintf(`(?m)^wrote (%d \d+)$`, offset)).FindStringSubmatch(after)
