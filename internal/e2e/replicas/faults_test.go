@@ -341,9 +341,14 @@ func consumerQuota(f *faulty) {
 		f.t.Errorf("the ISR of another topic shrank %d times", n)
 	}
 	if !f.alone() {
-		if n, err := f.Gate(2).Metric(f.ctx, "tiergate_sessions_ended_total", `reason="lookup_throttled"`); err != nil || n != 1 {
-			f.t.Errorf("%v connections were closed for the quota (error %v), want 1", n, err)
-		}
+		// The event loops bring this counter up to date only once a second.
+		f.await("one connection to be closed for the quota", func(ctx context.Context) error {
+			n, err := f.Gate(2).Metric(ctx, "tiergate_sessions_ended_total", `reason="lookup_throttled"`)
+			if err == nil && n != 1 {
+				err = fmt.Errorf("%v were closed, after the decisions %+v", n, f.decisions(2, all[0].topic))
+			}
+			return err
+		})
 		f.Gate(2).Kill() // which ends its pause
 		f.must(f.Gate(2).Start(f.ctx))
 	}
