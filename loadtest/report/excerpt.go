@@ -123,7 +123,7 @@ func (r *Run) verified() string {
 	}
 	if c.Sent+c.Received > 0 {
 		received := "received"
-		if c.Received > c.Sent+c.Duplicated+c.DuplicatesAllowed {
+		if c.Received > c.Sent+c.Duplicated+c.DuplicatesAllowed+c.Corrupt {
 			received = "received (consumers also read prefilled topics, or share a topic)"
 		}
 		add("%s records sent and %s "+received+": %s lost, %s duplicated, %s out of order, %s corrupt",

@@ -41,7 +41,7 @@ type Options struct {
 	JSON             bool          `name:"json" help:"Print one JSON object per line."`
 
 	Restore      bool     `group:"Partitions that have lost their replicas" help:"Restore partitions without a leader from remote storage. Also TIERGATE_RESTORE=true."`
-	Checked      []int32  `group:"Partitions that have lost their replicas" placeholder:"NODE" help:"With --restore, directly before a start: the ids of the nodes on which this command has run. Holds the broker back if a stopped broker is missing."`
+	Checked      *[]int32 `group:"Partitions that have lost their replicas" placeholder:"NODE" help:"With --restore, directly before a start: the ids of the nodes on which this command has run. Holds the broker back if a stopped broker is missing."`
 	DiscardLocal []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"With --restore: set these logs aside, although they have records that only this disk has. Also TIERGATE_DISCARD_LOCAL."`
 	AcceptLoss   []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"Let the broker start, although that can lose records of these partitions. Also TIERGATE_ACCEPT_LOSS."`
 
@@ -75,9 +75,9 @@ func (o *Options) flagsFor(p lookup.Partition) recovery.Flags {
 	}
 }
 
-// leavesOut reports whether --checked is given without a node.
+// leavesOut reports whether --checked is given without a node. An empty list, as from an empty variable, leaves out every node.
 func (o *Options) leavesOut(node int32) bool {
-	return len(o.Checked) > 0 && !slices.Contains(o.Checked, node)
+	return o.Checked != nil && !slices.Contains(*o.Checked, node)
 }
 
 // patternOf names a partition as Kafka's tools do. The form with a hyphen could also be the name of a topic.
@@ -112,7 +112,7 @@ func (o *Options) check() error {
 		return errors.New("--plan is for a broker that runs, and --restore and --replace for one that is stopped")
 	case len(o.Plan) > 0 && (o.Protect || len(o.DiscardLocal)+len(o.AcceptLoss) > 0):
 		return errors.New("--plan is for a broker that runs, and --protect, --discard-local and --accept-loss for one that is stopped")
-	case len(o.Checked) > 0 && !o.Restore:
+	case o.Checked != nil && !o.Restore:
 		return errors.New("--checked needs --restore")
 	case o.Broker.NodeID != nil && *o.Broker.NodeID < 0:
 		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.Broker.NodeID)

@@ -217,7 +217,7 @@ func (r *run) stepsToStart() []step {
 	start := step{Do: doStart, Nodes: []int32{r.broker.ID}, Text: "Start the broker."}
 	if len(stopped) > 0 && !r.options.Protect {
 		start.Text = fmt.Sprintf("THIS BROKER HAS START ORDER %d. %s", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
-		if len(r.options.Checked) == 0 {
+		if r.options.Checked == nil {
 			steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("START NO BROKER until this command has also run on %s, "+
 				"whose disks it cannot see from here.", nodeNames(stopped))})
 			start.Text += " Just before you start it, run this command here again, " +
@@ -245,7 +245,7 @@ func (r *run) stepsToStart() []step {
 
 var startOrderSentences = map[int]string{
 	recovery.StartToBeAsked: "Start it first. It will not lead by itself, but a later step may tell you to elect it.",
-	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. It has more than remote storage, and should lead.",
+	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. Its log was kept, and it should lead.",
 	recovery.StartRestored:  "Start it ONLY AFTER any brokers with order 1 or 2. Otherwise it leads, and they drop their newer records.",
 	recovery.StartToFollow:  "Start it last. It has nothing beyond remote storage, and will follow the leader.",
 }
