@@ -154,7 +154,8 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 		got := outcomes[tc.partition]
 		j := judgment{
 			testCase: tc, outcome: got, followed: followed[tc.partition], chosen: op.chosen[tc.partition], warned: op.warned[tc.partition],
-			omitsChecked: op.omitsChecked, control: func() *outcome { return tb.control(sc, cases)[tc.partition] },
+			omitsChecked: op.omitsChecked, skipped: op.skipped,
+			control: func() *outcome { return tb.control(sc, cases)[tc.partition] },
 		}
 		v, why := j.verdict()
 		if v == failed {

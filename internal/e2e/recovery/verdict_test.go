@@ -49,6 +49,8 @@ type judgment struct {
 	outcome *outcome
 	// These say what the operator did for the partition.
 	followed, chosen, warned, omitsChecked bool
+	// skipped is the node on which the operator ran nothing, or 0.
+	skipped int32
 	// control returns the outcome with Kafka alone. Its first call takes a run of the brokers.
 	control func() *outcome
 }
@@ -81,7 +83,7 @@ func (j judgment) verdict() (verdict, string) {
 		return asKafkaAlone, ""
 	case j.onlyHangs(worse):
 		return hanging, "" // The operator has run the abort that `tiergate replicas` prints with exit code 2.
-	case j.omitsChecked && j.onlyMissesMarker(worse):
+	case j.omitsChecked && j.onlyMissesMarker(j.skipped, worse):
 		return markerUnseen, ""
 	}
 	return failed, fmt.Sprintf("Worse than Kafka alone, without exit code 2: %q\n%sKafka alone:\n%s", worse, j.outcome, j.control())
@@ -97,10 +99,16 @@ func (tc testCase) withoutDoubtfulReplicas() testCase {
 	return tc
 }
 
-// onlyMissesMarker reports whether a disk has the marker of a transaction, and the only fault is that transaction's result.
-func (tc testCase) onlyMissesMarker(faults []fault) bool {
-	hasMarker := tc.crossing.hasMarker() && tc.recoverableEnd() > markerOffset
-	return hasMarker && len(faults) == 1 && (faults[0] == abortedDelivered(5) || faults[0] == notCommitted(5))
+// onlyMissesMarker reports whether only the skipped node has a transaction's marker, and the only fault is that transaction's result.
+func (tc testCase) onlyMissesMarker(skipped int32, faults []fault) bool {
+	seen := tc
+	for i, node := range replicaNodes {
+		if node == skipped {
+			seen.states[i] = absent
+		}
+	}
+	isUnseen := tc.crossing.hasMarker() && tc.recoverableEnd() > markerOffset && seen.recoverableEnd() <= markerOffset
+	return isUnseen && len(faults) == 1 && (faults[0] == abortedDelivered(5) || faults[0] == notCommitted(5))
 }
 
 // onlyHangs reports whether a disk has records of a transaction whose marker no disk has, and whether that explains all faults.
