@@ -75,7 +75,7 @@ func rules() []rule {
 			tests:  []string{"internal/lab/sim"},
 		},
 		{folder: "internal/lookup", ours: []string{"codec"}, others: []string{franz + "kmsg", franz + "kerr"}}, // for all but cores
-		{folder: "internal/logdir", others: []string{"golang.org/x/sys"}},
+		{folder: "cmd/tiergate/internal/broker/logdir", others: []string{"golang.org/x/sys"}},
 		{folder: "internal/upload", ours: []string{"codec"}, core: true},
 		{folder: "internal/replica", ours: []string{"codec", "rewrite", "cache/tiered"}, others: []string{franz + "kmsg", franz + "kerr"}},
 		{
@@ -83,9 +83,9 @@ func rules() []rule {
 			others: []string{franz + "kgo", franz + "kmsg", franz + "kerr"}, tests: []string{"internal/lab/sim"},
 		},
 		{folder: "internal/redirect", others: []string{"github.com/google/nftables", "github.com/mdlayher/netlink", "golang.org/x/sys"}},
-		{folder: "internal/netns", others: []string{"golang.org/x/sys"}},
+		{folder: "internal/lab/netns", others: []string{"golang.org/x/sys"}},
 		{
-			folder: "internal/lab/rebuildlab", ours: []string{"codec", "internal/netns", "internal/lab/replication", "internal/lab/authority", "loadtest/kafka"},
+			folder: "internal/lab/rebuildlab", ours: []string{"codec", "internal/lab/netns", "internal/lab/replication", "internal/lab/authority", "loadtest/kafka"},
 			others: []string{franz, "golang.org/x/sync"},
 		},
 		{
@@ -120,18 +120,18 @@ func rules() []rule {
 		command("internal/bootstrap", inner+"clusters"),
 		command("internal/check", inner+"bootstrap", inner+"clusters", inner+"listeners", inner+"terminal"),
 		command("internal/offsets", inner+"bootstrap", inner+"check", inner+"clusters", inner+"terminal"),
-		command("internal/replicas", inner+"bootstrap", inner+"offsets", inner+"terminal"),
-		command("internal/brokerfile", inner+"clusters"),
-		command("internal/placement", inner+"brokerfile", inner+"clusters", inner+"terminal"),
-		command("internal/policy", inner+"brokerfile", inner+"placement", inner+"terminal"),
-		command("internal/rebuild", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
-		command("internal/prepare", inner+"brokerfile", inner+"placement", inner+"policy", inner+"clusters", inner+"terminal"),
-		{folder: inner + "prepare/internal/recovery", core: true},
+		command("internal/broker/replicas", inner+"bootstrap", inner+"offsets", inner+"terminal"),
+		command("internal/broker/brokerfile", inner+"clusters"),
+		command("internal/broker/placement", inner+"broker/brokerfile", inner+"clusters", inner+"terminal"),
+		command("internal/broker/policy", inner+"broker/brokerfile", inner+"broker/placement", inner+"terminal"),
+		command("internal/broker/rebuild", inner+"broker/brokerfile", inner+"broker/placement", inner+"broker/policy", inner+"clusters", inner+"terminal"),
+		command("internal/broker/prepare", inner+"broker/recovery", inner+"broker/brokerfile", inner+"broker/placement", inner+"broker/policy", inner+"clusters", inner+"terminal"),
+		{folder: inner + "broker/recovery", core: true},
 		command("internal/admin", inner+"gateway", inner+"check", inner+"clusters", inner+"listeners", inner+"handover", inner+"host"),
 		{
 			folder: "internal/e2e", ours: []string{
 				"codec", "loadtest", "internal/lab/replication", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority", "internal/testkit",
-				"internal/netns", "internal/lab/rebuildlab", "internal/redirect", "internal/logdir", "internal/lab/clientrecovery",
+				"internal/lab/netns", "internal/lab/rebuildlab", "internal/redirect", "cmd/tiergate/internal/broker/logdir", "internal/lab/clientrecovery",
 				"rewrite", // its list of addresses beside Kafka's definitions
 			},
 			others: []string{franz, "golang.org/x/sync", "golang.org/x/sys"},
@@ -162,7 +162,7 @@ func rules() []rule {
 		{
 			folder: "loadtest", ours: append([]string{
 				"codec", "upstream/login", "loadtest", "internal/lab/replication", "internal/number", "internal/lab/sim", "internal/lab/tierlog", "internal/lab/authority",
-				"internal/netns", "internal/lab/rebuildlab",
+				"internal/lab/netns", "internal/lab/rebuildlab",
 			}, input()...),
 			others: []string{
 				franz, prometheus, "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/time", procfs,
@@ -184,7 +184,7 @@ func command(folder string, application ...string) rule {
 		ours: slices.Concat(application, input(), []string{
 			"codec", "rewrite", "cache", "upstream", "proxy", "config", "cmd/tiergate/certs", "cmd/tiergate/output", "cmd/tiergate/status",
 			"internal/identity", "internal/limits", "internal/number", "internal/program", "internal/upload", "internal/replica",
-			"internal/survey", "internal/redirect", "internal/logdir", "internal/lockout",
+			"internal/survey", "internal/redirect", "cmd/tiergate/internal/broker/logdir", "internal/lockout",
 		}),
 		others: []string{
 			franz + "kgo", franz + "kmsg", franz + "kerr", franz + "kversion", prometheus, model, procfs, "github.com/alecthomas/kong",

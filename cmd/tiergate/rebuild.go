@@ -4,7 +4,7 @@
 package main
 
 import (
-	"tiergate/cmd/tiergate/internal/rebuild"
+	"tiergate/cmd/tiergate/internal/broker/rebuild"
 	"tiergate/internal/program"
 )
 

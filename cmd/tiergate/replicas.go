@@ -6,7 +6,7 @@ package main
 import (
 	"context"
 
-	"tiergate/cmd/tiergate/internal/replicas"
+	"tiergate/cmd/tiergate/internal/broker/replicas"
 )
 
 // ReplicasCmd is `tiergate replicas`.

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"testing"
 
-	"tiergate/internal/netns"
+	"tiergate/internal/lab/netns"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"tiergate/internal/netns"
+	"tiergate/internal/lab/netns"
 )
 
 // socket is what ss shows of a TCP connection.

@@ -65,7 +65,7 @@ func TestDockerWrapper(t *testing.T) {
 		Mounted               string
 		Variables, Properties map[string]string
 	}
-	content, err := os.ReadFile("../../../cmd/tiergate/internal/brokerfile/testdata/apache.json")
+	content, err := os.ReadFile("../../../cmd/tiergate/internal/broker/brokerfile/testdata/apache.json")
 	l.must(err)
 	l.must(json.Unmarshal(content, &sample))
 	jars, err := kafka.Fetch(l.ctx, kafka.Kafka41, nil)

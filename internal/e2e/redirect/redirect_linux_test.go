@@ -21,7 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"tiergate/internal/netns"
+	"tiergate/internal/lab/netns"
 	"tiergate/internal/redirect"
 )
 

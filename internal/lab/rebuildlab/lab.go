@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/netns"
 	"tiergate/internal/lab/replication"
-	"tiergate/internal/netns"
 	"tiergate/loadtest/kafka"
 )
 

@@ -1,0 +1,191 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/broker/logdir"
+	"tiergate/cmd/tiergate/internal/broker/policy"
+	"tiergate/internal/lookup"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+	"tiergate/internal/replica"
+)
+
+// Reasons that only this command has.
+const (
+	noLeader        policy.Reason = "no_leader"
+	leaderDamaged   policy.Reason = "leader_damaged"
+	metadataHidden  policy.Reason = "metadata_denied"
+	keptLocal       policy.Reason = "kept_local"
+	mayLead         policy.Reason = "eligible_leader"
+	hasPartitionDir policy.Reason = "has_folder"
+	notWritten      policy.Reason = "not_written"
+	noLogDirChoice  policy.Reason = "log_dir_refused"
+)
+
+var sentences = map[policy.Reason]string{
+	noLeader:        "it has no leader",
+	leaderDamaged:   "its leader lacks the leader epochs of the remote log; \"tiergate replicas\" shows the repair",
+	keptLocal:       "--keep-local keeps all that it would copy",
+	mayLead:         "Kafka may elect this replica, so its log stays",
+	hasPartitionDir: "the broker has a directory for it",
+	notWritten:      "the run ended before its directory was written",
+	noLogDirChoice:  "the broker did not accept a log directory for it",
+	metadataHidden:  "the principal lacks DESCRIBE on __remote_log_metadata, so it is not known whether skipped records could be found",
+	policy.Reason(replica.AbortedTransaction.String()): "the replica would start inside an aborted transaction",
+	policy.Reason(replica.LaggingReplica.String()):     "another replica is down or still copying, so a full copy is the safe choice",
+}
+
+func sentence(why policy.Reason) string { return cmp.Or(sentences[why], why.Sentence()) }
+
+// candidate is a replica that may be prepared.
+type candidate struct {
+	// Facts have the start as Pending.
+	policy.Facts
+	// old is the partition directory that it would replace, or nil.
+	old *logdir.PartitionDir
+	// dir is the log directory that it must go to; nil: any.
+	dir *logdir.Dir
+	// why it is left to Kafka; empty if log is set.
+	why policy.Reason
+	log logdir.Log
+	// again: the reason may pass within seconds.
+	again bool
+	// partitionDir is set once it is written.
+	partitionDir *logdir.PartitionDir
+}
+
+func (c *candidate) id() lookup.Partition { return c.Partition }
+
+// prepareAll decides and writes. Partitions that may be ready soon are looked up again until --wait is over.
+// place may change a candidate before it is decided.
+func (r *run) prepareAll(ctx context.Context, partitions []*partition, place func(*candidate) error) error {
+	deadline := time.Now().Add(r.options.Wait)
+	for len(partitions) > 0 {
+		all, err := r.decide(ctx, partitions, place)
+		if err != nil {
+			return err
+		}
+		var final, again []*candidate
+		for _, c := range all {
+			if c.again && time.Now().Before(deadline) {
+				again = append(again, c)
+			} else {
+				final = append(final, c)
+			}
+		}
+		r.candidates = append(r.candidates, final...)
+		if err := r.write(ctx, final); err != nil || len(again) == 0 {
+			return err
+		}
+		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
+			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
+				sentence(again[0].why)))
+		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
+			return err
+		}
+		partitions = partitions[:0:0]
+		for _, c := range again {
+			if p := r.metadata.partitions[c.Partition]; p != nil {
+				partitions = append(partitions, p)
+			}
+		}
+	}
+	return nil
+}
+
+// decide returns a candidate for each of the sorted partitions.
+func (r *run) decide(ctx context.Context, partitions []*partition, place func(*candidate) error) ([]*candidate, error) {
+	limited, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	defer program.Waiting(r.display.stderr, func() string { return "the leaders of " + program.Count(len(partitions), "partition") })()
+	v := r.metadata.view(r.broker.ID, partitions)
+	facts, configs := policy.Gather(limited, r.cluster, v, v.Replicas), r.cluster.Configs(limited, topicsOf(partitions))
+	all, byLeader := make([]*candidate, len(facts)), map[int32][]*candidate{}
+	for i, f := range facts {
+		f.Config = configs[f.Topic]
+		f.End = 0
+		f.OwnBytes = 0
+		c := &candidate{Facts: f}
+		if err := place(c); err != nil {
+			return nil, err
+		}
+		all[i] = c
+		if c.why == "" {
+			r.applyPolicy(c)
+		}
+		if c.why == "" {
+			byLeader[c.Leader] = append(byLeader[c.Leader], c)
+		}
+	}
+	var leaders sync.WaitGroup
+	for leader, led := range byLeader {
+		leaders.Go(func() { r.findStarts(limited, leader, led) })
+	}
+	leaders.Wait()
+	return all, ctx.Err()
+}
+
+func (r *run) applyPolicy(c *candidate) {
+	c.why = r.options.policy().Against(&c.Facts)
+	switch {
+	case c.why == policy.NotKnown && c.Leader < 0:
+		c.why = noLeader
+	case c.why == policy.NotKnown:
+		c.again = true
+	case c.why == policy.NoUploadKnown: // a leader that has just started knows of none for up to 30 s
+		c.again = c.LocalStart > c.LogStart || c.LeaderBytes > c.Config.SegmentBytes
+	}
+}
+
+// target describes the broker to the safety rule.
+func (r *run) target() replica.Target {
+	return replica.Target{Node: r.broker.ID, OtherMetadataManager: r.hasOtherMetadataManager()}
+}
+
+// hasOtherMetadataManager reports whether the broker keeps the metadata of remote segments outside __remote_log_metadata.
+func (r *run) hasOtherMetadataManager() bool {
+	manager := strings.TrimSpace(r.broker.Properties["remote.log.metadata.manager.class.name"])
+	return manager != "" && manager != topicBasedManager
+}
+
+// findStarts applies --keep-local and the safety rule to the candidates of one leader.
+func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
+	r.options.KeepLocal.lower(ctx, r.cluster.Client.Broker(int(leader)), led)
+	var open []*candidate
+	var wanted []replica.Wanted
+	for _, c := range led {
+		switch {
+		case c.Pending < 0:
+			c.why, c.again = policy.NotKnown, true
+		case c.Pending <= max(c.LocalStart, c.End):
+			c.why = keptLocal
+		default:
+			open, wanted = append(open, c), append(wanted, replica.Wanted{Partition: c.Partition, Latest: c.Pending})
+		}
+	}
+	for i, found := range replica.DecideExact(ctx, r.cluster.Cluster, leader, r.target(), wanted) {
+		switch c := open[i]; {
+		case errors.Is(found.Err, replica.ErrLeaderLacksEpochs):
+			c.why = leaderDamaged
+		case errors.Is(found.Err, replica.ErrMetadataDenied):
+			c.why = metadataHidden
+		case found.Outcome != replica.Skipped:
+			c.why = policy.Reason(found.Outcome.String())
+			c.again = found.Outcome == replica.Failed || found.Outcome == replica.Timeout
+		default:
+			c.Pending = found.Start
+			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start, Epochs: found.Epochs}
+			r.applyPolicy(c) // a start that has moved back saves less
+		}
+	}
+}

@@ -1,0 +1,285 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/broker/logdir"
+	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/codec"
+	"tiergate/internal/lookup"
+	"tiergate/internal/program"
+)
+
+const (
+	// topicBasedManager is the default remote.log.metadata.manager.class.name, the only one whose records tiergate reads.
+	topicBasedManager = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
+	// routineTimeout bounds the lookups that only confirm what an ordinary start assumes anyway.
+	routineTimeout = 5 * time.Second
+)
+
+var errMoving = errors.New("it has a second directory, as during a move between log directories: remove the one that is not needed")
+
+// judgment is what is known and decided of one replica that could lose records when the broker starts.
+type judgment struct {
+	*partition
+	recovery.Decision
+	facts recovery.Facts
+	// partitionDir is nil if the broker has none. loadErr says why it cannot be read.
+	partitionDir *logdir.PartitionDir
+	loadErr      error
+	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
+	remote  remoteLog
+	refusal reason
+	// leaderSays is valid if the partition has a leader.
+	leaderSays leaderResponse
+	// done means that the action was carried out. keptIn is where the old directory went.
+	done   bool
+	keptIn string
+}
+
+// judge gathers the facts for package recovery, and returns its decisions in order. It changes nothing.
+func (r *run) judge(ctx context.Context, partitions []*partition) ([]*judgment, error) {
+	var leaderless, led []*judgment
+	for _, p := range partitions {
+		j := &judgment{partition: p, partitionDir: r.dirs.PartitionDir(p.Partition)}
+		j.facts.Flags = r.options.flagsFor(p.Partition)
+		switch {
+		case p.leader < 0:
+			leaderless = append(leaderless, j)
+		case p.leader != r.broker.ID && j.partitionDir != nil && (j.facts.Restore || startsAtItsEnd(j.partitionDir)):
+			led = append(led, j)
+		}
+	}
+	loader := r.dirs.Loader()
+	all := slices.Concat(r.judgeLeaderless(ctx, loader, leaderless), r.judgeFollowers(ctx, loader, led))
+	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
+	return all, ctx.Err()
+}
+
+// startsAtItsEnd reports whether a log is like those that tiergate writes: all of its records are in remote storage.
+func startsAtItsEnd(pd *logdir.PartitionDir) bool {
+	end, recordless := pd.Recordless()
+	return recordless && end > 0
+}
+
+func (r *run) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
+	if len(all) == 0 {
+		return nil
+	}
+	r.addClaims(ctx, all)
+	// Outside a restore, an existing log matters only if Kafka may elect it.
+	all = slices.DeleteFunc(all, func(j *judgment) bool { return j.partitionDir != nil && !j.facts.Restore && !j.facts.MayLead() })
+	r.addRemoteLogs(ctx, loader, all)
+	r.addLocalLogs(ctx, loader, all)
+	r.askOthers(ctx, all)
+	for _, j := range all {
+		j.decide(func() recovery.Decision { return recovery.Decide(j.facts) })
+	}
+	return all
+}
+
+// decide takes a decision. A log that has two directories cannot be replaced in one step, so it counts as unreadable then.
+func (j *judgment) decide(decision func() recovery.Decision) {
+	j.Decision = decision()
+	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving {
+		j.loadErr = errMoving
+		j.facts.Local = recovery.Local{Presence: recovery.CannotRead}
+		j.facts.DiscardLocal = false
+		j.Decision = decision()
+	}
+}
+
+// addClaims adds whom Kafka may elect, and what the topics' configs say.
+func (r *run) addClaims(ctx context.Context, all []*judgment) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	configs := r.cluster.Configs(ctx, topicsOf(all))
+	eligible, err := describeEligible(ctx, r.cluster.Client, topicsOf(all))
+	var hasMetadata, leadsMetadata bool
+	for _, j := range all {
+		for _, node := range j.replicas {
+			claim := claimOf(node, j.partition, eligible[j.Partition], err == nil)
+			if node == r.broker.ID {
+				j.facts.Claim = claim
+			} else {
+				j.facts.Others = append(j.facts.Others, recovery.Replica{Node: node, Claim: claim, Running: r.metadata.lists(node)})
+			}
+		}
+		config := configs[j.Topic]
+		j.facts.Unclean = config.Unclean || config.Err != nil
+		r.refuseByConfig(j, config)
+		r.markUnchecked(j)
+		if j.Topic == codec.RemoteLogMetadata && j.partitionDir != nil && j.partitionDir.HasTopic(j.topicID) {
+			hasMetadata = true
+			leadsMetadata = leadsMetadata || j.facts.MayLead()
+		}
+	}
+	for _, j := range all {
+		j.facts.HasMetadata = hasMetadata
+		j.facts.LeadsMetadata = leadsMetadata
+	}
+}
+
+// markUnchecked marks the stopped replicas of a partition to restore that --checked leaves out.
+func (r *run) markUnchecked(j *judgment) {
+	if !j.facts.Restore || j.refusal == notTiered {
+		return
+	}
+	for i, other := range j.facts.Others {
+		j.facts.Others[i].Unchecked = !other.Running && r.options.leavesOut(other.Node)
+	}
+}
+
+// claimOf returns a node's claim to lead. If the eligible leader replicas are not known, every replica may be among them.
+func claimOf(node int32, p *partition, eligible eligibleReplicas, known bool) recovery.Claim {
+	switch {
+	case slices.Contains(p.isr, node) || len(p.replicas) == 1:
+		return recovery.InSync
+	case !known || slices.Contains(eligible.current, node):
+		return recovery.Eligible
+	case slices.Contains(eligible.lastKnown, node):
+		return recovery.LastKnownLeader
+	}
+	return recovery.NoClaim
+}
+
+// refuseByConfig notes why the remote log of a partition cannot be read, if the configs tell.
+func (r *run) refuseByConfig(j *judgment, config placement.TopicConfig) {
+	switch {
+	case codec.NeverTiered(j.Topic), config.Err == nil && !config.Tiered:
+		j.refusal = notTiered
+	case config.Err != nil:
+		j.refusal = noConfig
+		j.remote.err = config.Err
+	case r.hasOtherMetadataManager():
+		j.refusal = otherManager
+	}
+}
+
+// addRemoteLogs reads the remote logs that can change a decision.
+func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
+	var wanted []*partition
+	routine := true
+	for _, j := range all {
+		hasRunningOthers := len(j.facts.Stopped()) < len(j.facts.Others)
+		switch {
+		case j.refusal != "":
+		case j.partitionDir == nil && !j.facts.Restore && (!j.facts.MayLead() || !hasRunningOthers):
+			j.refusal = r.notRestoredBecause()
+		default:
+			wanted = append(wanted, j.partition)
+			routine = routine && !j.facts.Restore && j.partitionDir != nil && hasRecords(j.partitionDir)
+		}
+	}
+	reader := &metadataReader{run: r, maxSegments: maxSegments}
+	if routine {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, routineTimeout)
+		defer cancel()
+	} else {
+		reader.own = ownMetadata(ctx, loader, all)
+	}
+	logs := reader.readAll(ctx, wanted)
+	for _, j := range all {
+		if j.refusal == "" {
+			j.remote = logs[j.Partition]
+			j.refusal = refusalOf(j.remote.err)
+		}
+		j.facts.Remote = recovery.Remote{Knowledge: knowledgeOf(j.refusal), FirstSegmentEnd: j.remote.FirstSegmentEnd}
+		j.facts.Remote.End = j.remote.End
+		for _, e := range j.remote.Epochs {
+			j.facts.Remote.Epochs = append(j.facts.Remote.Epochs, recovery.Epoch(e))
+		}
+	}
+}
+
+// ownMetadata returns the broker's own logs of the metadata topic that Kafka is waiting for. They have all committed records,
+// and no other broker can serve them before this one has started.
+func ownMetadata(ctx context.Context, loader *logdir.Loader, all []*judgment) map[lookup.Partition]*judgment {
+	own := map[lookup.Partition]*judgment{}
+	for _, j := range all {
+		if j.Topic != codec.RemoteLogMetadata || j.facts.Claim < recovery.Eligible || j.partitionDir == nil || j.partitionDir.Moving {
+			continue
+		}
+		j.load(ctx, loader, math.MaxInt64)
+		// An empty log may be that of a wiped broker, and says nothing.
+		if local := j.facts.Local; local.End > 0 && local.LogStart == 0 && local.FirstRecord == 0 {
+			own[j.Partition] = j
+		}
+	}
+	return own
+}
+
+func hasRecords(pd *logdir.PartitionDir) bool {
+	_, recordless := pd.Recordless()
+	return !recordless
+}
+
+func (r *run) notRestoredBecause() reason {
+	if r.options.Restore {
+		return notChosen
+	}
+	return notRequested
+}
+
+func (r *run) addLocalLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
+	r.display.beginStep()
+	for i, j := range all {
+		r.display.slowProgress("loading", i, len(all), func() string { return "Reading " + program.Count(len(all)-i, "more local log") + "." })
+		// Outside a restore, only damage below the end of the remote log changes a decision.
+		verifyBelow := j.facts.Remote.End
+		if j.facts.Restore && j.refusal != notTiered {
+			verifyBelow = math.MaxInt64
+		}
+		j.load(ctx, loader, verifyBelow)
+	}
+}
+
+func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow int64) {
+	j.facts.Local = recovery.Local{Presence: recovery.NotFound}
+	if j.partitionDir == nil {
+		return
+	}
+	log, err := loader.Load(ctx, j.partitionDir, j.topicID, verifyBelow)
+	if errors.Is(err, logdir.ErrDiscarded) {
+		return
+	} else if err != nil {
+		j.facts.Local.Presence = recovery.CannotRead
+		j.loadErr = err
+		return
+	}
+	j.facts.Local = recovery.Local{
+		Presence: recovery.Found, History: recovery.History{End: log.End}, LogStart: log.LogStart, FirstRecord: log.FirstRecord,
+		Unused: j.partitionDir.Unused(), CleanShutdown: log.CleanShutdown,
+	}
+	for _, e := range log.Epochs {
+		j.facts.Local.Epochs = append(j.facts.Local.Epochs, recovery.Epoch(e))
+	}
+}
+
+// judgeFollowers compares logs with those of their leaders. It returns only the ones that a leader contradicts.
+func (r *run) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
+	for _, j := range all {
+		j.load(ctx, loader, 0)
+	}
+	withEpochs := slices.DeleteFunc(slices.Clone(all), func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
+	responses := r.askLeaders(ctx, withEpochs)
+	for _, j := range all {
+		j.leaderSays = responses[j.Partition]
+		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })
+		j.Nodes = []int32{j.leader}
+	}
+	return slices.DeleteFunc(all, func(j *judgment) bool { return j.Action == recovery.None && j.Problem == recovery.NoProblem })
+}
+
+func (j *judgment) row(at int64) lookup.Row {
+	return lookup.Row{Partition: j.Partition, LeaderEpoch: -1, At: at}
+}

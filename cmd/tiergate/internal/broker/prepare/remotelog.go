@@ -1,0 +1,237 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cache/tiered"
+	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/codec"
+	"tiergate/internal/lookup"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+)
+
+const (
+	// maxSegments bounds the memory of a restore to about 75 MB. With more, the metadata is read for fewer partitions at a time.
+	maxSegments = 500_000
+	// fetchLimit bounds one response.
+	fetchLimit = 1 << 20
+	// fetchTries is how often in a row a partition of the metadata topic may fail: its leader may be changing.
+	fetchTries = 5
+)
+
+var (
+	errUnreadable      = errors.New("a record cannot be read")
+	errNoMetadataTopic = fmt.Errorf("the cluster has no topic %s, or the principal may not describe it", codec.RemoteLogMetadata)
+	errHeadLost        = errors.New("its first records are deleted")
+)
+
+// remoteLog is what remote storage has of a partition, or why that is not known.
+type remoteLog struct {
+	tiered.Log
+	err error
+}
+
+// metadataReader reads __remote_log_metadata once, a partition at a time. The proxy's reader cannot be used for this: it
+// needs every partition of that topic, and some may be offline here.
+type metadataReader struct {
+	*run
+	maxSegments int
+	// own are the partitions of the metadata topic that are read from the broker's disk.
+	own map[lookup.Partition]*judgment
+	// read and total count records, for the progress.
+	read, total int
+	logs        map[lookup.Partition]remoteLog
+}
+
+// readAll returns a result for each partition.
+func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[lookup.Partition]remoteLog {
+	m.logs = map[lookup.Partition]remoteLog{}
+	sources := m.metadata.where(func(p *partition) bool { return p.Topic == codec.RemoteLogMetadata })
+	if len(sources) == 0 {
+		m.fail(wanted, errNoMetadataTopic)
+		return m.logs
+	}
+	bySource := make([][]*partition, len(sources))
+	for _, p := range wanted {
+		i := tiered.MetadataPartition(p.topicID, p.Index, len(sources))
+		bySource[i] = append(bySource[i], p)
+	}
+	ends := make([]int64, len(sources))
+	errs := make([]error, len(sources))
+	var lookups sync.WaitGroup
+	for i, source := range sources {
+		if len(bySource[i]) == 0 {
+			continue
+		}
+		if own := m.own[source.Partition]; own != nil {
+			ends[i] = own.facts.Local.End
+			continue
+		}
+		lookups.Go(func() {
+			errs[i] = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
+				ends[i], err = committedEnd(ctx, leader, source.Partition)
+				return err
+			})
+		})
+	}
+	lookups.Wait()
+	for _, end := range ends {
+		m.total += int(end)
+	}
+	for i, source := range sources {
+		if errs[i] != nil {
+			m.fail(bySource[i], fmt.Errorf("%s: %w", source, errs[i]))
+		} else if len(bySource[i]) > 0 {
+			m.readFor(ctx, source, ends[i], bySource[i])
+		}
+	}
+	return m.logs
+}
+
+func (m *metadataReader) fail(partitions []*partition, err error) {
+	for _, p := range partitions {
+		m.logs[p.Partition] = remoteLog{err: err}
+	}
+}
+
+// retry calls f with the leader of a partition of the metadata topic.
+func (m *metadataReader) retry(ctx context.Context, source *partition, f func(context.Context, kmsg.Requestor) error) error {
+	for try := 1; ; try++ {
+		if source.leader < 0 {
+			return errors.New("it has no leader")
+		}
+		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
+		err := f(limited, m.cluster.Client.Broker(int(source.leader)))
+		cancel()
+		mayPass := refusalOf(err) == metadataOffline || refusalOf(err) == metadataStalled
+		if !mayPass || try == fetchTries || program.Sleep(ctx, 2*lookEvery) != nil {
+			return err
+		}
+		if now, err := describe(ctx, m.cluster.Client, []string{source.Topic}); err == nil && now.partitions[source.Partition] != nil {
+			source.leader = now.partitions[source.Partition].leader
+		}
+	}
+}
+
+// committedEnd returns the high watermark. No broker has acted on the records above it, since they were not acknowledged.
+// A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
+func committedEnd(ctx context.Context, leader kmsg.Requestor, source lookup.Partition) (int64, error) {
+	offset := func(timestamp int64) (int64, error) {
+		found, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows([]lookup.Partition{source}, timestamp))
+		if err != nil {
+			return 0, err
+		}
+		if !found[0].Known() {
+			return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
+		}
+		return found[0].Offset, nil
+	}
+	start, err := offset(codec.EarliestTimestamp)
+	if err != nil {
+		return 0, err
+	}
+	if start > 0 {
+		return 0, fmt.Errorf("%w: it begins at offset %d", errHeadLost, start)
+	}
+	return offset(codec.LatestTimestamp)
+}
+
+// readFor reads one partition of the metadata topic up to an end, for partitions whose records it has.
+func (m *metadataReader) readFor(ctx context.Context, source *partition, end int64, partitions []*partition) {
+	segments := tiered.NewSegments(m.maxSegments)
+	for _, p := range partitions {
+		segments.Choose(p.topicID, p.Index)
+	}
+	read := m.fetchAll
+	if m.own[source.Partition] != nil {
+		read = m.readOwn
+	}
+	before := m.read
+	err := read(ctx, source, end, segments)
+	switch half := len(partitions) / 2; {
+	case errors.Is(err, tiered.ErrFull) && half > 0:
+		m.total += int(end) + m.read - before
+		m.readFor(ctx, source, end, partitions[:half])
+		m.readFor(ctx, source, end, partitions[half:])
+	case err != nil:
+		m.fail(partitions, fmt.Errorf("%s: %w", source, err))
+	default:
+		for _, p := range partitions {
+			log, err := segments.Log(p.topicID, p.Index)
+			m.logs[p.Partition] = remoteLog{log, err}
+		}
+	}
+}
+
+func (m *metadataReader) fetchAll(ctx context.Context, source *partition, end int64, segments *tiered.Segments) (err error) {
+	for next := int64(0); next < end && err == nil; {
+		from := next
+		err = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
+			next, err = fetchInto(ctx, leader, source, next, segments)
+			return err
+		})
+		m.advance(min(next, end) - from)
+	}
+	return err
+}
+
+func (m *metadataReader) readOwn(ctx context.Context, source *partition, end int64, segments *tiered.Segments) error {
+	var next int64
+	return m.own[source.Partition].partitionDir.ReadBatches(end, func(batch []byte) (err error) {
+		from := next
+		next, err = apply(&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, from, segments)
+		m.advance(next - from)
+		return cmp.Or(err, ctx.Err())
+	})
+}
+
+func (m *metadataReader) advance(records int64) {
+	m.read += int(records)
+	m.display.slowProgress("reading", m.read, m.total, func() string {
+		return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(m.read), number.Grouped(m.total), codec.RemoteLogMetadata)
+	})
+}
+
+// fetchInto applies the records of one response, and returns the offset after them.
+func fetchInto(ctx context.Context, leader kmsg.Requestor, source *partition, from int64, segments *tiered.Segments) (int64, error) {
+	rows := lookup.Rows([]lookup.Partition{source.Partition}, from)
+	fetched, err := lookup.Fetch(ctx, leader, func(string) [16]byte { return source.topicID }, rows, fetchLimit)
+	if err == nil {
+		err = fetched[0].Err
+	}
+	if err != nil {
+		return from, err
+	}
+	next, err := apply(&fetched[0].FetchResponseTopicPartition, from, segments)
+	if err == nil && next <= from {
+		err = fmt.Errorf("its leader delivers nothing from offset %d on", from)
+	}
+	return max(next, from), err
+}
+
+// apply applies the records from an offset on, and returns the offset after them.
+func apply(batches *kmsg.FetchResponseTopicPartition, from int64, segments *tiered.Segments) (int64, error) {
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, batches, kgo.DefaultDecompressor(), nil)
+	if got.Err != nil {
+		return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, next, got.Err)
+	}
+	for _, record := range got.Records {
+		if err := segments.Apply(record.Value); errors.Is(err, tiered.ErrFull) {
+			return from, err
+		} else if err != nil {
+			return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, record.Offset, err)
+		}
+	}
+	return next, nil
+}

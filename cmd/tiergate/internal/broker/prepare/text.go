@@ -1,0 +1,156 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/broker/policy"
+	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+	"tiergate/internal/survey"
+)
+
+// maxRows bounds a list that people read. --json has all of it.
+const maxRows = 200
+
+// doubtSentences explain the states for which this command does not use survey.State.Sentence.
+var doubtSentences = map[string]string{
+	string(survey.Unreadable): "the broker CANNOT READ it from remote storage: see its log",
+	canceled:                  "its reassignment was canceled",
+	topicDeleted:              "its topic was deleted",
+	wrongTopic:                "its topic was deleted and created again, and the broker has opened the old directory: restart the broker",
+}
+
+// text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
+func (r *run) text(plan []policy.Planned) string {
+	res := r.result
+	problems := r.problemsText()
+	details := res.restoredText() + r.localLogsText() + r.changesText()
+	switch {
+	case res.DryRun && len(plan) > 0:
+		details = policy.PlanText(res.Node, plan, r.display.size(), sentence) + details
+	case len(plan) > 0 && res.InSync == nil:
+		details = r.earlierText() + res.preparedText() + details
+	}
+	if res.DryRun && len(plan) == 0 && problems+details != "" {
+		details += "Nothing was changed.\n"
+	}
+	isIdle := len(plan) == 0 && problems+details == ""
+	switch {
+	case isIdle && res.End == endComplete && (!r.options.Restore || len(r.judgments) == 0):
+		return res.nothingText(r.options) + r.uncomparedText()
+	case len(r.options.Plan) > 0 && !res.DryRun:
+		return details + res.arrivalText(commandIndent+r.checkCommand()+"\n")
+	case res.HeldBack && r.inPod():
+		return problems + r.stepsText() + details
+	case res.HeldBack && details != "":
+		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) + details + problems + r.stepsText()
+	case res.finished || res.HeldBack:
+		return details + problems + r.stepsText()
+	case isIdle && r.options.Protect:
+		return "" // The error says all.
+	}
+	return details + problems + "The run did not finish. Each partition directory is whole or absent, and another run does the rest.\n"
+}
+
+// earlierText counts the directories of an earlier run, so that a repeated run does not read as if nothing was saved.
+func (r *run) earlierText() string {
+	if len(r.options.Plan) > 0 {
+		return ""
+	}
+	earlier := r.replicas(func(p *partition) bool {
+		pd := r.dirs.PartitionDir(p.Partition)
+		return p.leader >= 0 && pd != nil && !r.lacksLog(p) && startsAtItsEnd(pd) && pd.Unused()
+	})
+	earlier = slices.DeleteFunc(earlier, func(p *partition) bool {
+		_, isCandidate := slices.BinarySearchFunc(r.candidates, p.Partition, (*candidate).Compare)
+		return isCandidate
+	})
+	if len(earlier) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("An earlier run has prepared %s.\n", program.Count(len(earlier), "replica"))
+}
+
+// uncomparedText admits that logs without a leader were trusted, as is normal while a whole cluster starts.
+func (r *run) uncomparedText() string {
+	trusted := r.judgmentsWhere(func(j *judgment) bool { return j.State == recovery.Unverified })
+	if len(trusted) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s without a leader could not be compared with remote storage, whose metadata is not available.\n",
+		program.Count(len(trusted), "log"))
+}
+
+// countDirectories is program.Count for a noun whose plural is not regular. adjective is empty, or ends with a space.
+func countDirectories(n int, adjective string) string {
+	if n == 1 {
+		return "1 " + adjective + "directory"
+	}
+	return fmt.Sprintf("%d %sdirectories", n, adjective)
+}
+
+func (res *result) nothingText(o *Options) string {
+	switch {
+	case len(o.Plan) > 0:
+		return fmt.Sprintf("Nothing to do: the plan brings no new replica to node %d.\n", res.Node)
+	case res.Replicas == 0:
+		return fmt.Sprintf("Nothing to do: node %d has no replicas. Start it, and then use --plan before a reassignment.\n", res.Node)
+	}
+	return fmt.Sprintf("Nothing to do: node %d has a directory for each replica (%d).\n", res.Node, res.Replicas)
+}
+
+func (res *result) preparedText() string {
+	text := fmt.Sprintf("Node %d: %s prepared", res.Node, program.Count(len(res.Prepared), "replica"))
+	if n := len(slices.DeleteFunc(slices.Clone(res.Prepared), func(p prepared) bool { return !p.Replaced })); n > 0 {
+		text += fmt.Sprintf(", %d in place of an old log", n)
+	}
+	if res.SavedBytes > 0 {
+		text += fmt.Sprintf(". That saves about %s", number.Bytes(res.SavedBytes))
+	}
+	if res.CopiedBytes != nil {
+		text += fmt.Sprintf(". About %s remain to copy", number.Bytes(*res.CopiedBytes))
+	}
+	text += ".\n"
+	if len(res.NotPrepared) == 0 {
+		return text
+	}
+	var why terminal.Groups
+	for _, p := range res.NotPrepared {
+		why.Add(sentence(p.Reason), p.id().String())
+	}
+	return text + fmt.Sprintf("%s left to Kafka:\n%s", program.Count(len(res.NotPrepared), "replica"), why)
+}
+
+func (res *result) arrivalText(check string) string {
+	var out strings.Builder
+	if res.InSync != nil {
+		fmt.Fprintf(&out, "Node %d has %d of %s in sync, after %.1f s.\n",
+			res.Node, *res.InSync, program.Count(res.Replicas, "new replica"), res.Seconds)
+	}
+	if n := len(res.Removed); n > 0 {
+		fmt.Fprintf(&out, "Removed %s.\n", countDirectories(n, "unused "))
+	}
+	var why terminal.Groups
+	for _, d := range res.Doubts {
+		why.Add(cmp.Or(doubtSentences[d.State], survey.State(d.State).Sentence()), d.id().String())
+	}
+	switch {
+	case len(res.Doubts) > 0:
+		fmt.Fprintf(&out, "NOT VERIFIED, %s:\n%sThis shows their state:\n%s", program.Count(len(res.Doubts), "replica"), why, check)
+	case res.End != endComplete:
+		out.WriteString("The run ended before it had verified the replicas. This verifies those that are in sync:\n" + check)
+	case res.RemoteRead:
+		out.WriteString("They are intact, and the broker has read a sample of them from remote storage.\n")
+	default:
+		out.WriteString("None of them has records that are only in remote storage.\n")
+	}
+	return out.String()
+}

@@ -1,0 +1,166 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package rebuild
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/cmd/tiergate/internal/broker/policy"
+	"tiergate/internal/lookup"
+	"tiergate/internal/replica"
+	"tiergate/internal/survey"
+)
+
+const mib = 1 << 20
+
+// moves is a mover with three partitions, of which number 1 has the least to lose.
+type moves struct {
+	*mover
+	t      *testing.T
+	clock  time.Time
+	fenced bool
+}
+
+func newMoves(t *testing.T) *moves {
+	m := &moves{t: t, clock: time.Unix(1e9, 0)}
+	m.mover = &mover{self: 3, note: func(string) {}, now: func() time.Time { return m.clock }, histories: map[lookup.Partition]*history{}}
+	m.lookUp = func(_ context.Context, all []*policy.Facts) map[lookup.Partition]bool {
+		for _, f := range all {
+			f.Config, f.LeaderBytes, f.OwnBytes = placement.TopicConfig{Tiered: true, SegmentBytes: 10 * mib}, 1000*mib, (f.End-f.LocalStart)*mib
+			f.Starting = m.fenced
+		}
+		return nil
+	}
+	return m
+}
+
+// expect has the replicas fetch after some time. want has C, M or W for each, and - for one that does not fetch.
+func (m *moves) expect(after time.Duration, want string) {
+	m.t.Helper()
+	m.clock = m.clock.Add(after)
+	var candidates []replica.Candidate
+	for i, end := range []int64{300, 200, 400} {
+		if c := (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, Pending: 1000, LeaderEnd: 1100}); want[i] != '-' {
+			c.Partition, c.End = int32(i), end
+			candidates = append(candidates, c)
+		}
+	}
+	got := []byte("---")
+	for i, choice := range m.Choose(m.t.Context(), candidates) {
+		got[candidates[i].Partition] = map[replica.Choice]byte{replica.Copy: 'C', replica.Move: 'M', replica.Wait: 'W'}[choice]
+	}
+	if string(got) != want {
+		m.t.Fatalf("got %s, want %s", got, want)
+	}
+}
+
+func (m *moves) event(partition int32, kind replica.EventKind, outcome replica.Outcome) {
+	m.Observe(replica.Event{Kind: kind, Topic: "orders", Partition: partition, Replica: 3, Reason: replica.NoEpochs, Decision: replica.Decision{Outcome: outcome, Start: 1000}})
+}
+
+func TestOneReplicaGoesFirst(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.expect(time.Second, "W-W")
+	m.expect(proofPatience, "CMC")
+	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(time.Second, "M-M")
+	if got, want := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].total, (saving{800 * mib, 100 * mib}); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	m.leave()
+	m.expect(time.Second, "C-C")
+}
+
+func TestReplicasWaitForTheBrokersStart(t *testing.T) {
+	m := newMoves(t)
+	m.fenced = true
+	m.expect(0, "WWW")
+	m.expect(proofPatience-time.Second, "WWW")
+	m.expect(time.Second, "WMW")
+}
+
+func TestAnotherReplicaGoesFirst(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Decided, replica.LaggingReplica)
+	m.expect(time.Second, "M-W")
+	m.expect(time.Second, "--W")
+	m.expect(firstLost, "--M")
+	if got := m.snapshot()[lookup.Partition{Topic: "orders", Index: 1}].why; got != "lagging_replica" {
+		t.Errorf("got the reason %q", got)
+	}
+}
+
+func TestAFailedDownloadPausesAllSkips(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(time.Second, "M-M")
+	for _, pause := range []time.Duration{firstPause, 2 * firstPause} {
+		m.event(0, replica.HeldBack, 0)
+		m.event(2, replica.HeldBack, 0)
+		m.expect(pause-time.Second, "C-C")
+		m.expect(time.Second, "M-C")
+	}
+}
+
+func TestOnlyTheBrokersReplicasMove(t *testing.T) {
+	m, c := newMoves(t), (replica.Candidate{Topic: "orders", Replica: 3, LocalStart: 100, Pending: 1000, LeaderEnd: 1100})
+	c.Replica = 2
+	if got := m.Choose(t.Context(), []replica.Candidate{c}); !slices.Equal(got, []replica.Choice{replica.Copy}) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestOthersWaitUntilTheFirstIsRead(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.event(1, replica.Built, replica.Skipped)
+	m.expect(firstLost, "WWW") // the first does not skip again either
+	for _, state := range []survey.State{survey.Unreadable, survey.Unknown} {
+		if p, due := m.toRead(); !due || p.Index != 1 {
+			t.Fatalf("got %s, %t", p, due)
+		}
+		m.wasRead(&survey.Replica{State: state})
+		m.expect(firstPause, "C-C")
+	}
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(0, "M-M")
+}
+
+func TestSlowStoragePausesAllSkips(t *testing.T) {
+	m := newMoves(t)
+	m.expect(0, "WMW")
+	m.slow("")
+	m.event(1, replica.Built, replica.Skipped)
+	m.wasRead(&survey.Replica{Read: survey.ReadOK})
+	m.expect(firstPause-time.Second, "C-C")
+	m.expect(time.Second, "M-M")
+}
+
+func TestASlowLookupHoldsNoFetchUp(t *testing.T) {
+	m, release := newMoves(t), make(chan struct{})
+	quick, lookups := m.lookUp, 0
+	facts := &factSource{known: map[lookup.Partition]*knownFacts{}, lookUp: func(ctx context.Context, all []*policy.Facts) {
+		<-release
+		lookups++
+		quick(ctx, all)
+	}}
+	m.lookUp = facts.fill
+	m.history(lookup.Partition{Topic: "orders", Index: 2}).why = policy.LargeLocalLog
+	m.expect(0, "WWC")
+	m.expect(0, "WWC")
+	close(release)
+	facts.patience = time.Minute
+	if m.expect(0, "WMW"); lookups != 1 {
+		t.Errorf("%d lookups, want 1", lookups)
+	}
+}
