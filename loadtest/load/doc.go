@@ -22,5 +22,5 @@
 //     (see bounds.go).
 //
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
-// only codec, upstream/login and the parsers in internal/input.
+// only codec, upstream/login, internal/loginconfig and the parsers in internal/input.
 package load

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"sync"
 
+	"tiergate/internal/loginconfig"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
@@ -344,7 +345,7 @@ func (t *target) openTiergate(ctx context.Context, binary string) error {
 	if t.secrets, err = os.MkdirTemp("", "tiergate-login-"); err != nil {
 		return err
 	}
-	as, env, err := upstreamLogin(t.cluster.spec.login, t.secrets)
+	as, env, err := loginconfig.Export(t.cluster.spec.login, t.secrets)
 	if err != nil {
 		return err
 	}

@@ -5,16 +5,15 @@ package bootstrap
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/config"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
@@ -36,23 +35,24 @@ const OtherPorts = "choose other ports with both --port and --admin, e.g. --port
 
 // Init returns the text of a configuration file. It names files and variables, never a secret.
 func (c *Cluster) Init(at Ports) (string, error) {
-	if c.login.SASL != nil && c.login.SASL.DelegationToken {
-		return "", errors.New("a configuration cannot use a delegation token, which expires: use the credentials of a user")
-	}
-	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.Keytab == "" {
-		return "", errors.New("a configuration cannot use the tickets of kinit, which expire: use a keytab")
-	}
-	if s := c.login.SASL; s != nil && s.Kerberos != nil && s.Kerberos.KDCs != "" {
-		return "", errors.New("a configuration cannot use -Djava.security.krb5.kdc from KAFKA_OPTS: name the KDCs in a krb5.conf")
+	if err := loginconfig.Check(c.login); err != nil {
+		return "", err
 	}
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err
 	}
-	return c.text(at, c.tls().text+c.sasl().text)
+	return c.text(at, loginconfig.Translate(c.login, c.flags).YAML)
 }
 
 // InitNotes say what the user must do before the file of Init works.
-func (c *Cluster) InitNotes() []string { return slices.Concat(c.tls().todo, c.sasl().todo) }
+func (c *Cluster) InitNotes() []string {
+	notes := loginconfig.Translate(c.login, c.flags).ToDo
+	if c.onlyAsJava {
+		notes = append(notes, "give the brokers' certificates their host names as subject alternative names, "+
+			"which a configuration requires, or set upstream.tls.skip_hostname_verification")
+	}
+	return notes
+}
 
 // Config returns the configuration whose text Init returns. If the login has settings that a configuration cannot
 // express, Config also returns the login.
@@ -68,7 +68,7 @@ func (c *Cluster) config(at Ports, beside login.Login) (*config.Config, error) {
 	if beside != (login.Login{}) {
 		return c.parse(at, "")
 	}
-	return c.parse(at, c.tls().text+c.sasl().text)
+	return c.parse(at, loginconfig.Translate(c.login, c.flags).YAML)
 }
 
 // withoutPorts is Config without listeners and admin port.

@@ -1,17 +1,19 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package bootstrap
+package loginconfig
 
 import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"tiergate/config"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/textfile"
 	"tiergate/upstream/login"
 )
 
@@ -31,12 +33,31 @@ func (b *block) set(key, value string) {
 
 // file adds a key with an absolute path, because a relative path would be resolved from the directory of the
 // configuration file.
-func (b *block) file(key, name string) { b.set(key, absolute(name)) }
+func (b *block) file(key, name string) {
+	if abs, err := filepath.Abs(textfile.Resolve("", name)); name != "" && err == nil {
+		name = abs
+	}
+	b.set(key, name)
+}
+
+// list adds a key unless it has no values.
+func (b *block) list(key string, values []string) {
+	var quoted []string
+	for _, value := range values {
+		quoted = append(quoted, strictyaml.Quote(value))
+	}
+	if len(quoted) > 0 {
+		b.text += fmt.Sprintf("    %s: [%s]\n", key, strings.Join(quoted, ", "))
+	}
+}
+
+// variableOf returns the name of the environment variable for the secret of a key.
+func variableOf(key string) string { return "TIERGATE_" + strings.ToUpper(key) }
 
 // variable adds a key that names an environment variable. It is used for a secret that is in no file that a
 // configuration could read.
 func (b *block) variable(key, what string) {
-	name := "TIERGATE_" + strings.ToUpper(key)
+	name := variableOf(key)
 	b.text += fmt.Sprintf("    %s_env: %s # set this variable to %s\n", key, name, what)
 	b.todo = append(b.todo, fmt.Sprintf("set the environment variable %s to %s", name, what))
 }
@@ -62,9 +83,8 @@ func (b *block) missing(key, name, what string) {
 	b.todo = append(b.todo, fmt.Sprintf("write %s of the properties to %s, beside the configuration", what, name))
 }
 
-// tls returns upstream.tls; it may be empty.
-func (c *Cluster) tls() (b block) {
-	t, f := c.login.TLS, c.flags
+// tlsBlock returns upstream.tls; it may be empty.
+func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 	if t == nil {
 		return b
 	}
@@ -99,25 +119,20 @@ func (c *Cluster) tls() (b block) {
 	if t.AnyHost && len(t.CAs) > 0 {
 		b.text += "    skip_hostname_verification: true\n"
 	}
-	if c.onlyAsJava {
-		b.todo = append(b.todo,
-			"give the brokers' certificates their host names as subject alternative names, which a configuration requires, "+
-				"or set upstream.tls.skip_hostname_verification")
-	}
 	head := "  tls:\n"
 	if b.text == "" {
 		head = "  tls: {}\n"
 	}
 	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate from the system's CAs
-		head = "  # Unlike with the properties, host names are verified: set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
+		head = "  # Unlike with the properties, host names are verified: " +
+			"set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
 	}
 	b.text = head + b.text
 	return b
 }
 
-// sasl returns upstream.sasl; it may be empty.
-func (c *Cluster) sasl() (b block) {
-	s := c.login.SASL
+// saslBlock returns upstream.sasl; it may be empty. endpoint returns the YAML value for the URL of a token endpoint.
+func saslBlock(s *login.SASL, f login.Flags, endpoint func(url string) string) (b block) {
 	if s == nil {
 		return b
 	}
@@ -129,25 +144,23 @@ func (c *Cluster) sasl() (b block) {
 		b.set("service_name", s.Kerberos.Service)
 		b.file("krb5_conf_file", s.Kerberos.Config)
 	case s.Username == "":
-	case c.flags.CommandConfig != "":
-		b.variable("password", fmt.Sprintf("the password or client secret in %q", c.flags.CommandConfig))
+	case f.CommandConfig != "":
+		b.variable("password", fmt.Sprintf("the password or client secret in %q", f.CommandConfig))
+	case f.SASLPasswordFile == "":
+		b.variable("password", "the password or client secret")
 	default:
-		b.password("password", c.flags.SASLPasswordFile)
+		b.password("password", f.SASLPasswordFile)
 	}
 	b.file("token_file", s.TokenFile)
 	if s.TokenEndpoint != "" {
-		b.set("token_endpoint", config.TokenEndpoint(s.TokenEndpoint).String()) // without its secrets
+		b.text += fmt.Sprintf("    token_endpoint: %s\n", endpoint(s.TokenEndpoint))
 	}
-	if len(s.Scopes) > 0 {
-		b.text += fmt.Sprintf("    scopes: %s\n", list(s.Scopes))
-	}
+	b.list("scopes", s.Scopes)
 	var extensions []string
 	for _, name := range slices.Sorted(maps.Keys(s.Extensions)) {
 		extensions = append(extensions, name+"="+s.Extensions[name])
 	}
-	if len(extensions) > 0 {
-		b.text += fmt.Sprintf("    extensions: %s\n", list(extensions))
-	}
+	b.list("extensions", extensions)
 	b.text = "  sasl:\n" + b.text
 	return b
 }

@@ -1,0 +1,119 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package loginconfig translates a client's login into the keys upstream.tls and upstream.sasl of a configuration.
+// "tiergate init" and the load test share it, so that the same properties mean the same to both.
+package loginconfig
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"tiergate/config"
+	"tiergate/internal/input/strictyaml"
+	"tiergate/upstream/login"
+)
+
+// Keys are the keys of a login. They name files and environment variables, and never contain a secret.
+type Keys struct {
+	// YAML is indented for the block upstream.
+	YAML string
+	// ToDo is what the user must do before the keys work.
+	ToDo []string
+}
+
+// Check returns an error if no configuration can express the login.
+func Check(l login.Login) error {
+	switch s := l.SASL; {
+	case s == nil:
+	case s.DelegationToken:
+		return errors.New("a configuration cannot use a delegation token, which expires: use the credentials of a user")
+	case s.Kerberos != nil && s.Kerberos.Keytab == "":
+		return errors.New("a configuration cannot use the tickets of kinit, which expire: use a keytab")
+	case s.Kerberos != nil && s.Kerberos.KDCs != "":
+		return errors.New("a configuration cannot use -Djava.security.krb5.kdc from KAFKA_OPTS: " +
+			"name the KDCs in a krb5.conf")
+	}
+	return nil
+}
+
+// Translate returns the keys of a login that was read from the flags f. They name the user's own files.
+func Translate(l login.Login, f login.Flags) Keys {
+	withoutSecrets := func(url string) string { return strictyaml.Quote(config.TokenEndpoint(url).String()) }
+	tls := tlsBlock(l.TLS, f)
+	sasl := saslBlock(l.SASL, f, withoutSecrets)
+	return Keys{YAML: tls.text + sasl.text, ToDo: slices.Concat(tls.todo, sasl.todo)}
+}
+
+// Export is Translate for a tiergate that this process starts, so it leaves nothing for a user to do. It writes the
+// certificates and the private key into dir, and returns the other secrets as environment variables.
+func Export(l login.Login, dir string) (yaml string, env []string, err error) {
+	if err := Check(l); err != nil {
+		return "", nil, err
+	}
+	if l.TLS != nil {
+		if l.TLS, err = asPEM(l.TLS, dir); err != nil {
+			return "", nil, err
+		}
+	}
+
+	if s := l.SASL; s != nil && s.Kerberos == nil && s.Username != "" {
+		password, err := s.Password()
+		if err != nil {
+			return "", nil, err
+		}
+		env = append(env, variableOf("password")+"="+password)
+	}
+	inVariable := func(url string) string { // A URL can contain a secret.
+		name := variableOf("token_endpoint")
+		env = append(env, name+"="+url)
+		return `"${` + name + `}"`
+	}
+
+	yaml = tlsBlock(l.TLS, login.Flags{}).text + saslBlock(l.SASL, login.Flags{}, inVariable).text
+	return yaml, env, nil
+}
+
+// asPEM returns the same settings with files in dir, which need no password.
+func asPEM(original *login.TLS, dir string) (*login.TLS, error) {
+	t := *original
+	t.Passwords = nil
+	t.KeyAlias = ""
+
+	if len(t.CAs) > 0 {
+		var cas [][]byte
+		for _, ca := range t.CAs {
+			cas = append(cas, ca.Raw)
+		}
+		t.CAFile = filepath.Join(dir, "ca.pem")
+		if err := writePEM(t.CAFile, "CERTIFICATE", cas...); err != nil {
+			return nil, err
+		}
+	}
+	if t.Certificate == nil {
+		return &t, nil
+	}
+
+	key, err := x509.MarshalPKCS8PrivateKey(t.Certificate.PrivateKey)
+	if err != nil {
+		return nil, err
+	}
+	t.KeyFile = filepath.Join(dir, "client.key")
+	if err := writePEM(t.KeyFile, "PRIVATE KEY", key); err != nil {
+		return nil, err
+	}
+	t.CertFile = filepath.Join(dir, "client.pem")
+	return &t, writePEM(t.CertFile, "CERTIFICATE", t.Certificate.Certificate...)
+}
+
+func writePEM(name, kind string, blocks ...[]byte) error {
+	var text []byte
+	for _, block := range blocks {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: block})...)
+	}
+	return os.WriteFile(name, text, 0o600)
+}

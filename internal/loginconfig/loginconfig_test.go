@@ -1,0 +1,77 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package loginconfig
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"strings"
+	"testing"
+
+	"tiergate/config"
+	"tiergate/internal/lab/authority"
+	"tiergate/upstream/login"
+)
+
+// An exported login is a valid configuration that verifies the CA, and its text has no secret.
+func TestExport(t *testing.T) {
+	ca, err := authority.New("ca")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := ca.Issue(authority.Leaf{Name: "client"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	certificate := pair.TLS()
+	const endpoint = "https://idp.invalid/token?key=hunter2"
+	yaml, env, err := Export(login.Login{
+		TLS: &login.TLS{
+			CAs: []*x509.Certificate{{Raw: certificate.Certificate[0]}}, CAFile: "/trust.jks", AnyHost: true,
+			Certificate: &certificate, CertFile: "/keys.jks", KeyAlias: "client",
+			Passwords: []string{"ssl.truststore.password", "ssl.keystore.password"},
+		},
+		SASL: &login.SASL{
+			Mechanism: login.OAuthBearer, Username: "id", Password: func() (string, error) { return "hunter2", nil },
+			TokenEndpoint: endpoint, Extensions: map[string]string{"logicalCluster": "one"},
+		},
+	}, t.TempDir())
+	if err != nil || strings.Contains(yaml, "hunter2") {
+		t.Fatalf("%v\n%swant no error and no secret", err, yaml)
+	}
+
+	for _, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	cfg, err := config.Parse("exported", []byte("monitor: {}\nupstream:\n  bootstrap_servers: [kafka:9092]\n"+yaml))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got := cfg.Upstream
+	if got.TLS.InsecureSkipVerify || !got.TLS.SkipHostnameVerification {
+		t.Errorf("%swant the CA verified, and the host name not", yaml)
+	}
+	if _, err := tls.LoadX509KeyPair(string(got.TLS.CertFile), string(got.TLS.KeyFile)); err != nil {
+		t.Error(err)
+	}
+	if password, err := got.SASL.Password(); password != "hunter2" || string(got.SASL.TokenEndpoint) != endpoint {
+		t.Errorf("password %q (%v), endpoint %q", password, err, string(got.SASL.TokenEndpoint))
+	}
+	if extensions := fmt.Sprint(got.SASL.Extensions); !strings.Contains(extensions, "logicalCluster") {
+		t.Errorf("extensions %s, want logicalCluster", extensions)
+	}
+}
+
+// A started tiergate reads the token file itself, because another program may renew the token.
+func TestTokenFileIsNotCopied(t *testing.T) {
+	as := login.Login{SASL: &login.SASL{Mechanism: login.OAuthBearer, TokenFile: "/run/secrets/token"}}
+	got, _, err := Export(as, t.TempDir())
+	const want = "  sasl:\n    mechanism: \"OAUTHBEARER\"\n    token_file: \"/run/secrets/token\"\n"
+	if got != want || err != nil {
+		t.Errorf("%s (%v), want\n%s", got, err, want)
+	}
+}
