@@ -86,6 +86,7 @@ func TestHighest(t *testing.T) {
 		{"deleted", slices.Concat(events(first, started, finished), events(second, started, finished, deleting, deleted), events(first, deleting, deleted)), "4:199 0:149"},
 		{"copied anew", slices.Concat(events(first, started), events(again, started, finished)), "0:99"},
 		{"copied anew, then the first copy is finished", slices.Concat(events(first, started), events(again, started, finished), events(first, finished)), "0:99"},
+		{"repeated records", events(first, started, finished, started, started, finished), "0:99"},
 		{"deleted in flight", events(first, started, deleting, deleted, finished), ""},
 		{"an update of a segment that was never begun", events(first, finished), ""},
 		{"out of order", slices.Concat(events(second, started, finished), events(first, started, finished)), "4:199 0:149"},
@@ -332,17 +333,16 @@ func TestIndexIsTheModel(t *testing.T) {
 		}
 		x := New(sources, limits)
 		var history []tierlog.RemoteEvent
+		segments := map[UUID]tierlog.RemoteSegment{}
 		for range rapid.IntRange(0, 40).Draw(t, "events") {
 			e := drawEvent(t)
-			if e.State != tierlog.CopySegmentStarted {
-				// What the segment is stands in the record that began it.
-				for _, old := range slices.Backward(history) {
-					if old.Segment.ID == e.Segment.ID && old.State == tierlog.CopySegmentStarted {
-						e.Segment = old.Segment
-						break
-					}
-				}
+			// A broker generates an id for each attempt to copy (RemoteLogSegmentId.generateNew). So a
+			// record may be repeated, but an id never stands for two segments.
+			if first, ok := segments[e.Segment.ID]; ok {
+				e.Segment = first
 			}
+			segments[e.Segment.ID] = e.Segment
+
 			history = append(history, e)
 			s := home(e.Segment)
 			if err := x.Apply(s, x.Position(s), e.Value()); err != nil {
