@@ -92,12 +92,14 @@ func TestDrainWithAVanishedTLSClient(t *testing.T) {
 	raw := connect(t, s)
 	served(t, tls.Client(raw, &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"}))
 	awaitSession(t, s, "all is acknowledged", func(se *session) bool { return !se.client.Delivering() && !se.broker.Delivering() })
-	dropAll := &unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
-	onSocket(t, raw, func(fd int) error {
-		return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, dropAll)
-	})
+	// The client's kernel now drops every packet silently, because none has so high a TTL (RFC 5082).
+	onSocket(t, raw, func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MINTTL, 255) })
 	drained := draining(s, t.Context())
 	awaitSession(t, s, "the session is closing", func(se *session) bool { return se.state == stateClosing })
+	awaitSession(t, s, "close_notify is sent again", func(se *session) bool {
+		info, err := unix.GetsockoptTCPInfo(se.client.State().Descriptor, unix.IPPROTO_TCP, unix.TCP_INFO)
+		return err == nil && info.Retransmits > 0
+	})
 	tickAfter(t, s, closingTimeout)
 	awaitSessions(t, s, 0)
 	if err := <-drained; err != nil {
