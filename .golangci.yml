@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 
 # golangci-lint v2, pinned in the Makefile. Nothing is on by default: every linter here
-# was chosen. imports_test.go has the import rules.
+# was chosen.
 version: "2"
 
 run:
@@ -15,6 +15,7 @@ issues:
 linters:
   default: none
   enable:
+    - depguard    # the directions of imports
     - errcheck
     - errorlint   # errors.Is and As, and %w
     - exhaustive  # states are switched over whole
@@ -28,6 +29,122 @@ linters:
     - unparam
     - unused
   settings:
+    # Imports run one way: product <- rigs <- test support <- suites. Inside the rigs, they run
+    # launchers <- internal/lab <- the load test's commands. A package's own tests may use rigs and test support.
+    depguard:
+      rules:
+        # Every package that is not excluded here belongs to the product.
+        product:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "!${config-path}/{loadtest,cmd/loadtest,cmd/tiergate-loadtest,cmd/internal/loadtest}/**"
+            - "!${config-path}/internal/{lab,testkit,e2e,repocheck}/**"
+          deny:
+            - pkg: tiergate/loadtest
+            - pkg: tiergate/cmd/internal/loadtest
+            - pkg: tiergate/internal/lab/
+        # Only tests use the test support.
+        test-support:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "!${config-path}/internal/{testkit,e2e,repocheck}/**"
+          deny:
+            - pkg: tiergate/internal/testkit
+        # Nothing builds on a suite.
+        suites:
+          list-mode: lax
+          files:
+            - "$all"
+            - "!${config-path}/internal/e2e/**"
+          deny:
+            - pkg: tiergate/internal/e2e
+            - pkg: tiergate/internal/repocheck
+        # authority only makes certificates, so the launchers may use it.
+        launchers:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
+            - "${config-path}/internal/lab/authority/**"
+          allow: [tiergate/internal/lab/authority]
+          deny:
+            - pkg: tiergate/internal/lab/
+        # The launchers and the lab do not know the load test's commands.
+        lab:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
+            - "${config-path}/internal/lab/**"
+          allow:
+            - tiergate/loadtest/kafka
+            - tiergate/loadtest/gate
+            - tiergate/loadtest/raw
+            - tiergate/loadtest/machine
+            - tiergate/loadtest/report
+          deny:
+            - pkg: tiergate/loadtest/
+            - pkg: tiergate/cmd/
+        # A core has no socket, goroutine or clock. Responses and the time are its arguments.
+        cores:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/{codec,rewrite,cache/tiered,internal/upload,cmd/tiergate/internal/broker/recovery}/**"
+          allow: [tiergate/codec, tiergate/rewrite/pendingupload, github.com/twmb/franz-go/pkg/kmsg]
+          deny:
+            - pkg: context
+            - pkg: log
+            - pkg: math/rand
+            - pkg: net
+            - pkg: os
+            - pkg: runtime
+            - pkg: sync
+            - pkg: syscall
+            - pkg: time
+            - pkg: github.com/
+            - pkg: golang.org/
+            - pkg: tiergate/
+        # Only the application joins the configuration, the proxy and its upstream.
+        libraries:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/{proxy,upstream,cache,config,internal}/**"
+            - "!${config-path}/internal/{lab,testkit,e2e}/**"
+          deny:
+            - pkg: tiergate/cmd/
+            - pkg: tiergate/config$
+            - pkg: tiergate/proxy$
+            - pkg: tiergate/upstream$
+        # The packages that serve clients do not depend on the broker tools.
+        broker-tools:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/cmd/tiergate/internal/**"
+            - "!${config-path}/cmd/tiergate/internal/broker/**"
+          deny:
+            - pkg: tiergate/cmd/tiergate/internal/broker/
+        # The event loops know nothing of Kafka.
+        reactor:
+          list-mode: lax
+          files:
+            - "!$test"
+            - "${config-path}/proxy/reactor/**"
+          deny:
+            - pkg: tiergate/
+            - pkg: github.com/twmb/
+        # Only the event loops use the poller.
+        gnet:
+          list-mode: lax
+          files:
+            - "$all"
+            - "!${config-path}/proxy/reactor/**"
+          deny:
+            - pkg: github.com/panjf2000/gnet
     exhaustive:
       default-signifies-exhaustive: false
       ignore-types: ['^github.com/twmb/franz-go', '^reflect\.Kind$'] # other people's lists, of which we treat some

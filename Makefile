@@ -71,9 +71,8 @@ real-serial real-paired real-older real-followers real-load real-versions client
 # go test with progress and a summary. -count 1: Go's cache of results does not know the binary.
 GOTEST = bin/test/gotest bin/test/$@.log -pgo=off -count 1
 
-# Tests in internal/e2e start real brokers, but for its package releases. Those of the root package
-# check the repository: `make lint` runs them.
-UNIT = $(GO) list ./... | awk '/\// && !/\/internal\/e2e/ || /\/e2e\/releases/'
+# Tests in internal/e2e start real brokers, but for its package releases. `make lint` runs internal/repocheck.
+UNIT = $(GO) list ./... | awk '!/\/internal\/(e2e|repocheck)/ || /\/e2e\/releases/'
 
 unit: test-tools ## tests that need Go only
 	@$(GOTEST) -timeout 20m $$($(UNIT))
@@ -124,7 +123,7 @@ real-load: build test-tools ## the load test on real brokers
 real-versions: build test-tools ## the main job on 3.9, an isolated controller of 4.3, and the launcher of brokers
 	@$(OCCASIONAL) ./internal/e2e ./internal/e2e/wholecluster
 
-# Cores have no goroutine (imports_test.go sees to it), nor have the configuration, the log
+# Cores have no goroutine (internal/repocheck sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
 RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault)
@@ -148,7 +147,7 @@ lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
 
 lint-repository: test-tools
-	@$(GOTEST) .
+	@$(GOTEST) ./internal/repocheck
 
 lint-scripts: .cache/lint/installed
 	@.ci/lint-scripts .cache/lint/bin

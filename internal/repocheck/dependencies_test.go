@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package tiergate_test
+package repocheck
 
 import (
 	"cmp"
@@ -228,7 +228,7 @@ func TestDependencies(t *testing.T) {
 		return
 	}
 	if string(got) != page.String() {
-		t.Errorf("%s is\n%s\nwant (go test . -run TestDependencies -update writes it)\n%s", dependenciesPage, got, page.String())
+		t.Errorf("%s is\n%s\nwant (go test ./internal/repocheck -run TestDependencies -update writes it)\n%s", dependenciesPage, got, page.String())
 	}
 }
 
@@ -260,7 +260,10 @@ func requiredModules(t *testing.T) map[string]string {
 // nothing of the load test.
 func TestReleasedBinariesLinkNoTestCode(t *testing.T) {
 	for binary, without := range map[string][]string{
-		"tiergate": {"testing", franz + "kfake", module + "/loadtest", module + "/internal/lab/sim", module + "/internal/testkit", module + "/internal/e2e"},
+		"tiergate": {
+			"testing", "github.com/twmb/franz-go/pkg/kfake",
+			module + "/loadtest", module + "/internal/lab", module + "/internal/testkit", module + "/internal/e2e",
+		},
 		"loadtest": {"testing"},
 	} {
 		out, err := exec.Command("go", "list", "-deps", "./cmd/"+binary).Output()
