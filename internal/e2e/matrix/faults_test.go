@@ -84,7 +84,7 @@ func TestFaults(t *testing.T) {
 				t.Run(p.client.Name+" "+p.client.Version, p.check)
 				r.rows[p.client.Name+" "+p.client.Version] = p.seen
 			}
-			must(t, save(earlier, r.rows, "faults", faultsIntroduction+r.text())) // now, in case that the run is cut short
+			must(t, save(earlier, r.rows, "faults", r.text())) // now, in case that the run is cut short
 		})
 	}
 	fmt.Println(r.text())
@@ -421,73 +421,26 @@ type faultResults struct {
 	rows    map[string]map[string]disturbance
 }
 
-// faultsIntroduction is in front of the table in the document.
-const faultsIntroduction = "## Clients and faults\n" + `
-Every client produces and consumes in front of three brokers of Kafka 4.1.1, directly and through tiergate at the same time,
-while these things happen one after the other. It keeps its default settings, but for "acks=all". Nothing that was acknowledged
-may be lost, the client must go on by itself, and **through tiergate the application must see no kind of error that it does not
-see directly**. A cell has the errors that reached the application through tiergate.
-
-There is one exception: "a connection fails" is accepted wherever a process ends. Some clients report to the application that a
-connection ended, but not that one was refused, and every TCP proxy accepts connections to a broker that is down. Such a client
-retries if it is configured to, for example with "retries" of kafka-python 2.
-
-`
-
-// text is Markdown: the table, the clients that need no row because they saw no error, and the errors.
+// text is Markdown: a table of the faults in which a client's application saw an error through tiergate.
 func (r *faultResults) text() string {
-	var seen footnotes
-	var undisturbed []string
-	var b strings.Builder
-	columns := append([]string{"client", "release"}, faults()...)
-	b.WriteString(row(columns) + "|" + strings.Repeat("---|", len(columns)) + "\n")
+	table := heading("client", "release", "when")
 	for _, c := range r.clients {
-		columns := []string{c.Name, c.Version}
+		var when []string
 		for _, name := range faults() {
-			found, ok := r.rows[c.Name+" "+c.Version][name]
-			through, directly := seen.numbers(found.Through), seen.numbers(found.Directly)
-			switch {
+			switch found, ok := r.rows[c.Name+" "+c.Version][name]; {
 			case !ok:
-				through = "not run"
+				when = append(when, name+" (not run)")
 			case found.Different:
-				through = "**differs**: " + through
-			case through != directly && name != tiergateRestarts && name != tiergateUpgrade:
-				through += " (directly " + directly + ")"
+				when = append(when, name+" (**differs**)")
+			case len(found.Through) > 0:
+				when = append(when, name)
 			}
-			columns = append(columns, through)
 		}
-		if slices.ContainsFunc(columns[2:], func(cell string) bool { return cell != "none" }) {
-			b.WriteString(row(columns))
-		} else {
-			undisturbed = append(undisturbed, c.Name+" "+c.Version)
+		if when != nil {
+			table += row(c.Name, c.Version, strings.Join(when, "; "))
 		}
 	}
-	if len(undisturbed) > 0 {
-		var lines []string
-		for names := range slices.Chunk(undisturbed, 4) {
-			lines = append(lines, strings.Join(names, ", "))
-		}
-		b.WriteString("\nWithout any error: " + strings.Join(lines, ",\n") + ".\n")
-	}
-	if len(seen) > 0 {
-		b.WriteString("\nErrors that reach the application:\n\n")
-	}
-	for i, line := range seen {
-		fmt.Fprintf(&b, "%d. %s\n", i+1, line)
-	}
-	return b.String()
-}
-
-// numbers returns the numbers of lines as one text.
-func (f *footnotes) numbers(lines []string) string {
-	if len(lines) == 0 {
-		return "none"
-	}
-	var all []string
-	for _, line := range lines {
-		all = append(all, fmt.Sprint(f.number(line)))
-	}
-	return strings.Join(all, ", ")
+	return "These clients report errors to the application. The others report none.\n\n" + table
 }
 
 func TestFaultText(t *testing.T) {
@@ -498,18 +451,17 @@ func TestFaultText(t *testing.T) {
 		brokerIsKilled:   {Directly: []string{"a", "b"}, Through: []string{"b"}},
 		tiergateRestarts: {Through: []string{"b", "c"}, Different: true},
 		tiergateUpgrade:  {Through: []string{"a"}},
-	}, "three 3.0": {leadersMove: {}, brokerIsKilled: {}, tiergateRestarts: {}, tiergateUpgrade: {}}}}
-	want := "| client | release | leaders move | a broker is killed and starts again | tiergate restarts | `tiergate upgrade` |\n" + `|---|---|---|---|---|---|
-| one | 1.0 | none | 1 (directly 2, 1) | **differs**: 1, 3 | 2 |
-| two | 2.0 | not run | not run | not run | not run |
+	}}}
+	r.rows["two 2.0"] = map[string]disturbance{brokerIsKilled: {}, tiergateRestarts: {}, tiergateUpgrade: {}}
+	r.rows["three 3.0"] = map[string]disturbance{
+		leadersMove: {}, brokerIsKilled: {}, tiergateRestarts: {}, tiergateUpgrade: {},
+	}
+	want := `These clients report errors to the application. The others report none.
 
-Without any error: three 3.0.
-
-Errors that reach the application:
-
-1. b
-2. a
-3. c
+| client | release | when |
+|---|---|---|
+| one | 1.0 | a broker is killed and starts again; tiergate restarts (**differs**); ` + tiergateUpgrade + ` |
+| two | 2.0 | leaders move (not run) |
 `
 	if got := r.text(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -57,7 +57,7 @@ func TestMatrix(t *testing.T) {
 			for c, client := range all {
 				t.Run(client.Name+" "+client.Version, func(t *testing.T) {
 					r.cells[place(client, version)] = s.compare(t, client, shapeOf(c, v))
-					must(t, save(earlier, r.cells, "matrix", r.text())) // now, in case that the run is cut short
+					must(t, save(earlier, r.cells, "matrix", r.text(versions()))) // now, in case that the run is cut short
 				})
 			}
 			if t.Failed() {
@@ -65,7 +65,7 @@ func TestMatrix(t *testing.T) {
 			}
 		})
 	}
-	fmt.Println(r.text())
+	fmt.Println(r.text(versions()))
 	for _, client := range all {
 		if with, without := r.pending(client); with != nil && without != nil {
 			t.Errorf("%s %s gets -6 with brokers %v, and not with %v", client.Name, client.Version, with, without)
@@ -110,7 +110,6 @@ func (s *stand) compare(t *testing.T, c clients.Client, sh shape) cell {
 	directly, through := atBroker.wait(t), atGate.wait(t)
 	result := cell{
 		Shape: sh.String(), Failing: directly.failing(), Pending: through[pendingUpload] == fmt.Sprint(s.pending),
-		Guesses: [2]string{directly[versionGuess], through[versionGuess]},
 	}
 	if directly["end"] != "" { // the same through tiergate says nothing then
 		t.Errorf("at the broker the client ended early: %s\n%s", directly["end"], atBroker.errors())
