@@ -5,10 +5,13 @@ package loadtest
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/abuse"
+	"tiergate/loadtest/load"
+	"tiergate/loadtest/report"
 )
 
 // AbuseCmd is `tiergate-loadtest abuse`.
@@ -21,7 +24,7 @@ type AbuseCmd struct {
 	Strict     bool          `help:"Exit with 2 also if the result is incomplete."`
 	BinaryFlag `embed:""`
 	Out        string `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/abuse" placeholder:"DIR"`
-	Doc        string `help:"Also write the table into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+	Doc        string `help:"Also write tiergate's rows of the table into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 
 // Help returns the text for --help.
@@ -61,9 +64,27 @@ func (c *AbuseCmd) Run(stop program.Stop, env *Env) error {
 	if err != nil {
 		return err
 	}
-	err = write(tables(env, "abuse", began, faults, results), c.Out, c.Doc, env, nil)
+
+	run := tables(env, "abuse", began, faults, results)
+	err = write(run, c.Out, "", env, nil)
+	if c.Doc != "" {
+		if err := load.InsertInto(c.Doc, abuseSummary(*run)); err != nil {
+			return err
+		}
+	}
+
 	if _, ofResult := errors.AsType[*program.Exit](err); ofResult && len(faults) == 0 && !c.Strict {
 		return nil // the exit code says only whether tiergate held
 	}
 	return err
+}
+
+// abuseSummary returns the part of a run that belongs in a manual: the first table, without HAProxy's rows.
+func abuseSummary(run report.Run) *report.Run {
+	results := run.Tables[0]
+	results.Rows = slices.DeleteFunc(slices.Clone(results.Rows), func(row []string) bool {
+		return !slices.Contains(row, abuse.TargetTiergate)
+	})
+	run.Tables = []report.Table{results}
+	return &run
 }
