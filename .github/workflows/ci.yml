@@ -26,4 +26,4 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: test-logs
-          path: bin/test/*.log
+          path: bin/test/*.json

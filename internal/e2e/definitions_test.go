@@ -282,7 +282,7 @@ func checkBearer(t *testing.T, api string, b rewrite.AddressBearer, d, request d
 	served := slices.Contains(request.Listeners, "broker")
 	switch {
 	case b.Rewritten && valid.last > int(b.Known):
-		report(t, "%s: this Kafka has version %d, known is %d: clients are capped there", api, valid.last, b.Known)
+		t.Logf("%s: this Kafka has version %d, known is %d: clients are capped there", api, valid.last, b.Known)
 	case !b.Rewritten && served:
 		t.Errorf("%s is capped at version %d and not rewritten, but a broker serves it to clients", api, b.Known)
 	case b.Rewritten && !served:

@@ -5,8 +5,10 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -230,6 +232,8 @@ func (d *differential) mixes(t *testing.T, ctx context.Context, s *stand, epochs
 	}
 }
 
+var seedFlag = flag.Uint64("seed", 1, "seed of the random requests; 0: a new one")
+
 // restarts is how often the broker is restarted between rounds, besides the restarts
 // that bring the logs into their states.
 const restarts = 2
@@ -237,7 +241,7 @@ const restarts = 2
 // testDifferential is the main proof: the rules of -6 over lookups against
 // the native response, on the same log of the same broker.
 func testDifferential(t *testing.T, ctx context.Context, s *stand) {
-	seed := uint64(time.Now().UnixNano())
+	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("seed of the random requests: %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var d differential
@@ -246,7 +250,7 @@ func testDifferential(t *testing.T, ctx context.Context, s *stand) {
 		s.restart(t, ctx)
 		d.round(t, ctx, s, rng)
 	}
-	report(t, "differential: %d comparisons, %d different", d.comparisons, d.different)
+	t.Logf("differential: %d comparisons, %d different", d.comparisons, d.different)
 	t.Logf("%d requests were repeated because a lookup by time in the remote storage timed out", d.repeated)
 	if d.comparisons < 1000 {
 		t.Errorf("%d comparisons are fewer than 1000", d.comparisons)

@@ -18,7 +18,7 @@ func testDirectBytes(t *testing.T, ctx context.Context, s *stand, listOffsetsMax
 		javaTraffic(t, ctx, jars(t, ctx, v), s.directA.Address(), "direct-java-"+v)
 	}
 	c := compareSides(t, ctx, s, listOffsetsMax)
-	report(t, "direct mode before Kafka %s, clients franz-go and Java %v: %v", s.cluster.Jars().Version, versions, c)
+	t.Logf("direct mode before Kafka %s, clients franz-go and Java %v: %v", s.cluster.Jars().Version, versions, c)
 	if least := 80 + 200*len(versions); c.frames < least {
 		t.Errorf("%d frames are fewer than %d, too few to be the traffic of all clients", c.frames, least)
 	}
@@ -35,7 +35,7 @@ func testNativeUntouched(t *testing.T, ctx context.Context, s *stand) {
 	checkShell(t, ctx, s, s.directA.Address())
 	newProtocolsTraffic(t, ctx, tools, s.directA.Address(), "native-java")
 	c := compareSides(t, ctx, s, 11)
-	report(t, "direct mode before native Kafka %s: %v", s.cluster.Jars().Version, c)
+	t.Logf("direct mode before native Kafka %s: %v", s.cluster.Jars().Version, c)
 	if c.raised != 0 || c.lowered != 0 {
 		t.Errorf("%d ApiVersions responses raised and %d ListOffsets requests lowered in front of a native broker", c.raised, c.lowered)
 	}

@@ -58,7 +58,7 @@ func testFreshness(t *testing.T, ctx context.Context, s *stand, mode string) {
 		}
 		f.young(t, ctx, "fresh-"+path.name)
 		f.uploaded(t, ctx, logs[i].Log)
-		report(t, "freshness before Kafka %s: changes %s tiergate show in -6 after %v at the latest",
+		t.Logf("freshness before Kafka %s: changes %s tiergate show in -6 after %v at the latest",
 			s.cluster.Jars().Version, path.name, f.slowest.Round(time.Millisecond))
 	}
 }

@@ -94,7 +94,7 @@ func testHistoryOf(t *testing.T, ctx context.Context, s *stand, prepare func(*ti
 			}
 		}
 	}
-	report(t, "history in front of Kafka %s: %d responses compared with the model of the same log", s.cluster.Jars().Version, comparisons)
+	t.Logf("history in front of Kafka %s: %d responses compared with the model of the same log", s.cluster.Jars().Version, comparisons)
 }
 
 // compareCacheStart requests the end of epoch -2. The epoch search relies on getting the start of

@@ -112,7 +112,7 @@ func testManyPartitions(t *testing.T, ctx context.Context, s *stand) {
 	described := requestsByKey(t, s.service)[describe]
 	second := askMany(t, ctx, s, conn, wants, epoch)
 	describedAgain := requestsByKey(t, s.service)[describe] - described
-	report(t, "a request of %d partitions of %d topics, all -6: %d broker requests and %d of DescribeConfigs by tiergate's own client; "+
+	t.Logf("a request of %d partitions of %d topics, all -6: %d broker requests and %d of DescribeConfigs by tiergate's own client; "+
 		"requested again, %d and %d", len(wants), manyTopics, first, described, second, describedAgain)
 	if first+described > maxCost || second+describedAgain > maxCost {
 		t.Errorf("at most %d broker requests are allowed, all connections together", maxCost)

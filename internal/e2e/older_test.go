@@ -109,7 +109,7 @@ func testBrokersMemory(t *testing.T, ctx context.Context, s *stand, debug int) {
 		compared, err = s.compareMemory(ctx, debug)
 		return err
 	}))
-	report(t, "-5 in front of Kafka %s: %d partitions compared with the leader's memory", s.cluster.Jars().Version, compared)
+	t.Logf("-5 in front of Kafka %s: %d partitions compared with the leader's memory", s.cluster.Jars().Version, compared)
 	if compared != len(s.logs) {
 		t.Errorf("%d partitions compared, want %d", compared, len(s.logs))
 	}

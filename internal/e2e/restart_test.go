@@ -81,7 +81,7 @@ listeners:
 	}
 	once(t, "consumed", valuesOf(t, consumed), records)
 	once(t, "in the log", logValues(t, ctx, s, topic, records), records)
-	report(t, "rolling restart of two tiergates, 4 restarts: %d records produced and consumed, each once", records)
+	t.Logf("rolling restart of two tiergates, 4 restarts: %d records produced and consumed, each once", records)
 }
 
 // verifiable runs a Java client beside the test and returns what it printed.

@@ -31,7 +31,7 @@ func testRewriting(t *testing.T, ctx context.Context, s *stand, versions ...stri
 		must(t, r.AwaitEnd(ctx))
 		frames += advertisedAddresses(t, r, advertised)
 	}
-	report(t, "rewriting before Kafka %s, clients franz-go and Java %v: %d responses name %v",
+	t.Logf("rewriting before Kafka %s, clients franz-go and Java %v: %d responses name %v",
 		s.cluster.Jars().Version, versions, frames, advertised)
 	if n := advertised[s.rewriteNodeA.Address()]; n == 0 || len(advertised) != 1 {
 		t.Errorf("%v was advertised, want only %s", advertised, s.rewriteNodeA.Address())

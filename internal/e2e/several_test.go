@@ -172,7 +172,7 @@ func (s *several) checkAddresses(t *testing.T, ctx context.Context) {
 		must(t, r.AwaitEnd(ctx))
 		responses += advertisedAddresses(t, r, advertised)
 	}
-	report(t, "rewriting in front of %d brokers: %d responses name %v", severalNodes, responses, advertised)
+	t.Logf("rewriting in front of %d brokers: %d responses name %v", severalNodes, responses, advertised)
 	for _, r := range s.nodes {
 		if advertised[r.Address()] == 0 {
 			t.Errorf("%s was not advertised", r.Address())

@@ -43,6 +43,10 @@ func TestMain(m *testing.M) {
 		stopBroker()
 		return
 	}
+	if !stand.BrokersWanted() {
+		fmt.Println(stand.LeftOut)
+		return
+	}
 	if err := netns.Check("ss"); err != nil && os.Getenv("CI") != "true" && *rounds == 0 {
 		fmt.Println("the tests of socket buffers are left out:", err)
 		return

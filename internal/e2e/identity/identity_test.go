@@ -45,9 +45,7 @@ type cluster struct {
 }
 
 func TestClientIdentities(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	c := launch(t)
 	c.fill(t)
 	direct := c.directOutcomes(t)

@@ -65,9 +65,7 @@ func TestBrokerIsTheOracle(t *testing.T) {
 
 func newOracle(t *testing.T) *oracle {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	o := &oracle{dir: t.TempDir(), root: sign(t, nil, subject("CN=root"), isCA)}
 	o.jars = value(kafka.Fetch(t.Context(), kafka.Kafka41, slog.New(slog.DiscardHandler)))(t)
 	o.write(t, "ca.pem", o.root.certPEM())

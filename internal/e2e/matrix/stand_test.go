@@ -55,9 +55,7 @@ func (s *stand) file(name string) string { return filepath.Join(s.dir, name) }
 // the broker to itself, which advertises tiergate's address.
 func newStand(t *testing.T, ctx context.Context, version string) *stand {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers")
-	}
+	gates.NeedBrokers(t)
 	s := &stand{dir: t.TempDir(), bootstrap: make(map[shape]string)}
 	s.writeFiles(t)
 	ports, err := kafka.FreePorts(2 * len(shapes()))

@@ -81,9 +81,7 @@ const (
 // newBench starts brokers with the given properties, one where there are no nodes.
 func newBench(t *testing.T, version string, properties map[string]string, nodes ...kafka.NodeOptions) *bench {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with a JDK 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	if len(nodes) == 0 {
 		nodes = []kafka.NodeOptions{{NodeID: 1}}
 	}

@@ -31,7 +31,7 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	if err := rebuildlab.Check(); err != nil {
+	if err := rebuildlab.Check(); err != nil && stand.BrokersWanted() {
 		fmt.Println("the tests of tiergate rebuild are left out:", err)
 		if os.Getenv("CI") == "true" {
 			os.Exit(1)
@@ -58,9 +58,7 @@ type lab struct {
 
 func launch(t *testing.T, o rebuildlab.Options) *lab {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	t.Cleanup(cancel)
 	l := &lab{t: t, ctx: ctx}

@@ -40,7 +40,15 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// build puts both binaries into a directory. It uses those that the Makefile has built, if there are any.
 func build(into string) error {
+	if loadtest := os.Getenv("TIERGATE_TEST_LOADTEST"); loadtest != "" {
+		return errors.Join(
+			os.Symlink(stand.Binary(), filepath.Join(into, "tiergate")),
+			os.Symlink(loadtest, filepath.Join(into, "tiergate-loadtest")),
+		)
+	}
+
 	if err := stand.Build(into, "-pgo=off"); err != nil {
 		return err
 	}

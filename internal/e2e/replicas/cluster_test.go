@@ -44,9 +44,7 @@ type cluster struct {
 
 func launch(t *testing.T, o replication.Options) *cluster {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	t.Cleanup(cancel)
 	properties := map[string]string{

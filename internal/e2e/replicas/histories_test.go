@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-var seedFlag = flag.Uint64("seed", 0, "seed of the random histories; 0: a new one")
+var seedFlag = flag.Uint64("seed", 1, "seed of the random histories; 0: a new one")
 
 // history is a partition with producers that write at random.
 type history struct {

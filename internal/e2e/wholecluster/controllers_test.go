@@ -22,9 +22,7 @@ import (
 // that a listener has ports for. Requests for controllers go through the brokers; the
 // controller's own id and address, which a few responses carry, are no broker's.
 func TestIsolatedController(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+, Maven and gcc")
-	}
+	stand.NeedBrokers(t)
 	for _, version := range []string{kafka.Kafka41, kafka.Kafka43} {
 		t.Run(version, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*kafka.WaitTimeout)

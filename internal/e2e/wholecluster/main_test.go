@@ -5,7 +5,6 @@ package wholecluster
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -23,10 +22,8 @@ import (
 const toolsEnv = "TIERGATE_TEST_CLIENTS"
 
 func TestMain(m *testing.M) {
-	flag.Parse()
-	if testing.Short() {
-		fmt.Println("wholecluster: a -short run starts no real Kafka brokers and tests nothing here; run without -short, " +
-			"with Java 17+, Maven, gcc and Python 3")
+	if !stand.BrokersWanted() {
+		fmt.Println(stand.LeftOut)
 		os.Exit(m.Run())
 	}
 	os.Exit(run(m))

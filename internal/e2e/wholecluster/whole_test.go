@@ -7,13 +7,13 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"tiergate/internal/testkit/stand"
 )
 
 // TestWholeCluster is one cluster's way from 4.1.1 to 4.3.0.
 func TestWholeCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+, Maven, gcc and Python 3")
-	}
+	stand.NeedBrokers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	w := startWhole(t, ctx).open(t, ctx, "auto")

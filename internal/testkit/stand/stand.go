@@ -22,8 +22,9 @@ import (
 // silence.
 func Main(m *testing.M, versions []string, flags ...string) int {
 	flag.Parse()
-	if len(versions) > 0 && testing.Short() {
-		fmt.Fprintln(os.Stderr, "a -short run starts no Kafka brokers and tests next to nothing here; run without -short, with Java 17+ and Maven")
+	if len(versions) > 0 && !BrokersWanted() {
+		fmt.Fprintln(os.Stderr, LeftOut)
+		_ = flag.Set("test.short", "true") // The flag exists in every test binary.
 		return m.Run()
 	}
 	var err error
@@ -61,6 +62,8 @@ func Binary() string { return os.Getenv(gate.BinaryEnv) }
 // Brokers launches a cluster for a test and closes it when the test ends.
 func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {
 	tb.Helper()
+	NeedBrokers(tb)
+
 	c, err := kafka.Launch(context.Background(), options)
 	if err != nil {
 		tb.Fatal(err)

@@ -1,6 +1,0 @@
-// SPDX-FileCopyrightText: the tiergate authors
-// SPDX-License-Identifier: Apache-2.0
-
-package broken
-
-var _ = missing

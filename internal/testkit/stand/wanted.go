@@ -1,0 +1,33 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package stand
+
+import (
+	"flag"
+	"os"
+	"testing"
+)
+
+// LeftOut says how to run the tests that plain `go test` skips.
+const LeftOut = "tests with real Kafka brokers are left out: run `make test`, or set TIERGATE_TEST_BROKERS=1 " +
+	"and omit -short. They need a JDK 17+ and Maven"
+
+// BrokersWanted reports whether this run starts real brokers. It does if TIERGATE_TEST_BROKERS is 1, as under make,
+// or if -run or -bench selects tests. It never depends on what is installed, so a missing JDK cannot hide a test.
+func BrokersWanted() bool {
+	if !flag.Parsed() {
+		flag.Parse()
+	}
+
+	selected := flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.bench").Value.String() != ""
+	return !testing.Short() && (selected || os.Getenv("TIERGATE_TEST_BROKERS") == "1")
+}
+
+// NeedBrokers skips a test unless this run starts real brokers.
+func NeedBrokers(tb testing.TB) {
+	tb.Helper()
+	if !BrokersWanted() {
+		tb.Skip(LeftOut)
+	}
+}
