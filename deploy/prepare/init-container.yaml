@@ -27,6 +27,8 @@ spec:
             - {name: TIERGATE_RESTORE, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/restore']"}}}
             - {name: TIERGATE_DISCARD_LOCAL, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/discard-local']"}}}
             - {name: TIERGATE_ACCEPT_LOSS, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/accept-loss']"}}}
+            - {name: TIERGATE_CHECKED, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/checked']"}}}
+            - {name: TIERGATE_ELECT, valueFrom: {fieldRef: {fieldPath: "metadata.annotations['tiergate/elect']"}}}
           # Replace these with the mounts of the broker's container, at the same paths. Include those of its keys and files.
           volumeMounts:
             - {name: data, mountPath: /var/lib/kafka/data}

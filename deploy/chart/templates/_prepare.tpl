@@ -38,9 +38,13 @@ user: 1001
 selector:
   matchLabels: {app.kubernetes.io/instance: {{ quote . }}, app.kubernetes.io/part-of: kafka}
   matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [broker, controller-eligible]}]
-# The subdomain is the headless Service of the pod's StatefulSet.
+# The subdomain is the headless Service of the pod's StatefulSet. The brokers' certificate has only the names below
+# that Service, so the first three pods are named as they advertise themselves. Without TLS, the Service finds the others.
 servers: >-
-  object.spec.subdomain + ":" + string(variables.broker.ports.filter(p, p.?name.orValue("") == "interbroker")[0].containerPort)
+  (["0", "1", "2"].map(index, object.metadata.name.find("^.*-") + index + "." + object.spec.subdomain
+  + ".{{ $.Release.Namespace }}.svc.cluster.local") + [string(object.spec.subdomain)])
+  .map(host, host + ":" + string(variables.broker.ports.filter(p, p.?name.orValue("") == "interbroker")[0].containerPort))
+  .join(",")
 {{- end }}
 {{- else if eq $prepare.kind "file" }}
 source: [{{ toJson $prepare.file }}]
@@ -185,7 +189,9 @@ variables:
         ["TIERGATE_POD_INDEX", "metadata.labels['apps.kubernetes.io/pod-index']"],
         ["TIERGATE_RESTORE", "metadata.annotations['tiergate/restore']"],
         ["TIERGATE_DISCARD_LOCAL", "metadata.annotations['tiergate/discard-local']"],
-        ["TIERGATE_ACCEPT_LOSS", "metadata.annotations['tiergate/accept-loss']"]
+        ["TIERGATE_ACCEPT_LOSS", "metadata.annotations['tiergate/accept-loss']"],
+        ["TIERGATE_CHECKED", "metadata.annotations['tiergate/checked']"],
+        ["TIERGATE_ELECT", "metadata.annotations['tiergate/elect']"]
       ]
   - name: env
     expression: >-

@@ -38,14 +38,16 @@ spec:
       expression: >-
         object.metadata.?annotations.orValue({})
           .filter(key, oldObject.metadata.?annotations[?key] != optional.of(object.metadata.annotations[key]))
+  # A permission counts for one hold. To give the same one again, tiergate prints it with an ending such as @2.
   validations:
+    {{- $boolean := list "true|false" "true or false" }}
+    {{- $partitions := list `[-\\w.:*?]+(,[-\\w.:*?]+)*` "topics or partitions with commas between them, as in orders:0,logs*" }}
+    {{- $nodes := list "[0-9]+(,[0-9]+)*" "node ids with commas between them, as in 1,2" }}
+    {{- range $key, $form := dict "restore" $boolean "elect" $boolean "discard-local" $partitions "accept-loss" $partitions "checked" $nodes }}
     - expression: >-
-        !("tiergate/restore" in variables.changed) || object.metadata.annotations["tiergate/restore"] in ["true", "false"]
-      message: "invalid annotation tiergate/restore: want true or false"
-    {{- range list "tiergate/discard-local" "tiergate/accept-loss" }}
-    - expression: >-
-        !("{{ . }}" in variables.changed) || object.metadata.annotations["{{ . }}"].matches("^[-\\w.:*?]+(,[-\\w.:*?]+)*$")
-      message: "invalid annotation {{ . }}: want topics or partitions with commas between them, as in orders:0,logs*"
+        !("tiergate/{{ $key }}" in variables.changed)
+        || object.metadata.annotations["tiergate/{{ $key }}"].matches("^({{ first $form }})(@[0-9]+)?$")
+      message: "invalid annotation tiergate/{{ $key }}: want {{ last $form }}"
     {{- end }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
