@@ -36,7 +36,7 @@ public final class Clients {
                 properties.load(file);
             }
             String id = properties.getProperty("client.id");
-            if (args[i].equals("producer")) {
+            if (args[i].startsWith("producer")) {
                 var due = new Semaphore(0);
                 var producer = new KafkaProducer<>(properties, new StringSerializer(), new StringSerializer());
                 producers.add(due);

@@ -19,11 +19,30 @@ const (
 
 // The roles of clients.
 const (
+	// Producer is idempotent, so it hides a connection that was cut.
 	Producer = "producer"
+	// AcksOne is a producer that is not idempotent. If it loses a response, it writes the records twice.
+	AcksOne = "producer-acks-1"
+	// AcksZero is a producer that gets no responses. A record counts as acknowledged once it is sent.
+	AcksZero = "producer-acks-0"
 	Consumer = "consumer"
 	// Lister requests the metadata once, as `kcat -L` does.
 	Lister = "lister"
+	// Newcomer connects and requests ApiVersions, without a library and without retries.
+	Newcomer = "newcomer"
 )
+
+// producerProperties returns the settings of a role that Java's client and librdkafka have in common.
+func producerProperties(role string) []string {
+	switch role {
+	case AcksOne:
+		return []string{"linger.ms=0", "enable.idempotence=false", "acks=1"}
+	case AcksZero:
+		return []string{"linger.ms=0", "enable.idempotence=false", "acks=0"}
+	default:
+		return []string{"linger.ms=0", "enable.idempotence=true"}
+	}
+}
 
 // Outcome is how one client fared in one round of an event.
 type Outcome struct {
@@ -66,7 +85,7 @@ func (c *client) begin(now time.Time) {
 	c.outcome.Pause = 0
 }
 
-// acknowledged notes that the next record of a partition was acknowledged. Idempotent producers keep the order.
+// acknowledged notes that the next record of a partition was acknowledged.
 func (c *client) acknowledged(partition int, now time.Time) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()

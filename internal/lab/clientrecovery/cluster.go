@@ -49,22 +49,29 @@ type cluster struct {
 	one, two *broker
 	port     int
 	lastIP   int
+	// forwardedPorts has the port of each listener behind forwarders. These listeners never move either.
+	forwardedPorts map[string]int
 }
 
-func launch(ctx context.Context, version string) (*cluster, error) {
-	ports, err := kafka.FreePorts(1)
+// launch starts a cluster with the listeners that the events need.
+func launch(ctx context.Context, version string, events []event, certs *certificates) (*cluster, error) {
+	ports, err := kafka.FreePorts(1 + len(events))
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{port: ports[0]}
+	c := &cluster{port: ports[0], forwardedPorts: map[string]int{}}
+	for i, e := range events {
+		if e.forwarded != "" {
+			c.forwardedPorts[e.forwarded] = ports[1+i]
+		}
+	}
+
 	c.one = &broker{ip: c.newIP()}
 	c.two = &broker{ip: c.newIP()}
-	// At first a broker has both listeners at one IP address, which is all that the launcher offers.
-	clients := []kafka.Listener{{Name: "CLIENTS", Port: c.port}}
 	nodes := []kafka.NodeOptions{
 		{NodeID: 0, Role: kafka.RoleController},
-		{NodeID: 1, Role: kafka.RoleBroker, Host: c.one.ip, Listeners: clients},
-		{NodeID: 2, Role: kafka.RoleBroker, Host: c.two.ip, Listeners: clients},
+		{NodeID: 1, Role: kafka.RoleBroker, Host: c.one.ip, Listeners: c.listeners(1)},
+		{NodeID: 2, Role: kafka.RoleBroker, Host: c.two.ip, Listeners: c.listeners(2)},
 	}
 	c.Cluster, err = kafka.Launch(ctx, kafka.Options{
 		Version: version,
@@ -76,6 +83,11 @@ func launch(ctx context.Context, version string) (*cluster, error) {
 			"message.max.bytes":            strconv.Itoa(maxFetch),
 			// A follower that was refused after an election would otherwise delay acks=all for a second, for all clients alike.
 			"replica.fetch.backoff.ms": "100",
+
+			"listener.name.tls.ssl.keystore.type":        "PEM",
+			"listener.name.tls.ssl.keystore.location":    certs.serverFile,
+			"listener.name.sasl.sasl.enabled.mechanisms": "PLAIN",
+			"listener.name.sasl.plain.sasl.jaas.config":  fmt.Sprintf("%suser_%s=%q;", plainModule, user, password),
 		},
 	})
 	if err != nil {
@@ -84,6 +96,17 @@ func launch(ctx context.Context, version string) (*cluster, error) {
 	c.one.Node = c.Node(1)
 	c.two.Node = c.Node(2)
 	return c, nil
+}
+
+// listeners returns a broker's listeners for clients. At first all have one IP address, as the launcher requires.
+func (c *cluster) listeners(nodeID int32) []kafka.Listener {
+	protocols := map[string]string{withPlaintext: "PLAINTEXT", withTLS: "SSL", withSASL: "SASL_PLAINTEXT"}
+	host := forwardedName(nodeID)
+	all := []kafka.Listener{{Name: "CLIENTS", Port: c.port}}
+	for name, port := range c.forwardedPorts {
+		all = append(all, kafka.Listener{Name: name, Protocol: protocols[name], Port: port, AdvertisedHost: host})
+	}
+	return all
 }
 
 func (c *cluster) brokers() []*broker { return []*broker{c.one, c.two} }
@@ -99,13 +122,16 @@ func (c *cluster) advertised(b *broker) string {
 	return net.JoinHostPort(cmp.Or(b.name, b.ip), strconv.Itoa(c.port))
 }
 
-// listen returns the properties that give a broker its two listeners. The launcher's own would bind both to one IP address.
+// listen returns the properties that give a broker its listeners. The launcher's would bind all to one IP address.
 func (c *cluster) listen(b *broker) map[string]string {
 	replication := "PLAINTEXT://" + b.Address()
-	return map[string]string{
-		"listeners":            replication + ",CLIENTS://" + net.JoinHostPort(b.ip, strconv.Itoa(c.port)),
-		"advertised.listeners": replication + ",CLIENTS://" + c.advertised(b),
+	bound := replication + ",CLIENTS://" + net.JoinHostPort(b.ip, strconv.Itoa(c.port))
+	advertised := replication + ",CLIENTS://" + c.advertised(b)
+	for name, port := range c.forwardedPorts {
+		bound += fmt.Sprintf(",%s://%s", name, b.ListenerAddress(name))
+		advertised += fmt.Sprintf(",%s://%s:%d", name, forwardedName(b.NodeID()), port)
 	}
+	return map[string]string{"listeners": bound, "advertised.listeners": advertised}
 }
 
 // start starts brokers at the same time, each at the address that it has now.
@@ -125,11 +151,11 @@ func (c *cluster) stop(ctx context.Context, brokers ...*broker) error {
 	return together(brokers, func(b *broker) error { return b.Stop(ctx) })
 }
 
-func together(brokers []*broker, action func(*broker) error) error {
-	errs := make([]error, len(brokers))
+func together[T any](all []T, action func(T) error) error {
+	errs := make([]error, len(all))
 	var group sync.WaitGroup
-	for i, b := range brokers {
-		group.Go(func() { errs[i] = action(b) })
+	for i, one := range all {
+		group.Go(func() { errs[i] = action(one) })
 	}
 	group.Wait()
 	return errors.Join(errs...)

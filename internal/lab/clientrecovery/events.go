@@ -40,10 +40,17 @@ type event struct {
 	freezesLeader bool
 	// pausesConsumers is set if play stops the consumers for longer than their usual timeouts. No producers run then.
 	pausesConsumers bool
+	// forwarded is the brokers' listener that a twin reaches through forwarders. It is empty for a fault.
+	forwarded string
+	// restartsProxy is set if play ends all sessions on purpose.
+	restartsProxy bool
 }
 
-// events returns all events in the order of a run. The last one needs a restart of the brokers first.
-func events() []event {
+// events returns all events in the order of a run.
+func events() []event { return append(faults(), twins()...) }
+
+// faults returns the events that interrupt direct clients too. The last one needs a restart of the brokers first.
+func faults() []event {
 	return []event{
 		{
 			name: "swap", replicas: 1, play: swap,
@@ -58,7 +65,7 @@ func events() []event {
 			about: "a broker stops, the other one takes its address, and it returns at a new one",
 		},
 		{
-			name: "reload", replicas: 1, play: swapAcross((*proxy).reload),
+			name: "reload", replicas: 1, play: swapAcross((*proxy).reverseServers),
 			about: "the brokers swap addresses, and tiergate reloads between their starts",
 		},
 		{
@@ -96,10 +103,30 @@ func events() []event {
 	}
 }
 
+// harmless reports whether the event gives tiergate no reason to end a session, or to open more connections.
+func (e event) harmless() bool { return e.forwarded != "" && !e.restartsProxy }
+
+// roles returns the clients of each library. A producer runs only where its records must be in the log exactly once.
+func (e event) roles() []string {
+	switch {
+	case e.pausesConsumers:
+		return []string{Consumer}
+	case e.harmless():
+		return []string{Producer, AcksOne, AcksZero, Consumer}
+	case e.restartsProxy:
+		return []string{Producer, AcksOne, Consumer}
+	default:
+		return []string{Producer, Consumer}
+	}
+}
+
 // requestTimeout is how long the clients wait for a response. A client that gives up on a frozen broker finds it fenced already.
 func (e event) requestTimeout() time.Duration {
 	if e.pausesConsumers {
 		return kafka.WaitTimeout
+	}
+	if e.forwarded != "" {
+		return usualTimeout
 	}
 	return sessionTimeout + time.Second
 }
@@ -138,7 +165,7 @@ func swapAcross(change func(*proxy, context.Context) error) func(context.Context
 		if err := s.cluster.start(ctx, s.cluster.one); err != nil {
 			return err
 		}
-		if err := change(s.proxy, ctx); err != nil {
+		if err := together(s.proxies, func(p *proxy) error { return change(p, ctx) }); err != nil {
 			return err
 		}
 		return s.cluster.start(ctx, s.cluster.two)
@@ -233,11 +260,11 @@ func bootstrap(ctx context.Context, s *scene) error {
 }
 
 func (s *scene) listOnEveryRoute(ctx context.Context) {
-	routes := s.proxy.routes
-	s.listers = make([]Outcome, listers*len(routes))
+	routes := s.routes
+	s.visitors = make([]Outcome, listers*len(routes))
 	var group sync.WaitGroup
-	for i := range s.listers {
-		group.Go(func() { s.listers[i] = s.list(ctx, routes[i%len(routes)], i/len(routes)+1) })
+	for i := range s.visitors {
+		group.Go(func() { s.visitors[i] = s.list(ctx, routes[i%len(routes)], i/len(routes)+1) })
 	}
 	group.Wait()
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 )
 
 // franzTimeout is how long franz-go waits for a connection, and for a response beyond the time that the request allows the broker.
@@ -33,16 +34,14 @@ func (s *scene) startFranz(ctx context.Context, c *client) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = log.Close() })
-	options := []kgo.Opt{
-		kgo.SeedBrokers(c.route.bootstrap...),
-		kgo.ClientID(c.id),
-		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return s.dial(ctx, c.route, address) }),
-		kgo.RetryBackoffFn(func(int) time.Duration { return s.options.Backoff }),
-		kgo.MetadataMinAge(s.options.Backoff),
-		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
-		kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelWarn, timestamp)),
+	options := append(s.franzOptions(c.route, c.id), kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelWarn, timestamp)))
+	switch c.role {
+	case AcksOne:
+		options = append(options, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
+	case AcksZero:
+		options = append(options, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.NoAck()))
 	}
-	if c.role == Producer {
+	if c.role != Consumer {
 		return s.produce(ctx, c, s.produced, options, func(number int) []byte { return []byte(value(c.id, number)) })
 	}
 	consumer, err := kgo.NewClient(append(options,
@@ -66,6 +65,22 @@ func (s *scene) startFranz(ctx context.Context, c *client) error {
 		}
 	})
 	return nil
+}
+
+// franzOptions returns the options that all roles have.
+func (s *scene) franzOptions(r route, id string) []kgo.Opt {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(r.bootstrap...),
+		kgo.ClientID(id),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return s.dial(ctx, r, address) }),
+		kgo.RetryBackoffFn(func(int) time.Duration { return s.options.Backoff }),
+		kgo.MetadataMinAge(s.options.Backoff),
+		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
+	}
+	if r.sasl {
+		options = append(options, kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))
+	}
+	return options
 }
 
 func timestamp() string { return time.Now().Format("15:04:05.000 ") }
@@ -129,11 +144,10 @@ func (s *scene) dial(ctx context.Context, r route, address string) (net.Conn, er
 		return nil, err
 	}
 	conn = pausable{conn, s}
-	if r.roots == nil {
+	if r.tls == nil {
 		return conn, nil
 	}
-	name, _, _ := net.SplitHostPort(address) // The dial has checked the address.
-	secure := tls.Client(conn, &tls.Config{RootCAs: r.roots, ServerName: name})
+	secure := tls.Client(conn, r.tlsConfig(address))
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
 		return nil, err

@@ -40,16 +40,26 @@ func newHosts(ctx context.Context, dir string) (*hosts, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, name := range sniNames() {
+		h.ips[name] = "127.0.0.1"
+	}
 	// Java looks up the name of the machine.
 	if err := h.set(map[string]string{"localhost": "127.0.0.1", machine: "127.0.0.1"}); err != nil {
 		return nil, err
 	}
 	output, err := h.wrap(exec.CommandContext(ctx, "true")).CombinedOutput()
 	if err != nil {
-		return nil, fmt.Errorf("the listener sni and the event name need a mount namespace, and unshare failed (%w): %s"+
+		return nil, fmt.Errorf("the listener sni and events with host names need a mount namespace, and unshare failed (%w): %s"+
 			"select others with --listener and --event", err, output)
 	}
 	return h, nil
+}
+
+// fork returns hosts with their own file in dir, which the first call of set writes.
+func (h *hosts) fork(dir string) *hosts {
+	h.mutex.Lock()
+	defer h.mutex.Unlock()
+	return &hosts{file: filepath.Join(dir, "hosts"), script: h.script, ips: maps.Clone(h.ips)}
 }
 
 // set gives names their IP addresses.

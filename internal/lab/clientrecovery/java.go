@@ -53,7 +53,7 @@ func (s *scene) startJava(ctx context.Context, clients []*client) error {
 			return err
 		}
 		topic := s.consumed
-		if c.role == Producer {
+		if c.role != Consumer {
 			topic = s.produced
 		}
 		tool.Args = append(tool.Args, c.role, topic, file)
@@ -78,20 +78,28 @@ func (s *scene) javaProperties(c *client) []string {
 		"socket.connection.setup.timeout.ms=" + timeout,
 		"socket.connection.setup.timeout.max.ms=" + timeout,
 		"enable.metrics.push=false",
+		"security.protocol=" + c.route.securityProtocol(),
 	}
-	if c.route.caFile != "" {
+	if s.event.restartsProxy {
+		properties = append(properties, "metadata.recovery.strategy=none") // This is the default before Kafka 4.0.
+	}
+	if c.route.sasl {
+		login := fmt.Sprintf("sasl.jaas.config=%susername=%q password=%q;", plainModule, user, password)
+		properties = append(properties, "sasl.mechanism=PLAIN", login)
+	}
+	if c.route.tls != nil {
 		properties = append(properties,
-			"security.protocol=SSL",
 			"ssl.truststore.type=PEM",
-			// The process runs in the directory of the file, whose path may have characters that need an escape.
-			"ssl.truststore.location="+filepath.Base(c.route.caFile),
+			// The path is relative, because the absolute one may have characters that need an escape.
+			"ssl.truststore.location=../"+filepath.Base(c.route.tls.caFile),
 			// A Java that has just started decrypts AES so slowly that large records would use up the margin.
 			"ssl.cipher.suites=TLS_CHACHA20_POLY1305_SHA256",
 		)
 	}
-	if c.role == Producer {
+	if c.role != Consumer {
 		never := milliseconds(time.Hour)
-		return append(properties, "linger.ms=0", "delivery.timeout.ms="+never, "max.block.ms="+never)
+		properties = append(properties, producerProperties(c.role)...)
+		return append(properties, "delivery.timeout.ms="+never, "max.block.ms="+never)
 	}
 	return append(properties,
 		"auto.offset.reset=none",
@@ -107,16 +115,17 @@ func javaProgress(line string, clients map[string]*client) bool {
 	if c == nil {
 		return false
 	}
-	var partition, offset uint
+	var partition uint
+	var offset int // It is -1 with acks=0.
 	_, err := fmt.Sscanf(rest, "%d %d", &partition, &offset)
 	switch {
 	case err != nil || partition >= partitions:
 		c.fail("%s", rest)
 		return false
-	case c.role == Producer:
+	case c.role != Consumer:
 		c.acknowledged(int(partition), time.Now())
 	default:
-		c.consumed(int(partition), int(offset), time.Now())
+		c.consumed(int(partition), offset, time.Now())
 	}
 	return true
 }

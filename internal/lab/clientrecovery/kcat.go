@@ -26,9 +26,12 @@ const (
 // kcat returns a command of kcat with these arguments and properties. No file of the user configures it.
 func kcat(r route, args []string, properties ...string) *exec.Cmd {
 	args = append(args, "-F", os.DevNull, "-b", strings.Join(r.bootstrap, ","))
-	properties = append(properties, "broker.address.family=v4")
-	if r.caFile != "" {
-		properties = append(properties, "security.protocol=SSL", "ssl.ca.location="+r.caFile)
+	properties = append(properties, "broker.address.family=v4", "security.protocol="+r.securityProtocol())
+	if r.tls != nil {
+		properties = append(properties, "ssl.ca.location="+r.tls.caFile)
+	}
+	if r.sasl {
+		properties = append(properties, "sasl.mechanism=PLAIN", "sasl.username="+user, "sasl.password="+password)
 	}
 	for _, property := range properties {
 		args = append(args, "-X", property)
@@ -52,12 +55,11 @@ func (s *scene) startKcat(ctx context.Context, c *client) error {
 	// With -E, kcat keeps running while all brokers are down. -m is how long it waits for the first metadata.
 	args := []string{"-E", "-m", strconv.Itoa(int(kafka.WaitTimeout.Seconds()))}
 	p := program{name: c.id, clients: []*client{c}}
-	if c.role == Producer {
+	if c.role != Consumer {
 		args = append(args, "-P", "-t", s.produced, "-K", ":", "-vv")
+		properties = append(properties, producerProperties(c.role)...)
 		properties = append(properties,
-			"enable.idempotence=true",
 			"message.timeout.ms=0",
-			"linger.ms=0",
 			// With more requests in flight, librdkafka 2.0 can end with "rewound sequence number" after NOT_LEADER_OR_FOLLOWER.
 			"max.in.flight=1",
 		)

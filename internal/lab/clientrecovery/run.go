@@ -22,6 +22,8 @@ import (
 type Options struct {
 	// Binary is the path of tiergate.
 	Binary string
+	// Beside are other binaries of tiergate. They get the same clients at the same time, and are not judged.
+	Beside []string
 	// Dir is the absolute path of an empty directory. It gets a directory with configurations and logs for each round of each event.
 	Dir string
 	// Version is that of the brokers and of the Java clients. The default is kafka.Kafka41.
@@ -34,7 +36,7 @@ type Options struct {
 	Copies int
 	// Rounds is how often each event is played. The default is 1.
 	Rounds int
-	// ExtraRounds is how many rounds may be added while a pause through tiergate exceeds the margin; see Result.
+	// ExtraRounds is how many rounds may be added while pauses or connections exceed their margin; see Result.
 	ExtraRounds int
 	// Backoff is the longest time that a client waits before it tries again. The default is 200 ms.
 	Backoff time.Duration
@@ -96,9 +98,10 @@ func selected(all, chosen []string) []string {
 
 // lab is what all events of a run share.
 type lab struct {
-	options Options
-	cluster *cluster
-	hosts   *hosts
+	options      Options
+	cluster      *cluster
+	hosts        *hosts
+	certificates *certificates
 }
 
 // Run starts a cluster and plays the events. After an error, it also returns the results that it has so far.
@@ -131,16 +134,20 @@ func newLab(ctx context.Context, options Options, chosen []event) (*lab, error) 
 	if err := checkMachine(options.Libraries); err != nil {
 		return nil, err
 	}
-	l := &lab{options: options, hosts: &hosts{}}
-	var err error
-	if slices.Contains(options.Listeners, SNI) || slices.ContainsFunc(chosen, func(e event) bool { return e.names }) {
+	certs, err := newCertificates(options.Dir)
+	if err != nil {
+		return nil, err
+	}
+	l := &lab{options: options, hosts: &hosts{}, certificates: certs}
+	hasNames := func(e event) bool { return e.names || e.forwarded != "" }
+	if slices.Contains(options.Listeners, SNI) || slices.ContainsFunc(chosen, hasNames) {
 		l.hosts, err = newHosts(ctx, options.Dir)
 		if err != nil {
 			return nil, err
 		}
 	}
 	fmt.Fprintf(options.Progress, "starting a controller and two brokers of Kafka %s\n", options.Version)
-	l.cluster, err = launch(ctx, options.Version)
+	l.cluster, err = launch(ctx, options.Version, chosen, certs)
 	if err != nil {
 		return nil, err
 	}
@@ -174,17 +181,21 @@ func checkMachine(libraries []string) error {
 // repeat plays all rounds of an event.
 func (l *lab) repeat(ctx context.Context, e event) (Result, error) {
 	result := Result{Event: e.name}
-	for result.Rounds < l.options.Rounds || result.Rounds < l.options.Rounds+l.options.ExtraRounds && len(result.Slower()) > 0 {
-		outcomes, err := l.play(ctx, e, result.Rounds+1)
-		if err != nil {
+	for l.needsRound(result) {
+		earlier := len(result.Outcomes)
+		if err := l.play(ctx, e, &result); err != nil {
 			return result, err
 		}
-		result.Rounds++
-		result.Outcomes = append(result.Outcomes, outcomes...)
-		fmt.Fprintf(l.options.Progress, "  round %d: %s\n", result.Rounds, summary(outcomes))
-		if len(result.Failures()) > 0 && result.Rounds >= l.options.Rounds {
-			break // No further round can change the verdict.
-		}
+		fmt.Fprintf(l.options.Progress, "  round %d: %s\n", result.Rounds, summary(result.Outcomes[earlier:]))
 	}
 	return result, nil
+}
+
+// needsRound reports whether a round is still due, or whether an extra one could change the verdict.
+func (l *lab) needsRound(r Result) bool {
+	if r.Rounds < l.options.Rounds {
+		return true
+	}
+	undecided := len(r.Failures()) == 0 && len(r.Slower())+len(r.Costlier()) > 0
+	return undecided && r.Rounds < l.options.Rounds+l.options.ExtraRounds
 }

@@ -17,27 +17,31 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// grace is how long the direct clients get after all others have caught up. The comparison is decided by then.
+// grace is how long other clients get after the judged ones have caught up. The comparison is decided by then.
 const grace = 5 * time.Second
 
 // scene is one round of an event, with its own topics, tiergate and clients.
 type scene struct {
-	options Options
-	cluster *cluster
-	hosts   *hosts
-	event   event
+	*lab
+	event event
 	// dir has the configurations and logs.
 	dir string
 	// produced is the topic of the producers, and consumed that of the consumers.
 	produced, consumed string
 
 	schedule  *schedule
-	proxy     *proxy
+	routes    []route
+	proxies   []*proxy
 	feeder    *client
 	clients   []*client
 	processes []*kafka.Process
-	// listers are the outcomes of `kcat -L`.
-	listers []Outcome
+	// visitors are the outcomes of listers and newcomers.
+	visitors []Outcome
+	// entrances begin with that of the direct clients. Only twins have any.
+	entrances []*entrance
+	delays    atomic.Pointer[delays]
+	// staleResponses counts the responses that forwarders have changed.
+	staleResponses atomic.Int64
 	// largeNumber is the record that the feeder makes large, or -1.
 	largeNumber atomic.Int64
 	// paused is locked while the clients of this process must not read.
@@ -46,13 +50,11 @@ type scene struct {
 	group sync.WaitGroup
 }
 
-// play runs one round of an event, and returns how each client fared.
-func (l *lab) play(ctx context.Context, e event, round int) ([]Outcome, error) {
-	name := fmt.Sprintf("%s-%d", e.name, round)
+// play runs one more round of an event, and adds it to the result.
+func (l *lab) play(ctx context.Context, e event, result *Result) error {
+	name := fmt.Sprintf("%s-%d", e.name, result.Rounds+1)
 	s := &scene{
-		options:  l.options,
-		cluster:  l.cluster,
-		hosts:    l.hosts,
+		lab:      l,
 		event:    e,
 		dir:      filepath.Join(l.options.Dir, name),
 		produced: name + "-produced",
@@ -60,21 +62,21 @@ func (l *lab) play(ctx context.Context, e event, round int) ([]Outcome, error) {
 		schedule: newSchedule(),
 	}
 	s.largeNumber.Store(-1)
+	s.delays.Store(&delays{})
 	s.feeder = &client{id: "feeder", schedule: s.schedule}
 	if err := os.Mkdir(s.dir, 0o750); err != nil {
-		return nil, err
+		return err
 	}
 	if err := s.prepareCluster(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	outcomes, err := s.measure(ctx)
-	if err != nil {
-		return nil, err
+	if err := s.measure(ctx, result); err != nil {
+		return err
 	}
 	if _, err := s.cluster.Admin().DeleteTopics(ctx, s.produced, s.consumed); err != nil {
-		return nil, fmt.Errorf("delete the topics: %w", err)
+		return fmt.Errorf("delete the topics: %w", err)
 	}
-	return outcomes, nil
+	return nil
 }
 
 // prepareCluster undoes what an earlier event has left, and creates the topics.
@@ -111,37 +113,45 @@ func (s *scene) publishNames() error {
 }
 
 // measure starts tiergate and the clients, plays the event, and stops them again.
-func (s *scene) measure(ctx context.Context) ([]Outcome, error) {
-	var err error
-	s.proxy, err = s.startProxy(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer s.proxy.kill()
+func (s *scene) measure(ctx context.Context, result *Result) error {
+	defer s.killProxies()
 	defer s.group.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
+	if err := s.openRoutes(ctx); err != nil {
+		return err
+	}
 	s.group.Go(func() { s.schedule.run(ctx) })
 	if err := s.startFeeder(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	if !s.event.startsClients {
 		if err := s.warmUp(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := s.event.play(ctx, s); err != nil {
-		return nil, err
+		return err
 	}
 	if err := s.restoreLeaders(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	count, err := s.awaitClients(ctx, s.options.Patience)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return s.outcomes(ctx, count)
+
+	outcomes, err := s.outcomes(ctx, count)
+	if err != nil {
+		return err
+	}
+	result.Rounds++
+	result.Outcomes = append(result.Outcomes, outcomes...)
+	if !s.event.harmless() {
+		return nil
+	}
+	return s.addCosts(ctx, result)
 }
 
 // warmUp starts the clients, and begins the measurement once all of them work.
@@ -163,14 +173,19 @@ func (s *scene) warmUp(ctx context.Context) error {
 
 // startClients starts the same clients on every route. Their measurement begins now.
 func (s *scene) startClients(ctx context.Context) error {
-	roles := []string{Producer, Consumer}
-	if s.options.ConsumersOnly || s.event.pausesConsumers {
+	roles := s.event.roles()
+	if s.options.ConsumersOnly {
 		roles = []string{Consumer}
 	}
-	for _, library := range s.options.Libraries {
+	libraries := s.options.Libraries
+	if s.event.restartsProxy && slices.Contains(libraries, Java) {
+		libraries = []string{Java} // The others bootstrap again, and so would show tiergate the brokers.
+	}
+
+	for _, library := range libraries {
 		for _, role := range roles {
 			for number := range s.options.Copies {
-				for _, r := range s.proxy.routes {
+				for _, r := range s.routes {
 					id := fmt.Sprintf("%s-%s-%s-%d", library, role, r.name, number+1)
 					s.clients = append(s.clients, &client{id: id, library: library, role: role, route: r, schedule: s.schedule})
 				}
@@ -221,7 +236,7 @@ func (s *scene) awaitClients(ctx context.Context, limit time.Duration) (int, err
 	if err := s.awaitAll(ctx, []*client{s.feeder}, count, kafka.WaitTimeout); err != nil {
 		return 0, fmt.Errorf("the cluster takes no records: %w", err)
 	}
-	proxied := slices.DeleteFunc(slices.Clone(s.clients), func(c *client) bool { return c.route.name == Direct })
+	proxied := slices.DeleteFunc(slices.Clone(s.clients), func(c *client) bool { return !judged(c.route.name) })
 	_ = s.awaitAll(ctx, proxied, count, limit)
 	_ = s.awaitAll(ctx, s.clients, count, grace)
 	return count, ctx.Err()
@@ -235,14 +250,25 @@ func (s *scene) outcomes(ctx context.Context, count int) ([]Outcome, error) {
 	for i, c := range s.clients {
 		outcomes[i], acknowledged[i] = c.finish(count, now)
 	}
-	log, err := s.cluster.readBack(ctx, s.produced)
-	if err != nil {
-		return nil, err
-	}
-	for i, c := range s.clients {
-		if c.role == Producer {
-			outcomes[i].verify(c.id, acknowledged[i], log)
+
+	// Records with acks=0 may still be on their way, so a loss counts only if it lasts.
+	for {
+		last := time.Since(now) > grace
+		log, err := s.cluster.readBack(ctx, s.produced)
+		if err != nil {
+			return nil, err
+		}
+		verified := slices.Clone(outcomes)
+		for i, c := range s.clients {
+			if c.role != Consumer {
+				verified[i].verify(c.id, acknowledged[i], log)
+			}
+		}
+		if last || !slices.ContainsFunc(verified, func(o Outcome) bool { return o.Role == AcksZero && o.Lost > 0 }) {
+			return append(verified, s.visitors...), nil
+		}
+		if err := sleep(ctx, interval); err != nil {
+			return nil, err
 		}
 	}
-	return append(outcomes, s.listers...), nil
 }
