@@ -11,6 +11,7 @@ import (
 	"time"
 
 	lab "tiergate/internal/lab/clientrecovery"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 )
 
@@ -44,9 +45,7 @@ func TestReusedAddressAndFrozenBroker(t *testing.T) {
 
 func run(t *testing.T, options lab.Options) []lab.Result {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with a JDK 17+, Maven and kcat")
-	}
+	stand.NeedBrokers(t)
 	binary, err := gate.Binary(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
