@@ -44,7 +44,8 @@ type Broker struct {
 	// Names say where the parts of Client are from, for errors.
 	Names login.Names
 
-	reader *reader
+	reader   *reader
+	settings settings
 	// configuredCluster is the cluster id with which the broker's image would format a new log directory, or empty.
 	configuredCluster string
 }

@@ -91,6 +91,7 @@ func (r *reader) take(b *Broker, config configuration) error {
 		return err
 	}
 	b.Properties = s.properties
+	b.settings = s
 	b.configuredCluster = config.clusterID
 	if err := b.take(s); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 )
@@ -17,8 +16,6 @@ const (
 	// keptDir holds the logs that were set aside. Kafka does not start if a directory is not named like a log. It takes this
 	// one for an empty stray log, which it never deletes, and does not look at the directories in it.
 	keptDir = "tiergate-kept-0." + stagedMark + "0000000000000000-stray"
-	// heldFile says that the last run has held the broker back. Kafka ignores files that it does not know.
-	heldFile = "tiergate-held-back"
 )
 
 // SetAside takes the directory of a stopped broker out of Kafka's sight. If the directory has records, it is kept on the
@@ -49,30 +46,4 @@ func (d *Dir) syncDir(name string) error {
 	}
 	defer dir.Close()
 	return dir.Sync()
-}
-
-// HeldBack reports whether an earlier run has called MarkHeldBack.
-func (s *Set) HeldBack() bool {
-	for _, d := range s.Dirs {
-		if _, err := os.Lstat(filepath.Join(d.Path, heldFile)); err == nil {
-			return true
-		}
-	}
-	return false
-}
-
-// MarkHeldBack leaves a mark which says that the broker must not start.
-func (s *Set) MarkHeldBack() error {
-	const text = "tiergate prepare has held this broker back, because its start would lose a partition.\n"
-	return cmp.Or(s.Dirs[0].writeFile(heldFile, []byte(text)), s.Dirs[0].self.Sync())
-}
-
-// ClearHeldBack removes that mark, if there is one.
-func (s *Set) ClearHeldBack() error {
-	for _, d := range s.Dirs {
-		if err := d.root.Remove(heldFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

@@ -33,8 +33,8 @@ type Loaded struct {
 	LogStart, FirstRecord, End int64
 	// Epochs begin below End.
 	Epochs []lookup.EpochStart
-	// CleanShutdown means that Kafka will not verify the segments.
-	CleanShutdown bool
+	// EpochsFrom is the first offset in the file of leader epochs, or 0.
+	EpochsFrom int64
 }
 
 // Loader predicts what Kafka makes of the partition directories of a stopped broker. It changes nothing.
@@ -82,10 +82,14 @@ func (l *Loader) Load(ctx context.Context, pd *PartitionDir, topicID [16]byte, v
 		return Loaded{}, err
 	}
 	state := l.stateOf(pd.Dir)
-	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base, CleanShutdown: state.clean}
+	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base}
 	if log.Epochs, err = pd.readEpochs(); err != nil {
 		return Loaded{}, err
 	}
+	if len(log.Epochs) > 0 {
+		log.EpochsFrom = log.Epochs[0].Offset
+	}
+
 	for i, s := range segments {
 		last := i == len(segments)-1
 		unflushed := !state.clean && (last || segments[i+1].base > state.recoveryPoints[pd.Partition])

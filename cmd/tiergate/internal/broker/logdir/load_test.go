@@ -4,6 +4,7 @@
 package logdir
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -64,46 +65,114 @@ func (f files) open(t *testing.T) *Set {
 func (f files) damage(name string) { f[name] = f[name][:150] + "x" + f[name][151:] }
 
 func TestLoad(t *testing.T) {
-	const whole = "{0 20 60 [{1 0} {3 50}] false}"
+	whole := Loaded{FirstRecord: 20, End: 60, Epochs: []lookup.EpochStart{{Epoch: 1, Offset: 0}, {Epoch: 3, Offset: 50}}}
 	for name, c := range map[string]struct {
 		change func(files)
-		want   string
+		want   Loaded
+		err    string
 	}{
-		"intact":                    {func(files) {}, whole},
-		"a torn batch":              {func(f files) { f[newer+".log"] = f[newer+".log"][:199] }, "{0 20 50 [{1 0}] false}"},
-		"zeros after the last":      {func(f files) { f[newer+".log"] += strings.Repeat("\x00", 500) }, whole},
-		"damage in an old segment":  {func(f files) { f.damage(older + ".log") }, "{0 20 30 [{1 0}] false}"},
-		"damage that was flushed":   {func(f files) { f.damage(older + ".log"); f[string(RecoveryPoints)] = "0\n1\nt 0 40\n" }, whole},
-		"damage after a clean stop": {func(f files) { f.damage(older + ".log"); f[cleanShutdownFile] = "" }, "{0 20 60 [{1 0} {3 50}] true}"},
-		"damage without an index": {func(f files) {
-			f.damage(older + ".log")
-			f[cleanShutdownFile] = ""
-			delete(f, older+".index")
-		}, "has a gap"},
-		"no epochs after a kill":       {func(f files) { delete(f, epochs) }, "{0 20 60 [{1 20} {3 50}] false}"},
-		"no epochs after a clean stop": {func(f files) { delete(f, epochs); f[cleanShutdownFile] = "" }, "{0 20 60 [] true}"},
-		"invalid epochs":               {func(f files) { f[epochs] = "0\n3\n1 0\n" }, "invalid content"},
-		"an epoch without records":     {func(f files) { f[epochs] = "0\n3\n1 0\n3 50\n4 60\n" }, whole},
-		"a log start":                  {func(f files) { f[startsFile] = "0\n1\nt 0 55\n" }, "{55 20 60 [{3 55}] false}"},
-		"a log start above the end":    {func(f files) { f[startsFile] = "0\n1\nt 0 70\n" }, "{70 70 70 [] false}"},
-		"an invalid checkpoint":        {func(f files) { f[startsFile] = "nonsense" }, whole},
-		"files that Kafka deletes": {func(f files) {
-			f["t-0/00000000000000000000.log.deleted"] = string(validBatch(0, 1))
-			f["t-0/00000000000000000060.log.cleaned"] = string(validBatch(60, 3))
-		}, whole},
-		"a swap file":        {func(f files) { f[older+".log.swap"] = "" }, "interrupted compaction"},
-		"no segment":         {func(f files) { delete(f, older+".log"); delete(f, newer+".log") }, ErrDiscarded.Error()},
-		"no topic id":        {func(f files) { delete(f, "t-0/"+idFile) }, ErrDiscarded.Error()},
-		"another topic id":   {func(f files) { f["t-0/"+idFile] = string(idFileOf([16]byte{7})) }, ErrDiscarded.Error()},
-		"a future directory": {func(f files) { f["t-0.0123-future/x"] = "" }, whole},
-		"only a future one":  {func(f files) { clear(f); f["t-0.0123-future/x"] = "" }, "only a -future"},
+		"intact": {
+			change: func(files) {},
+			want:   whole,
+		},
+		"a torn batch": {
+			change: func(f files) { f[newer+".log"] = f[newer+".log"][:199] },
+			want:   Loaded{FirstRecord: 20, End: 50, Epochs: []lookup.EpochStart{{Epoch: 1, Offset: 0}}},
+		},
+		"zeros after the last": {
+			change: func(f files) { f[newer+".log"] += strings.Repeat("\x00", 500) },
+			want:   whole,
+		},
+		"damage in an old segment": {
+			change: func(f files) { f.damage(older + ".log") },
+			want:   Loaded{FirstRecord: 20, End: 30, Epochs: []lookup.EpochStart{{Epoch: 1, Offset: 0}}},
+		},
+		"damage that was flushed": {
+			change: func(f files) { f.damage(older + ".log"); f[string(RecoveryPoints)] = "0\n1\nt 0 40\n" },
+			want:   whole,
+		},
+		"damage after a clean stop": {
+			change: func(f files) { f.damage(older + ".log"); f[cleanShutdownFile] = "" },
+			want:   Loaded{FirstRecord: 20, End: 60, Epochs: []lookup.EpochStart{{Epoch: 1, Offset: 0}, {Epoch: 3, Offset: 50}}},
+		},
+		"damage without an index": {
+			change: func(f files) {
+				f.damage(older + ".log")
+				f[cleanShutdownFile] = ""
+				delete(f, older+".index")
+			},
+			err: "has a gap",
+		},
+		"no epochs after a kill": {
+			change: func(f files) { delete(f, epochs) },
+			want:   Loaded{FirstRecord: 20, End: 60, Epochs: []lookup.EpochStart{{Epoch: 1, Offset: 20}, {Epoch: 3, Offset: 50}}},
+		},
+		"no epochs after a clean stop": {
+			change: func(f files) { delete(f, epochs); f[cleanShutdownFile] = "" },
+			want:   Loaded{FirstRecord: 20, End: 60},
+		},
+		"epochs that DeleteRecords has cut": {
+			change: func(f files) { f[epochs] = "0\n1\n3 55\n" },
+			want:   Loaded{FirstRecord: 20, End: 60, Epochs: []lookup.EpochStart{{Epoch: 3, Offset: 55}}, EpochsFrom: 55},
+		},
+		"invalid epochs": {
+			change: func(f files) { f[epochs] = "0\n3\n1 0\n" },
+			err:    "invalid content",
+		},
+		"an epoch without records": {
+			change: func(f files) { f[epochs] = "0\n3\n1 0\n3 50\n4 60\n" },
+			want:   whole,
+		},
+		"a log start": {
+			change: func(f files) { f[startsFile] = "0\n1\nt 0 55\n" },
+			want:   Loaded{LogStart: 55, FirstRecord: 20, End: 60, Epochs: []lookup.EpochStart{{Epoch: 3, Offset: 55}}},
+		},
+		"a log start above the end": {
+			change: func(f files) { f[startsFile] = "0\n1\nt 0 70\n" },
+			want:   Loaded{LogStart: 70, FirstRecord: 70, End: 70},
+		},
+		"an invalid checkpoint": {
+			change: func(f files) { f[startsFile] = "nonsense" },
+			want:   whole,
+		},
+		"files that Kafka deletes": {
+			change: func(f files) {
+				f["t-0/00000000000000000000.log.deleted"] = string(validBatch(0, 1))
+				f["t-0/00000000000000000060.log.cleaned"] = string(validBatch(60, 3))
+			},
+			want: whole,
+		},
+		"a swap file": {
+			change: func(f files) { f[older+".log.swap"] = "" },
+			err:    "interrupted compaction",
+		},
+		"no segment": {
+			change: func(f files) { delete(f, older+".log"); delete(f, newer+".log") },
+			err:    ErrDiscarded.Error(),
+		},
+		"no topic id": {
+			change: func(f files) { delete(f, "t-0/"+idFile) },
+			err:    ErrDiscarded.Error(),
+		},
+		"another topic id": {
+			change: func(f files) { f["t-0/"+idFile] = string(idFileOf([16]byte{7})) },
+			err:    ErrDiscarded.Error(),
+		},
+		"a future directory": {
+			change: func(f files) { f["t-0.0123-future/x"] = "" },
+			want:   whole,
+		},
+		"only a future one": {
+			change: func(f files) { clear(f); f["t-0.0123-future/x"] = "" },
+			err:    "only a -future",
+		},
 	} {
 		f := killedLog()
 		c.change(f)
 		s := f.open(t)
 		log, err := s.Loader().Load(t.Context(), s.PartitionDir(loaded), sample.TopicID, math.MaxInt64)
-		if got := fmt.Sprint(log, err); !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		if fmt.Sprint(log) != fmt.Sprint(c.want) || !strings.Contains(fmt.Sprint(err), cmp.Or(c.err, "<nil>")) {
+			t.Errorf("%s: got %+v, %v; want %+v, %s", name, log, err, c.want, c.err)
 		}
 	}
 }

@@ -22,6 +22,8 @@ import (
 	"tiergate/upstream/login"
 )
 
+const serversHint = "\nCheck that -b names the inter-broker listener of a broker that is running"
+
 // Options say how to reach the cluster.
 type Options struct {
 	// Servers are those of -b. Without any, the broker's own address is used.
@@ -54,7 +56,7 @@ func Connect(ctx context.Context, b *brokerfile.Broker, o Options) (*Cluster, er
 	hint := ""
 	switch {
 	case named && (isDown(err) || isOtherProtocol(err)):
-		hint = "\nCheck that -b names the inter-broker listener of a broker that is running"
+		hint = serversHint
 	case isDown(err):
 		hint = fmt.Sprintf("\nIf the broker is down or starting, name the listener %s of another one with -b HOST:PORT", b.Listener)
 	}

@@ -43,11 +43,15 @@ func (c *Cluster) NewerThanTested(ctx context.Context) (node int32, found bool) 
 	if v.Lists(c.Self) {
 		node = c.Self
 	}
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName = "tiergate"
-	req.ClientSoftwareVersion = "0"
-	resp, err := req.RequestWith(ctx, c.Client.Broker(int(node)))
+	resp, err := versionsRequest().RequestWith(ctx, c.Client.Broker(int(node)))
 	return node, err == nil && slices.ContainsFunc(resp.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
 		return f.Name == "metadata.version" && f.MaxVersion > newestMetadataVersion
 	})
+}
+
+func versionsRequest() *kmsg.ApiVersionsRequest {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName = "tiergate"
+	req.ClientSoftwareVersion = "0"
+	return req
 }

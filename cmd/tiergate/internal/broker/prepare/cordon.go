@@ -20,19 +20,19 @@ import (
 
 // cordonAsConfigured marks the log directories that cordoned.log.dirs names (KIP-1066). That is all there is to know of a
 // stopped broker, because only the broker itself reports its dynamic configs.
-func (r *run) cordonAsConfigured() {
-	r.cordon(parse.List(r.broker.CordonedLogDirs()))
+func (s *site) cordonAsConfigured() {
+	s.cordon(parse.List(s.broker.CordonedLogDirs()))
 }
 
 // cordonAsReported marks the log directories that the running broker reports as cordoned. Before Kafka 4.3, none are.
-func (r *run) cordonAsReported(ctx context.Context) error {
+func (s *site) cordonAsReported(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	dirs, err := lookup.LogDirs(ctx, r.cluster.Client.Broker(int(r.broker.ID)), []lookup.Partition{}) // nil would list every partition
+	dirs, err := lookup.LogDirs(ctx, s.cluster.Client.Broker(int(s.broker.ID)), []lookup.Partition{}) // nil would list every partition
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return r.cluster.Lacks("DESCRIBE on the cluster")
+		return s.cluster.Lacks("DESCRIBE on the cluster")
 	} else if err != nil {
-		return fmt.Errorf("node %d does not describe its log directories: %w", r.broker.ID, err)
+		return fmt.Errorf("node %d does not describe its log directories: %w", s.broker.ID, err)
 	}
 	var paths []string
 	for _, dir := range dirs {
@@ -40,25 +40,25 @@ func (r *run) cordonAsReported(ctx context.Context) error {
 			paths = append(paths, dir.Dir)
 		}
 	}
-	r.cordon(paths)
+	s.cordon(paths)
 	return nil
 }
 
-func (r *run) cordon(paths []string) {
-	for _, dir := range r.dirs.Dirs {
+func (s *site) cordon(paths []string) {
+	for _, dir := range s.dirs.Dirs {
 		dir.Cordoned = slices.ContainsFunc(paths, func(path string) bool { return path == "*" || hasPath(dir, path) })
 	}
 }
 
 // checkCordon returns an error if the broker would refuse a new replica. named is the log directory that the plan
 // names for it, or nil.
-func (r *run) checkCordon(m move, named *logdir.Dir) error {
+func (s *site) checkCordon(m move, named *logdir.Dir) error {
 	if named != nil && named.Cordoned {
 		return fmt.Errorf("--plan puts %q into %s, which is in cordoned.log.dirs: name another log directory, or any", m.id(), named.Path)
 	}
-	if !slices.ContainsFunc(r.dirs.Dirs, func(d *logdir.Dir) bool { return !d.Cordoned }) {
+	if !slices.ContainsFunc(s.dirs.Dirs, func(d *logdir.Dir) bool { return !d.Cordoned }) {
 		return fmt.Errorf("--plan brings %q to node %d, but all its log directories are in cordoned.log.dirs: uncordon one first",
-			m.id(), r.broker.ID)
+			m.id(), s.broker.ID)
 	}
 	return nil
 }

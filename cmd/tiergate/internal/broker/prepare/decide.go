@@ -7,15 +7,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"strings"
+	"slices"
 	"sync"
-	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/logdir"
 	"tiergate/cmd/tiergate/internal/broker/policy"
 	"tiergate/internal/lookup"
-	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/internal/replica"
 )
@@ -66,50 +63,16 @@ type candidate struct {
 
 func (c *candidate) id() lookup.Partition { return c.Partition }
 
-// prepareAll decides and writes. Partitions that may be ready soon are looked up again until --wait is over.
-// place may change a candidate before it is decided.
-func (r *run) prepareAll(ctx context.Context, partitions []*partition, place func(*candidate) error) error {
-	deadline := time.Now().Add(r.options.Wait)
-	for len(partitions) > 0 {
-		all, err := r.decide(ctx, partitions, place)
-		if err != nil {
-			return err
-		}
-		var final, again []*candidate
-		for _, c := range all {
-			if c.again && time.Now().Before(deadline) {
-				again = append(again, c)
-			} else {
-				final = append(final, c)
-			}
-		}
-		r.candidates = append(r.candidates, final...)
-		if err := r.write(ctx, final); err != nil || len(again) == 0 {
-			return err
-		}
-		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
-			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
-				sentence(again[0].why)))
-		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
-			return err
-		}
-		partitions = partitions[:0:0]
-		for _, c := range again {
-			if p := r.metadata.partitions[c.Partition]; p != nil {
-				partitions = append(partitions, p)
-			}
-		}
-	}
-	return nil
-}
+// decider finds where replicas start. It changes nothing.
+type decider struct{ *site }
 
 // decide returns a candidate for each of the sorted partitions.
-func (r *run) decide(ctx context.Context, partitions []*partition, place func(*candidate) error) ([]*candidate, error) {
+func (d *decider) decide(ctx context.Context, partitions []*partition, place func(*candidate) error) ([]*candidate, error) {
 	limited, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	defer program.Waiting(r.display.stderr, func() string { return "the leaders of " + program.Count(len(partitions), "partition") })()
-	v := r.metadata.view(r.broker.ID, partitions)
-	facts, configs := policy.Gather(limited, r.cluster, v, v.Replicas), r.cluster.Configs(limited, topicsOf(partitions))
+	defer program.Waiting(d.display.stderr, func() string { return "the leaders of " + program.Count(len(partitions), "partition") })()
+	v := d.metadata.view(d.broker.ID, partitions)
+	facts, configs := policy.Gather(limited, d.cluster, v, v.Replicas), d.cluster.Configs(limited, topicsOf(partitions))
 	all, byLeader := make([]*candidate, len(facts)), map[int32][]*candidate{}
 	for i, f := range facts {
 		f.Config = configs[f.Topic]
@@ -121,7 +84,7 @@ func (r *run) decide(ctx context.Context, partitions []*partition, place func(*c
 		}
 		all[i] = c
 		if c.why == "" {
-			r.applyPolicy(c)
+			d.applyPolicy(c)
 		}
 		if c.why == "" {
 			byLeader[c.Leader] = append(byLeader[c.Leader], c)
@@ -129,14 +92,14 @@ func (r *run) decide(ctx context.Context, partitions []*partition, place func(*c
 	}
 	var leaders sync.WaitGroup
 	for leader, led := range byLeader {
-		leaders.Go(func() { r.findStarts(limited, leader, led) })
+		leaders.Go(func() { d.findStarts(limited, leader, led) })
 	}
 	leaders.Wait()
 	return all, ctx.Err()
 }
 
-func (r *run) applyPolicy(c *candidate) {
-	c.why = r.options.policy().Against(&c.Facts)
+func (d *decider) applyPolicy(c *candidate) {
+	c.why = d.options.policy().Against(&c.Facts)
 	switch {
 	case c.why == policy.NotKnown && c.Leader < 0:
 		c.why = noLeader
@@ -148,19 +111,13 @@ func (r *run) applyPolicy(c *candidate) {
 }
 
 // target describes the broker to the safety rule.
-func (r *run) target() replica.Target {
-	return replica.Target{Node: r.broker.ID, OtherMetadataManager: r.hasOtherMetadataManager()}
-}
-
-// hasOtherMetadataManager reports whether the broker keeps the metadata of remote segments outside __remote_log_metadata.
-func (r *run) hasOtherMetadataManager() bool {
-	manager := strings.TrimSpace(r.broker.Properties["remote.log.metadata.manager.class.name"])
-	return manager != "" && manager != topicBasedManager
+func (d *decider) target() replica.Target {
+	return replica.Target{Node: d.broker.ID, OtherMetadataManager: d.hasOtherMetadataManager()}
 }
 
 // findStarts applies --keep-local and the safety rule to the candidates of one leader.
-func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
-	r.options.KeepLocal.lower(ctx, r.cluster.Client.Broker(int(leader)), led)
+func (d *decider) findStarts(ctx context.Context, leader int32, led []*candidate) {
+	d.options.KeepLocal.lower(ctx, d.cluster.Client.Broker(int(leader)), led)
 	var open []*candidate
 	var wanted []replica.Wanted
 	for _, c := range led {
@@ -173,7 +130,7 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 			open, wanted = append(open, c), append(wanted, replica.Wanted{Partition: c.Partition, Latest: c.Pending})
 		}
 	}
-	for i, found := range replica.DecideExact(ctx, r.cluster.Cluster, leader, r.target(), wanted) {
+	for i, found := range replica.DecideExact(ctx, d.cluster.Cluster, leader, d.target(), wanted) {
 		switch c := open[i]; {
 		case errors.Is(found.Err, replica.ErrLeaderLacksEpochs):
 			c.why = leaderDamaged
@@ -185,7 +142,29 @@ func (r *run) findStarts(ctx context.Context, leader int32, led []*candidate) {
 		default:
 			c.Pending = found.Start
 			c.log = logdir.Log{Partition: c.Partition, TopicID: found.TopicID, End: found.Start, Epochs: found.Epochs}
-			r.applyPolicy(c) // a start that has moved back saves less
+			d.applyPolicy(c) // a start that has moved back saves less
 		}
 	}
+}
+
+// placeStopped returns a function that gives a candidate the log that it would replace.
+func (d *decider) placeStopped(ctx context.Context, partitions []*partition) (func(*candidate) error, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	withLog := slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return d.dirs.PartitionDir(p.Partition) == nil })
+	eligible, err := describeEligible(ctx, d.cluster.Client, topicsOf(withLog))
+	if err != nil {
+		return nil, err
+	}
+	return func(c *candidate) (err error) {
+		c.old = d.dirs.PartitionDir(c.Partition)
+		switch {
+		case c.old == nil:
+		case eligible[c.Partition].has(d.broker.ID):
+			c.why = mayLead
+		default:
+			c.End, c.OwnBytes, err = c.old.Measure()
+		}
+		return err
+	}, nil
 }

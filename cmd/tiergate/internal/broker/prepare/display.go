@@ -7,10 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
 )
@@ -78,17 +78,5 @@ func (d *display) show(text string) {
 
 const commandIndent = "    "
 
-var plainWord = regexp.MustCompile(`^[a-zA-Z0-9_./:,=@+-]+$`)
-
 // command returns a command as an indented line of the output.
-func command(words ...string) string { return commandIndent + shellLine(words...) + "\n" }
-
-// shellLine returns a text that a shell splits into these words.
-func shellLine(words ...string) string {
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(program.Printable(word), "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
-}
+func command(words ...string) string { return commandIndent + shell.Line(words...) + "\n" }

@@ -1,16 +1,21 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package prepare is `tiergate prepare`. It writes the partition directories with which a broker's new replicas start where
-// the upload to remote storage ends, and it keeps a broker from starting if that would lose a partition.
+// Package prepare is `tiergate prepare`. It writes the partition directories with which a broker's new replicas start
+// where the upload to remote storage ends, and it keeps a broker from starting if that would lose a partition.
 //
-//	flags, and what every run does   options.go, run.go, open.go, metadata.go
-//	where replicas start             decide.go, keep.go; package policy and internal/replica have the rules
-//	a stopped broker                 stopped.go; protect.go for a run before every start
-//	a running broker and a plan      reassignment.go, planned.go, leftovers.go
-//	whether a start loses records    judge.go, remotelog.go, others.go; package recovery has the rules and their argument
-//	restoring                        restore.go, groups.go
-//	the directories                  write.go, ../logdir
-//	what to do next                  reason.go, steps.go
-//	what people and programs see     display.go, termination.go; result.go and text.go, and for judgments recoveryresult.go and recoverytext.go
+// A run opens a site, and then calls parts that each have one job. Only the run keeps their results.
+//
+//	Options   flags and variables          options.go, variables.go
+//	run       the order of the steps       run.go, result.go, recoveryresult.go
+//	          for a stopped broker         stopped.go, recover.go, protect.go, termination.go
+//	          for a plan                   planned.go, reassignment.go, leftovers.go
+//	site      the disk and the cluster     site.go, open.go, await.go, metadata.go, cordon.go
+//	gatherer  facts for package recovery   judge.go, remotelog.go, others.go, groups.go
+//	decider   where replicas start         decide.go, keep.go; policy and internal/replica have the rules
+//	writer    directories and elections    write.go, restore.go, elect.go
+//	report    what to do next              report.go, steps.go, podsteps.go, pod.go, commands.go
+//	          what people read             text.go, recoverytext.go, reason.go
+//
+// The tests use simulated brokers. testdata has whole outputs, which `go test -run TestOutput -update` rewrites.
 package prepare

@@ -40,7 +40,7 @@ type groupAhead struct {
 
 // groupSearch collects the groups that are ahead. It goes on after an error, and keeps the first one.
 type groupSearch struct {
-	*run
+	*site
 	// topics are the restored partitions, and logs their remote logs.
 	topics []kmsg.OffsetFetchRequestGroupTopic
 	logs   map[lookup.Partition]remoteLog
@@ -50,12 +50,12 @@ type groupSearch struct {
 	err   error
 }
 
-// findGroupsAhead adds the groups to the result whose offsets are beyond the end of a restored partition.
-func (r *run) findGroupsAhead(ctx context.Context) {
+// groupsAhead returns the groups whose offsets are beyond the end of a restored partition.
+func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	s := &groupSearch{run: r, logs: map[lookup.Partition]remoteLog{}, types: map[string]string{}, ahead: []groupAhead{}}
-	for _, j := range r.judgmentsWhere(func(j *judgment) bool { return j.done && j.Action == recovery.Restore }) {
+	s := &groupSearch{site: g.site, logs: map[lookup.Partition]remoteLog{}, types: map[string]string{}, ahead: []groupAhead{}}
+	for _, j := range all.where(func(j *judgment) bool { return j.done && j.Action == recovery.Restore }) {
 		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
 			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
 		}
@@ -76,8 +76,7 @@ func (r *run) findGroupsAhead(ctx context.Context) {
 		s.readOffsets(ctx, some)
 	}
 	slices.SortFunc(s.ahead, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
-	r.result.Groups = s.ahead
-	r.result.groupsErr = s.err
+	return s.ahead, s.err
 }
 
 func (s *groupSearch) fail(err error) { s.err = cmp.Or(s.err, err) }

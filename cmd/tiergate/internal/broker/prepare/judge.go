@@ -38,6 +38,8 @@ type judgment struct {
 	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
 	remote  remoteLog
 	refusal reason
+	// unrequested is the reason if the partition needs a restore, and the flags do not ask for one.
+	unrequested reason
 	// leaderSays is valid if the partition has a leader.
 	leaderSays leaderResponse
 	// done means that the action was carried out. keptIn is where the old directory went.
@@ -45,21 +47,48 @@ type judgment struct {
 	keptIn string
 }
 
+// judgments are those of one broker.
+type judgments []*judgment
+
+func (all judgments) where(keep func(*judgment) bool) judgments {
+	return slices.DeleteFunc(slices.Clone(all), func(j *judgment) bool { return !keep(j) })
+}
+
+// holding returns the judgments that hold the broker back for one of the reasons.
+func (all judgments) holding(reasons ...reason) judgments {
+	return all.where(func(j *judgment) bool { return j.Hold && slices.Contains(reasons, j.reason()) })
+}
+
+// gatherer reads the disk and the cluster for package recovery.
+type gatherer struct{ *site }
+
+func (g *gatherer) newJudgment(p *partition) *judgment {
+	j := &judgment{partition: p, partitionDir: g.dirs.PartitionDir(p.Partition), unrequested: notRequested}
+	if g.options.Restore {
+		j.unrequested = notChosen
+	}
+	j.facts = recovery.Facts{
+		Flags: g.options.flagsFor(p.Partition), Crashed: g.disk.crashed, Trusted: g.trusts(p),
+		// An intact voter gets some time to bring the quorum back, but less than the other wiped voters wait.
+		QuorumWaits: g.presumesFencing && g.quorumMayWait() && !g.waitsFor(g.options.Wait/2),
+	}
+	return j
+}
+
 // judge gathers the facts for package recovery, and returns its decisions in order. It changes nothing.
-func (r *run) judge(ctx context.Context, partitions []*partition) ([]*judgment, error) {
+func (g *gatherer) judge(ctx context.Context, partitions []*partition) (judgments, error) {
 	var leaderless, led []*judgment
 	for _, p := range partitions {
-		j := &judgment{partition: p, partitionDir: r.dirs.PartitionDir(p.Partition)}
-		j.facts.Flags = r.options.flagsFor(p.Partition)
+		j := g.newJudgment(p)
 		switch {
 		case p.leader < 0:
 			leaderless = append(leaderless, j)
-		case p.leader != r.broker.ID && j.partitionDir != nil && (j.facts.Restore || startsAtItsEnd(j.partitionDir)):
+		case p.leader != g.broker.ID && j.partitionDir != nil && (j.facts.Restore || startsAtItsEnd(j.partitionDir)):
 			led = append(led, j)
 		}
 	}
-	loader := r.dirs.Loader()
-	all := slices.Concat(r.judgeLeaderless(ctx, loader, leaderless), r.judgeFollowers(ctx, loader, led))
+	loader := g.dirs.Loader()
+	all := slices.Concat(g.judgeLeaderless(ctx, loader, leaderless), g.judgeFollowers(ctx, loader, led))
 	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
 	return all, ctx.Err()
 }
@@ -70,16 +99,18 @@ func startsAtItsEnd(pd *logdir.PartitionDir) bool {
 	return recordless && end > 0
 }
 
-func (r *run) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
+func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
 	if len(all) == 0 {
 		return nil
 	}
-	r.addClaims(ctx, all)
-	// Outside a restore, an existing log matters only if Kafka may elect it.
-	all = slices.DeleteFunc(all, func(j *judgment) bool { return j.partitionDir != nil && !j.facts.Restore && !j.facts.MayLead() })
-	r.addRemoteLogs(ctx, loader, all)
-	r.addLocalLogs(ctx, loader, all)
-	r.askOthers(ctx, all)
+	g.addClaims(ctx, all)
+	// Outside a restore, an existing log matters only if the election depends on its broker.
+	all = slices.DeleteFunc(all, func(j *judgment) bool {
+		return j.partitionDir != nil && !j.facts.Restore && !j.facts.AffectsElection()
+	})
+	g.addRemoteLogs(ctx, loader, all)
+	g.addLocalLogs(ctx, loader, all)
+	g.askOthers(ctx, all)
 	for _, j := range all {
 		j.decide(func() recovery.Decision { return recovery.Decide(j.facts) })
 	}
@@ -98,28 +129,31 @@ func (j *judgment) decide(decision func() recovery.Decision) {
 }
 
 // addClaims adds whom Kafka may elect, and what the topics' configs say.
-func (r *run) addClaims(ctx context.Context, all []*judgment) {
+func (g *gatherer) addClaims(ctx context.Context, all []*judgment) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	configs := r.cluster.Configs(ctx, topicsOf(all))
-	eligible, err := describeEligible(ctx, r.cluster.Client, topicsOf(all))
+	configs := g.cluster.Configs(ctx, topicsOf(all))
+	eligible, err := describeEligible(ctx, g.cluster.Client, topicsOf(all))
 	var hasMetadata, leadsMetadata bool
 	for _, j := range all {
 		for _, node := range j.replicas {
 			claim := claimOf(node, j.partition, eligible[j.Partition], err == nil)
-			if node == r.broker.ID {
+			if node == g.broker.ID {
 				j.facts.Claim = claim
 			} else {
-				j.facts.Others = append(j.facts.Others, recovery.Replica{Node: node, Claim: claim, Running: r.metadata.lists(node)})
+				j.facts.Others = append(j.facts.Others, recovery.Replica{Node: node, Claim: claim, Running: g.metadata.lists(node)})
 			}
 		}
+		lastKnown := eligible[j.Partition].lastKnown
+		j.facts.OtherLedLast = len(lastKnown) == 1 && lastKnown[0] != g.broker.ID
+
 		config := configs[j.Topic]
 		j.facts.Unclean = config.Unclean || config.Err != nil
-		r.refuseByConfig(j, config)
-		r.markUnchecked(j)
+		g.refuseByConfig(j, config)
+		g.markUnchecked(j)
 		if j.Topic == codec.RemoteLogMetadata && j.partitionDir != nil && j.partitionDir.HasTopic(j.topicID) {
 			hasMetadata = true
-			leadsMetadata = leadsMetadata || j.facts.MayLead()
+			leadsMetadata = leadsMetadata || j.facts.AffectsElection()
 		}
 	}
 	for _, j := range all {
@@ -129,12 +163,12 @@ func (r *run) addClaims(ctx context.Context, all []*judgment) {
 }
 
 // markUnchecked marks the stopped replicas of a partition to restore that --checked leaves out.
-func (r *run) markUnchecked(j *judgment) {
+func (g *gatherer) markUnchecked(j *judgment) {
 	if !j.facts.Restore || j.refusal == notTiered {
 		return
 	}
 	for i, other := range j.facts.Others {
-		j.facts.Others[i].Unchecked = !other.Running && r.options.leavesOut(other.Node)
+		j.facts.Others[i].Unchecked = !other.Running && g.options.leavesOut(other.Node)
 	}
 }
 
@@ -152,39 +186,43 @@ func claimOf(node int32, p *partition, eligible eligibleReplicas, known bool) re
 }
 
 // refuseByConfig notes why the remote log of a partition cannot be read, if the configs tell.
-func (r *run) refuseByConfig(j *judgment, config placement.TopicConfig) {
+func (g *gatherer) refuseByConfig(j *judgment, config placement.TopicConfig) {
 	switch {
 	case codec.NeverTiered(j.Topic), config.Err == nil && !config.Tiered:
 		j.refusal = notTiered
 	case config.Err != nil:
 		j.refusal = noConfig
 		j.remote.err = config.Err
-	case r.hasOtherMetadataManager():
+	case g.hasOtherMetadataManager():
 		j.refusal = otherManager
 	}
 }
 
 // addRemoteLogs reads the remote logs that can change a decision.
-func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
+func (g *gatherer) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
 	var wanted []*partition
 	routine := true
+	allHaveRecords := true
 	for _, j := range all {
-		hasRunningOthers := len(j.facts.Stopped()) < len(j.facts.Others)
 		switch {
 		case j.refusal != "":
-		case j.partitionDir == nil && !j.facts.Restore && (!j.facts.MayLead() || !hasRunningOthers):
-			j.refusal = r.notRestoredBecause()
+		case j.partitionDir == nil && !j.facts.Restore && !j.facts.AffectsElection():
+			j.refusal = j.unrequested
 		default:
 			wanted = append(wanted, j.partition)
-			routine = routine && !j.facts.Restore && j.partitionDir != nil && hasRecords(j.partitionDir)
+			keepsRecords := !j.facts.Restore && j.partitionDir != nil && hasRecords(j.partitionDir)
+			allHaveRecords = allHaveRecords && keepsRecords
+			routine = routine && (keepsRecords || j.facts.Trusted)
 		}
 	}
-	reader := &metadataReader{run: r, maxSegments: maxSegments}
+
+	reader := &metadataReader{site: g.site, maxSegments: maxSegments, once: routine && g.isOrdinaryStart()}
 	if routine {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, routineTimeout)
 		defer cancel()
-	} else {
+	}
+	if !allHaveRecords {
 		reader.own = ownMetadata(ctx, loader, all)
 	}
 	logs := reader.readAll(ctx, wanted)
@@ -199,6 +237,17 @@ func (r *run) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all []*j
 			j.facts.Remote.Epochs = append(j.facts.Remote.Epochs, recovery.Epoch(e))
 		}
 	}
+}
+
+// uploaded returns the partitions of which remote storage is known, without delay, to have records.
+func (g *gatherer) uploaded(ctx context.Context, partitions []*partition) []*partition {
+	ctx, cancel := context.WithTimeout(ctx, routineTimeout)
+	defer cancel()
+
+	partitions = slices.DeleteFunc(slices.Clone(partitions), func(p *partition) bool { return codec.NeverTiered(p.Topic) })
+	reader := &metadataReader{site: g.site, maxSegments: maxSegments, once: true}
+	logs := reader.readAll(ctx, partitions)
+	return slices.DeleteFunc(partitions, func(p *partition) bool { return logs[p.Partition].err != nil })
 }
 
 // ownMetadata returns the broker's own logs of the metadata topic that Kafka is waiting for. They have all committed records,
@@ -223,17 +272,10 @@ func hasRecords(pd *logdir.PartitionDir) bool {
 	return !recordless
 }
 
-func (r *run) notRestoredBecause() reason {
-	if r.options.Restore {
-		return notChosen
-	}
-	return notRequested
-}
-
-func (r *run) addLocalLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
-	r.display.beginStep()
+func (g *gatherer) addLocalLogs(ctx context.Context, loader *logdir.Loader, all []*judgment) {
+	g.display.beginStep()
 	for i, j := range all {
-		r.display.slowProgress("loading", i, len(all), func() string { return "Reading " + program.Count(len(all)-i, "more local log") + "." })
+		g.display.slowProgress("loading", i, len(all), func() string { return "Reading " + program.Count(len(all)-i, "more local log") + "." })
 		// Outside a restore, only damage below the end of the remote log changes a decision.
 		verifyBelow := j.facts.Remote.End
 		if j.facts.Restore && j.refusal != notTiered {
@@ -258,7 +300,7 @@ func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow 
 	}
 	j.facts.Local = recovery.Local{
 		Presence: recovery.Found, History: recovery.History{End: log.End}, LogStart: log.LogStart, FirstRecord: log.FirstRecord,
-		Unused: j.partitionDir.Unused(), CleanShutdown: log.CleanShutdown,
+		Unused: j.partitionDir.Unused(), EpochsFrom: log.EpochsFrom,
 	}
 	for _, e := range log.Epochs {
 		j.facts.Local.Epochs = append(j.facts.Local.Epochs, recovery.Epoch(e))
@@ -266,12 +308,12 @@ func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow 
 }
 
 // judgeFollowers compares logs with those of their leaders. It returns only the ones that a leader contradicts.
-func (r *run) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
+func (g *gatherer) judgeFollowers(ctx context.Context, loader *logdir.Loader, all []*judgment) []*judgment {
 	for _, j := range all {
 		j.load(ctx, loader, 0)
 	}
 	withEpochs := slices.DeleteFunc(slices.Clone(all), func(j *judgment) bool { return len(j.facts.Local.Epochs) == 0 })
-	responses := r.askLeaders(ctx, withEpochs)
+	responses := g.askLeaders(ctx, withEpochs)
 	for _, j := range all {
 		j.leaderSays = responses[j.Partition]
 		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })

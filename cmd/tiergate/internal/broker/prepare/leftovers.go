@@ -75,29 +75,38 @@ func (r *run) remove(ctx context.Context, partitionDirs []*logdir.PartitionDir) 
 
 // assigned returns the partitions that the broker has, or gets by a reassignment. It requests the controller's view
 // last, since the broker acts on that within milliseconds.
-func (r *run) assigned(ctx context.Context, partitions []*partition) (map[lookup.Partition]bool, error) {
+func (s *site) assigned(ctx context.Context, partitions []*partition) (map[lookup.Partition]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
-	m, err := describe(ctx, r.cluster.Client, topicsOf(partitions))
+	m, err := describe(ctx, s.cluster.Client, topicsOf(partitions))
 	if err != nil {
 		return nil, err
 	}
 	found := map[lookup.Partition]bool{}
 	for _, p := range partitions {
-		found[p.Partition] = m.partitions[p.Partition].isOn(r.broker.ID)
+		found[p.Partition] = m.partitions[p.Partition].isOn(s.broker.ID)
 	}
-	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, r.cluster.Client)
+	moving, err := s.reassignments(ctx)
+	for p, replicas := range moving {
+		found[p] = found[p] || slices.Contains(replicas, s.broker.ID)
+	}
+	return found, err
+}
+
+// reassignments returns the replicas of the partitions that are being reassigned.
+func (s *site) reassignments(ctx context.Context) (map[lookup.Partition][]int32, error) {
+	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, s.cluster.Client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the controller does not list its reassignments: %w", err)
 	}
+
+	found := map[lookup.Partition][]int32{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			if slices.Contains(p.Replicas, r.broker.ID) {
-				found[lookup.Partition{Topic: t.Topic, Index: p.Partition}] = true
-			}
+			found[lookup.Partition{Topic: t.Topic, Index: p.Partition}] = p.Replicas
 		}
 	}
 	return found, nil

@@ -25,6 +25,8 @@ type partition struct {
 	// leader is a node id; -1: none.
 	leader        int32
 	replicas, isr []int32
+	// presumed means that the leader is still a follower: see metadata.fence.
+	presumed bool
 }
 
 // metadata is one Metadata response.
@@ -55,6 +57,22 @@ func describe(ctx context.Context, from kmsg.Requestor, topics []string) (*metad
 // lists reports whether a broker is running and not fenced.
 func (m *metadata) lists(id int32) bool {
 	return slices.ContainsFunc(m.brokers, func(n codec.Node) bool { return n.NodeID == id })
+}
+
+// fence does what a controller will do when it notices that these brokers are down. If none of an ISR is left, any of
+// its members may become the last leader, so the ISR stays.
+func (m *metadata) fence(nodes []int32) {
+	m.brokers = slices.DeleteFunc(m.brokers, func(n codec.Node) bool { return slices.Contains(nodes, n.NodeID) })
+	for _, p := range m.partitions {
+		if !slices.Contains(nodes, p.leader) {
+			continue
+		}
+		p.leader = -1
+		if i := slices.IndexFunc(p.isr, m.lists); i >= 0 {
+			p.leader = p.isr[i]
+			p.presumed = true
+		}
+	}
 }
 
 // where returns the partitions for which f is true, sorted.

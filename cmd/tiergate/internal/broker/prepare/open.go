@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/brokerfile"
 	"tiergate/cmd/tiergate/internal/broker/logdir"
@@ -16,36 +17,30 @@ import (
 	"tiergate/internal/program"
 )
 
-// open reads the broker's settings, locks its log directories, and connects to its cluster.
-func (r *run) open(ctx context.Context) error {
-	if err := r.readBroker(ctx); err != nil {
+// ordinaryDialTimeout is how long an intact broker looks for another one. It allows for one lost SYN.
+const ordinaryDialTimeout = 1500 * time.Millisecond
+
+// open reads the broker's settings, and locks its log directories.
+func (s *site) open(ctx context.Context) error {
+	if err := s.readBroker(ctx); err != nil {
 		return err
 	}
-	if err := r.openLogDirs(); err != nil {
-		return err
-	}
-	if err := r.connect(ctx); err != nil {
-		return err
-	}
-	if err := r.broker.CheckCluster(r.metadata.clusterID); err != nil {
-		return err
-	}
-	return r.checkNodeID()
+	return s.openLogDirs()
 }
 
-func (r *run) readBroker(ctx context.Context) error {
-	o := r.options
+func (s *site) readBroker(ctx context.Context) error {
+	o := s.options
 	source := brokerfile.Source{File: o.File, Flags: o.Broker, Login: o.Flags}
 	b, err := program.Read(ctx, func() (*brokerfile.Broker, error) {
-		if err := source.Enter(r.display.note); err != nil {
+		if err := source.Enter(s.display.note); err != nil {
 			return nil, err
 		}
-		return source.Read(r.display.note)
+		return source.Read(s.display.note)
 	})
 	if err != nil {
 		return err
 	}
-	r.broker = b
+	s.broker = b
 	hasRoles := strings.TrimSpace(b.Properties["process.roles"]) != ""
 	switch all := parse.List(b.Properties["log.dirs"]); {
 	case !hasRoles && o.Broker.Image != "":
@@ -60,67 +55,95 @@ func (r *run) readBroker(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) openLogDirs() error {
-	o := r.options
+func (s *site) openLogDirs() error {
+	o := s.options
 	access := logdir.Write
 	if o.DryRun {
 		access = logdir.Read
 	}
-	dirs, err := logdir.Open(r.broker.LogDirs, access)
+	dirs, err := logdir.Open(s.broker.LogDirs, access)
 	if err != nil {
 		return err
 	}
-	r.dirs = dirs
-	r.cordonAsConfigured()
+	s.dirs = dirs
+	s.disk = examine(dirs)
+	o.admitVariables(dirs, s.display.note)
+	s.cordonAsConfigured()
 	if !dirs.Running && len(o.Plan) > 0 {
 		return fmt.Errorf("no broker runs on %s, and a broker that starts drops the directories of partitions "+
 			"that are not its replicas yet. Start it first",
-			terminal.Listed(r.broker.LogDirs))
+			terminal.Listed(s.broker.LogDirs))
 	}
 	if !dirs.Running && len(o.BootstrapServers) == 0 {
-		return fmt.Errorf("node %d is stopped: name the listener %s of another broker with -b HOST:PORT", r.broker.ID, r.broker.Listener)
+		return fmt.Errorf("node %d is stopped: name the listener %s of another broker with -b HOST:PORT", s.broker.ID, s.broker.Listener)
 	}
 	return nil
 }
 
 // connect connects to the cluster, and reads its metadata.
-func (r *run) connect(ctx context.Context) error {
+func (s *site) connect(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	stopWaiting := program.Waiting(r.display.stderr, func() string { return "the cluster" })
+	stopWaiting := program.Waiting(s.display.stderr, func() string { return "the cluster" })
 	defer stopWaiting()
-	options := placement.Options{Servers: r.options.BootstrapServers, Command: "prepare", Software: r.software}
-	cluster, err := placement.Connect(limited, r.broker, options)
+
+	options := s.clientOptions()
+	if s.options.Protect && len(options.Servers) > 0 {
+		timeout := routineTimeout
+		if s.isOrdinaryStart() {
+			timeout = ordinaryDialTimeout
+		}
+		servers, err := placement.Reach(ctx, options.Servers, timeout)
+		if err != nil {
+			return err
+		}
+		options.Servers = servers
+	}
+
+	cluster, err := placement.Connect(limited, s.broker, options)
 	if err != nil {
 		return err
 	}
-	r.cluster = cluster
-	return r.look(ctx)
+	s.cluster = cluster
+	if err := s.look(ctx); err != nil {
+		cluster.Close()
+		s.cluster = nil
+		return err
+	}
+
+	if err := s.broker.CheckCluster(s.metadata.clusterID); err != nil {
+		return err
+	}
+	return s.checkNodeID()
+}
+
+func (s *site) clientOptions() placement.Options {
+	return placement.Options{Servers: s.options.BootstrapServers, Command: "prepare", Software: s.software}
 }
 
 // checkNodeID examines a --node-id that contradicts the broker's properties. The flag may be right: brokers can share
 // a file, and get their ids as overrides. So it is accepted, unless the cluster speaks against it.
-func (r *run) checkNodeID() error {
-	if r.broker.ConflictingID == nil {
+func (s *site) checkNodeID() error {
+	if s.broker.ConflictingID == nil {
 		return nil
 	}
-	given := r.broker.ID
-	configured := *r.broker.ConflictingID
-	contradiction := fmt.Sprintf("--node-id gives the id %d, but %s has node.id=%d", given, r.broker.File, configured)
+	given := s.broker.ID
+	configured := *s.broker.ConflictingID
+	contradiction := fmt.Sprintf("--node-id gives the id %d, but %s has node.id=%d", given, s.broker.File, configured)
 	var evidence string
 	switch {
-	case !r.hasReplicas(given):
+	case !s.hasReplicas(given):
 		evidence = fmt.Sprintf("node %d has no replicas", given)
-	case r.hasReplicas(configured) && !r.metadata.lists(configured):
+	case s.hasReplicas(configured) && !s.metadata.lists(configured):
 		evidence = fmt.Sprintf("node %d is down", configured)
 	default:
-		r.display.note(fmt.Sprintf("%s. Going on as node %d.", contradiction, given))
+		s.display.note(fmt.Sprintf("%s. Going on as node %d.", contradiction, given))
 		return nil
 	}
 	return fmt.Errorf("%s, and %s\nLeave out --node-id. If the broker does start as node %d, give --override node.id=%[3]d instead",
 		contradiction, evidence, given)
 }
 
-func (r *run) hasReplicas(node int32) bool {
-	return len(r.metadata.where(func(p *partition) bool { return p.isOn(node) })) > 0
+func (s *site) hasReplicas(node int32) bool {
+	return len(s.metadata.where(func(p *partition) bool { return p.isOn(node) })) > 0
 }

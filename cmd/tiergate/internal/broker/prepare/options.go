@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/signal"
 	"path"
 	"slices"
@@ -41,16 +40,20 @@ type Options struct {
 	JSON             bool          `name:"json" help:"Print one JSON object per line."`
 
 	Restore      bool     `group:"Partitions that have lost their replicas" help:"Restore partitions without a leader from remote storage. Also TIERGATE_RESTORE=true."`
-	Checked      *[]int32 `group:"Partitions that have lost their replicas" placeholder:"NODE" help:"With --restore, directly before a start: the ids of the nodes on which this command has run. Holds the broker back if a stopped broker is missing."`
+	Checked      *[]int32 `group:"Partitions that have lost their replicas" placeholder:"NODE" help:"With --restore, directly before a start: the ids of the nodes on which this command has run. A stopped broker that is missing holds this one back. Also TIERGATE_CHECKED."`
+	Elect        bool     `group:"Partitions that have lost their replicas" help:"If a running replica has more records than this broker, make it the leader by an unclean election. Also TIERGATE_ELECT=true."`
 	DiscardLocal []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"With --restore: set these logs aside, although they have records that only this disk has. Also TIERGATE_DISCARD_LOCAL."`
 	AcceptLoss   []string `group:"Partitions that have lost their replicas" placeholder:"TOPIC[:N]" help:"Let the broker start, although that can lose records of these partitions. Also TIERGATE_ACCEPT_LOSS."`
 
 	Protect        bool   `group:"Before every start" help:"Exit with 0 after any failure, except with 2 if a start would lose a partition, and with 64 for an invalid flag. For init containers and ExecStartPre."`
 	BestEffort     bool   `group:"Before every start" help:"Exit with 0 whatever went wrong, also if a start would lose a partition."`
-	TerminationLog string `group:"Before every start" placeholder:"FILE" help:"Write the result to this file too, in at most 4,096 bytes, and give advice that fits a pod."`
+	TerminationLog string `group:"Before every start" placeholder:"FILE" help:"Write the result to this file too, in at most 2,048 bytes, and give advice that fits a pod."`
 
 	Broker      brokerfile.Flags `embed:"" group:"In place of the broker's file"`
 	login.Flags `embed:"" group:"TLS and SASL in place of the broker's"`
+
+	// stale are the variables, as NAME=value, that are left of an earlier hold.
+	stale []string
 }
 
 var (
@@ -75,35 +78,32 @@ func (o *Options) flagsFor(p lookup.Partition) recovery.Flags {
 	}
 }
 
-// leavesOut reports whether --checked is given without a node. An empty list, as from an empty variable, leaves out every node.
+// leavesOut reports whether a node is missing from --checked.
 func (o *Options) leavesOut(node int32) bool {
-	return o.Checked != nil && !slices.Contains(*o.Checked, node)
+	return o.Checked == nil || !slices.Contains(*o.Checked, node)
 }
+
+func (o *Options) acceptsEveryLoss() bool { return slices.Contains(o.AcceptLoss, "*") }
 
 // patternOf names a partition as Kafka's tools do. The form with a hyphen could also be the name of a topic.
 func patternOf(p lookup.Partition) string { return fmt.Sprintf("%s:%d", p.Topic, p.Index) }
 
-// readVariables adds the flags that are given as variables, for pods whose command line is not the operator's to change.
-func (o *Options) readVariables() error {
-	if len(o.Plan) > 0 {
-		return nil
-	}
-	o.DiscardLocal = append(o.DiscardLocal, parse.List(os.Getenv("TIERGATE_DISCARD_LOCAL"))...)
-	o.AcceptLoss = append(o.AcceptLoss, parse.List(os.Getenv("TIERGATE_ACCEPT_LOSS"))...)
-	if text := os.Getenv("TIERGATE_RESTORE"); text != "" {
-		restore, err := parse.Bool(text)
-		if err != nil {
-			return fmt.Errorf("invalid TIERGATE_RESTORE %q: want true or false", text)
-		}
-		o.Restore = o.Restore || restore
-	}
-	return nil
-}
-
+// check examines the flags together with all variables, also those that will not count.
 func (o *Options) check() error {
-	if err := o.readVariables(); err != nil {
+	all := *o
+	if err := all.applyVariables(o.variables()); err != nil {
 		return err
 	}
+	if err := all.checkFlags(); err != nil {
+		return err
+	}
+	if o.Checked != nil && !all.Restore {
+		return errors.New("--checked needs --restore")
+	}
+	return o.checkServers()
+}
+
+func (o *Options) checkFlags() error {
 	switch {
 	case o.File == "" && o.Broker.Image == "":
 		return fmt.Errorf(`%w: name the broker's file, as in "tiergate prepare /etc/kafka/server.properties", `+
@@ -112,8 +112,8 @@ func (o *Options) check() error {
 		return errors.New("--plan is for a broker that runs, and --restore and --replace for one that is stopped")
 	case len(o.Plan) > 0 && (o.Protect || len(o.DiscardLocal)+len(o.AcceptLoss) > 0):
 		return errors.New("--plan is for a broker that runs, and --protect, --discard-local and --accept-loss for one that is stopped")
-	case o.Checked != nil && !o.Restore:
-		return errors.New("--checked needs --restore")
+	case len(o.Plan) > 0 && o.Elect:
+		return errors.New("--plan is for a broker that runs, and --elect for one that is stopped")
 	case o.Broker.NodeID != nil && *o.Broker.NodeID < 0:
 		return fmt.Errorf("invalid --node-id %d: want 0 or more", *o.Broker.NodeID)
 	case o.Timeout < 0:
@@ -125,9 +125,6 @@ func (o *Options) check() error {
 		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
 			return fmt.Errorf("invalid partition %q: want a topic such as orders, or a partition such as orders:0, with * and ? if needed", pattern)
 		}
-	}
-	if err := o.checkServers(); err != nil {
-		return err
 	}
 	return o.policy().Check()
 }
@@ -152,8 +149,10 @@ func (o *Options) checkServers() error {
 
 // Prepare runs the command. software is the version that is sent to brokers.
 func (o *Options) Prepare(stop program.Stop, software string, out, stderr io.Writer) error {
-	r := &run{options: o, software: software, display: &display{json: o.JSON, out: out, stderr: stderr}, began: time.Now()}
-	if err := o.check(); err != nil {
+	r := newRun(&site{
+		options: new(*o), software: software, display: &display{json: o.JSON, out: out, stderr: stderr}, began: time.Now(),
+	})
+	if err := r.options.check(); err != nil {
 		return r.exit(program.ExitUsage, err)
 	}
 	if !signal.Ignored(syscall.SIGHUP) { // A terminal that closes should not leave unused directories.
@@ -168,3 +167,6 @@ func (o *Options) Prepare(stop program.Stop, software string, out, stderr io.Wri
 	}
 	return r.exit(r.run(stop))
 }
+
+// inPod reports whether advice is for a pod, whose broker is formatted and started by its container.
+func (o *Options) inPod() bool { return o.TerminationLog != "" }

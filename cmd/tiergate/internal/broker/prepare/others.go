@@ -24,7 +24,7 @@ type otherReplica struct {
 }
 
 // askOthers asks the running brokers what they have of partitions without a leader.
-func (r *run) askOthers(ctx context.Context, all []*judgment) {
+func (g *gatherer) askOthers(ctx context.Context, all []*judgment) {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
 	byNode := map[int32][]otherReplica{}
@@ -37,7 +37,7 @@ func (r *run) askOthers(ctx context.Context, all []*judgment) {
 	}
 	var brokers sync.WaitGroup
 	for node, replicas := range byNode {
-		brokers.Go(func() { askBroker(ctx, r.cluster.Client.Broker(int(node)), replicas) })
+		brokers.Go(func() { askBroker(ctx, g.cluster.Client.Broker(int(node)), replicas) })
 	}
 	brokers.Wait()
 }
@@ -139,9 +139,9 @@ type leaderResponse struct {
 	hasWritten bool
 }
 
-func (r *run) askLeaders(ctx context.Context, all []*judgment) map[lookup.Partition]leaderResponse {
+func (g *gatherer) askLeaders(ctx context.Context, all []*judgment) map[lookup.Partition]leaderResponse {
 	timeout := routineTimeout
-	if r.options.Restore {
+	if g.options.Restore {
 		timeout = placement.RequestTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -159,17 +159,17 @@ func (r *run) askLeaders(ctx context.Context, all []*judgment) map[lookup.Partit
 			for i, j := range led {
 				rows[i] = j.row(int64(j.facts.Local.LastEpoch()))
 			}
-			epochEnds, _ := lookup.EpochEnds(ctx, r.cluster.Client.Broker(int(leader)), rows) // After an error there are none.
+			epochEnds, _ := lookup.EpochEnds(ctx, g.cluster.Client.Broker(int(leader)), rows) // After an error there are none.
 			var logEnds, localStarts placement.Numbers
-			if r.options.Restore {
-				logEnds = r.cluster.Offsets(ctx, leader, partitionsOf(led), codec.LatestTimestamp)
-				localStarts = r.cluster.Offsets(ctx, leader, partitionsOf(led), codec.EarliestLocalTimestamp)
+			if g.options.Restore {
+				logEnds = g.cluster.Offsets(ctx, leader, partitionsOf(led), codec.LatestTimestamp)
+				localStarts = g.cluster.Offsets(ctx, leader, partitionsOf(led), codec.EarliestLocalTimestamp)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			for i, end := range epochEnds {
 				p := led[i].Partition
-				if !end.Known() || r.options.Restore && localStarts.Of(p) == placement.Unknown {
+				if !end.Known() || g.options.Restore && localStarts.Of(p) == placement.Unknown {
 					continue
 				}
 				responses[p] = leaderResponse{

@@ -4,21 +4,19 @@
 package prepare
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/recovery"
 	"tiergate/internal/lookup"
-	"tiergate/internal/number"
 	"tiergate/internal/program"
 )
 
 // WithoutEmptyFlags returns the arguments without flags such as --node-id=, if --protect or --best-effort is among them.
-// A pod's variable can be empty, and that must not keep the broker from starting.
+// A pod's variable can be empty, and that must not keep the broker from starting. Without --checked=, no node
+// counts as checked either.
 func WithoutEmptyFlags(args []string) []string {
 	if !slices.Contains(args, "--protect") && !slices.Contains(args, "--best-effort") {
 		return args
@@ -55,40 +53,10 @@ func (r *run) exit(code int, err error) error {
 	return &program.Exit{Code: code, Err: err}
 }
 
-// isPatient reports whether --protect may still wait for other brokers.
-func (r *run) isPatient() bool { return r.options.Protect && time.Since(r.began) < r.options.Wait }
-
-// openPatiently is open. If the broker may have lost its logs, --protect waits until another broker responds: when a whole
-// cluster starts, the intact brokers go first. It cannot wait forever, because a new cluster looks the same.
-func (r *run) openPatiently(ctx context.Context) error {
-	for {
-		err := r.open(ctx)
-		unanswered := err != nil && r.dirs != nil && r.metadata == nil && len(r.options.BootstrapServers) > 0
-		if !unanswered || !r.isPatient() || !r.mayBeWiped() {
-			return err
-		}
-		r.display.progress("connecting", 0, 1, fmt.Sprintf("Node %d may have lost its logs. Waiting up to %s for another broker to respond.",
-			r.broker.ID, number.Duration(r.options.Wait)))
-		if program.Sleep(ctx, 2*lookEvery) != nil {
-			return err
-		}
-		r.close()
-	}
-}
-
-func (r *run) mayBeWiped() bool {
-	if !r.dirs.Formatted() || r.dirs.HeldBack() {
-		return true
-	}
-	for range r.dirs.PartitionDirs() {
-		return false
-	}
-	return true
-}
-
 // protectUnjudged is for a run that failed before it could judge all logs. The broker is held back if an earlier run has
-// held it back, or if it has no log of a partition that it may lead.
-func (r *run) protectUnjudged() {
+// held it back, if its disk is new and another broker must start first, or if it has no log
+// of a partition that it may lead.
+func (r *run) protectUnjudged(err error) {
 	isOpen := r.result != nil
 	if !isOpen {
 		r.result = newResult(-1)
@@ -99,7 +67,7 @@ func (r *run) protectUnjudged() {
 	if r.dirs == nil || r.dirs.Running {
 		return
 	}
-	r.result.HeldBack = r.dirs.HeldBack()
+	r.result.HeldBack = (r.disk.heldBack || r.mustAwaitBroker(err)) && !r.options.acceptsEveryLoss()
 	if isOpen {
 		r.holdMissingLogs()
 	}
@@ -115,9 +83,11 @@ func (r *run) holdMissingLogs() {
 		if partitionDir != nil && (partitionDir.Moving || partitionDir.HasTopic(p.topicID)) {
 			continue
 		}
-		j := &judgment{partition: p, refusal: unfinished}
+		j := r.gatherer.newJudgment(p)
+		j.refusal = unfinished
 		// What is not known counts against a start.
-		j.facts = recovery.Facts{Flags: r.options.flagsFor(p.Partition), Local: recovery.Local{Presence: recovery.NotFound}, Unclean: true}
+		j.facts.Local.Presence = recovery.NotFound
+		j.facts.Unclean = true
 		j.Decision = recovery.Decide(j.facts)
 		r.judgments = append(r.judgments, j)
 	}
@@ -132,10 +102,10 @@ func (r *run) markHeldBack() {
 	held := r.result != nil && r.result.HeldBack
 	var err error
 	switch {
-	case r.options.BestEffort, r.judged && !held:
+	case r.options.BestEffort, !held && (r.judged || r.options.acceptsEveryLoss()):
 		err = r.dirs.ClearHeldBack()
 	case r.options.Protect && held:
-		err = r.dirs.MarkHeldBack()
+		err = r.dirs.MarkHeldBack(r.options.stale)
 	}
 	if err != nil {
 		r.display.note(fmt.Sprintf("The log directory does not record whether the broker is held back: %v", err))

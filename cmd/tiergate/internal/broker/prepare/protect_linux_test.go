@@ -48,12 +48,12 @@ func TestWhatHoldsABrokerBack(t *testing.T) {
 		"records without metadata":   {func(s *scene, m *simLog) { s.hasShortLog(); m.leader = -1 }, starts, "could not be compared"},
 		"empty and never uploaded":   {func(s *scene, m *simLog) { s.hasEmptyLog(); m.end = 0 }, starts, "OK: Nothing to do"},
 		"another replica is to lead": {func(s *scene, _ *simLog) { s.isr = []int32{2} }, starts, "OK: NO LEADER"},
-		"a running replica has more": {func(s *scene, _ *simLog) { s.down[2] = false }, held, "--election-type unclean"},
+		"a running replica has more": {func(s *scene, _ *simLog) { s.down[2] = false }, held, "TIERGATE_ELECT=true"},
 		"a running replica is short": {func(s *scene, _ *simLog) {
 			s.down[2] = false
 			s.followers = map[int32]int64{2: 100}
 		}, held, "TIERGATE_RESTORE=true"},
-		"it is restored":       {func(s *scene, _ *simLog) { s.Restore = true }, starts, "OK: Restored 1 partition"},
+		"it is restored":       {func(s *scene, _ *simLog) { s.Restore, s.Checked = true, &[]int32{2} }, starts, "OK: Restored 1 partition"},
 		"the loss is accepted": {func(s *scene, _ *simLog) { s.AcceptLoss = []string{"ord*:0"} }, starts, "because of --accept-loss: orders-0"},
 		"--best-effort wins":   {func(s *scene, _ *simLog) { s.BestEffort = true }, starts, "NOT CHECKED: the broker starts because of --best-effort"},
 		"no broker responds":   {func(s *scene, _ *simLog) { s.isUnreachable() }, starts, "NOT CHECKED: "},
@@ -68,7 +68,7 @@ func TestWhatHoldsABrokerBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, metadata, _ := lostScene(t)
-			s.Restore = false
+			s.doesNotRestore()
 			s.Protect = true
 			s.TerminationLog = filepath.Join(t.TempDir(), "message")
 			c.change(s, metadata)
@@ -83,7 +83,7 @@ func TestWhatHoldsABrokerBack(t *testing.T) {
 
 func TestAHoldOutlastsAnOutage(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.Restore = false
+	s.doesNotRestore()
 	s.Protect = true
 	servers := s.BootstrapServers
 	s.expect(t.Context(), 2, `"held_back":true`, "")
@@ -91,6 +91,7 @@ func TestAHoldOutlastsAnOutage(t *testing.T) {
 	s.expect(t.Context(), 2, `"held_back":true`, "")
 	s.BootstrapServers = servers
 	t.Setenv("TIERGATE_RESTORE", "true")
+	t.Setenv("TIERGATE_CHECKED", "2")
 	s.expect(t.Context(), 0, `"held_back":false,"excused":false`, atX)
 	s.isUnreachable()
 	s.expect(t.Context(), 0, `"held_back":false,"excused":true`, atX)
@@ -98,7 +99,7 @@ func TestAHoldOutlastsAnOutage(t *testing.T) {
 
 func TestProtectWaitsForAnotherReplicaToLead(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.Restore = false
+	s.doesNotRestore()
 	s.Protect = true
 	s.Wait = time.Hour
 	s.isr = nil
@@ -131,7 +132,7 @@ func TestAShortLogIsRestoredAndKept(t *testing.T) {
 func TestARestoredLogIsTakenBackFromAShorterLeader(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.expect(t.Context(), 0, "", atX)
-	s.Restore = false
+	s.doesNotRestore()
 	s.leader = 1
 	s.epochs = []lookup.EpochStart{{Epoch: 1, Offset: 50}, {Epoch: 7, Offset: 100}}
 	s.pending = 0
@@ -170,8 +171,8 @@ func TestWithoutEmptyFlags(t *testing.T) {
 
 func TestATerminationMessageFits(t *testing.T) {
 	long := commandIndent + strings.Repeat("x", 5000) + "\n"
-	got := shorten("first\n" + long + strings.Repeat("ä line\n", 1000))
-	if len(got) > maxTerminationMessage || strings.Contains(got, "xx") || !strings.HasSuffix(got, "ä line\n... The container's log has the rest.\n") {
+	got := shorten("first\n"+long+strings.Repeat("ä line\n", 1000)+"way out\n", "way out\n")
+	if len(got) > maxTerminationMessage || strings.Contains(got, "xx") || !strings.HasSuffix(got, "ä line\n... The container's log has the rest.\nway out\n") {
 		t.Errorf("got %d bytes:\n%s", len(got), got)
 	}
 }
@@ -190,7 +191,7 @@ func TestTheMetadataIsReadFromTheBrokersOwnDisk(t *testing.T) {
 
 func TestAPodIsToldItsAnnotation(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.Restore = false
+	s.doesNotRestore()
 	s.JSON = false
 	s.TerminationLog = filepath.Join(t.TempDir(), "message")
 	t.Setenv("TIERGATE_POD", "kafka-1")

@@ -86,7 +86,8 @@ var explanations = map[reason]string{
 	uncleanElection: "Unclean elections are enabled. If a shorter replica starts first, it leads, and the restored replica is damaged.",
 	leaderBehind: "The leader lacks the last records of the local log. If this broker starts, it drops them. " +
 		"A leader that was wiped may also have deleted remote segments already.",
-	uncheckedReplica: "--checked leaves out a stopped broker. Its log may be the longest, or so short that it destroys the remote log as leader.",
+	uncheckedReplica: "A stopped broker has a replica, and is not listed in --checked. " +
+		"Its log may be the longest, or so short that it destroys the remote log as leader.",
 }
 
 // refusalOf returns the reason for an error of reading a remote log, or "" for nil.
@@ -129,15 +130,15 @@ func knowledgeOf(refusal reason) recovery.Knowledge {
 	return recovery.Unavailable
 }
 
-// reasonOf names the problem of a judgment, or returns "".
-func (r *run) reasonOf(j *judgment) reason {
+// reason names the problem of a judgment, or returns "".
+func (j *judgment) reason() reason {
 	switch j.Problem {
 	case recovery.NoProblem:
 		return ""
 	case recovery.NoRemoteLog:
 		return j.refusal
 	case recovery.NeedsRestore:
-		return r.notRestoredBecause()
+		return j.unrequested
 	case recovery.NeedsChoice:
 		return choiceReason(j.State)
 	case recovery.LongerReplica:

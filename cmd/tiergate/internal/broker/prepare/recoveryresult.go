@@ -46,21 +46,20 @@ type lost struct {
 }
 
 // sumJudgments puts the judgments into the result.
-func (r *run) sumJudgments() {
-	res := r.result
-	slices.SortFunc(r.judgments, func(a, b *judgment) int { return a.Compare(b.Partition) })
-	for _, j := range r.judgments {
+func (res *result) sumJudgments(all judgments) {
+	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
+	for _, j := range all {
 		if j.Action != recovery.None && !j.done {
 			j.abandon()
 		}
-		res.Recovery = append(res.Recovery, r.judgedOf(j))
+		res.Recovery = append(res.Recovery, judgedOf(j))
 		res.HeldBack = res.HeldBack || j.Hold
 		res.StartOrder = recovery.BrokerOrder(res.StartOrder, j.StartOrder)
 		switch {
 		case j.Action == recovery.Restore:
 			res.Restored = append(res.Restored, restoredOf(j))
 		case j.isLost():
-			res.Lost = append(res.Lost, lost{nameOf(j.Partition), r.reasonOf(j), j.detail(), j.facts.MayLead()})
+			res.Lost = append(res.Lost, lost{nameOf(j.Partition), j.reason(), j.detail(), j.facts.MayLead()})
 		}
 	}
 	res.GroupsComplete = len(res.Restored) > 0 && res.groupsErr == nil
@@ -79,9 +78,9 @@ func (j *judgment) isLost() bool {
 	return slices.Contains(ownProblems, j.Problem) || j.State == recovery.Absent && j.Problem != recovery.NoProblem
 }
 
-func (r *run) judgedOf(j *judgment) judged {
+func judgedOf(j *judgment) judged {
 	row := judged{
-		name: nameOf(j.Partition), Local: j.State, Action: j.Action, Hold: j.Hold, Reason: r.reasonOf(j),
+		name: nameOf(j.Partition), Local: j.State, Action: j.Action, Hold: j.Hold, Reason: j.reason(),
 		MayLead: j.facts.MayLead(), StartOrder: j.StartOrder, KeptIn: j.keptIn,
 	}
 	if j.facts.Local.Presence == recovery.Found {

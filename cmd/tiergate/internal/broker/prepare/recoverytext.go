@@ -15,39 +15,90 @@ import (
 	"tiergate/internal/program"
 )
 
-// problemsText names the partitions that have a problem, with its explanation.
-func (r *run) problemsText() string {
+// holdText says why the broker is held back.
+func (r *report) holdText() string {
+	res := r.result
+	why := "an earlier run has held it back, and this run could not check that again.\n"
+	switch held := r.where(func(j *judgment) bool { return j.Hold }); {
+	case !res.HeldBack:
+		return ""
+	case len(held) > 0:
+		verb := "WOULD"
+		if len(held) == len(r.holding(uncheckedReplica)) {
+			verb = "COULD"
+		}
+		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",
+			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
+	case r.connected || res.Disk != "new":
+	case res.Cluster == clusterExists:
+		why = "its disk is new, but the cluster is not, so Kafka could elect it with empty logs. " +
+			"First start a broker that still has its disk.\n"
+	case res.Cluster == clusterNoQuorum:
+		why = "its disk is new, and the controllers have no quorum. First start the other controllers.\n"
+	}
+	return fmt.Sprintf("DO NOT START NODE %d YET: %s", res.Node, why)
+}
+
+// warningsText names the problems that do not hold the broker back.
+func (r *report) warningsText() string {
+	var waiting, gone, doubtful judgments
+	for _, j := range r.judgments {
+		switch {
+		case j.Hold || j.Problem == recovery.NoProblem:
+		case j.State != recovery.Absent:
+			doubtful = append(doubtful, j)
+		case j.facts.MayLead():
+			gone = append(gone, j)
+		default:
+			waiting = append(waiting, j)
+		}
+	}
+
 	var out strings.Builder
-	node := r.result.Node
-	if held := r.judgmentsWhere(func(j *judgment) bool { return j.Hold }); len(held) > 0 {
-		fmt.Fprintf(&out, "DO NOT START NODE %d YET: A START WOULD LOSE %s, or some of the records.\n%s",
-			node, strings.ToUpper(program.Count(len(held), "partition")), r.explain(held))
-	} else if r.result.HeldBack {
-		fmt.Fprintf(&out, "DO NOT START NODE %d YET: an earlier run found that a start would lose a partition, and this run could not "+
-			"check that again. To start the broker anyway, use --best-effort.\n", node)
+	warn := func(all judgments, heading string) {
+		if len(all) > 0 {
+			fmt.Fprintf(&out, heading+"\n%s", program.Count(len(all), "partition"), explain(all))
+		}
 	}
-	reported := func(absent bool) []*judgment {
-		return r.judgmentsWhere(func(j *judgment) bool {
-			return !j.Hold && j.Problem != recovery.NoProblem && (j.State == recovery.Absent) == absent
-		})
-	}
-	if waiting := reported(true); len(waiting) > 0 {
-		fmt.Fprintf(&out, "NO LEADER, and no log on node %d: %s. Another broker had the last replica. If that broker has lost its disk too:\n%s",
-			node, program.Count(len(waiting), "partition"), r.explain(waiting))
-	}
-	if doubtful := reported(false); len(doubtful) > 0 {
-		fmt.Fprintf(&out, "NOT VERIFIED: %s without a leader could not be compared with remote storage.\n%s",
-			program.Count(len(doubtful), "partition"), r.explain(doubtful))
-	}
+	warn(gone, "NOTHING TO RESTORE: %s will start empty. If a disk is not mounted, mount it first.")
+	warn(waiting, fmt.Sprintf("NO LEADER, and no log on node %d: %%s. ", r.result.Node)+
+		"Another broker had the last replica. If that broker has lost its disk too:")
+	warn(doubtful, "NOT VERIFIED: %s without a leader could not be compared with remote storage.")
 	return out.String()
 }
 
+// quorumText says what the state of the controllers means for a broker that starts.
+func (r *report) quorumText() string {
+	const risk = "If the cluster is not new, Kafka can elect this broker with empty logs, and LOSE THOSE PARTITIONS.\n"
+	switch res := r.result; {
+	case res.HeldBack:
+	case r.withoutQuorum:
+		return fmt.Sprintf("The controllers have no quorum, so node %d is needed. "+
+			"Kafka will copy its replicas in full from the brokers that run.\n", res.Node)
+	case r.connected:
+	case res.Cluster == clusterNew:
+		return "Nothing to do: the controllers say that the cluster is new.\n"
+	case res.Cluster == clusterNoQuorum:
+		return "The controllers have no quorum, and no broker can be asked before they have one. " + risk
+	case res.Cluster == clusterUnknown:
+		return "No controller says whether the cluster is new. " + risk
+	}
+	return ""
+}
+
+func (r *report) releaseText() string {
+	if s := r.result.Release; s != nil {
+		return s.Text + "\n" + r.flagsText(s.Flags)
+	}
+	return ""
+}
+
 // explain groups partitions by their explanation. Of the errors behind one explanation, it shows the first.
-func (r *run) explain(all []*judgment) terminal.Groups {
+func explain(all []*judgment) terminal.Groups {
 	var groups terminal.Groups
 	sentences := map[reason]string{}
 	for _, j := range all {
-		why := r.reasonOf(j)
+		why := j.reason()
 		if sentences[why] == "" {
 			sentences[why] = strings.TrimSuffix(explanations[why], ".")
 			if detail := j.detail(); detail != "" {
@@ -80,7 +131,7 @@ func (res *result) restoredText() string {
 }
 
 // localLogsText compares the logs that stay as they are with remote storage, where the operator needs that.
-func (r *run) localLogsText() string {
+func (r *report) localLogsText() string {
 	lines := [][]string{{"PARTITION", "LOCAL LOG", "LOCAL END", "REMOTE END", "DIVERGES AT"}}
 	for _, j := range r.judgments {
 		matters := j.facts.Restore || j.Hold
@@ -100,7 +151,7 @@ func (r *run) localLogsText() string {
 }
 
 // changesText names the directories that were set aside, and the partitions whose loss was accepted.
-func (r *run) changesText() string {
+func (r *report) changesText() string {
 	var contradicted, notNeeded, keptIn, accepted []string
 	for _, j := range r.judgments {
 		switch {
@@ -119,6 +170,9 @@ func (r *run) changesText() string {
 		}
 	}
 	var out strings.Builder
+	if n := len(r.result.Elected); n > 0 {
+		fmt.Fprintf(&out, "Elected the longest running replica of %s.\n", program.Count(n, "partition"))
+	}
 	if len(notNeeded) > 0 {
 		fmt.Fprintf(&out, "Another replica has more than remote storage, so Kafka will copy these partitions from it: %s.\n", terminal.Listed(notNeeded))
 	}
@@ -140,7 +194,7 @@ func (r *run) changesText() string {
 }
 
 // stepsText numbers the steps. Steps in a row that have the same text are one step with several commands.
-func (r *run) stepsText() string {
+func (r *report) stepsText() string {
 	steps := r.result.Next
 	if len(steps) == 0 {
 		return ""
@@ -158,20 +212,20 @@ func (r *run) stepsText() string {
 			hasCommands = true
 			out.WriteString(commandIndent + s.Command + "\n")
 		}
-		if s.Do == doChoose || s.Do == doAgain && r.inPod() {
+		if s.Do == doChoose || s.Do == doAgain && r.options.inPod() {
 			out.WriteString(r.flagsText(s.Flags))
 		}
 	}
-	if hasCommands && r.needsLoginFile() {
+	if hasCommands && r.kafka.CommandConfig != r.options.CommandConfig {
 		out.WriteString("client.properties stands for a file with your TLS and SASL settings for that listener.\n")
 	}
 	return out.String()
 }
 
-func (r *run) flagsText(flags []string) (text string) {
+func (r *report) flagsText(flags []string) (text string) {
 	for _, flag := range flags {
-		if r.inPod() {
-			text += flagInPod(flag)
+		if r.options.inPod() {
+			text += r.pod.give(flag)
 		} else {
 			text += command(flag)
 		}

@@ -45,8 +45,10 @@ type remoteLog struct {
 // metadataReader reads __remote_log_metadata once, a partition at a time. The proxy's reader cannot be used for this: it
 // needs every partition of that topic, and some may be offline here.
 type metadataReader struct {
-	*run
+	*site
 	maxSegments int
+	// once means that a request that fails is not repeated.
+	once bool
 	// own are the partitions of the metadata topic that are read from the broker's disk.
 	own map[lookup.Partition]*judgment
 	// read and total count records, for the progress.
@@ -80,7 +82,7 @@ func (m *metadataReader) readAll(ctx context.Context, wanted []*partition) map[l
 		}
 		lookups.Go(func() {
 			errs[i] = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
-				ends[i], err = committedEnd(ctx, leader, source.Partition)
+				ends[i], err = committedEnd(ctx, leader, source)
 				return err
 			})
 		})
@@ -108,15 +110,18 @@ func (m *metadataReader) fail(partitions []*partition, err error) {
 // retry calls f with the leader of a partition of the metadata topic.
 func (m *metadataReader) retry(ctx context.Context, source *partition, f func(context.Context, kmsg.Requestor) error) error {
 	for try := 1; ; try++ {
-		if source.leader < 0 {
+		if source.leader < 0 || source.leader == m.broker.ID {
 			return errors.New("it has no leader")
 		}
 		limited, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 		err := f(limited, m.cluster.Client.Broker(int(source.leader)))
 		cancel()
 		mayPass := refusalOf(err) == metadataOffline || refusalOf(err) == metadataStalled
-		if !mayPass || try == fetchTries || program.Sleep(ctx, 2*lookEvery) != nil {
+		if !mayPass || m.once || try == fetchTries || program.Sleep(ctx, 2*lookEvery) != nil {
 			return err
+		}
+		if source.presumed {
+			continue
 		}
 		if now, err := describe(ctx, m.cluster.Client, []string{source.Topic}); err == nil && now.partitions[source.Partition] != nil {
 			source.leader = now.partitions[source.Partition].leader
@@ -126,9 +131,13 @@ func (m *metadataReader) retry(ctx context.Context, source *partition, f func(co
 
 // committedEnd returns the high watermark. No broker has acted on the records above it, since they were not acknowledged.
 // A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
-func committedEnd(ctx context.Context, leader kmsg.Requestor, source lookup.Partition) (int64, error) {
+func committedEnd(ctx context.Context, leader kmsg.Requestor, source *partition) (int64, error) {
+	replicaID := int32(lookup.Consumer)
+	if source.presumed {
+		replicaID = lookup.AnyReplica // This gives a follower's log end, all of which will count once it leads.
+	}
 	offset := func(timestamp int64) (int64, error) {
-		found, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows([]lookup.Partition{source}, timestamp))
+		found, err := lookup.ListOffsets(ctx, leader, replicaID, lookup.Rows([]lookup.Partition{source.Partition}, timestamp))
 		if err != nil {
 			return 0, err
 		}

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -19,7 +20,6 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/lookup"
-	"tiergate/internal/program"
 )
 
 func remoteSegment(n int, start, end int64, epoch int32) tierlog.RemoteSegment {
@@ -31,12 +31,18 @@ func lostScene(tb testing.TB) (s *scene, source *simLog, records [][]byte) {
 	s = newScene(tb)
 	s.Restore, s.leader, s.isr, s.down[2] = true, -1, []int32{self}, true
 	s.replicas = []int32{2, self}
+	s.Checked = &[]int32{2}
 	for _, segment := range []tierlog.RemoteSegment{remoteSegment(1, 50, 199, 1), remoteSegment(2, 200, 399, 4)} {
 		records = append(records, segment.Record(), segment.Update(tierlog.CopySegmentFinished))
 	}
 	source = &simLog{leader: 1, replicas: []int32{1}, end: 4, record: func(offset int64) []byte { return records[offset] }}
 	s.logs[lookup.Partition{Topic: codec.RemoteLogMetadata}] = source
 	return s, source, records
+}
+
+func (s *scene) doesNotRestore() {
+	s.Restore = false
+	s.Checked = nil
 }
 
 func TestRestore(t *testing.T) {
@@ -64,7 +70,7 @@ func TestRestore(t *testing.T) {
 		"a running one is asked": {func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.down[2] = &[]int32{self}, false }, 2, `"reason":"longer_replica"`, atX},
 		"--checked alone":        {func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.Restore = &[]int32{2}, false }, 64, "--checked needs --restore", ""},
 		"a dry run":              {func(s *scene, _ *simLog, _ [][]byte) { s.DryRun, s.JSON = true, false }, 0, "Would restore 1 partition", ""},
-		"not requested":          {func(s *scene, _ *simLog, _ [][]byte) { s.Restore, s.JSON = false, false }, 2, "with --restore", ""},
+		"not requested":          {func(s *scene, _ *simLog, _ [][]byte) { s.doesNotRestore(); s.JSON = false }, 2, "with --restore", ""},
 		"not chosen":             {func(s *scene, _ *simLog, _ [][]byte) { s.Topic = []string{"x"} }, 2, "not_chosen", ""},
 		"not tiered":             {func(s *scene, _ *simLog, _ [][]byte) { s.configs["remote.storage.enable"] = "false" }, 2, "not_tiered", ""},
 		"another history":        {func(s *scene, _ *simLog, _ [][]byte) { s.hasLog(120) }, 2, `"reason":"diverged"`, "120: "},
@@ -99,12 +105,6 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-func TestCommandsAreQuoted(t *testing.T) {
-	if got, want := command("a", "it's; rm", "\x1b"), `    a 'it'\''s; rm' '`+program.Printable("\x1b")+"'\n"; got != want {
-		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
 // manySegments gives the cluster partitions of equally many segments, of which the broker has lost the first ones.
 func (s *scene) manySegments(records, partitions, lost, sources int) {
 	clear(s.logs)
@@ -134,13 +134,13 @@ func TestMoreSegmentsThanFitAtOnce(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.manySegments(100, 5, 5, 1)
 	for limit, want := range map[int]string{10: "1000 <nil>", 9: "0 __remote_log_metadata-0: too many remote segments"} {
-		r := &run{options: &s.Options, software: "test", display: &display{out: io.Discard, stderr: io.Discard}}
+		r := &site{options: &s.Options, software: "test", display: &display{out: io.Discard, stderr: io.Discard}}
 		s.DryRun = true
 		s.run(t.Context()) // writes the broker's file
-		if err := r.open(t.Context()); err != nil {
+		if err := cmp.Or(r.open(t.Context()), r.connect(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		logs := (&metadataReader{run: r, maxSegments: limit}).readAll(t.Context(), r.metadata.where(func(p *partition) bool { return p.Topic == "lost" }))
+		logs := (&metadataReader{site: r, maxSegments: limit}).readAll(t.Context(), r.metadata.where(func(p *partition) bool { return p.Topic == "lost" }))
 		if r.close(); len(logs) != 5 {
 			t.Errorf("got %v", logs)
 		}

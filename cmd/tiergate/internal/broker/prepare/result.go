@@ -54,6 +54,10 @@ type result struct {
 	HeldBack bool   `json:"held_back"`
 	Excused  bool   `json:"excused"`
 	Next     []step `json:"next"`
+	// Release ends a hold in every state, whatever that loses. It is nil without a hold.
+	Release *step        `json:"release"`
+	Disk    string       `json:"disk,omitempty"`
+	Cluster clusterState `json:"cluster,omitempty"`
 	// finished means that no error or signal has cut the run short.
 	finished bool
 
@@ -61,6 +65,7 @@ type result struct {
 	StartOrder     int          `json:"start_order"`
 	Recovery       []judged     `json:"recovery"`
 	Restored       []restored   `json:"restored"`
+	Elected        []name       `json:"elected"`
 	Lost           []lost       `json:"not_restored"`
 	Groups         []groupAhead `json:"groups_ahead"`
 	GroupsComplete bool         `json:"groups_complete"`
@@ -76,7 +81,7 @@ type result struct {
 func newResult(node int32) *result {
 	// In JSON, an empty list is [] and not null.
 	return &result{
-		Event: "result", Node: node,
+		Event: "result", Node: node, Elected: []name{},
 		Recovery: []judged{}, Restored: []restored{}, Lost: []lost{}, Groups: []groupAhead{}, Doubts: []doubt{}, Removed: []name{},
 	}
 }
@@ -155,14 +160,24 @@ func (r *run) sum() []policy.Planned {
 func (r *run) finish(end string) {
 	res := r.result
 	plan := r.sum()
-	r.sumJudgments()
+	res.sumJudgments(r.judgments)
+	res.Cluster = r.clusterState()
+	if r.disk.used {
+		res.Disk = "used"
+	} else if r.dirs != nil {
+		res.Disk = "new"
+	}
 	res.DryRun = r.options.DryRun
 	res.Seconds = time.Since(r.began).Round(100 * time.Millisecond).Seconds()
 	res.finished = end == endComplete
 	res.End = r.outcome(end)
 	res.Excused = r.overridingFlag(exitCodes[res.End], nil) != ""
-	res.Next = r.nextSteps()
-	r.summary = r.text(plan)
+
+	report := r.report()
+	res.Next = report.nextSteps()
+	res.Release = report.releaseStep()
+	r.summary = report.text(plan)
+	r.wayOut = report.releaseText()
 	if !r.options.JSON {
 		r.display.show(r.summary)
 		return
@@ -179,7 +194,7 @@ func (r *run) finish(end string) {
 func (r *run) outcome(end string) string {
 	res := r.result
 	var missing, unverified bool
-	for _, j := range r.judgmentsWhere((*judgment).isLost) {
+	for _, j := range r.judgments.where((*judgment).isLost) {
 		missing = missing || j.State == recovery.Absent
 		unverified = unverified || j.State != recovery.Absent
 	}

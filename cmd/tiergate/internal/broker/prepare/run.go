@@ -4,14 +4,13 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"strings"
+	"fmt"
 	"time"
 
-	"tiergate/cmd/tiergate/internal/broker/brokerfile"
-	"tiergate/cmd/tiergate/internal/broker/logdir"
-	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/internal/number"
 	"tiergate/internal/program"
 )
 
@@ -22,27 +21,25 @@ const (
 	lookEvery = 500 * time.Millisecond
 )
 
-// run is one call of the command.
+// run is one call of the command. It has the order of the steps, and their results.
 type run struct {
-	options  *Options
-	software string
-	display  *display
-	began    time.Time
-	broker   *brokerfile.Broker
-	dirs     *logdir.Set
-	cluster  *placement.Cluster
-	// metadata is the latest of all topics.
-	metadata *metadata
-	// warnedOfVersion means that the brokers' versions were compared with the tested ones.
-	warnedOfVersion bool
+	*site
+	gatherer gatherer
+	decider  decider
+	writer   writer
+
 	// candidates are the replicas for which it has been decided whether they skip.
 	candidates []*candidate
 	// judgments are the replicas that could lose records at the broker's start. judged means that none is missing.
-	judgments []*judgment
+	judgments judgments
 	judged    bool
-	// result is nil until the broker is open. summary is its text.
-	result  *result
-	summary string
+	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
+	result          *result
+	summary, wayOut string
+}
+
+func newRun(s *site) *run {
+	return &run{site: s, gatherer: gatherer{s}, decider: decider{s}, writer: writer{site: s}}
 }
 
 // run returns the exit code, and an error that has not been printed yet.
@@ -51,7 +48,7 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	defer r.markHeldBack()
 	end, err := endOf(stop.Soon, r.work(stop))
 	if r.options.Protect && !r.judged {
-		r.protectUnjudged()
+		r.protectUnjudged(err)
 	}
 	hasNews := r.result != nil && (end != endFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
 	if !hasNews && !r.options.Protect {
@@ -69,10 +66,18 @@ func (r *run) work(stop program.Stop) error {
 			return err
 		}
 	}
-	if err := r.openPatiently(stop.Soon); err != nil {
+	if err := r.open(stop.Soon); err != nil {
 		return err
 	}
+	if err := r.awaitBroker(stop.Soon); err != nil {
+		return err
+	}
+
 	r.result = newResult(r.broker.ID)
+	if r.metadata == nil {
+		r.judged = true // The cluster is new.
+		return nil
+	}
 	if len(r.options.Plan) > 0 {
 		return r.planned(stop, plan)
 	}
@@ -100,51 +105,39 @@ func uncanceled(err error) error {
 	return err
 }
 
-func (r *run) close() {
-	if r.cluster != nil {
-		r.cluster.Close()
-		r.cluster = nil
+// prepareAll decides and writes. Partitions that may be ready soon are looked up again until --wait is over.
+// place may change a candidate before it is decided.
+func (r *run) prepareAll(ctx context.Context, partitions []*partition, place func(*candidate) error) error {
+	deadline := time.Now().Add(r.options.Wait)
+	for len(partitions) > 0 {
+		all, err := r.decider.decide(ctx, partitions, place)
+		if err != nil {
+			return err
+		}
+		var final, again []*candidate
+		for _, c := range all {
+			if c.again && time.Now().Before(deadline) {
+				again = append(again, c)
+			} else {
+				final = append(final, c)
+			}
+		}
+		r.candidates = append(r.candidates, final...)
+		if err := r.writer.write(ctx, final); err != nil || len(again) == 0 {
+			return err
+		}
+		r.display.progress("waiting", len(r.candidates), len(r.candidates)+len(again),
+			fmt.Sprintf("Waiting up to %s for %s: %s.", number.Duration(r.options.Wait), program.Count(len(again), "partition"),
+				sentence(again[0].why)))
+		if err := cmp.Or(program.Sleep(ctx, 2*lookEvery), r.look(ctx)); err != nil {
+			return err
+		}
+		partitions = partitions[:0:0]
+		for _, c := range again {
+			if p := r.metadata.partitions[c.Partition]; p != nil {
+				partitions = append(partitions, p)
+			}
+		}
 	}
-	if r.dirs != nil {
-		r.dirs.Close()
-		r.dirs = nil
-	}
-}
-
-// lookAfter waits, and then reads the metadata again.
-func (r *run) lookAfter(ctx context.Context, pause time.Duration) error {
-	if err := program.Sleep(ctx, pause); err != nil {
-		return err
-	}
-	return r.look(ctx)
-}
-
-func (r *run) look(ctx context.Context) error {
-	m, err := describe(ctx, r.cluster.Client, nil)
-	if err == nil {
-		r.metadata = m
-	}
-	return err
-}
-
-// checkCluster returns an error if the brokers are too old, or the client lacks a permission for the partitions.
-func (r *run) checkCluster(ctx context.Context, partitions []*partition) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	defer cancel()
-	p := r.options.policy()
-	for _, note := range p.Unmatched(r.broker.ID, topicsOf(partitions)) {
-		r.display.note(note)
-	}
-	if err := r.cluster.CheckVersions(ctx); err != nil {
-		return err
-	}
-	return r.cluster.CheckPermissions(ctx, r.metadata.view(r.broker.ID, partitions), p.Chosen)
-}
-
-// bootstrap returns the addresses for the commands that the output suggests. Any one of them may be of a stopped broker.
-func (r *run) bootstrap() string {
-	if servers := r.options.BootstrapServers; len(servers) > 0 {
-		return strings.Join(servers, ",")
-	}
-	return r.broker.Address
+	return nil
 }

@@ -4,14 +4,13 @@
 package prepare
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/codec"
 )
 
@@ -36,6 +35,7 @@ const (
 	doRun     verb = "run"
 	doStop    verb = "stop"
 	doResume  verb = "resume"
+	doRestart verb = "restart"
 	doPrepare verb = "prepare"
 	doFix     verb = "fix"
 	doChoose  verb = "choose"
@@ -46,12 +46,12 @@ const (
 )
 
 // nextSteps returns what to do after a run for a stopped broker.
-func (r *run) nextSteps() []step {
+func (r *report) nextSteps() []step {
 	res := r.result
 	switch {
-	case len(r.options.Plan) > 0 || r.metadata == nil:
+	case len(r.options.Plan) > 0 || !r.connected:
 		return []step{}
-	case res.HeldBack && r.judged:
+	case res.HeldBack && (r.judged || len(r.judgments) > 0):
 		return r.stepsWhileHeld()
 	case res.HeldBack || res.DryRun || !res.finished:
 		return []step{}
@@ -59,27 +59,18 @@ func (r *run) nextSteps() []step {
 	return r.stepsToStart()
 }
 
-// holding returns the judgments that hold the broker back for one of the reasons.
-func (r *run) holding(reasons ...reason) []*judgment {
-	return r.judgmentsWhere(func(j *judgment) bool { return j.Hold && slices.Contains(reasons, r.reasonOf(j)) })
-}
-
-func (r *run) judgmentsWhere(keep func(*judgment) bool) []*judgment {
-	return slices.DeleteFunc(slices.Clone(r.judgments), func(j *judgment) bool { return !keep(j) })
-}
-
 // stepsWhileHeld has the elections before the stops, since an election needs its replica running.
-func (r *run) stepsWhileHeld() []step {
+func (r *report) stepsWhileHeld() []step {
 	var steps, afterwards []step
 	for _, topic := range topicsOf(r.holding(uncleanElection)) {
 		const key = "unclean.leader.election.enable"
-		steps = append(steps, step{Do: doRun, Text: "Turn unclean elections off:", Command: r.setConfig(topic, key+"=false")})
+		steps = append(steps, step{Do: doRun, Text: "Turn unclean elections off:", Command: r.kafka.SetConfig(topic, key+"=false")})
 		afterwards = append(afterwards,
-			step{Do: doAfter, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.setConfig(topic, key+"=true")})
+			step{Do: doAfter, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.kafka.SetConfig(topic, key+"=true")})
 	}
 	if len(r.holding(metadataStalled)) > 0 {
 		steps = append(steps, step{
-			Do: doRun, Command: r.setConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
+			Do: doRun, Command: r.kafka.SetConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
 			Text: "Let the metadata topic work with one replica, and undo that when all brokers are in sync. " +
 				"If the next run says the same, restart the leader of the partition that is named above.",
 		})
@@ -89,49 +80,88 @@ func (r *run) stepsWhileHeld() []step {
 	if len(r.holding(metadataDenied, notChosen)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		steps = append(steps, step{Do: doFix, Text: "Fix the cause that is named above."})
 	}
-	steps = slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(), r.choiceSteps())
-	again := step{Do: doAgain, Text: r.againText()}
-	if wanting := r.holding(notRequested); len(wanting) > 0 {
-		if stopped := stoppedOthers(wanting); len(stopped) > 0 && !r.inPod() {
-			steps = append(steps, step{
-				Do: doPrepare, Nodes: stopped, Flags: []string{"--restore"},
-				Text: fmt.Sprintf("Keep %s stopped, and run this command with --restore there too.", nodeNames(stopped)),
-			})
-		}
-		again = step{Do: doAgain, Flags: []string{"--restore"}, Text: r.restoreText(stoppedOthers(wanting))}
+
+	if !r.options.inPod() {
+		return slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(), r.choiceSteps(), r.againSteps(), afterwards)
 	}
-	return slices.Concat(steps, []step{again}, afterwards)
+	steps = slices.Concat(steps, r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
+	for i, s := range steps {
+		steps[i] = r.pod.renewed(s)
+	}
+	return steps
+}
+
+// releaseStep returns the way out of every hold.
+func (r *report) releaseStep() *step {
+	if !r.result.HeldBack {
+		return nil
+	}
+	return new(r.pod.renewed(step{
+		Do: doAgain, Flags: []string{"--accept-loss=*"}, Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, use:",
+	}))
+}
+
+func (r *report) againSteps() []step {
+	wanting := r.holding(notRequested)
+	switch {
+	case len(r.holding(uncheckedReplica)) > 0:
+		return []step{{Do: doAgain, Text: r.startOrderText() + " Just before you start it, run this command here again, " +
+			"and list the nodes on which you have run the command with --checked."}}
+	case len(wanting) == 0:
+		return []step{{Do: doAgain, Text: "Run this command again."}}
+	}
+
+	var steps []step
+	if stopped := stoppedOthers(wanting); len(stopped) > 0 {
+		steps = append(steps, step{
+			Do: doPrepare, Nodes: stopped, Flags: []string{"--restore"},
+			Text: fmt.Sprintf("Keep %s stopped, and run this command with --restore there too.", nodeNames(stopped)),
+		})
+	}
+	return append(steps, step{Do: doAgain, Flags: []string{"--restore"}, Text: "Run this command again with --restore."})
 }
 
 // uncheckedSteps send the operator to the stopped brokers that --checked leaves out.
-func (r *run) uncheckedSteps() []step {
+func (r *report) uncheckedSteps() []step {
 	nodes := nodesOf(r.holding(uncheckedReplica))
 	if len(nodes) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("Run this command on %s, and add the ids to --checked. If a broker will never return, just add its id.", nodeNames(nodes))
+	text := fmt.Sprintf("START NO BROKER until this command has also run on %s, whose disks it cannot see from here. "+
+		"If a broker will never return, count it as checked.", nodeNames(nodes))
 	return []step{{Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
+}
+
+func (r *report) startOrderText() string {
+	return fmt.Sprintf("THIS BROKER HAS START ORDER %d. %s", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
 }
 
 // electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
 // the assignment, so the running replicas in front of the right one are stopped for it.
-func (r *run) electionSteps() []step {
+func (r *report) electionSteps() []step {
 	type election struct {
 		inFront    []int32
 		winners    []int32
-		partitions []name
+		partitions []shell.Assignment
 	}
 	elections := map[string]*election{}
 	longer := r.holding(longerReplica)
 	for _, j := range longer {
-		inFront := slices.Clone(j.replicas[:slices.Index(j.replicas, j.Nodes[0])])
-		inFront = slices.DeleteFunc(inFront, func(node int32) bool { return !r.metadata.lists(node) })
+		var inFront []int32
+		for _, other := range j.facts.Others {
+			if other.Node == j.Nodes[0] {
+				break
+			}
+			if other.Running {
+				inFront = append(inFront, other.Node)
+			}
+		}
 		key := nodeList(inFront)
 		if elections[key] == nil {
 			elections[key] = &election{inFront: sortedNodes(inFront)}
 		}
 		elections[key].winners = append(elections[key].winners, j.Nodes[0])
-		elections[key].partitions = append(elections[key].partitions, nameOf(j.Partition))
+		elections[key].partitions = append(elections[key].partitions, shell.Assignment{Topic: j.Topic, Partition: j.Index})
 	}
 	var steps []step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
@@ -142,12 +172,14 @@ func (r *run) electionSteps() []step {
 	for _, key := range slices.Sorted(maps.Keys(elections)) {
 		e := elections[key]
 		if len(e.inFront) > 0 {
-			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica.", nodeNames(e.inFront))
+			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica. "+
+				"To elect without a stop, run this command with --elect instead.", nodeNames(e.inFront))
 			steps = append(steps, step{Do: doStop, Nodes: e.inFront, Text: text})
 		}
 		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(sortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			steps = append(steps, step{Do: doRun, Text: elect, Command: r.electUncleanly(some)})
+			line := shell.Plan{Partitions: some}.PipeTo(r.kafka.Elect("unclean", "/dev/stdin"))
+			steps = append(steps, step{Do: doRun, Text: elect, Command: line})
 		}
 		if len(e.inFront) > 0 {
 			steps = append(steps, step{Do: doResume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
@@ -156,7 +188,7 @@ func (r *run) electionSteps() []step {
 	return steps
 }
 
-func (r *run) stopSteps() []step {
+func (r *report) stopSteps() []step {
 	short := nodesOf(r.holding(shortReplica))
 	var leading []int32
 	for _, j := range r.holding(leaderBehind) {
@@ -179,11 +211,11 @@ func (r *run) stopSteps() []step {
 }
 
 // choiceSteps are for partitions that lose some records either way.
-func (r *run) choiceSteps() []step {
+func (r *report) choiceSteps() []step {
 	var steps []step
 	twoWays := r.holding(diverged, epochsMissing, unreadableLog)
 	for _, j := range r.holding(leaderBehind) {
-		if j.leaderSays.hasWritten {
+		if j.leaderSays.hasWritten || r.options.inPod() { // Nobody can keep the leader's pod stopped.
 			twoWays = append(twoWays, j)
 		}
 	}
@@ -197,7 +229,7 @@ func (r *run) choiceSteps() []step {
 				"The second leaves them to Kafka, which can delete the remote segments or the local records.",
 		})
 	}
-	oneWay := r.judgmentsWhere(func(j *judgment) bool {
+	oneWay := r.judgments.where(func(j *judgment) bool {
 		hopeless := j.Problem == recovery.NoRemoteLog && j.facts.Remote.Knowledge != recovery.Unavailable
 		return j.Hold && (hopeless || j.Problem == recovery.ForkedReplica)
 	})
@@ -210,25 +242,19 @@ func (r *run) choiceSteps() []step {
 	return steps
 }
 
-func (r *run) stepsToStart() []step {
+func (r *report) stepsToStart() []step {
 	var steps []step
-	restoring := r.judgmentsWhere(func(j *judgment) bool { return j.facts.Restore && j.leader < 0 && j.refusal != notTiered })
+	restoring := r.judgments.where(func(j *judgment) bool { return j.facts.Restore && j.leader < 0 && j.refusal != notTiered })
 	stopped := stoppedOthers(restoring)
-	start := step{Do: doStart, Nodes: []int32{r.broker.ID}, Text: "Start the broker."}
-	if len(stopped) > 0 && !r.options.Protect {
-		start.Text = fmt.Sprintf("THIS BROKER HAS START ORDER %d. %s", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
-		if r.options.Checked == nil {
-			steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("START NO BROKER until this command has also run on %s, "+
-				"whose disks it cannot see from here.", nodeNames(stopped))})
-			start.Text += " Just before you start it, run this command here again, " +
-				"and list the nodes on which you have run the command with --checked."
-		}
+	start := step{Do: doStart, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
+	if len(stopped) > 0 {
+		start.Text = r.startOrderText()
 	}
-	if !r.dirs.Formatted() && !r.inPod() && !r.broker.StartScriptFormats() {
-		steps = append(steps, step{Do: doFormat, Command: r.formatCommand(), Text: "A log directory is not formatted. " +
+	if r.formatCommand != "" {
+		steps = append(steps, step{Do: doFormat, Command: r.formatCommand, Text: "A log directory is not formatted. " +
 			"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"})
 	}
-	if !r.inPod() {
+	if !r.options.inPod() {
 		steps = append(steps, start)
 	}
 	for _, g := range r.result.Groups {
@@ -236,9 +262,9 @@ func (r *run) stepsToStart() []step {
 			"and would miss new records. Stop them now. When the partitions have leaders, reset them:"})
 	}
 	check := step{Do: doAfter, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
-	if r.inPod() {
+	if r.options.inPod() {
 		check = step{Do: doAfter, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
-			"read remote storage.", r.broker.ID)}
+			"read remote storage.", r.result.Node)}
 	}
 	return append(steps, check)
 }
@@ -248,63 +274,6 @@ var startOrderSentences = map[int]string{
 	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. Its log was kept, and it should lead.",
 	recovery.StartRestored:  "Start it ONLY AFTER any brokers with order 1 or 2. Otherwise it leads, and they drop their newer records.",
 	recovery.StartToFollow:  "Start it last. It has nothing beyond remote storage, and will follow the leader.",
-}
-
-func (r *run) formatCommand() string {
-	words := []string{"kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id=" + r.metadata.clusterID, "--config", r.options.File}
-	// Without this flag the command fails, and suggests --standalone, which would found a second quorum.
-	if r.broker.IsController() && r.broker.HasDynamicQuorum() {
-		words = append(words, "--no-initial-controllers")
-	}
-	return shellLine(words...)
-}
-
-func (r *run) checkCommand() string {
-	return shellLine(r.withLogin("--command-config", "tiergate", "replicas", "-b", r.bootstrap(), "--node", fmt.Sprint(r.broker.ID), "--read")...)
-}
-
-func (r *run) setConfig(topic, setting string) string {
-	return shellLine(r.withLogin("--command-config", "kafka-configs.sh", "--bootstrap-server", r.bootstrap(),
-		"--alter", "--entity-type", "topics", "--entity-name", topic, "--add-config", setting)...)
-}
-
-func (r *run) electUncleanly(partitions []name) string {
-	list, _ := json.Marshal(map[string][]name{"partitions": partitions}) // Names and numbers always have an encoding.
-	return shellLine("echo", string(list)) + " | " + shellLine(r.withLogin("--admin.config", "kafka-leader-election.sh",
-		"--bootstrap-server", r.bootstrap(), "--election-type", "unclean", "--path-to-json-file", "/dev/stdin")...)
-}
-
-func (r *run) resetCommand(g groupAhead) string {
-	words := []string{"kafka-consumer-groups.sh", "--bootstrap-server", r.bootstrap(), "--group", g.Group}
-	switch g.Type {
-	case shareGroup:
-		// Its tool has no --to-offset. A time after all restored records finds the first new one, or else the log end.
-		after := time.UnixMilli(max(g.newestRecord+1, 0)).UTC().Format("2006-01-02T15:04:05.000Z")
-		words[0] = "kafka-share-groups.sh"
-		words = append(words, "--topic", patternOf(g.id()), "--reset-offsets", "--to-datetime", after, "--execute")
-	case streamsGroup:
-		words[0] = "kafka-streams-groups.sh"
-		words = append(words, "--input-topic", patternOf(g.id()), "--reset-offsets", "--to-offset", fmt.Sprint(g.End), "--execute")
-	default:
-		words = append(words, "--topic", patternOf(g.id()), "--reset-offsets", "--to-offset", fmt.Sprint(g.End), "--execute")
-	}
-	return shellLine(r.withLogin("--command-config", words...)...)
-}
-
-// withLogin adds the flag with which a tool gets its TLS and SASL settings, if the listener needs any.
-func (r *run) withLogin(flag string, words ...string) []string {
-	switch {
-	case r.options.CommandConfig != "":
-		return append(words, flag, r.options.CommandConfig)
-	case r.needsLoginFile():
-		return append(words, flag, "client.properties")
-	}
-	return words
-}
-
-// needsLoginFile reports whether the commands name a file of TLS and SASL settings that the operator must supply.
-func (r *run) needsLoginFile() bool {
-	return r.options.CommandConfig == "" && (r.broker.Client.TLS != nil || r.broker.Client.SASL != nil)
 }
 
 // nodesOf returns the other brokers that the problems are about.

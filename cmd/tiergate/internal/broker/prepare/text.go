@@ -29,59 +29,57 @@ var doubtSentences = map[string]string{
 }
 
 // text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
-func (r *run) text(plan []policy.Planned) string {
+func (r *report) text(plan []policy.Planned) string {
 	res := r.result
-	problems := r.problemsText()
-	details := res.restoredText() + r.localLogsText() + r.changesText()
+	problems := r.holdText() + r.warningsText()
+	steps := r.stepsText() + r.releaseText()
+	details := r.quorumText() + res.restoredText() + r.localLogsText() + r.changesText()
 	switch {
 	case res.DryRun && len(plan) > 0:
-		details = policy.PlanText(res.Node, plan, r.display.size(), sentence) + details
+		details = policy.PlanText(res.Node, plan, r.size, sentence) + details
 	case len(plan) > 0 && res.InSync == nil:
 		details = r.earlierText() + res.preparedText() + details
+	}
+	if res.DryRun && r.options.Restore && res.StartOrder > 0 && len(r.holding(uncheckedReplica)) == 0 {
+		details += fmt.Sprintf("This broker would have start order %d.\n", res.StartOrder)
 	}
 	if res.DryRun && len(plan) == 0 && problems+details != "" {
 		details += "Nothing was changed.\n"
 	}
 	isIdle := len(plan) == 0 && problems+details == ""
 	switch {
+	case isIdle && res.End == endComplete && r.lacking > 0:
+		return fmt.Sprintf("Nothing to do: node %d has its disk, and Kafka will create %s.\n",
+			res.Node, program.Count(r.lacking, "new replica")) + r.uncomparedText()
 	case isIdle && res.End == endComplete && (!r.options.Restore || len(r.judgments) == 0):
 		return res.nothingText(r.options) + r.uncomparedText()
 	case len(r.options.Plan) > 0 && !res.DryRun:
 		return details + res.arrivalText(commandIndent+r.checkCommand()+"\n")
-	case res.HeldBack && r.inPod():
-		return problems + r.stepsText() + details
+	case res.HeldBack && r.options.inPod():
+		return r.holdText() + steps + r.warningsText() + details
 	case res.HeldBack && details != "":
-		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) + details + problems + r.stepsText()
+		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) + details + problems + steps
 	case res.finished || res.HeldBack:
-		return details + problems + r.stepsText()
-	case isIdle && r.options.Protect:
-		return "" // The error says all.
+		return details + problems + steps
+	case r.options.Protect && (isIdle || !r.connected):
+		return details // The error says the rest.
 	}
 	return details + problems + "The run did not finish. Each partition directory is whole or absent, and another run does the rest.\n"
 }
 
 // earlierText counts the directories of an earlier run, so that a repeated run does not read as if nothing was saved.
-func (r *run) earlierText() string {
-	if len(r.options.Plan) > 0 {
+func (r *report) earlierText() string {
+	if r.preparedEarlier == 0 {
 		return ""
 	}
-	earlier := r.replicas(func(p *partition) bool {
-		pd := r.dirs.PartitionDir(p.Partition)
-		return p.leader >= 0 && pd != nil && !r.lacksLog(p) && startsAtItsEnd(pd) && pd.Unused()
-	})
-	earlier = slices.DeleteFunc(earlier, func(p *partition) bool {
-		_, isCandidate := slices.BinarySearchFunc(r.candidates, p.Partition, (*candidate).Compare)
-		return isCandidate
-	})
-	if len(earlier) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("An earlier run has prepared %s.\n", program.Count(len(earlier), "replica"))
+	return fmt.Sprintf("An earlier run has prepared %s.\n", program.Count(r.preparedEarlier, "replica"))
 }
 
 // uncomparedText admits that logs without a leader were trusted, as is normal while a whole cluster starts.
-func (r *run) uncomparedText() string {
-	trusted := r.judgmentsWhere(func(j *judgment) bool { return j.State == recovery.Unverified })
+func (r *report) uncomparedText() string {
+	trusted := r.judgments.where(func(j *judgment) bool {
+		return j.State == recovery.Unverified || j.facts.MayLead() && j.facts.Remote.Knowledge < recovery.NoSegments
+	})
 	if len(trusted) == 0 {
 		return ""
 	}

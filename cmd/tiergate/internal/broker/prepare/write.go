@@ -24,15 +24,22 @@ import (
 // writesAtOnce lets the file system put many syncs into one commit.
 const writesAtOnce = 32
 
+// writer carries out decisions. In a dry run it changes nothing.
+type writer struct {
+	*site
+	// warnedOfVersion means that the brokers' versions were compared with the tested ones.
+	warnedOfVersion bool
+}
+
 // write makes the directories of the candidates that have a log. The first error ends the run, since the disk may be full.
-func (r *run) write(ctx context.Context, all []*candidate) (err error) {
+func (w *writer) write(ctx context.Context, all []*candidate) (err error) {
 	all = slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return c.why != "" })
 	byDir := map[*logdir.Dir][]*candidate{}
 	for _, c := range all {
 		if c.old != nil {
 			c.dir = c.old.Dir
 		} else if c.dir == nil {
-			if c.dir, err = r.dirs.Pick(); err != nil {
+			if c.dir, err = w.dirs.Pick(); err != nil {
 				return err
 			}
 		}
@@ -41,12 +48,12 @@ func (r *run) write(ctx context.Context, all []*candidate) (err error) {
 	if len(all) == 0 {
 		return nil
 	}
-	r.warnOfNewerKafka(ctx)
-	if r.options.DryRun {
+	w.warnOfNewerKafka(ctx)
+	if w.options.DryRun {
 		return nil
 	}
-	if r.dirs.Running {
-		err = r.announce(ctx, byDir)
+	if w.dirs.Running {
+		err = w.announce(ctx, byDir)
 	} else {
 		err = correctCheckpoints(byDir)
 	}
@@ -59,10 +66,10 @@ func (r *run) write(ctx context.Context, all []*candidate) (err error) {
 		if failed.Err() != nil {
 			break
 		}
-		r.display.slowProgress("writing", i, len(all), func() string { return fmt.Sprintf("%d of %d directories are written.", i, len(all)) })
+		w.display.slowProgress("writing", i, len(all), func() string { return fmt.Sprintf("%d of %d directories are written.", i, len(all)) })
 		writers.Go(c.write)
 	}
-	return cmp.Or(writers.Wait(), r.dirs.Sync(), ctx.Err())
+	return cmp.Or(writers.Wait(), w.dirs.Sync(), ctx.Err())
 }
 
 func (c *candidate) write() (err error) {
@@ -137,13 +144,13 @@ func correctHighWatermarks(dir *logdir.Dir, all []*candidate) error {
 func (c *candidate) isRestored() bool { return c.Leader < 0 }
 
 // warnOfNewerKafka says once that the files were not tested with the cluster's version of Kafka.
-func (r *run) warnOfNewerKafka(ctx context.Context) {
-	if r.warnedOfVersion {
+func (w *writer) warnOfNewerKafka(ctx context.Context) {
+	if w.warnedOfVersion {
 		return
 	}
-	r.warnedOfVersion = true
-	if node, found := r.cluster.NewerThanTested(ctx); found {
-		r.display.note(fmt.Sprintf("Node %d is newer than Kafka %s, the newest that this tiergate was tested with. tiergate writes Kafka's "+
+	w.warnedOfVersion = true
+	if node, found := w.cluster.NewerThanTested(ctx); found {
+		w.display.note(fmt.Sprintf("Node %d is newer than Kafka %s, the newest that this tiergate was tested with. tiergate writes Kafka's "+
 			"own files, whose format may have changed. Try it on a test cluster first, or use a newer tiergate.", node, placement.NewestTested))
 	}
 }
@@ -151,8 +158,8 @@ func (r *run) warnOfNewerKafka(ctx context.Context) {
 // announce tells a running broker with several log directories in which one each new replica is. Otherwise the broker
 // could create the partition in another one, and would refuse its next start because the partition exists twice.
 // The broker remembers the directory for a replica that it does not have yet, and returns REPLICA_NOT_AVAILABLE for it.
-func (r *run) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidate) error {
-	if len(r.dirs.Dirs) == 1 {
+func (w *writer) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidate) error {
+	if len(w.dirs.Dirs) == 1 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
@@ -172,15 +179,15 @@ func (r *run) announce(ctx context.Context, byDir map[*logdir.Dir][]*candidate) 
 		}
 		req.Dirs = append(req.Dirs, to)
 	}
-	resp, err := req.RequestWith(ctx, r.cluster.Client.Broker(int(r.broker.ID)))
+	resp, err := req.RequestWith(ctx, w.cluster.Client.Broker(int(w.broker.ID)))
 	if err != nil {
-		return fmt.Errorf("node %d did not take the log directories of the new replicas: %w", r.broker.ID, err)
+		return fmt.Errorf("node %d did not take the log directories of the new replicas: %w", w.broker.ID, err)
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			switch c := open[lookup.Partition{Topic: t.Topic, Index: p.Partition}]; {
 			case p.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
-				return r.cluster.Lacks("ALTER on the cluster, to choose among the broker's log directories")
+				return w.cluster.Lacks("ALTER on the cluster, to choose among the broker's log directories")
 			case c != nil && p.ErrorCode == kerr.ReplicaNotAvailable.Code:
 				c.why = ""
 			}

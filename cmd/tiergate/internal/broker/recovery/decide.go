@@ -132,7 +132,7 @@ func (f Facts) ownProblem() (problem Problem, hold bool) {
 		return f.problemWithoutRemoteLog()
 	case f.Restore:
 		return NeedsChoice, true
-	case f.clusterHasMovedOn():
+	case f.clusterHasMovedOn(), f.hasForgottenLogStart():
 		return NoProblem, false
 	}
 	return NeedsRestore, f.MayLead()
@@ -141,8 +141,13 @@ func (f Facts) ownProblem() (problem Problem, hold bool) {
 func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
 	mayPass := f.Remote.Knowledge == Unavailable
 	switch state := f.State(); {
+	case f.Trusted:
+		return NoProblem, false
 	case state == Absent && f.isEmptyEverywhere():
 		return NoProblem, false
+	case state == Absent && f.Remote.Knowledge == NoSegments:
+		// Only another disk can have records, and that chance is not worth an outage of the whole cluster.
+		return NoRemoteLog, f.MayLead() && len(f.Others) > 0 && !f.QuorumWaits
 	case state == Absent:
 		return NoRemoteLog, f.MayLead()
 	case f.Remote.Knowledge == NoSegments:
@@ -178,6 +183,15 @@ func (f Facts) clusterHasMovedOn() bool {
 	return forked && offset > max(local.Start(), remote.Start()) && local.epochAt(offset) > remote.epochAt(offset)
 }
 
+// hasForgottenLogStart reports whether a leader crashed soon after DeleteRecords or retention had raised its log start.
+// Kafka cuts the leader epochs at once, but writes the log start only once a minute.
+func (f Facts) hasForgottenLogStart() bool {
+	_, forked := f.Local.Fork(f.Remote.History)
+	hasRemoteEnd := !forked && f.Local.End >= f.Remote.End
+	crashedAsLeader := f.Crashed && f.Claim != NoClaim && !f.OtherLedLast
+	return f.Trusted && crashedAsLeader && hasRemoteEnd && f.Local.EpochsFrom > f.Local.LogStart
+}
+
 // problemOfOthers returns what makes a start harmful because of other replicas. Each such problem holds the broker back.
 func (f Facts) problemOfOthers() (Problem, []int32) {
 	if nodes := f.others(func(r Replica) bool { return r.Unchecked }); len(nodes) > 0 {
@@ -186,10 +200,10 @@ func (f Facts) problemOfOthers() (Problem, []int32) {
 	if nodes := f.running(f.wouldLeadBadly); len(nodes) > 0 {
 		return BadReplica, nodes
 	}
-	// Outside a restore, Kafka's choice of a replica with records stands: what others have beyond it was not committed.
-	if !f.MayLead() || !f.Restore && (f.Local.hasRecords() && f.State() != Short || f.Local.Presence == CannotRead) {
+	if !f.MayLead() || f.electionStands() {
 		return NoProblem, nil
 	}
+
 	if nodes := f.running(func(r Replica) bool { return !r.Responded }); len(nodes) > 0 && f.Restore {
 		return SilentReplica, nodes
 	}
@@ -208,6 +222,16 @@ func (f Facts) problemOfOthers() (Problem, []int32) {
 		return ForkedReplica, nodes
 	}
 	return NoProblem, nil
+}
+
+// electionStands reports whether Kafka's choice of this log is accepted, since what others have beyond it was not
+// committed.
+func (f Facts) electionStands() bool {
+	if f.Restore || f.State() == Short {
+		return false
+	}
+	isAllUploaded := f.Trusted && f.Local.End > 0 && !f.Local.Unused
+	return f.Local.hasRecords() || isAllUploaded || f.Local.Presence == CannotRead
 }
 
 // Stopped returns the other brokers that do not run.
@@ -247,7 +271,7 @@ func (f Facts) wouldLeadBadly(r Replica) bool {
 	case f.Claim == InSync:
 		return false
 	}
-	return f.Restore || f.Claim == Eligible && !f.Local.CleanShutdown && r.End < f.Remote.End
+	return f.Restore || f.Claim == Eligible && f.Crashed && r.End < f.Remote.End
 }
 
 // hasRemoteLog reports whether a replica, as leader, would serve the whole remote log.

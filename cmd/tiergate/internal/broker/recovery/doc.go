@@ -21,8 +21,9 @@
 // # Who leads first
 //
 // Kafka elects a member of the ISR; if that is empty, an eligible leader replica (ELR); if there is none, the last known
-// leader. A broker that did not stop cleanly leaves the ELR when it registers, so its start can elect another replica. An
-// unclean election takes the first live replica of the assignment, not the longest. Kafka never compares the logs.
+// leader. A broker that did not stop cleanly leaves the ELR when it registers, so its start can elect another replica, and
+// it can lead only if it is the last known leader. A wiped broker is such a broker.
+// An unclean election takes the first live replica of the assignment, not the longest. Kafka never compares the logs.
 //
 // # The rules for a partition without a leader (Decide)
 //
@@ -43,13 +44,14 @@
 // # A healthy cluster always starts
 //
 // When a whole cluster starts, partitions have no leader, and the metadata of remote segments cannot be read yet. Outside
-// a restore, a log with records is then trusted, as Kafka trusts it. An empty log may be that of a wiped broker, so it
-// waits for the metadata, unless the metadata waits for this broker. So no two intact brokers wait for each other.
+// a restore, a log with records is then trusted, as Kafka trusts it. On a disk that Kafka has used (Facts.Trusted), so is
+// an empty or absent log, unless remote storage or a running replica is known to have more. So an intact broker waits for
+// no other. On any other disk, such a log waits for the metadata, unless the metadata waits for this broker.
 //
 // # What is not covered
 //
 // Kafka may elect a stopped in-sync replica whose disk was wiped or rolled back. Only a run on that broker can see that.
-// If the operator lists the brokers that have had such a run, a broker is held back while another is missing from the list.
+// So a restore holds the broker back until the operator has listed every stopped replica as checked.
 //
 // Sources: PartitionChangeBuilder, ReplicationControlManager.handleBrokerShutdown, UnifiedLog.truncateTo,
 // RemoteLogManager.cleanupExpiredRemoteLogSegments.

@@ -24,8 +24,8 @@ type Local struct {
 	LogStart, FirstRecord int64
 	// Unused means that tiergate has written the directory, and no broker has opened it.
 	Unused bool
-	// CleanShutdown means that the broker keeps its place among the eligible leader replicas.
-	CleanShutdown bool
+	// EpochsFrom is the first offset in the file of leader epochs, or 0.
+	EpochsFrom int64
 }
 
 func (l Local) hasRecords() bool { return l.Presence == Found && l.FirstRecord < l.End }
@@ -91,17 +91,31 @@ type Facts struct {
 	Local  Local
 	Remote Remote
 	Claim  Claim
+	// Crashed means that the broker will register without the proof of a clean shutdown, as a wiped one does too.
+	Crashed bool
+	// OtherLedLast means that the last known leader is another broker.
+	OtherLedLast bool
+	// Trusted means that this is an ordinary start on a disk that Kafka has used, and that shows no sign of a loss.
+	Trusted bool
+	// QuorumWaits means that the controllers have no quorum until this node starts.
+	QuorumWaits bool
 	// Unclean means that the topic allows unclean elections, or that its config is unknown.
 	Unclean bool
 	// Others are in the order of the assignment.
 	Others []Replica
 	// HasMetadata means that the broker has a log of a partition of __remote_log_metadata that has no leader.
-	// LeadsMetadata means that Kafka can also elect it for such a partition.
+	// LeadsMetadata means that the election for such a partition also waits for it.
 	HasMetadata, LeadsMetadata bool
 }
 
-// MayLead reports whether Kafka may elect the broker as soon as it starts.
-func (f Facts) MayLead() bool { return f.Claim != NoClaim || f.Unclean }
+// AffectsElection reports whether the broker's start can give the partition a leader, which may be another broker.
+func (f Facts) AffectsElection() bool { return f.Claim != NoClaim || f.Unclean }
+
+// MayLead reports whether Kafka may elect the broker once it has started.
+func (f Facts) MayLead() bool {
+	losesClaim := f.Claim == Eligible && f.Crashed && f.OtherLedLast
+	return f.Unclean || f.Claim != NoClaim && !losesClaim
+}
 
 // State is the result of comparing the local log with the remote log.
 type State string

@@ -141,7 +141,8 @@ func claimsWith(lastLeader int) [][3]Claim {
 
 func (c *cluster) facts(node int, flags Flags) Facts {
 	f := Facts{Flags: flags, Local: c.disks[node].local(), Remote: knownRemote, Claim: c.claims[node], Unclean: c.unclean}
-	f.Local.CleanShutdown = c.clean && f.Local.Presence == Found
+	f.Crashed = c.crashed(node)
+	f.OtherLedLast = c.claims[c.lastLeader] != InSync && node != c.lastLeader
 	for i, d := range c.disks {
 		if i == node {
 			continue
@@ -175,9 +176,13 @@ func (c *cluster) prepare(node int, flags Flags) Decision {
 	return d
 }
 
+func (c *cluster) crashed(node int) bool {
+	return !c.clean || c.names[node] == "absent" || c.names[node] == "restored"
+}
+
 // start follows ReplicationControlManager.handleBrokerShutdown and handleBrokerUnfenced.
 func (c *cluster) start(node int) {
-	if d := c.disks[node]; c.claims[node] == Eligible && (!c.clean || d.absent || d.unused) {
+	if c.claims[node] == Eligible && c.crashed(node) {
 		c.claims[node] = NoClaim
 		if node == c.lastLeader {
 			c.claims[node] = LastKnownLeader

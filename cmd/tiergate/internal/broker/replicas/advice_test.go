@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/survey"
 )
@@ -17,7 +18,7 @@ import (
 // reportOf returns the report of orders-0, whose replicas get the node ids from 1 on.
 func reportOf(leader int32, replicas ...*survey.Replica) report {
 	p := &survey.Partition{Topic: "orders", Leader: leader, Replicas: replicas}
-	r := report{tools: tools{bootstrap: "kafka:9092"}}
+	r := report{tools: tools{shell.Kafka{Bootstrap: "kafka:9092"}}}
 	for i, replica := range replicas {
 		replica.Node = int32(i + 1)
 		r.rows = append(r.rows, row{replica, p})
@@ -74,7 +75,7 @@ func TestJSONOfAStuckReplica(t *testing.T) {
 
 // Topic names come from brokers, and the commands are pasted into a shell.
 func TestCommandsQuoteTheirArguments(t *testing.T) {
-	got := tools{bootstrap: "[::1]:9092", commandConfig: "my client.properties"}.keepLocal("a'$(b)")
+	got := tools{shell.Kafka{Bootstrap: "[::1]:9092", CommandConfig: "my client.properties"}}.keepLocal("a'$(b)")
 	const want = `kafka-configs.sh --bootstrap-server '[::1]:9092' --command-config 'my client.properties' --alter --topic 'a'\''$(b)' `
 	if !strings.HasPrefix(got, want) {
 		t.Errorf("got  %swant %s", got, want)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/survey"
 )
@@ -60,7 +61,7 @@ func (r report) retentionSteps(size terminal.Size) string {
 }
 
 func (r report) rebuildSteps(size terminal.Size) string {
-	var without, restored []assignment
+	var without, restored []shell.Assignment
 	for _, p := range r.partitionsWith(row.NeedsRebuild) {
 		if repair, ok := p.Repair(); ok {
 			without = append(without, assign(p, repair.Without))
@@ -105,7 +106,7 @@ func (r report) abortSteps(size terminal.Size) string {
 }
 
 func (r report) demotionSteps(size terminal.Size) string {
-	var orders []assignment
+	var orders []shell.Assignment
 	var partitions []*survey.Partition
 	for _, p := range r.partitionsWith(func(one row) bool { return one.Reason == survey.DeliversAborted }) {
 		if order, ok := p.Demotion(); ok {

@@ -18,6 +18,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/offsets"
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"
@@ -115,7 +116,8 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	found := report{node: c.Node, read: c.Read, tools: tools{strings.Join(c.BootstrapServers, ","), c.CommandConfig}}
+	kafka := shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig}
+	found := report{node: c.Node, read: c.Read, tools: tools{kafka}}
 	opts := survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample, Transactions: c.Read}
 	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {

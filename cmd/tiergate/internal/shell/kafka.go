@@ -1,0 +1,73 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package shell
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"tiergate/internal/program"
+)
+
+const electionTool = "kafka-leader-election.sh"
+
+// Kafka writes commands for Kafka's own tools. Each is one line, without its line break.
+type Kafka struct {
+	// Bootstrap is a list of addresses, and CommandConfig a properties file or "".
+	Bootstrap, CommandConfig string
+}
+
+// Command returns a call of a tool.
+func (k Kafka) Command(tool string, args ...string) string {
+	words := []string{tool, "--bootstrap-server", k.Bootstrap}
+	switch {
+	case k.CommandConfig == "":
+	case tool == electionTool:
+		words = append(words, "--admin.config", k.CommandConfig)
+	default:
+		words = append(words, "--command-config", k.CommandConfig)
+	}
+	return Line(append(words, args...)...)
+}
+
+// SetConfig changes the config of a topic. settings has the form key=value,key=value.
+func (k Kafka) SetConfig(topic, settings string) string {
+	return k.Command("kafka-configs.sh", "--alter", "--topic", topic, "--add-config", settings)
+}
+
+// Elect starts a "preferred" or an "unclean" election for the partitions in a file.
+func (k Kafka) Elect(electionType, file string) string {
+	return k.Command(electionTool, "--election-type", electionType, "--path-to-json-file", file)
+}
+
+// Reassign calls kafka-reassign-partitions.sh for the plan in a file.
+func (k Kafka) Reassign(file string, args ...string) string {
+	return k.Command("kafka-reassign-partitions.sh", append([]string{"--reassignment-json-file", file}, args...)...)
+}
+
+// Plan is the input of Reassign or, without a version and replicas, of Elect.
+type Plan struct {
+	Version    int          `json:"version,omitempty"`
+	Partitions []Assignment `json:"partitions"`
+}
+
+// Assignment is a partition of a plan.
+type Assignment struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Replicas  []int32 `json:"replicas,omitempty"`
+}
+
+// Write returns the lines that write the plan into a file.
+func (p Plan) Write(file string) string {
+	return fmt.Sprintf("cat > %s <<'EOF'\n%s\nEOF\n", Line(file), program.Printable(p.encoded()))
+}
+
+// PipeTo returns one line that gives the plan to a command as /dev/stdin.
+func (p Plan) PipeTo(command string) string { return Line("echo", p.encoded()) + " | " + command }
+
+func (p Plan) encoded() string {
+	text, _ := json.Marshal(p) // Numbers and strings always have an encoding.
+	return string(text)
+}

@@ -1,0 +1,27 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package shell writes the commands that operators paste into a POSIX shell. Names in them can come from the network,
+// so every word is quoted here.
+package shell
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"tiergate/internal/program"
+)
+
+var plainWord = regexp.MustCompile(`^[\w./:,=@+-]+$`)
+
+// Line returns a text that a shell splits into these words. Control characters are shown as escapes.
+func Line(words ...string) string {
+	quoted := slices.Clone(words)
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(program.Printable(word), "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
+}
