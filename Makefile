@@ -6,7 +6,9 @@
 export GO ?= go
 # Without cgo the binary is static, and builds and tests share what they compile.
 export CGO_ENABLED ?= 0
-VERSION   ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION   ?= $(shell deploy/package/describe)
+# Releases are built with this Go, which the go command downloads. RELEASE_GO=local takes the installed one.
+RELEASE_GO ?= go1.27.3
 LDFLAGS   := -s -w -X main.version=$(VERSION)
 FUZZTIME  ?= 30s
 # What the compiler optimises tiergate for; "go build" takes it by its name. Tests do without (-pgo=off),
@@ -335,12 +337,13 @@ microbench: ## Go benchmarks of the cores
 
 ##@ Releases and generated files
 
-release-check: ## all that a release must pass, and dist; fails if a part cannot run; takes hours
-	.ci/release
+release-check: ## all that a release must pass, and dist; takes hours, and resumes; PARTS selects some
+	.ci/release $(PARTS)
 
 # A release binary does not depend on the folder that it was built in.
 RELEASE = $(GO) build -trimpath -pgo $(PROFILE) -ldflags '$(LDFLAGS)'
 
+dist: export GOTOOLCHAIN = $(RELEASE_GO)
 dist: ## a release in dist/: binaries, .deb, .rpm, SBOMs, checksums
 	rm -rf dist
 	for t in linux/amd64 linux/arm64 darwin/arm64; do \

@@ -30,10 +30,26 @@ class VersionTest(unittest.TestCase):
                 self.assertEqual(self.shell.run(f"""rpm --eval '%{{lua:print(rpm.vercmp("{older}", "{newer}"))}}'"""), "-1\n")
 
     def test_this_checkout_is_above_the_releases(self) -> None:
-        today = self.shell.run(f"""cd {shlex.quote(str(ROOT))}
-            SOURCE_DATE_EPOCH=1800000000 deploy/package/version "$(git describe --tags --always 2>/dev/null || echo unknown)" """)
+        today = self.shell.run(f"cd {shlex.quote(str(ROOT))}; deploy/package/version $(deploy/package/describe)").strip()
         for commit in (*releases(), "9999999", "fffffff"):
-            self.assert_ascending([f"0.0.0+{commit}", today.strip()])
+            self.assert_ascending([f"0.0.0+{commit}", f"0.0.0.1800000000.2000+{commit}", today])
+
+    def test_the_source_names_its_release_with_and_without_git(self) -> None:
+        chart = yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())
+        release = "v" + chart["appVersion"]
+        files = "deploy/package/describe internal/program/version.go"
+        self.shell.run(f"mkdir source; tar -c -C {shlex.quote(str(ROOT))} {files} | tar -x -C source")
+
+        commit = "git add .; git -c user.name=a -c user.email=a@example.com commit -qm change"
+        for step, suffix in (
+            ("true", ""),
+            (f"git init -qb main; touch file; {commit}; git tag v0.9.0", ""),
+            ("echo >>file", "-dirty"),
+            (f"{commit}; git tag {release}", ""),
+            (f"echo >>file; {commit}", "-1-g[0-9a-f]+"),
+        ):
+            described = self.shell.run(f"cd source; {step}; deploy/package/describe")
+            self.assertRegex(described, f"^{re.escape(release)}{suffix}$", step)
 
     def test_every_build_is_above_those_before_it(self) -> None:
         def commit(time: int) -> str:

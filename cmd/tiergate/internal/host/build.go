@@ -7,16 +7,17 @@ package host
 
 import (
 	"cmp"
-	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
+
+	"tiergate/internal/program"
 )
 
 // Build describes the binary.
 type Build struct {
-	Version  string // or "unknown"
+	Version  string // such as "v1.0.0"
 	Revision string // the commit, 12 digits; empty if unknown
 	Time     string // of the commit, RFC 3339; empty if unknown
 	Modified string // "modified" if the work tree had changes, otherwise empty
@@ -32,14 +33,9 @@ func ReadBuild(linked string) Build {
 	return buildOf(linked, info)
 }
 
-// untagged matches the version that the Go tool gives a commit with no tag before it. Such a version is shown in the
-// form of `git describe`, which `make build` uses too.
-var untagged = regexp.MustCompile(`^v0\.0\.0-[0-9]{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
-
 func buildOf(linked string, info *debug.BuildInfo) Build {
-	b := Build{Version: linked, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	b := Build{Version: program.Version(linked, info), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info != nil {
-		b.Version = cmp.Or(b.Version, info.Main.Version)
 		for _, s := range info.Settings {
 			switch {
 			case s.Key == "vcs.revision":
@@ -53,10 +49,6 @@ func buildOf(linked string, info *debug.BuildInfo) Build {
 			}
 		}
 	}
-	if m := untagged.FindStringSubmatch(b.Version); m != nil {
-		b.Version = m[1] + strings.Replace(m[2], "+", "-", 1)
-	}
-	b.Version = cmp.Or(b.Version, "unknown")
 	return b
 }
 

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
+
+	"tiergate/internal/program"
 )
 
 func TestBuild(t *testing.T) {
@@ -28,15 +30,16 @@ func TestBuild(t *testing.T) {
 	dirty := debug.BuildSetting{Key: "vcs.modified", Value: "true"}
 	clean := debug.BuildSetting{Key: "vcs.modified", Value: "false"}
 
-	f("", nil, "unknown", "unknown")
-	f("", of(""), "unknown", "unknown")
-	f("", of("(devel)"), "(devel)", "devel")
+	const release = program.Release
+	f("", nil, release, release)
+	f("", of(""), release, release)
+	f("", of("(devel)"), release, release)
 	f("", of("v0.1.0+dirty", revision, at, dirty), "v0.1.0+dirty (commit 0123456789ab, 2026-01-02T03:04:05Z, modified)", "v0.1.0-dirty")
 	f("v1.2.3", of("(devel)", revision, at, clean), "v1.2.3 (commit 0123456789ab, 2026-01-02T03:04:05Z)", "v1.2.3")
 	f("v1.2.3-4-gabc", of("v9", revision), "v1.2.3-4-gabc (commit 0123456789ab)", "v1.2.3-4-gabc")
 	f("...", nil, "...", "unknown")
-	f("", of("v0.0.0-20260102030405-0123456789ab", revision), "0123456 (commit 0123456789ab)", "0123456")
-	f("", of("v0.0.0-20260102030405-0123456789ab+dirty"), "0123456-dirty", "0123456-dirty")
+	f("", of("v0.0.0-20260102030405-0123456789ab", revision), release+" (commit 0123456789ab)", release)
+	f("", of("v0.0.0-20260102030405-0123456789ab+dirty"), release+"-dirty", release+"-dirty")
 	for value, want := range map[string]bool{"0": false, "1": runtime.GOOS == "linux"} {
 		if got := buildOf("", of("", debug.BuildSetting{Key: "CGO_ENABLED", Value: value})).Cgo; got != want {
 			t.Errorf("CGO_ENABLED=%s: got %t", value, got)

@@ -1,0 +1,32 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package program
+
+import (
+	"runtime/debug"
+	"strings"
+)
+
+// Release is the version of this source. deploy/package/describe reads this line.
+const Release = "v1.0.0"
+
+// Version returns the version of a binary. linked is the version that the linker has set, or "". info may be nil.
+func Version(linked string, info *debug.BuildInfo) string {
+	if linked != "" {
+		return linked
+	}
+	if info == nil {
+		return Release
+	}
+
+	// The Go tool records "(devel)" without git, and v0.0.0-TIME-COMMIT without a tag.
+	recorded := info.Main.Version
+	if strings.HasPrefix(recorded, "v") && !strings.HasPrefix(recorded, "v0.0.0-") {
+		return recorded
+	}
+	if strings.HasSuffix(recorded, "+dirty") {
+		return Release + "-dirty"
+	}
+	return Release
+}
