@@ -74,6 +74,7 @@ func buildPrograms(t *testing.T) string {
 // Every command that a page shows is one that the binaries and the Makefile have, with all its
 // flags. What the commands do, testdata/script of cmd/tiergate and the tests of each show.
 func TestCommandsOfPages(t *testing.T) {
+	need(t, "make")
 	bin := buildPrograms(t)
 	tried := make(map[string]bool)
 	for _, page := range pages(t) {

@@ -13,6 +13,7 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,6 +21,16 @@ import (
 )
 
 const module = "tiergate"
+
+// need skips a test if a program is missing, so that `go test ./...` passes with Go alone. Under make, the test fails.
+func need(t *testing.T, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil && os.Getenv("MAKELEVEL") == "" {
+			t.Skipf("%v: install it, and run `make lint`", err)
+		}
+	}
+}
 
 // TestMain makes all paths relative to the root of the module.
 func TestMain(m *testing.M) {
