@@ -107,13 +107,13 @@ linters:
             - pkg: github.com/
             - pkg: golang.org/
             - pkg: tiergate/
-        # Only the application joins the configuration, the proxy and its upstream.
+        # Only the application joins the configuration, the proxy and its upstream. loginconfig is part of it.
         libraries:
           list-mode: lax
           files:
             - "!$test"
             - "${config-path}/{proxy,upstream,cache,config,internal}/**"
-            - "!${config-path}/internal/{lab,testkit,e2e}/**"
+            - "!${config-path}/internal/{loginconfig,lab,testkit,e2e}/**"
           deny:
             - pkg: tiergate/cmd/
             - pkg: tiergate/config$

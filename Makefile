@@ -87,9 +87,9 @@ vet:
 # The binaries are built once for all tests that start them. `make test` does without the profile, and the
 # other tests with real brokers get the binary of a release.
 test-tools: .cache/tools/$(GOTESTSUM)/gotestsum
-	@$(GO) build -pgo=off -o bin/test/ ./cmd/tiergate ./cmd/loadtest
+	@$(GO) build -pgo=off -o bin/test/ ./cmd/tiergate ./cmd/tiergate-loadtest
 
-unit unit-unraced: export TIERGATE_TEST_LOADTEST := $(CURDIR)/bin/test/loadtest
+unit unit-unraced: export TIERGATE_TEST_LOADTEST := $(CURDIR)/bin/test/tiergate-loadtest
 unit unit-unraced unit-root race real-main seeds: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
 real-serial real-paired real-older real-followers real-load real-versions clients: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
 
