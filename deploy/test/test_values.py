@@ -213,7 +213,7 @@ class ConfigurationsTest(ShellTest):
         self.dry_run(configs(self.shell.render(SIDECAR, values))["tiergate"])
 
     def test_recipes(self) -> None:
-        listener, msk, aiven, confluent = blocks("recipes.md", "Managed services", "yaml")
+        listener, msk, aiven, confluent = blocks("deployment.md", "Managed services", "yaml")
         for upstream in (msk, aiven, confluent):
             with self.subTest(upstream):
                 self.dry_run(upstream + listener)

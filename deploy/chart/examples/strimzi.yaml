@@ -1,5 +1,5 @@
 # A gateway for the Strimzi cluster "my-cluster", whose listener at 9093 has TLS and scram-sha-512.
-# docs/recipes.md has the steps.
+# docs/deployment.md has the steps.
 image: registry.example.com/tiergate:1.0.0
 config:
   upstream:
