@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"tiergate/internal/input/parse"
@@ -37,6 +38,7 @@ func Scenarios() ([]*Scenario, error) {
 		}
 		list = append(list, s)
 	}
+	slices.SortFunc(list, func(a, b *Scenario) int { return strings.Compare(a.Name, b.Name) })
 	return list, nil
 }
 
@@ -49,11 +51,19 @@ func Open(name string) (*Scenario, error) {
 	if !errors.Is(err, fs.ErrNotExist) || strings.ContainsAny(name, `/\`) || strings.HasSuffix(name, ".yaml") {
 		return nil, err
 	}
-	text, builtinErr := builtin.ReadFile("scenarios/" + name + ".yaml")
-	if builtinErr != nil {
+	return openBuiltin(name)
+}
+
+func openBuiltin(name string) (*Scenario, error) {
+	text, err := builtin.ReadFile("scenarios/" + name + ".yaml")
+	if err != nil {
 		return nil, fmt.Errorf("unknown scenario %q: want a file, or a name that \"tiergate-loadtest scenarios\" lists", name)
 	}
-	return Parse(name+".yaml", text)
+	s, err := Parse(name+".yaml", text)
+	if err == nil && name == "quick" { // Its topics need uploads within a second, which only simulated brokers do.
+		s.onBrokers = "quick-cluster"
+	}
+	return s, err
 }
 
 // splitAddresses parses host:port,host:port.

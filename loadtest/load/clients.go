@@ -50,7 +50,7 @@ func (j *clientsJob) prepare(context.Context) error {
 		g := j.got.meter.gauge()
 		j.gauges = append(j.gauges, g)
 		if j.spec.Kind == WorkloadAdmin {
-			c, err := kgo.NewClient(append(baseOptions(j.target.access()), kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(1000), kgo.WithHooks(retries{g}, &readBytes{gauge: g}))...)
+			c, err := kgo.NewClient(append(baseOptions(j.target.access()), kgo.RetryTimeout(retryTimeout), kgo.RequestRetries(1000), kgo.WithHooks(hooks{g}, &readBytes{gauge: g}))...)
 			if err != nil {
 				return err
 			}

@@ -102,13 +102,27 @@ func startCluster(ctx context.Context, spec Cluster, listeners []listenerFor, lo
 		c.admin, err = kgo.NewClient(append(baseOptions(c.access()), kgo.RetryTimeout(30*time.Second))...)
 	}
 	if err == nil {
-		err = c.admin.Ping(ctx)
+		err = c.ping(ctx)
 	}
 	if err != nil {
 		c.close()
 		return nil, fmt.Errorf("cluster %s: %w", spec.Name, err)
 	}
 	return c, nil
+}
+
+// ping returns an error if no broker accepts the login, and says which setting to change.
+func (c *cluster) ping(ctx context.Context) error {
+	err := c.admin.Ping(ctx)
+	if err == nil || c.spec.Kind != ClusterExisting {
+		return err
+	}
+
+	names := login.FlagNames()
+	names.SASL += " or --command-config"
+	names.User += " or --command-config"
+	explainer := login.Explainer{Names: names, Plaintext: c.tls == nil, SASL: c.spec.login.SASL}
+	return cmp.Or(explainer.Explain(err), err)
 }
 
 // logIn sets how clients authenticate.
@@ -224,22 +238,36 @@ func (c *cluster) createTopic(ctx context.Context, t Topic) error {
 		}
 		return c.sim.AddTopics(st)
 	}
+	names, partitions := []string{t.Name}, int32(t.Partitions)
+	// The request is not canceled, because the broker would create the topic anyway. Only the response shows whether
+	// this run created the topic, and so may delete it.
+	if err := kafka.RequestTopics(context.WithoutCancel(ctx), c.admin, names, partitions, c.replicas(t), t.configs()); err != nil {
+		return err
+	}
+	c.remaining[t.Name] = nil
+	return kafka.AwaitLeaders(ctx, c.admin, names, partitions)
+}
+
+// replicas returns the replication factor with which a topic is created.
+func (c *cluster) replicas(t Topic) int16 {
+	if c.real != nil {
+		return int16(min(t.Replicas, c.spec.Brokers))
+	}
+	return int16(t.Replicas)
+}
+
+// configs returns the configs with which the topic is created.
+func (t *Topic) configs() map[string]string {
 	configs := make(map[string]string)
 	maps.Copy(configs, t.Configs)
 	if t.Tiered {
 		configs["remote.storage.enable"] = "true"
 	}
-	if c.real != nil {
-		t.Replicas = min(t.Replicas, c.spec.Brokers)
+	if t.Uploaded {
+		configs["segment.bytes"] = cmp.Or(configs["segment.bytes"], "1048576")
+		configs["local.retention.bytes"] = cmp.Or(configs["local.retention.bytes"], "1")
 	}
-	names, partitions := []string{t.Name}, int32(t.Partitions)
-	// The request is not canceled, because the broker would create the topic anyway. Only the response shows whether
-	// this run created the topic, and so may delete it.
-	if err := kafka.RequestTopics(context.WithoutCancel(ctx), c.admin, names, partitions, int16(t.Replicas), configs); err != nil {
-		return err
-	}
-	c.remaining[t.Name] = nil
-	return kafka.AwaitLeaders(ctx, c.admin, names, partitions)
+	return configs
 }
 
 // deleteTopics deletes topics to free disk space. If a topic of this run cannot be deleted, it stays in c.remaining.

@@ -55,7 +55,7 @@ func newConsumer(w *Workload, at access, topic string, mine []int32, from map[in
 		c.next[p] = from[p]
 		start[p] = kgo.NewOffset().At(from[p])
 	}
-	opts := append(baseOptions(at), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: start}), kgo.WithHooks(retries{g}))
+	opts := append(baseOptions(at), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: start}), kgo.WithHooks(hooks{g}))
 	var err error
 	c.client, err = kgo.NewClient(append(opts, w.consumerOptions()...)...)
 	return c, err

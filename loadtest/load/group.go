@@ -65,7 +65,7 @@ func (g *group) join() error {
 	client, err := kgo.NewClient(append(opts,
 		kgo.ConsumerGroup(g.topic), kgo.ConsumeTopics(g.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(500*time.Millisecond), kgo.AutoCommitInterval(time.Second),
-		kgo.WithHooks(retries{g.gauge}),
+		kgo.WithHooks(hooks{g.gauge}),
 	)...)
 	if err != nil {
 		return err

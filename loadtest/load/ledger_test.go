@@ -15,7 +15,7 @@ func sentRecords(l *ledger, producer uint32, n int) [][]byte {
 	var values [][]byte
 	for range n {
 		s := l.stream(producer, 0)
-		v := fillValue(100)
+		v := make([]byte, 100)
 		number := s.take()
 		stamp{run: l.run, producer: producer, number: number, due: 7}.put(v)
 		s.ack(number)
@@ -57,33 +57,33 @@ func TestVerificationCatchesPlantedFaults(t *testing.T) {
 		report.Counts{Received: 100, Reordered: 1}, "partition 0, offset 11: record 10 of producer 3 arrived after record 11")
 	f("a bit of the filling changed", func(_ *ledger, v [][]byte) [][]byte { v[5] = changed(v[5], 77); return v },
 		report.Counts{Received: 100, Corrupt: 1, Lost: 1},
-		"partition 0, offset 5: a value of 100 bytes with checksum 18a3de33 and not 6d702e0b\n"+
+		"partition 0, offset 5: a value of 100 bytes with checksum 4479b343 and not 31aa437b\n"+
 			"partition 0: 1 records of producer 3 were acknowledged and never arrived, the first one is 5")
 	f("a bit of the magic changed", func(_ *ledger, v [][]byte) [][]byte { v[0] = changed(v[0], 0); return v },
 		report.Counts{Received: 100, Corrupt: 1, Lost: 1},
-		"partition 0, offset 0: a value of 100 bytes without the mark of the load test: 75676c646a05d6ff000000000000002a\n"+
+		"partition 0, offset 0: a value of 100 bytes without the mark of the load test: 75676c6436dfbb8f000000000000002a\n"+
 			"partition 0: 1 records of producer 3 were acknowledged and never arrived, the first one is 0")
 	f("truncated", func(_ *ledger, v [][]byte) [][]byte { v[0] = v[0][:90]; return v }, report.Counts{Received: 100, Corrupt: 1, Lost: 1},
-		"partition 0, offset 0: a value of 90 bytes with checksum c2ded1b9 and not 6a05d6ff\n"+
+		"partition 0, offset 0: a value of 90 bytes with checksum 33ab51a3 and not 36dfbb8f\n"+
 			"partition 0: 1 records of producer 3 were acknowledged and never arrived, the first one is 0")
 	f("of another run", func(*ledger, [][]byte) [][]byte { return sentRecords(newLedger(43), 3, 1) },
 		report.Counts{Received: 1, Corrupt: 1, Lost: 100},
 		"partition 0, offset 0: a record of run 2b, partition 0, in run 2a\n"+
 			"partition 0: 100 records of producer 3 were acknowledged and never arrived, the first one is 0")
 	f("never sent", func(l *ledger, v [][]byte) [][]byte {
-		fake := fillValue(50)
+		fake := make([]byte, 50)
 		stamp{run: l.run, producer: 3, number: 100}.put(fake)
 		return append(v, fake)
 	}, report.Counts{Received: 101, Corrupt: 1}, "partition 0, offset 100: record 100 of producer 3 was aborted or never sent")
 	f("aborted", func(l *ledger, v [][]byte) [][]byte {
 		s := l.stream(3, 0)
-		aborted := fillValue(50)
+		aborted := make([]byte, 50)
 		stamp{run: l.run, producer: 3, number: s.take()}.put(aborted)
 		s.abort(100)
 		return append(v, aborted)
 	}, report.Counts{Received: 101, Corrupt: 1}, "partition 0, offset 100: record 100 of producer 3 was aborted or never sent")
 	f("not acknowledged, and there", func(l *ledger, v [][]byte) [][]byte {
-		unknown := fillValue(50)
+		unknown := make([]byte, 50)
 		stamp{run: l.run, producer: 3, number: l.stream(3, 0).take()}.put(unknown)
 		return append(v, unknown)
 	}, report.Counts{Received: 101}, "")
@@ -131,7 +131,7 @@ func TestPartialReading(t *testing.T) {
 
 func BenchmarkArrived(b *testing.B) {
 	l := newLedger(1)
-	v := fillValue(1024)
+	v := make([]byte, 1024)
 	s := l.stream(0, 0)
 	r := newReading(l)
 	b.SetBytes(1024)

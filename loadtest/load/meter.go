@@ -49,9 +49,26 @@ type gauge struct {
 	operations int64
 	errors     int64
 	retriable  int64
+	throttled  int64
+	late       int64 // operations that were due in the measured time, and succeeded after it
+	traffic    traffic
 	longest    time.Duration // see waited
 	begun      bool          // an operation has ended, possibly in the warm-up
 	succeeded  bool          // an operation has ended without an error
+}
+
+// traffic counts bytes as the network carries them.
+type traffic struct {
+	// wire is the size of requests and responses.
+	wire int64
+	// uncompressed and compressed are the sizes of the produced batches.
+	uncompressed, compressed int64
+}
+
+func (t *traffic) add(other traffic) {
+	t.wire += other.wire
+	t.uncompressed += other.uncompressed
+	t.compressed += other.compressed
 }
 
 func newMeter(l loop) *meter {
@@ -85,6 +102,9 @@ func (g *gauge) record(from, to time.Time, bytes int) {
 		g.now.Record(to.Sub(from))
 		g.bytes += int64(bytes)
 		g.operations++
+		if !g.end.IsZero() && to.After(g.end) {
+			g.late++
+		}
 	}
 }
 
@@ -122,6 +142,23 @@ func (g *gauge) retry() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.retriable++
+}
+
+// throttle records a response with a throttle time. One in the warm-up counts too, because it delays later requests.
+func (g *gauge) throttle() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.throttled++
+}
+
+// transferred records traffic. Batches always count, because only the ratio of their sizes is reported.
+func (g *gauge) transferred(at time.Time, t traffic) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.counts(at, at) {
+		t.wire = 0
+	}
+	g.traffic.add(t)
 }
 
 // waited records how long a client has been trying an operation, for workloads whose latency covers only the last
@@ -247,17 +284,35 @@ func (m *meter) round(number int) report.Round {
 		r.Counts.Errors += p.Errors
 	}
 	if r.Counts.Errors > 0 && r.Seconds > 0 { // the operations of the series include the failed ones
-		r.Figures = map[report.Figure]float64{report.FigureRate: float64(r.Operations()-r.Counts.Errors) / r.Seconds}
+		setFigure(&r, report.FigureRate, float64(r.Operations()-r.Counts.Errors)/r.Seconds)
 	}
-	for _, g := range m.gauges {
-		g.mu.Lock()
+
+	var sum traffic
+	m.each(func(g *gauge) {
 		r.Counts.Retriable += g.retriable
-		g.mu.Unlock()
+		r.Counts.Throttled += g.throttled
+		sum.add(g.traffic)
+	})
+	if sum.wire > 0 && r.Seconds > 0 {
+		setFigure(&r, report.FigureWire, float64(sum.wire)/r.Seconds)
+	}
+	if sum.compressed < sum.uncompressed {
+		setFigure(&r, report.FigureCompression, float64(sum.uncompressed)/float64(sum.compressed))
 	}
 	if m.total.Count() > 0 {
 		r.Latency = m.total
 	}
 	return r
+}
+
+// fellBehind reports whether more than a tenth of a round's operations ended after its measured time. An open loop
+// counts them, so its throughput is then more than the target delivered.
+func (m *meter) fellBehind(r *report.Round) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var late int64
+	m.each(func(g *gauge) { late += g.late })
+	return late > r.Operations()/10
 }
 
 // addPause adds the longest pause of a client to a round with latencies.
@@ -269,8 +324,12 @@ func (m *meter) addPause(r *report.Round) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.each(func(g *gauge) { pause = max(pause, float64(g.longest.Microseconds())) })
+	setFigure(r, report.FigurePause, pause)
+}
+
+func setFigure(r *report.Round, f report.Figure, value float64) {
 	if r.Figures == nil {
 		r.Figures = make(map[report.Figure]float64)
 	}
-	r.Figures[report.FigurePause] = pause
+	r.Figures[f] = value
 }

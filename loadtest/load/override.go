@@ -15,6 +15,13 @@ import (
 
 // with returns the scenario with the options applied, and notes on what is left out.
 func (s *Scenario) with(o Options) (*Scenario, []string, error) {
+	if s.onBrokers != "" && o.Cluster != "" && ClusterKind(o.Cluster) != ClusterSim {
+		var err error
+		if s, err = openBuiltin(s.onBrokers); err != nil {
+			return nil, nil, err
+		}
+	}
+
 	c := *s
 	c.Clusters = slices.Clone(s.Clusters)
 	c.Targets = slices.Clone(s.Targets)
@@ -60,6 +67,9 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	}
 	missing = append(missing, c.withoutPerfTests()...)
 	if err := c.servable(); err != nil {
+		return nil, nil, err
+	}
+	if err := c.readSamples(); err != nil {
 		return nil, nil, err
 	}
 	c.Bounds = slices.DeleteFunc(slices.Clone(c.Bounds), func(b Bound) bool {

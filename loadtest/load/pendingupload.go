@@ -17,6 +17,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/report"
 )
 
 // pendingUploadJob runs clients that request one timestamp for every partition of a topic. Each client has its own
@@ -106,6 +107,9 @@ func (j *pendingUploadJob) finish(ctx context.Context) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.got.add(j.truth.counts, j.truth.notes...)
+	if cause := j.clients[0].lastErr; cause != nil && !j.got.meter.begun() {
+		j.got.add(report.Counts{}, "no request succeeded: "+cause.Error())
+	}
 	if err == nil && int64(j.spec.Timestamp) == codec.EarliestPendingUploadTimestamp && j.truth.counts.Responses == 0 && j.got.meter.begun() {
 		err = errors.New("no offset was compared")
 	}
@@ -125,6 +129,8 @@ type offsetClient struct {
 	delay time.Duration // before the first request, so that clients do not send at the same time
 	conns []*offsetConn
 	next  int32 // correlation id
+	// lastErr is why the last exchange that was retried had failed.
+	lastErr error
 }
 
 // offsetConn is a client's connection to one broker, with the request for that broker's partitions.
@@ -157,6 +163,7 @@ func (a *offsetClient) run(ctx context.Context, stop <-chan struct{}) error {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
+			a.lastErr = err
 			a.gauge.retry()
 			a.close()
 			pause(ctx, stop, 100*time.Millisecond)
@@ -218,7 +225,12 @@ func (a *offsetClient) received(c *offsetConn, frame []byte, now time.Time) erro
 	if err != nil {
 		return fmt.Errorf("ListOffsets response v%d: %w", c.version, err)
 	}
-	again, failed, count := false, false, 0
+	if resp.ThrottleMillis > 0 {
+		a.gauge.throttle()
+	}
+
+	var again error
+	failed, count := false, 0
 	j := a.job
 	j.mu.Lock()
 	fail := func(format string, args ...any) {
@@ -237,7 +249,7 @@ func (a *offsetClient) received(c *offsetConn, frame []byte, now time.Time) erro
 			case e == nil:
 				list[p.Partition].add(p.Offset, p.LeaderEpoch)
 			case e.Retriable:
-				again = true
+				again = fmt.Errorf("partition %d: %w", p.Partition, e)
 			default:
 				fail("partition %d: %s", p.Partition, e.Message)
 			}
@@ -250,8 +262,8 @@ func (a *offsetClient) received(c *offsetConn, frame []byte, now time.Time) erro
 	switch {
 	case failed:
 		a.gauge.fail(c.began, now)
-	case again:
-		return errors.New("a partition has another leader, or none yet")
+	case again != nil:
+		return again
 	default:
 		a.gauge.record(c.began, now, len(frame))
 	}

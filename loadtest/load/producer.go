@@ -61,8 +61,9 @@ func newProducer(life context.Context, spec *Workload, at access, topic string, 
 	for i := range spec.Keys {
 		p.keys = append(p.keys, fmt.Appendf(nil, "key-%08d", i))
 	}
+	filler := newFiller(spec)
 	for range spec.InFlight {
-		s := &slot{record: kgo.Record{Topic: topic, Value: fillValue(int(spec.RecordSize))}}
+		s := &slot{record: kgo.Record{Topic: topic, Value: filler.value(spec.RecordSize)}}
 		s.done = func(_ *kgo.Record, err error) { p.done(s, err) }
 		p.free <- s
 	}
@@ -88,7 +89,7 @@ func (p *producer) options() []kgo.Opt {
 		kgo.RequiredAcks(acks[p.spec.Acks]),
 		kgo.MaxBufferedRecords(p.spec.InFlight + 1),
 		kgo.UnknownTopicRetries(-1),
-		kgo.WithHooks(retries{p.gauge}),
+		kgo.WithHooks(hooks{p.gauge}),
 	}
 	if !p.spec.Idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(p.spec.Requests))
@@ -285,16 +286,4 @@ func (p *producer) failure() error {
 		return fmt.Errorf("producer %d: a record failed after retries: %w", p.id, *err)
 	}
 	return nil
-}
-
-// retries counts requests that failed on their connection and that the client retries.
-type retries struct{ gauge *gauge }
-
-var _ kgo.HookBrokerE2E = retries{}
-
-// OnBrokerE2E is called after every request.
-func (r retries) OnBrokerE2E(_ kgo.BrokerMetadata, _ int16, e kgo.BrokerE2E) {
-	if err := e.Err(); err != nil && !errors.Is(err, context.Canceled) {
-		r.gauge.retry()
-	}
 }

@@ -19,7 +19,7 @@ import (
 //	20  4        partition
 //	24  8        number of its producer in its partition, from 0
 //	32  8        due time, nanoseconds since 1970
-//	40  ...      filling, the same in every record
+//	40  ...      filling, a piece of the sample
 const (
 	recordMagic = 0x74676c64 // "tgld"
 	headerSize  = 40
@@ -36,21 +36,9 @@ type stamp struct {
 	due       int64
 }
 
-// fillValue returns a new value of size bytes, at least headerSize, with the filling. The same
-// filling in all records makes batches compress well, like real ones.
-func fillValue(size int) []byte {
-	v := make([]byte, size)
-	x := uint32(0x9e3779b9)
-	for i := headerSize; i < size; i++ {
-		x = x*1664525 + 1013904223
-		v[i] = "abcdefghijklmnopqrstuvwxyz012345"[x>>27]
-	}
-	binary.BigEndian.PutUint32(v, recordMagic)
-	return v
-}
-
-// put writes s and its checksum into a value of fillValue.
+// put writes s and its checksum into a value.
 func (s stamp) put(value []byte) {
+	binary.BigEndian.PutUint32(value, recordMagic)
 	binary.BigEndian.PutUint64(value[8:], s.run)
 	binary.BigEndian.PutUint32(value[16:], s.producer)
 	binary.BigEndian.PutUint32(value[20:], uint32(s.partition))

@@ -136,8 +136,11 @@ func (c *repeater) exchange(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if id != ids[0] || size < c.records {
-		return fmt.Errorf("response %d of %d bytes, want %d of at least %d", id, size, ids[0], c.records)
+	if id != ids[0] {
+		return fmt.Errorf("response with correlation id %d, want %d", id, ids[0])
+	}
+	if size < c.records {
+		return fmt.Errorf("response of %d bytes, want at least %d: a quota may have throttled it", size, c.records)
 	}
 	c.gauge.record(began, time.Now(), size)
 	return nil

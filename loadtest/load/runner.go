@@ -224,27 +224,56 @@ func (r *runner) prepare(ctx context.Context) error {
 		}
 	}
 	for _, c := range s.Clusters {
-		r.Progress.Say("starting cluster %s (%s)", c.Name, c.Kind)
+		if c.Kind == ClusterExisting {
+			r.Progress.Say("connecting to cluster %s at %s", c.Name, strings.Join(c.Bootstrap, ","))
+		} else {
+			r.Progress.Say("starting cluster %s (%s)", c.Name, c.Kind)
+		}
 		up, err := startCluster(ctx, c, listeners[c.Name], r.log)
 		if err != nil {
 			return err
 		}
 		r.clusters[c.Name] = up
 		r.report.Environment.Software = append(r.report.Environment.Software, up.software())
-		for _, t := range s.Topics {
-			r.Progress.Say("creating topic %s (%d partitions, %d records)", t.Name, t.Partitions, t.Records)
-			if err := up.createShared(ctx, t, r.next()); err != nil {
-				return err
-			}
+		if err := r.createTopics(ctx, up); err != nil {
+			return err
 		}
 	}
 	for _, t := range r.targets {
-		if err := t.open(ctx, r.clusters[t.spec.Cluster], cmp.Or(t.spec.Binary, binary)); err != nil {
+		r.remarkOnTLS(t.spec)
+		done := r.waitingFor(fmt.Sprintf("target %s, whose log is in %s", t.spec.Name, t.folder))
+		err := t.open(ctx, r.clusters[t.spec.Cluster], cmp.Or(t.spec.Binary, binary))
+		done()
+		if err != nil {
 			return err
 		}
 		r.report.Targets = append(r.report.Targets, report.Target{
 			Name: t.spec.Name, Kind: report.TargetKind(t.spec.Kind), Text: t.text, Baseline: t.spec.Baseline,
 		})
+	}
+	return nil
+}
+
+// createTopics fits the scenario to a cluster, and creates the shared topics there.
+func (r *runner) createTopics(ctx context.Context, c *cluster) error {
+	topics, err := r.fit(ctx, c)
+	if err != nil {
+		return fmt.Errorf("cluster %s: %w", c.spec.Name, err)
+	}
+
+	for _, t := range topics {
+		r.Progress.Say("creating topic %s (%d partitions, %d records)", t.Name, t.Partitions, t.Records)
+		what := "the brokers to store the records of topic " + t.Name
+		if t.Uploaded {
+			what += ", upload them, and delete the local segments; with Kafka's default " +
+				"log.retention.check.interval.ms, that takes up to 6 minutes"
+		}
+		done := r.waitingFor(what)
+		err := c.createShared(ctx, t, r.next())
+		done()
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -26,6 +26,8 @@ type Scenario struct {
 
 	// Text is the YAML source.
 	Text string
+	// onBrokers names the built-in scenario that replaces this one if Options.Cluster chooses real brokers.
+	onBrokers string
 }
 
 // Cluster describes the brokers that a run uses.
@@ -54,7 +56,7 @@ type Cluster struct {
 type Topic struct {
 	Name       string            `yaml:"name"`
 	Partitions int               `yaml:"partitions" min:"1" default:"1"`
-	Replicas   int               `yaml:"replicas" min:"1" default:"1"`
+	Replicas   int               `yaml:"replicas" default:"-1"`
 	Tiered     bool              `yaml:"tiered"`
 	Configs    map[string]string `yaml:"configs"`
 	// Records is the number of records that are produced before the first phase, in all partitions together.
@@ -64,6 +66,8 @@ type Topic struct {
 	Uploaded bool `yaml:"uploaded"`
 	// Flow is how many records per second are appended all the time, so that offsets change.
 	Flow int `yaml:"flow" min:"0"`
+	// largestBatch is the cluster's limit for this topic, or 0 if it is unknown.
+	largestBatch Size
 }
 
 // Target is a proxy, or a direct connection, between clients and brokers.
@@ -121,7 +125,7 @@ type Workload struct {
 	Records int `yaml:"records" min:"1" default:"100000" for:"tools"`
 
 	Partitions int               `yaml:"partitions" min:"1" default:"12" for:"producing tools"`
-	Replicas   int               `yaml:"replicas" min:"1" default:"1" for:"producing tiering-changes"`
+	Replicas   int               `yaml:"replicas" default:"-1" for:"producing tiering-changes"`
 	Configs    map[string]string `yaml:"configs" for:"producing"`
 
 	RecordSize  Size     `yaml:"record_size" min:"40" default:"1KiB" for:"producing tools"`
@@ -131,6 +135,9 @@ type Workload struct {
 	Compression string   `yaml:"compression" oneof:"none gzip snappy lz4 zstd" default:"none" for:"producing"`
 	Keys        int      `yaml:"keys" min:"0" for:"producing"`
 	Idempotent  bool     `yaml:"idempotent" default:"true" for:"producing"`
+	// Sample is a file whose content fills the records. sample is that content, once a run has read it.
+	Sample string `yaml:"sample" for:"producing"`
+	sample []byte
 	// Transaction is the number of records in each transaction. 0 means no transactions.
 	Transaction int     `yaml:"transaction" min:"0" for:"producing"`
 	AbortShare  float64 `yaml:"abort_share" for:"producing"`

@@ -158,10 +158,10 @@ func TestBuiltinScenarios(t *testing.T) {
 			t.Errorf("%s: the file has another name, or about is empty: %v", s.Name, err)
 		}
 	}
-	if got, want := strings.Join(names, " "), "bench day-of-faults endurance instances maximum-and-half pending-upload-storm quick"; got != want {
+	if got, want := strings.Join(names, " "), "bench day-of-faults endurance instances maximum-and-half pending-upload-storm quick quick-cluster"; got != want {
 		t.Errorf("scenarios %s, want %s", got, want)
 	}
-	quick := list[len(list)-1]
+	quick := list[slices.Index(names, "quick")]
 	if total, err := time.ParseDuration(quick.Time()); err != nil || total > 25*time.Second {
 		t.Errorf("quick takes %s", quick.Time())
 	}

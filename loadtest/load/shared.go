@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -33,18 +32,6 @@ type sharedTopic struct {
 // createShared creates a topic, fills it, and starts its flow.
 func (c *cluster) createShared(ctx context.Context, spec Topic, number uint64) error {
 	t := &sharedTopic{spec: spec, ledger: newLedger(number), stop: make(chan struct{}), starts: make(map[int32]int64)}
-	configs := maps.Clone(spec.Configs)
-	if configs == nil {
-		configs = make(map[string]string)
-	}
-	if spec.Uploaded {
-		for key, value := range map[string]string{"segment.bytes": "1048576", "local.retention.bytes": "1"} {
-			if configs[key] == "" {
-				configs[key] = value
-			}
-		}
-	}
-	spec.Configs = configs
 	if err := c.createTopic(ctx, spec); err != nil {
 		return err
 	}
@@ -76,6 +63,9 @@ func (t *sharedTopic) workload() *Workload {
 	w.RecordSize = t.spec.RecordSize
 	w.InFlight = 5000
 	w.Batch = max(w.Batch, t.spec.RecordSize+4096)
+	if limit := t.spec.largestBatch; limit > 0 {
+		w.Batch = min(w.Batch, limit)
+	}
 	return &w
 }
 
@@ -100,12 +90,15 @@ func (t *sharedTopic) fill(ctx context.Context, c *cluster) error {
 	return errors.Join(p.flush(ctx), p.failure())
 }
 
+// uploadTimeout covers Kafka's defaults: brokers upload every 30 s, and delete local segments every 5 minutes.
+const uploadTimeout = 7 * time.Minute
+
 // awaitUpload waits until every partition has records that are in remote storage only.
 func (t *sharedTopic) awaitUpload(ctx context.Context, c *cluster) error {
 	if c.sim != nil {
 		return t.upload(c, 0)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
 	defer cancel()
 	for stop := make(chan struct{}); ; {
 		local, err := t.localStarts(ctx, c)

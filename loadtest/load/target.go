@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"tiergate/internal/loginconfig"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/gate"
@@ -180,8 +182,25 @@ func (t *target) open(ctx context.Context, c *cluster, binary string) error {
 	if err == nil && c.server == nil { // With a cluster of frames, each phase starts the target itself.
 		err = t.start(ctx)
 	}
+	if err == nil && t.spec.Kind == TargetTiergate && c.spec.Kind == ClusterExisting {
+		err = t.ping(ctx)
+	}
 	if err != nil {
 		return fmt.Errorf("target %s: %w", t.spec.Name, err)
+	}
+	return nil
+}
+
+// ping returns an error if the target reaches no broker. Workloads would take that for a fault, and retry for minutes.
+func (t *target) ping(ctx context.Context) error {
+	client, err := kgo.NewClient(baseOptions(t.access())...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	if err := client.Ping(ctx); err != nil {
+		return fmt.Errorf("no broker responds through it (%w); its output:\n%s", err, t.lastWords())
 	}
 	return nil
 }

@@ -131,7 +131,9 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 	u.faults.end()
 	u.revive()
 	close(stop)
+	done := u.waitingFor("the operations in flight")
 	jobErr := finishWithin(finishTimeout, ended, giveUp)
+	done()
 	w.close()
 	if errors.Is(err, errLoadEnded) || ctx.Err() != nil {
 		err = nil // jobErr has the reason, or the run was interrupted and is reported so far
@@ -155,6 +157,7 @@ func finishWithin(limit time.Duration, ended <-chan error, giveUp func()) error 
 
 // verify reads all records back. An error of one job does not stop the others.
 func (u *turn) verify() error {
+	defer u.waitingFor("the verification of this turn")()
 	errs := make([]error, len(u.jobs))
 	var wg sync.WaitGroup
 	for i, j := range u.jobs {
@@ -181,6 +184,10 @@ func (u *turn) reportTurn(w *watch) {
 			round.Counts.Add(m.counts)
 			if f, ok := j.(figurer); ok {
 				round.Figures = f.figures(w, &round)
+			}
+			if m.meter.fellBehind(&round) && !u.report.Simulated {
+				u.remark("%s fell behind its rate, so its throughput is what was offered, and its latency shows the "+
+					"backlog", m.workload.Name)
 			}
 			if len(u.phase.Faults) > 0 {
 				m.meter.addPause(&round)

@@ -47,6 +47,10 @@ func (v *validator) name(path, name string) {
 	v.need(rule{path, plainName.MatchString(name), `letters, digits, ".", "_" and "-", from 1 to 60`})
 }
 
+func (v *validator) replicas(path string, n int) {
+	v.need(rule{path + ".replicas", n >= 1 || n == clusterDefault, "at least 1, or -1 for the cluster's default"})
+}
+
 func (v *validator) isTarget(name string) bool  { return v.scenario.target(name) != nil }
 func (v *validator) isCluster(name string) bool { return v.scenario.cluster(name) != nil }
 func (v *validator) isTopic(name string) bool   { return v.scenario.topic(name) != nil }
@@ -63,6 +67,7 @@ func (v *validator) scenarioFaults() {
 	for i, t := range s.Topics {
 		path := fmt.Sprintf("topics[%d]", i)
 		v.name(path+".name", t.Name)
+		v.replicas(path, t.Replicas)
 		v.need(rule{path + ".uploaded", !t.Uploaded || t.Tiered && t.Records > 0, "false, or a topic that is tiered and has records"})
 	}
 	unique(v, "topics", s.Topics, func(t Topic) string { return t.Name })
@@ -237,6 +242,7 @@ func (s *Scenario) servable() error {
 
 // numberFaults checks the numbers of a workload.
 func (v *validator) numberFaults(path string, w *Workload) {
+	v.replicas(path, w.Replicas)
 	v.need(rule{path + ".frame", w.Frame <= 1<<30, "at most 1GiB"})
 	v.need(rule{path + ".record_size", w.RecordSize+1024 <= w.Batch, "no more than batch"})
 	v.need(rule{path + ".abort_share", w.AbortShare >= 0 && w.AbortShare < 1, "from 0 to below 1"})

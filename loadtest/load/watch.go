@@ -129,6 +129,7 @@ const firstTimeout = 2 * time.Minute
 func (w *watch) first(ctx, running context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, firstTimeout)
 	defer cancel()
+	defer w.turnOf.waitingFor("the first operation of every workload")()
 	for slices.ContainsFunc(w.meters, func(m *meter) bool { return !m.begun() }) {
 		if !pause(ctx, running.Done(), 10*time.Millisecond) {
 			break

@@ -171,6 +171,9 @@ func notes(a, b *Run) []string {
 		has, lacks *Run
 		word       string
 	}{{a, b, "first"}, {b, a, "second"}} {
+		if len(side.has.throttled()) > 0 {
+			found = append(found, fmt.Sprintf("a broker throttled the %s run", side.word))
+		}
 		for i := range side.has.Targets {
 			t := &side.has.Targets[i]
 			other := side.lacks.Target(t.Name)

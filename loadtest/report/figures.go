@@ -34,6 +34,8 @@ const (
 func shapes() []shape {
 	return []shape{
 		{FigureThroughput, "throughput", "MB/s", "MB/s", 1e6, ofWork},
+		{FigureWire, "throughput on the wire", "wire MB/s", "MB/s", 1e6, ofWork},
+		{FigureCompression, "compression ratio", "compression ratio", "", 1, ofWork},
 		{FigureRate, "operations per second", "%s/s", "/s", 1, ofWork},
 		{FigureP50, "latency p50", "p50 ms", "ms", 1e3, ofLatency},
 		{FigureP99, "latency p99", "p99 ms", "ms", 1e3, ofLatency},
@@ -242,7 +244,10 @@ func (t *Target) Value(w *Workload, round int, f Figure) float64 {
 		if f == FigureRate {
 			return known(float64(r.Operations()) / r.Seconds)
 		}
-		return known(float64(r.Bytes()) / r.Seconds)
+		if f == FigureThroughput {
+			return known(float64(r.Bytes()) / r.Seconds)
+		}
+		return math.NaN() // only in Round.Figures
 	case ofLatency:
 		return r.latency(f)
 	case ofUse, ofCalls:

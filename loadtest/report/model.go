@@ -46,6 +46,8 @@ type Run struct {
 	Result Result `json:"verdict"`
 	// Missing says what was not measured, and why. Its elements are sentences without a full stop.
 	Missing []string `json:"missing,omitempty"`
+	// Notes help to read the figures, and do not change the result. They are sentences without a full stop.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // Environment is where a run took place. Unknown fields are empty.
@@ -245,6 +247,8 @@ type Counts struct {
 	// were wrong.
 	Responses int64 `json:"answers,omitempty"`
 	Wrong     int64 `json:"wrong,omitempty"`
+	// Throttled counts the responses with which a broker throttled a client, including those of the warm-up.
+	Throttled int64 `json:"throttled,omitempty"`
 }
 
 // Mark is a fault or another event that plots show.
@@ -276,6 +280,8 @@ const (
 	FigurePeakRSS       Figure = "peak_rss"        // bytes
 
 	// These figures exist only in Round.Figures.
+	FigureWire          Figure = "wire_throughput"    // bytes of requests and responses per second, without TLS
+	FigureCompression   Figure = "compression_ratio"  // bytes of produced batches before compression, per byte after it
 	FigurePause         Figure = "longest_pause"      // microseconds that a client waited for an operation, retries included; only with faults
 	FigureCPUOfAll      Figure = "cpu_of_all_per_gb"  // CPU seconds of target, clients and server per 10^9 bytes
 	FigureRSS           Figure = "rss"                // bytes at the end

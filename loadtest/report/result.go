@@ -172,6 +172,7 @@ func countings() []counting {
 		{"wrong", func(c *Counts) *int64 { return &c.Wrong }, "offsets wrong", responses},
 		{head: "errors", of: func(c *Counts) *int64 { return &c.Errors }},
 		{head: "retries", of: func(c *Counts) *int64 { return &c.Retriable }},
+		{head: "throttled", of: func(c *Counts) *int64 { return &c.Throttled }},
 	}
 }
 

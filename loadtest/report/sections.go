@@ -108,7 +108,7 @@ func (o Outcome) Words() string {
 
 // sections returns the report without the headline and the result.
 func (r *Run) sections() []section {
-	all := []section{r.boundsSection()}
+	all := []section{{Title: "Notes", Items: r.notes()}, r.boundsSection()}
 	for _, names := range r.phases() {
 		all = append(all, r.phaseSection(names))
 	}

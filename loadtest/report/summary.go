@@ -5,6 +5,7 @@ package report
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -38,6 +39,11 @@ func Summary(r *Run) string {
 		s.paragraph(t.Title)
 		s.table(t)
 	}
+	notes, more := atMost(r.notes(), mostReasons, "notes")
+	for _, note := range notes {
+		s.paragraph(note)
+	}
+	s.paragraph(more)
 	return s.String()
 }
 
@@ -46,9 +52,7 @@ func (r *Run) summary() section {
 	s := section{Items: []string{r.verified(), r.verdicts()}}
 	if !r.Simulated {
 		s.Items = append(s.Items, r.longestPause())
-		if t := r.mainFigures(); len(t.Rows) > 0 {
-			s.Tables = []Table{t}
-		}
+		s.Tables = slices.DeleteFunc([]Table{r.mainFigures(), r.usage()}, func(t Table) bool { return len(t.Rows) == 0 })
 	}
 	s.Items = slices.DeleteFunc(s.Items, func(item string) bool { return item == "" })
 	return s
@@ -59,10 +63,46 @@ func (r *Run) warning() string {
 	switch {
 	case r.Simulated:
 		return "The figures mean nothing: the brokers are simulated, and share one process with the clients. Only the verification counts."
+	case len(r.throttled()) > 0:
+		return "A broker throttled the clients because of a quota, so these workloads do not show what a " +
+			"proxy costs: " + strings.Join(r.throttled(), ", ") + "."
 	case r.Rounds == 1 && len(r.ratioSections()) > 0:
 		return "The ratios mean nothing: one round cannot tell a difference from noise."
 	}
 	return ""
+}
+
+// throttled returns the names of the workloads that a broker has throttled.
+func (r *Run) throttled() []string {
+	var names []string
+	for _, t := range r.Targets {
+		for _, w := range t.Workloads {
+			if w.Counts().Throttled > 0 && !slices.Contains(names, w.Name) {
+				names = append(names, w.Name)
+			}
+		}
+	}
+	return names
+}
+
+// notes returns Run.Notes as sentences, and says how well the records of each workload compressed.
+func (r *Run) notes() []string {
+	var notes []string
+	for _, note := range r.Notes {
+		notes = append(notes, "Note: "+note+".")
+	}
+	if r.Simulated {
+		return notes
+	}
+
+	for _, name := range r.workloadNames() {
+		t := find(r.Targets, func(t *Target) bool { return t.Spread(name, FigureCompression).Known() })
+		if t != nil {
+			notes = append(notes, fmt.Sprintf("Note: the records of %s compress %.1f times. "+
+				"Throughput counts their bytes before compression.", name, t.Spread(name, FigureCompression).Median))
+		}
+	}
+	return notes
 }
 
 // atMost returns the first n of a list, and a sentence about the others if there are any.
@@ -99,10 +139,11 @@ func (r *Run) longestPause() string {
 	return text
 }
 
-// mainFigures has work and latency of the first workloads on tiergate, or on all targets if the run has no tiergate.
+// mainFigures has work and latency of the first workloads on tiergate and on direct connections, or on all targets if
+// the run has no tiergate.
 func (r *Run) mainFigures() Table {
-	wanted := func(t *Target) bool { return t.Kind == TargetTiergate }
-	if find(r.Targets, wanted) == nil {
+	wanted := func(t *Target) bool { return t.Kind == TargetTiergate || t.Kind == TargetDirect }
+	if find(r.Targets, func(t *Target) bool { return t.Kind == TargetTiergate }) == nil {
 		wanted = everyTarget
 	}
 	table, rows := r.rowsOf(r.workloadNames(), wanted)
@@ -118,7 +159,45 @@ func (r *Run) mainFigures() Table {
 		s := r.Ratio(row.target.Name, row.target.Baseline, row.workload, work)
 		return s.estimate(ratioText), s.Known()
 	})
+	table.column("p50 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP50) })
 	table.column("p99 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP99) })
 	table.Title = strings.TrimSpace("Medians over rounds. " + table.Title)
 	return table
+}
+
+// usage has the CPU time and memory of tiergate in the first phases.
+func (r *Run) usage() Table {
+	table := Table{Head: []string{"phase", "target", "CPU, % of a core", "CPU s/GB", "peak MiB"}}
+	for _, names := range r.phases() {
+		for i := range r.Targets {
+			t := &r.Targets[i]
+			w := find(t.Workloads, func(w *Workload) bool { return slices.Contains(names, w.Name) })
+			if t.Kind != TargetTiergate || w == nil {
+				continue
+			}
+
+			perGB := none
+			if w.ByBytes() {
+				perGB, _ = t.cell(w.Name, FigureCPUPerGB)
+			}
+			if peak, ok := t.cell(w.Name, FigurePeakRSS); ok {
+				table.Rows = append(table.Rows, []string{w.Phase, t.Name, decimal(100 * t.cores(w.Phase)), perGB, peak})
+			}
+		}
+	}
+
+	table.Rows, table.Title = atMost(table.Rows, mostSummaryRows, "rows")
+	table.Title = strings.TrimSpace("What the proxy used. " + table.Title)
+	return table
+}
+
+// cores returns how many cores the target kept busy in a phase, as the median of its turns.
+func (t *Target) cores(phase string) float64 {
+	var values []float64
+	for _, turn := range t.Turns {
+		if cores := known(turn.CPU() / turn.Seconds); turn.Phase == phase && !math.IsNaN(cores) {
+			values = append(values, cores)
+		}
+	}
+	return NewSpread(values).Median
 }

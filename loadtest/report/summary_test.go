@@ -38,7 +38,7 @@ func TestSummaryOfALargeRunIsShort(t *testing.T) {
 			t.Errorf("line %q", line)
 		}
 	}
-	if strings.Count(text, "\n") > 80 || !strings.Contains(text, "first 8 of 102 reasons") || !strings.Contains(text, "first 10 of 102 rows") {
+	if strings.Count(text, "\n") > 80 || !strings.Contains(text, "first 8 of 102 reasons") || !strings.Contains(text, "first 10 of 104 rows") {
 		t.Error(text)
 	}
 }
@@ -47,7 +47,11 @@ func TestSummaryOfALargeRunIsShort(t *testing.T) {
 func TestWarning(t *testing.T) {
 	simulated, once := handmade(), handmade()
 	simulated.Simulated, once.Rounds = true, 1
-	for want, r := range map[string]*Run{"The figures mean nothing": simulated, "The ratios mean nothing": once} {
+	throttled := handmade()
+	throttled.Target("direct").Workload("lookups").Rounds[0].Counts.Throttled = 1
+	for want, r := range map[string]*Run{
+		"The figures mean nothing": simulated, "The ratios mean nothing": once, "A broker throttled": throttled,
+	} {
 		for _, text := range []string{Summary(r), Text(r), Excerpt(r), pageOf(t, r)} {
 			if top, _, _ := strings.Cut(text, "Passed: "); !strings.Contains(top, want) {
 				t.Errorf("no %q before the result in\n%.500s", want, text)

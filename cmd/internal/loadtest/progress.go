@@ -4,6 +4,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -15,22 +16,52 @@ import (
 )
 
 // progress shows a run. On a terminal it has a status line that changes every second.
-// Otherwise it writes permanent lines only.
+// Otherwise it writes permanent lines only. It is never silent for longer than longestSilence.
 type progress struct {
 	out      io.Writer
 	terminal bool
+	began    time.Time
 
 	mu    sync.Mutex
 	shown bool // the status line is on the screen
+	// status is the status line of the last second, if it was not written.
+	status string
+	// silence fires when nothing was written for longestSilence. It is nil after done.
+	silence *time.Timer
 }
 
+const longestSilence = 8 * time.Second
+
 func newProgress(out io.Writer) *progress {
-	p := &progress{out: out}
+	p := &progress{out: out, began: time.Now()}
 	if f, ok := out.(*os.File); ok {
 		info, err := f.Stat()
 		p.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
 	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.silence = time.AfterFunc(longestSilence, p.heartbeat)
 	return p
+}
+
+// heartbeat shows that the run is alive.
+func (p *progress) heartbeat() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	waiting := fmt.Sprintf("still waiting, %v after the start", time.Since(p.began).Round(time.Second))
+	p.write(cmp.Or(p.status, waiting) + "\n")
+}
+
+// write replaces the status line with text. The caller holds p.mu.
+func (p *progress) write(text string) {
+	if p.silence == nil {
+		return
+	}
+	p.clear()
+	fmt.Fprint(p.out, text)
+	p.status = ""
+	p.silence.Reset(longestSilence)
 }
 
 // clearLine moves to the start of the line and erases it (ECMA-48).
@@ -40,8 +71,7 @@ const clearLine = "\r\x1b[K"
 func (p *progress) Say(format string, args ...any) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.clear()
-	fmt.Fprintf(p.out, format+"\n", args...)
+	p.write(fmt.Sprintf(format+"\n", args...))
 }
 
 // clear erases the status line. The caller holds p.mu.
@@ -54,13 +84,13 @@ func (p *progress) clear() {
 
 // Second shows the state of a turn.
 func (p *progress) Second(s load.Second) {
-	if !p.terminal {
-		return
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.clear()
-	fmt.Fprint(p.out, line(s))
+	if !p.terminal {
+		p.status = line(s)
+		return
+	}
+	p.write(line(s))
 	p.shown = true
 }
 
@@ -95,9 +125,11 @@ func line(s load.Second) string {
 	return text
 }
 
-// done erases the status line.
+// done erases the status line. Nothing is written afterwards.
 func (p *progress) done() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.clear()
+	p.silence.Stop()
+	p.silence = nil
 }

@@ -34,17 +34,19 @@ func (c *RunCmd) Help() string {
 	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a summary. ` +
 		`The report is written to the directory that --out names. report.html has the plots, and "compare" reads report.json.
 
+With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for 18 s of that time one producer writes as fast as it can.
+
 Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
 
 Examples:
 
     tiergate-loadtest run quick
+    tiergate-loadtest run quick --cluster kafka-0:9093 --command-config client.properties
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
     tiergate-loadtest run endurance --duration 2m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
     tiergate-loadtest run mine.yaml --dry-run
     tiergate-loadtest run mine.yaml --cluster kafka-0:9092 --out /tmp/report
-    tiergate-loadtest run mine.yaml --cluster kafka-0:9093 --command-config client.properties
 
 Exit codes:
 

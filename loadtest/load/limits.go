@@ -1,0 +1,102 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	"tiergate/loadtest/kafka"
+)
+
+// limits are the settings that a cluster would give to a topic. Brokers return them only to a user with the ACL
+// DESCRIBE_CONFIGS.
+type limits struct{ kadm.CreateTopicResponse }
+
+// limitsOf lets the controller validate a topic without creating it. That applies the cluster's ACLs, policy and
+// defaults (KIP-525), and needs no permission on the cluster itself.
+func (c *cluster) limitsOf(ctx context.Context, t Topic) (limits, error) {
+	configs := make(map[string]*string)
+	for key, value := range t.configs() {
+		configs[key] = &value
+	}
+	all, err := kadm.NewClient(c.admin).ValidateCreateTopics(ctx, int32(t.Partitions), c.replicas(t), configs, t.Name)
+	if err != nil {
+		return limits{}, err
+	}
+
+	topic := all[t.Name]
+	if topic.Err != nil {
+		return limits{}, fmt.Errorf("cannot create topic %s: %w (%s)", t.Name, topic.Err, topic.ErrMessage)
+	}
+	return limits{topic}, nil
+}
+
+// text returns a config, or "" if it is unknown.
+func (l limits) text(key string) string {
+	config := l.Configs[key]
+	return config.MaybeValue()
+}
+
+// number returns a config, or 0 if it is unknown.
+func (l limits) number(key string) int64 {
+	n, _ := strconv.ParseInt(l.text(key), 10, 64)
+	return n
+}
+
+// largestBatch returns the size of the largest batch that the topic accepts, or 0 if it is unknown.
+func (l limits) largestBatch() Size {
+	limit := l.number("max.message.bytes")
+	if segment := l.number("segment.bytes"); segment > 0 {
+		limit = min(limit, segment)
+	}
+	return Size(limit)
+}
+
+// checkACLs returns an error that names the ACLs which the user lacks for a topic that does not exist yet. CREATE is
+// left to limitsOf, because an ACL on the cluster can grant it too.
+func (c *cluster) checkACLs(ctx context.Context, topic string) error {
+	req := kafka.MetadataRequest(topic)
+	req.AllowAutoTopicCreation = false
+	req.IncludeTopicAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, c.admin)
+	if err != nil || len(resp.Topics) != 1 {
+		return err
+	}
+	allowed := kadm.DecodeACLOperations(resp.Topics[0].AuthorizedOperations)
+	denied := resp.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code
+	if !denied && !slices.Contains(allowed, kadm.OpDescribe) {
+		return nil // This server does not tell the permissions.
+	}
+
+	var missing []string
+	for _, operation := range []kadm.ACLOperation{kadm.OpRead, kadm.OpWrite, kadm.OpDelete, kadm.OpDescribeConfigs} {
+		if !slices.Contains(allowed, operation) {
+			missing = append(missing, operation.String())
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the user lacks these ACLs on topic %s: %s", topic, strings.Join(missing, ", "))
+	}
+	return nil
+}
+
+// hasTieredOffsets reports whether a broker supports ListOffsets -5, which came with Kafka 3.9.
+func (c *cluster) hasTieredOffsets(ctx context.Context) (bool, error) {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c.admin)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool {
+		return k.ApiKey == codec.KeyListOffsets && k.MaxVersion > codec.ListOffsetsLocal
+	}), nil
+}

@@ -1,0 +1,34 @@
+# SPDX-FileCopyrightText: the tiergate authors
+# SPDX-License-Identifier: Apache-2.0
+
+# This scenario needs ACLs only on topics that begin with load-. It sets no config that a policy is likely to refuse, and
+# waits for no upload. It has no faults, because their relay would add to tiergate's latency.
+name: quick-cluster
+about: Compares tiergate with direct connections on real brokers, in about a minute. "run quick --cluster" runs it.
+
+topics:
+  - {name: load-quick, partitions: 6, tiered: true, records: 600, record_size: 100}
+
+targets:
+  - {name: direct, kind: direct}
+  - {name: tiergate, kind: tiergate, baseline: direct}
+
+phases:
+  - name: lookups
+    targets: [tiergate]
+    duration: 2s
+    workloads:
+      - {name: pending-upload, kind: pending-upload, topic: load-quick, clients: 2, every: 10ms}
+  - name: steady
+    rounds: 3
+    warm_up: 1s
+    duration: 3s
+    workloads:
+      - {name: steady, kind: produce-consume, rate: 500, partitions: 6, in_flight: 2000}
+  # This phase comes last, because a quota that it exhausts would also slow down the next phase.
+  - name: maximum
+    rounds: 3
+    warm_up: 1s
+    duration: 2s
+    workloads:
+      - {name: maximum, kind: produce-consume, partitions: 6, in_flight: 2000}
