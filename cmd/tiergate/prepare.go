@@ -22,7 +22,7 @@ For a stopped broker, it also checks whether a start would lose a partition, and
 		`and verified.
 
 A partition that cannot be prepared safely is left to Kafka, with its reason. A prepared replica reads older records from remote ` +
-		`storage. docs/prepare.md has the rules and the keys of --json, and docs/restore.md the steps for --restore.
+		`storage. docs/prepare.md has the rules, docs/restore.md the steps for --restore, and docs/commands.md the keys of --json.
 
 Examples:
 
@@ -35,11 +35,11 @@ Examples:
 
 Exit codes:
 
-    0   the broker may start, after --restore in the printed start order;
+    0   the broker may start, after --checked in the printed start order;
         with --plan: the replicas are in sync and verified
     1   it failed; each partition directory is whole or absent
-    2   a start would lose a partition, a replica is not verified, --timeout is
-        over, or a dry run lacks numbers
+    2   a start could lose a partition, a replica is not checked or verified,
+        --timeout is over, or a dry run lacks numbers
     3   stopped by a signal
     64  invalid command line`
 }

@@ -23,7 +23,7 @@ tiergate uses nftables to redirect the broker's connections to other brokers thr
 
 A replica skips only if it is out of sync, saves at least a segment, and drops at most four times as much of its own log. ` +
 		`Topics with unclean elections never skip. A replica that has skipped reads older records from remote storage when it leads. ` +
-		`docs/skipping.md has the rules, and docs/rebuild.md the keys of --json and the risks that remain.
+		`docs/skipping.md has the rules, docs/rebuild.md the risks that remain, and docs/commands.md the keys of --json.
 
 Examples:
 

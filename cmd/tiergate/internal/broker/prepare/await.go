@@ -91,8 +91,8 @@ func (s *site) patienceWithoutBroker() time.Duration {
 // disk could concern every broker, and a quorum may need this node, so none of these is a reason.
 func (s *site) mustAwaitBroker(err error) bool {
 	state := s.clusterState()
-	othersComeFirst := state == clusterExists || state == clusterNoQuorum && !s.broker.IsController()
-	return othersComeFirst && s.disk.allNew && errors.Is(err, placement.ErrNoBroker)
+	quorumWillTell := state == clusterNoQuorum && !s.broker.IsController() && !s.hasOtherMetadataManager()
+	return (state == clusterExists || quorumWillTell) && s.disk.allNew && errors.Is(err, placement.ErrNoBroker)
 }
 
 // awaitFenced waits until the cluster has noticed that the broker is down. Until then it leads, and is in sync.

@@ -30,6 +30,7 @@ type simLog struct {
 	topicID                    [16]byte
 	leader, leaderEpoch        int32
 	replicas, isr, elr         []int32
+	lastKnown                  []int32
 	start, local, pending, end int64
 	epochs                     []lookup.EpochStart
 	// aborted has first and last offsets. stable is the last stable offset; 0: the end.
@@ -176,8 +177,28 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 	case *kmsg.DescribeTopicPartitionsResponse:
 		for p, l := range c.logs {
 			resp.Topics = append(resp.Topics, kmsg.DescribeTopicPartitionsResponseTopic{
-				Topic: &p.Topic, Partitions: []kmsg.DescribeTopicPartitionsResponseTopicPartition{{Partition: p.Index, EligibleLeaderReplicas: l.elr}},
+				Topic: &p.Topic, Partitions: []kmsg.DescribeTopicPartitionsResponseTopicPartition{
+					{Partition: p.Index, EligibleLeaderReplicas: l.elr, LastKnownELR: l.lastKnown},
+				},
 			})
+		}
+	case *kmsg.AlterPartitionAssignmentsResponse:
+		for _, t := range request.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
+			for _, p := range t.Partitions {
+				l, _ := c.find(t.Topic, p.Partition, -1)
+				l.replicas = p.Replicas
+			}
+		}
+	case *kmsg.ElectLeadersResponse:
+		for _, t := range request.(*kmsg.ElectLeadersRequest).Topics {
+			got := kmsg.ElectLeadersResponseTopic{Topic: t.Topic}
+			for _, index := range t.Partitions {
+				l, _ := c.find(t.Topic, index, -1)
+				l.leader = l.replicas[slices.IndexFunc(l.replicas, func(node int32) bool { return !c.down[node] })]
+				l.isr = []int32{l.leader}
+				got.Partitions = append(got.Partitions, kmsg.ElectLeadersResponseTopicPartition{Partition: index})
+			}
+			resp.Topics = append(resp.Topics, got)
 		}
 	case *kmsg.DescribeConfigsResponse:
 		for _, r := range request.(*kmsg.DescribeConfigsRequest).Resources {

@@ -69,8 +69,8 @@ func (g *gatherer) newJudgment(p *partition) *judgment {
 	}
 	j.facts = recovery.Facts{
 		Flags: g.options.flagsFor(p.Partition), Crashed: g.disk.crashed, Trusted: g.trusts(p),
-		// An intact voter gets some time to bring the quorum back, but less than the other wiped voters wait.
-		QuorumWaits: g.presumesFencing && g.quorumMayWait() && !g.waitsFor(g.options.Wait/2),
+		// An intact voter gets some time to bring the quorum back, and the rest of --wait is for this one's start.
+		QuorumWaits: g.presumesFencing && g.quorumMayWait() && !g.waitsFor(g.options.Wait/4),
 	}
 	return j
 }

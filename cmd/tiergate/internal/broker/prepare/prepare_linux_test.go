@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,7 @@ type scene struct {
 	dirs       []string
 	properties string
 	out        syncBuffer
+	stdout     strings.Builder
 }
 
 type syncBuffer struct {
@@ -68,8 +70,9 @@ func (s *scene) write(name string, content []byte) {
 func (s *scene) run(ctx context.Context) (int, string) {
 	s.write(s.File, []byte(s.properties+"node.id=3\nremote.log.storage.system.enable=true\nlog.dirs="+strings.Join(s.dirs, ",")))
 	s.out.text.Reset()
+	s.stdout.Reset()
 	s.update(func() {}) // the brokers see what the test has set
-	err := s.Prepare(program.Stop{Soon: ctx, Now: s.tb.Context()}, "test", &s.out, &s.out)
+	err := s.Prepare(program.Stop{Soon: ctx, Now: s.tb.Context()}, "test", io.MultiWriter(&s.out, &s.stdout), &s.out)
 	s.update(func() {})
 	if exit, ok := errors.AsType[*program.Exit](err); ok {
 		return exit.Code, s.out.text.String() + exit.Error()

@@ -80,7 +80,8 @@ func (r *run) holdMissingLogs() {
 	}
 	for _, p := range r.replicas(func(p *partition) bool { return !known[p.Partition] && (p.leader < 0 || p.leader == r.broker.ID) }) {
 		partitionDir := r.dirs.PartitionDir(p.Partition)
-		if partitionDir != nil && (partitionDir.Moving || partitionDir.HasTopic(p.topicID)) {
+		hasLog := partitionDir != nil && (partitionDir.Moving || partitionDir.HasTopic(p.topicID))
+		if hasLog && !r.disk.missing[p.Partition] {
 			continue
 		}
 		j := r.gatherer.newJudgment(p)

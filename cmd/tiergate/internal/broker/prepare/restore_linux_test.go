@@ -60,39 +60,103 @@ func TestRestore(t *testing.T) {
 		text, directory string
 	}{
 		"usual": {
-			func(*scene, *simLog, [][]byte) {}, 0,
-			`"start":50,"end":400,"newest_record":"1970-01-20T16:13:20Z","may_lead":true,"other_replicas":[2],"may_have_more":[2],"have_more":[]`, atX,
+			change: func(*scene, *simLog, [][]byte) {},
+			code:   0, text: `"start":50,"end":400,"newest_record":"1970-01-20T16:13:20Z","may_lead":true,"other_replicas":[2],"may_have_more":[2],"have_more":[]`, directory: atX,
 		},
-		"another has more":       {func(s *scene, _ *simLog, _ [][]byte) { s.down[2] = false }, 2, `"may_have_more":[],"have_more":[2]`, atX},
-		"a broker was skipped":   {func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{self} }, 2, `"reason":"unchecked_replica"`, atX},
-		"an empty list":          {func(s *scene, _ *simLog, _ [][]byte) { s.Checked = new([]int32) }, 2, `"reason":"unchecked_replica"`, atX},
-		"none was skipped":       {func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{2} }, 0, `their newer records.","nodes":[3]`, atX},
-		"a running one is asked": {func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.down[2] = &[]int32{self}, false }, 2, `"reason":"longer_replica"`, atX},
-		"--checked alone":        {func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.Restore = &[]int32{2}, false }, 64, "--checked needs --restore", ""},
-		"a dry run":              {func(s *scene, _ *simLog, _ [][]byte) { s.DryRun, s.JSON = true, false }, 0, "Would restore 1 partition", ""},
-		"not requested":          {func(s *scene, _ *simLog, _ [][]byte) { s.doesNotRestore(); s.JSON = false }, 2, "with --restore", ""},
-		"not chosen":             {func(s *scene, _ *simLog, _ [][]byte) { s.Topic = []string{"x"} }, 2, "not_chosen", ""},
-		"not tiered":             {func(s *scene, _ *simLog, _ [][]byte) { s.configs["remote.storage.enable"] = "false" }, 2, "not_tiered", ""},
-		"another history":        {func(s *scene, _ *simLog, _ [][]byte) { s.hasLog(120) }, 2, `"reason":"diverged"`, "120: "},
-		"an older empty log":     {empty(200), 0, `"end":400`, atX},
-		"a further empty log":    {empty(450), 0, `"restored":[]`, "450: 1 50, 4 200"},
-		"made again":             {func(s *scene, _ *simLog, _ [][]byte) { s.topicID[1] = 1 }, 2, "no_segment", ""},
-		"a gap":                  {func(_ *scene, _ *simLog, r [][]byte) { r[2] = remoteSegment(2, 300, 399, 4).Record() }, 2, `"gap"`, ""},
-		"a record of the future": {func(_ *scene, _ *simLog, r [][]byte) { r[3] = []byte{1, 9, 0} }, 2, "unreadable_record", ""},
-		"offline metadata":       {func(_ *scene, m *simLog, _ [][]byte) { m.leader = -1 }, 2, "metadata_offline", ""},
-		"its end is withheld":    {func(_ *scene, m *simLog, _ [][]byte) { m.stable = 2 }, 2, "delivers nothing from offset 2", ""},
-		"its head is lost":       {func(_ *scene, m *simLog, _ [][]byte) { m.start = 2 }, 2, "metadata_truncated", ""},
+		"another has more": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.down[2] = false },
+			code:   2, text: `"may_have_more":[],"have_more":[2]`, directory: atX,
+		},
+		"a broker was skipped": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{self} },
+			code:   2, text: `"reason":"unchecked_replica"`, directory: atX,
+		},
+		"an empty list": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = new([]int32) },
+			code:   2, text: `"reason":"unchecked_replica"`, directory: atX,
+		},
+		"none was skipped": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{2} },
+			code:   0, text: `their newer records.","nodes":[3]`, directory: atX,
+		},
+		"a running one is asked": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.down[2] = &[]int32{self}, false },
+			code:   2, text: `"reason":"longer_replica"`, directory: atX,
+		},
+		"--checked alone": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.Restore = &[]int32{2}, false },
+			code:   64, text: "--checked needs --restore",
+		},
+		"a dry run": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.DryRun, s.JSON = true, false },
+			code:   0, text: "Would restore 1 partition",
+		},
+		"not requested": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.doesNotRestore(); s.JSON = false },
+			code:   2, text: "with --restore",
+		},
+		"not chosen": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.Topic = []string{"x"} },
+			code:   2, text: "not_chosen",
+		},
+		"not tiered": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.configs["remote.storage.enable"] = "false" },
+			code:   2, text: "not_tiered",
+		},
+		"another history": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.hasLog(120) },
+			code:   2, text: `"reason":"diverged"`, directory: "120: ",
+		},
+		"an older empty log": {
+			change: empty(200),
+			code:   0, text: `"end":400`, directory: atX,
+		},
+		"a further empty log": {
+			change: empty(450),
+			code:   0, text: `"restored":[]`, directory: "450: 1 50, 4 200",
+		},
+		"made again": {
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.topicID[1] = 1 },
+			code:   2, text: "no_segment",
+		},
+		"a gap": {
+			change: func(_ *scene, _ *simLog, r [][]byte) { r[2] = remoteSegment(2, 300, 399, 4).Record() },
+			code:   2, text: `"gap"`,
+		},
+		"a record of the future": {
+			change: func(_ *scene, _ *simLog, r [][]byte) { r[3] = []byte{1, 9, 0} },
+			code:   2, text: "unreadable_record",
+		},
+		"offline metadata": {
+			change: func(_ *scene, m *simLog, _ [][]byte) { m.leader = -1 },
+			code:   2, text: "metadata_offline",
+		},
+		"its end is withheld": {
+			change: func(_ *scene, m *simLog, _ [][]byte) { m.stable = 2 },
+			code:   2, text: "delivers nothing from offset 2",
+		},
+		"its head is lost": {
+			change: func(_ *scene, m *simLog, _ [][]byte) { m.start = 2 },
+			code:   2, text: "metadata_truncated",
+		},
 		"another manager": {
-			func(s *scene, _ *simLog, _ [][]byte) { s.properties += "remote.log.metadata.manager.class.name=Own\n" }, 2, "other_metadata_manager", "",
+			change: func(s *scene, _ *simLog, _ [][]byte) { s.properties += "remote.log.metadata.manager.class.name=Own\n" },
+			code:   2, text: "other_metadata_manager",
 		},
-		"no READ": {func(s *scene, _ *simLog, _ [][]byte) {
-			on(s, func(_ int32, _ kmsg.Request, r *kmsg.FetchResponse) {
-				r.Topics[0].Partitions[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
-			})
-		}, 2, "metadata_denied", ""},
-		"groups are unknown": {func(s *scene, _ *simLog, _ [][]byte) {
-			s.logs[lookup.Partition{Topic: "__consumer_offsets"}] = &simLog{leader: -1}
-		}, 0, `"groups_complete":false`, atX},
+		"no READ": {
+			change: func(s *scene, _ *simLog, _ [][]byte) {
+				on(s, func(_ int32, _ kmsg.Request, r *kmsg.FetchResponse) {
+					r.Topics[0].Partitions[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
+				})
+			},
+			code: 2, text: "metadata_denied",
+		},
+		"groups are unknown": {
+			change: func(s *scene, _ *simLog, _ [][]byte) {
+				s.logs[lookup.Partition{Topic: "__consumer_offsets"}] = &simLog{leader: -1}
+			},
+			code: 0, text: `"groups_complete":false`, directory: atX,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, source, records := lostScene(t)

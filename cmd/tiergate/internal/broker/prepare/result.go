@@ -177,7 +177,7 @@ func (r *run) finish(end string) {
 	res.Next = report.nextSteps()
 	res.Release = report.releaseStep()
 	r.summary = report.text(plan)
-	r.wayOut = report.releaseText()
+	r.wayOut = report.wayOutText()
 	if !r.options.JSON {
 		r.display.show(r.summary)
 		return

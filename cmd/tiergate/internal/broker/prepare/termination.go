@@ -49,6 +49,14 @@ func (r *run) writeTerminationLog(code int, err error, flag string) {
 	}
 }
 
+// wayOutText returns what a termination message must keep. The steps matter more than the explanations above them.
+func (r *report) wayOutText() string {
+	if text := r.stepsText() + r.releaseText(); r.result.HeldBack && len(text) <= maxTerminationMessage-maxTerminationLine {
+		return text
+	}
+	return r.releaseText()
+}
+
 // shorten fits a text into a termination message. It never cuts a command, since a part of one could do harm.
 // essential is a part of the text that is always kept.
 func shorten(text, essential string) string {

@@ -109,6 +109,9 @@ func TestNoProtectedStartLosesTheRemoteLog(t *testing.T) {
 			if c.leader < 0 || c.disks[c.leader].servesRemote() {
 				continue
 			}
+			if c.names[c.leader] == "late start" {
+				continue // Retention or DeleteRecords has given up the first segment.
+			}
 			// Kafka had chosen this history before, by an unclean election.
 			if c.names[c.leader] != "newer fork" || initial.claims[c.leader] == NoClaim {
 				t.Fatalf("%v: in the order %v, node %d leads", initial, order, c.leader)
@@ -118,18 +121,71 @@ func TestNoProtectedStartLosesTheRemoteLog(t *testing.T) {
 	t.Logf("%d cases", cases)
 }
 
-// allFacts yields the facts for node 0 with every flag, set of running brokers, and knowledge of the remote log.
+// MayLead is true if, and only if, the model elects the broker after some order of starts.
+func TestMayLeadIsKafkasElection(t *testing.T) {
+	for initial := range clusters {
+		if initial.names[1] != "long" || initial.names[2] != "long" {
+			continue
+		}
+		elected := false
+		for _, order := range orders {
+			c := initial
+			c.names[1], c.names[2] = "absent", "absent" // Nobody knows whether the others will keep their claims.
+			for _, node := range order {
+				if c.leader < 0 {
+					c.start(node)
+				}
+			}
+			elected = elected || c.leader == 0
+		}
+		if got := initial.facts(0, Flags{}).MayLead(); got != elected {
+			t.Fatalf("%v: MayLead is %t", initial, got)
+		}
+	}
+}
+
+func TestIntactBrokersAreNeverHeldBack(t *testing.T) {
+	hasOnly := func(c cluster, names ...string) bool {
+		return !slices.ContainsFunc(c.names[:], func(name string) bool { return !slices.Contains(names, name) })
+	}
+	for initial := range clusters {
+		remotes := []*Remote{unavailable, unusable, noSegments}
+		if hasOnly(initial, "complete", "long", "longest") {
+			remotes = append(remotes, nil)
+		} else if !hasOnly(initial, "absent", "empty") {
+			continue
+		}
+
+		for _, remote := range remotes {
+			for _, order := range orders {
+				c := initial
+				c.trusted = true
+				c.remote = remote
+				for _, node := range order {
+					if d := c.prepare(node, Flags{}); d.Hold && c.leader < 0 {
+						t.Fatalf("%v: node %d gets %+v", c, node, d)
+					}
+					c.start(node)
+				}
+			}
+		}
+	}
+}
+
+// allFacts yields the facts for node 0 with every flag, set of running and silent brokers, and knowledge of the remote log.
 func allFacts(yield func(cluster, Facts) bool) {
 	for c := range clusters {
 		if c.names[2] != "long" && c.names[2] != "empty" { // The third disk adds nothing that the second does not.
 			continue
 		}
-		for variant := range 8 * 4 * 4 {
+		for variant := range 8 * 8 * 4 {
 			c.running = [3]bool{false, variant&8 != 0, variant&16 != 0}
-			f := c.facts(0, Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0})
-			if knowledge := Knowledge(variant >> 5); knowledge != Known {
-				f.Remote = Remote{Knowledge: knowledge}
+			c.silent[1] = variant&32 != 0
+			if c.silent[1] && (!c.running[1] || c.names[1] != "long") { // What a silent broker has makes no difference.
+				continue
 			}
+			c.remote = []*Remote{nil, unavailable, unusable, noSegments}[variant>>6]
+			f := c.facts(0, Flags{Restore: variant&1 != 0, DiscardLocal: variant&2 != 0, AcceptLoss: variant&4 != 0})
 			if !yield(c, f) {
 				return
 			}
@@ -161,6 +217,8 @@ func TestEveryDecision(t *testing.T) {
 			broken = "it lets a broker without a log lead"
 		case !d.Hold && !f.AcceptLoss && f.MayLead() && f.Remote.Knowledge == Unavailable && c.names[0] == "empty":
 			broken = "it lets an empty log lead although the remote log is unknown"
+		case !d.Hold && !f.AcceptLoss && f.MayLead() && f.Restore && c.silent[1]:
+			broken = "a restore lets it lead although a running replica may have more"
 		case d.Problem == NoProblem && f.Restore && !f.AcceptLoss && f.Remote.Knowledge < NoSegments:
 			broken = "a restore does not report that the remote log is unknown"
 		case d.Hold && !f.Restore && f.Remote.Knowledge != Known && f.Local.hasRecords():

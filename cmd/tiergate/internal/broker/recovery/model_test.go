@@ -19,6 +19,7 @@ type disk struct {
 	records string
 	// first is the first offset that is local, and known the first one whose epoch the log knows.
 	first, known     int
+	logStart         int
 	absent, unusable bool
 	unused           bool
 }
@@ -38,6 +39,7 @@ var disks = map[string]disk{
 	"newer fork":      {records: "00555"},
 	"reborn":          {records: "6"},
 	"reborn and long": {records: "666666"},
+	"late start":      {records: "00222", first: 2, known: 2, logStart: 2},
 	"without epochs":  {records: "00222", first: 2, known: 2},
 }
 
@@ -63,7 +65,10 @@ func (d disk) local() Local {
 	case d.unusable:
 		return Local{Presence: CannotRead}
 	}
-	return Local{Presence: Found, History: d.history(), FirstRecord: int64(d.first), Unused: d.unused}
+	return Local{
+		Presence: Found, History: d.history(), Unused: d.unused,
+		LogStart: int64(d.logStart), FirstRecord: int64(d.first), EpochsFrom: int64(d.known),
+	}
 }
 
 func (d disk) epochEnd(requested int32) EpochEnd {
@@ -76,6 +81,12 @@ func (d disk) epochEnd(requested int32) EpochEnd {
 	return end
 }
 
+var (
+	unavailable = &Remote{Knowledge: Unavailable}
+	unusable    = &Remote{Knowledge: Unusable}
+	noSegments  = &Remote{Knowledge: NoSegments}
+)
+
 var knownRemote = Remote{Knowledge: Known, History: disk{records: uploaded}.history(), FirstSegmentEnd: 2}
 
 // cluster is one partition without a leader. Node ids are the indexes, in the order of the assignment.
@@ -84,6 +95,10 @@ type cluster struct {
 	disks   [3]disk
 	claims  [3]Claim
 	running [3]bool
+	// silent brokers run, but do not respond. remote is nil if the remote log is known.
+	silent  [3]bool
+	remote  *Remote
+	trusted bool
 	// lastLeader is elected when no replica is in sync or eligible.
 	lastLeader     int
 	clean, unclean bool
@@ -141,16 +156,21 @@ func claimsWith(lastLeader int) [][3]Claim {
 
 func (c *cluster) facts(node int, flags Flags) Facts {
 	f := Facts{Flags: flags, Local: c.disks[node].local(), Remote: knownRemote, Claim: c.claims[node], Unclean: c.unclean}
+	if c.remote != nil {
+		f.Remote = *c.remote
+	}
+	f.Trusted = c.trusted
 	f.Crashed = c.crashed(node)
 	f.OtherLedLast = c.claims[c.lastLeader] != InSync && node != c.lastLeader
 	for i, d := range c.disks {
 		if i == node {
 			continue
 		}
-		other := Replica{Node: int32(i), Claim: c.claims[i], Running: c.running[i], Responded: c.running[i]}
-		if other.Running {
+		other := Replica{Node: int32(i), Claim: c.claims[i], Running: c.running[i], Responded: c.running[i] && !c.silent[i]}
+		if other.Responded {
+			other.LogStart = int64(d.logStart)
 			other.End = int64(len(d.records))
-			other.HasEpochs = d.known == 0 && d.records != ""
+			other.HasEpochs = d.known == d.logStart && d.records != ""
 			other.EpochEnd = EpochEnd{Epoch: -1}
 			for _, epoch := range f.EpochsToAsk(other.End) {
 				if epoch <= d.history().LastEpoch() { // Source: LeaderEpochFileCache.endOffsetFor.
