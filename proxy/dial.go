@@ -40,35 +40,43 @@ type brokerLink struct {
 	socket reactor.Socket
 	// conn is what Dial returned. It is closed, and kept only for its optional methods.
 	conn net.Conn
+	// other is set with an error, if another broker should be tried.
+	other Dial
 }
 
 // dial opens the broker connection off the loop. certificate is for Endpoint.Identities.
 func (s *session) dial(certificate *tls.Certificate) {
-	s.dialOffLoop(certificate, func(link brokerLink, err error) {
-		if err == nil && s.state != stateEnded {
-			s.brokerRefused = refusedOf(link.conn)
-			s.joinNode(link.conn)
-			s.armFailover(link.conn, certificate)
-		}
-		s.dialed(link.socket, err)
-	})
+	dial := s.endpoint.Dial
+	if byName := s.endpoint.DialName; byName != nil {
+		name := s.serverName()
+		dial = func(ctx context.Context) (net.Conn, error) { return byName(ctx, name) }
+	}
+	s.dialWith(dial, failover{certificate: certificate, left: maxFailovers})
 }
 
-// dialOffLoop opens a broker connection, and calls done on the loop.
-func (s *session) dialOffLoop(certificate *tls.Certificate, done func(brokerLink, error)) {
-	name := s.serverName()
+// dialWith is dial for the first broker and for its replacements.
+func (s *session) dialWith(dial Dial, next failover) {
 	var link brokerLink
 	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
-		// A broker may be silent during the TLS handshake already.
-		for range maxFailovers {
-			link, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate, silentHandshake)
-			if !errors.Is(err, errSilentBroker) {
-				return err
-			}
-		}
-		link, err = s.endpoint.dialBroker(ctx, s.peer, s.local, name, certificate, 0)
+		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next.certificate)
 		return err
-	}, func(err error) { done(link, err) })
+	}, func(err error) {
+		if link.other != nil && next.left > 0 && s.state != stateEnded {
+			next.left--
+			s.dialWith(link.other, next)
+			return
+		}
+
+		s.brokerRefused = refusedOf(link.conn)
+		s.watched, _ = link.conn.(watchedConn)
+		s.node, _ = link.conn.(verifiableConn)
+		if replaceable, ok := link.conn.(replaceableConn); ok && next.left > 0 {
+			next.conn = replaceable
+			next.since = s.loop.server.sys.now()
+			s.failover = &next
+		}
+		s.dialed(link.socket, next.requests, err)
+	})
 }
 
 // refusedOf returns the function to call if the broker refuses TLS, or nil.
@@ -102,8 +110,8 @@ func (s *session) brokerName() string {
 	}
 }
 
-// dialed is the end of dial.
-func (s *session) dialed(socket reactor.Socket, err error) {
+// dialed is the end of dial. repeated are the requests that an earlier broker has got.
+func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 	switch {
 	case s.state == stateEnded:
 		if err == nil {
@@ -120,6 +128,10 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 	case dialShortage(err):
 		s.end(reasonShortage, err)
 		return
+	case s.atSparePort(err):
+		s.ending.spareErr = err
+		s.endIfClientKnown()
+		return
 	case err != nil:
 		s.end(reasonDial, err)
 		return
@@ -131,7 +143,10 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 	}
 	s.state = stateOpen
 	s.requests.input.at = s.loop.watch.time() // of what came before the broker connection was there
-	s.requests.stall = stallNone
+	if s.requests.stall == stallDial {
+		s.requests.stall = stallNone
+	}
+	s.broker.Write(repeated)
 	s.advance(&s.requests)
 	if s.state != stateEnded {
 		// A TLS handshake may have read ahead.
@@ -139,15 +154,10 @@ func (s *session) dialed(socket reactor.Socket, err error) {
 	}
 }
 
-// dialBroker opens a broker connection: PROXY protocol header and TLS included. If patience is not 0 and
-// another broker will do, a TLS handshake that takes longer ends with errSilentBroker.
+// dialBroker opens a broker connection: PROXY protocol header and TLS included.
 func (e *endpoint) dialBroker(
-	ctx context.Context, peer, local net.Addr, serverName string, certificate *tls.Certificate, patience time.Duration,
+	ctx context.Context, dial Dial, peer, local net.Addr, certificate *tls.Certificate,
 ) (link brokerLink, err error) {
-	dial := e.Dial
-	if e.DialName != nil {
-		dial = func(ctx context.Context) (net.Conn, error) { return e.DialName(ctx, serverName) }
-	}
 	c, err := dial(ctx)
 	if err != nil {
 		return link, err
@@ -156,6 +166,7 @@ func (e *endpoint) dialBroker(
 	if e.SendProxy != SendProxyOff {
 		if err = sendHeader(ctx, c, e.SendProxy, peer, local); err != nil {
 			_ = c.Close()
+			link.noteClose(err)
 			return link, fmt.Errorf("send PROXY protocol header: %w", err)
 		}
 	}
@@ -169,25 +180,46 @@ func (e *endpoint) dialBroker(
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
 	defer cancel()
-	silent := silentOf(c)
-	if silent != nil && patience != 0 {
-		ctx, cancel = context.WithTimeoutCause(ctx, patience, errSilentBroker)
-		defer cancel()
+	other := make(chan Dial, 1)
+	if replaceable, ok := c.(replaceableConn); ok {
+		watch := time.AfterFunc(silentHandshake, func() {
+			other <- replaceable.AwaitFrozen(ctx)
+			cancel()
+		})
+		defer watch.Stop()
 	}
+
 	at := c.RemoteAddr()
 	link.socket, err = e.brokerHandshake(ctx, c, name, certificate)
 	if err == nil {
+		if watched, ok := c.(watchedConn); ok {
+			watched.Heard()
+		}
 		return link, nil
 	}
-	if errors.Is(context.Cause(ctx), errSilentBroker) {
-		silent()
-		return link, errSilentBroker
+
+	if len(other) > 0 {
+		link.other = <-other
 	}
+	noted := link.noteClose(err)
 	// A client that has left says nothing about the broker.
-	if refused := refusedOf(c); refused != nil && !errors.Is(ctx.Err(), context.Canceled) {
+	if refused := refusedOf(c); refused != nil && !noted && !errors.Is(ctx.Err(), context.Canceled) {
 		refused()
 	}
 	return link, fmt.Errorf("%v: %w", at, err)
+}
+
+// noteClose tells the dialer if err is a forwarder's refusal, and reports whether it did.
+func (l *brokerLink) noteClose(err error) bool {
+	watched, ok := l.conn.(watchedConn)
+	if !ok || !tcp.ClosedByPeer(err) {
+		return false
+	}
+	watched.ClosedAtOnce()
+	if replaceable, ok := l.conn.(replaceableConn); ok {
+		l.other = replaceable.Redial
+	}
+	return true
 }
 
 // brokerHandshake runs the TLS handshake with a broker, as the client where identities are passed on.

@@ -4,61 +4,65 @@
 package proxy
 
 import (
+	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/tcp"
 )
 
-// A frozen broker still accepts connections. A client that knows several bootstrap servers would try
-// another one, but behind tiergate it knows only one address. So a session for which any broker will do
-// keeps its first requests, and repeats them to another broker if no response begins.
+// A frozen broker still accepts connections, and so does a forwarder whose broker is down. A client that knows
+// several bootstrap servers would try another one, but behind tiergate it knows only one address. So a session for
+// which any broker will do keeps its first requests, and can repeat them to another broker.
 const (
-	// silentResponse is how long a broker may take to begin its first response. The next tick notices that.
+	// silentResponse is how long a broker may take to begin its first response before the dialer finds out whether
+	// it is frozen. The next tick notices that.
 	silentResponse = 500 * time.Millisecond
-	// silentHandshake is how long its TLS handshake may take.
+	// silentHandshake is the same for its TLS handshake.
 	silentHandshake = 1500 * time.Millisecond
-	// maxFailovers is how often a session tries another broker. Then it waits for the last one.
-	maxFailovers = 2
+	// maxFailovers is how often a session tries another broker.
+	maxFailovers = 3
 	// maxRepeated bounds the bytes of the requests that are kept.
 	maxRepeated = 4 << 10
 )
 
-var errSilentBroker = errors.New("the broker does not respond")
+// watchedConn is a dialed connection whose dialer wants to know how the broker behaves. No method blocks.
+type watchedConn interface {
+	// Heard reports that the broker has sent bytes.
+	Heard()
+	// ClosedAtOnce reports that the connection has ended without a response.
+	ClosedAtOnce()
+}
 
-// replaceableConn is a dialed connection for which any broker may do. Silent returns the function that
-// makes the next dial prefer other brokers, or nil if there is no other.
-type replaceableConn interface{ Silent() func() }
-
-func silentOf(c net.Conn) func() {
-	if replaceable, ok := c.(replaceableConn); ok {
-		return replaceable.Silent()
-	}
-	return nil
+// replaceableConn is a dialed connection for which any broker will do. Both methods block.
+type replaceableConn interface {
+	// Redial opens another connection after ClosedAtOnce.
+	Redial(ctx context.Context) (net.Conn, error)
+	// AwaitFrozen returns the way to another broker once this one is known to be frozen, or nil when ctx ends.
+	AwaitFrozen(ctx context.Context) func(context.Context) (net.Conn, error)
 }
 
 // failover is the state of a session whose broker has not begun a response yet.
 type failover struct {
-	// silent is the result of replaceableConn.Silent.
-	silent      func()
+	conn        replaceableConn
 	certificate *tls.Certificate
-	// broker is the address that the session is connected to.
-	broker string
+	// left is how many further brokers may be tried.
+	left int
 	// requests are all that the broker has got, and since is when it got the first.
 	requests []byte
 	since    time.Time
-	// dials counts the dials for another broker, and dialing is true during one.
-	dials   int
-	dialing bool
+	// cancel ends AwaitFrozen. It is nil until that has begun.
+	cancel context.CancelFunc
 }
 
-// armFailover lets the session change its broker, if the dialer allows that.
-func (s *session) armFailover(c net.Conn, certificate *tls.Certificate) {
-	if silent := silentOf(c); silent != nil {
-		s.failover = &failover{silent: silent, certificate: certificate, broker: c.RemoteAddr().String()}
+// disarmFailover makes the session stay with its broker.
+func (s *session) disarmFailover() {
+	if s.failover != nil && s.failover.cancel != nil {
+		s.failover.cancel()
 	}
+	s.failover = nil
 }
 
 // takes reports whether a request can be repeated. Clients begin with these APIs, and none of them
@@ -80,7 +84,7 @@ func frameLen(head []byte) int { return codec.SizeLen + int(codec.Size(head)) }
 func (s *session) keepForFailover(key int16, head []byte) {
 	f := s.failover
 	if !f.takes(key, head) {
-		s.failover = nil
+		s.disarmFailover()
 		return
 	}
 	if len(f.requests) == 0 {
@@ -89,54 +93,73 @@ func (s *session) keepForFailover(key int16, head []byte) {
 	f.requests = append(f.requests, head[:frameLen(head)]...)
 }
 
-// failOverIfSilent dials another broker if this one has taken too long. The first connection stays
-// open meanwhile, so a broker that is only slow can still win.
+// reportHeard tells the dialer if the broker has sent bytes since the last call, and reports whether it has.
+func (s *session) reportHeard() bool {
+	if s.responses.input.bytes == s.reported {
+		return false
+	}
+	s.reported = s.responses.input.bytes
+	if s.watched != nil {
+		s.watched.Heard()
+	}
+	return true
+}
+
+// failOverIfSilent begins to find out whether a broker that takes long is frozen. The session keeps waiting for the
+// broker meanwhile.
 func (s *session) failOverIfSilent() {
 	f := s.failover
-	if !s.mayFailOver() || f.dialing || f.dials == maxFailovers || s.loop.now.Sub(f.since) < silentResponse {
+	if f == nil || f.cancel != nil || len(f.requests) == 0 || s.loop.now.Sub(f.since) < silentResponse {
 		return
 	}
-	f.silent()
-	f.dials++
-	f.dialing = true
-	s.dialOffLoop(f.certificate, func(link brokerLink, err error) {
-		f.dialing = false
-		switch {
-		case err != nil: // the next tick tries again
-		case s.mayFailOver() && link.conn.RemoteAddr().String() != f.broker:
-			s.failOver(link)
-		default:
-			link.socket.Reset()
+
+	ctx, cancel := context.WithCancel(s.ctx)
+	f.cancel = cancel
+	var other Dial
+	s.offLoop(0, func(context.Context) error {
+		defer cancel()
+		other = f.conn.AwaitFrozen(ctx)
+		return nil
+	}, func(error) {
+		if other != nil && s.failover == f && s.mayFailOver() {
+			s.failOver(other)
 		}
 	})
 }
 
-// mayFailOver reports whether the kept requests are all that has happened in the session.
-func (s *session) mayFailOver() bool {
-	if s.failover == nil || len(s.failover.requests) == 0 || s.state != stateOpen {
+// unanswered reports whether a close of the broker connection would now be a forwarder's refusal. A broker responds
+// to every ApiVersions request, whereas it may close at other requests, for example if SASL is missing.
+func (s *session) unanswered() bool {
+	if s.watched == nil || s.responses.input.bytes > 0 || s.requests.done {
 		return false
 	}
+	first := s.exchanges.oldest()
+	return !s.requests.begun || first != nil && first.key == apiVersionsKey
+}
+
+// closedAtOnce treats a forwarder's refusal like a dial that was refused.
+func (s *session) closedAtOnce() {
+	s.watched.ClosedAtOnce()
+	if s.mayFailOver() {
+		s.failOver(s.failover.conn.Redial)
+		return
+	}
+	s.end(reasonDial, tcp.ErrClosedAtOnce)
+}
+
+// mayFailOver reports whether the kept requests are all that has happened in the session.
+func (s *session) mayFailOver() bool {
 	ending := s.requests.done || s.responses.done || s.ending.protocolErr != nil || s.leaving()
-	return !ending && s.responses.input.bytes == 0 && !s.broker.HasUnsent()
+	return s.failover != nil && s.state == stateOpen && !ending && s.responses.input.bytes == 0
 }
 
 // failOver replaces the broker connection, and repeats the requests.
-func (s *session) failOver(link brokerLink) {
+func (s *session) failOver(other Dial) {
 	f := s.failover
+	s.disarmFailover()
 	s.broker.Close()
-	s.broker.Open(s.loop.reactor, link.socket, s)
-	if err := s.broker.Start(); err != nil {
-		s.end(reasonDial, err)
-		return
-	}
+	s.state = stateDialing
 	s.requests.limited = false
 	s.responses.limited = false
-	s.broker.Write(f.requests)
-	f.since = s.loop.server.sys.now()
-	f.broker = link.conn.RemoteAddr().String()
-	f.silent = silentOf(link.conn)
-	if f.silent == nil {
-		s.failover = nil
-	}
-	s.advance(&s.responses) // a TLS handshake may have read ahead
+	s.dialWith(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
 }

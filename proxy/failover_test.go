@@ -22,20 +22,25 @@ import (
 // replaceableBroker is a connection for which any broker will do.
 type replaceableBroker struct {
 	*net.TCPConn
-	silent func()
+	reports *atomic.Int32
+	next    Dial
 }
 
-func (r replaceableBroker) Silent() func() { return r.silent }
+func (r replaceableBroker) Redial(ctx context.Context) (net.Conn, error) { return r.next(ctx) }
 
-// inTurn dials the first broker that has not been reported as silent, or else the last one. reports
-// counts the reports.
+func (r replaceableBroker) AwaitFrozen(context.Context) func(context.Context) (net.Conn, error) {
+	r.reports.Add(1)
+	return r.next
+}
+
+// inTurn dials the first broker. All but the last count as frozen as soon as a session asks, which reports counts.
 func inTurn(reports *atomic.Int32, brokers ...*broker) Dial {
 	return func(ctx context.Context) (net.Conn, error) {
-		c, err := brokers[min(int(reports.Load()), len(brokers)-1)].dial(ctx)
-		if err != nil {
-			return nil, err
+		c, err := brokers[0].dial(ctx)
+		if err != nil || len(brokers) == 1 {
+			return c, err
 		}
-		return replaceableBroker{c.(*net.TCPConn), func() { reports.Add(1) }}, nil
+		return replaceableBroker{c.(*net.TCPConn), reports, inTurn(reports, brokers[1:]...)}, nil
 	}
 }
 
@@ -113,53 +118,11 @@ func TestBrokerIsNotReplaced(t *testing.T) {
 				return se.state == stateOpen && se.exchanges.len() == len(tc.requests)-tc.responses
 			})
 			tickAfter(t, s, 5*time.Second)
+			awaitSession(t, s, "nothing works off the loop", func(se *session) bool { return se.offLoops == 0 })
 			if got := reports.Load(); got != 0 {
 				t.Errorf("the broker was reported as silent %d times", got)
 			}
 		})
-	}
-}
-
-// routedBroker is a connection to one node.
-type routedBroker struct {
-	*net.TCPConn
-	route context.Context
-	left  *atomic.Int32
-}
-
-func (r routedBroker) Route() (context.Context, func()) { return r.route, func() { r.left.Add(1) } }
-
-// Sessions end without a tick when their route ends. A client that has had no response gets a reset.
-func TestSessionsEndWithTheirRoute(t *testing.T) {
-	b := newEcho(t)
-	route, move := context.WithCancel(t.Context())
-	defer move()
-	var left atomic.Int32
-	s := newServerWithoutTicks(t, func(ctx context.Context) (net.Conn, error) {
-		c, err := b.dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return routedBroker{c.(*net.TCPConn), route, &left}, nil
-	}, rewrite.Rules{})
-	fresh := connect(t, s)
-	awaitSession(t, s, "the session is open", func(se *session) bool { return se.state == stateOpen })
-	served := connect(t, s)
-	mustWrite(t, served, request(codec.KeyFetch, 4, 1))
-	wantEcho(t, served, 1)
-
-	move()
-	if err := ending(t, served); err != nil {
-		t.Errorf("the served client got %v, want an ordinary end", err)
-	}
-	if err := ending(t, fresh); err == nil {
-		t.Error("the client without a response got an ordinary end, want a reset")
-	}
-	served.Close()
-	awaitSessions(t, s, 0)
-	awaitOnLoop(t, s, "both ends are counted", func(l *loop) bool { return l.count.reasons[reasonMoved] == 2 })
-	if got := left.Load(); got != 2 {
-		t.Errorf("%d sessions have left the route, want 2", got)
 	}
 }
 

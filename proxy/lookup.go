@@ -22,8 +22,8 @@ type lookup struct {
 	waiting []byte
 	// machine makes the response once they are known.
 	machine *pendingupload.Machine
-	// follower is set instead of waiting and machine if the client is a replica.
-	follower *followerWork
+	// dialogue is set instead of waiting and machine if the client is a replica, or the broker is being verified.
+	dialogue *dialogue
 	// version is that of the client's request.
 	version int16
 	// size is what the lookup takes in the account of memory.
@@ -204,7 +204,7 @@ func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
 		return nil, nil
 	}
 	s.lookup.heard = s.loop.now
-	if w := s.lookup.follower; w != nil {
+	if w := s.lookup.dialogue; w != nil {
 		w.respond(frame)
 		return nil, nil
 	}
@@ -330,6 +330,8 @@ func (s *session) resume(err error, proceed func() ([]byte, error)) {
 	out, err := proceed()
 	if err != nil {
 		s.end(reasonOf(err), err)
+	}
+	if s.state == stateEnded {
 		return
 	}
 	s.client.WriteOwned(out)

@@ -5,61 +5,75 @@ package proxy
 
 import (
 	"context"
-	"net"
+	"time"
+
+	"tiergate/internal/replica"
 )
 
-// routedConn is a dialed connection to one node. Route returns a context that ends if the connection
-// turns out to lead elsewhere, and the function to call when the session ends. Both may be nil.
-type routedConn interface {
-	Route() (ctx context.Context, leave func())
+// verifiableConn is a dialed connection for one node, which may have reached another broker. The client cannot find
+// that out, since the address that tiergate advertises for a node never changes. Package upstream has the rules.
+type verifiableConn interface {
+	// Doubted reports whether the broker should be asked who it is.
+	Doubted(now time.Time) bool
+	// Verify does so, off the loop. It returns why the session must end, or "".
+	Verify(ctx context.Context, send func(context.Context, []byte) ([]byte, error)) (cause string)
+	// Elsewhere returns nil, or the function that replaces Verify for a broker that does not respond.
+	Elsewhere() func(context.Context) (cause string)
+	// Node returns the node id and the dialed address.
+	Node() (int32, string)
 }
 
-// nodeRoute tells a session that its broker is not, or no longer, the node that the client wants. The
-// client cannot find that out, since the address that tiergate advertises for a node never changes.
-type nodeRoute struct {
-	ctx   context.Context
-	leave func()
-	// stop keeps the end of ctx from waking the loops.
-	stop func() bool
-}
-
-// joinNode makes the session end when its connection no longer leads to its node.
-func (s *session) joinNode(c net.Conn) {
-	routed, ok := c.(routedConn)
-	if !ok {
-		return
-	}
-	ctx, leave := routed.Route()
-	if ctx == nil {
-		return
-	}
-	l := s.loop
-	end := func() {
-		if l.has(s) { // a session that is on another loop by now ends at its next tick
-			l.guard(s, s.endIfMoved)
-		}
-	}
-	stop := context.AfterFunc(ctx, func() {
-		l.server.background(func() { l.post(end) }) // nothing may be posted after the loop's stop
+// verifyNode stalls the requests while the broker is asked who it is. It is called only in front of a request that
+// needs a login, because the broker is sure to accept other requests there too.
+func (s *session) verifyNode() {
+	var cause string
+	s.converse(0, func(ctx context.Context, send replica.RoundTrip) error {
+		cause = s.node.Verify(ctx, send)
+		return nil
+	}, func() ([]byte, error) {
+		s.endIfMoved(cause)
+		return nil, nil
 	})
-	s.node = &nodeRoute{ctx: ctx, leave: leave, stop: stop}
 }
 
-// leaveNode is called when the session ends.
-func (s *session) leaveNode() {
-	if s.node != nil {
-		s.node.stop()
-		s.node.leave()
+// seekNode is called at a tick if the broker has sent nothing since the last one.
+func (s *session) seekNode() {
+	if s.node == nil || s.seeking || !s.awaitsResponse() || s.responses.blocked() {
+		return
 	}
+	ask := s.node.Elsewhere()
+	if ask == nil {
+		return
+	}
+
+	var cause string
+	received := s.responses.input.bytes
+	s.seeking = true
+	s.offLoop(0, func(ctx context.Context) error {
+		cause = ask(ctx)
+		return nil
+	}, func(error) {
+		s.seeking = false
+		if s.responses.input.bytes == received {
+			s.endIfMoved(cause)
+		}
+	})
 }
 
-// endIfMoved ends the session if its node is elsewhere.
-func (s *session) endIfMoved() {
-	switch {
-	case s.node == nil || s.state != stateOpen || s.node.ctx.Err() == nil:
-	case s.seen.served:
+// endIfMoved ends the session unless cause is empty.
+func (s *session) endIfMoved(cause string) {
+	if cause == "" || s.state != stateOpen {
+		return
+	}
+	if suppressed, ok := s.endpoint.warnings.allow(); ok {
+		node, address := s.node.Node()
+		s.loop.server.log.Info("a node is no longer at the address of its sessions; they are closed, and their clients connect again",
+			"node", node, "address", address, "cause", cause, "sessions", 1, "suppressed", suppressed)
+	}
+
+	if s.seen.served {
 		s.close(reasonMoved)
-	default:
-		s.end(reasonMoved, nil) // with a reset: see milestones.served
+		return
 	}
+	s.end(reasonMoved, nil) // with a reset: see milestones.served
 }

@@ -167,12 +167,17 @@ func (s *session) tick() {
 		s.end(why, nil)
 		return
 	}
-	s.expireReplica()
-	s.endIfMoved()
+	s.expireDialogue()
+	if s.ending.spareErr != nil {
+		s.end(reasonDial, quietError{s.ending.spareErr})
+	}
 	if s.state != stateOpen {
 		return
 	}
-	s.failOverIfSilent()
+	if !s.reportHeard() {
+		s.failOverIfSilent()
+		s.seekNode()
+	}
 	if s.endpoint.route.expired(s.loop.now) {
 		s.end(reasonDrained, nil)
 		return

@@ -11,7 +11,6 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/replica"
 	"tiergate/rewrite"
-	"tiergate/rewrite/pendingupload"
 )
 
 // replicaTimeout is how long a follower's request may wait for lookups. It is far below the 30 s after which a
@@ -143,72 +142,12 @@ func (s *session) serveReplica(request *replica.ListOffsets, frame []byte) {
 	})
 }
 
-// followerWork is a call of the session's Follower that sends lookups. It runs off the loop.
-type followerWork struct {
-	// expire cancels the optional lookups.
-	expire context.CancelFunc
-	// waiting has a channel for each lookup without a response, the oldest first.
-	waiting []chan []byte
-}
-
-// respond takes the response to the oldest lookup.
-func (w *followerWork) respond(frame []byte) {
-	w.waiting[0] <- bytes.Clone(frame)
-	w.waiting = w.waiting[1:]
-}
-
-// workForFollower stalls the requests, runs work, and then finish on the loop. What finish returns goes to the
-// client. size is that of the follower's request.
+// workForFollower is converse for a call of the session's Follower.
 func (s *session) workForFollower(size int, work func(context.Context, replica.RoundTrip) error, finish func() ([]byte, error)) {
-	ctx, expire := context.WithCancel(s.ctx)
-	w, l := &followerWork{expire: expire}, s.loop
-	current := &lookup{follower: w, size: int64(size) * requestCost, began: l.now, heard: l.now}
-	s.lookup = current
-	s.requests.stall = stallLookup
-
-	send := func(ctx context.Context, frame []byte) ([]byte, error) {
-		response := make(chan []byte, 1)
-		l.post(func() {
-			l.guard(s, func() {
-				if s.state == stateOpen && s.lookup == current {
-					w.waiting = append(w.waiting, response)
-					s.sendLookup(pendingupload.Lookup{Key: codec.RequestKey(frame), Version: codec.RequestVersion(frame), Frame: frame})
-				}
-			})
-		})
-		select {
-		case frame := <-response:
-			return frame, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-s.ctx.Done():
-			return nil, s.ctx.Err()
-		}
-	}
-	var failed error
-	s.offLoop(0, func(context.Context) error {
-		defer expire()
-		failed = work(ctx, send)
-		return nil
-	}, func(err error) {
-		s.resume(err, func() ([]byte, error) {
-			s.lookups.abandoned += len(w.waiting)
-			s.lookup = nil
-			s.replica.size = s.replica.follower.Size()
-			if failed != nil || s.state != stateOpen {
-				return nil, failed
-			}
-			return finish()
-		})
+	s.converse(size, work, func() ([]byte, error) {
+		s.replica.size = s.replica.follower.Size()
+		return finish()
 	})
-}
-
-// expireReplica ends the lookups for a follower when they take too long. It is called at each tick.
-func (s *session) expireReplica() {
-	// The limit is at most half of LookupTimeout, because reaching LookupTimeout would close the session.
-	if l := s.lookup; l != nil && l.follower != nil && s.loop.now.Sub(l.began) >= min(replicaTimeout, s.opts().LookupTimeout/2) {
-		l.follower.expire()
-	}
 }
 
 // warnUnwatched logs, now and then, that a follower's Fetch cannot be looked into.

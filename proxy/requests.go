@@ -37,6 +37,10 @@ func (s requestHandler) open(head []byte) (part, error) {
 	if s.failover != nil && s.failover.awaits(e.key, head) {
 		return 0, errNeedMore
 	}
+	if s.node != nil && e.authenticated() && s.node.Doubted(s.loop.now) {
+		s.verifyNode()
+		return 0, errStalled
+	}
 	if e.key == apiVersionsKey || !s.requests.begun {
 		s.identify(head)
 	}

@@ -24,7 +24,10 @@ type responseHandler struct{ *session }
 
 // open matches the response with the oldest exchange.
 func (s responseHandler) open(head []byte) (part, error) {
-	s.failover = nil
+	if !s.responses.begun {
+		s.disarmFailover()
+		s.reportHeard()
+	}
 	e := s.exchanges.oldest()
 	if e != nil && e.maybe {
 		if err := s.responses.least(head, codec.ResponseFixedLen); err != nil {

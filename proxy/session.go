@@ -50,9 +50,14 @@ type session struct {
 	client, broker reactor.Conn
 	// brokerRefused is the result of NodeConn.Refused; it may be nil.
 	brokerRefused func()
-	// node is set if the broker connection is for one node, and failover while another broker may
-	// still take the place of a silent one.
-	node     *nodeRoute
+	// watched is set if the dialer wants to know how the broker behaves. reported is the number of the broker's bytes
+	// at the last report.
+	watched  watchedConn
+	reported uint64
+	// node is set if the broker connection is for one node, and seeking while seekNode works off the loop.
+	node    verifiableConn
+	seeking bool
+	// failover is set while another broker may still take the place of this one.
 	failover *failover
 	// requests flow from client to broker, responses the other way.
 	requests, responses flow
@@ -158,8 +163,11 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 		return
 	}
 	if s.state == stateDialing {
-		if e.Failed {
+		switch {
+		case e.Failed:
 			s.end(reasonClientClosed, nil)
+		case s.ending.spareErr != nil:
+			s.endIfClientKnown()
 		}
 		return
 	}

@@ -21,6 +21,8 @@ type closeState struct {
 	first *reactor.Conn
 	// protocolErr says why a peer's bytes are invalid. tlsErr says why a peer's TLS ended.
 	protocolErr, tlsErr error
+	// spareErr is set while a session at a spare port waits for its client.
+	spareErr error
 	// deadline is when the session is ended by force. The zero time means never.
 	deadline time.Time
 	// moved is how many bytes had been received or acknowledged at the last tick. linger uses it to detect progress.
@@ -36,15 +38,22 @@ var errBrokerReset = errors.New("connection reset")
 
 // resetEarly reports whether a read failed because the broker reset the connection before the session was served, as
 // happens when a broker is killed. The reset must be passed on, because the client would mistake an ordinary close at
-// this point for missing TLS or SASL.
+// this point for missing TLS or SASL. The close of a forwarder without a broker counts as such a reset.
 func (f *flow) resetEarly(err error) bool {
 	s := f.session
-	return f.sender == PeerBroker && !s.seen.served && s.state == stateOpen && errors.Is(err, syscall.ECONNRESET)
+	if f.sender != PeerBroker || s.seen.served || s.state != stateOpen {
+		return false
+	}
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, reactor.ErrClosed) && s.unanswered()
 }
 
 // fail ends the session after a protocol error in a flow. If the client sent the invalid bytes, its earlier requests
 // are still served, as a broker would serve them.
 func (s *session) fail(f *flow, err error) {
+	if errors.Is(err, errBrokerReset) && s.unanswered() {
+		s.closedAtOnce()
+		return
+	}
 	s.ending.protocolErr = err
 	switch why := reasonOf(err); {
 	case f.sender == PeerBroker && s.seen.served, s.state == stateClosing:
@@ -213,7 +222,6 @@ func (s *session) end(why reason, err error) {
 	}
 	s.state = stateEnded
 	s.cancel()
-	s.leaveNode()
 	if !s.seen.served && !why.refusal() && !errors.Is(err, errBrokerReset) {
 		// The client gets a reset only if it should try again, as it would with a broker that is down.
 		s.client.EndOnClose()

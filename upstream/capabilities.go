@@ -171,7 +171,7 @@ func (c *Cluster) fill(ctx context.Context, broker login.Requester, row *Capabil
 	defer cancel()
 	versions, err := c.requestVersions(ctx, broker)
 	switch {
-	case errors.Is(err, syscall.ECONNRESET):
+	case errors.Is(err, syscall.ECONNRESET) && !errors.As(err, new(brokerDialError)):
 		row.Err = fmt.Errorf("the broker reset the connection at the first request%s: %w", c.explainer().Lacking(), syscall.ECONNRESET)
 		return
 	case err != nil:

@@ -49,12 +49,15 @@ type Cluster struct {
 	system    *cache.Loading[string, codec.RemoteStorage] // one key: remoteStorageSystemEnable
 	wanted    chan struct{}                               // one element: refresh soon
 
+	evidence evidence
+
 	tieredReader *tieredReader // nil: Options.TieredOffsets are off
 
-	id         atomic.Pointer[string] // the cluster id in the last broker list
-	nextServer atomic.Uint32          // where the next DialBootstrap begins
-	refusedBy  atomic.Pointer[error]  // the last refresh, if it failed
-	countedAt  time.Time              // the last list that counts for brokers that are not in it; only loadBrokerList uses it
+	id         atomic.Pointer[string]    // the cluster id in the last broker list
+	nextServer atomic.Uint32             // where the next DialBootstrap begins
+	refusedBy  atomic.Pointer[error]     // the last refresh, if it failed
+	lostSince  atomic.Pointer[time.Time] // the first dial of an unknown node since a response last named brokers
+	countedAt  time.Time                 // the last list that counts for brokers that are not in it; only loadBrokerList uses it
 
 	startOnce sync.Once
 	closeOnce sync.Once
@@ -93,6 +96,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	}
 	// A request may be tried on a second broker when the first lets it time out.
 	bounds := cache.Options{MaxEntries: 2, LoadTimeout: 2 * opts.RequestTimeout, Now: now}
+	c.evidence = newEvidence(c)
 	c.lists = cache.NewLoading(c.loadBrokerList, bounds)
 	c.system = cache.NewLoading(c.loadRemoteStorageSystem, bounds)
 	bounds.MaxEntries = opts.MaxTopics
@@ -135,6 +139,7 @@ func (c *Cluster) Close() {
 		c.stop()
 		c.routes.unshare(c)
 		c.client.Close() // first: it ends the requests that the loads wait for
+		c.evidence.close()
 		c.lists.Close()
 		c.statuses.Close()
 		c.system.Close()
@@ -153,23 +158,25 @@ func (c *Cluster) Nodes() []codec.Node { return c.nodes.Snapshot() }
 // is ignored.
 func (c *Cluster) ObserveNodes(named ...codec.Node) {
 	if c.nodes.Observe(named...) {
-		c.routes.mapChanged()
+		c.routes.changes.Add(1)
 	}
-	c.routes.named(named)
+	if c.lostSince.Load() != nil && len(named) > 0 {
+		c.lostSince.Store(nil)
+	}
 }
 
 // syncNodes gives the node map a whole broker list, and reports whether the map has changed.
 func (c *Cluster) syncNodes(live []codec.Node, counts int) bool {
 	changed := c.nodes.Sync(live, counts)
 	if changed {
-		c.routes.mapChanged()
+		c.routes.changes.Add(1)
 	}
-	c.routes.named(live)
+	c.lostSince.Store(nil)
 	return changed
 }
 
-// Ready returns nil if a broker was reached within the last two refresh intervals: a connection was opened, or a
-// broker responded to the service client. Otherwise the error says for how long no broker was reached, and why.
+// Ready returns nil if a broker was reached within the last two refresh intervals: it has responded to a
+// session or to the service client. Otherwise the error says for how long no broker was reached, and why.
 // Ready never blocks.
 func (c *Cluster) Ready() error {
 	at := c.dialer.reachedAt.Load()

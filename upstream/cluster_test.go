@@ -80,6 +80,8 @@ func TestReadyForTwoRefreshIntervals(t *testing.T) {
 	c := newTestCluster(t, Options{BootstrapServers: []string{live.Addr().String()}, MetadataRefresh: 30 * time.Second}, clock.now)
 	conn, err := c.DialAddress(testContext(t), live.Addr().String())
 	connect(t, conn, err)
+	wantText(t, c.Ready(), "no broker was reached yet")
+	conn.(*sessionConn).Heard()
 	clock.pass(time.Minute)
 	if err := c.Ready(); err != nil {
 		t.Fatalf("not ready after two refresh intervals: %v", err)

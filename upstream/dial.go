@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +21,9 @@ const (
 	maxStandIns = 3
 	// maxListed is the largest number of node ids that an error lists.
 	maxListed = 20
+	// guessAfter is how long clients of unknown nodes are refused while tiergate cannot read the broker list. Most
+	// clients turn to the bootstrap port meanwhile, and their responses fill the node map.
+	guessAfter = 2 * time.Second
 )
 
 // DialBootstrap opens a connection to any of the bootstrap servers. Each call starts with the next server in the
@@ -42,20 +44,7 @@ func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
 		return nil, fmt.Errorf("no bootstrap server can be reached: %w", listed(errs))
 	}
 	c.dialer.prefer.reached(servers, winner)
-	if broker, ok := conn.(*brokerConn); ok && (len(servers) > 1 || broker.otherIPs) {
-		broker.silent = c.onSilence(servers[winner], broker.ip)
-	}
-	return conn, nil
-}
-
-// onSilence returns the function that has later dials avoid a server, both its name and its IP address.
-func (c *Cluster) onSilence(address string, ip netip.Addr) func() {
-	_, port, _ := splitAddress(address) // it has been dialed
-	resolved := netip.AddrPortFrom(ip, port).String()
-	return func() {
-		c.dialer.prefer.silent(address)
-		c.dialer.prefer.silent(resolved)
-	}
+	return bootstrapConn{c.forSession(conn)}, nil
 }
 
 // firstBrokers returns the bootstrap servers, followed by a few current brokers of the cluster, because over the
@@ -104,13 +93,20 @@ func (c *Cluster) missingAddresses() map[string]bool {
 // if the node has moved. If the node moves during a dial, DialNode stops waiting for the old address.
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 	node, known := c.nodes.Get(nodeID)
+	if lost := c.lostSince.Load(); !known && lost != nil && c.now().Sub(*lost) >= guessAfter {
+		return c.guessNode(ctx, nodeID)
+	}
 	if !known {
+		began := c.now()
 		err := c.BrokerList(ctx)
 		if node, known = c.nodes.Get(nodeID); !known {
+			if err != nil {
+				c.lostSince.CompareAndSwap(nil, &began)
+			}
 			if err != nil && !calledOff(ctx) { // else there is no such broker: a spare port is being checked
 				c.metrics.nodeFailed(nodeID)
 			}
-			return nil, c.unknownNode(nodeID, err)
+			return nil, unknownNodeError{c.unknownNode(nodeID, err)}
 		}
 	}
 	conn, err := c.dialUntilMoved(ctx, node)
@@ -118,6 +114,12 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 		if now, moved := c.movedTo(ctx, node); moved {
 			node = now
 			conn, err = c.dialUntilMoved(ctx, node)
+		}
+	}
+	if last, ok := c.routes.lastReached.Peek(nodeID); err != nil && ok && last != node.Address() {
+		// One stale response may have put an old address into the map.
+		if conn, err := c.dialer.dial(ctx, last, targetNode); err == nil {
+			return c.asGuess(c.forSession(conn), nodeID), nil
 		}
 	}
 	if err != nil && calledOff(ctx) {
@@ -129,14 +131,43 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 		if n := c.nodes.Missed(nodeID); n > 0 {
 			return nil, fmt.Errorf("node %d: %w; it is down or was removed: the cluster's last %s", nodeID, err, without(n))
 		}
+		if missing, ok := errors.AsType[*net.DNSError](err); ok && missing.IsNotFound {
+			return nil, fmt.Errorf("node %d: %w; if this machine reaches the broker at another address, "+
+				"name that in upstream.connect_to, or with --connect-to %s=HOST:PORT", nodeID, err, node.Address())
+		}
 		return nil, fmt.Errorf("node %d: %w", nodeID, err)
 	}
-	if broker, ok := conn.(*brokerConn); ok {
-		broker.refused = func() { c.metrics.nodeFailed(nodeID) }
-		way := route{nodeID: nodeID, address: node.Address(), ip: broker.ip}
-		broker.join = func() (context.Context, func()) { return c.routes.join(way) }
+	c.routes.lastReached.Add(nodeID, node.Address())
+	return c.forNode(c.forSession(conn), nodeID), nil
+}
+
+func (c *Cluster) forNode(conn *sessionConn, nodeID int32) *nodeConn {
+	conn.refused = func() { c.metrics.nodeFailed(nodeID) }
+	now := time.Now()
+	n := &nodeConn{sessionConn: conn, nodeID: nodeID, opened: now, nextLook: now.Add(minLookInterval)}
+	n.news.Store(true) // The node map may have changed during the dial.
+	return n
+}
+
+// guessNode dials any broker in place of a node whose address is unknown. Some clients never return to the bootstrap
+// port, and tiergate may have no login of its own. So the session reads the broker list once its client has logged
+// in, and before it forwards a request: see nodeConn.Verify.
+func (c *Cluster) guessNode(ctx context.Context, nodeID int32) (net.Conn, error) {
+	conn, err := c.DialBootstrap(ctx)
+	if err != nil {
+		if !calledOff(ctx) {
+			c.metrics.nodeFailed(nodeID)
+		}
+		return nil, unknownNodeError{c.unknownNode(nodeID, err)}
 	}
-	return conn, nil
+	return c.asGuess(conn.(bootstrapConn).sessionConn, nodeID), nil
+}
+
+// asGuess is forNode for a connection that gets no request until its broker has confirmed that it is the node.
+func (c *Cluster) asGuess(conn *sessionConn, nodeID int32) *nodeConn {
+	n := c.forNode(conn, nodeID)
+	n.guessed = true
+	return n
 }
 
 // dialUntilMoved dials a node, and gives up as soon as the node map has another address for it. The
@@ -150,22 +181,17 @@ func (c *Cluster) dialUntilMoved(ctx context.Context, node codec.Node) (net.Conn
 		c.awaitMove(ctx, node)
 	})
 	defer watch.Stop()
-	conn, err := c.dialer.dial(ctx, node.Address(), targetNode)
-	if err != nil && ctx.Err() == nil {
-		c.routes.unreachable(node.Address())
-	}
-	return conn, err
+	return c.dialer.dial(ctx, node.Address(), targetNode)
 }
 
 // awaitMove returns when the node map has another address for a node, or when ctx ends.
 func (c *Cluster) awaitMove(ctx context.Context, node codec.Node) {
 	for {
-		changed := c.routes.nextChange()
 		if now, known := c.nodes.Get(node.NodeID); known && now.Address() != node.Address() {
 			return
 		}
 		select {
-		case <-changed:
+		case <-time.After(recheckEvery):
 		case <-ctx.Done():
 			return
 		}
@@ -217,7 +243,11 @@ func (c *Cluster) unknownNode(nodeID int32, refreshed error) error {
 
 // DialAddress opens a connection to one address, host:port.
 func (c *Cluster) DialAddress(ctx context.Context, address string) (net.Conn, error) {
-	return c.dialer.dial(ctx, address, targetAddress)
+	conn, err := c.dialer.dial(ctx, address, targetAddress)
+	if err != nil {
+		return nil, err
+	}
+	return c.forSession(conn), nil
 }
 
 // rotate returns a copy of list that starts at its element n modulo its length.

@@ -32,6 +32,14 @@ type ownAddressError struct{}
 
 func (ownAddressError) Error() string { return "tiergate itself listens on this address" }
 
+// unknownNodeError is a dial of a node that the node map lacks.
+type unknownNodeError struct{ error }
+
+func (e unknownNodeError) Unwrap() error { return e.error }
+
+// SparePort tells package proxy that the client may only be a health check of a port without a broker.
+func (unknownNodeError) SparePort() {}
+
 // DialError is in the tree of the error of a failed dial.
 type DialError interface {
 	error

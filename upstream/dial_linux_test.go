@@ -18,7 +18,7 @@ func TestDialedSocketOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	raw, err := conn.(*brokerConn).SyscallConn()
+	raw, err := conn.(bootstrapConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/time/rate"
 
 	"tiergate/internal/tcp"
 )
@@ -30,6 +30,14 @@ const (
 	maxAddresses = 16
 )
 
+// extraConnections is the budget of the whole process for connections that no client has opened itself: probes, and
+// second attempts inside a session. It keeps tiergate from adding much load to brokers that are in trouble.
+var extraConnections = rate.NewLimiter(50, 50)
+
+// parallelCost is what an attempt takes from that budget if an earlier one may still succeed. In a burst of clients,
+// attempts are slow because this machine is busy, and more of them would not help.
+const parallelCost = 10
+
 // dialer opens connections to addresses, and remembers which ones fail. It knows nothing of
 // node ids. Safe for concurrent use.
 type dialer struct {
@@ -42,7 +50,7 @@ type dialer struct {
 	reachedAt  atomic.Pointer[time.Time] // when a broker was last reached
 }
 
-// reached notes that a broker has accepted a connection, or has responded.
+// reached notes that a broker has sent bytes. A port that only accepts connections may be a forwarder.
 func (d *dialer) reached() {
 	now := d.now()
 	d.reachedAt.Store(&now)
@@ -50,37 +58,42 @@ func (d *dialer) reached() {
 
 // dial opens a connection to an address, counts it and remembers a failure.
 func (d *dialer) dial(ctx context.Context, address string, target dialTarget) (net.Conn, error) {
-	host, port, err := splitAddress(address)
-	if err != nil {
+	if _, _, err := splitAddress(address); err != nil {
 		return nil, fmt.Errorf("dial %w", err)
 	}
 	conn, result, err := d.failed.guard(ctx, address, func() (net.Conn, error) {
-		return d.dialHost(ctx, host, port, d.opts.Own)
+		return d.dialHost(ctx, address, d.opts.Own)
 	})
 	d.dials.WithLabelValues(string(target), string(result)).Inc()
-	if err != nil {
-		return nil, err
-	}
-	if d.opts.TLS == nil {
-		d.reached() // with TLS, a port that takes connections is no broker yet
-	}
-	return conn, nil
+	return conn, err
 }
 
-// dialHost resolves host and tries its addresses.
-func (d *dialer) dialHost(ctx context.Context, host string, port uint16, own Own) (net.Conn, error) {
-	address := net.JoinHostPort(host, strconv.Itoa(int(port)))
-	ips, err := d.lookup(ctx, host)
+// dialRoute opens a connection without resolving the address again.
+func (d *dialer) dialRoute(ctx context.Context, way route) (net.Conn, error) {
+	return d.dialResolved(ctx, way, d.opts.Own)
+}
+
+// dialExtra is dialRoute within the budget of extraConnections.
+func (d *dialer) dialExtra(ctx context.Context, way route) (net.Conn, error) {
+	if err := extraConnections.Wait(ctx); err != nil {
+		return nil, err
+	}
+	return d.dialRoute(ctx, way)
+}
+
+// dialHost resolves an address and tries the results.
+func (d *dialer) dialHost(ctx context.Context, address string, own Own) (net.Conn, error) {
+	resolved, err := d.resolve(ctx, address)
 	if err != nil {
 		return nil, &dialError{address: address, tried: []attempt{{address, err}}}
 	}
-	addresses := make([]string, len(ips))
-	for i, ip := range ips {
-		addresses[i] = netip.AddrPortFrom(ip, port).String()
+	addresses := make([]string, len(resolved))
+	for i, at := range resolved {
+		addresses[i] = at.String()
 	}
 	addresses = d.prefer.order(addresses)
 	conn, winner, errs := race(ctx, len(addresses), func(ctx context.Context, i int) (net.Conn, error) {
-		conn, err := d.dialResolved(ctx, host, addresses[i], own)
+		conn, err := d.dialResolved(ctx, route{address: address, at: netip.MustParseAddrPort(addresses[i])}, own)
 		if errors.As(err, new(ownAddressError)) && d.selfDialed.first(address) {
 			d.opts.Logger.Warn("a broker's address is one that tiergate itself listens on: "+
 				"it is not dialed, since that would lead back to tiergate without end; "+
@@ -90,10 +103,6 @@ func (d *dialer) dialHost(ctx context.Context, host string, port uint16, own Own
 	})
 	if conn != nil {
 		d.prefer.reached(addresses, winner)
-		if broker, ok := conn.(*brokerConn); ok {
-			broker.ip = netip.MustParseAddrPort(addresses[winner]).Addr()
-			broker.otherIPs = len(addresses) > 1
-		}
 		return conn, nil
 	}
 	failed := &dialError{address: address}
@@ -105,26 +114,41 @@ func (d *dialer) dialHost(ctx context.Context, host string, port uint16, own Own
 	return nil, failed
 }
 
-// dialResolved opens a connection to one address that host has, or to the broker behind it
+// dialResolved opens a connection to one resolved address, or to the broker behind it
 // where the address is this process's own.
-func (d *dialer) dialResolved(ctx context.Context, host, address string, own Own) (net.Conn, error) {
-	switch route, is := own(netip.MustParseAddrPort(address)); {
-	case is && route == "":
+func (d *dialer) dialResolved(ctx context.Context, way route, own Own) (net.Conn, error) {
+	switch behind, is := own(way.at); {
+	case is && behind == "":
 		return nil, ownAddressError{}
 	case is:
-		host, port, err := splitAddress(route)
-		if err != nil {
-			return nil, err
+		conn, err := d.dialHost(ctx, behind, own.withoutRoutes)
+		if err == nil {
+			conn.(*brokerConn).route = way
 		}
-		return d.dialHost(ctx, host, port, own.withoutRoutes)
+		return conn, err
 	}
 	// Package net sets TCP_NODELAY by default.
 	tcpDialer := net.Dialer{Control: d.opts.Control, Timeout: d.opts.DialTimeout, KeepAliveConfig: tcp.KeepAlive()}
-	conn, err := tcpDialer.DialContext(ctx, "tcp", address)
-	if socket, ok := conn.(*net.TCPConn); ok {
-		return &brokerConn{TCPConn: socket, serverName: host}, nil
+	conn, err := tcpDialer.DialContext(ctx, "tcp", way.at.String())
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	host, _, _ := net.SplitHostPort(way.address) // It has been resolved.
+	return &brokerConn{TCPConn: conn.(*net.TCPConn), serverName: host, route: way}, nil
+}
+
+// resolve returns where an address leads, by Options.ConnectTo and Options.LookupHost.
+func (d *dialer) resolve(ctx context.Context, address string) ([]netip.AddrPort, error) {
+	host, port, err := splitAddress(d.opts.ConnectTo(address))
+	if err != nil {
+		return nil, err
+	}
+	ips, err := d.lookup(ctx, host)
+	resolved := make([]netip.AddrPort, len(ips))
+	for i, ip := range ips {
+		resolved[i] = netip.AddrPortFrom(ip, port)
+	}
+	return resolved, err
 }
 
 // lookup returns at least one and at most maxAddresses addresses, or an error.
@@ -180,7 +204,7 @@ func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.
 			if o.err == nil {
 				go func() { // called off, yet one may have won too
 					for range began - ended {
-						if late := <-outcomes; late.err == nil {
+						if late := <-outcomes; late.conn != nil {
 							_ = late.conn.Close()
 						}
 					}
@@ -189,6 +213,10 @@ func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.
 			}
 			errs[o.i] = o.err
 		case <-timer.C:
+			if began < n && !extraConnections.AllowN(time.Now(), parallelCost) {
+				timer.Reset(fallbackDelay)
+				continue
+			}
 		}
 		if began < n && ctx.Err() == nil {
 			begin()

@@ -68,6 +68,9 @@ type Options struct {
 	// LookupHost finds the addresses of a host name, in the order to try them. Only
 	// the first 16 are tried. Default: the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
+	// ConnectTo returns the host:port to dial in place of a broker's address, as for a port forward. TLS still
+	// verifies the original host. Default: the address itself.
+	ConnectTo func(address string) string
 	// Own says what this process listens on itself. Default: nothing.
 	Own Own
 	// Logger gets one line when the cluster can be reached or no longer can, when the
@@ -108,6 +111,9 @@ func (o Options) withDefaults() (Options, error) {
 		o.LookupHost = func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		}
+	}
+	if o.ConnectTo == nil {
+		o.ConnectTo = func(address string) string { return address }
 	}
 	if o.Own == nil {
 		o.Own = func(netip.AddrPort) (string, bool) { return "", false }

@@ -58,11 +58,11 @@ func (p *preference) reached(ordered []string, winner int) {
 	}
 }
 
-// silent is given an address that connects, but whose broker does not respond.
-func (p *preference) silent(address string) {
+// avoid is given a route that connects, but whose broker does not respond.
+func (p *preference) avoid(way route) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tryLast([]string{address})
+	p.tryLast([]string{way.address, way.at.String()})
 }
 
 // tryLast needs p.mu.

@@ -6,10 +6,12 @@ package upstream
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"time"
 
+	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
 )
 
@@ -48,7 +50,7 @@ type brokerConn struct {
 	*net.TCPConn
 	serverName string
 	refused    func()
-	origin
+	route
 }
 
 func (c *brokerConn) ServerName() string { return c.serverName }
@@ -59,6 +61,8 @@ func (c *brokerConn) Refused() func()    { return c.refused }
 func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.HandshakeTimeout)
 	defer cancel()
+	broker := conn.(*brokerConn)
+	conn = d.unconfirmed(broker)
 	if err := sendPreamble(ctx, conn, d.opts.Preamble); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: %w", address, err)
@@ -66,16 +70,15 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net
 	if d.opts.TLS == nil {
 		return conn, nil
 	}
-	name := ""
-	if named, ok := conn.(*brokerConn); ok {
-		name = named.serverName
-	}
-	secured := tls.Client(conn, d.opts.TLS(name))
+	secured := tls.Client(conn, d.opts.TLS(broker.serverName))
 	// The successful dial has just cleared the failures of this address. So a TLS failure is recorded under a
 	// separate key, where it shows in error messages but blocks no dial.
 	note := address + " TLS"
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
+		if refused, ok := errors.AsType[brokerDialError](err); ok {
+			return nil, refused.Err
+		}
 		err = fmt.Errorf("%s: TLS handshake: %w", address, d.opts.Explain(err))
 		d.failed.remember(note, err)
 		return nil, err
@@ -83,6 +86,37 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net
 	d.failed.forget(note)
 	d.reached()
 	return secured, nil
+}
+
+// unconfirmed makes a connection that is closed without a response count like one that was refused.
+func (d *dialer) unconfirmed(conn *brokerConn) net.Conn {
+	note := conn.address + " closed" // Like a TLS failure, it blocks no dial.
+	confirmed := func() {
+		d.failed.forget(note)
+		if d.opts.TLS == nil {
+			d.reached()
+		}
+	}
+	refused := func(err error) error {
+		err = fmt.Errorf("%s: %w", conn.address, err)
+		switch {
+		case d.reachedAt.Load() != nil: // The settings have worked.
+		case d.opts.TLS == nil:
+			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, d.opts.Names.TLS)
+		default:
+			err = fmt.Errorf("%w; if the broker is running, it may have no TLS on this port", err)
+		}
+		d.failed.remember(note, err)
+		d.prefer.avoid(conn.route)
+		return brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: err}}
+	}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: confirmed, Refused: refused}
+}
+
+// isTLSAlert reports whether the peer has ended TLS with an alert.
+func isTLSAlert(err error) bool {
+	remote, ok := errors.AsType[*net.OpError](err)
+	return ok && remote.Op == "remote error"
 }
 
 func sendPreamble(ctx context.Context, conn net.Conn, preamble []byte) error {

@@ -233,7 +233,8 @@ func TestServiceClientRefused(t *testing.T) {
 		},
 		{
 			"plaintext to a TLS port", tlsPort,
-			"the broker closed the connection at the first request; it may require TLS (upstream.tls) or SASL (upstream.sasl): EOF",
+			tlsPort + ": the connection was accepted and then closed without a response, as by a load balancer or port forward " +
+				"whose broker is down; if the broker is running, it may require TLS (upstream.tls)",
 			Security{},
 			"",
 		},

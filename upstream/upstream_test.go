@@ -330,7 +330,7 @@ func connect(t *testing.T, conn net.Conn, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := conn.(*brokerConn); !ok {
+	if _, ok := conn.(interface{ SetNoDelay(bool) error }); !ok {
 		t.Fatalf("dial returned a %T, want one that embeds a *net.TCPConn", conn)
 	}
 	_ = conn.Close()

@@ -177,27 +177,18 @@ func TestUpgradeWithoutBrokers(t *testing.T) {
 // upstream.sasl at brokers that require it.
 func TestUpgradeWithoutBrokerList(t *testing.T) {
 	t.Parallel()
-	broker, err := net.Listen("tcp", "127.0.0.1:0")
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer broker.Close()
-	go func() {
-		for {
-			c, err := broker.Accept()
-			if err != nil {
-				return
-			}
-			c.Close()
-		}
-	}()
 	prepared := newServing(t)
 	text, err := os.ReadFile(prepared.file())
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, listeners, _ := strings.Cut(string(text), "listeners:")
-	text = fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners:%s", broker.Addr(), listeners)
+	text = fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners:%s", broker.ListenAddrs()[0], listeners)
 	if err := os.WriteFile(prepared.file(), text, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -288,7 +288,9 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 	good, expired := issue(t, ca, loopback("kafka")), authority.Leaf{Name: "kafka", Hosts: []string{"127.0.0.1"}, NotBefore: past, NotAfter: past.AddDate(1, 0, 0)}
 	file := map[string][]byte{"ca.pem": ca.PEM()}
 	const block = "  tls: {ca_file: ca.pem}\n"
-	const plainFirst = "the broker closed the connection at the first request; it may require TLS (upstream.tls) or SASL (upstream.sasl): EOF"
+	const closed = "BROKER: the connection was accepted and then closed without a response, " +
+		"as by a load balancer or port forward whose broker is down; if the broker is running, it may "
+	const plainFirst = closed + "require TLS (upstream.tls)"
 	for _, c := range []struct {
 		name     string
 		broker   *authority.Pair
@@ -314,7 +316,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 		},
 		{
 			"TLS to a plaintext port", nil, block,
-			"the broker closed the connection during the handshake, as one does that speaks no TLS on this port",
+			"the broker closed the connection during the handshake, as a load balancer or port forward does whose broker is down, or a broker that speaks no TLS on this port",
 		},
 		{"plaintext to a TLS port", &good, "", plainFirst},
 	} {
@@ -342,7 +344,11 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 				g.wantWarnings(t, service+c.want+`"`)
 				return
 			}
-			g.wantWarnings(t, service+`BROKER: TLS handshake: `+c.want+`"`, session+`BROKER: TLS handshake: `+c.want+`" suppressed=0`)
+			own := "BROKER: TLS handshake: " + c.want
+			if c.broker == nil {
+				own = closed + "have no TLS on this port"
+			}
+			g.wantWarnings(t, service+own+`"`, session+`BROKER: TLS handshake: `+c.want+`" suppressed=0`)
 		})
 	}
 }
