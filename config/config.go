@@ -82,6 +82,8 @@ type Upstream struct {
 	MetadataRefresh Duration `yaml:"metadata_refresh"`
 	// Hosts are names of brokers that are resolved without DNS, in the order of the file.
 	Hosts Hosts `yaml:"hosts"`
+	// ConnectTo has the brokers that are dialed at another host and port than they advertise.
+	ConnectTo ConnectTo `yaml:"connect_to"`
 	// TLS applies to the connections of sessions and of the service client; nil is
 	// plaintext.
 	TLS *UpstreamTLS `yaml:"tls"`

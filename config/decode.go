@@ -104,6 +104,8 @@ func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 		*target = d.nodeAddresses(path, entries(nodePath))
 	case *Hosts:
 		*target = d.hosts(path, entries(hostPath))
+	case *ConnectTo:
+		*target = d.connectTo(path, entries(routePath))
 	case *File:
 		return d.fileList(path, n, target)
 	case *HostPatterns:
@@ -173,6 +175,8 @@ func wanted(target any) string {
 		return `a mapping of node id to address, e.g. {0: "kafka-0.example.com:9092"}, or to {bind: "0.0.0.0:9200", advertised: "kafka-0.example.com:9092"}`
 	case *Hosts:
 		return `a mapping of host name to IP address, e.g. {kafka-0.internal: "10.0.0.10"}, or to a list of them`
+	case *ConnectTo:
+		return `a mapping of advertised address to the address to dial, e.g. {"kafka-0:9092": "127.0.0.1:19092"}`
 	case *[]HostPort:
 		return `a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`
 	case *[]IPAddress:

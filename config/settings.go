@@ -5,6 +5,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net/url"
 	"reflect"
 	"slices"
@@ -71,6 +72,13 @@ func (s *settings) value(path string, v, defaults reflect.Value) {
 			}
 			s.add(key+".bind", bind)
 			s.add(key+".advertised", advertised)
+		}
+		return
+	case ConnectTo:
+		byText := func(a, b HostPort) int { return strings.Compare(a.String(), b.String()) }
+		for _, from := range slices.SortedFunc(maps.Keys(list), byText) {
+			key := routePath(path, from.String())
+			s.add(key, s.text(key+".broker", list[from]))
 		}
 		return
 	case Hosts:

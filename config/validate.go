@@ -254,6 +254,9 @@ func (d *decoder) loops(c *Config, binds []bind, bound boundPorts) {
 		}
 		for i, a := range at.Upstream.BootstrapServers {
 			path := fmt.Sprintf("%s[%d]", strictyaml.Join(at.path, "upstream.bootstrap_servers"), i)
+			if to, mapped := at.Upstream.ConnectTo[a]; mapped {
+				a = to
+			}
 			check(path, a)
 			for _, addr := range hosts[hostKey(a.Host)] {
 				check(path, HostPort{Host: addr.String(), Port: a.Port})

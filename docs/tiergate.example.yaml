@@ -16,6 +16,9 @@ upstream:
   #   hosts:
   #     kafka-0.internal: "10.0.0.10"
   #     kafka-1.internal: ["10.0.0.11", "2001:db8::11"]
+  # Brokers that are reached at another host and port than they advertise.
+  #   connect_to:
+  #     "kafka-2.internal:9092": "127.0.0.1:19092"
   # TLS to brokers. tls: {} is enough if a public CA signs their certificates.
   # File names are relative to the directory of this file.
   # tls:

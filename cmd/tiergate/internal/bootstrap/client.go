@@ -9,8 +9,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,9 +25,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/cmd/tiergate/internal/clusters"
+	"tiergate/config"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/lockout"
 	"tiergate/internal/program"
+	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
 )
 
@@ -40,13 +44,16 @@ const (
 // Client is a Kafka client for the brokers of a command line.
 type Client struct {
 	*kgo.Client
-	servers []string
-	flags   login.Flags
-	login   login.Login
+	servers   []string
+	flags     login.Flags
+	login     login.Login
+	connectTo config.ConnectTo
 	// Note says which keys of a properties file are ignored, or is empty.
 	Note string
 
-	refused sync.Map // the last error of each address that could not be dialed
+	// responded is set once any broker has sent a byte.
+	responded atomic.Bool
+	refused   sync.Map // the last error of each address that could not be dialed
 	// onlyAsJava records that a broker's certificate has the host name in a form that Java accepts and a configuration
 	// does not.
 	onlyAsJava atomic.Bool
@@ -56,6 +63,7 @@ type Client struct {
 type Options struct {
 	ClientID, Software string
 	Timeout            time.Duration
+	Forwards           Forwards
 }
 
 // Open returns a client that has not connected yet. The caller closes it. It reads the files of the
@@ -64,6 +72,9 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 	c := &Client{flags: flags}
 	if c.servers, err = parse.Brokers(servers...); err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
+	}
+	if c.connectTo, err = o.Forwards.mapping(); err != nil {
+		return nil, err
 	}
 	reading, cancel := context.WithTimeout(ctx, max(o.Timeout, minReadTime))
 	defer cancel()
@@ -92,7 +103,7 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 // loginOptions returns the options for TLS and SASL. A command that continues after errors, such as
 // offsets --watch, must not send a refused secret in every round.
 func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
-	dial := (&net.Dialer{Timeout: dialTime}).DialContext
+	dial := c.dialTCP
 	if c.login.TLS != nil {
 		dial = c.dialTLS
 	}
@@ -118,16 +129,45 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 	return []kgo.Opt{kgo.Dialer(guarded), kgo.SASL(mechanism)}, nil
 }
 
+// dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
+func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
+	if name, ok := errors.AsType[*net.DNSError](err); ok && name.IsNotFound && !slices.Contains(c.servers, address) {
+		return nil, fmt.Errorf("%w; %s", err, connectToRemedy(address))
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	refused := func(err error) error {
+		if !c.responded.Load() && c.login.TLS == nil { // For the opposite mistake, see wrongProtocol.
+			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.flags.Names().TLS)
+		}
+		return err
+	}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}, nil
+}
+
 // dialTLS checks the broker's name as Java does.
 func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	defer cancel()
+	conn, err := c.dialTCP(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+
 	host, _, _ := net.SplitHostPort(address)
-	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTime}, Config: c.login.TLS.ConfigFor(host)}
-	conn, err := dialer.DialContext(ctx, network, address)
-	if secured, ok := conn.(*tls.Conn); ok && !c.login.TLS.AnyHost && !c.login.TLS.Insecure &&
-		secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
+	secured := tls.Client(conn, c.login.TLS.ConfigFor(host))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	verifiesHost := !c.login.TLS.AnyHost && !c.login.TLS.Insecure
+	if verifiesHost && secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
 		c.onlyAsJava.Store(true)
 	}
-	return conn, err
+	return secured, nil
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/config"
+	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
@@ -33,6 +36,7 @@ const (
 // Flags are the command-line flags that name a cluster.
 type Flags struct {
 	BootstrapServers []string `short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers of the cluster. With this flag, no configuration file is needed."`
+	Forwards         `embed:""`
 	login.Flags      `embed:"" group:"Connecting with TLS and SASL, with --bootstrap-servers"`
 }
 
@@ -41,9 +45,10 @@ type UnreachableError struct{ error }
 
 // Cluster holds what was discovered about a cluster, so that a configuration can be generated for it.
 type Cluster struct {
-	servers []string
-	flags   login.Flags
-	login   login.Login
+	servers   []string
+	flags     login.Flags
+	login     login.Login
+	connectTo config.ConnectTo
 	// nodes are the ids of the brokers, sorted.
 	nodes []int32
 	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
@@ -55,7 +60,7 @@ type Cluster struct {
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
-	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime})
+	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +78,7 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	if err != nil {
 		return nil, UnreachableError{client.Explain(fmt.Errorf("no broker can be reached: %w", err))}
 	}
-	c := &Cluster{servers: client.servers, flags: f.Flags, login: client.login}
+	c := &Cluster{servers: client.servers, flags: f.Flags, login: client.login, connectTo: client.connectTo}
 	for _, b := range resp.Brokers {
 		if b.NodeID >= 0 {
 			c.nodes = append(c.nodes, b.NodeID)
@@ -84,7 +89,23 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	}
 	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
 	c.onlyAsJava = client.onlyAsJava.Load()
+	client.noteUnreachable(lookup.Brokers(resp), notes)
 	return c, nil
+}
+
+// noteUnreachable names the first broker that could not be dialed at its advertised address. Behind a port forward,
+// only the bootstrap address works, and clients would see nothing but resets.
+func (c *Client) noteUnreachable(brokers []codec.Node, notes io.Writer) {
+	for _, b := range brokers {
+		last, _ := c.refused.Load(b.Address())
+		err, _ := last.(error)
+		if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+			note := fmt.Sprintf("node %d cannot be reached at its advertised address (%v); %s",
+				b.NodeID, failed.Err, connectToRemedy(b.Address()))
+			fmt.Fprintln(notes, "note:", program.Printable(note))
+			return
+		}
+	}
 }
 
 // anyWithoutTieredOffsets reports whether any broker has tiered storage but does not support ListOffsets -5. A broker

@@ -7,19 +7,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/input/textfile"
+	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
 )
 
@@ -33,7 +32,7 @@ const probeTime = 5 * time.Second
 // wrongProtocol explains a connection that a port without TLS has closed, because the login has TLS or
 // lacks SASL. It returns nil for other errors.
 func (c *Client) wrongProtocol(err error) error {
-	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	closed := tcp.ClosedByPeer(err) || errors.Is(err, tcp.ErrClosedAtOnce)
 	if !closed || c.login.TLS == nil && c.login.SASL != nil {
 		return nil
 	}
@@ -79,7 +78,7 @@ func (c *Client) wrongProtocol(err error) error {
 func (c *Client) probePlaintext() (server string, mechanisms []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.servers...), kgo.ClientID("tiergate"), kgo.DisableClientMetrics())
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.servers...), kgo.Dialer(c.dialTCP), kgo.ClientID("tiergate"), kgo.DisableClientMetrics())
 	if err != nil {
 		return "", nil
 	}

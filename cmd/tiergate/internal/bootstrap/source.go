@@ -35,7 +35,7 @@ func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
 		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
 	case s.File == "" && len(s.BootstrapServers) == 0:
 		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-server HOST:PORT)")
-	case s.File != "" && (len(s.BootstrapServers) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
+	case s.File != "" && (len(s.BootstrapServers) > 0 || len(s.ConnectTo) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
 	}
 	return s, nil

@@ -68,7 +68,7 @@ func (b Cluster) problems() []string {
 		}
 		if errors.Is(r.RemoteStorageErr, kerr.InvalidRequest) { // of a request for the config of this node id
 			list = append(list, name+" is another broker: its address leads to one with a different node id; check DNS, upstream.hosts, "+
-				"and load balancers in front of the brokers")
+				"upstream.connect_to, upstream.tls.server_name, and load balancers in front of the brokers")
 		}
 		if first, ok := named[r.Address()]; ok {
 			list = append(list,
@@ -77,7 +77,7 @@ func (b Cluster) problems() []string {
 		}
 		named[r.Address()] = name
 	}
-	list = append(list, b.identityProblems()...)
+	list = slices.Concat(list, b.indistinct, b.identityProblems())
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {

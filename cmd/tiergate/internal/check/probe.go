@@ -55,6 +55,8 @@ type Cluster struct {
 	denied bool
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
+	// indistinct names brokers whose connections cannot be told apart.
+	indistinct []string
 	// monitor are the notes on the upload monitor.
 	monitor []string
 	// risks are the ways in which __remote_log_metadata can be lost, and risksErr says what could not be checked.
@@ -97,6 +99,7 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 
 func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster) Cluster {
 	found := Capabilities(ctx, cfg, of)
+	found.indistinct = probeRouting(ctx, of.Upstream, found.known())
 	found.replicas = probeReplicas(ctx, of, found.direct)
 	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
 		found.servers = of.Brokers.BootstrapServers(ctx)

@@ -106,6 +106,7 @@ func upstreamOptions(
 		MaxInFlightSegments: of.Tiering.MaxInFlightSegments,
 		TieredTopics:        texts(of.Tiering.TieredTopics),
 		LookupHost:          lookupHost(of.Upstream.Hosts),
+		ConnectTo:           of.Upstream.ConnectTo.Lookup,
 		Version:             software, Logger: log, Registerer: metrics,
 	}
 	if of.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic {

@@ -23,13 +23,15 @@ type Options struct {
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds sizes in bytes, and the age of the first record that is not uploaded yet."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
-	login.Flags      `embed:"" group:"Connecting with TLS and SASL"`
+
+	bootstrap.Forwards `embed:""`
+	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
 }
 
 // List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
 	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
-		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout})
+		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout, Forwards: c.Forwards})
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,9 @@ type Options struct {
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
 	Watch            bool          `help:"Keep printing the replicas until Ctrl-C."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
-	login.Flags      `embed:"" group:"Connecting with TLS and SASL"`
+
+	bootstrap.Forwards `embed:""`
+	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
 }
 
 // row is a line of the table.
@@ -86,7 +88,7 @@ func (c *Options) Validate() error {
 
 // List surveys the replicas and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
-	options := bootstrap.Options{ClientID: "tiergate-replicas", Software: software, Timeout: c.Timeout}
+	options := bootstrap.Options{ClientID: "tiergate-replicas", Software: software, Timeout: c.Timeout, Forwards: c.Forwards}
 	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags, options)
 	if err != nil {
 		return err
