@@ -47,9 +47,9 @@ func shapeOf(client, version int) shape {
 	return all[(client+version)%len(all)]
 }
 
-// versions are those of the brokers. The jars of 4.4.0 have no remote storage for tests.
+// versions are those of the brokers.
 func versions() []string {
-	return []string{kafka.Kafka39, kafka.Kafka40, kafka.Kafka41, kafka.Kafka42, kafka.Kafka43}
+	return []string{kafka.Kafka39, kafka.Kafka40, kafka.Kafka41, kafka.Kafka42, kafka.Kafka43, kafka.Kafka44}
 }
 
 // Every pair occurs: of client and version by the plan itself; here those with the two ways
