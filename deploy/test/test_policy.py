@@ -89,7 +89,8 @@ class PolicyTest(ServerTest):
         spec = self.install({"kind": "bitnami", "cluster": "events"}, pod("bitnami"))
         self.assertEqual(names(spec["initContainers"]), ["prepare-config", "tiergate-prepare"])
         tiergate = spec["initContainers"][-1]
-        servers = "--bootstrap-servers=events-kafka-broker-headless:9094"
+        pods = [f"events-kafka-broker-{i}.events-kafka-broker-headless.kafka.svc.cluster.local:9094" for i in range(3)]
+        servers = f"--bootstrap-servers={','.join(pods)},events-kafka-broker-headless:9094"
         self.assertEqual(tiergate["args"], ["prepare", "--image=bitnami", *COMMON_ARGUMENTS, servers])
         self.assertEqual(tiergate["volumeMounts"], spec["containers"][0]["volumeMounts"])
         self.assertEqual(user(tiergate), (1001, 1001))
@@ -153,11 +154,12 @@ class PolicyTest(ServerTest):
         self.shell.run("kubectl -n kafka create -f -", json.dumps(pod("apache")))
         self.addCleanup(self.shell.run, "kubectl -n kafka delete pod kafka-0")
         annotate = "kubectl -n kafka annotate pod kafka-0 --overwrite"
-        for wrong in ("restore=ture", "accept-loss=a[", "discard-local='a b'"):
+        for wrong in ("restore=ture", "accept-loss=a[", "discard-local='a b'", "elect=yes", "checked=kafka-1", "restore=true@"):
             with self.assertRaisesRegex(CommandError, f"invalid annotation tiergate/{wrong.split('=')[0]}: want"):
                 self.shell.run(f"{annotate} tiergate/{wrong}")
         for right in ("restore=true", "accept-loss='orders:0,a.b_*'", "discard-local='?'", "restore-"):
             self.shell.run(f"{annotate} tiergate/{right}")
+        self.shell.run(f"{annotate} tiergate/elect=true tiergate/checked=0,12 tiergate/restore=true@2 'tiergate/accept-loss=*@2'")
 
 
 class PolicyValuesTest(ShellTest):
