@@ -245,8 +245,8 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 recovery: build ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all
 
-protect: build ## tiergate prepare --protect, on real brokers
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/protect -args -all
+protect: build ## prepare --protect after crashes and lost volumes, beside Kafka alone; needs an idle machine
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 8h -v ./internal/e2e/protect -args -all -timed
 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
