@@ -188,8 +188,8 @@ func (v *Conversation) offered(r versionRow) (top int16, keep bool) {
 	return b.known, b.known >= r.min
 }
 
-// makesPendingUpload says whether -6 can be answered now in front of a broker without it.
+// makesPendingUpload says whether tiergate adds -6 to a broker without it. That must not depend on whether the uploads
+// are known yet: a client keeps the versions for as long as it is connected, but it retries OFFSET_NOT_AVAILABLE.
 func (v *Conversation) makesPendingUpload() bool {
-	s := v.broker.support
-	return s != SupportNative && v.rules.Synthesises(s) && (s != SupportMetadataTopic || v.rules.Uploads.UploadsReady())
+	return v.broker.support != SupportNative && v.rules.Synthesises(v.broker.support)
 }

@@ -35,7 +35,7 @@ func TestBrokersWithoutLatestTiered(t *testing.T) {
 		offered, treated int16 // the highest version of ListOffsets that is offered, the lowest that is collected
 	}{
 		{"read", Rules{Uploads: readiness(true)}, older(8, 4, 12), SupportMetadataTopic, 11, 9},
-		{"not read yet", Rules{Uploads: readiness(false)}, older(8, 4, 12), SupportMetadataTopic, 8, 9},
+		{"not read yet", Rules{Uploads: readiness(false)}, older(8, 4, 12), SupportMetadataTopic, 11, 9},
 		{"not configured", Rules{}, older(8, 4, 12), SupportNone, 8, 0},
 		{"off", Rules{PendingUpload: PendingUploadOff, Uploads: readiness(true), Addresses: fleet{host: "proxy"}}, older(8, 4, 12), SupportMetadataTopic, 8, 0},
 		{"without -4 too", Rules{Uploads: readiness(true)}, older(7, 4, 12), SupportNone, 7, 0},

@@ -73,8 +73,8 @@ type Nodes interface {
 	ObserveNodes(named ...codec.Node)
 }
 
-// Uploads reports whether the uploaded offsets are known, for brokers that lack timestamp -5. Event loops call it,
-// so it must never block.
+// Uploads reports whether the uploaded offsets are known, for brokers that lack timestamp -5. The rules depend
+// only on its presence, so that a client that connects early is offered the same versions as any other.
 type Uploads interface {
 	UploadsReady() bool
 }

@@ -56,26 +56,14 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 	}
 }
 
-// awaitTieredOffsets waits until tiergate offers ListOffsets 11, which it does once it has
-// read the metadata topic.
+// awaitTieredOffsets waits until tiergate has read the metadata topic.
 func (s *stand) awaitTieredOffsets(t *testing.T, ctx context.Context) {
 	t.Helper()
-	must(t, kafka.Poll(ctx, "ListOffsets 11", func(ctx context.Context) error {
-		conn, err := kafka.Dial(ctx, s.rewriteA.Address(), "endtoend")
-		if err != nil {
-			return err
+	must(t, kafka.Poll(ctx, "the tiered offsets", func(ctx context.Context) error {
+		if s.gate.counter(t, ctx, "tiergate_upstream_tiered_ready", "") == 0 {
+			return errors.New("the topic has not been read")
 		}
-		defer conn.Close()
-		resp, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-		if err != nil {
-			return err
-		}
-		for _, key := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
-			if key.ApiKey == int16(kmsg.ListOffsets) && key.MaxVersion == 11 {
-				return nil
-			}
-		}
-		return errors.New("it is not offered")
+		return nil
 	}))
 }
 
