@@ -15,9 +15,7 @@ import (
 )
 
 // findSizes fills in the sizes of the leaders' logs. They stay unknown without DESCRIBE on the cluster.
-func (c *Options) findSizes(ctx context.Context, client *bootstrap.Client, t *offsetTable) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
+func findSizes(ctx context.Context, client *bootstrap.Client, t *offsetTable) {
 	byLeader := map[int32][]*partitionRow{}
 	for _, r := range t.rows {
 		if r.cells[columnEnd].state == cellReturned { // a silent leader is not waited for again

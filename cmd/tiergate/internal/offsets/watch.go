@@ -10,13 +10,23 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/upstream/monitor"
+)
+
+const (
+	// firstPatience is how long the first table waits for sizes and ages. Those that take longer are in the next table.
+	firstPatience = time.Second
+	// fetchesAtOnce bounds the Fetch requests in flight. Each returns one batch, for the age of one partition.
+	fetchesAtOnce = 16
 )
 
 // pendingRecord is the first record of a partition that is not uploaded yet.
@@ -28,15 +38,16 @@ type pendingRecord struct {
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	known := map[pendingRecord]time.Time{}
+	known := recordTimes{}
+	patience := min(firstPatience, c.Timeout)
 	return terminal.Watch(ctx, c.Every, func() error {
 		table, err := c.request(ctx, client)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err == nil {
-			c.findSizes(ctx, client, table)
-			known = c.findOldest(ctx, client, table, known)
+			known = findDetails(ctx, client, table, known, patience)
+			patience = c.Timeout
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)
 		switch {
@@ -54,32 +65,55 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 	})
 }
 
-// findOldest fills in the timestamp of each row's oldest pending record. It returns the timestamps that the next round
-// can reuse.
-func (c *Options) findOldest(
-	ctx context.Context, client *bootstrap.Client, t *offsetTable, known map[pendingRecord]time.Time,
-) map[pendingRecord]time.Time {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+// recordTimes has the timestamps that the next table can reuse.
+type recordTimes map[pendingRecord]time.Time
+
+// findDetails fills in the sizes and the ages that the brokers return within patience.
+func findDetails(
+	ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes, patience time.Duration,
+) recordTimes {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+
 	t.watched = true
-	next := map[pendingRecord]time.Time{}
+	var sizes sync.WaitGroup
+	defer sizes.Wait()
+	sizes.Go(func() { findSizes(ctx, client, t) })
+	return findOldest(ctx, client, t, known)
+}
+
+// findOldest fills in the timestamp of each row's oldest pending record.
+func findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes) recordTimes {
+	var mu sync.Mutex
+	next := recordTimes{}
+	found := func(r *partitionRow, first pendingRecord, at time.Time) {
+		mu.Lock()
+		defer mu.Unlock()
+		next[first] = at
+		r.oldest = at
+	}
+
+	var fetches errgroup.Group
+	fetches.SetLimit(fetchesAtOnce)
 	for _, r := range t.rows {
 		offset, ok := r.progress().First()
 		if !ok {
 			continue
 		}
 		first := pendingRecord{r.topicID, r.partition, offset}
-		at, ok := known[first]
-		if !ok {
-			var err error
-			at, err = monitor.TimeOfRecord(ctx, client.Broker(int(r.leader)), r.topic, r.topicID, r.partition, first.offset)
-			if err != nil {
-				continue // no age, as without READ on the topic
-			}
+		if at, ok := known[first]; ok {
+			found(r, first, at)
+			continue
 		}
-		next[first] = at
-		r.oldest = at
+		fetches.Go(func() error {
+			at, err := monitor.TimeOfRecord(ctx, client.Broker(int(r.leader)), r.topic, r.topicID, r.partition, offset)
+			if err == nil {
+				found(r, first, at)
+			}
+			return err
+		})
 	}
+	_ = fetches.Wait() // such a row has no age, as without READ on the topic
 	return next
 }
 

@@ -4,14 +4,59 @@
 package offsets
 
 import (
+	"context"
+	"io"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/codec"
+	"tiergate/internal/lab/sim"
 )
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(b []byte) (int, error) {
+	f(b)
+	return len(b), nil
+}
+
+// The simulated broker never responds to the Fetch requests for the ages. The first table does not wait for them.
+func TestWatchPrintsOffsetsFirst(t *testing.T) {
+	cluster, err := sim.New(sim.Options{
+		Version: sim.Kafka43, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.Kfake().KeepControl()
+		return nil, nil, true
+	})
+
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	var first string
+	out := writerFunc(func(table []byte) {
+		if ctx.Err() == nil {
+			first = string(table)
+		}
+		stop()
+	})
+	options := Options{BootstrapServers: cluster.Addresses(), Watch: true, Every: time.Hour, Timeout: time.Hour}
+	if err := options.List(ctx, "test", out, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	if !regexp.MustCompile(`payments .* 1299 +1700 +2100 +400 +- `).MatchString(first) {
+		t.Errorf("want offsets without an age, got\n%s", first)
+	}
+}
 
 // Many partitions with long names and large offsets fit a small terminal, the largest backlog first.
 func TestWatchFitsATerminal(t *testing.T) {
