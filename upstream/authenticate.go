@@ -4,11 +4,14 @@
 package upstream
 
 import (
+	"context"
+	"log/slog"
 	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/codec"
 	"tiergate/internal/lockout"
 )
 
@@ -28,7 +31,7 @@ func (c *Cluster) authentication() ([]kgo.Opt, error) {
 		if err != nil {
 			return nil, err
 		}
-		events := lockout.Events{Refused: c.logRefusal, Resumed: c.wantRefresh}
+		events := lockout.Events{Refused: c.loginRefused, Resumed: c.wantRefresh}
 		c.opts.logins.guard = lockout.NewGuard(c.running, mechanism.(lockout.Mechanism), c.opts.BootstrapServers, events)
 	}
 	mechanism, err := c.opts.logins.guard.NewMechanism(c.opts.SASL.Authenticator)
@@ -38,12 +41,44 @@ func (c *Cluster) authentication() ([]kgo.Opt, error) {
 	return []kgo.Opt{kgo.SASL(mechanism)}, nil
 }
 
+func (c *Cluster) loginRefused(refused *lockout.Error) {
+	c.logRefusal(refused)
+	if at, ok := refused.SecondOpinionAt(); ok {
+		go c.loginElsewhere(at)
+	}
+}
+
+// loginElsewhere waits until a time, and then logs in at the known brokers until one accepts the secret. Connections
+// stay open for long, so no such login would happen otherwise. The guard limits the failures, as for any login.
+func (c *Cluster) loginElsewhere(at time.Time) {
+	ctx, cancel := context.WithCancel(c.running)
+	defer cancel()
+	select {
+	case <-ctx.Done():
+		return
+	case <-time.After(at.Sub(c.now())):
+	}
+
+	each(c.nodes.Snapshot(), func(node codec.Node) struct{} {
+		if ctx.Err() == nil && c.capability(ctx, node).Err == nil {
+			cancel()
+		}
+		return struct{}{}
+	})
+}
+
 func (c *Cluster) logRefusal(refused *lockout.Error) {
 	attributes := []any{"until", refused.Until.UTC().Format(time.RFC3339), "error", c.plain(refused)}
 	if broker := refused.Broker(); broker != "" {
 		attributes = append(attributes, "address", broker)
 	}
-	c.opts.Logger.Warn("a login was refused; tiergate pauses its logins, and tries again at once if the secret changes", attributes...)
+
+	level := slog.LevelWarn
+	if refused.Repeated {
+		level = slog.LevelDebug
+	}
+	c.opts.Logger.Log(c.running, level,
+		"a login was refused; tiergate pauses its logins, and tries again at once if the secret changes", attributes...)
 }
 
 // dialed wraps a connection of tiergate's own clients.

@@ -6,6 +6,7 @@ package upstream
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lockout"
 	"tiergate/upstream/login"
 )
 
@@ -55,43 +57,104 @@ func clusterWith(t *testing.T, k *kafka, sasl *login.SASL) *Cluster {
 	return newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), Security: Security{SASL: sasl}, RequestTimeout: time.Minute}, time.Now)
 }
 
-// Many connections begin together, twice, as before and after a reload. Two brokers get the secret, once each.
-func TestRefusedSecretIsPaused(t *testing.T) {
+// Many connections begin together, twice, as before and after a reload. The password is sent three times.
+func TestWrongPlainPasswordIsPaused(t *testing.T) {
+	k := saslKafka(t)
+	refusals := refuseLogins(k, func(int32, string) bool { return true })
+	for range 2 {
+		c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")})
+		var logins sync.WaitGroup
+		for i := range 12 {
+			logins.Go(func() {
+				err := c.CapabilityOf(testContext(t), k.ListenAddrs()[i%3]).Err
+				if !errors.Is(err, kerr.SaslAuthenticationFailed) {
+					t.Errorf("got %v, want a refusal", err)
+				}
+			})
+		}
+		logins.Wait()
+
+		if err := c.BrokerList(testContext(t)); pauseIn(err) < time.Minute {
+			t.Errorf("got %v, want a long pause", err)
+		}
+		if !c.opts.logins.paused() {
+			t.Error("the metric shows no pause")
+		}
+	}
+	if got := refusals.Load(); got != 3 {
+		t.Errorf("%d refusals, want 3", got)
+	}
+}
+
+// pauseIn returns the rest of the pause for which a login was withheld, or 0.
+func pauseIn(err error) time.Duration {
+	if paused, ok := errors.AsType[*lockout.Error](err); ok {
+		return time.Until(paused.Until)
+	}
+	return 0
+}
+
+// All brokers refuse a secret that locks no account, as when the user is created after tiergate's start.
+func TestOtherMechanismsBackOff(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte("wrong"), 0o600); err != nil {
+	if err := os.WriteFile(token, []byte("new"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, sasl := range []*login.SASL{
-		{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")},
-		{Mechanism: login.ScramSHA256, Username: "tiergate", Password: password("wrong")},
-		{Mechanism: login.ScramSHA512, Username: "id", Password: password("wrong"), DelegationToken: true},
+		{Mechanism: login.ScramSHA256, Username: "tiergate", Password: password("new")},
+		{Mechanism: login.ScramSHA512, Username: "id", Password: password("new"), DelegationToken: true},
 		{Mechanism: login.OAuthBearer, TokenFile: token},
 	} {
-		t.Run(sasl.String(), func(t *testing.T) {
-			k := saslKafka(t)
-			refusals := refuseLogins(k, func(int32, string) bool { return true })
-			for range 2 {
-				c := clusterWith(t, k, sasl)
-				var logins sync.WaitGroup
-				for i := range 12 {
-					logins.Go(func() {
-						if err := c.CapabilityOf(testContext(t), k.ListenAddrs()[i%3]).Err; !errors.Is(err, kerr.SaslAuthenticationFailed) {
-							t.Errorf("got %v, want a refusal", err)
-						}
-					})
-				}
-				logins.Wait()
-				if err := c.BrokerList(testContext(t)); !strings.Contains(fmt.Sprint(err), "logins are paused until") {
-					t.Errorf("got %v, want a pause", err)
-				}
-				if !c.opts.logins.paused() {
-					t.Error("the metric shows no pause")
-				}
-			}
-			if got := refusals.Load(); got != 2 {
-				t.Errorf("%d refusals, want 2", got)
-			}
+		k := saslKafka(t)
+		refuseLogins(k, func(int32, string) bool { return true })
+		c := clusterWith(t, k, sasl)
+		c.Capabilities(testContext(t))
+
+		var err error
+		eventually(t, "a withheld login", func() bool {
+			err = c.CapabilityOf(testContext(t), k.ListenAddrs()[0]).Err
+			return pauseIn(err) > 0
 		})
+		if pauseIn(err) > 10*time.Second {
+			t.Errorf("%v: got %v, want a short pause", sasl, err)
+		}
+	}
+}
+
+// One broker lacks the user, and has many addresses. tiergate logs in at another broker by itself, which shows that
+// the password is right, so the refusals never add up to a long pause.
+func TestSecondOpinionPreventsTheLongPause(t *testing.T) {
+	k := saslKafka(t)
+	var lacksUser atomic.Bool
+	var opinions atomic.Int32
+	refuseLogins(k, func(node int32, _ string) bool {
+		if node != 0 {
+			opinions.Add(1)
+		}
+		return node == 0 && lacksUser.Load()
+	})
+
+	sasl := &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("secret")}
+	options := Options{BootstrapServers: k.ListenAddrs(), Security: Security{SASL: sasl}, RequestTimeout: time.Minute}
+	c := newTestCluster(t, options, func() time.Time { return time.Now().Add(time.Minute) }) // skips the wait
+	if err := c.BrokerList(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	lacksUser.Store(true)
+	_, port, _ := net.SplitHostPort(k.ListenAddrs()[0])
+	for _, host := range []string{"127.0.0.1", "localhost", "::ffff:127.0.0.1"} {
+		address := net.JoinHostPort(host, port)
+		before := opinions.Load()
+		if err := c.CapabilityOf(testContext(t), address).Err; !errors.Is(err, kerr.SaslAuthenticationFailed) {
+			t.Fatalf("%s: got %v, want a refusal", address, err)
+		}
+		eventually(t, "a login at another broker", func() bool { return opinions.Load() > before })
+	}
+	for node, address := range k.ListenAddrs() {
+		if err := c.CapabilityOf(testContext(t), address).Err; (err != nil) != (node == 0) || pauseIn(err) > time.Minute {
+			t.Errorf("node %d: %v", node, err)
+		}
 	}
 }
 
@@ -162,7 +225,7 @@ func TestRefusedTokenIsNotUsedAgain(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	}
-	if got := issued.Load(); got != 2 {
-		t.Errorf("%d tokens, want one for each of two brokers, and none during the pause", got)
+	if got := issued.Load(); got != 3 {
+		t.Errorf("%d tokens, want one for each of three brokers", got)
 	}
 }

@@ -41,6 +41,8 @@ type conn struct {
 	secret Secret
 	// login is nil unless the secret has been sent, and the outcome is not known yet.
 	login *brokerLogin
+	// loggedIn says that the connection is in the guard's count.
+	loggedIn bool
 }
 
 type brokerLogin struct {
@@ -86,7 +88,7 @@ func (c *conn) withhold(secret Secret) error {
 		return nil
 	}
 	c.guard.note(paused)
-	if secret.state().pausesAll() {
+	if secret.state().pausesAll() || !c.guard.hasOtherBroker(secret) {
 		return paused
 	}
 	return brokerError{&net.OpError{Op: "write", Net: "tcp", Err: paused}}
@@ -110,9 +112,7 @@ func (c *conn) authenticate(version int16) error {
 	if laterStep {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(c.closed, maxWait)
-	defer cancel()
-	endTurn, err := secret.state().awaitTurn(ctx)
+	endTurn, err := c.awaitTurn(secret)
 	if err != nil {
 		return err
 	}
@@ -127,13 +127,30 @@ func (c *conn) authenticate(version int16) error {
 	return nil
 }
 
+// awaitTurn makes logins wait for each other only if their failures can lock the account.
+func (c *conn) awaitTurn(secret Secret) (endTurn func(), err error) {
+	if !c.guard.mechanism.Lockable {
+		return func() {}, nil
+	}
+	ctx, cancel := context.WithTimeout(c.closed, maxWait)
+	defer cancel()
+	return secret.state().awaitTurn(ctx)
+}
+
 func (c *conn) accepted() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.login != nil {
-		c.secret.state().accepted(c.address)
-		c.endLogin()
+	if c.login == nil {
+		return
 	}
+
+	c.secret.state().accepted(c.address)
+	c.endLogin()
+	if !c.loggedIn {
+		c.guard.loggedIn.Add(1)
+		context.AfterFunc(c.closed, func() { c.guard.loggedIn.Add(-1) })
+	}
+	c.loggedIn = true
 }
 
 // endLogin needs c.mu.
@@ -152,7 +169,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	c.login.response = append(c.login.response, b[:n]...)
 	if cause := refusalIn(c.login.response, c.login.version); cause != nil {
 		c.guard.brokerRefusals.Add(1)
-		c.guard.note(c.secret.refused(c.address, cause, c.guard.mechanism.Pauses))
+		c.guard.note(c.secret.refused(c.address, cause, c.guard.mechanism.failureOf(cause)))
 		c.endLogin()
 	}
 	return n, err

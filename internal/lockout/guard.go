@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,8 +25,17 @@ type Mechanism struct {
 	sasl.Mechanism
 	// Fingerprint reads the secret that the next login would use.
 	Fingerprint func() Fingerprint
-	// Pauses follow the refusals of brokers.
-	Pauses Pauses
+	// Lockable says that brokers may check the secret with a directory that locks accounts.
+	Lockable bool
+}
+
+// failureOf classifies a broker's refusal. If the directory is down, Kafka's PlainSaslServer returns the same error
+// code as for a wrong password, so only the message tells the two apart.
+func (m Mechanism) failureOf(refusal error) Failure {
+	if m.Lockable && !strings.Contains(refusal.Error(), "could not be verified") {
+		return Counted
+	}
+	return Uncounted
 }
 
 // Events are the calls of a Guard. They must not block. Either may be nil.
@@ -45,6 +55,8 @@ type Guard struct {
 	events    Events
 
 	brokerRefusals atomic.Int64
+	// loggedIn counts the open connections whose login has succeeded.
+	loggedIn atomic.Int64
 
 	mu sync.Mutex
 	// pauses has the last error of each paused server. While it has one, watch is running.
@@ -127,6 +139,13 @@ func (g *Guard) Paused() bool {
 func (g *Guard) secret() Secret {
 	read := func() Fingerprint { return FingerprintOf(g.cluster, g.mechanism.Fingerprint()) }
 	return Secret{Fingerprint: read(), Reread: read}
+}
+
+// hasOtherBroker reports whether a request for a paused broker has a chance at another one. If not, the request
+// should fail at once, because kgo would open a connection for each of its retries.
+func (g *Guard) hasOtherBroker(secret Secret) bool {
+	isOpen := func(address string) bool { return secret.paused(address) == nil }
+	return g.loggedIn.Load() > 0 || slices.ContainsFunc(g.cluster, isOpen)
 }
 
 // note takes the error of a login that was refused or withheld.

@@ -10,6 +10,7 @@
 // secrets are kept.
 //
 // A refusal is an explicit response. A server that is down, silent or hangs up causes no pause.
+// Only a refusal that can lock an account causes a pause of more than some seconds: see Failure.
 package lockout
 
 import (
@@ -24,6 +25,19 @@ import (
 
 // maxSecrets bounds the states in memory. A token file gets a new one with each token.
 const maxSecrets = 1000
+
+// Failure is what a failed login means for the account.
+type Failure uint8
+
+const (
+	// Unavailable means that the server has refused nothing. No pause follows.
+	Unavailable Failure = iota
+	// Uncounted is a refusal that locks no account, or that does not clearly call the secret wrong.
+	// Only that server is paused, for 1 to 10 s.
+	Uncounted
+	// Counted is the clear refusal of a secret, by a server that may lock the account. It leads to long pauses.
+	Counted
+)
 
 // Fingerprint identifies a secret together with its account.
 type Fingerprint [sha256.Size]byte
@@ -68,9 +82,8 @@ func (s Secret) state() *state {
 const issuer = ""
 
 // Login sends the secret to a KDC or a token endpoint by calling login, unless the secret is paused.
-// pauses says whether an error of login is a refusal: for any other error, it returns nil.
-// Both a refusal and a pause give an *Error.
-func (s Secret) Login(ctx context.Context, login func() error, pauses func(error) Pauses) error {
+// If login fails, it also returns the kind of the failure. Both a refusal and a pause give an *Error.
+func (s Secret) Login(ctx context.Context, login func() (Failure, error)) error {
 	endTurn, err := s.state().awaitTurn(ctx)
 	if err != nil {
 		return err
@@ -79,13 +92,14 @@ func (s Secret) Login(ctx context.Context, login func() error, pauses func(error
 	if paused := s.paused(issuer); paused != nil {
 		return paused
 	}
-	err = login()
+
+	failure, err := login()
 	if err == nil {
 		s.state().accepted(issuer)
 		return nil
 	}
-	if schedule := pauses(err); schedule != nil {
-		return s.refused(issuer, err, schedule)
+	if failure != Unavailable {
+		return s.refused(issuer, err, failure)
 	}
 	return err
 }
@@ -104,11 +118,11 @@ func (s Secret) paused(server string) *Error {
 }
 
 // refused begins a pause.
-func (s Secret) refused(server string, cause error, pauses Pauses) *Error {
+func (s Secret) refused(server string, cause error, failure Failure) *Error {
 	st := s.state()
-	st.refused(refusal{server, cause}, pauses)
+	repeated := st.refused(refusal{server, cause}, failure)
 	_, until := st.pauseOf(server)
-	return &Error{Until: until, cause: cause, secret: s, server: server}
+	return &Error{Until: until, Repeated: repeated, failure: failure, cause: cause, secret: s, server: server}
 }
 
 // errBusy ends the wait for a turn.
@@ -120,10 +134,13 @@ type Error struct {
 	Until time.Time
 	// Withheld says that the secret was not sent. The cause is then the earlier refusal.
 	Withheld bool
+	// Repeated says that this server has also refused the previous login, and that the pause is a short one.
+	Repeated bool
 
-	cause  error
-	secret Secret
-	server string
+	failure Failure
+	cause   error
+	secret  Secret
+	server  string
 }
 
 func (e *Error) Error() string {
@@ -137,6 +154,15 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // Broker returns the address of the broker, or "" if the login was at a KDC or a token endpoint.
 func (e *Error) Broker() string { return e.server }
+
+// SecondOpinionAt returns when the secret should be tried at another broker. ok is false if that is of no use.
+//
+// A broker that lacks the user responds as if the password were wrong. Only a login at another broker tells the
+// two cases apart, and its success prevents the long pause. That login comes shortly before the next try at this
+// broker, and not at once, so that a directory that is wrong for a moment does not use up the spare strikes.
+func (e *Error) SecondOpinionAt() (at time.Time, ok bool) {
+	return e.Until.Add(-strikePause / 2), e.failure == Counted && e.server != issuer
+}
 
 // stillPaused reports whether a login would be withheld now. It reads the secret's file.
 func (e *Error) stillPaused() bool {

@@ -23,11 +23,11 @@ import (
 
 var errWrong = errors.New("wrong secret")
 
-func longIfWrong(err error) Pauses {
+func countedIfWrong(err error) (Failure, error) {
 	if errors.Is(err, errWrong) {
-		return Long()
+		return Counted, err
 	}
-	return nil
+	return Unavailable, err
 }
 
 func newSecret() Secret {
@@ -36,26 +36,87 @@ func newSecret() Secret {
 }
 
 func TestPausesGrow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		secret := newSecret()
-		began := time.Now()
-		var tries []time.Duration
-		for range 24 * 60 {
-			_ = secret.Login(t.Context(), func() error {
-				tries = append(tries, time.Since(began))
-				return errWrong
-			}, longIfWrong)
-			<-time.After(time.Minute)
-		}
-		if got, want := fmt.Sprint(tries), "[0s 5m0s 35m0s 2h35m0s 8h35m0s 14h35m0s 20h35m0s]"; got != want {
-			t.Errorf("tries in a day: %s, want %s", got, want)
-		}
-	})
+	for _, c := range []struct {
+		failure Failure
+		step    time.Duration
+		want    string
+	}{
+		{failure: Counted, step: time.Minute, want: "[0s 5m0s 35m0s 2h35m0s 8h35m0s 14h35m0s 20h35m0s]"},
+		{failure: Uncounted, step: time.Second, want: "[0s 1s 3s 7s 15s 25s 35s]"},
+		{failure: Unavailable, step: time.Second, want: "[0s 1s 2s 3s 4s 5s 6s]"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			secret := newSecret()
+			began := time.Now()
+			var tries []time.Duration
+			for len(tries) < 7 {
+				_ = secret.Login(t.Context(), func() (Failure, error) {
+					tries = append(tries, time.Since(began))
+					return c.failure, errWrong
+				})
+				<-time.After(c.step)
+			}
+			if got := fmt.Sprint(tries); got != c.want {
+				t.Errorf("failure %d: tries at %s, want %s", c.failure, got, c.want)
+			}
+		})
+	}
+}
+
+// Every broker refuses a right secret for a time. However long that lasts, all are tried again within 10 s.
+func TestRefusalsThatLockNothing(t *testing.T) {
+	for name, c := range map[string]struct {
+		mechanism Mechanism
+		message   string
+	}{
+		"the SCRAM user does not exist yet": {
+			message: "Authentication failed during authentication due to invalid credentials",
+		},
+		"the directory is down": {
+			mechanism: Mechanism{Lockable: true},
+			message:   "Authentication failed: credentials for user could not be verified",
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			secret := newSecret()
+			cause := errors.New(c.message)
+			for round := range 100 {
+				for _, broker := range []string{"a", "b", "c", "d"} {
+					if paused := secret.paused(broker); paused != nil {
+						t.Fatalf("%s, round %d: %v", name, round, paused)
+					}
+					refused := secret.refused(broker, cause, c.mechanism.failureOf(cause))
+					if _, ok := refused.SecondOpinionAt(); ok || refused.Repeated != (round > 0) {
+						t.Fatalf("%s, round %d: second opinion %t, repeated %t", name, round, ok, refused.Repeated)
+					}
+				}
+				<-time.After(10 * time.Second)
+			}
+		})
+	}
+}
+
+// At the time of a second opinion, only brokers that have not refused may be tried, also after a long pause.
+func TestTimeOfASecondOpinion(t *testing.T) {
+	for _, refusers := range [][]string{{"a"}, {"a", "b", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			secret := newSecret()
+			var last *Error
+			for _, broker := range refusers {
+				last = secret.refused(broker, errWrong, Counted)
+			}
+			at, ok := last.SecondOpinionAt()
+			<-time.After(time.Until(at))
+			if !ok || secret.paused("a") == nil || secret.paused("d") != nil {
+				t.Errorf("%v: wanted %t; a: %v; d: %v", refusers, ok, secret.paused("a"), secret.paused("d"))
+			}
+		})
+	}
 }
 
 func TestPauseOutlastsManyOtherSecrets(t *testing.T) {
 	secret := newSecret()
-	secret.state().refused(refusal{issuer, errWrong}, Long())
+	secret.state().refused(refusal{issuer, errWrong}, Counted)
 	for range 2 * maxSecrets {
 		newSecret().state().accepted("a")
 	}
@@ -79,14 +140,14 @@ func TestLoginsThatBeginTogether(t *testing.T) {
 			began := time.Now()
 			var tries atomic.Int32
 			var logins sync.WaitGroup
-			login := func() error {
+			login := func() (Failure, error) {
 				tries.Add(1)
 				<-time.After(time.Second)
-				return c.outcome
+				return countedIfWrong(c.outcome)
 			}
 			for range 8 {
 				logins.Go(func() {
-					if err := secret.Login(t.Context(), login, longIfWrong); !errors.Is(err, c.outcome) {
+					if err := secret.Login(t.Context(), login); !errors.Is(err, c.outcome) {
 						t.Errorf("got %v, want %v", err, c.outcome)
 					}
 				})
@@ -105,16 +166,19 @@ func TestPausesOfBrokers(t *testing.T) {
 		steps []any
 		want  string // the pauses of the brokers a, b and c
 	}{
-		"one refuses":                   {[]any{"a"}, "[10s 0s 0s]"},
-		"one refuses overlapping ones":  {[]any{"a", "a", "a"}, "[10s 0s 0s]"},
-		"one keeps refusing":            {[]any{"a", time.Minute, "a", time.Hour, "a"}, "[30m0s 0s 0s]"},
-		"it has loaded the user":        {[]any{"a", time.Minute, "+a"}, "[0s 0s 0s]"},
-		"another one accepts":           {[]any{"a", time.Minute, "a", time.Hour, "a", "+b"}, "[5m0s 0s 0s]"},
-		"two refuse":                    {[]any{"a", "b"}, "[5m0s 5m0s 5m0s]"},
-		"all refuse at the same moment": {[]any{"a", "b", "c"}, "[5m0s 5m0s 5m0s]"},
-		"a third refuses later":         {[]any{"a", "b", time.Hour, "c"}, "[30m0s 30m0s 30m0s]"},
-		"two keep refusing":             {[]any{"a", "b", time.Hour, "a"}, "[30m0s 30m0s 0s]"},
-		"a rolling restart":             {[]any{"a", time.Minute, "+a", "b"}, "[0s 10s 0s]"},
+		"one refuses":            {steps: []any{"a"}, want: "[15s 0s 0s]"},
+		"overlapping logins":     {steps: []any{"a", "a", "a"}, want: "[15s 0s 0s]"},
+		"one keeps refusing":     {steps: []any{"a", time.Minute, "a", time.Minute, "a"}, want: "[5m15s 0s 0s]"},
+		"and then another one":   {steps: []any{"a", time.Minute, "a", time.Minute, "a", "b"}, want: "[5m15s 5m15s 5m0s]"},
+		"it has loaded the user": {steps: []any{"a", time.Minute, "+a"}, want: "[0s 0s 0s]"},
+		"another one accepts":    {steps: []any{"a", time.Minute, "a", time.Minute, "a", "+b"}, want: "[15s 0s 0s]"},
+		"one has two addresses":  {steps: []any{"a", "b"}, want: "[15s 15s 0s]"},
+		"and keeps refusing":     {steps: []any{"a", "b", "+c", time.Minute, "a", "b"}, want: "[15s 15s 0s]"},
+		"three refuse":           {steps: []any{"a", "b", "d"}, want: "[5m15s 5m15s 5m0s]"},
+		"more refuse together":   {steps: []any{"a", "b", "d", "e", "f"}, want: "[5m15s 5m15s 5m0s]"},
+		"a fourth refuses later": {steps: []any{"a", "b", "d", time.Hour, "e"}, want: "[30m15s 30m15s 30m0s]"},
+		"two keep refusing":      {steps: []any{"a", "b", time.Minute, "a"}, want: "[5m15s 5m15s 5m0s]"},
+		"a rolling restart":      {steps: []any{"a", time.Minute, "+a", "b"}, want: "[0s 15s 0s]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			secret := newSecret()
@@ -126,7 +190,7 @@ func TestPausesOfBrokers(t *testing.T) {
 				case broker[0] == '+':
 					secret.state().accepted(broker[1:])
 				default:
-					secret.state().refused(refusal{broker, errWrong}, Long())
+					secret.state().refused(refusal{broker, errWrong}, Counted)
 				}
 			}
 			pauses := make([]time.Duration, 3)
@@ -146,22 +210,56 @@ func TestPausesOfBrokers(t *testing.T) {
 type sink struct{ net.Conn }
 
 func (sink) Write(b []byte) (int, error) { return len(b), nil }
+func (sink) Close() error                { return nil }
 
 func TestSilentBrokerDelaysOthersBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		guard := NewGuard(t.Context(), Mechanism{Fingerprint: newSecret().Reread}, nil, Events{})
-		began := time.Now()
-		for _, address := range []string{"silent:1", "next:1"} {
-			conn := guard.Dialed(sink{}, address)
-			for _, req := range []kmsg.Request{new(kmsg.SASLHandshakeRequest), new(kmsg.SASLAuthenticateRequest)} {
-				if _, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 1)); err != nil {
-					t.Fatal(err)
+	for lockable, want := range map[bool]time.Duration{true: maxTurn, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			guard := NewGuard(t.Context(), Mechanism{Fingerprint: newSecret().Reread, Lockable: lockable}, nil, Events{})
+			began := time.Now()
+			for _, address := range []string{"silent:1", "next:1"} {
+				conn := guard.Dialed(sink{}, address)
+				for _, req := range []kmsg.Request{new(kmsg.SASLHandshakeRequest), new(kmsg.SASLAuthenticateRequest)} {
+					if _, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, req, 1)); err != nil {
+						t.Fatal(err)
+					}
 				}
 			}
+			if waited := time.Since(began); waited != want || guard.Paused() {
+				t.Errorf("waited %v, want %v; paused: %v", waited, want, guard.Paused())
+			}
+		})
+	}
+}
+
+// kgo takes a request to the next broker after a net.OpError. That must end when no broker is left.
+func TestRequestsPassOverAPausedBroker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		guard := NewGuard(t.Context(), Mechanism{Fingerprint: newSecret().Reread}, []string{"a", "b"}, Events{})
+		send := func(conn net.Conn, key kmsg.Key) error {
+			_, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, key.Request(), 1))
+			return err
 		}
-		if waited := time.Since(began); waited != maxTurn || guard.Paused() {
-			t.Errorf("waited %v, want %v; paused: %v", waited, maxTurn, guard.Paused())
+		check := func(when string, want bool) {
+			synctest.Wait()
+			err := send(guard.Dialed(sink{}, "a"), kmsg.SASLHandshake)
+			if _, got := errors.AsType[*net.OpError](err); got != want || !errors.Is(err, errWrong) {
+				t.Errorf("%s: %v; passes over: %t, want %t", when, err, got, want)
+			}
 		}
+
+		guard.secret().refused("a", errWrong, Uncounted)
+		check("one bootstrap server is left", true)
+		guard.secret().refused("b", errWrong, Uncounted)
+		check("none is left", false)
+
+		other := guard.Dialed(sink{}, "c")
+		for _, key := range []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.Metadata} {
+			send(other, key)
+		}
+		check("another broker is connected", true)
+		other.Close()
+		check("its connection has ended", false)
 	})
 }
 
@@ -171,7 +269,7 @@ func TestGuardReportsTheEndOfAPause(t *testing.T) {
 		defer cancel()
 		resumed := make(chan time.Time, 1)
 		guard := NewGuard(ctx, Mechanism{Fingerprint: newSecret().Reread}, nil, Events{Resumed: func() { resumed <- time.Now() }})
-		refused := guard.secret().refused("a", errWrong, Short())
+		refused := guard.secret().refused("a", errWrong, Uncounted)
 		guard.note(refused)
 		if !guard.Paused() {
 			t.Error("not paused after a refusal")

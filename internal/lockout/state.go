@@ -13,28 +13,26 @@ const (
 	// trustedFor is how long after a successful login others with the same secret may overlap. At any other
 	// time they take turns, so that many connections which begin together cost only one failure.
 	trustedFor = 5 * time.Second
-	// secondTry is the pause after a broker's first refusal. The broker may not have loaded a new user yet.
-	secondTry = 10 * time.Second
+	// spareStrikes is how many counted refusals of brokers begin no long pause. One broker may lack the user, and
+	// tiergate can know that broker by two addresses: a bootstrap address and the advertised address.
+	spareStrikes = 2
+	// strikePause is a broker's own pause after a counted refusal.
+	strikePause = 15 * time.Second
 	// maxRefusers bounds the brokers of one secret: their addresses can change without end.
 	maxRefusers = 10_000
 )
 
-// Pauses are the waits after consecutive refusals. The last one repeats.
-type Pauses []time.Duration
+// schedule has the pauses after consecutive refusals. The last one repeats.
+type schedule []time.Duration
 
-// Long is for refusals that count towards locking an account. The fifth one comes after eight hours.
-func Long() Pauses { return Pauses{5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 6 * time.Hour} }
+var (
+	backoff = schedule{time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second, 10 * time.Second}
+	// With longPauses, a KDC counts the fifth failure after eight hours.
+	longPauses = schedule{5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 6 * time.Hour}
+)
 
-// Short is for refusals that lock nothing, and that are often fixed at the server.
-func Short() Pauses { return Pauses{2 * time.Minute, 5 * time.Minute} }
-
-// after returns the pause after so many refusals of a server, at least one.
-func (p Pauses) after(refusals int, server string) time.Duration {
-	if server != issuer {
-		p = append(Pauses{secondTry}, p...)
-	}
-	return p[min(refusals, len(p))-1]
-}
+// after returns the pause after so many refusals, at least one.
+func (s schedule) after(refusals int) time.Duration { return s[min(refusals, len(s))-1] }
 
 // refusal is the response of a server.
 type refusal struct {
@@ -42,39 +40,28 @@ type refusal struct {
 	cause  error
 }
 
-// refuser is a server whose last response to the secret was a refusal.
-type refuser struct {
+// streak is a series of refusals, and the pause that follows the last one.
+type streak struct {
 	last     refusal
 	refusals int
 	until    time.Time
 }
 
-// streak is the refusals since any server last accepted the secret.
-type streak struct {
-	last refusal
-	// refusals counts all of them, and servers the first one of each server.
-	refusals, servers int
-	// refusersUntil ends the pause for the servers that have refused, and allUntil that for every server.
-	refusersUntil, allUntil time.Time
-}
-
 // state is what servers have responded to one secret.
-//
-// A broker that refuses can be at fault itself, so at first only that broker is paused. If a second one
-// refuses and none has accepted in between, the secret is probably wrong, and all brokers are paused.
-// A broker that keeps refusing does not prolong the pause of the brokers that have not refused.
 type state struct {
 	// turn is full while a login is under way whose outcome the others wait for.
 	turn chan struct{}
 
-	mu           sync.Mutex
-	refusers     map[string]refuser
-	streak       streak
+	mu sync.Mutex
+	// refusers has the short pause of each server whose last response was a refusal.
+	refusers map[string]streak
+	// strikes has the counted refusals and the long pause. Like a directory's count, it ends with any successful login.
+	strikes      streak
 	trustedUntil time.Time
 }
 
 func newState() *state {
-	return &state{turn: make(chan struct{}, 1), refusers: map[string]refuser{}}
+	return &state{turn: make(chan struct{}, 1), refusers: map[string]streak{}}
 }
 
 // awaitTurn returns when a login may begin. The caller ends its turn, which it may do more than once.
@@ -104,68 +91,86 @@ func (s *state) isTrusted() bool {
 func (s *state) pauseOf(server string) (refusal, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, hasRefused := s.refusers[server]
+
+	own, hasRefused := s.refusers[server]
+	until := s.strikes.until
 	switch {
+	case !hasRefused && len(s.refusers) < 2:
+		return refusal{}, time.Time{} // a single broker that refuses may be at fault itself
 	case !hasRefused:
-		return s.streak.last, s.streak.allUntil
-	case s.streak.refusersUntil.After(r.until):
-		return r.last, s.streak.refusersUntil
+		return s.strikes.last, until
+	case server != issuer:
+		until = until.Add(strikePause) // after a long pause, brokers that have not refused get the first try
 	}
-	return r.last, r.until
+
+	if own.until.After(until) {
+		until = own.until
+	}
+	return own.last, until
 }
 
-// isIdle reports whether no login is under way, and no refusal has followed the last success.
+// isIdle reports whether no login is under way, and no counted refusal has followed the last success.
 func (s *state) isIdle() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.turn) == 0 && s.streak.refusals == 0
+	return len(s.turn) == 0 && s.strikes.refusals == 0
 }
 
 // pausesAll reports whether even the brokers that have not refused are paused.
 func (s *state) pausesAll() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Now().Before(s.streak.allUntil)
+	return len(s.refusers) > 1 && time.Now().Before(s.strikes.until)
 }
 
 func (s *state) accepted(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.refusers, server)
-	s.streak = streak{}
+	s.strikes = streak{}
 	s.trustedUntil = time.Now().Add(trustedFor)
 }
 
-func (s *state) refused(by refusal, pauses Pauses) {
+// refused begins a pause. It reports whether the pause only repeats an earlier short pause of that server.
+func (s *state) refused(by refusal, failure Failure) (repeated bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := time.Now()
 	s.trustedUntil = time.Time{}
-	r := s.refusers[by.server]
-	if now.Before(r.until) {
-		return // this login began before the pause
+	own, repeated := s.refusers[by.server]
+	if now.Before(own.until) {
+		return true // this login began before the pause
 	}
+
+	own.last = by
+	own.refusals++
+	own.until = now.Add(backoff.after(own.refusals))
+	if failure == Counted {
+		own.until = now.Add(strikePause)
+		s.strike(by, now)
+	}
+
 	if len(s.refusers) >= maxRefusers {
 		clear(s.refusers)
 	}
-	// This pause remains when another broker accepts the secret. The secret is right then, so the pause is short.
-	r.refusals++
-	r.until = now.Add(Short().after(r.refusals, by.server))
-	r.last = by
-	s.refusers[by.server] = r
+	s.refusers[by.server] = own
+	return repeated && !now.Before(s.strikes.until)
+}
 
-	// Brokers that refuse logins which were under way together count as one refusal.
-	if now.Before(s.streak.allUntil) {
-		return
+// strike records a counted refusal. It needs s.mu.
+func (s *state) strike(by refusal, now time.Time) {
+	if now.Before(s.strikes.until) {
+		return // logins that were under way together do not prolong the pause
 	}
-	s.streak.last = by
-	s.streak.refusals++
-	s.streak.refusersUntil = now.Add(pauses.after(s.streak.refusals, by.server))
-	if r.refusals > 1 {
-		return
+	s.strikes.last = by
+	s.strikes.refusals++
+
+	strikes := s.strikes.refusals
+	if by.server != issuer {
+		strikes -= spareStrikes
 	}
-	s.streak.servers++
-	if s.streak.servers > 1 {
-		s.streak.allUntil = now.Add(pauses.after(s.streak.servers, by.server))
+	if strikes > 0 {
+		s.strikes.until = now.Add(longPauses.after(strikes))
 	}
 }

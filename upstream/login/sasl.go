@@ -96,22 +96,18 @@ func (s *SASL) String() string {
 // Authenticator returns the client's side of the mechanism. An error says what is missing.
 //
 // If a KDC or a token endpoint refuses a secret, no mechanism of this process sends that secret
-// there again until it changes or some minutes have passed.
+// there again until it changes or a pause has passed.
 func (s *SASL) Authenticator() (sasl.Mechanism, error) {
 	mechanism, err := s.mechanism()
 	if err != nil {
 		return nil, err
 	}
-	// Kafka itself locks no account, but PLAIN is often checked by a directory that does.
-	pauses := lockout.Short()
-	if s.Mechanism == Plain {
-		pauses = lockout.Long()
-	}
 	fingerprint := s.fingerprint
 	if kerberos, ok := mechanism.(gssapi); ok {
 		fingerprint = kerberos.client.Fingerprint
 	}
-	return lockout.Mechanism{Mechanism: mechanism, Fingerprint: fingerprint, Pauses: pauses}, nil
+	// Kafka itself locks no account, but PLAIN is often checked by a directory that does.
+	return lockout.Mechanism{Mechanism: mechanism, Fingerprint: fingerprint, Lockable: s.Mechanism == Plain}, nil
 }
 
 // fingerprint reads the secret. If that fails, the login fails too, and reports why.
@@ -216,19 +212,14 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
 	defer cancel()
-	client := clientcredentials.Config{ClientID: e.of.Username, ClientSecret: secret, TokenURL: e.of.TokenEndpoint, Scopes: e.of.Scopes}
+
 	var token *oauth2.Token
-	var pauses lockout.Pauses
-	request := func() (err error) {
-		token, err = client.Token(ctx)
-		if err != nil {
-			pauses = endpointPauses(err) // explain drops the response
-			return e.explain(err, secret)
-		}
-		return nil
+	request := func() (failure lockout.Failure, err error) {
+		token, failure, err = e.request(ctx, secret)
+		return failure, err
 	}
 	guarded := lockout.Secret{Fingerprint: e.of.fingerprintOf(secret), Reread: e.of.fingerprint}
-	if err := guarded.Login(ctx, request, func(error) lockout.Pauses { return pauses }); err != nil {
+	if err := guarded.Login(ctx, request); err != nil {
 		return nil, err
 	}
 	if token.Expiry.IsZero() {
@@ -237,26 +228,65 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	return token, nil
 }
 
-// endpointPauses returns nil unless the endpoint has refused the client (RFC 6749, section 5.2).
-// After a failure oauth2 sends the secret again in another form, and returns only the second response.
-// So an error such as invalid_request can hide a wrong secret.
-func endpointPauses(err error) lockout.Pauses {
+// request sends the secret in a header and, if that fails, in the form, since many endpoints accept only one of the
+// two. oauth2 can do that too, but it drops the first response, and the second alone proves nothing.
+func (e endpoint) request(ctx context.Context, secret string) (*oauth2.Token, lockout.Failure, error) {
+	client := clientcredentials.Config{
+		ClientID: e.of.Username, ClientSecret: secret, TokenURL: e.of.TokenEndpoint, Scopes: e.of.Scopes,
+	}
+	var errs []error
+	for _, style := range []oauth2.AuthStyle{oauth2.AuthStyleInHeader, oauth2.AuthStyleInParams} {
+		client.AuthStyle = style
+		token, err := client.Token(ctx)
+		if err == nil {
+			return token, 0, nil
+		}
+		errs = append(errs, err)
+	}
+
+	failure, cause := failureOfBoth(errs[0], errs[1])
+	return nil, failure, e.explain(cause, secret)
+}
+
+// failureOfBoth classifies the two responses together, and returns the one that explains the failure.
+// An endpoint refuses the style that it does not accept either as an invalid request, or like a wrong secret.
+func failureOfBoth(header, form error) (lockout.Failure, error) {
+	ofHeader, ofForm := failureOf(header), failureOf(form)
+	switch {
+	case ofHeader == lockout.Counted && isInvalidRequest(form):
+		return lockout.Counted, header
+	case ofForm == lockout.Counted && isInvalidRequest(header), ofHeader == ofForm:
+		return ofForm, form
+	case ofHeader == lockout.Unavailable, ofForm == lockout.Counted:
+		return lockout.Uncounted, header
+	}
+	return lockout.Uncounted, form
+}
+
+func isInvalidRequest(err error) bool {
+	refused, ok := errors.AsType[*oauth2.RetrieveError](err)
+	return ok && refused.ErrorCode == "invalid_request"
+}
+
+// failureOf classifies one response (RFC 6749, section 5.2). Only invalid_client and status 401 say that the secret
+// is wrong. Keycloak, for example, returns unauthorized_client with status 400 for its internal errors.
+func failureOf(err error) lockout.Failure {
 	refused, ok := errors.AsType[*oauth2.RetrieveError](err)
 	if !ok {
-		return nil
+		return lockout.Unavailable
 	}
 	status := refused.Response.StatusCode
 	switch code := refused.ErrorCode; {
 	case status >= http.StatusInternalServerError, status == http.StatusTooManyRequests:
-		return nil
+		return lockout.Unavailable
 	case code == "temporarily_unavailable", code == "server_error":
-		return nil
-	case code == "invalid_scope":
-		return lockout.Short()
-	case code != "", status == http.StatusUnauthorized:
-		return lockout.Long()
+		return lockout.Unavailable
+	case code == "invalid_client", status == http.StatusUnauthorized:
+		return lockout.Counted
+	case code != "":
+		return lockout.Uncounted
 	}
-	return nil
+	return lockout.Unavailable
 }
 
 // maxEndpointText bounds each text of a token endpoint in an error, in bytes.

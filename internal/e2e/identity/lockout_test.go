@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -121,18 +122,21 @@ func (o *oracle) outdatedKeytab(t *testing.T, kdc *security.MIT) {
 	wantText(t, "kinit after five failures", fmt.Sprint(kinit(keytab)), "revoked")
 }
 
-// A single broker gets a wrong password twice: the first refusal may be the broker's own fault.
+// SCRAM locks no account, so the pauses stay short, and a fix at the broker is noticed without a change of the secret.
 func (o *oracle) wrongPassword(t *testing.T) {
 	must(t, security.AddScramUser(t.Context(), o.Cluster, "scram", "right"))
 	must(t, security.Allow(t.Context(), o.Cluster, "scram", "*", kadm.OpRead, kadm.OpDescribeConfigs))
 	file := o.write(t, "scram-password", []byte("wrong"))
+	began := time.Now()
 	p := o.startRefused(t, "password", fmt.Sprintf("mechanism: SCRAM-SHA-512, username: scram, password_file: %q", file))
 	p.exercise(t)
 	failures := bytes.Count(value(os.ReadFile(o.Node(1).LogPath()))(t), []byte("invalid credentials with SASL mechanism SCRAM-SHA-512"))
-	if failures < 1 || failures > 2 {
-		t.Fatalf("the broker has logged %d failures, want 1 or 2", failures)
+	// There are five tries in the first 15 s, and then one in 10 s. The logins of three clients may overlap in each.
+	if most := 3 * (5 + int(time.Since(began)/(10*time.Second))); failures < 1 || failures > most {
+		t.Fatalf("the broker has logged %d failures, want 1 to %d", failures, most)
 	}
 	p.showsPause(t)
-	o.write(t, "scram-password", []byte("right"))
+	t.Logf("%d failures", failures)
+	must(t, security.AddScramUser(t.Context(), o.Cluster, "scram", "wrong"))
 	p.recovers(t)
 }

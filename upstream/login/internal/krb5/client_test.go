@@ -6,15 +6,19 @@ package krb5
 import (
 	"bytes"
 	"encoding/asn1"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/iana/errorcode"
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/messages"
+
+	"tiergate/internal/lockout"
 )
 
 func TestResponsesOfTheKDC(t *testing.T) {
@@ -105,20 +109,26 @@ func TestRefusedKeyIsSentOnce(t *testing.T) {
 }
 
 func TestWhichErrorsPauseLogins(t *testing.T) {
-	for code, want := range map[int32]int{
-		errorcode.KDC_ERR_CLIENT_REVOKED: 1, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN: 1, errorcode.KDC_ERR_KEY_EXPIRED: 1,
-		errorcode.KDC_ERR_SVC_UNAVAILABLE: 3, errorcode.KRB_AP_ERR_SKEW: 3,
+	for code, want := range map[int32]time.Duration{
+		errorcode.KDC_ERR_PREAUTH_FAILED:      5 * time.Minute,
+		errorcode.KDC_ERR_CLIENT_REVOKED:      time.Second,
+		errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN: time.Second,
+		errorcode.KDC_ERR_KEY_EXPIRED:         time.Second,
+		errorcode.KDC_ERR_SVC_UNAVAILABLE:     0,
+		errorcode.KRB_AP_ERR_SKEW:             0,
 	} {
 		kdc := newFakeKDC(t)
 		kdc.refuse = code
 		kdc.start("")
-		for range 3 {
-			if kdc.authenticate("broker.a") == nil {
-				t.Errorf("code %d: a ticket", code)
-			}
+
+		began := time.Now()
+		err := kdc.authenticate("broker.a")
+		refused, paused := errors.AsType[*lockout.Error](err)
+		if err == nil || paused != (want > 0) {
+			t.Fatalf("code %d: %v; paused: %t", code, err, paused)
 		}
-		if got := kdc.loginCount(); got != want {
-			t.Errorf("code %d: %d logins, want %d", code, got, want)
+		if paused && (refused.Until.Sub(began) < want || time.Until(refused.Until) > want) {
+			t.Errorf("code %d: paused for %v, want %v", code, refused.Until.Sub(began), want)
 		}
 	}
 }

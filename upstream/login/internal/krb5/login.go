@@ -27,25 +27,25 @@ import (
 // login gets a ticket-granting ticket with the keys of the keytab, unless the KDC has refused them recently.
 func (s *session) login(ctx context.Context) (t *ticket, err error) {
 	keys := lockout.Secret{Fingerprint: s.fingerprint(), Reread: func() lockout.Fingerprint { return fingerprintOf(s.options) }}
-	err = keys.Login(ctx, func() (err error) {
+	err = keys.Login(ctx, func() (lockout.Failure, error) {
 		t, err = s.requestLogin(ctx)
-		return err
-	}, pausesAfter)
+		return failureOf(err), err
+	})
 	return t, err
 }
 
-// pausesAfter returns nil unless the KDC has refused the client. Only a wrong proof of the key counts
+// failureOf classifies an error of a login. Only a wrong proof of the key counts
 // towards a lockout. After the other refusals, tiergate should soon notice an administrator's fix.
-func pausesAfter(err error) lockout.Pauses {
+func failureOf(err error) lockout.Failure {
 	switch {
 	case refusedWith(err, errorcode.KDC_ERR_PREAUTH_FAILED, errorcode.KRB_AP_ERR_BAD_INTEGRITY):
-		return lockout.Long()
+		return lockout.Counted
 	case errors.Is(err, errOldKey),
 		refusedWith(err, errorcode.KDC_ERR_CLIENT_REVOKED, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN),
 		refusedWith(err, errorcode.KDC_ERR_KEY_EXPIRED, errorcode.KDC_ERR_NAME_EXP):
-		return lockout.Short()
+		return lockout.Uncounted
 	}
-	return nil
+	return lockout.Unavailable
 }
 
 // requestLogin is the exchange of RFC 4120, section 3.1.
@@ -65,8 +65,9 @@ func (s *session) requestLogin(ctx context.Context) (t *ticket, err error) {
 	primary := endpoints(words(cmp.Or(realm.first("primary_kdc"), realm.first("master_kdc"))), []string{"tcp", "udp"})
 	outdated := errors.Is(err, errOldKey) || refusedWith(err, errorcode.KDC_ERR_PREAUTH_FAILED, errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN)
 	if outdated && len(primary) > 0 && !slices.Contains(primary, s.transport.responsive) {
-		if t, primaryErr := s.loginAt(ctx, client, primary); primaryErr == nil {
-			return t, nil
+		t, primaryErr := s.loginAt(ctx, client, primary)
+		if primaryErr == nil || failureOf(primaryErr) == lockout.Counted {
+			return t, primaryErr
 		}
 	}
 	return t, err
