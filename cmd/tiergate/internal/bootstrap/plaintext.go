@@ -10,13 +10,13 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
@@ -104,8 +104,8 @@ func isLoopback(server string) bool {
 // plaintextCopy returns a name for a copy of a properties file that uses SASL without TLS, and the shell command that
 // writes the copy. The command relies on the rule that the later of two lines with the same key counts.
 func plaintextCopy(file string) (name, command string) {
-	name = shellWord("local-" + filepath.Base(file))
-	return name, fmt.Sprintf("(umask 077; { cat %s; echo; echo security.protocol=SASL_PLAINTEXT; } > %s)", shellWord(absolute(file)), name)
+	name = shell.Line("local-" + filepath.Base(file))
+	return name, fmt.Sprintf("(umask 077; { cat %s; echo; echo security.protocol=SASL_PLAINTEXT; } > %s)", shell.Line(absolute(file)), name)
 }
 
 // clientHelp says what clients of a listener need besides its address, and how to try it.
@@ -132,13 +132,13 @@ func (c *Cluster) clientHelp(listener string) string {
 			{"token-file", absolute(f.SASLTokenFile)},
 		} {
 			if flag[1] != "" {
-				ours += " --sasl-" + flag[0] + " " + shellWord(flag[1])
+				ours += " --sasl-" + flag[0] + " " + shell.Line(flag[1])
 			}
 		}
 		kafkas = " --command-config FILE"
 	case c.login.TLS == nil:
 		text += "Clients log in with their own SASL.\n"
-		ours = " --command-config " + shellWord(absolute(f.CommandConfig))
+		ours = " --command-config " + shell.Line(absolute(f.CommandConfig))
 		kafkas = ours
 	default:
 		local, command := plaintextCopy(f.CommandConfig)
@@ -157,13 +157,4 @@ func absolute(name string) string {
 		return abs
 	}
 	return name
-}
-
-var plainWord = regexp.MustCompile(`^[\w./@:+-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

@@ -114,7 +114,22 @@ func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, a
 	for _, j := range all {
 		j.decide(func() recovery.Decision { return recovery.Decide(j.facts) })
 	}
+	unblockMetadata(all)
 	return all
+}
+
+// unblockMetadata advises elections for the metadata topic, if the broker and that topic wait for each other.
+func unblockMetadata(all judgments) {
+	if len(all.holding(metadataOffline)) == 0 {
+		return
+	}
+	for _, j := range all.where(func(j *judgment) bool { return j.Topic == codec.RemoteLogMetadata && !j.Hold }) {
+		if node, found := recovery.Unblock(j.facts); found {
+			j.Problem = recovery.LongerReplica
+			j.Nodes = []int32{node}
+			j.Hold = true
+		}
+	}
 }
 
 // decide takes a decision. A log that has two directories cannot be replaced in one step, so it counts as unreadable then.

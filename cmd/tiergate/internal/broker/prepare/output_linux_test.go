@@ -101,6 +101,17 @@ func withoutBrokers(state clusterState, roles string) func(*scene) {
 	}
 }
 
+// metadataLastLedBy lets the election for the metadata topic wait until the broker has registered.
+func metadataLastLedBy(node int32) func(*scene) {
+	return func(s *scene) {
+		log := s.metadataLog()
+		log.leader = -1
+		log.replicas = []int32{1, 2, self}
+		log.elr = []int32{self}
+		log.lastKnown = []int32{node}
+	}
+}
+
 // outputCases begin with lostScene. A case whose name begins with "pod" has the termination message as its output.
 var outputCases = map[string]struct {
 	change func(*scene)
@@ -126,11 +137,13 @@ var outputCases = map[string]struct {
 	"restore-diverged":     {code: 2, change: func(s *scene) { s.hasLog(120) }},
 	"restore-election":     {code: 2, change: (*scene).hasShortReplicaInFront},
 
-	"pod-wiped":            {code: 2, change: func(*scene) {}},
-	"pod-unchecked":        {code: 2, change: func(s *scene) { s.tb.Setenv(restoreVariable, "true") }},
-	"pod-election":         {code: 2, change: (*scene).hasShortReplicaInFront},
-	"pod-metadata-offline": {code: 2, change: func(s *scene) { s.metadataLog().leader = -1 }},
-	"pod-not-fenced":       {code: 2, change: (*scene).isDeadButListed},
+	"pod-wiped":                {code: 2, change: func(*scene) {}},
+	"pod-unchecked":            {code: 2, change: func(s *scene) { s.tb.Setenv(restoreVariable, "true") }},
+	"pod-election":             {code: 2, change: (*scene).hasShortReplicaInFront},
+	"pod-metadata-offline":     {code: 2, change: func(s *scene) { s.metadataLog().leader = -1 }},
+	"pod-metadata-waits":       {code: 2, change: metadataLastLedBy(1)},
+	"pod-metadata-leader-down": {code: 2, change: metadataLastLedBy(2)},
+	"pod-not-fenced":           {code: 2, change: (*scene).isDeadButListed},
 	"pod-old-permission": {code: 2, change: func(s *scene) {
 		s.hasShortLog()
 		s.tb.Setenv(restoreVariable, "true")

@@ -78,7 +78,8 @@ func (r *report) stepsWhileHeld() []step {
 	// If the metadata topic gets its leaders by the elections below, there is nothing to fix.
 	electsMetadata := slices.Contains(topicsOf(r.holding(longerReplica)), codec.RemoteLogMetadata)
 	if len(r.holding(metadataDenied, notChosen)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
-		steps = append(steps, step{Do: doFix, Text: "Fix the cause that is named above."})
+		const text = "Fix the cause that is named above. If another broker is held back too, its steps may do that."
+		steps = append(steps, step{Do: doFix, Text: text})
 	}
 
 	if !r.options.inPod() {

@@ -105,6 +105,16 @@ func Decide(f Facts) Decision {
 	return d
 }
 
+// Unblock is for a broker that is held back until this partition has a leader. If the last leader runs, Kafka may only
+// be waiting for this broker to register. An election of the returned replica ends that circle.
+func Unblock(f Facts) (node int32, found bool) {
+	lastLeader := f.running(func(r Replica) bool { return r.Claim == LastKnownLeader })
+	if len(lastLeader) == 0 {
+		return 0, false // It may return with more records.
+	}
+	return f.longestReplica()
+}
+
 func (f Facts) startOrder() int {
 	if f.Restore && f.Remote.Knowledge == Known {
 		f.Unclean = false // Unclean elections are turned off before any broker starts.
