@@ -218,7 +218,7 @@ ci-packages: ## installs the Debian packages that CI needs, as root
 
 OLDER_TESTS    := ^(TestKafka36|TestTieredOffsetsBesideTheLeader|TestRandomHistoriesBesideTheLeader|TestUncleanElection|TestTieredOffsetsBesideLatestTiered)$$
 FOLLOWER_TESTS := ^TestFollowers$$/^(3.9|4.0|4.3|4.4)_|^TestCostComparesBothPaths$$
-LOAD_TESTS     := ^(TestEveryWayToRealBrokers|TestPerfTests)$$
+LOAD_TESTS     := ^(TestEveryWayToRealBrokers|TestPerfTests|TestOwnClusterWithoutTieredStorage)$$
 VERSION_TESTS  := ^(TestKafka39|TestThreeNodesOneKilled)$$|^TestIsolatedController$$/^4.3
 
 real-older: build test-tools ## -5 and -6 from the metadata topic, beside the memory of 3.6 and 3.8 brokers
