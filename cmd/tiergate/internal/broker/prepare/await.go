@@ -100,6 +100,7 @@ func (s *site) mustAwaitBroker(err error) bool {
 func (s *site) awaitFenced(ctx context.Context) error {
 	self := s.broker.ID
 	deadline := time.Now().Add(s.options.Wait)
+	waitedForQuorum := false
 	for {
 		if s.broker.IsController() {
 			s.askControllers(ctx)
@@ -116,6 +117,9 @@ func (s *site) awaitFenced(ctx context.Context) error {
 				return err
 			}
 		}
+		if isOver && waitedForQuorum && !noQuorum {
+			return fmt.Errorf("the controllers have only just got their quorum back, and have not fenced node %d yet", self)
+		}
 		if isOver {
 			return fmt.Errorf("node %d is still in the broker list after %s, but no process has locked %s. "+
 				"If it runs, these are not its log directories. If it has just died, run this again, or raise --wait",
@@ -124,6 +128,7 @@ func (s *site) awaitFenced(ctx context.Context) error {
 
 		text := fmt.Sprintf("Waiting for the cluster to notice that node %d is down.", self)
 		if noQuorum {
+			waitedForQuorum = true
 			text = "The controllers have no quorum. Waiting for another one to start first."
 		}
 		s.display.progress("fencing", 0, 1, text)

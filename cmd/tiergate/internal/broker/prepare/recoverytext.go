@@ -24,7 +24,7 @@ func (r *report) holdText() string {
 		return ""
 	case len(held) > 0:
 		verb := "WOULD"
-		if len(held) == len(r.holding(uncheckedReplica)) {
+		if len(held) == len(r.holding(uncheckedReplica, unfinished)) {
 			verb = "COULD"
 		}
 		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",

@@ -235,9 +235,13 @@ func (r *report) choiceSteps() []step {
 		return j.Hold && (hopeless || j.Problem == recovery.ForkedReplica)
 	})
 	if len(oneWay) > 0 {
+		text := "If no other broker can bring these partitions back, accept the loss:"
+		if r.options.inPod() {
+			text = othersFirst(oneWay) + text
+		}
 		steps = append(steps, step{
 			Do: doChoose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
-			Text: "If no other broker can bring these partitions back, accept the loss:",
+			Text: text,
 		})
 	}
 	return steps
