@@ -60,9 +60,11 @@ func launch(ctx context.Context, version string, events []event, certs *certific
 		return nil, err
 	}
 	c := &cluster{port: ports[0], forwardedPorts: map[string]int{}}
+	fenceAfter := sessionTimeout
 	for i, e := range events {
 		if e.forwarded != "" {
 			c.forwardedPorts[e.forwarded] = ports[1+i]
+			fenceAfter = time.Minute // On a busy machine, a fenced broker would turn a twin into a real fault.
 		}
 	}
 
@@ -78,7 +80,7 @@ func launch(ctx context.Context, version string, events []event, certs *certific
 		Nodes:   nodes,
 		HeapMiB: 256,
 		Properties: map[string]string{
-			"broker.session.timeout.ms":    milliseconds(sessionTimeout),
+			"broker.session.timeout.ms":    milliseconds(fenceAfter),
 			"auto.leader.rebalance.enable": "false",
 			"message.max.bytes":            strconv.Itoa(maxFetch),
 			// A follower that was refused after an election would otherwise delay acks=all for a second, for all clients alike.

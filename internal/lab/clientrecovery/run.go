@@ -96,7 +96,7 @@ func selected(all, chosen []string) []string {
 	return slices.DeleteFunc(all, func(name string) bool { return len(chosen) > 0 && !slices.Contains(chosen, name) })
 }
 
-// lab is what all events of a run share.
+// lab is what the events on one cluster share.
 type lab struct {
 	options      Options
 	cluster      *cluster
@@ -104,21 +104,40 @@ type lab struct {
 	certificates *certificates
 }
 
-// Run starts a cluster and plays the events. After an error, it also returns the results that it has so far.
+// Run plays the events. After an error, it also returns the results that it has so far.
 func Run(ctx context.Context, options Options) ([]Result, error) {
 	if err := options.Validate(); err != nil {
 		return nil, err
 	}
 	options = options.withDefaults()
-	chosen := slices.DeleteFunc(events(), func(e event) bool { return !slices.Contains(options.Events, e.name) })
+
+	var results []Result
+	for _, group := range [][]event{faults(), twins()} {
+		more, err := playOnOneCluster(ctx, options, group)
+		results = append(results, more...)
+		if err != nil {
+			return results, err
+		}
+	}
+	return results, nil
+}
+
+// playOnOneCluster plays the selected events of a group.
+func playOnOneCluster(ctx context.Context, options Options, group []event) ([]Result, error) {
+	chosen := slices.DeleteFunc(group, func(e event) bool { return !slices.Contains(options.Events, e.name) })
+	if len(chosen) == 0 {
+		return nil, nil
+	}
 	l, err := newLab(ctx, options, chosen)
 	if err != nil {
 		return nil, err
 	}
 	defer l.cluster.Close()
+
 	var results []Result
-	for i, e := range chosen {
-		fmt.Fprintf(options.Progress, "event %d of %d, %s: %s\n", i+1, len(chosen), e.name, e.about)
+	for _, e := range chosen {
+		number := slices.Index(options.Events, e.name) + 1
+		fmt.Fprintf(options.Progress, "event %d of %d, %s: %s\n", number, len(options.Events), e.name, e.about)
 		result, err := l.repeat(ctx, e)
 		if result.Rounds > 0 {
 			results = append(results, result)
