@@ -152,7 +152,8 @@ func TestSecondOpinionPreventsTheLongPause(t *testing.T) {
 		eventually(t, "a login at another broker", func() bool { return opinions.Load() > before })
 	}
 	for node, address := range k.ListenAddrs() {
-		if err := c.CapabilityOf(testContext(t), address).Err; (err != nil) != (node == 0) || pauseIn(err) > time.Minute {
+		err := c.CapabilityOf(testContext(t), address).Err
+		if (err != nil) != (node == 0) || pauseIn(err) > time.Minute {
 			t.Errorf("node %d: %v", node, err)
 		}
 	}

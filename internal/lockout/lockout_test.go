@@ -169,7 +169,7 @@ func TestPausesOfBrokers(t *testing.T) {
 		"one refuses":            {steps: []any{"a"}, want: "[15s 0s 0s]"},
 		"overlapping logins":     {steps: []any{"a", "a", "a"}, want: "[15s 0s 0s]"},
 		"one keeps refusing":     {steps: []any{"a", time.Minute, "a", time.Minute, "a"}, want: "[5m15s 0s 0s]"},
-		"and then another one":   {steps: []any{"a", time.Minute, "a", time.Minute, "a", "b"}, want: "[5m15s 5m15s 5m0s]"},
+		"and then another one":   {steps: []any{"a", time.Hour, "a", time.Hour, "a", "b"}, want: "[5m15s 5m15s 5m0s]"},
 		"it has loaded the user": {steps: []any{"a", time.Minute, "+a"}, want: "[0s 0s 0s]"},
 		"another one accepts":    {steps: []any{"a", time.Minute, "a", time.Minute, "a", "+b"}, want: "[15s 0s 0s]"},
 		"one has two addresses":  {steps: []any{"a", "b"}, want: "[15s 15s 0s]"},
