@@ -282,7 +282,7 @@ func (pd *PartitionDir) verify(ctx context.Context, base int64, log *Loaded) (wh
 		if err != nil || read < rest || checksum.Sum32() != binary.BigEndian.Uint32(head[checksumPosition:]) {
 			return false, err
 		}
-		epoch := int32(binary.BigEndian.Uint32(head[epochPosition:]))
+		epoch := int32(binary.BigEndian.Uint32(head[epochPosition:])) //nolint:gosec // The field is signed.
 		if n := len(log.Epochs); epoch >= 0 && (n == 0 || epoch > log.Epochs[n-1].Epoch) {
 			log.Epochs = withEpoch(log.Epochs, lookup.EpochStart{Epoch: epoch, Offset: batch.First})
 		}

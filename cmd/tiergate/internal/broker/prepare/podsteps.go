@@ -15,7 +15,8 @@ func (r *report) restartSteps() []step {
 	if len(nodes) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("Delete the pod of %s, but not its volume. If it is held back then, do what it says.", nodeNames(nodes))
+	text := fmt.Sprintf("Delete the pod of %s, but not its volume. If it is held back then, do what it says.",
+		nodeNames(nodes))
 	return []step{{Do: doRestart, Nodes: nodes, Text: text}}
 }
 

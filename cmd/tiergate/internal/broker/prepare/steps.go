@@ -83,7 +83,8 @@ func (r *report) stepsWhileHeld() []step {
 	}
 
 	if !r.options.inPod() {
-		return slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(), r.choiceSteps(), r.againSteps(), afterwards)
+		return slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(),
+			r.choiceSteps(), r.againSteps(), afterwards)
 	}
 	steps = slices.Concat(steps, r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
 	for i, s := range steps {
@@ -98,7 +99,8 @@ func (r *report) releaseStep() *step {
 		return nil
 	}
 	return new(r.pod.renewed(step{
-		Do: doAgain, Flags: []string{"--accept-loss=*"}, Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, use:",
+		Do: doAgain, Flags: []string{"--accept-loss=*"},
+		Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, use:",
 	}))
 }
 
@@ -230,7 +232,7 @@ func (r *report) choiceSteps() []step {
 				"The second leaves them to Kafka, which can delete the remote segments or the local records.",
 		})
 	}
-	oneWay := r.judgments.where(func(j *judgment) bool {
+	oneWay := r.where(func(j *judgment) bool {
 		hopeless := j.Problem == recovery.NoRemoteLog && j.facts.Remote.Knowledge != recovery.Unavailable
 		return j.Hold && (hopeless || j.Problem == recovery.ForkedReplica)
 	})
@@ -249,7 +251,7 @@ func (r *report) choiceSteps() []step {
 
 func (r *report) stepsToStart() []step {
 	var steps []step
-	restoring := r.judgments.where(func(j *judgment) bool { return j.facts.Restore && j.leader < 0 && j.refusal != notTiered })
+	restoring := r.where(func(j *judgment) bool { return j.facts.Restore && j.leader < 0 && j.refusal != notTiered })
 	stopped := stoppedOthers(restoring)
 	start := step{Do: doStart, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
 	if len(stopped) > 0 {

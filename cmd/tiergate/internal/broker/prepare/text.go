@@ -58,7 +58,8 @@ func (r *report) text(plan []policy.Planned) string {
 	case res.HeldBack && r.options.inPod():
 		return r.holdText() + steps + r.warningsText() + details
 	case res.HeldBack && details != "":
-		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) + details + problems + steps
+		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) +
+			details + problems + steps
 	case res.finished || res.HeldBack:
 		return details + problems + steps
 	case r.options.Protect && (isIdle || !r.connected):
@@ -77,7 +78,7 @@ func (r *report) earlierText() string {
 
 // uncomparedText admits that logs without a leader were trusted, as is normal while a whole cluster starts.
 func (r *report) uncomparedText() string {
-	trusted := r.judgments.where(func(j *judgment) bool {
+	trusted := r.where(func(j *judgment) bool {
 		return j.State == recovery.Unverified || j.facts.MayLead() && j.facts.Remote.Knowledge < recovery.NoSegments
 	})
 	if len(trusted) == 0 {
