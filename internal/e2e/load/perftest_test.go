@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
@@ -28,9 +29,7 @@ phases:
 
 // Kafka's own tools run through a target, with and without TLS, and all their records count.
 func TestPerfTests(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	if err := kafka.Check(t.Context(), kafka.Kafka41); err != nil {
 		t.Fatal(err)
 	}

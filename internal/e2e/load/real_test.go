@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
@@ -78,9 +79,7 @@ func installed(t *testing.T) []string {
 // Nothing is lost, doubled or wrong on any way to three real brokers, with faults, and
 // every fault is played on every target.
 func TestEveryWayToRealBrokers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	if err := kafka.Check(t.Context(), kafka.Kafka41); err != nil {
 		t.Fatal(err)
 	}
