@@ -8,6 +8,7 @@ package loadtest
 import (
 	"io"
 	"os"
+	"runtime/debug"
 
 	"tiergate/internal/program"
 	"tiergate/loadtest/raw"
@@ -40,8 +41,9 @@ Begin with "tiergate-loadtest run quick": it needs only this program and tiergat
 // Main runs the command line and exits. linked is the version that the linker has set, if any.
 func Main(linked string) {
 	raw.Main()
+	info, _ := debug.ReadBuildInfo()
 	stop, done := program.StopAtSignals()
-	code := run(os.Args[1:], stop, &Env{Out: os.Stdout, Err: os.Stderr, Version: version(linked)})
+	code := run(os.Args[1:], stop, &Env{Out: os.Stdout, Err: os.Stderr, Version: program.Version(linked, info)})
 	done()
 	os.Exit(code)
 }

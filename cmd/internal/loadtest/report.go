@@ -19,7 +19,7 @@ import (
 // tables returns the report of a command whose results are tables.
 func tables(env *Env, name string, began time.Time, faults []string, all []report.Table) *report.Run {
 	r := &report.Run{
-		Tool: env.Version, Started: began, Seconds: time.Since(began).Seconds(), Environment: machine.Environment(),
+		Tool: env.build(), Started: began, Seconds: time.Since(began).Seconds(), Environment: machine.Environment(),
 		Scenario: report.Scenario{Name: name}, Tables: all, Faults: faults,
 	}
 	r.Result = report.Evaluate(r)

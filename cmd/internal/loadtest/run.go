@@ -81,7 +81,7 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 		fmt.Fprintln(env.Err, "note:", note)
 	}
 	o := load.Options{
-		Scenario: scenario, Tool: env.Version, Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
+		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
 		Profile: c.Profile, Now: stop.Now,
 	}
 	plan, err := load.Plan(o) // also for a real run: one that is refused must not replace the logs of the last one

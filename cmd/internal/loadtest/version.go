@@ -4,7 +4,6 @@
 package loadtest
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -19,11 +18,14 @@ func (c *VersionCmd) Run(env *Env) error {
 	return err
 }
 
-// version is the linked version, or else the one that the Go tool has recorded.
-func version(linked string) string {
-	module := ""
+// build names this program in a report. It includes the commit, because builds without a tag share one version.
+func (e *Env) build() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
-		module = info.Main.Version
+		for _, setting := range info.Settings {
+			if setting.Key == "vcs.revision" {
+				return fmt.Sprintf("%s (%.7s)", e.Version, setting.Value)
+			}
+		}
 	}
-	return cmp.Or(linked, module, "unknown")
+	return e.Version
 }
