@@ -106,8 +106,10 @@ func upstreamOptions(
 		MaxInFlightSegments: of.Tiering.MaxInFlightSegments,
 		TieredTopics:        texts(of.Tiering.TieredTopics),
 		LookupHost:          lookupHost(of.Upstream.Hosts),
-		ConnectTo:           of.Upstream.ConnectTo.Lookup,
 		Version:             software, Logger: log, Registerer: metrics,
+	}
+	if len(of.Upstream.ConnectTo) > 0 {
+		opts.ConnectTo = of.Upstream.ConnectTo.Lookup
 	}
 	if of.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic {
 		opts.TieredOffsets = upstream.TieredOffsetsFromMetadataTopic

@@ -25,9 +25,6 @@ type Options struct {
 	Log *slog.Logger
 	// Software is the version that is sent to brokers.
 	Software string
-	// UploadsKnown reports whether a previous process has read a cluster's __remote_log_metadata. It is nil if no
-	// process has.
-	UploadsKnown func(config.Name) bool
 	// Login comes from the command line, for a configuration without upstream.tls and upstream.sasl. The zero value
 	// means no such login.
 	Login login.Login
@@ -58,9 +55,6 @@ func Open(cfg *config.Config, opts Options) (*Current, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, one := range first.Clusters {
-		one.uploadsKnown = opts.UploadsKnown != nil && opts.UploadsKnown(one.Name)
-	}
 	first.watchTLS()
 	c.set.Store(first)
 	return c, nil
@@ -85,11 +79,6 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 	if err != nil {
 		next.closeExcept(old)
 		return err
-	}
-	for _, one := range next.Clusters {
-		if before := old.before(one.NamedCluster); before != nil {
-			one.uploadsKnown = before.UploadsKnown()
-		}
 	}
 	next.watchTLS()
 	c.set.Store(next)

@@ -34,7 +34,7 @@ func (d *dialer) brokers() *upstream.Cluster { return d.cluster().Brokers }
 
 func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return UploadsOf(mode, d) }
 
-func (d *dialer) TieredOffsetsKnown() bool { return d.cluster().UploadsKnown() }
+func (d *dialer) TieredOffsetsKnown() bool { return d.brokers().TieredOffsetsKnown() }
 
 func (d *dialer) DialBootstrap(ctx context.Context) (net.Conn, error) {
 	return d.brokers().DialBootstrap(ctx)

@@ -46,14 +46,7 @@ type Cluster struct {
 	*Client
 	// dialer connects sessions to brokers. A cluster keeps the same dialer across reloads.
 	dialer *dialer
-	// uploadsKnown is true if an earlier client, in this process or in its predecessor, has read all of
-	// __remote_log_metadata.
-	uploadsKnown bool
 }
-
-// UploadsKnown stays true while a new client reads __remote_log_metadata again. Connections that are opened meanwhile
-// would otherwise never get -6. This way they get OFFSET_NOT_AVAILABLE, which clients retry.
-func (c *Cluster) UploadsKnown() bool { return c.uploadsKnown || c.Brokers.TieredOffsetsKnown() }
 
 // named adds the name of the cluster to an error, if there are several clusters.
 func (c *Cluster) named(err error) error {
@@ -204,7 +197,7 @@ func (s *Set) AwaitBrokers(ctx context.Context) {
 }
 
 // AwaitUploads waits, for at most reachableTime, until __remote_log_metadata has been read in every cluster that
-// computes -6 from it. A connection that is opened before the first complete read never gets -6.
+// computes -6 from it. Until then, -6 returns OFFSET_NOT_AVAILABLE.
 func (s *Set) AwaitUploads(ctx context.Context) {
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
 		return c.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic && !c.Brokers.TieredOffsetsKnown()

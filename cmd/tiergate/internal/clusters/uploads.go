@@ -40,8 +40,7 @@ func UploadsOf(mode rewrite.PendingUpload, to tieredOffsets) proxy.Uploads {
 	return uploads{to}
 }
 
-// UploadsReady reports whether the metadata topic has been read at least once. It ignores later outages. Otherwise a
-// client that connects during an outage of some seconds would lack -6 for as long as it stays connected.
+// UploadsReady reports whether the metadata topic has been read at least once. It ignores later outages.
 func (u uploads) UploadsReady() bool { return u.of.TieredOffsetsKnown() }
 
 // ResolveUploads returns the uploaded offsets of partitions.

@@ -78,7 +78,6 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	g.metrics.MustRegister(g.fallbacks.Count)
 	g.current, err = clusters.Open(cfg, clusters.Options{
 		Log: g.log, Software: opts.Build.Software(), Login: opts.Login, Names: opts.Names,
-		UploadsKnown: func(name config.Name) bool { return opts.From.Cluster(string(name)).UploadsKnown },
 	})
 	if err != nil {
 		return nil, err
