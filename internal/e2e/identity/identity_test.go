@@ -121,7 +121,7 @@ func equal[T comparable](got, want T) error {
 // fill creates the ACLs, and the topics on node 1. Each record of readTopic gets a segment of its own.
 func (c cluster) fill(t *testing.T) {
 	t.Helper()
-	ctx, brokers := t.Context(), c.Cluster.Cluster
+	ctx, brokers := t.Context(), c.Kafka()
 	for _, user := range []string{aliceSubject, "CN=carol,O=example", "CN=dave,O=other"} {
 		must(t, security.Allow(ctx, brokers, user, "orders", kadm.OpRead, kadm.OpWrite))
 	}

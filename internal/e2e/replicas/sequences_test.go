@@ -71,9 +71,9 @@ func (c *pair) sequence(random *rand.Rand) {
 		draw(fmt.Sprint(user, " lacks ", rights),
 			func() {
 				lacksRights = true
-				c.must(security.Revoke(c.ctx, c.Cluster.Cluster, user, granted, rights...))
+				c.must(security.Revoke(c.ctx, c.Kafka(), user, granted, rights...))
 			},
-			func() { c.must(security.Allow(c.ctx, c.Cluster.Cluster, user, granted, rights...)) })
+			func() { c.must(security.Allow(c.ctx, c.Kafka(), user, granted, rights...)) })
 	}
 	rights("broker", brokerRights[random.IntN(2):]...)
 	rights("tiergate", kadm.OpDescribe)

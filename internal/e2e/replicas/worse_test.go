@@ -61,9 +61,9 @@ func launchPair(t *testing.T) *pair {
 			return c.storage.Install(&o.Nodes[1])
 		},
 	})
-	c.must(security.AllowCluster(c.ctx, c.Cluster.Cluster, "broker", kadm.OpClusterAction))
-	c.must(security.Allow(c.ctx, c.Cluster.Cluster, "broker", granted, brokerRights...))
-	c.must(security.Allow(c.ctx, c.Cluster.Cluster, "tiergate", granted, kadm.OpDescribe))
+	c.must(security.AllowCluster(c.ctx, c.Kafka(), "broker", kadm.OpClusterAction))
+	c.must(security.Allow(c.ctx, c.Kafka(), "broker", granted, brokerRights...))
+	c.must(security.Allow(c.ctx, c.Kafka(), "tiergate", granted, kadm.OpDescribe))
 	return c
 }
 

@@ -20,8 +20,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -74,11 +73,10 @@ type Options struct {
 // Cluster is the brokers and their tiergate processes. One goroutine may start, stop and
 // reconfigure them; the other methods are safe for concurrent use.
 type Cluster struct {
-	*kafka.Cluster
+	*cluster.Cluster
 
 	options Options
 	dir     string
-	client  *kgo.Client
 	proxies map[int32]*proxy
 	// bootstrap are the quoted addresses of all brokers: a reload fails if none of them is up.
 	bootstrap []string
@@ -107,8 +105,8 @@ func Launch(ctx context.Context, o Options) (*Cluster, error) {
 
 // Without returns brokers that replicate directly, without tiergate. Close closes them too.
 func Without(brokers *kafka.Cluster) (*Cluster, error) {
-	client, err := brokers.Client()
-	return &Cluster{Cluster: brokers, client: client}, err
+	c, err := cluster.New(brokers)
+	return &Cluster{Cluster: c}, err
 }
 
 func (c *Cluster) launch(ctx context.Context) error {
@@ -142,16 +140,19 @@ func (c *Cluster) launch(ctx context.Context) error {
 			return err
 		}
 	}
-	if c.Cluster, err = kafka.Launch(ctx, options); err != nil {
+	launched, err := kafka.Launch(ctx, options)
+	if err != nil {
 		return fmt.Errorf("%w\ntiergate of node 1 logged:\n%s", err, c.Gate(1).LogTail())
+	}
+	if c.Cluster, err = cluster.New(launched); err != nil {
+		return err
 	}
 	for id, p := range c.proxies {
 		if err := p.gate.AwaitReady(ctx, kafka.WaitTimeout); err != nil {
 			return fmt.Errorf("tiergate of node %d: %w\n%s", id, err, p.gate.LogTail())
 		}
 	}
-	c.client, err = c.Client()
-	return err
+	return nil
 }
 
 // properties are those of every broker, unless Options.Properties override them.
@@ -202,9 +203,6 @@ func (c *Cluster) config(p *proxy) string {
 
 // Close kills all processes and removes their files.
 func (c *Cluster) Close() {
-	if c.client != nil {
-		c.client.Close()
-	}
 	if c.Cluster != nil {
 		c.Cluster.Close()
 	}

@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package replication
+package cluster
 
 import (
 	"context"
@@ -98,26 +98,15 @@ func (r *reader) resume(ctx context.Context) error {
 
 // fetch sends one Fetch, and returns the offset up to which the leader delivers.
 func (r *reader) fetch(ctx context.Context, leader kmsg.Requestor, topicID [16]byte) (end int64, err error) {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = r.partition
-	p.FetchOffset = r.next
-	p.PartitionMaxBytes = 4 << 20
-	req := kmsg.NewPtrFetchRequest()
+	req := FetchRequest(r.topic, r.partition, r.next, 4<<20)
 	req.MaxWaitMillis = 5000 // for remote storage; with MinBytes 0 a local read does not wait
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.Topics[0].TopicID = topicID
 	options := kgo.ProcessFetchPartitionOpts{Offset: r.next, Topic: r.topic, Partition: r.partition}
 	if r.level == ReadCommitted {
 		req.IsolationLevel, options.IsolationLevel = 1, kgo.ReadCommitted()
 	}
-	resp, err := req.RequestWith(ctx, leader)
+	got, err := Fetch(ctx, leader, req)
 	if err != nil {
-		return 0, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("no partition in the Fetch response (error code %d)", resp.ErrorCode)
-	}
-	got := &resp.Topics[0].Partitions[0]
-	if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 		return 0, fmt.Errorf("fetch at offset %d: %w", r.next, err)
 	}
 	fetched, next := kgo.ProcessFetchPartition(options, got, kgo.DefaultDecompressor(), nil)
@@ -130,4 +119,28 @@ func (r *reader) fetch(ctx context.Context, leader kmsg.Requestor, topicID [16]b
 		return got.LastStableOffset, fetched.Err
 	}
 	return got.HighWatermark, fetched.Err
+}
+
+// FetchRequest returns a consumer's request for one partition. From version 13 on, the caller must add the topic's id.
+func FetchRequest(topic string, partition int32, offset int64, maxBytes int32) *kmsg.FetchRequest {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition = partition
+	p.FetchOffset = offset
+	p.PartitionMaxBytes = maxBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	return req
+}
+
+// Fetch sends a request for one partition. If that partition has an error code, Fetch returns both.
+func Fetch(ctx context.Context, to kmsg.Requestor, req *kmsg.FetchRequest) (*kmsg.FetchResponseTopicPartition, error) {
+	resp, err := req.RequestWith(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return nil, fmt.Errorf("no partition in the Fetch response (error code %d)", resp.ErrorCode)
+	}
+	got := &resp.Topics[0].Partitions[0]
+	return got, kerr.ErrorForCode(got.ErrorCode)
 }
