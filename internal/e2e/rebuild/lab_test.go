@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -88,9 +89,7 @@ func (l *lab) run(name string, test func(*lab)) {
 
 func (l *lab) must(err error) {
 	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	testkit.Must(l.t, err)
 }
 
 // topics returns one topic that is wholly local, and one whose first segments are only remote.
@@ -132,17 +131,15 @@ func (l *lab) add(topics ...rebuildlab.Topic) {
 
 func (l *lab) await(what string, done func() bool) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.ctx, kafka.WaitTimeout)
-	defer cancel()
-	l.must(kafka.Poll(ctx, what, func(context.Context) error {
+	testkit.Await(l.t, l.ctx, what, func(context.Context) error {
 		if !done() {
 			return fmt.Errorf("not yet")
 		}
 		return nil
-	}))
+	})
 }
 
-func (l *lab) started(p *replication.Command, err error) *replication.Command {
+func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
 	l.t.Helper()
 	l.must(err)
 	t := l.t
@@ -154,13 +151,13 @@ func (l *lab) started(p *replication.Command, err error) *replication.Command {
 	return p
 }
 
-func (l *lab) rebuild(flags ...string) *replication.Command {
+func (l *lab) rebuild(flags ...string) *cluster.Command {
 	l.t.Helper()
 	return l.started(l.Rebuild(l.node, flags...))
 }
 
 // ends waits for an exit code, and checks that no rule is left.
-func (l *lab) ends(p *replication.Command, codes ...int) {
+func (l *lab) ends(p *cluster.Command, codes ...int) {
 	l.t.Helper()
 	code, err := p.Wait(l.ctx)
 	if l.must(err); !slices.Contains(codes, code) {
@@ -178,7 +175,7 @@ func (l *lab) rules() string {
 	return rules
 }
 
-func (l *lab) result(p *replication.Command) rebuildlab.Result {
+func (l *lab) result(p *cluster.Command) rebuildlab.Result {
 	l.t.Helper()
 	var r rebuildlab.Result
 	l.must(p.ReadResult(&r))
@@ -229,7 +226,7 @@ func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
 }
 
 // says checks that tiergate has printed some texts.
-func (l *lab) says(p *replication.Command, texts ...string) {
+func (l *lab) says(p *cluster.Command, texts ...string) {
 	l.t.Helper()
 	for _, text := range texts {
 		if !strings.Contains(p.Output(), text) {
@@ -239,7 +236,7 @@ func (l *lab) says(p *replication.Command, texts ...string) {
 }
 
 // stepIn starts a tiergate that stays, and waits until the broker replicates through it.
-func (l *lab) stepIn(flags ...string) *replication.Command {
+func (l *lab) stepIn(flags ...string) *cluster.Command {
 	l.t.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
 	l.must(p.Await(l.ctx, "Redirecting"))
@@ -251,7 +248,7 @@ func (l *lab) stepIn(flags ...string) *replication.Command {
 }
 
 // stepOut sends one Ctrl-C.
-func (l *lab) stepOut(p *replication.Command, codes ...int) rebuildlab.Result {
+func (l *lab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
 	l.t.Helper()
 	p.Signal(syscall.SIGINT)
 	l.ends(p, codes...)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
@@ -59,7 +60,7 @@ func firewall(l *lab, name string, with bool) {
 	l.ready(moved)
 	l.closeFirewall()
 	stop := l.unharmed()
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		for _, flag := range []string{"--keep-waiting", "--dry-run"} {
 			refused, err := l.Rebuild(l.node, flag)
@@ -100,7 +101,7 @@ func noBackoff(l *lab, name string, with bool) {
 		l.restart(l.node, func(n *kafka.Node) { l.must(n.SetProperty(backoff, "0")) })
 	}
 	stop := l.unharmed()
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		p = l.stepIn()
 	}
@@ -125,7 +126,7 @@ func serviceAddress(l *lab, name string, with bool) {
 	l.foreignTable(l.node, fmt.Sprintf("chain out { type nat hook output priority -150; ip daddr %s tcp dport %s dnat to %[1]s:9; }", l.host(1), port))
 	l.reconnect(1)
 	stop := l.unharmed()
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		p = l.stepIn()
 	}
@@ -166,7 +167,7 @@ func (l *lab) serveInFront(node int32) {
 func restartedFollower(l *lab, name string, with bool) {
 	kept := rebuildlab.Topic{Name: name, Partitions: 1, Replicas: []int32{2, 1, 3}, Bytes: 4*mib + mib/4}
 	l.ready(kept)
-	var p *replication.Command
+	var p *cluster.Command
 	segment := filepath.Join(l.Node(l.node).DataDir(), name+"-0", "00000000000000000000.log")
 	held := filepath.Join(filepath.Dir(l.Node(l.node).DataDir()), name) // keeps the inode from being used again
 	l.restart(l.node, func(*kafka.Node) {
@@ -204,7 +205,7 @@ func renewedKey(l *lab, _ string, with bool) {
 	renew(lifetime)
 	expired := time.After(lifetime + time.Second)
 	stop := l.unharmed()
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		p = l.stepIn()
 	}

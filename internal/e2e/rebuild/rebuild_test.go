@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"testing"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/stand"
@@ -57,7 +58,7 @@ func TestVersionsAndProtocols(t *testing.T) {
 }
 
 // refuses checks that a command changes nothing, and says why.
-func (l *lab) refuses(want string, p *replication.Command, err error) {
+func (l *lab) refuses(want string, p *cluster.Command, err error) {
 	l.t.Helper()
 	if l.ends(l.started(p, err), 1); !strings.Contains(p.Output(), want) {
 		l.t.Errorf("want %q in the output", want)
@@ -139,7 +140,7 @@ func reassignment(l *lab) {
 	stop := l.fill(moved...)
 	pending := l.pending(moved...)
 	l.add(moved...)
-	var p *replication.Command
+	var p *cluster.Command
 	if len(l.Flags) > 0 {
 		p = l.rebuild("--json", "--keep-waiting")
 	} else {
@@ -175,7 +176,7 @@ func reassignment(l *lab) {
 }
 
 // fromContainer starts tiergate in a mount namespace that has none of the broker's files.
-func (l *lab) fromContainer(flags ...string) *replication.Command {
+func (l *lab) fromContainer(flags ...string) *cluster.Command {
 	n := l.Node(l.node)
 	files := filepath.Join(n.DataDir(), "../../..")
 	return l.started(l.Start(l.node, append([]string{

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/lab/replication"
 )
@@ -79,7 +80,7 @@ func (l *lab) remove(topics ...rebuildlab.Topic) {
 
 func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
 	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		p = l.stepIn()
 	}
@@ -198,30 +199,30 @@ func (l *lab) intact() {
 type event struct {
 	after time.Duration
 	name  string
-	do    func(l *lab, p *replication.Command)
+	do    func(l *lab, p *cluster.Command)
 }
 
 // draw returns each kind of fault with a chance of its own. p is nil with Kafka alone.
 func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	maybe := func(name string, do func(*lab, *replication.Command)) {
+	maybe := func(name string, do func(*lab, *cluster.Command)) {
 		if after := time.Duration(random.IntN(4000)) * time.Millisecond; random.IntN(5) < 2 {
 			events = append(events, event{after, name, do})
 		}
 	}
-	maybe("slow storage", func(l *lab, _ *replication.Command) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
-	maybe("silent storage", func(l *lab, _ *replication.Command) {
+	maybe("slow storage", func(l *lab, _ *cluster.Command) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
+	maybe("silent storage", func(l *lab, _ *cluster.Command) {
 		l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true})
 	})
 	leader, fetchers := int32(1+random.IntN(2)), strconv.Itoa(1+int(seed%2))
-	maybe("election", func(l *lab, _ *replication.Command) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
-	maybe(fetchers+" fetchers", func(l *lab, _ *replication.Command) {
+	maybe("election", func(l *lab, _ *cluster.Command) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
+	maybe(fetchers+" fetchers", func(l *lab, _ *cluster.Command) {
 		l.must(l.Configure(l.ctx, l.node, "num.replica.fetchers", fetchers))
 	})
-	maybe("firewall", func(l *lab, _ *replication.Command) { l.closeFirewall() })
-	maybe("resets", func(l *lab, _ *replication.Command) { l.resetConnections(leader) })
+	maybe("firewall", func(l *lab, _ *cluster.Command) { l.closeFirewall() })
+	maybe("resets", func(l *lab, _ *cluster.Command) { l.resetConnections(leader) })
 	signal := []syscall.Signal{syscall.SIGINT, syscall.SIGKILL, syscall.SIGSTOP}[random.IntN(3)]
-	maybe(signal.String(), func(_ *lab, p *replication.Command) {
+	maybe(signal.String(), func(_ *lab, p *cluster.Command) {
 		if p != nil {
 			p.Signal(signal)
 		}
@@ -254,7 +255,7 @@ func randomHistories(l *lab) {
 }
 
 func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
-	var p *replication.Command
+	var p *cluster.Command
 	if with {
 		p = l.stepIn()
 	}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
 
@@ -69,7 +69,7 @@ func twoNewReplicas(l *lab) {
 
 // otherLogFolders starts tiergate first, with log folders that the broker will not use.
 func otherLogFolders(l *lab) {
-	var p *replication.Command
+	var p *cluster.Command
 	l.restart(l.node, func(*kafka.Node) {
 		p = l.rebuild("-b", l.ReplicationAddress(1), "--log-dir", l.t.TempDir())
 		l.must(p.Await(l.ctx, "waiting for the broker to start"))
@@ -82,7 +82,7 @@ func wholeAnyway(l *lab) {
 	whole := small("whole", 2)
 	whole.Replicas = []int32{1, 2, 3}
 	l.ready(whole)
-	var p *replication.Command
+	var p *cluster.Command
 	l.restart(l.node, func(*kafka.Node) {
 		p = l.rebuild("--json", "-b", l.ReplicationAddress(1))
 		l.must(p.Await(l.ctx, `"broker_runs":false`))

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 )
 
 // LevelBacklog leaves half a segment of each partition that is not uploaded, however much was
@@ -20,7 +20,7 @@ func (l *Lab) LevelBacklog(ctx context.Context, topics ...Topic) error {
 		return err
 	}
 	for _, t := range topics {
-		err := replication.Poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
+		err := cluster.Poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
 			backlog, err := l.backlog(ctx, t)
 			for p, bytes := range backlog {
 				if bytes > cmp.Or(t.SegmentBytes, 1<<20)/2 {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 )
 
 // Bystander writes with acks=all to topics that a rebuild should not touch, one record after the other and
@@ -48,7 +48,7 @@ func (l *Lab) Bystander(ctx context.Context, topics ...Topic) (*Bystander, error
 		}
 		return client.ProduceSync(ctx, records...).FirstErr()
 	}
-	if err := replication.Poll(ctx, "a first write", func(context.Context) error { return write() }); err != nil {
+	if err := cluster.Poll(ctx, "a first write", func(context.Context) error { return write() }); err != nil {
 		client.Close()
 		return nil, err
 	}

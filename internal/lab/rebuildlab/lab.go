@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/netns"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
@@ -47,7 +48,7 @@ type Options struct {
 
 // Lab is the brokers and their network.
 type Lab struct {
-	*replication.Cluster
+	*cluster.Cluster
 	// Flags are those that tiergate needs beside the broker's file.
 	Flags []string
 	// Storage is nil without Options.FaultyStorage.
@@ -137,7 +138,7 @@ func (l *Lab) launch(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if l.Cluster, err = replication.Without(brokers); err != nil {
+	if l.Cluster, err = cluster.New(brokers); err != nil {
 		brokers.Close()
 		return err
 	}

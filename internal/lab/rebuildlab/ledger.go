@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 )
 
 const (
@@ -131,7 +131,7 @@ func (l *Lab) Verify(ctx context.Context, node int32, topics ...Topic) error {
 				return fmt.Errorf("%s-%d: node %d delivers %d records, which differ from the %d of the leader before it", t.Name, p, node, len(got), len(before[p]))
 			}
 			for _, e := range l.ledger.of(t.Name, p) {
-				i, found := slices.BinarySearchFunc(got, e.offset, func(r replication.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
+				i, found := slices.BinarySearchFunc(got, e.offset, func(r cluster.Record, offset int64) int { return cmp.Compare(r.Offset, offset) })
 				if !found || got[i].CRC != e.crc {
 					return fmt.Errorf("%s-%d: node %d does not deliver the acknowledged record at offset %d", t.Name, p, node, e.offset)
 				}
@@ -141,13 +141,13 @@ func (l *Lab) Verify(ctx context.Context, node int32, topics ...Topic) error {
 	return nil
 }
 
-func (l *Lab) readAll(ctx context.Context, t Topic) ([][]replication.Record, error) {
-	all := make([][]replication.Record, t.Partitions)
+func (l *Lab) readAll(ctx context.Context, t Topic) ([][]cluster.Record, error) {
+	all := make([][]cluster.Record, t.Partitions)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(readsAtOnce)
 	for p := range all {
 		group.Go(func() (err error) {
-			all[p], err = l.Read(ctx, t.Name, int32(p), replication.ReadCommitted)
+			all[p], err = l.Read(ctx, t.Name, int32(p), cluster.ReadCommitted)
 			return err
 		})
 	}

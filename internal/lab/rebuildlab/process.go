@@ -6,7 +6,7 @@ package rebuildlab
 import (
 	"slices"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 )
 
 // Result is the last line of `tiergate rebuild --json`.
@@ -29,16 +29,16 @@ type Partition struct {
 }
 
 // Rebuild starts `tiergate rebuild` for a node, with its file, the lab's Flags and more.
-func (l *Lab) Rebuild(node int32, flags ...string) (*replication.Command, error) {
+func (l *Lab) Rebuild(node int32, flags ...string) (*cluster.Command, error) {
 	return l.Tiergate(node, slices.Concat([]string{"rebuild", l.Node(node).PropertiesPath()}, l.Flags, flags)...)
 }
 
 // Tiergate starts tiergate in the namespace of a node. The caller must wait for it, or kill it.
-func (l *Lab) Tiergate(node int32, args ...string) (*replication.Command, error) {
+func (l *Lab) Tiergate(node int32, args ...string) (*cluster.Command, error) {
 	return l.Start(node, append([]string{l.options.Binary}, args...)...)
 }
 
 // Start is Tiergate for any command line.
-func (l *Lab) Start(node int32, words ...string) (*replication.Command, error) {
-	return replication.StartCommand(l.hosts[node].Command(words...), l.dir)
+func (l *Lab) Start(node int32, words ...string) (*cluster.Command, error) {
+	return cluster.StartCommand(l.hosts[node].Command(words...), l.dir)
 }

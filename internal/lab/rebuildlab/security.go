@@ -12,9 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -53,13 +52,7 @@ func (l *Lab) WriteKey(name string, node int32, lifetime time.Duration) (file st
 
 // Configure sets a dynamic config of a node. Setting KeyStore to what it is reloads that file.
 func (l *Lab) Configure(ctx context.Context, node int32, name, value string) error {
-	results, err := l.Admin().AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}}, node)
-	for _, r := range results {
-		if r.Err != nil {
-			return fmt.Errorf("set %s: %w: %s", name, r.Err, r.ErrMessage)
-		}
-	}
-	return err
+	return cluster.SetBrokerConfig(ctx, l.Admin(), name, value, node)
 }
 
 // secure writes the certificates, and adds the properties of the listener.

@@ -9,15 +9,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -73,32 +72,18 @@ func (l *Lab) Fill(ctx context.Context, topics ...Topic) error {
 }
 
 func (l *Lab) create(ctx context.Context, t Topic) error {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic = t.Name
-	topic.NumPartitions = -1
-	topic.ReplicationFactor = -1
-	for p := range t.Partitions {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
-			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: rotated(t.Replicas, p)})
-	}
 	configs := map[string]string{
 		"remote.storage.enable": "true", "min.insync.replicas": "2", "segment.index.bytes": "65536",
 		"segment.bytes": strconv.Itoa(cmp.Or(t.SegmentBytes, 1<<20)), "local.retention.bytes": strconv.Itoa(cmp.Or(t.LocalBytes, -2)),
 	}
-	for name, value := range t.Configs {
-		configs[name] = value
+	maps.Copy(configs, t.Configs)
+	topic := cluster.Topic{Name: t.Name, Configs: configs}
+	for p := range t.Partitions {
+		topic.Replicas = append(topic.Replicas, rotated(t.Replicas, p))
 	}
-	for name, value := range configs {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, l.client)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-	}
-	if err != nil {
-		return fmt.Errorf("create topic %s: %w", t.Name, err)
+
+	if err := cluster.Create(ctx, l.client, topic); err != nil {
+		return err
 	}
 	return kafka.AwaitLeaders(ctx, l.client, []string{t.Name}, int32(t.Partitions))
 }
@@ -113,7 +98,7 @@ func (l *Lab) awaitUploads(ctx context.Context, t Topic) error {
 	if t.Bytes == 0 {
 		return nil
 	}
-	return replication.Poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
+	return cluster.Poll(ctx, "the uploads of "+t.Name, func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, l.client, t.Name, t.Partitions)
 		for p, at := range all {
 			pending, local := int(at.Last.Offset-at.Tiered.Offset-1)*RecordBytes, int(at.Last.Offset-at.Local.Offset)*RecordBytes
@@ -128,7 +113,7 @@ func (l *Lab) awaitUploads(ctx context.Context, t Topic) error {
 // Pending returns for each partition of a topic the first offset that is not uploaded. It waits
 // until the leaders know it.
 func (l *Lab) Pending(ctx context.Context, t Topic) (first []int64, err error) {
-	err = replication.Poll(ctx, "what is uploaded of "+t.Name, func(ctx context.Context) error {
+	err = cluster.Poll(ctx, "what is uploaded of "+t.Name, func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, l.client, t.Name, t.Partitions)
 		first = nil
 		for p, at := range all {
@@ -150,13 +135,12 @@ func (l *Lab) Reassign(ctx context.Context, added []int32, topics ...Topic) erro
 			order.Assign(t.Name, int32(p), append(rotated(t.Replicas, p), added...))
 		}
 	}
-	done, err := l.Admin().AlterPartitionAssignments(ctx, order)
-	return cmp.Or(err, done.Error())
+	return cluster.Reassign(ctx, l.Admin(), order)
 }
 
 // ElectPreferred returns the topics to the leaders that they were created with.
 func (l *Lab) ElectPreferred(ctx context.Context, topics ...Topic) error {
-	return replication.Poll(ctx, "the preferred leaders", func(ctx context.Context) error {
+	return cluster.Poll(ctx, "the preferred leaders", func(ctx context.Context) error {
 		var wrong kadm.TopicsSet
 		for _, t := range topics {
 			described, err := kafka.TopicMetadata(ctx, l.client, t.Name)
