@@ -8,8 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lab/cluster"
 )
 
 // Positions in a record batch. Source: DefaultRecordBatch.
@@ -52,19 +55,10 @@ func checksum(batch []byte) int32 {
 // newBatch returns a batch of random values as a producer sends it. The leader fills in offset and
 // epoch, which the CRC does not cover.
 func newBatch(records, valueSize int, timestamp int64) []byte {
-	var all []byte
-	value := make([]byte, valueSize)
-	for i := range records {
-		_, _ = rand.Read(value) // never fails
-		r := kmsg.Record{OffsetDelta: int32(i), Value: value}
-		r.Length = int32(len(r.AppendTo(nil)) - 1) // the encoded length 0 takes a byte
-		all = r.AppendTo(all)
+	all := make([]kmsg.Record, records)
+	for i := range all {
+		all[i].Value = make([]byte, valueSize)
+		_, _ = rand.Read(all[i].Value) // never fails
 	}
-	b := kmsg.RecordBatch{
-		Length: int32(batchHeader - batchEpochAt + len(all)), PartitionLeaderEpoch: -1, Magic: 2,
-		LastOffsetDelta: int32(records - 1), FirstTimestamp: timestamp, MaxTimestamp: timestamp,
-		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(records), Records: all,
-	}
-	b.CRC = checksum(b.AppendTo(nil))
-	return b.AppendTo(nil)
+	return cluster.Batch(cluster.BatchHeader(time.UnixMilli(timestamp)), all...)
 }

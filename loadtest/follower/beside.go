@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/number"
@@ -180,7 +181,7 @@ func (row *Rebuilt) measure(ctx context.Context, l *rebuildlab.Lab, topics []reb
 }
 
 // begin does what the way needs before the broker starts. It returns tiergate if that goes on running.
-func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logger) (*replication.Command, error) {
+func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logger) (*cluster.Command, error) {
 	switch row.Way {
 	case Beside:
 		tiergate, err := l.Rebuild(lostNode, "-b", l.ReplicationAddress(1))
@@ -203,7 +204,7 @@ func (row *Rebuilt) begin(ctx context.Context, l *rebuildlab.Lab, log *slog.Logg
 }
 
 // succeeds waits for the end of tiergate, which must exit with 0.
-func succeeds(ctx context.Context, tiergate *replication.Command, log *slog.Logger) error {
+func succeeds(ctx context.Context, tiergate *cluster.Command, log *slog.Logger) error {
 	if code, err := tiergate.Wait(ctx); err != nil || code != 0 {
 		return errors.Join(err, fmt.Errorf("tiergate has the exit code %d:\n%s", code, tiergate.Output()))
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/report"
 )
@@ -73,22 +74,22 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 	o.Records = cmp.Or(o.Records, 200_000)
 	o.PacedRecords = cmp.Or(o.PacedRecords, 5000)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	cluster, err := replication.Launch(ctx, replication.Options{
+	brokers, err := replication.Launch(ctx, replication.Options{
 		Version: o.Version, Binary: o.Binary, Mode: replication.Always, Brokers: 3, Bypassed: []int32{bypassed}, Logger: o.Logger,
 	})
 	if err != nil {
 		return nil, err
 	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
+	defer brokers.Close()
+	client, err := brokers.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	paths := []producer{{cluster, client, "direct", []int32{bypassed, proxied}}, {cluster, client, "proxied", []int32{proxied, bypassed}}}
+	paths := []producer{{brokers, client, "direct", []int32{bypassed, proxied}}, {brokers, client, "proxied", []int32{proxied, bypassed}}}
 	for _, p := range paths {
 		// With a minimum of 2, every acknowledgement waits for the follower.
-		if err := cluster.CreateAssigned(ctx, p.topic, costPartitions, p.replicas, map[string]string{"min.insync.replicas": "2"}); err != nil {
+		if err := brokers.CreateAssigned(ctx, p.topic, costPartitions, p.replicas, map[string]string{"min.insync.replicas": "2"}); err != nil {
 			return nil, err
 		}
 	}
@@ -107,9 +108,9 @@ func MeasureCost(ctx context.Context, o CostOptions) ([]Cost, error) {
 		}
 	}
 	// tiergate updates the metric about once a second.
-	return costs, replication.Poll(ctx, "the records in tiergate's metrics", func(ctx context.Context) error {
+	return costs, cluster.Poll(ctx, "the records in tiergate's metrics", func(ctx context.Context) error {
 		for i, p := range paths {
-			received, err := cluster.Gate(p.replicas[0]).Metric(ctx, "tiergate_received_bytes_total")
+			received, err := brokers.Gate(p.replicas[0]).Metric(ctx, "tiergate_received_bytes_total")
 			if err != nil {
 				return err
 			}

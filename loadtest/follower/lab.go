@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
@@ -274,11 +274,7 @@ func (l *lab) configure(ctx context.Context, r round) error {
 		// is not complete before the leader changes. Empty responses count too: at a much lower rate
 		// the replica would get nothing.
 		fetchBytes = smallBatchBytes
-		rate := []kadm.AlterConfig{{Name: "leader.replication.throttled.rate", Value: kadm.StringPtr("500")}}
-		altered, err := l.cluster.Admin().AlterBrokerConfigs(ctx, rate, leaderNode)
-		for _, a := range altered {
-			err = errors.Join(err, a.Err)
-		}
+		err := cluster.SetBrokerConfig(ctx, l.cluster.Admin(), "leader.replication.throttled.rate", "500", leaderNode)
 		if err != nil {
 			return fmt.Errorf("throttle the leader: %w", err)
 		}

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 )
 
 // whileDown is what happens to a topic between the stop and the start of the follower.
@@ -56,7 +56,7 @@ func (t *topic) catchUp(ctx context.Context, r round, launched time.Time) error 
 
 // changeLeader elects the spare node when the follower has copied a part of the log.
 func (t *topic) changeLeader(ctx context.Context) error {
-	err := replication.Poll(ctx, "the follower's first records", func(context.Context) error {
+	err := cluster.Poll(ctx, "the follower's first records", func(context.Context) error {
 		log, err := t.cluster.LocalLog(wipedNode, t.name, 0)
 		if err == nil && log.Bytes == 0 {
 			err = errors.New("its log is empty")
@@ -85,7 +85,7 @@ const failuresOfAWait = 3
 func (t *topic) endWait(ctx context.Context) error {
 	var inSync bool
 	var failures int
-	err := replication.Poll(ctx, "a follower that is in sync or waits", func(ctx context.Context) error {
+	err := cluster.Poll(ctx, "a follower that is in sync or waits", func(ctx context.Context) error {
 		log, err := os.ReadFile(t.cluster.Node(wipedNode).LogPath())
 		if err != nil {
 			return err
@@ -112,7 +112,7 @@ func (t *topic) measure() error {
 			return err
 		}
 		if t.stale != nil && log.Start == t.kept.Start {
-			log = replication.LocalLog{Start: t.keptEnd, Bytes: log.Bytes - t.kept.Bytes}
+			log = cluster.LocalLog{Start: t.keptEnd, Bytes: log.Bytes - t.kept.Bytes}
 		}
 		if p > 0 && log.Start != t.row.Start {
 			return fmt.Errorf("partition 0 starts at %d, and partition %d at %d", t.row.Start, p, log.Start)
@@ -171,8 +171,8 @@ func verify(ctx context.Context, t *topic) error {
 const readsAtOnce = 4
 
 // read returns what the leader delivers of every partition, which must be the whole log.
-func (t *topic) read(ctx context.Context) ([]replication.Delivered, error) {
-	all := make([]replication.Delivered, t.shape.partitions)
+func (t *topic) read(ctx context.Context) ([]cluster.Delivered, error) {
+	all := make([]cluster.Delivered, t.shape.partitions)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(readsAtOnce)
 	for p := range t.shape.partitions {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
@@ -40,7 +41,7 @@ type topic struct {
 	// The log start offset, the end of the last full segment, and the log end offset.
 	start, rolled, end int64
 	// What a follower that is not wiped had when it stopped, and where that ended.
-	kept    replication.LocalLog
+	kept    cluster.LocalLog
 	keptEnd int64
 	row     Row
 }
@@ -69,7 +70,7 @@ func (t *topic) append(ctx context.Context, batches int) error {
 		for p := range t.shape.partitions {
 			pending = append(pending, kmsg.ProduceRequestTopicPartition{Partition: p, Records: t.nextBatch()})
 		}
-		err := replication.Poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) (err error) {
+		err := cluster.Poll(ctx, fmt.Sprintf("records of %s at %d", t.name, t.end), func(ctx context.Context) (err error) {
 			pending, err = t.produce(ctx, pending)
 			return err
 		})
@@ -135,7 +136,7 @@ func deleteBefore(offset int64) step {
 		req.TimeoutMillis = 5000
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: t.name, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 		// The leader waits for the followers, and on a busy machine that can time out. A repetition is harmless.
-		return replication.Poll(ctx, fmt.Sprintf("log start %d of %s", offset, t.name), func(ctx context.Context) error {
+		return cluster.Poll(ctx, fmt.Sprintf("log start %d of %s", offset, t.name), func(ctx context.Context) error {
 			resp, err := req.RequestWith(ctx, t.client.Broker(int(t.leader)))
 			if err != nil {
 				return err
@@ -161,7 +162,7 @@ func alter(configs map[string]string) step {
 func uploaded(local int64) step {
 	return func(ctx context.Context, t *topic) error {
 		want := [...]int64{t.start, local, t.rolled - 1, t.end}
-		return replication.Poll(ctx, fmt.Sprintf("%s: offsets %v at -2, -4, -5 and -1", t.name, want), func(ctx context.Context) error {
+		return cluster.Poll(ctx, fmt.Sprintf("%s: offsets %v at -2, -4, -5 and -1", t.name, want), func(ctx context.Context) error {
 			all, err := kafka.LookUp(ctx, t.client, t.name, int(t.shape.partitions))
 			for p, got := range all {
 				if [...]int64{got.Start.Offset, got.Local.Offset, got.Tiered.Offset, got.Last.Offset} != want {
