@@ -20,7 +20,7 @@ func TestAbortedTransaction(t *testing.T) {
 		Version: kafka.Kafka44, Mode: replication.Off,
 		Properties: map[string]string{replication.LastTieredOffset: "true"},
 	})
-	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *cluster) {
+	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *lab) {
 		p := rebuildAcrossAbort(c, "native")
 		if got := c.segments(2, p)[0]; got != 2803 {
 			c.t.Errorf("the follower's log starts at %d, want 2803", got)
@@ -35,7 +35,7 @@ func TestAbortedTransaction(t *testing.T) {
 			c.t.Errorf("read_committed delivers %d records, want 3003 with the aborted ones: has Kafka fixed this?", len(got))
 		}
 	})
-	c.run("tiergate keeps them hidden", func(c *cluster) {
+	c.run("tiergate keeps them hidden", func(c *lab) {
 		c.must(c.SetMode(c.ctx, replication.Always))
 		p := rebuildAcrossAbort(c, "guarded")
 		c.wantDecision(p, 2, "aborted_transaction", 1200)
@@ -43,7 +43,7 @@ func TestAbortedTransaction(t *testing.T) {
 		c.wantRecords(p)
 	})
 	for _, mode := range []replication.Mode{replication.Always, replication.Off} {
-		c.run("no remote segment before the local start/"+string(mode), func(c *cluster) {
+		c.run("no remote segment before the local start/"+string(mode), func(c *lab) {
 			c.must(c.SetMode(c.ctx, mode))
 			c.mode = mode
 			whollyLocalAboveZero(c)
@@ -53,7 +53,7 @@ func TestAbortedTransaction(t *testing.T) {
 
 // whollyLocalAboveZero has a follower with KIP-1023 that must not start at X. It would look for a remote
 // segment at any other offset too, and the leader's local start has none before it.
-func whollyLocalAboveZero(c *cluster) {
+func whollyLocalAboveZero(c *lab) {
 	p := c.createTopic("local-"+string(c.mode), 1, smallSegment, 1)[0]
 	c.fill(p, 9, smallBatch, smallRecord)
 	w, err := c.transactionalProducer(p)
@@ -82,7 +82,7 @@ func whollyLocalAboveZero(c *cluster) {
 
 // rebuildAcrossAbort writes 3,000 records, and a transaction of 3 that begins in the last uploaded
 // segment and is aborted in the active one. Then it wipes broker 2 and waits until that is in sync.
-func rebuildAcrossAbort(c *cluster, topic string) *partition {
+func rebuildAcrossAbort(c *lab, topic string) *partition {
 	const batch, size = 100, 2500 // a segment holds four such batches
 	all := c.createTopic(topic, 1, 1<<20, 1, 2)
 	p := all[0]

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
@@ -99,10 +100,10 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 	c := &chaos{faulty: f, random: rand.New(rand.NewPCG(seed, 0)), all: f.createTopic(topic, partitions, smallSegment, 2, 3, 4)}
 	c.replicas, c.remote, c.starts = make([][]int32, partitions), make([][]int64, partitions), make([][]int64, partitions)
 	for _, p := range c.all {
-		c.histories = append(c.histories, newHistory(f.cluster, p, seed))
+		c.histories = append(c.histories, newHistory(f.lab, p, seed))
 	}
-	each(f.cluster, c.histories, func(h *history) error {
-		return errors.Join(h.addProducers(f.cluster), h.advance(4), h.endTransactions())
+	each(f.lab, c.histories, func(h *history) error {
+		return errors.Join(h.addProducers(f.lab), h.advance(4), h.endTransactions())
 	})
 	f.deleteLocally(c.all, 2, 3, 4)
 	c.observe()
@@ -117,14 +118,14 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 		faults[i].hit(c, id)
 		c.observe()
 	}
-	each(f.cluster, c.histories, (*history).endTransactions)
+	each(f.lab, c.histories, (*history).endTransactions)
 	c.verify()
 }
 
 func (c *chaos) pause(most time.Duration) { <-time.After(time.Duration(c.random.Int64N(int64(most)))) }
 
 func (c *chaos) write(least int) {
-	each(c.cluster, c.histories, func(h *history) error { return h.advance(least) })
+	each(c.lab, c.histories, func(h *history) error { return h.advance(least) })
 }
 
 // state returns the partitions as the steady broker sees them.
@@ -172,10 +173,7 @@ func (c *chaos) assign(change func(i int) []int32) (changed kadm.TopicsSet) {
 		}
 	}
 	if len(req) > 0 {
-		c.await("the reassignment", func(ctx context.Context) error {
-			resp, err := c.Admin().AlterPartitionAssignments(ctx, req)
-			return cmp.Or(err, resp.Error())
-		})
+		c.await("the reassignment", func(ctx context.Context) error { return cluster.Reassign(ctx, c.Admin(), req) })
 	}
 	return changed
 }
@@ -237,7 +235,7 @@ func (c *chaos) killBroker(id int32, meanwhile func()) {
 
 // unclean stops a broker, writes on, adds replicas, stops the two others, and lets the first one lead.
 func (c *chaos) unclean(id int32) {
-	each(c.cluster, c.histories, (*history).endTransactions)
+	each(c.lab, c.histories, (*history).endTransactions)
 	var lagging []*partition
 	for i, p := range c.all {
 		if slices.Contains(c.replicas[i], id) {
@@ -249,7 +247,7 @@ func (c *chaos) unclean(id int32) {
 	for i, got := range c.state() {
 		c.all[i].leader = got.Leader
 	}
-	each(c.cluster, c.histories, func(h *history) error {
+	each(c.lab, c.histories, func(h *history) error {
 		h.producers = h.producers[:1] // the others would have sequence numbers that the next leader has not seen
 		return h.advance(10)
 	})
@@ -283,7 +281,7 @@ func (c *chaos) unclean(id int32) {
 	}
 	c.must(c.StartNodes(c.ctx))
 	c.observe()
-	each(c.cluster, c.histories, func(h *history) error { return h.addProducers(c.cluster) })
+	each(c.lab, c.histories, func(h *history) error { return h.addProducers(c.lab) })
 }
 
 // verify has each broker lead all partitions in turn.
@@ -323,8 +321,8 @@ func (c *chaos) verify() {
 		})
 		c.observe()
 		// The leader has then set its log start from the remote log, and could have deleted segments.
-		each(c.cluster, c.all, func(p *partition) error { return c.reaches(id, p, codec.LatestTieredTimestamp, 0) })
-		each(c.cluster, c.all, func(p *partition) error {
+		each(c.lab, c.all, func(p *partition) error { return c.reaches(id, p, codec.LatestTieredTimestamp, 0) })
+		each(c.lab, c.all, func(p *partition) error {
 			if start, err := c.offset(c.ctx, id, p, codec.EarliestTimestamp); err != nil || start != 0 {
 				return fmt.Errorf("%v: broker %d has the log start %d: %w", p, id, start, err)
 			}

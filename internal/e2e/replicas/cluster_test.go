@@ -22,15 +22,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafka.Kafka44})) }
 
-// cluster is brokers from 1 on, each behind its tiergate. Methods without an error result fail the test.
-type cluster struct {
+// lab is brokers from 1 on, each behind its tiergate. Methods without an error result fail the test.
+type lab struct {
 	*replication.Cluster
 	t      *testing.T
 	ctx    context.Context
@@ -42,7 +44,7 @@ type cluster struct {
 	keepsTopics bool
 }
 
-func launch(t *testing.T, o replication.Options) *cluster {
+func launch(t *testing.T, o replication.Options) *lab {
 	t.Helper()
 	stand.NeedBrokers(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
@@ -55,7 +57,7 @@ func launch(t *testing.T, o replication.Options) *cluster {
 	}
 	maps.Copy(properties, o.Properties)
 	o.Binary, o.Properties, o.YAML = stand.Binary(), properties, "log: {format: json}"
-	c := &cluster{t: t, ctx: ctx, mode: o.Mode}
+	c := &lab{t: t, ctx: ctx, mode: o.Mode}
 	var err error
 	c.Cluster, err = replication.Launch(ctx, o)
 	c.must(err)
@@ -79,7 +81,7 @@ func launch(t *testing.T, o replication.Options) *cluster {
 }
 
 // run runs a subtest on the same brokers.
-func (c *cluster) run(name string, test func(c *cluster)) {
+func (c *lab) run(name string, test func(c *lab)) {
 	c.t.Run(name, func(t *testing.T) {
 		sub := *c
 		sub.t = t
@@ -87,22 +89,20 @@ func (c *cluster) run(name string, test func(c *cluster)) {
 	})
 }
 
-func (c *cluster) must(err error) {
+func (c *lab) must(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 }
 
 var waitFlag = flag.Duration("wait", kafka.WaitTimeout, "the longest wait for a condition")
 
-func (c *cluster) poll(what string, condition func(context.Context) error) error {
+func (c *lab) poll(what string, condition func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(c.ctx, *waitFlag)
 	defer cancel()
 	return kafka.Poll(ctx, what, condition)
 }
 
-func (c *cluster) await(what string, condition func(context.Context) error) {
+func (c *lab) await(what string, condition func(context.Context) error) {
 	c.t.Helper()
 	c.must(c.poll(what, condition))
 }
@@ -120,7 +120,7 @@ type decision struct {
 
 // decisions returns the last decision of a leader's tiergate for each partition of a topic. A
 // follower repeats its request until it has read the metadata of the remote segments.
-func (c *cluster) decisions(leader int32, topic string) map[int32]decision {
+func (c *lab) decisions(leader int32, topic string) map[int32]decision {
 	c.t.Helper()
 	log, err := os.ReadFile(c.Gate(leader).LogPath())
 	c.must(err)
@@ -139,7 +139,7 @@ func (c *cluster) decisions(leader int32, topic string) map[int32]decision {
 }
 
 // wantDecision checks the last decision for a partition, and that the follower's log starts there.
-func (c *cluster) wantDecision(p *partition, follower int32, outcome string, start int64) {
+func (c *lab) wantDecision(p *partition, follower int32, outcome string, start int64) {
 	c.t.Helper()
 	c.await("the decision in tiergate's log", func(context.Context) error {
 		if _, ok := c.decisions(p.leader, p.topic)[p.index]; !ok {
@@ -157,7 +157,7 @@ func (c *cluster) wantDecision(p *partition, follower int32, outcome string, sta
 	}
 }
 
-func (c *cluster) wantStart(id int32, p *partition, start int64) {
+func (c *lab) wantStart(id int32, p *partition, start int64) {
 	c.t.Helper()
 	if got := c.segments(id, p)[0]; got != start {
 		c.t.Errorf("%v: the log of broker %d starts at %d, want %d", p, id, got, start)
@@ -165,7 +165,7 @@ func (c *cluster) wantStart(id int32, p *partition, start int64) {
 }
 
 // remoteSegments returns the base offsets of a partition's remote segments in ascending order, each once.
-func (c *cluster) remoteSegments(p *partition) []int64 {
+func (c *lab) remoteSegments(p *partition) []int64 {
 	c.t.Helper()
 	files, err := filepath.Glob(filepath.Join(cmp.Or(c.remote, c.RemoteDir()), "*", p.String()+"-*", "*.log"))
 	c.must(err)
@@ -178,7 +178,7 @@ func (c *cluster) remoteSegments(p *partition) []int64 {
 }
 
 // logged counts the lines of a broker's tiergate about a partition that have all the texts.
-func (c *cluster) logged(id int32, p *partition, texts ...string) int {
+func (c *lab) logged(id int32, p *partition, texts ...string) int {
 	c.t.Helper()
 	log, err := os.ReadFile(c.Gate(id).LogPath())
 	c.must(err)
@@ -191,7 +191,7 @@ func (c *cluster) logged(id int32, p *partition, texts ...string) int {
 	return n
 }
 
-func (c *cluster) wantLogged(id int32, p *partition, texts ...string) {
+func (c *lab) wantLogged(id int32, p *partition, texts ...string) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("%q in the log of tiergate %d", texts, id), func(context.Context) error {
 		if c.logged(id, p, texts...) == 0 {
@@ -202,7 +202,7 @@ func (c *cluster) wantLogged(id int32, p *partition, texts ...string) {
 }
 
 // segments returns the base offsets of a replica's local segments in ascending order.
-func (c *cluster) segments(id int32, p *partition) []int64 {
+func (c *lab) segments(id int32, p *partition) []int64 {
 	c.t.Helper()
 	files, err := filepath.Glob(filepath.Join(c.Node(id).DataDir(), p.String(), "*.log"))
 	if len(files) == 0 {
@@ -218,18 +218,12 @@ func (c *cluster) segments(id int32, p *partition) []int64 {
 
 // request sends a request to a broker on a connection of its own. A broker serves one request of a
 // connection at a time, so writes with acks=all on a shared one would wait for each other.
-func (c *cluster) request(ctx context.Context, id int32, req kmsg.Request, version int16) (kmsg.Response, error) {
-	conn, err := kafka.Dial(ctx, c.Node(id).Address(), "test")
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	req.SetVersion(version)
-	return conn.Request(ctx, req)
+func (c *lab) request(ctx context.Context, id int32, req kmsg.Request, version int16) (kmsg.Response, error) {
+	return cluster.AtVersion(cluster.Address(c.Node(id).Address()), version).Request(ctx, req)
 }
 
 // rebuild wipes a follower, starts it, and waits until it is in sync.
-func (c *cluster) rebuild(id int32, all []*partition) {
+func (c *lab) rebuild(id int32, all []*partition) {
 	c.t.Helper()
 	c.awaitAllInSync()
 	c.must(c.WipeDisk(c.ctx, id, all[0].topic))
@@ -239,7 +233,7 @@ func (c *cluster) rebuild(id int32, all []*partition) {
 
 // awaitAllInSync waits until both brokers see every replica in sync, also those of internal topics.
 // Only then can a broker be stopped without a partition going offline.
-func (c *cluster) awaitAllInSync() {
+func (c *lab) awaitAllInSync() {
 	c.t.Helper()
 	for _, n := range c.Brokers() {
 		c.await("all replicas to be in sync", func(ctx context.Context) error {

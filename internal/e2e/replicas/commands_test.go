@@ -15,7 +15,7 @@ import (
 )
 
 // tiergate runs a command, and returns its output and exit code.
-func (c *cluster) tiergate(args ...string) (output string, code int) {
+func (c *lab) tiergate(args ...string) (output string, code int) {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.ctx, stand.Binary(), args...)
 	out, err := cmd.CombinedOutput()
@@ -29,7 +29,7 @@ func (c *cluster) tiergate(args ...string) (output string, code int) {
 type prepared map[string]string
 
 // prepare runs tiergate prepare for a stopped node.
-func (c *cluster) prepare(node int32, flags ...string) prepared {
+func (c *lab) prepare(node int32, flags ...string) prepared {
 	c.t.Helper()
 	n := c.Node(node)
 	args := []string{"prepare", n.PropertiesPath(), "-b", c.otherBroker(node), "--min-saving", "1", "--best-effort", "--json"}
@@ -58,7 +58,7 @@ func (c *cluster) prepare(node int32, flags ...string) prepared {
 }
 
 // otherBroker returns the inter-broker address of a broker that is not the node.
-func (c *cluster) otherBroker(node int32) string {
+func (c *lab) otherBroker(node int32) string {
 	if node == 1 {
 		return c.GateAddress(2)
 	}
@@ -66,7 +66,7 @@ func (c *cluster) otherBroker(node int32) string {
 }
 
 // wantPrepared runs tiergate prepare for the topic of one partition, and checks its start or reason.
-func (c *cluster) wantPrepared(node int32, p *partition, want string, flags ...string) {
+func (c *lab) wantPrepared(node int32, p *partition, want string, flags ...string) {
 	c.t.Helper()
 	if got := c.prepare(node, append(flags, "--topic", p.topic)...)[p.String()]; got != want {
 		c.t.Errorf("%v: tiergate prepare says %q, want %q", p, got, want)
@@ -75,7 +75,7 @@ func (c *cluster) wantPrepared(node int32, p *partition, want string, flags ...s
 
 // survey runs tiergate replicas --read until it has an exit code and prints a text, and returns its output.
 // A broker that has just started needs a moment for the metadata of the remote segments.
-func (c *cluster) survey(topics string, wantCode int, want string) (output string) {
+func (c *lab) survey(topics string, wantCode int, want string) (output string) {
 	c.t.Helper()
 	c.await(fmt.Sprintf("exit code %d and %q from tiergate replicas", wantCode, want), func(context.Context) error {
 		var code int
@@ -90,7 +90,7 @@ func (c *cluster) survey(topics string, wantCode int, want string) (output strin
 }
 
 // followAdvice gives each command in tiergate's output to a shell, in order. It repeats --verify until nothing is in progress.
-func (c *cluster) followAdvice(output string) {
+func (c *lab) followAdvice(output string) {
 	c.t.Helper()
 	dir := c.t.TempDir()
 	c.must(stand.WriteKafkaScripts(c.Jars(), dir))

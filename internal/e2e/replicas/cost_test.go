@@ -104,7 +104,7 @@ func TestCostOfTheWay(t *testing.T) {
 const costPartitions = 6
 
 // produce sends n records of 1 KiB, one at each pace, and returns the ms from when each was due to its acknowledgement.
-func (c *cluster) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
+func (c *lab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
 	latencies, errs, value, began := make([]float64, n), make([]error, n), make([]byte, 1024), time.Now()
 	var pending sync.WaitGroup
 	pending.Add(n)

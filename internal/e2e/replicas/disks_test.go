@@ -42,7 +42,7 @@ func TestReplacedDisks(t *testing.T) {
 }
 
 // acrossPending returns a partition with a transaction from offset 70 to 103. It is uploaded up to 92, and entirely local.
-func (c *cluster) acrossPending(topic string, end func(*producer) error, replicas ...int32) *partition {
+func (c *lab) acrossPending(topic string, end func(*producer) error, replicas ...int32) *partition {
 	c.t.Helper()
 	p := c.withTransaction(topic, 7, 3, end, replicas...)
 	c.wantPending(p, 93)
@@ -50,7 +50,7 @@ func (c *cluster) acrossPending(topic string, end func(*producer) error, replica
 }
 
 // withTransaction writes some batches, a transaction of three records, more batches, and the end of the transaction.
-func (c *cluster) withTransaction(topic string, before, inside int, end func(*producer) error, replicas ...int32) *partition {
+func (c *lab) withTransaction(topic string, before, inside int, end func(*producer) error, replicas ...int32) *partition {
 	c.t.Helper()
 	p := c.createTopic(topic, 1, smallSegment, replicas...)[0]
 	c.fill(p, before, smallBatch, smallRecord)
@@ -62,7 +62,7 @@ func (c *cluster) withTransaction(topic string, before, inside int, end func(*pr
 	return p
 }
 
-func (c *cluster) wantPending(p *partition, want int64) {
+func (c *lab) wantPending(p *partition, want int64) {
 	c.t.Helper()
 	if got := c.awaitUploads(p); got != want {
 		c.t.Fatalf("%v is uploaded up to %d, want %d", p, got, want)
@@ -70,7 +70,7 @@ func (c *cluster) wantPending(p *partition, want int64) {
 }
 
 // lead makes a node the leader of the topics of the partitions.
-func (c *cluster) lead(node int32, all ...*partition) {
+func (c *lab) lead(node int32, all ...*partition) {
 	c.t.Helper()
 	var topics []string
 	for _, p := range all {
@@ -84,7 +84,7 @@ func (c *cluster) lead(node int32, all ...*partition) {
 }
 
 // nextRebuild prepares node 2, lets it lead, and then replaces the disk of node 3 without tiergate.
-func nextRebuild(c *cluster) {
+func nextRebuild(c *lab) {
 	abort, commit := (*producer).abort, (*producer).commit
 	aborted := c.acrossPending("next-aborted", abort, 1, 2, 3)
 	kept := c.acrossPending("next-kept", abort, 1, 2, 3)
@@ -135,7 +135,7 @@ func nextRebuild(c *cluster) {
 }
 
 // stuckLastStableOffset elects a replica that ends between a transaction and its marker. The other replica then loses the marker.
-func stuckLastStableOffset(c *cluster) {
+func stuckLastStableOffset(c *lab) {
 	p := c.acrossPending("stuck", (*producer).commit, 3, 2)
 	c.awaitAllInSync()
 	c.must(c.WipeTopics(c.ctx, 2, p.topic))
@@ -161,7 +161,7 @@ func stuckLastStableOffset(c *cluster) {
 }
 
 // hangingTransaction writes a transactional batch after its transaction was committed, so that no replica gets a marker for it.
-func hangingTransaction(c *cluster) {
+func hangingTransaction(c *lab) {
 	p := c.createTopic("hanging", 1, smallSegment, 2, 3)[0]
 	w, err := c.transactionalProducer(p)
 	c.must(err)
@@ -182,7 +182,7 @@ func hangingTransaction(c *cluster) {
 // After a start on a new disk, the controller still has the old directory id for each replica. If it unfences the broker before
 // the broker reports the new ids, it elects nobody, and the report causes no election. To be independent of that race, the
 // test itself reports a directory id that the broker does not have. The broker then corrects it.
-func missedElection(c *cluster) {
+func missedElection(c *lab) {
 	p := c.createTopic("leaderless", 1, smallSegment, 2)[0]
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.assignToMissingDirectory(2, p)
@@ -196,7 +196,7 @@ func missedElection(c *cluster) {
 	c.wantRecords(p)
 }
 
-func (c *cluster) assignToMissingDirectory(node int32, p *partition) {
+func (c *lab) assignToMissingDirectory(node int32, p *partition) {
 	c.t.Helper()
 	log, err := os.ReadFile(c.Node(node).LogPath())
 	c.must(err)
@@ -227,7 +227,7 @@ func (c *cluster) assignToMissingDirectory(node int32, p *partition) {
 }
 
 // lostMetadata replaces the disk that has the only replica of __remote_log_metadata. Node 3 leads, and has every record locally.
-func lostMetadata(c *cluster) {
+func lostMetadata(c *lab) {
 	local := func(topic string) *partition {
 		p := c.createTopic(topic, 1, smallSegment, 3, 2)[0]
 		c.fill(p, 10, smallBatch, smallRecord)
@@ -282,7 +282,7 @@ func lostMetadata(c *cluster) {
 }
 
 // proxyCopies adds a replica through the proxy while another broker has the only replica of the metadata.
-func proxyCopies(c *cluster) {
+func proxyCopies(c *lab) {
 	c.must(c.SetMode(c.ctx, replication.Always))
 	p := c.partlyLocal("through-proxy", 1)
 	c.fill(p, 7, smallBatch, smallRecord)

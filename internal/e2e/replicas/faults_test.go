@@ -97,7 +97,7 @@ func (f *faulty) wantDecision(p *partition, follower int32, outcome string, star
 		f.wantStart(follower, p, 40)
 		return
 	}
-	f.cluster.wantDecision(p, follower, outcome, start)
+	f.lab.wantDecision(p, follower, outcome, start)
 }
 
 // wantLoss makes broker 4 the leader, and checks whether it drops records and remote segments.
@@ -318,7 +318,7 @@ func consumerQuota(f *faulty) {
 	bystander := f.createTopic("bystander-"+string(f.mode), 1, 1<<20, 2, 4)[0]
 	all := f.createTopic("quota-"+string(f.mode), partitions, 1<<20, 2, 3)
 	fill := func(batches int) {
-		each(f.cluster, all, func(p *partition) (err error) {
+		each(f.lab, all, func(p *partition) (err error) {
 			for i := 0; i < batches && err == nil; i++ {
 				err = f.plainProducer(p).write(batch, 1000)
 			}

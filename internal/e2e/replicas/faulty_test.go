@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/loadtest/kafka"
 )
@@ -29,7 +29,7 @@ const steady = 1
 
 // faulty is a cluster whose brokers can lose remote storage one by one.
 type faulty struct {
-	*cluster
+	*lab
 	links string
 	// metadata is between broker 4 and __remote_log_metadata.
 	metadata *relay
@@ -38,7 +38,7 @@ type faulty struct {
 func launchFaulty(t *testing.T, version string, mode replication.Mode, properties map[string]string) *faulty {
 	f := &faulty{links: t.TempDir()}
 	remote := t.TempDir()
-	f.cluster = launch(t, replication.Options{
+	f.lab = launch(t, replication.Options{
 		Version: version, Mode: mode, Brokers: 4, Properties: properties,
 		BeforeLaunch: func(o *kafka.Options) error {
 			ports, err := kafka.FreePorts(len(o.Nodes))
@@ -74,9 +74,9 @@ func launchFaulty(t *testing.T, version string, mode replication.Mode, propertie
 
 // run runs a subtest on the same brokers.
 func (f *faulty) run(name string, test func(f *faulty)) {
-	f.cluster.run(name, func(c *cluster) {
+	f.lab.run(name, func(c *lab) {
 		sub := *f
-		sub.cluster = c
+		sub.lab = c
 		test(&sub)
 	})
 }
@@ -127,19 +127,16 @@ func (f *faulty) lead(all []*partition, replicas ...int32) {
 // requests go to the steady broker, since a client's might go to a frozen one.
 func (f *faulty) electUnclean(all []*partition, leader int32) {
 	f.t.Helper()
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType = int8(kadm.ElectLiveReplica)
+	var set kadm.TopicsSet
 	for _, p := range all {
-		req.Topics, p.leader = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: p.topic, Partitions: []int32{p.index}}), leader
+		set.Add(p.topic, p.index)
+		p.leader = leader
 	}
-	for i := len(req.Topics) - 1; i > 0; i-- { // a topic may be named once
-		if before := &req.Topics[i-1]; before.Topic == req.Topics[i].Topic {
-			before.Partitions, req.Topics = append(before.Partitions, req.Topics[i].Partitions...), slices.Delete(req.Topics, i, i+1)
-		}
-	}
+
+	broker := cluster.AtVersion(cluster.Address(f.Node(steady).Address()), 2)
 	for _, p := range all {
 		f.await(fmt.Sprintf("broker %d to lead %v", leader, p), func(ctx context.Context) error {
-			if _, err := f.request(ctx, steady, req, 2); err != nil {
+			if err := cluster.Elect(ctx, broker, kadm.ElectLiveReplica, set); err != nil {
 				return err
 			}
 			end, err := f.offset(ctx, leader, p, codec.LatestTimestamp)

@@ -25,13 +25,13 @@ type history struct {
 	local      int64 // the earliest local offset, without DeleteRecords
 }
 
-func newHistory(c *cluster, p *partition, seed uint64) *history {
+func newHistory(c *lab, p *partition, seed uint64) *history {
 	random := rand.New(rand.NewPCG(seed, uint64(p.index)))
 	return &history{partition: p, random: random, abortShare: random.Float64(), producers: []*producer{c.plainProducer(p)}}
 }
 
 // addProducers adds an idempotent producer and one to three transactional ones.
-func (h *history) addProducers(c *cluster) error {
+func (h *history) addProducers(c *lab) error {
 	w, err := c.idempotentProducer(h.partition)
 	h.producers = append(h.producers, w)
 	for n := 1 + h.random.IntN(3); n > 0 && err == nil; n-- {
@@ -78,7 +78,7 @@ func (h *history) endTransactions() error {
 
 // deleteRecords moves the log start of some histories: mostly into the part that is remote only,
 // and sometimes above it.
-func (h *history) deleteRecords(c *cluster) error {
+func (h *history) deleteRecords(c *lab) error {
 	switch n := h.random.IntN(20); {
 	case n < 5:
 		h.start = h.random.Int64N(h.local)
@@ -114,7 +114,7 @@ func (p *partition) spanning(offset int64) (committed, aborted int) {
 //
 // No transaction spans the earliest local offset. Kafka's own start there delivers aborted records
 // too, and tiergate has no safer offset to respond with. Transactions span all later segment boundaries at random.
-func randomHistories(c *cluster) {
+func randomHistories(c *lab) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	c.t.Logf("-seed %d", seed)
 	all := c.createTopic("histories", 208, smallSegment, 1, 2)
@@ -168,7 +168,7 @@ func randomHistories(c *cluster) {
 
 // checkStarts compares tiergate's decisions with the rebuilt logs, and checks that the histories
 // have exercised both results of the guard.
-func checkStarts(c *cluster, histories []*history) {
+func checkStarts(c *lab, histories []*history) {
 	decisions := c.decisions(1, histories[0].topic)
 	outcomes := map[string]int{}
 	records, acrossCommit := 0, 0

@@ -26,9 +26,9 @@ func TestOlderBrokers(t *testing.T) {
 	})
 	c.run("a broker that never had the partition", newReplica)
 	c.run("overlapping remote segments", overlappingSegments)
-	c.run("an overlapping upload after the decision", func(c *cluster) { uploadAfterDecision(c, toBroker2) })
+	c.run("an overlapping upload after the decision", func(c *lab) { uploadAfterDecision(c, toBroker2) })
 	c.run("a repeated batch", repeatedBatch)
-	c.run("forgotten producers with transaction.version 1", func(c *cluster) { forgottenProducers(c, 1) })
-	c.run("forgotten producers with transaction.version 2", func(c *cluster) { forgottenProducers(c, 2) })
+	c.run("forgotten producers with transaction.version 1", func(c *lab) { forgottenProducers(c, 1) })
+	c.run("forgotten producers with transaction.version 2", func(c *lab) { forgottenProducers(c, 2) })
 	c.run("random histories", randomHistories)
 }

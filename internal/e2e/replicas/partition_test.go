@@ -4,7 +4,6 @@
 package replicas
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,12 +11,12 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -69,7 +68,7 @@ func (p *partition) want(level isolation) []record {
 const segmentBytes = "internal.segment.bytes"
 
 // segmentKey returns the topic config for segments below 1 MiB.
-func (c *cluster) segmentKey() string {
+func (c *lab) segmentKey() string {
 	if kafka.AtLeast(c.Jars().Version, 4, 1) {
 		return segmentBytes
 	}
@@ -78,30 +77,23 @@ func (c *cluster) segmentKey() string {
 
 // createTopic creates a tiered topic that keeps everything locally. The first replica is the
 // leader. The topic is deleted when the test ends.
-func (c *cluster) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
+func (c *lab) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
 	c.t.Helper()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
 	size := c.segmentKey()
 	if segment >= 1<<20 {
 		size = "segment.bytes"
 	}
-	for key, value := range map[string]string{
+	configs := map[string]string{
 		"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segment), "segment.index.bytes": "4096",
-	} {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}
+	topic := cluster.Topic{Name: name, Replicas: slices.Repeat([][]int32{replicas}, int(partitions)), Configs: configs}
+	c.must(cluster.Create(c.ctx, c.client, topic))
+	c.must(kafka.AwaitLeaders(c.ctx, c.client, []string{name}, partitions))
+
 	var all []*partition
 	for i := range partitions {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: replicas})
 		all = append(all, &partition{topic: name, index: i, leader: replicas[0]})
 	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(c.ctx, c.client)
-	c.must(err)
-	c.must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
-	c.must(kafka.AwaitLeaders(c.ctx, c.client, []string{name}, partitions))
 	c.t.Cleanup(func() {
 		if !c.t.Failed() && !c.keepsTopics {
 			_, err := c.Admin().DeleteTopic(c.ctx, name)
@@ -115,7 +107,7 @@ func (c *cluster) createTopic(name string, partitions int32, segment int, replic
 const smallSegment, smallBatch, smallRecord = 4096, 10, 100
 
 // partlyLocal returns a partition with one replica whose 40 records are remote only.
-func (c *cluster) partlyLocal(topic string, leader int32) *partition {
+func (c *lab) partlyLocal(topic string, leader int32) *partition {
 	c.t.Helper()
 	all := c.createTopic(topic, 1, smallSegment, leader)
 	c.fill(all[0], 4, smallBatch, smallRecord)
@@ -124,7 +116,7 @@ func (c *cluster) partlyLocal(topic string, leader int32) *partition {
 }
 
 // each calls f for many partitions at the same time.
-func each[T any](c *cluster, all []T, f func(T) error) {
+func each[T any](c *lab, all []T, f func(T) error) {
 	c.t.Helper()
 	var group errgroup.Group
 	group.SetLimit(32)
@@ -135,7 +127,7 @@ func each[T any](c *cluster, all []T, f func(T) error) {
 }
 
 // configure sets a topic config and waits until every running broker has applied it.
-func (c *cluster) configure(topic, key, value string) {
+func (c *lab) configure(topic, key, value string) {
 	c.t.Helper()
 	// A broker describes a change before its logs have it, but it applies changes in order. So a
 	// second change without an effect shows that the first one is applied.
@@ -164,21 +156,17 @@ func (c *cluster) configure(topic, key, value string) {
 
 // offset requests an offset from a broker's own listener. Followers respond too, because of the
 // replica id for debugging.
-func (c *cluster) offset(ctx context.Context, id int32, p *partition, timestamp int64) (int64, error) {
+func (c *lab) offset(ctx context.Context, id int32, p *partition, timestamp int64) (int64, error) {
 	req := kafka.ListOffsetsRequest([]string{p.topic}, []int32{p.index}, timestamp)
 	if id != p.leader {
 		req.ReplicaID = -2
 	}
-	resp, err := req.RequestWith(ctx, c.client.Broker(int(id)))
-	if err != nil {
-		return 0, err
-	}
-	got := resp.Topics[0].Partitions[0]
-	return got.Offset, kerr.ErrorForCode(got.ErrorCode)
+	got, err := cluster.Offset(ctx, c.client.Broker(int(id)), req)
+	return got.Offset, err
 }
 
 // reaches waits until a broker's offset for a timestamp is at least want.
-func (c *cluster) reaches(id int32, p *partition, timestamp, want int64) error {
+func (c *lab) reaches(id int32, p *partition, timestamp, want int64) error {
 	return c.poll(fmt.Sprintf("offset %d of %v on broker %d to reach %d", timestamp, p, id, want), func(ctx context.Context) error {
 		got, err := c.offset(ctx, id, p, timestamp)
 		if err == nil && got < want {
@@ -190,7 +178,7 @@ func (c *cluster) reaches(id int32, p *partition, timestamp, want int64) error {
 
 // deleteLocally has the replicas delete all local records once they are uploaded, and keep all later
 // ones. So the earliest local offset is the present end of each partition. No transaction may be open.
-func (c *cluster) deleteLocally(all []*partition, replicas ...int32) {
+func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
 	c.t.Helper()
 	c.configure(all[0].topic, "local.retention.ms", "1")
 	for _, id := range replicas {
@@ -201,7 +189,7 @@ func (c *cluster) deleteLocally(all []*partition, replicas ...int32) {
 
 // awaitUploads waits until all segments but the active one are uploaded, and returns the active
 // segment's base offset.
-func (c *cluster) awaitUploads(p *partition) int64 {
+func (c *lab) awaitUploads(p *partition) int64 {
 	c.t.Helper()
 	active := slices.Max(c.segments(p.leader, p))
 	c.must(c.reaches(p.leader, p, codec.LatestTieredTimestamp, active-1))
@@ -209,7 +197,7 @@ func (c *cluster) awaitUploads(p *partition) int64 {
 }
 
 // settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
-func (c *cluster) settle(p *partition) (logStart int64) {
+func (c *lab) settle(p *partition) (logStart int64) {
 	c.t.Helper()
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.awaitUploads(p)
@@ -221,7 +209,7 @@ func (c *cluster) settle(p *partition) (logStart int64) {
 }
 
 // state checks a topic's partitions as a broker sees them.
-func (c *cluster) state(ctx context.Context, id int32, all []*partition, check func(*partition, kmsg.MetadataResponseTopicPartition) bool) error {
+func (c *lab) state(ctx context.Context, id int32, all []*partition, check func(*partition, kmsg.MetadataResponseTopicPartition) bool) error {
 	topic, err := kafka.TopicMetadata(ctx, c.client.Broker(int(id)), all[0].topic)
 	if err != nil {
 		return err
@@ -239,37 +227,36 @@ func (c *cluster) state(ctx context.Context, id int32, all []*partition, check f
 }
 
 // hasISR returns nil if these replicas, in ascending order, are the ISR of all partitions.
-func (c *cluster) hasISR(ctx context.Context, all []*partition, isr ...int32) error {
+func (c *lab) hasISR(ctx context.Context, all []*partition, isr ...int32) error {
 	return c.state(ctx, all[0].leader, all, func(_ *partition, got kmsg.MetadataResponseTopicPartition) bool {
 		return slices.Equal(slices.Sorted(slices.Values(got.ISR)), isr)
 	})
 }
 
-func (c *cluster) awaitISR(all []*partition, isr ...int32) {
+func (c *lab) awaitISR(all []*partition, isr ...int32) {
 	c.t.Helper()
 	c.await(fmt.Sprint("the ISR ", isr), func(ctx context.Context) error { return c.hasISR(ctx, all, isr...) })
 }
 
 // reassign starts to move partitions to these replicas.
-func (c *cluster) reassign(all []*partition, replicas ...int32) {
+func (c *lab) reassign(all []*partition, replicas ...int32) {
 	c.t.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, p := range all {
 		req.Assign(p.topic, p.index, replicas)
 	}
-	resp, err := c.Admin().AlterPartitionAssignments(c.ctx, req)
-	c.must(cmp.Or(err, resp.Error()))
+	c.must(cluster.Reassign(c.ctx, c.Admin(), req))
 }
 
 // addFollower reassigns a partition with one replica to both brokers, and waits until both are in sync.
-func (c *cluster) addFollower(p *partition) {
+func (c *lab) addFollower(p *partition) {
 	c.t.Helper()
 	c.reassign([]*partition{p}, p.leader, other(p.leader))
 	c.awaitISR([]*partition{p}, 1, 2)
 }
 
 // removeFollower leaves the leader as the only replica.
-func (c *cluster) removeFollower(p *partition) {
+func (c *lab) removeFollower(p *partition) {
 	c.t.Helper()
 	c.reassign([]*partition{p}, p.leader)
 	c.awaitISR([]*partition{p}, p.leader)
@@ -278,13 +265,13 @@ func (c *cluster) removeFollower(p *partition) {
 func other(id int32) int32 { return 3 - id }
 
 // elect makes a broker the leader of partitions that have both brokers in their ISR.
-func (c *cluster) elect(all []*partition, leader int32) {
+func (c *lab) elect(all []*partition, leader int32) {
 	c.t.Helper()
 	c.reassign(all, leader, other(leader))
 	c.awaitElection(all, leader, kadm.ElectPreferredReplica)
 }
 
-func (c *cluster) awaitElection(all []*partition, leader int32, how kadm.ElectLeadersHow) {
+func (c *lab) awaitElection(all []*partition, leader int32, how kadm.ElectLeadersHow) {
 	c.t.Helper()
 	var set kadm.TopicsSet
 	for _, p := range all {
@@ -301,7 +288,7 @@ func (c *cluster) awaitElection(all []*partition, leader int32, how kadm.ElectLe
 }
 
 // read returns all records that the leader delivers to a consumer. No transaction may be open.
-func (c *cluster) read(p *partition, level isolation) ([]record, error) {
+func (c *lab) read(p *partition, level isolation) ([]record, error) {
 	var records []record
 	next := p.start
 	err := c.poll(fmt.Sprintf("the records of %v", p), func(ctx context.Context) error {
@@ -311,7 +298,9 @@ func (c *cluster) read(p *partition, level isolation) ([]record, error) {
 		}
 		defer conn.Close()
 		for {
-			got, err := fetch(ctx, conn, p, level, next)
+			req := cluster.FetchRequest(p.topic, p.index, next, 1<<20)
+			req.Version, req.IsolationLevel = 12, int8(level)
+			got, err := cluster.Fetch(ctx, conn, req)
 			if err != nil {
 				return err
 			}
@@ -338,21 +327,8 @@ func (c *cluster) read(p *partition, level isolation) ([]record, error) {
 	return records, err
 }
 
-func fetch(ctx context.Context, conn *kafka.Conn, p *partition, level isolation, offset int64) (*kmsg.FetchResponseTopicPartition, error) {
-	from := kmsg.NewFetchRequestTopicPartition()
-	from.Partition, from.FetchOffset, from.PartitionMaxBytes = p.index, offset, 1<<20
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.IsolationLevel = 12, int8(level)
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.topic, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
-	resp, err := conn.Request(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return &resp.(*kmsg.FetchResponse).Topics[0].Partitions[0], nil
-}
-
 // wantRecords checks that the leaders deliver exactly what was written, at both isolation levels.
-func (c *cluster) wantRecords(all ...*partition) {
+func (c *lab) wantRecords(all ...*partition) {
 	c.t.Helper()
 	each(c, all, func(p *partition) error {
 		return errors.Join(c.delivers(p, readUncommitted), c.delivers(p, readCommitted))
@@ -360,7 +336,7 @@ func (c *cluster) wantRecords(all ...*partition) {
 }
 
 // delivers is wantRecords for one partition and level. The error is that the records cannot be read.
-func (c *cluster) delivers(p *partition, level isolation) error {
+func (c *lab) delivers(p *partition, level isolation) error {
 	got, err := c.read(p, level)
 	if want := p.want(level); err == nil && !slices.Equal(got, want) {
 		c.t.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",

@@ -43,7 +43,7 @@ func TestReplicationPath(t *testing.T) {
 	})
 	all := c.createTopic("traffic", 1, 1<<20, 1, 2)
 	load := c.startTraffic(all[0])
-	roll := func(c *cluster, restart func(context.Context, int32) error) {
+	roll := func(c *lab, restart func(context.Context, int32) error) {
 		for _, id := range []int32{2, 1} {
 			c.awaitAllInSync()
 			c.must(restart(c.ctx, id))
@@ -53,7 +53,7 @@ func TestReplicationPath(t *testing.T) {
 		c.awaitAllInSync()
 		c.elect(all, 1)
 	}
-	keepsISR := func(c *cluster, disturb func()) {
+	keepsISR := func(c *lab, disturb func()) {
 		before := c.shrinks(1, all[0])
 		disturb()
 		load.awaitProgress(c)
@@ -63,25 +63,25 @@ func TestReplicationPath(t *testing.T) {
 		}
 	}
 
-	c.run("roll-out", func(c *cluster) {
+	c.run("roll-out", func(c *lab) {
 		c.wantCheck(1, "replicas pass through: no: node 1 advertises")
 		roll(c, c.Attach)
 		c.wantCheck(1, "replicas pass through: yes: node 1 advertises", "replicas get: all followers skip")
 		load.awaitProgress(c) // that these records pass through tiergate shows when it is down
 	})
-	c.run("tiergate is restarted", func(c *cluster) {
+	c.run("tiergate is restarted", func(c *lab) {
 		keepsISR(c, func() {
 			c.must(c.Gate(1).Stop())
 			c.must(c.Gate(1).Start(c.ctx))
 		})
 	})
-	c.run("tiergate is killed and started", func(c *cluster) {
+	c.run("tiergate is killed and started", func(c *lab) {
 		keepsISR(c, func() {
 			c.Gate(1).Kill()
 			c.must(c.Gate(1).Start(c.ctx))
 		})
 	})
-	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *cluster) {
+	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *lab) {
 		before := c.shrinks(1, all[0])
 		c.must(c.Gate(1).Stop())
 		c.awaitISR(all, 1)
@@ -93,11 +93,11 @@ func TestReplicationPath(t *testing.T) {
 		}
 	})
 	c.run("unclean election", uncleanElection)
-	c.run("tiergate is upgraded", func(c *cluster) {
+	c.run("tiergate is upgraded", func(c *lab) {
 		c.awaitAllInSync()
 		keepsISR(c, func() { c.upgrade(1) })
 	})
-	c.run("removal", func(c *cluster) {
+	c.run("removal", func(c *lab) {
 		c.awaitAllInSync()
 		roll(c, c.Bypass)
 		keepsISR(c, func() {
@@ -105,7 +105,7 @@ func TestReplicationPath(t *testing.T) {
 			c.Gate(2).Kill()
 		})
 	})
-	c.run("no record is lost or repeated", func(c *cluster) {
+	c.run("no record is lost or repeated", func(c *lab) {
 		c.must(load.stop())
 		c.t.Logf("%d records", len(all[0].records))
 		c.wantRecords(all...)
@@ -115,7 +115,7 @@ func TestReplicationPath(t *testing.T) {
 }
 
 // wantCheck waits until `tiergate check` prints these texts for a broker's tiergate.
-func (c *cluster) wantCheck(id int32, texts ...string) {
+func (c *lab) wantCheck(id int32, texts ...string) {
 	c.t.Helper()
 	c.await("the result of check", func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, stand.Binary(), "check", "--config", c.Gate(id).ConfigPath()).CombinedOutput()
@@ -130,7 +130,7 @@ func (c *cluster) wantCheck(id int32, texts ...string) {
 
 // shrinks returns how often a leader has logged that it shrinks the ISR of a partition. Polling the
 // ISR could miss that.
-func (c *cluster) shrinks(leader int32, p *partition) int {
+func (c *lab) shrinks(leader int32, p *partition) int {
 	c.t.Helper()
 	log, err := os.ReadFile(c.Node(leader).LogPath())
 	c.must(err)
@@ -139,7 +139,7 @@ func (c *cluster) shrinks(leader int32, p *partition) int {
 
 // upgrade runs `tiergate upgrade` and waits until the old process has ended. The new one is no child
 // of the test, and is killed when the subtest ends; the gate then starts a child again.
-func (c *cluster) upgrade(id int32) {
+func (c *lab) upgrade(id int32) {
 	c.t.Helper()
 	g := c.Gate(id)
 	config, err := os.ReadFile(g.ConfigPath())
@@ -182,7 +182,7 @@ type traffic struct {
 	stop         func() error
 }
 
-func (c *cluster) startTraffic(p *partition) *traffic {
+func (c *lab) startTraffic(p *partition) *traffic {
 	c.t.Helper()
 	client, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
 	c.must(err)
@@ -216,7 +216,7 @@ func (c *cluster) startTraffic(p *partition) *traffic {
 	return load
 }
 
-func (l *traffic) awaitProgress(c *cluster) {
+func (l *traffic) awaitProgress(c *lab) {
 	c.t.Helper()
 	want := l.acknowledged.Load() + 50
 	c.await("50 more acknowledged records", func(context.Context) error {
@@ -229,7 +229,7 @@ func (l *traffic) awaitProgress(c *cluster) {
 
 // uncleanElection has a new leader whose log ends inside a remote segment of the old one. A replica
 // that started after that segment would have records that the partition has lost.
-func uncleanElection(c *cluster) {
+func uncleanElection(c *lab) {
 	all := c.createTopic("unclean", 1, smallSegment, 2, 1)
 	p := all[0]
 	c.fill(p, 4, smallBatch, smallRecord)

@@ -6,10 +6,8 @@ package replicas
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 )
 
 // serial gives numbers that are unique in the process.
@@ -32,7 +31,7 @@ type transaction struct {
 // producer writes to one partition. It builds its own batches, so that the test decides on their
 // size, and with that on the boundaries of segments.
 type producer struct {
-	c               *cluster
+	c               *lab
 	p               *partition
 	transactionalID *string
 	id              int64 // -1 without idempotence
@@ -43,16 +42,16 @@ type producer struct {
 	restarts bool
 }
 
-func (c *cluster) plainProducer(p *partition) *producer {
+func (c *lab) plainProducer(p *partition) *producer {
 	return &producer{c: c, p: p, id: -1, epoch: -1, sequence: -1}
 }
 
-func (c *cluster) idempotentProducer(p *partition) (*producer, error) {
+func (c *lab) idempotentProducer(p *partition) (*producer, error) {
 	w := &producer{c: c, p: p}
 	return w, w.init()
 }
 
-func (c *cluster) transactionalProducer(p *partition) (*producer, error) {
+func (c *lab) transactionalProducer(p *partition) (*producer, error) {
 	w := &producer{c: c, p: p, transactionalID: new(fmt.Sprintf("%v-%d", p, serial.Add(1)))}
 	return w, w.init()
 }
@@ -101,24 +100,17 @@ func (w *producer) write(records, size int) error {
 
 // batch returns the producer's next batch. Its keys count from firstKey.
 func (w *producer) batch(firstKey, records, size int) []byte {
-	now := time.Now().UnixMilli()
-	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: -1, Magic: 2, LastOffsetDelta: int32(records - 1), FirstTimestamp: now, MaxTimestamp: now,
-		ProducerID: w.id, ProducerEpoch: w.epoch, FirstSequence: w.sequence, NumRecords: int32(records),
-	}
+	header := cluster.BatchHeader(time.Now())
+	header.ProducerID, header.ProducerEpoch = w.id, w.epoch
+	header.FirstSequence = w.sequence
 	if w.open != nil {
-		batch.Attributes = 0x10 // transactional
+		header.Attributes = 0x10 // transactional
 	}
-	for i := range records {
-		r := kmsg.Record{OffsetDelta: int32(i), Key: []byte(strconv.Itoa(firstKey + i)), Value: make([]byte, size)}
-		r.Length = int32(len(r.AppendTo(nil)) - 1) // without the length, which is one byte while it is 0
-		batch.Records = r.AppendTo(batch.Records)
+	all := make([]kmsg.Record, records)
+	for i := range all {
+		all[i] = kmsg.Record{Key: []byte(strconv.Itoa(firstKey + i)), Value: make([]byte, size)}
 	}
-	const lengthAt, crcAt = 8, 17
-	raw := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(raw[lengthAt:], uint32(len(raw)-lengthAt-4))
-	binary.BigEndian.PutUint32(raw[crcAt:], crc32.Checksum(raw[crcAt+4:], crc32.MakeTable(crc32.Castagnoli)))
-	return raw
+	return cluster.Batch(header, all...)
 }
 
 // send returns the base offset that the leader gives a batch.
@@ -183,7 +175,7 @@ func (w *producer) finish() error {
 }
 
 // fill writes batches without a producer id.
-func (c *cluster) fill(p *partition, batches, records, size int) {
+func (c *lab) fill(p *partition, batches, records, size int) {
 	c.t.Helper()
 	for range batches {
 		c.must(c.plainProducer(p).write(records, size))

@@ -113,7 +113,7 @@ func countOutcomes(counts map[string]int, result prepared) {
 
 // wantSameValues compares what read_committed consumers get from two partitions. Offsets may differ, since a
 // coordinator that changes can write a marker twice.
-func (c *cluster) wantSameValues(p, control *partition) {
+func (c *lab) wantSameValues(p, control *partition) {
 	c.t.Helper()
 	got, err := c.read(p, readCommitted)
 	c.must(err)
@@ -126,7 +126,7 @@ func (c *cluster) wantSameValues(p, control *partition) {
 
 // workload writes interleaved transactions to one partition. Two with the same seed write the same.
 type workload struct {
-	c              *cluster
+	c              *lab
 	p              *partition
 	random         *rand.Rand
 	open           []*producer

@@ -15,6 +15,7 @@ import (
 
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
 	"tiergate/loadtest/kafka"
 )
@@ -25,16 +26,12 @@ func TestSASLOverTLS(t *testing.T) {
 	dir := t.TempDir()
 	ca, keystore, password := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "broker.pem"), filepath.Join(dir, "password")
 	issuer, err := authority.New("brokers")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	pair, err := issuer.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
 	if err == nil {
 		err = errors.Join(authority.Write(ca, issuer.PEM()), authority.Write(keystore, pair.Keystore()), os.WriteFile(password, []byte("tiergate-secret"), 0o600))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	properties := security.AuthorizerProperties()
 	maps.Copy(properties, security.TLSProperties(replication.Listener, keystore, ca, security.ClientCertificatesNone))
 	properties["sasl.mechanism.inter.broker.protocol"] = "PLAIN"

@@ -22,6 +22,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
 	"tiergate/loadtest/kafka"
 )
@@ -29,7 +30,7 @@ import (
 // pair is the leader 1 and the follower 2, with ACLs and remote storage that can be slow. The brokers and tiergate
 // have rights only on the topics whose names begin with granted.
 type pair struct {
-	*cluster
+	*lab
 	storage *replication.Storage
 }
 
@@ -47,11 +48,9 @@ func launchPair(t *testing.T) *pair {
 		"listener.name.replication.plain.sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required ` +
 			`username="broker" password="broker-secret" user_broker="broker-secret" user_tiergate="tiergate-secret";`,
 	})
-	if err := os.WriteFile(password, []byte("tiergate-secret"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(password, []byte("tiergate-secret"), 0o600))
 	c := new(pair)
-	c.cluster = launch(t, replication.Options{
+	c.lab = launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Requested, Protocol: "SASL_PLAINTEXT", Properties: properties,
 		UpstreamYAML: fmt.Sprintf("sasl: {mechanism: PLAIN, username: tiergate, password_file: %q}", password),
 		BeforeLaunch: func(o *kafka.Options) (err error) {
@@ -76,7 +75,7 @@ func (c *pair) with(mode replication.Mode, name string, test func(c *pair)) {
 }
 
 func (c *pair) in(mode replication.Mode, name string, test func(c *pair)) {
-	c.run(name+", "+string(mode), func(sub *cluster) {
+	c.run(name+", "+string(mode), func(sub *lab) {
 		sub.must(sub.SetMode(sub.ctx, mode))
 		sub.mode = mode
 		test(&pair{sub, c.storage})
@@ -108,7 +107,7 @@ func (c *pair) plain(prefix string) *partition {
 func (c *pair) backlog(n int32) []*partition {
 	all := c.createTopic(c.name(granted+"backlog"), n, smallSegment, 1)
 	fill := func(batches int) {
-		each(c.cluster, all, func(p *partition) (err error) {
+		each(c.lab, all, func(p *partition) (err error) {
 			for i := 0; i < batches && err == nil; i++ {
 				err = c.plainProducer(p).write(smallBatch, smallRecord)
 			}
