@@ -19,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 )
 
@@ -99,7 +101,7 @@ func (b *backlog) files(topic string, from float64) (all []os.FileInfo, size flo
 }
 
 func (b *backlog) testKept(t *testing.T) {
-	b.await(t, "segments that stay", func(ctx context.Context) error {
+	testkit.Await(t, t.Context(), "segments that stay", func(ctx context.Context) error {
 		got, err := b.values(ctx, "future")
 		files, size := b.files("future", 0)
 		if err != nil {
@@ -145,9 +147,7 @@ func (b *backlog) compare(ctx context.Context, t *testing.T, uploads int) error 
 
 // Records arrive five times as fast as the quota lets the leader upload them.
 func (b *backlog) testCrawl(t *testing.T) {
-	altered, err := b.cluster.Admin().AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: copyQuota, Value: new("200000")}})
-	must(t, err)
-	must(t, altered[0].Err)
+	must(t, cluster.SetBrokerConfig(t.Context(), b.cluster.Admin(), copyQuota, "200000"))
 	ctx, stop := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	defer writer.Wait()
@@ -157,7 +157,7 @@ func (b *backlog) testCrawl(t *testing.T) {
 			<-tick
 		}
 	})
-	b.await(t, "the age of the backlog", func(ctx context.Context) error { return b.compare(ctx, t, 4) })
+	testkit.Await(t, t.Context(), "the age of the backlog", func(ctx context.Context) error { return b.compare(ctx, t, 4) })
 }
 
 // The active segment is larger and longer than its configs allow. The monitor has watched it all the time.
@@ -170,7 +170,7 @@ func (b *backlog) testLowered(t *testing.T) {
 		}
 		<-time.After(50 * time.Millisecond)
 	}
-	b.await(t, "a known overdue time", func(ctx context.Context) error {
+	testkit.Await(t, t.Context(), "a known overdue time", func(ctx context.Context) error {
 		got, err := b.values(ctx, "lowered")
 		if overdue, known := got["upload_overdue_seconds"]; err == nil && (!known || overdue != 0) {
 			return fmt.Errorf("series %v", got)
@@ -182,8 +182,8 @@ func (b *backlog) testLowered(t *testing.T) {
 // A new monitor has one round. It is started again if an upload ends meanwhile.
 func (b *backlog) testFirstRound(t *testing.T) {
 	b.monitor(t, "1h")
-	b.await(t, "the age of the backlog", func(ctx context.Context) error {
-		b.await(t, "a round", func(ctx context.Context) error { return b.gauge(ctx, "tiergate_monitor_partitions", 3) })
+	testkit.Await(t, t.Context(), "the age of the backlog", func(ctx context.Context) error {
+		testkit.Await(t, t.Context(), "a round", func(ctx context.Context) error { return b.gauge(ctx, "tiergate_monitor_partitions", 3) })
 		if got, _ := b.values(ctx, "lowered"); got["upload_overdue_seconds"] != 0 {
 			t.Fatalf("only an active segment: %v", got)
 		}

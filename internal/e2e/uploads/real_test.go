@@ -21,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
@@ -75,7 +77,7 @@ upstream: {bootstrap_servers: ["%s"]}
 listeners: [{name: a, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}]
 monitor: {interval: 1s}
 `, strings.Join(f.cluster.BootstrapServers(), `", "`), kafka.Loopback(f.ports[0]), f.ports[1], f.ports[brokers]))
-	f.await(t, "all partitions", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
+	testkit.Await(t, t.Context(), "all partitions", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
 	return f
 }
 
@@ -109,7 +111,7 @@ func (f *fleet) fill(t *testing.T) {
 			t.Fatalf("partitions of %s by leader: %v", topic, f.leads[topic])
 		}
 	}
-	f.await(t, "the uploads", func(ctx context.Context) error {
+	testkit.Await(t, t.Context(), "the uploads", func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, client, uploaded, brokers)
 		for _, l := range all {
 			if l.Local.Offset != closed {
@@ -126,7 +128,7 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 	must(t, syscall.Kill(pid, syscall.SIGSTOP))
 	defer syscall.Kill(pid, syscall.SIGCONT)
 	end := time.Now().Add(*silence)
-	f.await(t, "the first timeout", func(ctx context.Context) error {
+	testkit.Await(t, t.Context(), "the first timeout", func(ctx context.Context) error {
 		return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="no_offsets"}`, 2)
 	})
 	rounds := 0
@@ -140,18 +142,18 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 	}
 	t.Logf("%d responses to -6 and %d scrapes, all right", 4*rounds, rounds)
 	must(t, syscall.Kill(pid, syscall.SIGCONT))
-	f.await(t, "the broker's return", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
+	testkit.Await(t, t.Context(), "the broker's return", func(ctx context.Context) error { return f.scrape(ctx, 1, 2, 3) })
 }
 
 // The leader's metadata manager cannot start, so it returns -4 above 0 and no offset for -5.
 func (f *fleet) testUnawareLeader(t *testing.T) {
 	ctx, node := t.Context(), f.cluster.Node(1) // the controller: another node would wait for the end of its session
 	stand.RestartUnaware(t, node, func() {
-		f.await(t, "an unknown partition", func(ctx context.Context) error {
+		testkit.Await(t, t.Context(), "an unknown partition", func(ctx context.Context) error {
 			return f.gauge(ctx, `tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, 1)
 		})
 	})
-	f.await(t, "all leaders", func(ctx context.Context) error {
+	testkit.Await(t, t.Context(), "all leaders", func(ctx context.Context) error {
 		return f.gauge(ctx, `tiergate_monitor_partitions_without_offsets`, 1)
 	})
 	must(t, f.pendingUpload(ctx, 1, uploaded, -1))
@@ -186,14 +188,9 @@ func (f *fleet) testUnawareLeader(t *testing.T) {
 
 // pendingUpload requests -6 of the partition that node leads, once, on a new connection.
 func (f *fleet) pendingUpload(ctx context.Context, node int32, topic string, want int64) error {
-	conn, err := kafka.Dial(ctx, kafka.Loopback(f.ports[node]), "uploads")
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
 	req := kafka.ListOffsetsRequest([]string{topic}, []int32{f.leads[topic][node]}, codec.EarliestPendingUploadTimestamp)
 	req.Version, req.TimeoutMillis = 11, 30_000
-	resp, err := conn.Request(ctx, req)
+	resp, err := cluster.Address(kafka.Loopback(f.ports[node])).Request(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -240,16 +237,4 @@ func (f *fleet) labels(topic string, leader int32) string {
 	return fmt.Sprintf(`{partition="%d",topic=%q}`, f.leads[topic][leader], topic)
 }
 
-func (*fleet) await(t *testing.T, what string, cond func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), kafka.WaitTimeout)
-	defer cancel()
-	must(t, kafka.Poll(ctx, what, cond))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

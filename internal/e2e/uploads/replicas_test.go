@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -38,7 +40,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 		return exec.CommandContext(ctx, stand.Binary(), "replicas", "-b", address, "-t", topic).CombinedOutput()
 	}
 	allIntact := func(address string) {
-		f.await(t, "intact replicas", func(context.Context) error {
+		testkit.Await(t, t.Context(), "intact replicas", func(context.Context) error {
 			began := time.Now()
 			out, err := run(address)
 			if want := fmt.Sprintf("%[1]d replicas: %[1]d intact; 0 not in sync.\n", brokers**replicated); err != nil || !bytes.HasSuffix(out, []byte(want)) {
@@ -72,10 +74,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 	for i := range int32(*surveys) {
 		var order kadm.AlterPartitionAssignmentsReq
 		order.Assign(topic, i%busy, []int32{1 + i%brokers, 1 + (i+1)%brokers, 1 + (i+2)%brokers})
-		_, err := f.cluster.Admin().AlterPartitionAssignments(ctx, order)
-		must(t, err)
-		_, err = f.cluster.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {i % busy: {}}})
-		must(t, err)
+		must(t, cluster.Prefer(ctx, f.cluster.Admin(), order))
 		out, _ := run(direct) // a leader change may leave a replica unknown or suspect
 		summary := string(out[bytes.LastIndexByte(bytes.TrimSpace(out), '\n')+1:])
 		if strings.Contains(summary, "damaged") || !strings.Contains(summary, " replicas: ") {

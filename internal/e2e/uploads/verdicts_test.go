@@ -16,14 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // pair is two brokers. Node 1 leads. Node 2 has two log folders, smaller segments, and a remote storage of its own.
 type pair struct {
-	*replication.Cluster
+	*cluster.Cluster
 	client *kgo.Client
 	// folder has those of node 2: disk-a, disk-b and remote.
 	folder string
@@ -52,7 +52,7 @@ func newPair(t *testing.T) *pair {
 	}
 	users := []kafka.Listener{{Name: "USERS", Protocol: "SASL_PLAINTEXT"}}
 	var err error
-	p.Cluster, err = replication.Without(stand.Brokers(t, kafka.Options{
+	p.Cluster, err = cluster.New(stand.Brokers(t, kafka.Options{
 		Version: *version, TieredStorage: kafka.TieredStorageOn, HeapMiB: 256, Properties: properties,
 		Nodes: []kafka.NodeOptions{{NodeID: 1, Listeners: users}, {NodeID: 2, Role: kafka.RoleBroker, Listeners: users, Properties: map[string]string{
 			"log.dirs": p.folder + "/disk-a," + p.folder + "/disk-b", "rsm.config.dir": p.folder + "/remote", "log.segment.bytes": "1048576",
@@ -87,7 +87,7 @@ func (p *pair) want(t *testing.T, code int, pattern string, args ...string) {
 		args = append(args, "-b", p.Node(1).Address())
 	}
 	var last string
-	err := replication.Poll(t.Context(), "the output", func(ctx context.Context) error {
+	err := cluster.Poll(t.Context(), "the output", func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, stand.Binary(), append([]string{"replicas"}, args...)...)
 		out, _ := cmd.CombinedOutput()
 		text := fmt.Sprintf("exit code %d\n%s", cmd.ProcessState.ExitCode(), out)
@@ -140,7 +140,7 @@ func only(t *testing.T, pattern string) string {
 func (p *pair) testEarlierRetention(t *testing.T) {
 	p.create(t, "rolled", 1, map[string]string{"retention.bytes": "2000000"})
 	p.write(t, "rolled", 45)
-	must(t, replication.Poll(t.Context(), "the follower's retention", func(context.Context) error {
+	must(t, cluster.Poll(t.Context(), "the follower's retention", func(context.Context) error {
 		if first, _ := filepath.Glob(p.folder + "/disk-?/rolled-0/000000000000000000[01]0.log"); len(first) > 0 {
 			return errors.New("it has its first segments")
 		}
@@ -190,7 +190,7 @@ func (p *pair) testLostEpochs(t *testing.T) {
 func (p *pair) testOffline(t *testing.T) {
 	p.create(t, "spread", 8, map[string]string{"remote.storage.enable": "true"})
 	var there []string
-	must(t, replication.Poll(t.Context(), "the folders", func(context.Context) error {
+	must(t, cluster.Poll(t.Context(), "the folders", func(context.Context) error {
 		if all, _ := filepath.Glob(p.folder + "/disk-?/spread-*"); len(all) != 8 {
 			return fmt.Errorf("there are %q", all)
 		}
@@ -206,7 +206,7 @@ func (p *pair) testStatusPage(t *testing.T) {
 	must(t, os.WriteFile(password, []byte("secret"), 0o600))
 	g := stand.Start(t, t.Context(), fmt.Sprintf("upstream: {bootstrap_servers: [%q], sasl: {mechanism: PLAIN, username: some, password_file: %q}}\nmonitor: {interval: 1s}\n",
 		p.Node(1).ListenerAddress("USERS"), password))
-	must(t, replication.Poll(t.Context(), "the problems", func(ctx context.Context) error {
+	must(t, cluster.Poll(t.Context(), "the problems", func(ctx context.Context) error {
 		page, err := g.Get(ctx, "/status")
 		if err == nil && !regexp.MustCompile(`(?s)<li>\d+ offline replicas.*<li>the monitor cannot see 1 topic`).MatchString(page) {
 			err = fmt.Errorf("the page has %q", regexp.MustCompile("<li>.*").FindAllString(page, -1))
