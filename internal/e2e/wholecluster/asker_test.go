@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -293,16 +294,8 @@ func (a *asker) send(ctx context.Context, conn *kafka.Conn) (sample, error) {
 }
 
 func (a *asker) listOffsets(version int16, timestamp int64) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID, req.TimeoutMillis = version, -1, 10_000
-	topic := kmsg.NewListOffsetsRequestTopic()
-	topic.Topic = a.topic
-	for p := range a.partitions {
-		lp := kmsg.NewListOffsetsRequestTopicPartition()
-		lp.Partition, lp.Timestamp = p, timestamp
-		topic.Partitions = append(topic.Partitions, lp)
-	}
-	req.Topics = append(req.Topics, topic)
+	req := kafka.ListOffsetsRequest([]string{a.topic}, cluster.Partitions(a.partitions), timestamp)
+	req.Version = version
 	return req
 }
 

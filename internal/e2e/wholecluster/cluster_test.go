@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	programs "tiergate/internal/testkit/clients"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
@@ -219,7 +221,6 @@ func shifted(shift int, partitions int, topics ...string) leaders {
 func (w *whole) moveLeaders(t *testing.T, ctx context.Context, to leaders) {
 	t.Helper()
 	var reassign kadm.AlterPartitionAssignmentsReq
-	set := make(kadm.TopicsSet)
 	for topic, leaders := range to {
 		for p, leader := range leaders {
 			replicas := []int32{leader}
@@ -229,23 +230,17 @@ func (w *whole) moveLeaders(t *testing.T, ctx context.Context, to leaders) {
 				}
 			}
 			reassign.Assign(topic, int32(p), replicas)
-			set.Add(topic, int32(p))
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	must(t, kafka.Poll(ctx, "leaders to be moved", func(ctx context.Context) error {
+	testkit.Await(t, ctx, "leaders to be moved", func(ctx context.Context) error {
 		if w.checkLeaders(ctx, to) == nil {
 			return nil
 		}
-		if _, err := w.admin.AlterPartitionAssignments(ctx, reassign); err != nil {
-			return err
-		}
-		if _, err := w.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, set); err != nil {
+		if err := cluster.Prefer(ctx, w.admin, reassign); err != nil {
 			return err
 		}
 		return w.checkLeaders(ctx, to)
-	}))
+	})
 }
 
 // checkLeaders is nil when the nodes lead that are to.

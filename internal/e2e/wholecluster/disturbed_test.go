@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
 
@@ -179,10 +180,8 @@ func (f *franzNumbers) consume(ctx context.Context, cl *kgo.Client) {
 func (n *numbered) awaitProgress(t *testing.T, ctx context.Context) {
 	t.Helper()
 	const more = 20
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
 	before := make(map[string]int64)
-	must(t, kafka.Poll(ctx, fmt.Sprintf("%d more records of each client", more), func(ctx context.Context) error {
+	testkit.Await(t, ctx, fmt.Sprintf("%d more records of each client", more), func(ctx context.Context) error {
 		offsets, err := n.admin.ListEndOffsets(ctx, n.topics...)
 		if err := errors.Join(err, offsets.Error()); err != nil {
 			return err
@@ -199,7 +198,7 @@ func (n *numbered) awaitProgress(t *testing.T, ctx context.Context) {
 			}
 		}
 		return lagging
-	}))
+	})
 }
 
 // end ends all clients: each number must have come back once, no error have reached the

@@ -11,10 +11,10 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -53,24 +53,15 @@ func testFetch(t *testing.T, ctx context.Context, w *whole) {
 // createBulk creates the topic, with records in what node 1 leads.
 func (w *whole) createBulk(t *testing.T, ctx context.Context) (id [16]byte) {
 	t.Helper()
-	req := kmsg.NewPtrCreateTopicsRequest()
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = bulkTopic, -1, -1
+	topic := cluster.Topic{Name: bulkTopic, Configs: map[string]string{"min.insync.replicas": "1"}}
 	for p := range int32(bulkOwn + 2) {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition, a.Replicas = p, []int32{max(1, p-bulkOwn+2)}
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, a)
+		topic.Replicas = append(topic.Replicas, []int32{max(1, p-bulkOwn+2)})
 	}
-	minISR := kmsg.NewCreateTopicsRequestTopicConfig()
-	minISR.Name, minISR.Value = "min.insync.replicas", kmsg.StringPtr("1")
-	topic.Configs = append(topic.Configs, minISR)
-	req.Topics = append(req.Topics, topic)
 	cl, err := w.cluster.Client()
 	must(t, err)
 	defer cl.Close()
-	resp, err := req.RequestWith(ctx, cl)
-	must(t, err)
-	must(t, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	must(t, cluster.Create(ctx, cl, topic))
+
 	value := make([]byte, 256<<10)
 	for range (ownBytes + 2<<20) / len(value) {
 		var batch []*kgo.Record
@@ -79,7 +70,10 @@ func (w *whole) createBulk(t *testing.T, ctx context.Context) (id [16]byte) {
 		}
 		must(t, cl.ProduceSync(ctx, batch...).FirstErr())
 	}
-	return resp.Topics[0].TopicID
+
+	created, err := kafka.TopicMetadata(ctx, cl.Broker(1), bulkTopic)
+	must(t, err)
+	return created.TopicID
 }
 
 func bulkRequest(version int16, id [16]byte, session, epoch int32) *kmsg.FetchRequest {

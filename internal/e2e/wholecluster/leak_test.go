@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/internal/testkit"
 )
 
 // testLeakIsSeen leads every client elsewhere on purpose, through a listener that passes
@@ -26,15 +26,13 @@ func testLeakIsSeen(t *testing.T, ctx context.Context, w *whole) {
 	slices.Sort(want)
 	await := func(what string, seen func() (targets, error)) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-		defer cancel()
-		must(t, kafka.Poll(ctx, fmt.Sprintf("%s to be led to %v", what, want), func(context.Context) error {
+		testkit.Await(t, ctx, fmt.Sprintf("%s to be led to %v", what, want), func(context.Context) error {
 			all, err := seen()
 			if got := all.elsewhere(w.allowed()); err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("of %v what was noticed is %v", all, got)
 			}
 			return err
-		}))
+		})
 	}
 	for what, cmd := range map[string]*exec.Cmd{
 		"Java": w.java(t, ctx, "touch", w.leaking[0], topic), "librdkafka": w.librdkafka(t, ctx, "touch", w.leaking[0], topic),

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit"
 	programs "tiergate/internal/testkit/clients"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
@@ -94,10 +95,4 @@ func command(ctx context.Context, name string, args ...string) error {
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-// must ends the test when there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
 
@@ -63,15 +64,13 @@ func (p *pendingTopic) appendSegment(t *testing.T, ctx context.Context, partitio
 // storage, or deleted.
 func (p *pendingTopic) awaitUpload(t *testing.T, ctx context.Context, partition int32) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	must(t, kafka.Poll(ctx, fmt.Sprintf("an upload of %s-%d", p.name, partition), func(context.Context) error {
+	testkit.Await(t, ctx, fmt.Sprintf("an upload of %s-%d", p.name, partition), func(ctx context.Context) error {
 		tiered, start := p.lookup(t, ctx, partition, codec.LatestTieredTimestamp), p.lookup(t, ctx, partition, codec.EarliestTimestamp)
 		if tiered+1 < p.active[partition] && start < p.active[partition] {
 			return fmt.Errorf("uploaded up to %d, deleted before %d, and the active segment begins at %d", tiered, start, p.active[partition])
 		}
 		return nil
-	}))
+	})
 }
 
 // appendSmall adds a record of a few bytes.
