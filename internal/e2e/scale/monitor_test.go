@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
@@ -31,7 +33,7 @@ const (
 func BenchmarkMonitor(b *testing.B) {
 	for _, version := range []string{kafka.Kafka41, kafka.Kafka43} {
 		b.Run(version, func(b *testing.B) {
-			cluster := stand.Brokers(b, kafka.Options{
+			brokers := stand.Brokers(b, kafka.Options{
 				Version: version, TieredStorage: kafka.TieredStorageOn, HeapMiB: 512, Nodes: []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2}, {NodeID: 3}},
 			})
 			ports, err := kafka.FreePorts(4)
@@ -41,11 +43,11 @@ func BenchmarkMonitor(b *testing.B) {
 upstream: {bootstrap_servers: [%q]}
 listeners: [{name: a, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}]
 monitor: {interval: %v}
-`, cluster.BootstrapServers()[0], bootstrap, ports[1], ports[3], monitorInterval))
+`, brokers.BootstrapServers()[0], bootstrap, ports[1], ports[3], monitorInterval))
 			through, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DisableClientMetrics())
 			must(b, err)
 			defer through.Close()
-			compareMonitor(b, g, through, uploadParts(b, cluster))
+			compareMonitor(b, g, through, uploadParts(b, brokers))
 
 			before := metric(b, g, "process_cpu_seconds_total")
 			for b.Loop() {
@@ -59,14 +61,14 @@ monitor: {interval: %v}
 
 // uploadParts makes the topics, and returns their names when the first half of each partition's
 // records is uploaded. The number of records differs between partitions.
-func uploadParts(b *testing.B, cluster *kafka.Cluster) []string {
+func uploadParts(b *testing.B, brokers *kafka.Cluster) []string {
 	b.Helper()
 	var names []string
 	for i := range monitoredTopics {
 		names = append(names, fmt.Sprintf("monitored-%02d", i))
 	}
-	must(b, cluster.CreateTopics(b.Context(), names, monitoredPartitions, 1, map[string]string{"remote.storage.enable": "true", "segment.ms": "60000"}))
-	client, err := cluster.Client()
+	must(b, brokers.CreateTopics(b.Context(), names, monitoredPartitions, 1, map[string]string{"remote.storage.enable": "true", "segment.ms": "60000"}))
+	client, err := brokers.Client()
 	must(b, err)
 	defer client.Close()
 	for _, age := range []time.Duration{time.Hour, 0} { // the second records roll the segment of the first
@@ -81,7 +83,7 @@ func uploadParts(b *testing.B, cluster *kafka.Cluster) []string {
 		must(b, client.ProduceSync(b.Context(), records...).FirstErr())
 	}
 	must(b, kafka.Poll(b.Context(), "the uploads", func(ctx context.Context) error {
-		offsets, err := cluster.ListOffsets(ctx, names, partitionsOfEach(), codec.LatestTieredTimestamp)
+		offsets, err := brokers.ListOffsets(ctx, names, cluster.Partitions(monitoredPartitions), codec.LatestTieredTimestamp)
 		for i, name := range names {
 			for p, at := range offsets[name] {
 				if want := int64(i + int(p)%7); at.Offset != want && err == nil {
@@ -94,13 +96,6 @@ func uploadParts(b *testing.B, cluster *kafka.Cluster) []string {
 	return names
 }
 
-func partitionsOfEach() (all []int32) {
-	for p := range int32(monitoredPartitions) {
-		all = append(all, p)
-	}
-	return all
-}
-
 // compareMonitor waits until the metrics have, for every partition, what a client gets, and the age
 // of the oldest pending record, which takes some intervals after the start.
 func compareMonitor(b *testing.B, g *stand.Gate, client *kgo.Client, topics []string) {
@@ -109,7 +104,7 @@ func compareMonitor(b *testing.B, g *stand.Gate, client *kgo.Client, topics []st
 	for name, timestamp := range map[string]int64{
 		"latest_tiered": codec.LatestTieredTimestamp, "earliest_pending_upload": codec.EarliestPendingUploadTimestamp, "log_end": codec.LatestTimestamp,
 	} {
-		offsets, err := kafka.ListOffsets(b.Context(), client, topics, partitionsOfEach(), timestamp)
+		offsets, err := kafka.ListOffsets(b.Context(), client, topics, cluster.Partitions(monitoredPartitions), timestamp)
 		must(b, err)
 		for topic, of := range offsets {
 			for p, at := range of {
@@ -142,9 +137,4 @@ func compareMonitor(b *testing.B, g *stand.Gate, client *kgo.Client, topics []st
 	b.Logf("%d offsets of the monitor are what a client gets", len(want))
 }
 
-func must(b *testing.B, err error) {
-	b.Helper()
-	if err != nil {
-		b.Fatal(err)
-	}
-}
+var must = testkit.Must

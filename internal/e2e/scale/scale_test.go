@@ -66,9 +66,7 @@ func BenchmarkPendingUpload(b *testing.B) {
 	request := pendingUpload()
 	measure(b, gate, func() {
 		got, err := request.RequestWith(b.Context(), client)
-		if err != nil {
-			b.Fatal(err)
-		}
+		must(b, err)
 		check(b, got)
 	})
 }
@@ -89,17 +87,13 @@ func start(b *testing.B, brokers int) (*stand.Gate, *kgo.Client) {
 		options.Topics = append(options.Topics, topic)
 	}
 	cluster, err := sim.New(options)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	b.Cleanup(cluster.Close)
 	began := time.Now()
 	gate := stand.Start(b, b.Context(), fmt.Sprintf(config, cluster.Addresses()[0], bootstrap))
 	b.Logf("ready after %v, with %.0f MB", time.Since(began).Round(time.Millisecond), metric(b, gate, "process_resident_memory_bytes")/1e6)
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DisableClientMetrics())
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	b.Cleanup(client.Close)
 	return gate, client
 }
@@ -107,9 +101,7 @@ func start(b *testing.B, brokers int) (*stand.Gate, *kgo.Client) {
 func metric(b *testing.B, gate *stand.Gate, name string) float64 {
 	b.Helper()
 	v, err := gate.Metric(b.Context(), name)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	return v
 }
 
@@ -163,9 +155,7 @@ func check(b *testing.B, got *kmsg.ListOffsetsResponse) {
 func connect(b *testing.B) net.Conn {
 	b.Helper()
 	conn, err := net.Dial("tcp", bootstrap)
-	if err != nil {
-		b.Fatal(err)
-	}
+	must(b, err)
 	request := kmsg.NewPtrApiVersionsRequest()
 	if _, err := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1)); err != nil {
 		b.Fatal(err)
