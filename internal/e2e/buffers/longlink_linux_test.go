@@ -36,9 +36,7 @@ var zeros = make([]byte, frameSize)
 func mirror(t *testing.T) {
 	fd, name := must(unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)), must(unix.NewIfreq("far"))
 	name.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	if err := unix.IoctlIfreq(fd, unix.TUNSETIFF, name); err != nil {
-		t.Fatal(err)
-	}
+	check(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, name))
 	device := os.NewFile(uintptr(fd), "far")
 	t.Cleanup(func() { device.Close() })
 	output(t, nil, "ip", "address", "add", "10.9.0.1/24", "dev", "far")

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"tiergate/internal/lab/netns"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
@@ -101,12 +102,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testkit.Must
 
 // output runs a command in a namespace. nil is the namespace of the tests.
 func output(t *testing.T, namespace *netns.Namespace, words ...string) string {
