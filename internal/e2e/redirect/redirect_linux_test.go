@@ -23,6 +23,7 @@ import (
 
 	"tiergate/internal/lab/netns"
 	"tiergate/internal/redirect"
+	"tiergate/internal/testkit"
 )
 
 const (
@@ -133,12 +134,7 @@ func (p *process) expect(command, want string) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // serve responds to each byte with a name.
 func serve(t *testing.T, l net.Listener, name string) {
