@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
 )
@@ -18,9 +19,7 @@ func TestScenarioRuns(t *testing.T) {
 		s := newScene(t, r)
 		s.output(t, "tiergate-loadtest run scenario.yaml --out out")
 		entries, err := os.ReadDir(filepath.Join(s.folder, "out"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		var files []string
 		for _, e := range entries {
 			files = append(files, e.Name())
@@ -42,13 +41,9 @@ func TestScenarioKeys(t *testing.T) {
 func TestReportKeys(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, r release) {
 		run, err := report.ReadFile(r.path("report.json"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		var again bytes.Buffer
-		if err := report.WriteJSON(&again, run); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, report.WriteJSON(&again, run))
 		if lost := without(jsonKeys(t, "", []byte(r.read(t, "report.json"))), jsonKeys(t, "", again.Bytes())); len(lost) > 0 {
 			t.Errorf("report.json has lost the keys %q", lost)
 		}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -81,9 +82,7 @@ func (r release) path(file string) string { return filepath.Join("testdata", str
 func (r release) read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(r.path(file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return string(text)
 }
 
@@ -128,9 +127,7 @@ func (r release) expectRecorded(t *testing.T, file string, found []string) {
 	t.Helper()
 	if *record != "" {
 		found = slices.Compact(slices.Sorted(slices.Values(found)))
-		if err := os.WriteFile(r.path(file), []byte(strings.Join(found, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.WriteFile(r.path(file), []byte(strings.Join(found, "\n")+"\n"), 0o644))
 	}
 	r.expect(t, file, found)
 }

@@ -19,6 +19,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/fixture"
 	"tiergate/loadtest/kafka"
 )
@@ -72,9 +73,7 @@ func TestAdminBehindProxies(t *testing.T) {
 exec unshare --map-root-user --uts --mount sh -ec 'hostname node; mount --bind "$0" /etc/hosts; exec "$@"' %q %q "$@"
 `, filepath.Join(s.folder, "hosts"), filepath.Join(binaries, "tiergate")))
 	onNode := filepath.Join(s.folder, "on-node")
-	if err := os.Chmod(onNode, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Chmod(onNode, 0o700))
 	g := s.serve(t, onNode)
 	s.write(t, "both.pem", append(s.read(t, "valid.pem"), s.read(t, "valid.key")...))
 	haproxy := s.reverseProxy(t, haproxyConfig, "haproxy", "-db", "-f")
@@ -88,9 +87,7 @@ exec unshare --map-root-user --uts --mount sh -ec 'hostname node; mount --bind "
 
 	// Over HTTP, a public name cannot be told from DNS rebinding.
 	s.wantPage(t, http.StatusForbidden, nginx, "http://admin.kafka.test/", browser, `add "admin.kafka.test" to admin.allowed_hosts`)
-	if err := g.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, g.Stop())
 	s.write(t, "tiergate.yaml", []byte(strings.Replace(string(s.read(t, "tiergate.yaml")), "admin: {", "admin: {allowed_hosts: admin.kafka.test, ", 1)))
 	s.serve(t, onNode)
 	s.wantPage(t, http.StatusOK, nginx, "http://admin.kafka.test/", browser, "<h1")
@@ -108,17 +105,13 @@ func (s *scene) reverseProxy(t *testing.T, config, program string, args ...strin
 		}
 	}
 	ports, err := kafka.FreePorts(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	address := kafka.Loopback(ports[0])
 	s.write(t, program+".conf", fmt.Appendf(nil, config, address, s.admin))
 	cmd, output := exec.Command(path, append(args, filepath.Join(s.folder, program+".conf"))...), &fixture.LockedBuffer{}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.folder, output, output
 	process, err := kafka.StartProcess(cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(process.Kill)
 	fixture.Await(t, "the port of "+program, func() bool {
 		if !process.Running() {
@@ -142,17 +135,13 @@ func (s *scene) wantPage(t *testing.T, status int, address, url, headers, text s
 		},
 	}}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	for header := range strings.SplitSeq(headers, "|") {
 		name, value, _ := strings.Cut(header, ": ")
 		req.Header.Set(name, value)
 	}
 	resp, err := client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
 		t.Errorf("%s: status %d (%v), want %d and %q in:\n%.300s", url, resp.StatusCode, err, status, text, body)

@@ -21,6 +21,7 @@ import (
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -38,14 +39,10 @@ func newScene(t *testing.T, r release) *scene {
 	t.Helper()
 	topics := append(sim.SampleTopics(), sim.Topic{Name: "__remote_log_metadata", Partitions: []*tierlog.Log{tierlog.New(0)}})
 	cluster, err := sim.New(sim.Options{Version: sim.Kafka41, Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(cluster.Close)
 	ports, err := kafka.FreePorts(8)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	s := &scene{folder: t.TempDir(), admin: kafka.Loopback(ports[0]), bootstrap: kafka.Loopback(ports[1]), partial: kafka.Loopback(ports[2])}
 	s.words = strings.NewReplacer(
 		"@BROKER@", cluster.Addresses()[0], "@ADMIN@", s.admin, "@BOOTSTRAP@", s.bootstrap, "@PARTIAL@", s.partial,
@@ -56,31 +53,23 @@ func newScene(t *testing.T, r release) *scene {
 	}
 	s.write(t, "secret", []byte("secret\n"))
 	ca, err := authority.SelfSigned(authority.Leaf{Name: "issuer", CA: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	s.write(t, "issuer.pem", ca.CertPEM)
 	s.write(t, "issuer.key", ca.KeyPEM)
 	crl, err := ca.Authority().Revoke(time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	s.write(t, "issuer.crl", crl)
 	s.write(t, "krb5.conf", []byte("[libdefaults]\ndefault_realm = KAFKA.TEST\n[realms]\nKAFKA.TEST = {\nkdc = 127.0.0.1:1\n}\n"))
 	keys := keytab.New()
 	err = keys.AddEntry("tiergate", "KAFKA.TEST", "secret", time.Now(), 1, etypeID.AES256_CTS_HMAC_SHA1_96)
 	text, err2 := keys.Marshal()
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, errors.Join(err, err2))
 	s.write(t, "keytab", text)
 	for name, notAfter := range map[string]time.Time{"valid": time.Now().AddDate(1, 0, 0), "expired": time.Now().Add(-time.Hour)} {
 		pair, err := authority.SelfSigned(authority.Leaf{
 			Name: name, Hosts: []string{"127.0.0.1", "kafka.test", "*.kafka.test"}, NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: notAfter,
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, err)
 		s.write(t, name+".pem", pair.CertPEM)
 		s.write(t, name+".key", pair.KeyPEM)
 	}
@@ -89,17 +78,13 @@ func newScene(t *testing.T, r release) *scene {
 
 func (s *scene) write(t *testing.T, file string, text []byte) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(s.folder, file), text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(filepath.Join(s.folder, file), text, 0o600))
 }
 
 func (s *scene) read(t *testing.T, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.folder, file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return text
 }
 
@@ -142,13 +127,9 @@ func (s *scene) serve(t *testing.T, binary string) *gate.Gate {
 	t.Helper()
 	config := s.read(t, "tiergate.yaml")
 	g, err := gate.New(gate.Options{Binary: binary, Folder: s.folder, Admin: s.admin})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	s.write(t, "tiergate.yaml", config) // New has written one with today's keys
-	if err := g.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, g.Start(t.Context()))
 	t.Cleanup(func() {
 		g.Kill()
 		if t.Failed() {

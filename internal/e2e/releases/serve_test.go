@@ -16,6 +16,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -82,9 +83,7 @@ var stopLines = regexp.MustCompile(`.*"msg":"stopping(?s:.*)`)
 func requestMetadata(t *testing.T, address string) {
 	t.Helper()
 	conn, err := kafka.Dial(t.Context(), address, "releases")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer conn.Close()
 	if _, err := conn.Request(t.Context(), kafka.MetadataRequest("orders")); err != nil {
 		t.Fatal(err)
@@ -95,13 +94,9 @@ func requestMetadata(t *testing.T, address string) {
 func route(t *testing.T, method, address, path string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req) // follows no redirect
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	media, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
 	return fmt.Sprint(method, " ", path, " ", resp.StatusCode, " ", media)
@@ -113,9 +108,7 @@ var label = regexp.MustCompile(`(\w+)="([^"]*)"`)
 func series(t *testing.T, g *gate.Gate) []string {
 	t.Helper()
 	page, err := g.Get(t.Context(), "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var all []string
 	metric := "" // name and type
 	for line := range strings.Lines(page) {
@@ -146,9 +139,7 @@ func series(t *testing.T, g *gate.Gate) []string {
 func readLog(t *testing.T, g *gate.Gate) []byte {
 	t.Helper()
 	log, err := os.ReadFile(g.LogPath())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return log[:bytes.LastIndexByte(log, '\n')+1]
 }
 

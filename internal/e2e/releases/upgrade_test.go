@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -68,9 +69,7 @@ func upgradeFrom(t *testing.T, folder string) {
 func install(t *testing.T, folder, path string) {
 	t.Helper()
 	_ = os.Remove(path)
-	if err := os.Symlink(filepath.Join(folder, "tiergate"), path); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.Symlink(filepath.Join(folder, "tiergate"), path))
 }
 
 func servingProcess(t *testing.T, g *gate.Gate) int {
@@ -80,9 +79,7 @@ func servingProcess(t *testing.T, g *gate.Gate) int {
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &process)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	return process.PID
 }
 
@@ -95,9 +92,7 @@ func startTraffic(t *testing.T, bootstrap string) *traffic {
 	t.Helper()
 	const topic = "sensors" // empty at the start
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic), kgo.ProducerLinger(0))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(func() {
 		running.Wait()
