@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
 
@@ -23,9 +24,7 @@ import (
 func echoBroker(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {
@@ -66,19 +65,13 @@ func testContext(t *testing.T) context.Context {
 func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 	ctx := testContext(t)
 	r, err := Start("127.0.0.1:0", echoBroker(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer r.Close()
 	c, err := kafka.Dial(ctx, r.Address(), "me")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	frame, id := c.Frame(&kmsg.HeartbeatRequest{Group: "g"})
 	for i := range frame { // one byte at a time: the recorder must put frames together
-		if err := c.SendBytes(ctx, frame[i:i+1]); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, c.SendBytes(ctx, frame[i:i+1]))
 	}
 	if _, err := c.Receive(ctx); err != nil {
 		t.Fatal(err)
@@ -87,14 +80,10 @@ func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	if err := r.AwaitEnd(ctx); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, r.AwaitEnd(ctx))
 	s := r.Sessions()[0]
 	exchanges, err := s.Exchanges()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if len(exchanges) != 1 || !slices.Equal(exchanges[0].Request, frame) || codec.ResponseCorrelationID(exchanges[0].Response) != id {
 		t.Errorf("got %x\nwant one exchange with the request %x", exchanges, frame)
 	}
@@ -106,28 +95,20 @@ func TestRecorderKeepsWholeFramesOfBothDirections(t *testing.T) {
 func TestRecorderPassesHalfCloseOn(t *testing.T) {
 	ctx := testContext(t)
 	r, err := Start("127.0.0.1:0", echoBroker(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer r.Close()
 	conn, err := net.Dial("tcp", r.Address())
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer conn.Close()
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.HeartbeatRequest{}, 7)
 	if _, err := conn.Write(frame); err != nil {
 		t.Fatal(err)
 	}
-	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, conn.(*net.TCPConn).CloseWrite())
 	deadline, _ := ctx.Deadline()
 	conn.SetReadDeadline(deadline)
 	got, err := io.ReadAll(conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if want := "00000006000000070000"; hex.EncodeToString(got) != want {
 		t.Errorf("after the end of our side: got %x, want %s", got, want)
 	}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -65,9 +66,7 @@ func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {
 	NeedBrokers(tb)
 
 	c, err := kafka.Launch(context.Background(), options)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testkit.Must(tb, err)
 	tb.Cleanup(c.Close)
 	return c
 }
@@ -105,9 +104,7 @@ func Launch(tb testing.TB, config string) *Gate {
 
 func (g *Gate) launch() {
 	g.tb.Helper()
-	if err := g.Launch(); err != nil {
-		g.tb.Fatal(err)
-	}
+	testkit.Must(g.tb, g.Launch())
 }
 
 func (g *Gate) awaitReady(ctx context.Context) {

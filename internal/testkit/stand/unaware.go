@@ -8,6 +8,7 @@ import (
 	"errors"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
 
@@ -20,9 +21,7 @@ const MetadataServers = "rlmm.config.remote.log.metadata.common.client.bootstrap
 func RestartUnaware(tb testing.TB, node *kafka.Node, seen func()) {
 	tb.Helper()
 	nobody, err := kafka.FreePorts(1)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testkit.Must(tb, err)
 	if err := errors.Join(
 		node.Stop(tb.Context()),
 		node.SetProperty(MetadataServers, kafka.Loopback(nobody[0])),
