@@ -24,7 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/testkit/clients"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/kafka"
 )
@@ -76,7 +76,7 @@ func TestFaults(t *testing.T) {
 	earlier := filepath.Join(root, ".cache", "faults.json")
 	r := faultResults{clients: all, rows: make(map[string]map[string]disturbance)}
 	must(t, recall(earlier, &r.rows))
-	s := newFaultStand(t)
+	s := newFaultRig(t)
 	run := slices.DeleteFunc(slices.Clone(all), func(c clients.Client) bool { return !strings.Contains(c.Name, *only) })
 	for batch := range slices.Chunk(run, together) {
 		t.Run(batch[0].Name+" "+batch[0].Version+" and others", func(t *testing.T) {
@@ -90,15 +90,15 @@ func TestFaults(t *testing.T) {
 	fmt.Println(r.text())
 }
 
-// faultStand is a cluster of three brokers. Each client gets a tiergate of its own.
-type faultStand struct {
+// faultRig is a cluster of three brokers. Each client gets a tiergate of its own.
+type faultRig struct {
 	cluster *kafka.Cluster
 	client  *kgo.Client
 }
 
-func newFaultStand(t *testing.T) *faultStand {
+func newFaultRig(t *testing.T) *faultRig {
 	t.Helper()
-	s := &faultStand{cluster: gates.Brokers(t, kafka.Options{
+	s := &faultRig{cluster: stand.Brokers(t, kafka.Options{
 		Version: kafka.Kafka41, Logger: progress(), HeapMiB: 384, Nodes: []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2}, {NodeID: 3}},
 		// One coordinator for all groups, so that its restart concerns both sides.
 		Properties: map[string]string{"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "min.insync.replicas": "2"},
@@ -112,14 +112,14 @@ func newFaultStand(t *testing.T) *faultStand {
 }
 
 // startGate starts a tiergate in front of the brokers, and returns its bootstrap address.
-func (s *faultStand) startGate(t *testing.T) (*gates.Gate, string) {
+func (s *faultRig) startGate(t *testing.T) (*stand.Gate, string) {
 	t.Helper()
 	ports, err := kafka.FreePorts(4)
 	must(t, err)
 	servers, err := json.Marshal(s.cluster.BootstrapServers())
 	must(t, err)
 	bootstrap := kafka.Loopback(ports[0])
-	return gates.Start(t, t.Context(), fmt.Sprintf(`upstream: {bootstrap_servers: %s}
+	return stand.Start(t, t.Context(), fmt.Sprintf(`upstream: {bootstrap_servers: %s}
 listeners:
   - {name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}
 `, servers, bootstrap, ports[1], ports[3])), bootstrap
@@ -133,7 +133,7 @@ type pair struct {
 }
 
 // disturb runs clients and returns what their applications saw during each fault.
-func (s *faultStand) disturb(t *testing.T, batch []clients.Client) []*pair {
+func (s *faultRig) disturb(t *testing.T, batch []clients.Client) []*pair {
 	ctx := t.Context()
 	gate, bootstrap := s.startGate(t)
 	var topics []string
@@ -233,7 +233,7 @@ func kind(text string) string {
 }
 
 // coordinator returns the node that coordinates all groups.
-func (s *faultStand) coordinator(t *testing.T) *kafka.Node {
+func (s *faultRig) coordinator(t *testing.T) *kafka.Node {
 	t.Helper()
 	_, id, err := s.cluster.LeaderEpoch(t.Context(), "__consumer_offsets")
 	must(t, err)
@@ -241,7 +241,7 @@ func (s *faultStand) coordinator(t *testing.T) *kafka.Node {
 }
 
 // moveLeaders gives every partition another leader.
-func (s *faultStand) moveLeaders(t *testing.T, topics []string) {
+func (s *faultRig) moveLeaders(t *testing.T, topics []string) {
 	var moves sync.WaitGroup
 	for _, topic := range topics {
 		moves.Go(func() {
@@ -254,7 +254,7 @@ func (s *faultStand) moveLeaders(t *testing.T, topics []string) {
 }
 
 // upgrade has another process take over, which ends with the test.
-func upgrade(t *testing.T, gate *gates.Gate) {
+func upgrade(t *testing.T, gate *stand.Gate) {
 	t.Helper()
 	before := gate.Process()
 	must(t, syscall.Kill(before.PID(), syscall.SIGUSR2))

@@ -16,8 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/clients"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -26,17 +27,11 @@ var (
 	doc   = flag.String("doc", "", "write the table into this document; with -run, the rest of it is from earlier runs")
 )
 
-func TestMain(m *testing.M) { os.Exit(gates.Main(m, versions())) }
+func TestMain(m *testing.M) { os.Exit(stand.Main(m, versions())) }
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-// must ends the test when there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // TestMatrix has every client call a broker directly and through tiergate. One broker runs at
 // a time, and one client.
@@ -53,7 +48,7 @@ func TestMatrix(t *testing.T) {
 			continue
 		}
 		t.Run(version, func(t *testing.T) {
-			s := newStand(t, t.Context(), version)
+			s := newRig(t, t.Context(), version)
 			for c, client := range all {
 				t.Run(client.Name+" "+client.Version, func(t *testing.T) {
 					r.cells[place(client, version)] = s.compare(t, client, shapeOf(c, v))
@@ -102,7 +97,7 @@ func canRequestPendingUpload(c clients.Client) bool {
 }
 
 // compare runs a client at the broker and through tiergate, both at the same time.
-func (s *stand) compare(t *testing.T, c clients.Client, sh shape) cell {
+func (s *rig) compare(t *testing.T, c clients.Client, sh shape) cell {
 	began := time.Now()
 	e, bootstrap := s.directly(sh)
 	atBroker := s.start(t, c, e, bootstrap, "direct")
@@ -169,7 +164,7 @@ type running struct {
 }
 
 // start starts a client. Its topics and groups begin with the prefix.
-func (s *stand) start(t *testing.T, c clients.Client, e clients.Environment, bootstrap, prefix string) *running {
+func (s *rig) start(t *testing.T, c clients.Client, e clients.Environment, bootstrap, prefix string) *running {
 	t.Helper()
 	r := &running{client: c, topic: prefix + "-" + topicName(c)}
 	cmd, err := c.Command(t.Context(), e, "calls", bootstrap, r.topic)

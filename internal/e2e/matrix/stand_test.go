@@ -21,7 +21,7 @@ import (
 	"tiergate/internal/testkit/clients"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -39,24 +39,24 @@ const (
 	gateName, nodePrefix = "gate.test", "b1."
 )
 
-// stand is one broker and one tiergate with a listener of each shape.
-type stand struct {
+// rig is one broker and one tiergate with a listener of each shape.
+type rig struct {
 	cluster   *kafka.Cluster
 	dir       string
 	bootstrap map[shape]string
-	gate      *gates.Gate
+	gate      *stand.Gate
 	tiered    *logstates.Log
 	pending   int64 // the response to -6 for tiered
 }
 
-func (s *stand) file(name string) string { return filepath.Join(s.dir, name) }
+func (s *rig) file(name string) string { return filepath.Join(s.dir, name) }
 
-// newStand starts the broker, and tiergate in front of it. A direct listener has a listener of
+// newRig starts the broker, and tiergate in front of it. A direct listener has a listener of
 // the broker to itself, which advertises tiergate's address.
-func newStand(t *testing.T, ctx context.Context, version string) *stand {
+func newRig(t *testing.T, ctx context.Context, version string) *rig {
 	t.Helper()
-	gates.NeedBrokers(t)
-	s := &stand{dir: t.TempDir(), bootstrap: make(map[shape]string)}
+	stand.NeedBrokers(t)
+	s := &rig{dir: t.TempDir(), bootstrap: make(map[shape]string)}
 	s.writeFiles(t)
 	ports, err := kafka.FreePorts(2 * len(shapes()))
 	must(t, err)
@@ -78,19 +78,19 @@ func newStand(t *testing.T, ctx context.Context, version string) *stand {
 			maps.Copy(properties, security.SASLProperties(l.Name, map[string]string{user: secret}, 0))
 		}
 	}
-	s.cluster = gates.Brokers(t, kafka.Options{
+	s.cluster = stand.Brokers(t, kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Logger: progress(), Properties: properties, HeapMiB: 512,
 		Nodes: []kafka.NodeOptions{{NodeID: nodeID, Listeners: listeners}},
 	})
 	must(t, security.AddScramUser(ctx, s.cluster, user, secret))
 	s.prepareGroups(t, ctx, version)
 	s.upload(t, ctx)
-	s.gate = gates.Start(t, ctx, s.config(ports))
+	s.gate = stand.Start(t, ctx, s.config(ports))
 	return s
 }
 
 // writeFiles writes the certificates, and the hosts that clients of SNI listeners see.
-func (s *stand) writeFiles(t *testing.T) {
+func (s *rig) writeFiles(t *testing.T) {
 	t.Helper()
 	ca, err := authority.New("test")
 	must(t, err)
@@ -121,7 +121,7 @@ func groupProtocols(version string) []string {
 
 // prepareGroups waits until the coordinators serve every group, since some clients do not, and
 // switches share groups on where they are a preview.
-func (s *stand) prepareGroups(t *testing.T, ctx context.Context, version string) {
+func (s *rig) prepareGroups(t *testing.T, ctx context.Context, version string) {
 	t.Helper()
 	if version == kafka.Kafka41 {
 		must(t, s.cluster.SetFeature(ctx, "share.version", 1))
@@ -144,7 +144,7 @@ func awaitGroups(ctx context.Context, admin *kadm.Client, groups int) error {
 }
 
 // upload makes a topic of which a part is uploaded.
-func (s *stand) upload(t *testing.T, ctx context.Context) {
+func (s *rig) upload(t *testing.T, ctx context.Context) {
 	t.Helper()
 	logs, err := logstates.Build(ctx, s.cluster, "tiered", logstates.Named("uploaded, all still local"))
 	must(t, err)
@@ -155,7 +155,7 @@ func (s *stand) upload(t *testing.T, ctx context.Context) {
 }
 
 // config has two clusters, which are one: sessions to the brokers are plain or use TLS.
-func (s *stand) config(ports []int) string {
+func (s *rig) config(ports []int) string {
 	node := s.cluster.Node(nodeID)
 	upstream := func(listener string) string {
 		_, port, _ := net.SplitHostPort(node.ListenerAddress(listener))
@@ -195,7 +195,7 @@ func (s *stand) config(ports []int) string {
 
 // directly returns the environment and the bootstrap address of clients without tiergate. They
 // authenticate as those of the shape do.
-func (s *stand) directly(sh shape) (clients.Environment, string) {
+func (s *rig) directly(sh shape) (clients.Environment, string) {
 	node := s.cluster.Node(nodeID)
 	e := clients.Environment{
 		Nodes: []int32{nodeID}, GroupProtocols: groupProtocols(node.Version()),
@@ -209,7 +209,7 @@ func (s *stand) directly(sh shape) (clients.Environment, string) {
 }
 
 // through is the environment of clients of one shape.
-func (s *stand) through(sh shape) clients.Environment {
+func (s *rig) through(sh shape) clients.Environment {
 	e, _ := s.directly(sh)
 	e.MirrorTo = s.bootstrap[shape{"rewriting", "plain"}]
 	if sh.security == "TLS" {
@@ -222,7 +222,7 @@ func (s *stand) through(sh shape) clients.Environment {
 }
 
 // brokerErrors returns the last errors in the broker's log.
-func (s *stand) brokerErrors() string {
+func (s *rig) brokerErrors() string {
 	log, err := os.ReadFile(s.cluster.Node(nodeID).LogPath())
 	if err != nil {
 		return err.Error()
