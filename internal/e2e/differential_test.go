@@ -105,7 +105,7 @@ func send(t *testing.T, ctx context.Context, c *kafka.Conn, req *kmsg.ListOffset
 
 // round compares everything once, on new connections: after a restart of the broker the
 // old ones are gone.
-func (d *differential) round(t *testing.T, ctx context.Context, s *stand, rng *rand.Rand) {
+func (d *differential) round(t *testing.T, ctx context.Context, s *rig, rng *rand.Rand) {
 	t.Helper()
 	d.proxied, d.native = dial(t, ctx, s.directA.Address()), dial(t, ctx, s.cluster.Node(nodeID).Address())
 	epochs := make(map[string]int32)
@@ -122,7 +122,7 @@ func (d *differential) round(t *testing.T, ctx context.Context, s *stand, rng *r
 
 // checkSynthesised makes sure that the responses were composed: no -6 reached the broker
 // through tiergate, which this broker would have served itself.
-func (d *differential) checkSynthesised(t *testing.T, ctx context.Context, s *stand) {
+func (d *differential) checkSynthesised(t *testing.T, ctx context.Context, s *rig) {
 	t.Helper()
 	d.proxied.Close()
 	must(t, s.directB.AwaitEnd(ctx))
@@ -157,7 +157,7 @@ func (d *differential) checkSynthesised(t *testing.T, ctx context.Context, s *st
 var replicaIDs = []int32{consumer, -2, nodeID, 7}
 
 // states compares -6 alone, for every log, reader and current leader epoch.
-func (d *differential) states(t *testing.T, ctx context.Context, s *stand, epochs map[string]int32) {
+func (d *differential) states(t *testing.T, ctx context.Context, s *rig, epochs map[string]int32) {
 	t.Helper()
 	for _, l := range s.logs {
 		epoch := epochs[l.Topic]
@@ -174,7 +174,7 @@ func (d *differential) states(t *testing.T, ctx context.Context, s *stand, epoch
 }
 
 // errors compares what brokers refuse, alone and beside good partitions.
-func (d *differential) errors(t *testing.T, ctx context.Context, s *stand) {
+func (d *differential) errors(t *testing.T, ctx context.Context, s *rig) {
 	t.Helper()
 	good, other := s.logs[3].Topic, s.logs[6].Topic
 	for name, wants := range map[string][]want{
@@ -209,7 +209,7 @@ func (d *differential) errors(t *testing.T, ctx context.Context, s *stand) {
 
 // mixes compares random requests: any topics, timestamps, epochs, in any order, with
 // some partitions twice.
-func (d *differential) mixes(t *testing.T, ctx context.Context, s *stand, epochs map[string]int32, rng *rand.Rand) {
+func (d *differential) mixes(t *testing.T, ctx context.Context, s *rig, epochs map[string]int32, rng *rand.Rand) {
 	t.Helper()
 	now := time.Now().UnixMilli()
 	timestamps := []int64{-6, -6, -6, -5, -4, -3, -2, -1, -7, 0, now - 3_600_000, now + 3_600_000}
@@ -240,7 +240,7 @@ const restarts = 2
 
 // testDifferential is the main proof: the rules of -6 over lookups against
 // the native response, on the same log of the same broker.
-func testDifferential(t *testing.T, ctx context.Context, s *stand) {
+func testDifferential(t *testing.T, ctx context.Context, s *rig) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("seed of the random requests: %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -11,8 +11,8 @@ import (
 )
 
 // testDirectBytes has ordinary clients talk through tiergate in direct mode, and compares
-// every byte of both directions on its two sides. The stand was opened for this test.
-func testDirectBytes(t *testing.T, ctx context.Context, s *stand, listOffsetsMax int16, versions ...string) {
+// every byte of both directions on its two sides. The rig was opened for this test.
+func testDirectBytes(t *testing.T, ctx context.Context, s *rig, listOffsetsMax int16, versions ...string) {
 	franzTraffic(t, ctx, s.directA.Address(), "direct-franz-go")
 	for _, v := range versions {
 		javaTraffic(t, ctx, jars(t, ctx, v), s.directA.Address(), "direct-java-"+v)
@@ -29,7 +29,7 @@ func testDirectBytes(t *testing.T, ctx context.Context, s *stand, listOffsetsMax
 
 // testNativeUntouched is the same before a native broker, -6 and the newest APIs
 // included: there is nothing that may differ.
-func testNativeUntouched(t *testing.T, ctx context.Context, s *stand) {
+func testNativeUntouched(t *testing.T, ctx context.Context, s *rig) {
 	tools := jars(t, ctx, kafka.Kafka43)
 	franzTraffic(t, ctx, s.directA.Address(), "native-franz-go")
 	checkShell(t, ctx, s, s.directA.Address())
@@ -42,7 +42,7 @@ func testNativeUntouched(t *testing.T, ctx context.Context, s *stand) {
 }
 
 // compareSides waits until all clients have gone and compares what was recorded.
-func compareSides(t *testing.T, ctx context.Context, s *stand, listOffsetsMax int16) tally {
+func compareSides(t *testing.T, ctx context.Context, s *rig, listOffsetsMax int16) tally {
 	t.Helper()
 	must(t, s.directA.AwaitEnd(ctx))
 	must(t, s.directB.AwaitEnd(ctx))

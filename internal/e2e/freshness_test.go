@@ -24,7 +24,7 @@ const freshWithin = 30 * time.Second
 // freshness is -6 asked of topics whose remote storage status changes, at a tiergate, at
 // another one beside it, and at the broker where that is native.
 type freshness struct {
-	s         *stand
+	s         *rig
 	requested []requested
 	admin     *kgo.Client
 	// slowest is the longest time from a change until -6 was right at a tiergate.
@@ -38,8 +38,8 @@ type requested struct {
 }
 
 // testFreshness deletes topics, creates them again, and switches their tiering on and off.
-// Soon after, -6 is what a native broker returns. The stand was opened in the same mode.
-func testFreshness(t *testing.T, ctx context.Context, s *stand, mode string) {
+// Soon after, -6 is what a native broker returns. The rig was opened in the same mode.
+func testFreshness(t *testing.T, ctx context.Context, s *rig, mode string) {
 	beside := s.besideGate(t, ctx, mode)
 	uploaded := logstates.Named("uploaded, local part deleted")
 	logs, err := logstates.Build(ctx, s.cluster, "fresh", append(uploaded, uploaded...))
@@ -64,7 +64,7 @@ func testFreshness(t *testing.T, ctx context.Context, s *stand, mode string) {
 }
 
 // besideGate starts a second tiergate before the same broker and returns its address.
-func (s *stand) besideGate(t *testing.T, ctx context.Context, mode string) string {
+func (s *rig) besideGate(t *testing.T, ctx context.Context, mode string) string {
 	t.Helper()
 	ports, err := kafka.FreePorts(1)
 	must(t, err)
@@ -144,13 +144,7 @@ func (f *freshness) uploaded(t *testing.T, ctx context.Context, l *logstates.Log
 // create creates a topic and produces ten records.
 func (f *freshness) create(t *testing.T, ctx context.Context, topic string, configs map[string]string) {
 	t.Helper()
-	texts := make(map[string]*string)
-	for key, value := range configs {
-		texts[key] = &value
-	}
-	created, err := kadm.NewClient(f.admin).CreateTopic(ctx, 1, 1, texts, topic)
-	must(t, err)
-	must(t, created.Err)
+	must(t, kafka.RequestTopics(ctx, f.admin, []string{topic}, 1, 1, configs))
 	// A new one, since a client remembers the id of the topic that was deleted.
 	producer := client(t, f.admin.OptValue(kgo.SeedBrokers).([]string)[0])
 	for range 10 {

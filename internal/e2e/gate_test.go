@@ -10,17 +10,17 @@ import (
 	"strings"
 	"testing"
 
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // gate is a running tiergate process.
-type gate struct{ *gates.Gate }
+type gate struct{ *stand.Gate }
 
 // startGate runs tiergate for the length of a test, and waits until it is ready.
 func startGate(t *testing.T, ctx context.Context, config string) *gate {
 	t.Helper()
-	return &gate{gates.Start(t, ctx, config)}
+	return &gate{stand.Start(t, ctx, config)}
 }
 
 // counter returns the sum of a metric's series whose labels contain text.

@@ -63,12 +63,12 @@ func replay(t *testing.T, l logstates.StateLog, leaderEpoch int32) *tierlog.Log 
 // model of the same history returns as a native broker, and how the broker's own responses
 // to -1, -2, -4 and -5 compare with the model's as an older one. Both come in one request,
 // as they would from a client that requests everything.
-func testHistory(t *testing.T, ctx context.Context, s *stand) {
+func testHistory(t *testing.T, ctx context.Context, s *rig) {
 	testHistoryOf(t, ctx, s, func(*tierlog.Log) {})
 }
 
 // testHistoryOf is testHistory, where prepare changes the model of each log first.
-func testHistoryOf(t *testing.T, ctx context.Context, s *stand, prepare func(*tierlog.Log)) {
+func testHistoryOf(t *testing.T, ctx context.Context, s *rig, prepare func(*tierlog.Log)) {
 	comparisons := 0
 	conn := dial(t, ctx, s.rewriteA.Address())
 	timestamps := []int64{-6, -1, -2, -4, -5}

@@ -52,7 +52,7 @@ func testLatestTieredOffsetOfAnUploadedTopic(t *testing.T, ctx context.Context, 
 func TestKafka43(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
-	s := newStand(t, kafka.Kafka43)
+	s := newRig(t, kafka.Kafka43)
 	s.buildLogs(t, ctx)
 	t.Run("model", func(t *testing.T) { checkShell(t, ctx, s, s.cluster.Node(nodeID).Address()) })
 	t.Run("untouched", func(t *testing.T) {
@@ -74,11 +74,11 @@ func TestKafka43(t *testing.T) {
 func TestKafka41(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
-	s := newStand(t, kafka.Kafka41)
+	s := newRig(t, kafka.Kafka41)
 	t.Run("latest tiered offset", func(t *testing.T) { testLatestTieredOffsetOfAnUploadedTopic(t, ctx, s.cluster) })
 	prepareManyTiered(t, ctx, s)
 	s.buildLogs(t, ctx)
-	s.runOpen(t, ctx, []standTest{
+	s.runOpen(t, ctx, []rigTest{
 		{"newcomer", func(t *testing.T) { testNewcomer(t, ctx, s) }},
 		{"history", func(t *testing.T) { testHistory(t, ctx, s) }},
 		{"pipelined", func(t *testing.T) { testPipelined(t, ctx, s) }},
@@ -94,9 +94,9 @@ func TestKafka41(t *testing.T) {
 func TestKafka39(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
-	s := newStand(t, kafka.Kafka39)
+	s := newRig(t, kafka.Kafka39)
 	s.buildLogs(t, ctx)
-	s.runOpen(t, ctx, []standTest{
+	s.runOpen(t, ctx, []rigTest{
 		{"newcomer", func(t *testing.T) { testNewcomer(t, ctx, s) }},
 		{"history", func(t *testing.T) { testHistory(t, ctx, s) }},
 		{"pipelined", func(t *testing.T) { testPipelined(t, ctx, s) }},
@@ -105,14 +105,14 @@ func TestKafka39(t *testing.T) {
 	})
 }
 
-// standTest is a test with tiergate before the broker.
-type standTest struct {
+// rigTest is a test with tiergate before the broker.
+type rigTest struct {
 	name string
 	run  func(*testing.T)
 }
 
 // runOpen gives every test a tiergate and recorders of its own.
-func (s *stand) runOpen(t *testing.T, ctx context.Context, tests []standTest) {
+func (s *rig) runOpen(t *testing.T, ctx context.Context, tests []rigTest) {
 	t.Helper()
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {

@@ -30,20 +30,14 @@ func TestThreeNodesOneKilled(t *testing.T) {
 		{NodeID: 1, Listeners: []kafka.Listener{{Name: "CLIENTS", Advertised: "kafka.example:9092"}}},
 		{NodeID: 2},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
-	if err := c.CreateTopic(ctx, "t", 1, 3, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, c.CreateTopic(ctx, "t", 1, 3, nil))
 	if got := advertisedOfNode1(t, ctx, c.Node(1).ListenerAddress("CLIENTS")); got != "kafka.example:9092" {
 		t.Errorf("node 1 advertises %s to CLIENTS, want kafka.example:9092", got)
 	}
 	before, leader, err := c.LeaderEpoch(ctx, "t")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	addr := c.Node(leader).Address()
 	c.Node(leader).Kill()
 	if c.Node(leader).Running() {
@@ -56,12 +50,8 @@ func TestThreeNodesOneKilled(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Node(leader).Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, c.Node(leader).Start(ctx))
 	if got := c.Node(leader).Address(); got != addr || !slices.Contains(c.BootstrapServers(), addr) {
 		t.Errorf("after the restart node %d is at %s, before it was at %s", leader, got, addr)
 	}
@@ -79,16 +69,12 @@ func TestThreeNodesOneKilled(t *testing.T) {
 func advertisedOfNode1(t *testing.T, ctx context.Context, addr string) string {
 	t.Helper()
 	conn, err := kafka.Dial(ctx, addr, "raw")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version, req.Topics = 9, []kmsg.MetadataRequestTopic{}
 	resp, err := conn.Request(ctx, req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, b := range resp.(*kmsg.MetadataResponse).Brokers {
 		if b.NodeID == 1 {
 			return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
@@ -102,9 +88,7 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
 	taken, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer taken.Close()
 	port := taken.Addr().(*net.TCPAddr).Port
 	_, err = kafka.Launch(ctx, kafka.Options{Version: kafka.Kafka43, Nodes: []kafka.NodeOptions{{NodeID: 5, Listeners: []kafka.Listener{{Name: "CLIENTS", Port: port}}}}})
@@ -121,9 +105,7 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 func TestFetchOfACachedVersionNeedsNoMaven(t *testing.T) {
 	ctx := realBrokers(t)
 	want, err := kafka.Fetch(ctx, kafka.Kafka41, progress())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Setenv(kafka.CacheEnv, filepath.Dir(want.Dir))
 	t.Setenv("PATH", t.TempDir())
 	if got, err := kafka.Fetch(ctx, kafka.Kafka41, progress()); err != nil || got != want {

@@ -11,16 +11,17 @@ import (
 	"testing"
 	"time"
 
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // The binary has -race when the tests themselves do.
 func TestMain(m *testing.M) {
-	if !gates.BrokersWanted() {
-		tellTerminal(gates.LeftOut)
+	if !stand.BrokersWanted() {
+		tellTerminal(stand.LeftOut)
 	}
-	os.Exit(gates.Main(m, []string{kafka.Kafka36, kafka.Kafka38, kafka.Kafka39, kafka.Kafka41, kafka.Kafka43}, raceFlags...))
+	os.Exit(stand.Main(m, []string{kafka.Kafka36, kafka.Kafka38, kafka.Kafka39, kafka.Kafka41, kafka.Kafka43}, raceFlags...))
 }
 
 // tellTerminal writes to the terminal, if there is one. `go test ./...` hides the output of a package that passes.
@@ -35,7 +36,7 @@ func tellTerminal(text string) {
 // that `make real` allows, so that failures show what was waited for.
 func realBrokers(t *testing.T) context.Context {
 	t.Helper()
-	gates.NeedBrokers(t)
+	stand.NeedBrokers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -43,10 +44,4 @@ func realBrokers(t *testing.T) context.Context {
 
 func progress() *slog.Logger { return slog.New(slog.NewTextHandler(os.Stdout, nil)) }
 
-// must ends the test when there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/recorder"
 	"tiergate/loadtest/kafka"
 )
@@ -27,17 +28,9 @@ const (
 
 func manyTopic(i int) string { return fmt.Sprintf("many-%03d", i) }
 
-// partitionsOf lists 0 to manyPartitions-1.
-func partitionsOf() (all []int32) {
-	for p := range int32(manyPartitions) {
-		all = append(all, p)
-	}
-	return all
-}
-
 // prepareManyTiered makes the tiered ones of the many topics, and their first records,
 // before the broker is restarted.
-func prepareManyTiered(t *testing.T, ctx context.Context, s *stand) {
+func prepareManyTiered(t *testing.T, ctx context.Context, s *rig) {
 	t.Helper()
 	must(t, s.cluster.CreateTopics(ctx, manyNames(0, manyTiered), manyPartitions, 1, map[string]string{
 		"remote.storage.enable": "true", "segment.ms": "1000",
@@ -53,7 +46,7 @@ func manyNames(from, to int) (names []string) {
 	return names
 }
 
-func produceMany(t *testing.T, ctx context.Context, s *stand, topics []string, each int) {
+func produceMany(t *testing.T, ctx context.Context, s *rig, topics []string, each int) {
 	t.Helper()
 	cl, err := s.cluster.Client()
 	must(t, err)
@@ -73,13 +66,13 @@ func produceMany(t *testing.T, ctx context.Context, s *stand, topics []string, e
 // segments of the first records (segment.ms), which are then uploaded and stay local
 // too. The other topics are created, not tiered, with one record in each partition, so
 // that only their configs tell that nothing is to be uploaded.
-func finishMany(t *testing.T, ctx context.Context, s *stand) {
+func finishMany(t *testing.T, ctx context.Context, s *rig) {
 	t.Helper()
 	produceMany(t, ctx, s, manyNames(0, manyTiered), recordsOfEach)
 	must(t, s.cluster.CreateTopics(ctx, manyNames(manyTiered, manyTopics), manyPartitions, 1, nil))
 	produceMany(t, ctx, s, manyNames(manyTiered, manyTopics), 1)
 	must(t, kafka.Poll(ctx, "the upload of the first records", func(ctx context.Context) error {
-		of, err := s.cluster.ListOffsets(ctx, manyNames(0, manyTiered), partitionsOf(), codec.LatestTieredTimestamp)
+		of, err := s.cluster.ListOffsets(ctx, manyNames(0, manyTiered), cluster.Partitions(manyPartitions), codec.LatestTieredTimestamp)
 		for topic, partitions := range of {
 			for p, at := range partitions {
 				if at.Offset != recordsOfEach-1 {
@@ -93,13 +86,13 @@ func finishMany(t *testing.T, ctx context.Context, s *stand) {
 
 // testManyPartitions requests -6 for 2,000 partitions of 200 topics in one request, and counts
 // on the wire what that costs the broker.
-func testManyPartitions(t *testing.T, ctx context.Context, s *stand) {
+func testManyPartitions(t *testing.T, ctx context.Context, s *rig) {
 	finishMany(t, ctx, s)
 	epoch, _, err := s.cluster.LeaderEpoch(ctx, manyTopic(0))
 	must(t, err)
 	var wants []want
 	for i := range manyTopics {
-		for _, p := range partitionsOf() {
+		for _, p := range cluster.Partitions(manyPartitions) {
 			wants = append(wants, want{manyTopic(i), p, codec.EarliestPendingUploadTimestamp, anyEpoch})
 		}
 	}
@@ -126,7 +119,7 @@ func testManyPartitions(t *testing.T, ctx context.Context, s *stand) {
 }
 
 // askMany sends the request and returns how many requests the broker got for it.
-func askMany(t *testing.T, ctx context.Context, s *stand, conn *kafka.Conn, wants []want, epoch int32) int {
+func askMany(t *testing.T, ctx context.Context, s *rig, conn *kafka.Conn, wants []want, epoch int32) int {
 	t.Helper()
 	session := s.directB.Sessions()[0]
 	before := len(session.Frames(recorder.ToBroker))

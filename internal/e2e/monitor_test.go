@@ -17,7 +17,7 @@ import (
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -90,7 +90,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 func pendingByCommand(t *testing.T, ctx context.Context, g *guard, login ...string) map[string]int64 {
 	t.Helper()
 	pending := map[string]int64{}
-	for line := range strings.Lines(output(t, ctx, gates.Binary(), append([]string{"offsets", "--bootstrap-servers", g.bootstrap, "--json"}, login...)...)) {
+	for line := range strings.Lines(output(t, ctx, stand.Binary(), append([]string{"offsets", "--bootstrap-servers", g.bootstrap, "--json"}, login...)...)) {
 		var row struct {
 			Topic   string `json:"topic"`
 			Pending int64  `json:"records_pending"`

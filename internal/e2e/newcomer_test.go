@@ -27,7 +27,7 @@ func jars(t *testing.T, ctx context.Context, version string) kafka.Jars {
 // testNewcomer is the main job as a newcomer meets it: GetOffsetShell of Kafka 4.3 refuses
 // the older broker, and through tiergate it prints what a native broker would. The
 // right offsets come from the model of the log's history.
-func testNewcomer(t *testing.T, ctx context.Context, s *stand) {
+func testNewcomer(t *testing.T, ctx context.Context, s *rig) {
 	for _, state := range []string{"uploaded, all still local", "several epochs, several uploads", "tiered, only the active segment", logstates.NotTiered} {
 		l := s.log(t, state)
 		r := pendingUploadShell(t, ctx, s.rewriteA.Address(), l.Topic)
@@ -56,7 +56,7 @@ func pendingUploadShell(t *testing.T, ctx context.Context, bootstrap, topics str
 
 // checkShell compares what GetOffsetShell prints of all log states with the model. Before
 // a native broker, directly, this shows that the model is right.
-func checkShell(t *testing.T, ctx context.Context, s *stand, bootstrap string) {
+func checkShell(t *testing.T, ctx context.Context, s *rig, bootstrap string) {
 	t.Helper()
 	var want []string
 	for _, l := range s.logs {
@@ -69,7 +69,7 @@ func checkShell(t *testing.T, ctx context.Context, s *stand, bootstrap string) {
 }
 
 // shellLine is what GetOffsetShell prints of a log.
-func (s *stand) shellLine(t *testing.T, ctx context.Context, l logstates.StateLog) string {
+func (s *rig) shellLine(t *testing.T, ctx context.Context, l logstates.StateLog) string {
 	t.Helper()
 	epoch, _, err := s.cluster.LeaderEpoch(ctx, l.Topic)
 	must(t, err)

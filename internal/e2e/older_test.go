@@ -31,10 +31,10 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 	ctx := realBrokers(t)
 	ports, err := kafka.FreePorts(1)
 	must(t, err)
-	s := newStand(t, version, logstates.PeekJVM(ports[0]))
+	s := newRig(t, version, logstates.PeekJVM(ports[0]))
 	s.logs, err = logstates.Build(ctx, s.cluster, "state", logstates.Older(version))
 	must(t, err)
-	for _, test := range []standTest{
+	for _, test := range []rigTest{
 		{"newcomer", func(t *testing.T) {
 			testNewcomer(t, ctx, s)
 			testLatestTieredShell(t, ctx, s)
@@ -57,7 +57,7 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 }
 
 // awaitTieredOffsets waits until tiergate has read the metadata topic.
-func (s *stand) awaitTieredOffsets(t *testing.T, ctx context.Context) {
+func (s *rig) awaitTieredOffsets(t *testing.T, ctx context.Context) {
 	t.Helper()
 	must(t, kafka.Poll(ctx, "the tiered offsets", func(ctx context.Context) error {
 		if s.gate.counter(t, ctx, "tiergate_upstream_tiered_ready", "") == 0 {
@@ -69,7 +69,7 @@ func (s *stand) awaitTieredOffsets(t *testing.T, ctx context.Context) {
 
 // testLatestTieredShell is the other timestamp: GetOffsetShell refuses the broker, and
 // through tiergate it prints the last uploaded offset, which lies on disk.
-func testLatestTieredShell(t *testing.T, ctx context.Context, s *stand) {
+func testLatestTieredShell(t *testing.T, ctx context.Context, s *rig) {
 	l := s.log(t, "uploaded, all still local")
 	shell := func(bootstrap string) kafka.Result {
 		r, err := jars(t, ctx, kafka.Kafka43).Run(ctx, kafka.Tool{Class: getOffsetShell, Args: []string{
@@ -91,7 +91,7 @@ func testLatestTieredShell(t *testing.T, ctx context.Context, s *stand) {
 
 // testBrokersMemory waits until -5 through tiergate is what the leader has in memory, as it is
 // once the leader is at rest.
-func testBrokersMemory(t *testing.T, ctx context.Context, s *stand, debug int) {
+func testBrokersMemory(t *testing.T, ctx context.Context, s *rig, debug int) {
 	compared := 0
 	must(t, kafka.Poll(ctx, "the leader's memory", func(ctx context.Context) (err error) {
 		compared, err = s.compareMemory(ctx, debug)
@@ -103,7 +103,7 @@ func testBrokersMemory(t *testing.T, ctx context.Context, s *stand, debug int) {
 	}
 }
 
-func (s *stand) compareMemory(ctx context.Context, debug int) (compared int, err error) {
+func (s *rig) compareMemory(ctx context.Context, debug int) (compared int, err error) {
 	memory, err := logstates.Peek(ctx, debug)
 	if err != nil {
 		return 0, err

@@ -17,13 +17,13 @@ import (
 // testPipelined sends Metadata, -6, ApiVersions and lowered ListOffsets requests in one
 // write and expects every response in the order of the requests, with its own correlation
 // id, and about the topic that was requested.
-func testPipelined(t *testing.T, ctx context.Context, s *stand) {
+func testPipelined(t *testing.T, ctx context.Context, s *rig) {
 	for name, addr := range map[string]string{"rewriting": s.rewriteA.Address(), "direct": s.directA.Address()} {
 		t.Run(name, func(t *testing.T) { checkPipelined(t, ctx, s, dial(t, ctx, addr)) })
 	}
 }
 
-func checkPipelined(t *testing.T, ctx context.Context, s *stand, conn *kafka.Conn) {
+func checkPipelined(t *testing.T, ctx context.Context, s *rig, conn *kafka.Conn) {
 	var reqs []kmsg.Request
 	for _, l := range s.logs {
 		metadata := kmsg.NewPtrMetadataRequest()
@@ -55,7 +55,7 @@ func checkPipelined(t *testing.T, ctx context.Context, s *stand, conn *kafka.Con
 }
 
 // results checks that a response belongs to that request.
-func (s *stand) results(t *testing.T, ctx context.Context, req kmsg.Request, resp kmsg.Response) error {
+func (s *rig) results(t *testing.T, ctx context.Context, req kmsg.Request, resp kmsg.Response) error {
 	t.Helper()
 	switch resp := resp.(type) {
 	case *kmsg.MetadataResponse:

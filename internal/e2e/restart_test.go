@@ -27,7 +27,7 @@ const (
 // testRollingRestart restarts two tiergates one after the other, twice each, under an
 // idempotent Java producer and a Java consumer in a group: no error reaches either, and
 // every record is in the log once and is consumed once.
-func testRollingRestart(t *testing.T, ctx context.Context, s *stand) {
+func testRollingRestart(t *testing.T, ctx context.Context, s *rig) {
 	const records, perSecond = 6000, 250
 	const topic = "rolling-restart"
 	node := s.cluster.Node(nodeID)
@@ -94,7 +94,7 @@ func verifiable(t *testing.T, ctx context.Context, jars kafka.Jars, class string
 }
 
 // awaitRecords waits until a topic holds at least n records.
-func awaitRecords(t *testing.T, ctx context.Context, s *stand, topic string, n int64) {
+func awaitRecords(t *testing.T, ctx context.Context, s *rig, topic string, n int64) {
 	t.Helper()
 	client, err := s.cluster.Client()
 	must(t, err)
@@ -127,7 +127,7 @@ func valuesOf(t *testing.T, out string) []string {
 }
 
 // logValues reads a topic from its start, directly.
-func logValues(t *testing.T, ctx context.Context, s *stand, topic string, n int) []string {
+func logValues(t *testing.T, ctx context.Context, s *rig, topic string, n int) []string {
 	t.Helper()
 	client, err := s.cluster.Client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	must(t, err)

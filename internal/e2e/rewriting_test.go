@@ -19,7 +19,7 @@ import (
 
 // testRewriting has ordinary clients talk through the listener that rewrites addresses.
 // They must find everything, and never be given an address of the broker.
-func testRewriting(t *testing.T, ctx context.Context, s *stand, versions ...string) {
+func testRewriting(t *testing.T, ctx context.Context, s *rig, versions ...string) {
 	testControllersStay(t, ctx, s)
 	franzTraffic(t, ctx, s.rewriteA.Address(), "rewriting-franz-go")
 	for _, v := range versions {
@@ -44,7 +44,7 @@ func testRewriting(t *testing.T, ctx context.Context, s *stand, versions ...stri
 // testControllersStay requests the quorum, as kafka-metadata-quorum does: the addresses of
 // controllers come as the broker gives them, also that of the node that is a broker too,
 // and none counts as a broker without an address.
-func testControllersStay(t *testing.T, ctx context.Context, s *stand) {
+func testControllersStay(t *testing.T, ctx context.Context, s *rig) {
 	t.Helper()
 	quorum := kmsg.NewPtrDescribeQuorumRequest()
 	quorum.Version = 2

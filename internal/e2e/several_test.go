@@ -15,8 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/recorder"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -37,7 +38,7 @@ func TestSeveralBrokers(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := &several{nodes: make(map[int32]*recorder.Recorder)}
-	s.cluster = gates.Brokers(t, kafka.Options{
+	s.cluster = stand.Brokers(t, kafka.Options{
 		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Logger: progress(), Properties: kafka.Undisturbed(),
 		Nodes: []kafka.NodeOptions{{NodeID: 1}, {NodeID: 2}},
 	})
@@ -60,7 +61,7 @@ func TestSeveralBrokers(t *testing.T) {
 	s.checkAddresses(t, ctx)
 }
 
-// open starts tiergate and the recorders, as stand.open does.
+// open starts tiergate and the recorders, as rig.open does.
 func (s *several) open(t *testing.T, ctx context.Context) {
 	t.Helper()
 	ports, err := kafka.FreePorts(1 + severalNodes)
@@ -104,14 +105,9 @@ func (s *several) requestWrongLeaders(t *testing.T, ctx context.Context, topic s
 		offered := offeredVersions(t, ctx, conn)
 		id, partition := s.ledElsewhere(t, ctx, conn, topic, nodeID)
 
-		fetch := kmsg.NewPtrFetchRequest()
+		fetch := cluster.FetchRequest(topic, partition, 0, 1<<20)
 		fetch.Version, fetch.MaxBytes, fetch.SessionEpoch = offered[fetch.Key()], 1<<20, -1
-		ft := kmsg.NewFetchRequestTopic()
-		ft.Topic, ft.TopicID = topic, id
-		fp := kmsg.NewFetchRequestTopicPartition()
-		fp.Partition, fp.PartitionMaxBytes = partition, 1<<20
-		ft.Partitions = append(ft.Partitions, fp)
-		fetch.Topics = append(fetch.Topics, ft)
+		fetch.Topics[0].TopicID = id
 		resp, err := conn.Request(ctx, fetch)
 		must(t, err)
 		fetched := resp.(*kmsg.FetchResponse)
@@ -120,9 +116,9 @@ func (s *several) requestWrongLeaders(t *testing.T, ctx context.Context, topic s
 		}
 		t.Logf("Fetch v%d to the wrong leader, node %d, names %+v", fetch.Version, nodeID, fetched.Brokers)
 
-		cluster := kmsg.NewPtrDescribeClusterRequest()
-		cluster.Version = offered[cluster.Key()]
-		_, err = conn.Request(ctx, cluster)
+		describe := kmsg.NewPtrDescribeClusterRequest()
+		describe.Version = offered[describe.Key()]
+		_, err = conn.Request(ctx, describe)
 		must(t, err)
 	}
 }
@@ -144,11 +140,8 @@ func offeredVersions(t *testing.T, ctx context.Context, conn *kafka.Conn) map[in
 // ledElsewhere returns a partition that the node does not lead.
 func (s *several) ledElsewhere(t *testing.T, ctx context.Context, conn *kafka.Conn, topic string, nodeID int32) (id [16]byte, partition int32) {
 	t.Helper()
-	metadata := kmsg.NewPtrMetadataRequest()
+	metadata := kafka.MetadataRequest(topic)
 	metadata.Version = 12
-	mt := kmsg.NewMetadataRequestTopic()
-	mt.Topic = kmsg.StringPtr(topic)
-	metadata.Topics = append(metadata.Topics, mt)
 	resp, err := conn.Request(ctx, metadata)
 	must(t, err)
 	for _, topic := range resp.(*kmsg.MetadataResponse).Topics {

@@ -11,11 +11,11 @@ import (
 
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/recorder"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
-// stand is one broker and, while it is open, tiergate before it, twice: on a listener
+// rig is one broker and, while it is open, tiergate before it, twice: on a listener
 // that rewrites addresses, and in direct mode. Recorders stand on the client's side of
 // both (A), on the broker's side of the direct one (B), and on the broker's side of
 // everything else, tiergate's own clients among it:
@@ -26,7 +26,7 @@ import (
 // SIDECAR is advertised as directA, SERVICE as service. The rewriting listener is on
 // 127.0.0.2 and advertises 127.0.0.1, where its recorders listen on the same ports: so
 // clients that follow an address meet a recorder again.
-type stand struct {
+type rig struct {
 	cluster *kafka.Cluster
 	logs    []logstates.StateLog
 
@@ -38,16 +38,16 @@ type stand struct {
 	service                *recorder.Recorder
 }
 
-// nodeID is that of the only broker of a stand.
+// nodeID is that of the only broker of a rig.
 const nodeID = 1
 
-// newStand starts the broker; jvm are more options of its Java.
-func newStand(t *testing.T, version string, jvm ...string) *stand {
+// newRig starts the broker; jvm are more options of its Java.
+func newRig(t *testing.T, version string, jvm ...string) *rig {
 	t.Helper()
 	ports, err := kafka.FreePorts(2)
 	must(t, err)
-	s := &stand{directAddress: kafka.Loopback(ports[0]), serviceAddress: kafka.Loopback(ports[1])}
-	s.cluster = gates.Brokers(t, kafka.Options{
+	s := &rig{directAddress: kafka.Loopback(ports[0]), serviceAddress: kafka.Loopback(ports[1])}
+	s.cluster = stand.Brokers(t, kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Logger: progress(), JVM: jvm, Properties: kafka.Undisturbed(),
 		Nodes: []kafka.NodeOptions{{NodeID: nodeID, Listeners: []kafka.Listener{
 			{Name: "SIDECAR", Advertised: s.directAddress},
@@ -59,7 +59,7 @@ func newStand(t *testing.T, version string, jvm ...string) *stand {
 
 // open starts tiergate and the recorders for the length of a test. mode is
 // earliest_pending_upload.
-func (s *stand) open(t *testing.T, ctx context.Context, mode string) {
+func (s *rig) open(t *testing.T, ctx context.Context, mode string) {
 	t.Helper()
 	node := s.cluster.Node(nodeID)
 	s.service = record(t, s.serviceAddress, node.ListenerAddress("SERVICE"))
@@ -86,7 +86,7 @@ limits: {remote_storage_timeout: 1m}
 }
 
 // buildLogs brings one topic into each state.
-func (s *stand) buildLogs(t *testing.T, ctx context.Context) {
+func (s *rig) buildLogs(t *testing.T, ctx context.Context) {
 	t.Helper()
 	var err error
 	s.logs, err = logstates.Build(ctx, s.cluster, "state", logstates.All())
@@ -94,7 +94,7 @@ func (s *stand) buildLogs(t *testing.T, ctx context.Context) {
 }
 
 // log returns the log that is in a state.
-func (s *stand) log(t *testing.T, state string) logstates.StateLog {
+func (s *rig) log(t *testing.T, state string) logstates.StateLog {
 	t.Helper()
 	for _, l := range s.logs {
 		if l.State.Name == state {
@@ -106,7 +106,7 @@ func (s *stand) log(t *testing.T, state string) logstates.StateLog {
 }
 
 // restart restarts the broker and waits until every log is in its state again.
-func (s *stand) restart(t *testing.T, ctx context.Context) {
+func (s *rig) restart(t *testing.T, ctx context.Context) {
 	t.Helper()
 	must(t, s.cluster.Restart(ctx))
 	must(t, logstates.AwaitSettled(ctx, s.logs))

@@ -21,7 +21,7 @@ import (
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -118,7 +118,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 // broker's configs, so the service client is who it should be.
 func testCheck(t *testing.T, ctx context.Context, g *guard) {
 	t.Helper()
-	if out := output(t, ctx, gates.Binary(), "check", "--config", g.ConfigPath()); !regexp.MustCompile(` on +by tiergate `).MatchString(out) {
+	if out := output(t, ctx, stand.Binary(), "check", "--config", g.ConfigPath()); !regexp.MustCompile(` on +by tiergate `).MatchString(out) {
 		t.Errorf("tiergate check:\n%s\nwant a broker with tiered storage on, and -6 by tiergate", out)
 	}
 }
@@ -181,7 +181,7 @@ phases:
     workloads:
       - {kind: produce-consume, rate: 100, partitions: 2, in_flight: 500}
       - {kind: pending-upload, topic: %sshared, every: 50ms}
-`, loadPrefix, gates.Binary(), loadPrefix)))
+`, loadPrefix, stand.Binary(), loadPrefix)))
 	output(t, ctx, program, append([]string{"run", scenario, "--cluster", broker, "--out", t.TempDir()}, login...)...)
 }
 

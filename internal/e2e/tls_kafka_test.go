@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 )
 
 // testMutualTLS has a broker that wants certificates: it sees that of tiergate, for the
@@ -75,7 +75,7 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 		t.Run(c.name, func(t *testing.T) {
 			address := s.cluster.Node(nodeID).ListenerAddress(c.listener)
 			yaml, bootstrap, _ := s.config(t, side{listener: c.listener, upstream: c.upstream, mode: "auto"})
-			g := &gate{gates.Launch(t, yaml)}
+			g := &gate{stand.Launch(t, yaml)}
 			g.awaitWarnings(t, ctx, 1)
 			conn := dial(t, ctx, bootstrap)
 			if _, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {

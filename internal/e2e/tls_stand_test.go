@@ -20,7 +20,7 @@ import (
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
-	gates "tiergate/internal/testkit/stand"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -117,7 +117,7 @@ func newSecured(t *testing.T, ctx context.Context, version string, kerberos gssa
 		maps.Copy(options.Properties, s.kdc.GSSAPIProperties(saslListener, kafkaPrincipal))
 		maps.Copy(options.Properties, s.kdc.GSSAPIProperties(saslTLS, kafkaPrincipal))
 	}
-	s.cluster = gates.Brokers(t, options)
+	s.cluster = stand.Brokers(t, options)
 	s.addUsers(t, ctx)
 	s.logs, err = logstates.Build(ctx, s.cluster, openPrefix, logstates.Named("uploaded, all still local", "tiered, only the active segment", logstates.NotTiered))
 	must(t, err)
