@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
@@ -30,17 +31,11 @@ phases:
 // Kafka's own tools run through a target, with and without TLS, and all their records count.
 func TestPerfTests(t *testing.T) {
 	stand.NeedBrokers(t)
-	if err := kafka.Check(t.Context(), kafka.Kafka41); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("perf-tests.yaml", []byte(perfTests))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	r, err := load.Run(t.Context(), load.Options{Scenario: s, Tool: "test", Progress: progress{t}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if r.Result.Outcome != report.Passed {
 		t.Fatalf("%s: %q", r.Result.Outcome, r.Result.Reasons)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
@@ -80,21 +81,15 @@ func installed(t *testing.T) []string {
 // every fault is played on every target.
 func TestEveryWayToRealBrokers(t *testing.T) {
 	stand.NeedBrokers(t)
-	if err := kafka.Check(t.Context(), kafka.Kafka41); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, kafka.Check(t.Context(), kafka.Kafka41))
 	s, err := load.Parse("real.yaml", []byte(scenario))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	targets := installed(t)
 	r, err := load.Run(t.Context(), load.Options{Scenario: s, Tool: "test", Progress: progress{t}, Targets: targets})
 	if r != nil {
 		t.Log("\n" + report.Text(r))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	if r.Result.Outcome != report.Passed { // a proxy that is not installed is named here
 		t.Errorf("%s: %s", r.Result.Outcome, strings.Join(r.Result.Reasons, "; "))
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
@@ -37,9 +38,7 @@ type secured struct {
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 }
 
 func execute(t *testing.T, name string, args ...string) {
