@@ -90,9 +90,8 @@ func TestMutedClientWakesNobody(t *testing.T) {
 		mustWrite(t, c, request(30, 1, 5+id))
 		onLoop(t, s.loops[0], func() {})
 	}
-	// What gnet registers anew for writing reports once that there is room.
 	onLoop(t, s.loops[0], func() {
-		if n := s.loops[0].events - before; n > 1 {
+		if n := s.loops[0].events - before; n > 0 {
 			t.Errorf("%d events, want none", n)
 		}
 	})

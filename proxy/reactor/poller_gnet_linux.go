@@ -4,7 +4,8 @@
 package reactor
 
 import (
-	"errors"
+	"os"
+	"reflect"
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
@@ -22,23 +23,27 @@ func (p *gnetPoller) Remove(fd int) error {
 	return p.gnet.Delete(fd)
 }
 
-// Modify changes the events that are reported for a socket. gnet cannot change the interest to writing alone, or to
-// nothing. In these cases the socket is removed and registered again for writing, which causes an event at once if it
-// has room.
-func (p *gnetPoller) Modify(fd int, from, to Interest) error {
-	p.controls++
-	at := &netpoll.PollAttachment{FD: fd}
-	switch {
-	case to == InterestRead|InterestWrite:
-		return p.gnet.ModReadWrite(at, true)
-	case to == InterestRead:
-		return p.gnet.ModRead(at, true)
-	case from&InterestRead == 0:
-		p.controls--
-		return nil // The socket is already registered for writing alone.
+// Modify changes the events that are reported for a socket.
+//
+// It calls epoll_ctl itself, because gnet always asks for reading or writing. A paused socket would have to be
+// registered for writing, and since it has room, every pause would cause a useless event.
+func (p *gnetPoller) Modify(fd int, _, to Interest) error {
+	event := unix.EpollEvent{Fd: int32(fd), Events: unix.EPOLLET | unix.EPOLLRDHUP}
+	if to&InterestRead != 0 {
+		event.Events |= netpoll.ReadEvents
 	}
+	if to&InterestWrite != 0 {
+		event.Events |= netpoll.WriteEvents
+	}
+
 	p.controls++
-	return errors.Join(p.gnet.Delete(fd), p.gnet.AddWrite(at, true))
+	return os.NewSyscallError("epoll_ctl mod", unix.EpollCtl(p.epoll(), unix.EPOLL_CTL_MOD, fd, &event))
+}
+
+// epoll returns the descriptor of gnet's epoll instance, which gnet does not export. If a new version of gnet renames
+// the field, TestPausedSocketHasNoEvent fails.
+func (p *gnetPoller) epoll() int {
+	return int(reflect.ValueOf(p.gnet).Elem().FieldByName("fd").Int())
 }
 
 // edgesOf reads an epoll event.

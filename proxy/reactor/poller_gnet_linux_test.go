@@ -70,3 +70,38 @@ func TestPollerWithoutDescriptors(t *testing.T) {
 		})
 	}
 }
+
+// Neither the pause itself nor new bytes cause an event. The bytes are reported as soon as the pause ends.
+func TestPausedSocketHasNoEvent(t *testing.T) {
+	p, err := OpenGnet(PollerOptions{NoYield: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	socket, peer := fds[0], fds[1]
+	defer unix.Close(socket)
+	defer unix.Close(peer)
+
+	expect := func(step string, stepErr error, want Edges) {
+		t.Helper()
+		var events [1]unix.EpollEvent
+		_, err := unix.EpollWait(p.(*gnetPoller).epoll(), events[:], 0)
+		err = errors.Join(stepErr, err)
+		if got := edgesOf(events[0].Events, 0); got != want || err != nil {
+			t.Errorf("%s: got %+v and error %v, want %+v", step, got, err, want)
+		}
+	}
+	expect("start", p.Add(socket), Edges{})
+	expect("pause", p.Modify(socket, InterestRead, 0), Edges{})
+	_, err = unix.Write(peer, []byte{1})
+	expect("new bytes", err, Edges{})
+	expect("resume", p.Modify(socket, 0, InterestRead), Edges{Readable: true})
+	expect("wait for room", p.Modify(socket, InterestRead, InterestWrite), Edges{Writable: true})
+	expect("pause again", p.Modify(socket, InterestWrite, 0), Edges{})
+	expect("the peer's close", unix.Shutdown(peer, unix.SHUT_WR), Edges{Readable: true, HungUp: true})
+}
