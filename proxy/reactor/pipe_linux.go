@@ -4,6 +4,7 @@
 package reactor
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -42,7 +43,8 @@ type pipe struct {
 
 // pipes is a loop's pool of pipes.
 type pipes struct {
-	sys  *System
+	sys *System
+	// idle has a pipe of firstPipeSize at its end, so that this pipe is used first and closed last.
 	idle []*pipe
 	open int
 	// all counts the open pipes of all loops that share limit. An unprivileged user may have 64 MiB in pipes
@@ -129,11 +131,14 @@ func (p *pipes) spliceRefused(err error) bool {
 
 // give returns a pipe to the pool. If the pipe still holds bytes, it is closed instead.
 func (p *pipes) give(back *pipe) {
-	if back.filled == 0 {
+	switch {
+	case back.filled > 0:
+		p.drop(back)
+	case back.size < firstPipeSize:
+		p.idle = slices.Insert(p.idle, 0, back)
+	default:
 		p.idle = append(p.idle, back)
-		return
 	}
-	p.drop(back)
 }
 
 // drop closes a pipe.
@@ -154,9 +159,9 @@ func (p *pipes) own(moved *pipe, n int) {
 
 // trim closes one idle pipe. It is called at each tick, so that a quiet loop gives its pipes back to the system.
 func (p *pipes) trim() {
-	if n := len(p.idle); n > 0 {
-		p.drop(p.idle[n-1])
-		p.idle = p.idle[:n-1]
+	if len(p.idle) > 0 {
+		p.drop(p.idle[0])
+		p.idle = slices.Delete(p.idle, 0, 1)
 	}
 }
 

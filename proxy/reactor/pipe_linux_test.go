@@ -60,3 +60,23 @@ func TestSizesAndLimitOfPipes(t *testing.T) {
 		other.pipes.drop(other.pipes.take())
 	}
 }
+
+// The smaller pipes that were opened for lagging readers do not replace the large one.
+func TestLargePipeIsUsedFirstAndClosedLast(t *testing.T) {
+	sys := Kernel()
+	sys.Resize = func(_, size int) (int, error) { return size, nil }
+	p := pipes{sys: &sys, limit: 3, all: new(atomic.Int64)}
+	defer p.close()
+
+	for _, taken := range []*pipe{p.take(), p.take(), p.take()} {
+		p.give(taken)
+	}
+	for ticks := range 3 {
+		taken := p.take()
+		if taken.size != firstPipeSize || p.open != 3-ticks {
+			t.Errorf("after %d ticks: got a pipe of %d bytes, and %d are open", ticks, taken.size, p.open)
+		}
+		p.give(taken)
+		p.trim()
+	}
+}
