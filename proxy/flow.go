@@ -103,7 +103,7 @@ type frameState struct {
 	part part
 	// entered is set if the frame is a request that has already been added to the exchanges.
 	entered bool
-	// spliced is set if some of the bytes that are being streamed went through a pipe.
+	// spliced is set once the bytes that are being streamed go through a pipe. Even a short rest then follows them.
 	spliced bool
 	// slow is set if the frame was incomplete at a tick. The rest of such a frame gets no low-water mark and is not
 	// corked, so that the proxy's and the peer's deadlines see the progress of a slow sender.
@@ -229,6 +229,9 @@ func (f *flow) opposite() *flow {
 func (f *flow) flowing() bool {
 	return f.session.state != stateEnded && f.stall == stallNone && !f.done && !f.to.HasUnsent()
 }
+
+// drained reports whether the flow has nothing to do until the poller reports new bytes.
+func (f *flow) drained() bool { return len(f.carry) == 0 && !f.from.CanRead() && !f.from.Ended() }
 
 // schedule continues the flow after the other events of this round.
 func (f *flow) schedule() {

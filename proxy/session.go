@@ -183,7 +183,7 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 	}
 }
 
-// advance moves the bytes of a flow, up to its budget. After each stride it serves the opposite flow:
+// advance moves the bytes of a flow, up to its budget. Between strides it serves the opposite flow:
 // a peer that waits for a small frame there would otherwise run out of work.
 func (s *session) advance(f *flow) {
 	if s.state == stateDialing {
@@ -192,7 +192,8 @@ func (s *session) advance(f *flow) {
 	for budget := f.budget(); budget > 0; {
 		limit := min(budget, s.loop.stride)
 		moved := s.step(f, limit)
-		if moved < limit || !f.flowing() {
+		// After the last stride, the opposite flow gets its own event. Reading ahead would make that event useless.
+		if moved < limit || !f.flowing() || f.drained() {
 			return
 		}
 		budget -= moved + s.interleave(f.opposite())

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"tiergate/proxy/reactor"
 )
 
 // A small frame does not wait for a large one that moves in the opposite direction.
@@ -65,5 +67,28 @@ func arriveDuringSplice(s *Server, socket *fakeSocket, p []byte) {
 		s.sys.Splice = splice
 		socket.arrive(p)
 		return splice(from, to, n)
+	}
+}
+
+// After its last stride, a flow leaves the opposite flow's bytes for the event that the poller has for them.
+func TestDrainedFlowDoesNotReadAhead(t *testing.T) {
+	f, s, client, broker := oneSession(t, pumpBudget)
+	client.arrive(request(1, 11, 1))
+	f.round()
+	broker.read(pumpBudget)
+
+	l := s.loops[0]
+	se := only(l)
+	large, next := response(1, make([]byte, 2*pumpStride)...), request(1, 11, 2)
+	broker.arrive(large)
+	client.arrive(next)
+	// One wait has returned both events.
+	f.onEvent(se.broker.State().Descriptor, reactor.Edges{Readable: true})
+	f.onEvent(se.client.State().Descriptor, reactor.Edges{Readable: true})
+
+	compare(t, "the response", client.read(pumpBudget), large)
+	compare(t, "the request", broker.read(pumpBudget), next)
+	if l.count.useless != 0 {
+		t.Errorf("%d useless events, want 0", l.count.useless)
 	}
 }
