@@ -183,7 +183,7 @@ func (f *flow) begin(rest []byte) error {
 		}
 		binary.BigEndian.PutUint32(rest, uint32(longer))
 	case partPass:
-		f.bulk = f.splicable(f.frame.left)
+		f.bulk = f.frame.left >= bulkMin && f.piped()
 	case partFront, partSkim:
 		f.bulk = false
 	}

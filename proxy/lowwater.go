@@ -10,12 +10,14 @@ import (
 
 const (
 	// A flow's first low-water mark is firstLowWater bytes. Later marks follow the sender's rate, between minLowWater
-	// and maxLowWater. maxLowWater is the capacity of a loop's first pipe.
+	// and maxLowWater. maxLowWater is the capacity of a loop's first pipe. For frames of that size, marks save a
+	// quarter to a third of the CPU time, and cost a single connection up to 8 % of its throughput.
 	minLowWater   = 4 << 10
 	firstLowWater = 64 << 10
 	maxLowWater   = 1 << 20
 	// maxLowWaterWait is how long the bytes of one mark should take to arrive. A mark delays a frame by up to this
-	// time, if the connection to the receiver is no faster than the sender.
+	// time, if the connection to the receiver is no faster than the sender. With a fixed mark, a response of 500 KB
+	// would take 64 ms instead of 39 ms at 100 Mbit/s.
 	maxLowWaterWait = 5 * time.Millisecond
 )
 
@@ -47,8 +49,10 @@ func (p *pace) observe(now time.Duration, received uint64) {
 func (f *flow) lowWater() int {
 	f.input.pace.observe(f.input.at, f.input.bytes)
 	streaming := (f.frame.part == partPass || f.frame.part == partWalk) && f.stall == stallNone && len(f.carry) == 0
+	// Spliced pieces are not corked, so even a short rest is worth a mark.
+	large := f.splicable(f.frame.left) || f.frame.spliced && f.frame.left >= minLowWater
 	// A mark can enlarge the receive buffer, so a client gets none until the broker has accepted it.
-	if !streaming || !f.splicable(f.frame.left) || f.frame.slow || !f.session.seen.authenticated {
+	if !streaming || !large || f.frame.slow || !f.session.seen.authenticated {
 		return 0
 	}
 	if !f.from.CanRead() {

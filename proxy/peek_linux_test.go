@@ -163,3 +163,40 @@ func TestOnlyIncompleteFramesAreCorked(t *testing.T) {
 		sends("more after a tick", frame(3)[half:size*9/10], false)
 	}
 }
+
+// These are the system calls for a frame that follows another one of its size, and arrives in pieces.
+func TestCallsForFramesOfMediumSize(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		size, piece int
+		want        reactor.Counts
+	}{
+		{name: "one batch is copied", size: 16 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 1, Writes: 1}},
+		{name: "two batches are spliced", size: 32 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 2, Splices: 2}},
+		{name: "a short rest is spliced", size: 64 << 10, piece: 65_000, want: reactor.Counts{Reads: 2, Splices: 5}},
+		{name: "a mark joins segments", size: 32 << 10, piece: 1448, want: reactor.Counts{Reads: 2, Splices: 5, Controls: 2}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			f, s, client, broker := oneSession(t, 1<<20)
+			client.arrive(slices.Concat(request(1, 11, 1), request(1, 11, 2)))
+			f.round()
+			body := make([]byte, tt.size)
+			first, second := response(1, body...), response(2, body...)
+			broker.arrive(first)
+			fakeRounds(f)
+			s.loops[0].reactor.TakeCounts()
+
+			for piece := range slices.Chunk(second, tt.piece) {
+				broker.arrive(piece)
+				f.round()
+			}
+
+			compare(t, "what the client got", client.read(1<<20), slices.Concat(first, second))
+			got := s.loops[0].reactor.TakeCounts()
+			got.Bytes, got.Pipes = 0, 0
+			if got != tt.want {
+				t.Errorf("got %+v, want %+v", got, tt.want)
+			}
+		})
+	}
+}

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// spliceMin is how many bytes of an opaque frame must be left for them to go through a pipe. For fewer bytes, the
-	// two extra system calls cost more than the copy that they save, measured as the CPU time of all processes
-	// involved. docs/performance-detail.md has the figures.
+	// bulkMin is the smallest frame that is spliced as a whole, after a peek at its head. At this size, copying costs
+	// the same. At 16 KiB it is cheaper, and at 32 KiB it costs up to half as much again.
+	bulkMin = 24 << 10
+	// spliceMin is how many opaque bytes must be left to splice them after earlier bytes of the frame were copied. The
+	// switch costs two system calls and a short segment. Below this size, the peers lose what the proxy saves.
 	spliceMin = 48 << 10
-	// spliceTail replaces spliceMin once a part of the frame has been spliced. A shorter rest is copied.
-	spliceTail = 4 << 10
 	// spliceReadSize is how many bytes are read or peeked from the frame that follows a large frame. It is enough for
 	// most heads, and cheap to copy.
 	spliceReadSize = 256
@@ -30,11 +30,8 @@ func (f *flow) splicable(n int64) bool { return n >= spliceMin && f.piped() }
 
 // splices reports whether the next bytes of the flow can go through a pipe.
 func (f *flow) splices() bool {
-	least := int64(spliceMin)
-	if f.frame.spliced {
-		least = spliceTail
-	}
-	return f.streams() >= least && len(f.carry) == 0 && f.from.CanRead() && !f.to.Shut() && f.piped()
+	worthwhile := f.streams() >= spliceMin || f.frame.spliced && f.streams() > 0
+	return worthwhile && len(f.carry) == 0 && f.from.CanRead() && !f.to.Shut() && f.piped()
 }
 
 // splice moves bytes from one socket through a pipe to the other socket. After the current frame, it adds the large
@@ -106,6 +103,8 @@ func (f *flow) beginPeeked(n int) (bool, error) {
 	f.input.at = f.session.loop.watch.time()
 	err := f.begin(f.head()[:n])
 	switch {
+	case err == nil:
+		f.frame.spliced = f.bulk && f.frame.part == partPass
 	case errors.Is(err, errNeedMore):
 		return false, nil // The caller reads the incomplete head, and carries it over.
 	case errors.Is(err, errStalled):
