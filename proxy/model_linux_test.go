@@ -154,7 +154,7 @@ func (w *world) number(n int, label string) int {
 
 // size draws a number of bytes: mostly few, sometimes many.
 func (w *world) size(label string) int {
-	return []int{1, 3, 7, 20, 100, 1000, 5000, 70_000, 200_000, 1 << 30}[w.number(10, label)]
+	return []int{1, 3, 7, 20, 100, 1000, 5000, 30_000, 70_000, 200_000, 1 << 30}[w.number(11, label)]
 }
 
 // The server's surroundings.
