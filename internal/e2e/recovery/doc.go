@@ -9,8 +9,9 @@
 // the output of tiergate and runs the commands in it, or makes a mistake. Afterwards each replica leads in turn.
 //
 // An operator who follows the output must get every record that a disk or remote storage had. An operator who does not
-// must be no worse off than in the control, which is the same run without tiergate, or must have been told so with exit
-// code 2 for that partition. Two known limits about transactions are counted apart: see the verdicts.
+// must be no worse off than in the control, which is the same run without tiergate. A case that is worse after a
+// start against exit code 2 is printed, and each scene has a limit for those. A known limit about transactions is
+// counted apart: see the verdicts.
 //
 // By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
 // versions, with 370 partitions each. This runs one piece:

@@ -25,6 +25,10 @@ type result struct {
 	Next       []step        `json:"next"`
 }
 
+func (res result) onlyLacksChecks() bool {
+	return !slices.ContainsFunc(res.Rows, func(r recoveryRow) bool { return r.Hold && r.Reason != "unchecked_replica" })
+}
+
 type recoveryRow struct {
 	partition
 	Local      string `json:"local"`
@@ -71,8 +75,8 @@ type operator struct {
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
 	chosen map[partition]bool
-	// warned are the partitions that made the exit code 2 when the operator started the broker anyway, or had done so before.
-	warned map[partition]bool
+	// overruled are the partitions that made the exit code 2 when the operator started the broker anyway.
+	overruled map[partition]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
 }
@@ -80,7 +84,7 @@ type operator struct {
 func newOperator(c *cluster, partitions []partition) *operator {
 	return &operator{
 		cluster: c, partitions: partitions, latest: map[int32]result{},
-		chosen: map[partition]bool{}, warned: map[partition]bool{}, diary: map[partition][]string{},
+		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
 	}
 }
 
@@ -103,7 +107,7 @@ func (op *operator) noteLeaders(event string) {
 func (op *operator) overrule(node int32) {
 	for _, row := range op.latest[node].Rows {
 		if row.Hold {
-			op.warned[row.partition] = true
+			op.overruled[row.partition] = true
 		}
 	}
 }
@@ -141,10 +145,6 @@ func (op *operator) prepare(node int32, flags ...string) result {
 	}
 	for _, row := range res.Rows {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
-		// A broker that started too early has done its harm before tiergate ran, and this reason tells of it.
-		if row.Reason == "leader_behind" {
-			op.warned[row.partition] = true
-		}
 	}
 	for _, s := range res.Next {
 		if s.Do == "after" && !slices.Contains(op.after, s.Command) {
@@ -194,7 +194,8 @@ func (op *operator) clear(node int32) (stopped []int32) {
 	for range maxRunsBeforeStart {
 		allFlags := op.withChecked(node, flags)
 		res := op.prepare(node, allFlags...)
-		if !res.HeldBack {
+		// An operator who skips a broker does not put it into --checked, and so starts against exit code 2.
+		if !res.HeldBack || op.skipped != 0 && res.onlyLacksChecks() {
 			return stopped
 		}
 		op.checkPrinted(node, allFlags, res.Next)

@@ -33,7 +33,9 @@ type scene struct {
 	order []int32
 	// always makes the scene run without -all.
 	always bool
-	play   play
+	// maxOverruled is the percentage of the cases that may have the verdict overruled.
+	maxOverruled int
+	play         play
 }
 
 // play starts all brokers. It returns the partitions for which the operator has followed the output from the beginning.
@@ -52,6 +54,7 @@ var scenes = []scene{
 	{name: "ignores-the-output", layout: 3, order: lastLeaderFirst, play: ignore},
 	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "skips-2", layout: 4, order: lastLeaderLast, play: skip(2)},
+	{name: "skips-2-without-checked", layout: 4, order: lastLeaderLast, play: withoutChecked(skip(2))},
 }
 
 func follow(op *operator, _ []testCase, order []int32) []partition {
@@ -107,9 +110,7 @@ func ignore(op *operator, _ []testCase, order []int32) []partition {
 }
 
 func TestTable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	versions := []string{kafka.Kafka41}
 	perCombination := 0
 	if *all {
@@ -153,17 +154,24 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 	for _, tc := range cases {
 		got := outcomes[tc.partition]
 		j := judgment{
-			testCase: tc, outcome: got, followed: followed[tc.partition], chosen: op.chosen[tc.partition], warned: op.warned[tc.partition],
-			omitsChecked: op.omitsChecked, skipped: op.skipped,
+			testCase: tc, outcome: got,
+			followed: followed[tc.partition], chosen: op.chosen[tc.partition], overruled: op.overruled[tc.partition],
 			control: func() *outcome { return tb.control(sc, cases)[tc.partition] },
 		}
 		v, why := j.verdict()
 		if v == failed {
-			t.Errorf("%s: %s\n%s\nThe operator:\n  %s", tc.partition, tc, why, strings.Join(op.diary[tc.partition], "\n  "))
+			t.Fail()
+		}
+		if why != "" {
+			t.Logf("%s: %s\n%s\nThe operator:\n  %s", tc.partition, tc, why, strings.Join(op.diary[tc.partition], "\n  "))
 		}
 		verdicts[fmt.Sprint(sc.name, tc)] = v
 	}
+
 	t.Log(verdicts)
+	if worse := verdicts.count(overruled); 100*worse > sc.maxOverruled*len(cases) {
+		t.Errorf("%d of %d cases are worse than with Kafka alone, want at most %d %%", worse, len(cases), sc.maxOverruled)
+	}
 	return verdicts
 }
 

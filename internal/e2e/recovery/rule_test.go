@@ -1,0 +1,97 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package recovery
+
+import "testing"
+
+// outcomeUpTo returns the outcome in which each replica leads, works, and has the original records below end.
+func outcomeUpTo(end int64) *outcome {
+	o := &outcome{}
+	for base := int64(0); base < remoteEnd; base += 2 {
+		o.segments = append(o.segments, base)
+	}
+
+	records := map[int64]string{}
+	for offset := range end {
+		records[offset] = label(originalLabel, offset)
+	}
+	for number, node := range replicaNodes {
+		written := end + int64(number)
+		records[written] = turnLabel(number)
+		delivered := reading{uncommitted: records, committed: records}
+		o.turns = append(o.turns, turn{leader: node, written: written, uploaded: true, reading: delivered})
+	}
+	return o
+}
+
+func TestVerdict(t *testing.T) {
+	oneDisk := testCase{slot: &slot{crossing: nothing}, states: [3]state{complete, absent, absent}}
+	twoHistories := testCase{slot: &slot{crossing: nothing}, states: [3]state{oneNewRecord, absent, absent}}
+	noMarker := testCase{slot: &slot{crossing: committed}, states: [3]state{atRemoteEnd, absent, absent}}
+
+	whole := outcomeUpTo(nothing.end())
+	uploaded := outcomeUpTo(remoteEnd)
+	destroyed := &outcome{turns: []turn{{leader: -1, written: -1}}}
+	segmentDeleted := outcomeUpTo(nothing.end())
+	segmentDeleted.segments = segmentDeleted.segments[1:]
+	stuck := outcomeUpTo(remoteEnd)
+	stuck.turns[0].highWatermark = remoteEnd
+
+	tests := map[string]struct {
+		judgment judgment
+		// alone is nil if the verdict must not need the control.
+		alone *outcome
+		want  verdict
+	}{
+		"all records": {
+			judgment: judgment{testCase: oneDisk, outcome: whole}, want: recovered,
+		},
+		"a loss although the operator followed": {
+			judgment: judgment{testCase: oneDisk, outcome: uploaded, followed: true}, want: failed,
+		},
+		"a history that the operator gave up": {
+			judgment: judgment{testCase: twoHistories, outcome: uploaded, chosen: true}, want: recoveredByChoice,
+		},
+		"a history that nobody gave up": {
+			judgment: judgment{testCase: twoHistories, outcome: uploaded, followed: true}, want: failed,
+		},
+		"a choice excuses no other loss": {
+			judgment: judgment{testCase: twoHistories, outcome: destroyed, chosen: true}, alone: uploaded, want: failed,
+		},
+		"a transaction without a marker": {
+			judgment: judgment{testCase: noMarker, outcome: stuck, followed: true}, want: hanging,
+		},
+		"a missing marker excuses no other loss": {
+			judgment: judgment{testCase: noMarker, outcome: destroyed, followed: true}, want: failed,
+		},
+		"a smaller loss than with Kafka alone": {
+			judgment: judgment{testCase: oneDisk, outcome: uploaded}, alone: destroyed, want: asKafkaAlone,
+		},
+		"another loss than with Kafka alone": {
+			judgment: judgment{testCase: oneDisk, outcome: segmentDeleted}, alone: uploaded, want: failed,
+		},
+		"a greater loss with exit code 0": {
+			judgment: judgment{testCase: oneDisk, outcome: uploaded}, alone: whole, want: failed,
+		},
+		"the same loss after exit code 2": {
+			judgment: judgment{testCase: oneDisk, outcome: uploaded, overruled: true}, alone: uploaded, want: asKafkaAlone,
+		},
+		"a greater loss after exit code 2": {
+			judgment: judgment{testCase: oneDisk, outcome: destroyed, overruled: true}, alone: whole, want: overruled,
+		},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			test.judgment.control = func() *outcome {
+				if test.alone == nil {
+					t.Fatal("the verdict runs the control")
+				}
+				return test.alone
+			}
+			if got, why := test.judgment.verdict(); got != test.want {
+				t.Errorf("got %q, want %q\n%s", got, test.want, why)
+			}
+		})
+	}
+}
