@@ -144,8 +144,8 @@ func loseTwoOfThree(t *testing.T, version string) (*lab, *topic, replication.Del
 func restoreBelowMinimumISR(t *testing.T, version string) {
 	l, lost, want := loseTwoOfThree(t, version)
 	held := l.startPrepare(2).wait(2)
-	l.startPrepare(2, "--restore").wait(0)
-	res := l.prepare(3, 0, "--restore")
+	l.startPrepare(2, "--restore").wait(2)
+	res := l.prepare(3, 0, "--restore", "--checked=2,3")
 	if got := find(res.Restored, lost.name); got.End != 9 || !strings.Contains(held, "--restore") {
 		t.Fatalf("got %+v", res)
 	}
@@ -180,7 +180,7 @@ func TestStalledMetadata(t *testing.T) {
 	restart()
 	var stalled result
 	for _, node := range []int32{2, 3} {
-		if res := l.prepare(node, 2, "--restore"); res.HeldBack {
+		if res := l.prepare(node, 2, "--restore", "--checked=2,3"); res.HeldBack {
 			stalled = res
 		}
 	}
@@ -189,8 +189,8 @@ func TestStalledMetadata(t *testing.T) {
 	}
 	l.runPrinted(stalled, "min.insync.replicas=1")
 	restart()
-	l.prepare(2, 0, "--restore")
-	l.prepare(3, 0, "--restore")
+	l.prepare(2, 0, "--restore", "--checked=2,3")
+	l.prepare(3, 0, "--restore", "--checked=2,3")
 	l.must(l.StartNodes(l.ctx))
 	l.delivers(lost, want)
 }
@@ -395,7 +395,7 @@ func TestAReplicaReturnsAfterARestore(t *testing.T) {
 	l.must(cmp.Or(l.Node(3).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 3, p.name)))
 	l.lose(2)
 	l.startPrepare(2, "--protect", "--wait", "20s").wait(2)
-	l.startPrepare(2, "--restore").wait(0)
+	l.startPrepare(2, "--restore", "--checked=2,3").wait(0)
 	l.must(l.Node(2).Start(l.ctx))
 	p.reaches(codec.LatestTimestamp, 9).write(4).must()
 	if out := l.startPrepare(3, "--restore").wait(2); !strings.Contains(out, "\n    --discard-local=returning:0\n") {
@@ -462,7 +462,7 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	l.awaitFenced(2)
 	l.startPrepare(2).wait(2)
 	for _, node := range []int32{2, 3, 4} {
-		l.startPrepare(node, "--restore").wait(0)
+		l.startPrepare(node, "--restore").wait(2)
 	}
 	l.startPrepare(3, "--restore", "--checked", "3,4").wait(2)
 	beforeStart := []string{"--restore", "--checked", "2,3,4"}

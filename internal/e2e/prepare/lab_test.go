@@ -55,9 +55,7 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("a -short run starts no real Kafka brokers; run without -short, with Java 17+ and Maven")
-	}
+	stand.NeedBrokers(t)
 	l := &lab{t: t, ctx: t.Context(), listener: "PLAINTEXT"}
 	var err error
 	l.dir, err = os.MkdirTemp("", "tiergate-prepare-")

@@ -168,7 +168,7 @@ func onlyDown(l *lab) {
 		p := logs()["local"](l.topic(fmt.Sprint("down-", last), 2, 3)).must()
 		want := p.read()
 		l.must(cmp.Or(l.Node(5-last).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 5-last, p.name), l.Node(last).Stop(l.ctx), l.Node(2).Wipe(l.ctx)))
-		got := find(l.prepare(2, 0, "--restore").Restored, p.name)
+		got := find(l.prepare(2, 0, "--restore", "--checked=2,3").Restored, p.name)
 		if !slices.Equal(got.MayHaveMore, []int32{3}) || got.MayLead != (last == 2) {
 			l.t.Errorf("got %+v", got)
 		}
@@ -199,7 +199,7 @@ func twoHistories(l *lab) {
 	l.must(l.Node(2).Wipe(l.ctx))
 	l.lose(3)
 	for _, node := range []int32{2, 3} {
-		if got := find(l.prepare(node, 0, "--restore").Restored, p.name); got.End != 9 {
+		if got := find(l.prepare(node, 0, "--restore", "--checked=2,3").Restored, p.name); got.End != 9 {
 			l.t.Errorf("got %+v", got)
 		}
 	}
