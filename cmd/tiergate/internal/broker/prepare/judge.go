@@ -4,12 +4,15 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
 
+	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/internal/broker/logdir"
 	"tiergate/cmd/tiergate/internal/broker/placement"
 	"tiergate/cmd/tiergate/internal/broker/recovery"
@@ -114,8 +117,31 @@ func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, a
 	for _, j := range all {
 		j.decide(func() recovery.Decision { return recovery.Decide(j.facts) })
 	}
+	g.settleEmptyMetadata(all)
 	unblockMetadata(all)
 	return all
+}
+
+// settleEmptyMetadata decides again where a log waits for a partition of the metadata topic that no disk has a record
+// of. That partition may get no leader before this broker starts, and it would name no segment.
+func (g *gatherer) settleEmptyMetadata(all judgments) {
+	sources := g.metadata.where(func(p *partition) bool { return p.Topic == codec.RemoteLogMetadata })
+	empty := map[lookup.Partition]bool{}
+	for _, j := range all {
+		empty[j.Partition] = j.State == recovery.Absent && j.facts.IsEmptyEverywhere()
+	}
+
+	for _, j := range all.holding(metadataOffline) {
+		source := sources[tiered.MetadataPartition(j.topicID, j.Index, len(sources))]
+		if j.State != recovery.Absent || !empty[source.Partition] {
+			continue
+		}
+		j.refusal = noSegment
+		j.remote.err = fmt.Errorf("%s is empty on every replica, so nothing was uploaded, or its metadata is lost", source)
+		j.facts.Remote.Knowledge = recovery.NoSegments
+		j.Decision = recovery.Decide(j.facts)
+		j.Problem = cmp.Or(j.Problem, recovery.NoRemoteLog) // The loss of all disks looks the same, so it is reported.
+	}
 }
 
 // unblockMetadata advises elections for the metadata topic, if the broker and that topic wait for each other.

@@ -112,6 +112,15 @@ func metadataLastLedBy(node int32) func(*scene) {
 	}
 }
 
+// emptyMetadataOn makes the broker the last leader of an unwritten topic, and of its metadata, which these nodes have too.
+func emptyMetadataOn(nodes ...int32) func(*scene) {
+	return func(s *scene) {
+		s.replicas = []int32{1, self}
+		s.followers = map[int32]int64{1: 0}
+		*s.metadataLog() = simLog{leader: -1, replicas: append(nodes, self), isr: []int32{self}}
+	}
+}
+
 // outputCases begin with lostScene. A case whose name begins with "pod" has the termination message as its output.
 var outputCases = map[string]struct {
 	change func(*scene)
@@ -143,6 +152,8 @@ var outputCases = map[string]struct {
 	"pod-metadata-offline":     {code: 2, change: func(s *scene) { s.metadataLog().leader = -1 }},
 	"pod-metadata-waits":       {code: 2, change: metadataLastLedBy(1)},
 	"pod-metadata-leader-down": {code: 2, change: metadataLastLedBy(2)},
+	"pod-metadata-empty":       {atOnce: true, change: emptyMetadataOn(1)},
+	"pod-metadata-maybe-empty": {code: 2, change: emptyMetadataOn(1, 2)},
 	"pod-not-fenced":           {code: 2, change: (*scene).isDeadButListed},
 	"pod-old-permission": {code: 2, change: func(s *scene) {
 		s.hasShortLog()

@@ -236,7 +236,9 @@ func (r *report) choiceSteps() []step {
 		hopeless := j.Problem == recovery.NoRemoteLog && j.facts.Remote.Knowledge != recovery.Unavailable
 		return j.Hold && (hopeless || j.Problem == recovery.ForkedReplica)
 	})
-	if len(oneWay) > 0 {
+	// An election can let another pod start, which may have these partitions.
+	electsFirst := r.options.inPod() && len(r.holding(longerReplica)) > 0
+	if len(oneWay) > 0 && !electsFirst {
 		text := "If no other broker can bring these partitions back, accept the loss:"
 		if r.options.inPod() {
 			text = othersFirst(oneWay) + text

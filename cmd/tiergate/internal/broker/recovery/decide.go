@@ -153,7 +153,7 @@ func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
 	switch state := f.State(); {
 	case f.Trusted:
 		return NoProblem, false
-	case state == Absent && f.isEmptyEverywhere():
+	case state == Absent && f.IsEmptyEverywhere():
 		return NoProblem, false
 	case state == Absent && f.Remote.Knowledge == NoSegments:
 		// Only another disk can have records, and that chance is not worth an outage of the whole cluster.
@@ -172,8 +172,8 @@ func (f Facts) problemWithoutRemoteLog() (problem Problem, hold bool) {
 	return NoProblem, false
 }
 
-// isEmptyEverywhere reports whether remote storage and all other replicas, at least one, are known never to have had a record.
-func (f Facts) isEmptyEverywhere() bool {
+// IsEmptyEverywhere reports whether remote storage and all other replicas, at least one, are known never to have had a record.
+func (f Facts) IsEmptyEverywhere() bool {
 	empty := f.running(func(r Replica) bool { return r.Responded && r.End == 0 })
 	return f.Remote.Knowledge == NoSegments && len(empty) > 0 && len(empty) == len(f.Others)
 }
