@@ -227,7 +227,9 @@ func TestOnlyRequestsAtASparePortAreLogged(t *testing.T) {
 	}
 	wantServedBy(t, connect(t, s), ended)
 
-	awaitOnLoop(t, s, "all sessions end", func(l *loop) bool { return l.count.reasons[reasonDial] == 6 })
+	awaitOnLoop(t, s, "all sessions end", func(l *loop) bool {
+		return l.count.reasons[reasonClientClosed] == 5 && l.count.reasons[reasonDial] == 1
+	})
 	if got := log.with("node 7 is not known"); len(got) != 1 {
 		t.Errorf("logged %q, want one line", got)
 	}

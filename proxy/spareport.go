@@ -36,6 +36,6 @@ func (s *session) endIfClientKnown() {
 	case sent > 0:
 		s.end(reasonDial, s.ending.spareErr)
 	case err != nil:
-		s.end(reasonDial, quietError{s.ending.spareErr})
+		s.end(reasonClientClosed, nil)
 	}
 }

@@ -86,7 +86,7 @@ func (c *Cluster) clusterID(ctx context.Context, address string) (string, error)
 	defer cancel()
 	resp, err := client.SeedBrokers()[0].RetriableRequest(ctx, lookup.BrokersRequest())
 	if err != nil {
-		return "", err
+		return "", c.plain(err)
 	}
 	if id := resp.(*kmsg.MetadataResponse).ClusterID; id != nil {
 		return *id, nil

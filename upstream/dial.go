@@ -23,7 +23,7 @@ const (
 	maxListed = 20
 	// guessAfter is how long clients of unknown nodes are refused while tiergate cannot read the broker list. Most
 	// clients turn to the bootstrap port meanwhile, and their responses fill the node map.
-	guessAfter = 2 * time.Second
+	guessAfter = 500 * time.Millisecond
 )
 
 // DialBootstrap opens a connection to any of the bootstrap servers. Each call starts with the next server in the
@@ -131,7 +131,7 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 		if n := c.nodes.Missed(nodeID); n > 0 {
 			return nil, fmt.Errorf("node %d: %w; it is down or was removed: the cluster's last %s", nodeID, err, without(n))
 		}
-		if missing, ok := errors.AsType[*net.DNSError](err); ok && missing.IsNotFound {
+		if errors.As(err, new(*net.DNSError)) && !isShortage(err) {
 			return nil, fmt.Errorf("node %d: %w; if this machine reaches the broker at another address, "+
 				"name that in upstream.connect_to, or with --connect-to %s=HOST:PORT", nodeID, err, node.Address())
 		}

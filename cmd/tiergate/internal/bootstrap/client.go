@@ -132,7 +132,7 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 // dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
 func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
-	if name, ok := errors.AsType[*net.DNSError](err); ok && name.IsNotFound && !slices.Contains(c.servers, address) {
+	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
 		return nil, fmt.Errorf("%w; %s", err, connectToRemedy(address))
 	}
 	if err != nil {
@@ -143,7 +143,7 @@ func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn
 		if !c.responded.Load() && c.login.TLS == nil { // For the opposite mistake, see wrongProtocol.
 			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.flags.Names().TLS)
 		}
-		return err
+		return fmt.Errorf("%w; if this is a port of tiergate, its log has the cause", err)
 	}
 	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}, nil
 }

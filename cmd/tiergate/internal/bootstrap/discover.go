@@ -93,7 +93,7 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	return c, nil
 }
 
-// noteUnreachable names the first broker that could not be dialed at its advertised address. Behind a port forward,
+// noteUnreachable names the brokers that could not be dialed at their advertised addresses. Behind a port forward,
 // only the bootstrap address works, and clients would see nothing but resets.
 func (c *Client) noteUnreachable(brokers []codec.Node, notes io.Writer) {
 	for _, b := range brokers {
@@ -103,7 +103,6 @@ func (c *Client) noteUnreachable(brokers []codec.Node, notes io.Writer) {
 			note := fmt.Sprintf("node %d cannot be reached at its advertised address (%v); %s",
 				b.NodeID, failed.Err, connectToRemedy(b.Address()))
 			fmt.Fprintln(notes, "note:", program.Printable(note))
-			return
 		}
 	}
 }
