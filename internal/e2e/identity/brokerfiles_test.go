@@ -21,7 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
@@ -164,7 +164,7 @@ func (o *oracle) stepIn(t *testing.T, flags []string) {
 	words := slices.Concat(withOnly(",+net_admin"), []string{stand.Binary(), "rebuild", "server.properties", "--override", keyStore}, flags)
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Dir, cmd.Env = filepath.Dir(second.PropertiesPath()), append(os.Environ(), "KAFKA_OPTS="+strings.Join(brokerOptions(), " "))
-	tiergate := value(replication.StartCommand(cmd, o.dir))(t)
+	tiergate := value(cluster.StartCommand(cmd, o.dir))(t)
 	await(t, "the rules", func(context.Context) error {
 		if rules := o.run(t, "nft", "list", "ruleset"); !strings.Contains(rules, "redirect") {
 			return fmt.Errorf("tiergate has printed:\n%s", tiergate.Output())

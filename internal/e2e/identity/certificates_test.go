@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/testkit"
 )
 
 // The principals of the brokers' ACLs, and tiergate's allowed_subjects.
@@ -107,12 +108,7 @@ func (c *certificates) tls(client string) *tls.Config {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 func value[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {

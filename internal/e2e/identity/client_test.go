@@ -6,7 +6,6 @@ package identity
 import (
 	"context"
 	"crypto/tls"
-	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -73,10 +73,7 @@ func (c client) produce(ctx context.Context, topic string) string {
 }
 
 func (c client) consume(ctx context.Context, topic string) string {
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.PartitionMaxBytes = 1 << 20
-	req := kmsg.NewPtrFetchRequest()
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	req := cluster.FetchRequest(topic, 0, 0, 1<<20)
 	return c.request(ctx, req, 12, func(resp kmsg.Response) (int16, string) {
 		p := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0]
 		return p.ErrorCode, fmt.Sprintf("%d bytes with CRC %x", len(p.RecordBatches), crc32.ChecksumIEEE(p.RecordBatches))
@@ -96,13 +93,5 @@ func (c client) pending(ctx context.Context, topic string) string {
 
 // batch returns a record batch with one record.
 func batch(value []byte) []byte {
-	record := kmsg.Record{Value: value}
-	record.Length = int32(len(record.AppendTo(nil)) - 1)
-	now := time.Now().UnixMilli()
-	b := (&kmsg.RecordBatch{
-		Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: record.AppendTo(nil),
-	}).AppendTo(nil)
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
-	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return b
+	return cluster.Batch(cluster.BatchHeader(time.Now()), kmsg.Record{Value: value})
 }

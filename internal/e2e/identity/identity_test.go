@@ -18,7 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
@@ -38,8 +40,8 @@ const (
 	patientLimits = "limits: {dial_timeout: 2m, handshake_timeout: 2m, remote_storage_timeout: 2m, lookup_timeout: 2m}\n"
 )
 
-// cluster is two brokers of Kafka 4.1 with ACLs, and ssl.client.auth=required for clients and for followers.
-type cluster struct {
+// lab is two brokers of Kafka 4.1 with ACLs, and ssl.client.auth=required for clients and for followers.
+type lab struct {
 	*replication.Cluster
 	*certificates
 }
@@ -61,9 +63,9 @@ func TestClientIdentities(t *testing.T) {
 	t.Run("follower", c.follower)
 }
 
-func launch(t *testing.T) cluster {
+func launch(t *testing.T) lab {
 	t.Helper()
-	c := cluster{certificates: newCertificates(t)}
+	c := lab{certificates: newCertificates(t)}
 	properties := security.AuthorizerProperties()
 	properties["super.users"] += ";User:" + brokerSubject
 	for listener, keystore := range map[string]string{replication.Listener: "broker.pem", clientListener: "common-name-only.pem"} {
@@ -92,23 +94,21 @@ func launch(t *testing.T) cluster {
 	return c
 }
 
-func (c cluster) upstreamTLS(more string) string {
+func (c lab) upstreamTLS(more string) string {
 	return fmt.Sprintf("tls: {ca_file: %q, cert_file: %q, %s}", c.file("users.pem"), c.file("tiergate.pem"), more)
 }
 
-func (c cluster) listenerTLS() string {
+func (c lab) listenerTLS() string {
 	return fmt.Sprintf("tls: {cert_file: %q, client_ca_file: %q}", c.file("broker.pem"), c.file("users.pem"))
 }
 
-func (c cluster) issuer(file string) string {
+func (c lab) issuer(file string) string {
 	return fmt.Sprintf("issuer: {cert_file: %q}", c.file(file))
 }
 
 func await(t *testing.T, what string, holds func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), kafka.WaitTimeout)
-	defer cancel()
-	must(t, kafka.Poll(ctx, what, holds))
+	testkit.Await(t, t.Context(), what, holds)
 }
 
 func equal[T comparable](got, want T) error {
@@ -119,7 +119,7 @@ func equal[T comparable](got, want T) error {
 }
 
 // fill creates the ACLs, and the topics on node 1. Each record of readTopic gets a segment of its own.
-func (c cluster) fill(t *testing.T) {
+func (c lab) fill(t *testing.T) {
 	t.Helper()
 	ctx, brokers := t.Context(), c.Kafka()
 	for _, user := range []string{aliceSubject, "CN=carol,O=example", "CN=dave,O=other"} {
@@ -148,7 +148,7 @@ func (c cluster) fill(t *testing.T) {
 }
 
 // directOutcomes returns what each client gets without tiergate.
-func (c cluster) directOutcomes(t *testing.T) map[string]outcome {
+func (c lab) directOutcomes(t *testing.T) map[string]outcome {
 	t.Helper()
 	all := map[string]outcome{}
 	for name := range c.clients {
@@ -167,15 +167,15 @@ func (c cluster) directOutcomes(t *testing.T) map[string]outcome {
 
 // front is a tiergate for clients.
 type front struct {
-	cluster
+	lab
 	*gate.Gate
 	ports []int // bootstrap, node 1, node 2
 }
 
 // newFront configures one. It takes more keys of upstream.tls and of the listener.
-func (c cluster) newFront(t *testing.T, upstreamTLS, listener string) front {
+func (c lab) newFront(t *testing.T, upstreamTLS, listener string) front {
 	t.Helper()
-	f := front{cluster: c, ports: value(kafka.FreePorts(3))(t)}
+	f := front{lab: c, ports: value(kafka.FreePorts(3))(t)}
 	f.Gate = value(gate.New(gate.Options{Binary: stand.Binary(), Folder: t.TempDir(), Config: f.config(upstreamTLS, listener), Control: true}))(t)
 	return f
 }
@@ -225,7 +225,7 @@ func (f front) check(t *testing.T, exitCode int, want ...string) {
 }
 
 // compare checks that each client gets what it gets directly, unless its subject is not listed.
-func (c cluster) compare(t *testing.T, direct map[string]outcome, keys string) {
+func (c lab) compare(t *testing.T, direct map[string]outcome, keys string) {
 	t.Helper()
 	f := c.newFront(t, forwarding(keys), c.listenerTLS())
 	f.check(t, 0)
@@ -246,7 +246,7 @@ func (c cluster) compare(t *testing.T, direct map[string]outcome, keys string) {
 }
 
 // The broker enforces the issuer's name constraint, whatever tiergate allows.
-func (c cluster) nameConstraint(t *testing.T) {
+func (c lab) nameConstraint(t *testing.T) {
 	f := c.newFront(t, forwarding("allowed_subjects: ['CN=*,O=example', 'CN=*,O=other'], "+c.issuer("issuer.pem")), c.listenerTLS())
 	f.check(t, 2, "'CN=tiergate-check,O=other'")
 	f.start(t)
@@ -254,16 +254,16 @@ func (c cluster) nameConstraint(t *testing.T) {
 	must(t, equal(f.client("outside the constraint").try(t.Context()), refused))
 }
 
-func (c cluster) untrustedIssuer(t *testing.T) {
+func (c lab) untrustedIssuer(t *testing.T) {
 	c.newFront(t, forwarding("allowed_subjects: ['*'], "+c.issuer("foreign-issuer.pem")), c.listenerTLS()).check(t, 2, "node 1", "node 2")
 }
 
-func (c cluster) hostName(t *testing.T) {
+func (c lab) hostName(t *testing.T) {
 	c.newFront(t, "share_identity: true", c.listenerTLS()).check(t, 2, "skip_hostname_verification")
 }
 
 // Without client_identity, a client without any credential has the rights of tiergate.
-func (c cluster) sharedIdentity(t *testing.T) {
+func (c lab) sharedIdentity(t *testing.T) {
 	const warning = "every client tiergate's permissions, even a client without any credential"
 	f := c.newFront(t, anyHost, fmt.Sprintf("tls: {cert_file: %q}", c.file("broker.pem")))
 	f.check(t, 0, warning)
@@ -282,7 +282,7 @@ func (c cluster) sharedIdentity(t *testing.T) {
 }
 
 // Only the brokers' own subject may replicate: tiergate's lacks CLUSTER_ACTION.
-func (c cluster) follower(t *testing.T) {
+func (c lab) follower(t *testing.T) {
 	const topic = "replicated"
 	ctx := t.Context()
 	must(t, c.CreateAssigned(ctx, topic, 1, []int32{1, 2}, map[string]string{"min.insync.replicas": "2"}))
@@ -293,10 +293,10 @@ func (c cluster) follower(t *testing.T) {
 	for range records {
 		must(t, producer.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: make([]byte, size)}).FirstErr())
 	}
-	written := value(c.Read(ctx, topic, 0, replication.ReadUncommitted))(t)
+	written := value(c.Read(ctx, topic, 0, cluster.ReadUncommitted))(t)
 	must(t, c.Elect(ctx, 2, topic))
 	await(t, "the records at the former follower", func(ctx context.Context) error {
-		got, err := c.Read(ctx, topic, 0, replication.ReadUncommitted)
+		got, err := c.Read(ctx, topic, 0, cluster.ReadUncommitted)
 		if err != nil || len(got) != records || !slices.Equal(got, written) {
 			return fmt.Errorf("%v, want %d like %v: %w", got, records, written, err)
 		}
