@@ -6,12 +6,13 @@ package oldbrokers
 import (
 	"context"
 	"fmt"
-	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 	"tiergate/upstream"
 )
@@ -63,20 +64,9 @@ func listOffset(ctx context.Context, conn *kafka.Conn, topic string, partition i
 }
 
 func listOffsetAt(ctx context.Context, conn *kafka.Conn, version int16, topic string, partition int32, timestamp int64) (kafka.Position, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = version, -1
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = topic
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.Timestamp = partition, timestamp
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	resp, err := conn.Request(ctx, req)
-	if err != nil {
-		return kafka.Position{}, err
-	}
-	got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
-	return kafka.Position{Offset: got.Offset, Epoch: got.LeaderEpoch}, kerr.ErrorForCode(got.ErrorCode)
+	req := kafka.ListOffsetsRequest([]string{topic}, []int32{partition}, timestamp)
+	req.Version, req.TimeoutMillis = version, 30_000
+	return cluster.Offset(ctx, conn, req)
 }
 
 func epochEnd(ctx context.Context, conn *kafka.Conn, topic string, partition, leaderEpoch int32) (epoch int32, end int64, err error) {
@@ -96,10 +86,4 @@ func epochEnd(ctx context.Context, conn *kafka.Conn, topic string, partition, le
 	return got.LeaderEpoch, got.EndOffset, kerr.ErrorForCode(got.ErrorCode)
 }
 
-// must ends the test when there is an error.
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must

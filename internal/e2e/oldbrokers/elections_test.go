@@ -6,13 +6,14 @@ package oldbrokers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/loadtest/kafka"
 )
@@ -73,24 +74,10 @@ func TestUncleanElection(t *testing.T) {
 
 // createElected creates the topic, with node 1 as preferred leader.
 func createElected(ctx context.Context, client *kgo.Client) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = 60_000
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = elected, -1, -1
-	for p := range int32(electedPartitions) {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{1, 2}})
-	}
 	configs := logstates.TieredTopic()
 	configs["unclean.leader.election.enable"], configs["segment.bytes"] = "true", "65536"
-	for key, value := range configs {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
-	}
-	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	replicas := slices.Repeat([][]int32{{1, 2}}, electedPartitions)
+	return cluster.Create(ctx, client, cluster.Topic{Name: elected, Replicas: replicas, Configs: configs})
 }
 
 // append appends so many records to every partition: 16 of them fill a segment.
@@ -123,20 +110,12 @@ func (b *bench) elect(t *testing.T, ctx context.Context, electionType int8, lead
 		defer conn.Close()
 		elect := kmsg.NewPtrElectLeadersRequest()
 		elect.Version, elect.ElectionType, elect.TimeoutMillis = 2, electionType, 5000
-		topic := kmsg.NewElectLeadersRequestTopic()
-		topic.Topic = elected
-		for p := range int32(electedPartitions) {
-			topic.Partitions = append(topic.Partitions, p)
-		}
-		elect.Topics = append(elect.Topics, topic)
+		elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: elected, Partitions: cluster.Partitions(electedPartitions)}}
 		if _, err = conn.Request(ctx, elect); err != nil { // its partitions may need no election
 			return err
 		}
-		metadata := kmsg.NewPtrMetadataRequest()
+		metadata := kafka.MetadataRequest(elected)
 		metadata.Version = 12
-		of := kmsg.NewMetadataRequestTopic()
-		of.Topic = kmsg.StringPtr(elected)
-		metadata.Topics = append(metadata.Topics, of)
 		resp, err := conn.Request(ctx, metadata)
 		if err != nil {
 			return err
