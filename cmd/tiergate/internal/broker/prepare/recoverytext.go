@@ -61,6 +61,12 @@ func (r *report) warningsText() string {
 		}
 	}
 	warn(gone, "NOTHING TO RESTORE: %s will start empty. If a disk is not mounted, mount it first.")
+	if r.options.Protect && len(waiting) > 0 {
+		// The broker that Kafka will elect has its own run, which gives the advice.
+		fmt.Fprintf(&out, "NO LEADER yet for %s. Kafka will elect another broker, and node %d will copy from it.\n",
+			program.Count(len(waiting), "partition"), r.result.Node)
+		waiting = nil
+	}
 	warn(waiting, fmt.Sprintf("NO LEADER, and no log on node %d: %%s. ", r.result.Node)+
 		"Another broker had the last replica. If that broker has lost its disk too:")
 	warn(doubtful, "NOT VERIFIED: %s without a leader could not be compared with remote storage.")
