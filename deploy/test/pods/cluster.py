@@ -3,7 +3,11 @@
 
 """What the tests in pods share: brokers with records, and what is checked after a volume was replaced."""
 
+import contextlib
 import json
+import os
+import re
+import signal
 import sys
 import tempfile
 import time
@@ -189,6 +193,60 @@ class StatefulSetTest(PodTest):
         old = self.get(f"persistentvolumeclaim data-kafka-{REPLACED}")["spec"]["volumeName"]
         self.follow("Replace a volume")
         wait_for("the broker has a new volume", lambda: self.get(f"pvc data-kafka-{REPLACED}")["spec"].get("volumeName", old) != old)
+
+    def recreate(self, *objects: str) -> None:
+        """Deletes objects of the StatefulSet. kubectl's own wait can hang if a new object takes the name at once."""
+        old = {name: self.get(name)["metadata"]["uid"] for name in objects}
+        self.shell.run(f"kubectl -n kafka delete --wait=false --grace-period=1 {' '.join(objects)}")
+        wait_for(f"these are new: {objects}", lambda: all(self.get(name)["metadata"]["uid"] != uid for name, uid in old.items()))
+
+    def crash(self, *nodes: int) -> None:
+        """Ends brokers without a controlled shutdown. Their new pods stay pending until come_back is called."""
+        self.shell.run("kubectl cordon node")
+        pods = [f"kafka-{node}" for node in nodes]
+        for pod in pods:
+            os.kill(broker_process(pod), signal.SIGSTOP)
+        self.recreate(*(f"pod/{pod}" for pod in pods))
+
+    def come_back(self, new_volumes: list[int]) -> list[str]:
+        """Lets the pods start, and does the steps of those that are held back. Returns the commands that it has run."""
+        for node in new_volumes:
+            self.recreate(f"persistentvolumeclaim/data-kafka-{node}", f"pod/kafka-{node}")
+        self.shell.run("kubectl uncordon node")
+        commands: list[str] = []
+        # An operator reads a message that was written after the other pods had started. These are the runs until then.
+        earlier_runs: dict[int, int] = {}
+
+        def operate() -> bool:
+            pods = {node: self.get(f"pod kafka-{node}") for node in range(3)}
+            waiting = {node: self.message(node) for node, pod in pods.items() if not is_ready(pod)}
+            if not all(message.startswith("HELD BACK: ") for message in waiting.values()):
+                earlier_runs.clear()
+                return False
+            for node, message in waiting.items():
+                runs = pods[node]["status"]["initContainerStatuses"][-1]["restartCount"]
+                steps = re.findall(r"^    (\S.*)$", message.split("\nTo start the broker anyway")[0], re.MULTILINE)
+                if runs > earlier_runs.setdefault(node, runs) + 1 and steps:
+                    progress(message)
+                    commands.extend(steps)
+                    self.shell.run("\n".join(steps))
+                    earlier_runs.clear()
+            return not waiting
+
+        wait_for("all pods are ready", operate)
+        for node in new_volumes:
+            progress(f"kafka-{node}: {self.message(node)}")
+        self.wait_until_in_sync()
+        return commands
+
+
+def broker_process(pod: str) -> int:
+    """The process id of a pod's broker. /proc has only the processes of the test node."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):  # the process has ended
+            if b"kafka.Kafka\0" in (process / "cmdline").read_bytes() and f"HOSTNAME={pod}\0" in (process / "environ").read_text():
+                return int(process.name)
+    raise AssertionError(f"{pod} runs no broker")
 
 
 def is_ready(pod: Object) -> bool:
