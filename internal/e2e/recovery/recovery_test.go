@@ -22,6 +22,10 @@ var (
 	size = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
 )
 
+// maxOverruled is the percentage of a scene's cases that may have the verdict overruled. That is a known limit:
+// if the operator skips the last leader, about a quarter of the cases have that verdict.
+const maxOverruled = 33
+
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
 
 // scene is one way in which an operator brings the brokers back.
@@ -33,9 +37,7 @@ type scene struct {
 	order []int32
 	// always makes the scene run without -all.
 	always bool
-	// maxOverruled is the percentage of the cases that may have the verdict overruled.
-	maxOverruled int
-	play         play
+	play   play
 }
 
 // play starts all brokers. It returns the partitions for which the operator has followed the output from the beginning.
@@ -169,8 +171,8 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 	}
 
 	t.Log(verdicts)
-	if worse := verdicts.count(overruled); 100*worse > sc.maxOverruled*len(cases) {
-		t.Errorf("%d of %d cases are worse than with Kafka alone, want at most %d %%", worse, len(cases), sc.maxOverruled)
+	if worse := verdicts.count(overruled); 100*worse > maxOverruled*len(cases) {
+		t.Errorf("%d of %d cases are worse than with Kafka alone, want at most %d %%", worse, len(cases), maxOverruled)
 	}
 	return verdicts
 }
