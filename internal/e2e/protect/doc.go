@@ -1,0 +1,19 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package protect tests `tiergate prepare --protect` before every start of real brokers.
+//
+// The pods are simulated: each broker runs tiergate with the chart's command line until the exit code is 0, and then
+// formats its volume and starts. An operator runs the commands that a held pod prints, and cannot stop a pod.
+//
+// With intact volumes, no pod may be held. In every case the printed steps must end each hold, and the cluster must
+// deliver the records and take the writes that it does in the control, which is the same run without tiergate.
+// The control runs only if something is missing, or with -timed.
+//
+// TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
+// volumes and start, and its first rows cover all pairs of their values. By default only two scenes run.
+// `make protect` runs everything. This runs one scene, and then a table that can be interrupted and resumed:
+//
+//	go test ./internal/e2e/protect -timeout 1h -v -run TestScenes/3.9.1/all-volumes-lost -args -all
+//	go test ./internal/e2e/protect -timeout 5h -v -run TestTable -args -all -passed /tmp/passed
+package protect
