@@ -103,9 +103,7 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 			if err != nil {
 				c.lostSince.CompareAndSwap(nil, &began)
 			}
-			if err != nil && !calledOff(ctx) { // else there is no such broker: a spare port is being checked
-				c.metrics.nodeFailed(nodeID)
-			}
+			// No failure is counted, because the node may not exist: load balancers check spare ports too.
 			return nil, unknownNodeError{c.unknownNode(nodeID, err)}
 		}
 	}

@@ -281,6 +281,29 @@ func TestDialNodeWithoutACluster(t *testing.T) {
 	wantText(t, err, "node 7 is not known: no broker was seen yet: no broker list: "+down+": connect: connection refused")
 }
 
+// Without a broker list, a health check of a spare port must not raise the alert for an unreachable node.
+func TestUnknownNodeCountsOnlyIfNoBrokerIsReachable(t *testing.T) {
+	for server, want := range map[string]map[string]float64{
+		listen(t, "127.0.0.1:0").Addr().String(): {},
+		refusing(t):                              {"7": 1},
+	} {
+		registry, clock := prometheus.NewRegistry(), newClock()
+		c := newTestCluster(t, Options{BootstrapServers: []string{server}, Registerer: registry}, clock.now)
+		expired, cancel := context.WithTimeout(t.Context(), 0)
+		_, err := c.DialNode(expired, 7)
+		cancel()
+		if !errors.As(err, new(unknownNodeError)) {
+			t.Fatalf("got %v, want an unknown node", err)
+		}
+
+		clock.pass(guessAfter)
+		if conn, err := c.DialNode(testContext(t), 7); err == nil {
+			_ = conn.Close()
+		}
+		wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", want)
+	}
+}
+
 func TestDialNodeAtAnObservedAddress(t *testing.T) {
 	live := listen(t, "127.0.0.1:0")
 	port, _ := strconv.Atoi(live.port())
