@@ -245,8 +245,8 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 recovery: build ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all
 
-protect: build ## prepare --protect after crashes and lost volumes, beside Kafka alone; needs an idle machine
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 8h -v ./internal/e2e/protect -args -all -timed
+protect: build ## prepare --protect after crashes and lost volumes, beside Kafka alone
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 5h -v ./internal/e2e/protect -args -all
 
 rebuild: build ## tiergate rebuild on other versions and protocols, with faults and 1,000 partitions; needs root
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/rebuild -args -all
@@ -331,6 +331,9 @@ storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; w
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
+
+protect-delay: build ## how long prepare --protect delays brokers whose volumes are intact
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestTable/0-new ./internal/e2e/protect -args -all -timed
 
 microbench: ## Go benchmarks of the cores
 	$(GO) test -run '^$$' -bench . -benchmem ./codec/... ./rewrite/... ./proxy/...

@@ -18,6 +18,7 @@ import (
 
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
 	"tiergate/loadtest/kafka"
 )
@@ -137,9 +138,7 @@ func (c *lab) tlsProperties() map[string]string {
 
 func (c *lab) must(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 }
 
 // state is a copy of remote storage and of all log directories.

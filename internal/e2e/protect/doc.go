@@ -8,11 +8,12 @@
 //
 // With intact volumes, no pod may be held. In every case the printed steps must end each hold, and the cluster must
 // deliver the records and take the writes that it does in the control, which is the same run without tiergate.
-// The control runs only if something is missing, or with -timed.
+// A scene that must lose nothing needs no control.
 //
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
 // volumes and start, and its first rows cover all pairs of their values. By default only two scenes run.
-// `make protect` runs everything. This runs one scene, and then a table that can be interrupted and resumed:
+// `make protect` runs everything, and `make protect-delay` times the rows with intact volumes.
+// This runs one scene, and then a table that can be interrupted and resumed:
 //
 //	go test ./internal/e2e/protect -timeout 1h -v -run TestScenes/3.9.1/all-volumes-lost -args -all
 //	go test ./internal/e2e/protect -timeout 5h -v -run TestTable -args -all -passed /tmp/passed

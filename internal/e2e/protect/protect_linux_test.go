@@ -20,7 +20,7 @@ import (
 
 var (
 	all    = flag.Bool("all", false, "run all scenes on three versions, and the table")
-	timed  = flag.Bool("timed", false, "on an idle machine: limit the delay, and time the control after a longer one")
+	timed  = flag.Bool("timed", false, "limit the delay of brokers with intact volumes; needs an idle machine")
 	wait   = flag.Duration("wait", 0, "tiergate's --wait, if it is not to be the default")
 	passed = flag.String("passed", "", "a file that gets the results of the passed cases; a later run skips those")
 )
@@ -71,7 +71,7 @@ func (c *lab) judge(sc scene) {
 	result := got.String()
 
 	var alone outcome
-	if sc.mayLose && len(got.defects) > 0 || *timed && got.delay > maxDelay {
+	if sc.mayLose {
 		alone = c.play(sc, kafkaAlone)
 		result += "; Kafka alone: " + alone.String()
 	}
