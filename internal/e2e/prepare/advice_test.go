@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -96,23 +96,15 @@ func (l *lab) commit(group, topic string, offset int64) {
 
 // metadataEnd returns the high watermark of the metadata topic for the replica id -1, and its log end for -2.
 func (l *lab) metadataEnd(ctx context.Context, replica int32) (int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
+	req := kafka.ListOffsetsRequest([]string{codec.RemoteLogMetadata}, []int32{0}, codec.LatestTimestamp)
 	req.ReplicaID = replica
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{
-		Topic:      codec.RemoteLogMetadata,
-		Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: codec.LatestTimestamp}},
-	}}
-	resp, err := req.RequestWith(ctx, l.client.Broker(1))
-	if err != nil {
-		return 0, err
-	}
-	p := resp.Topics[0].Partitions[0]
-	return p.Offset, kerr.ErrorForCode(p.ErrorCode)
+	end, err := cluster.Offset(ctx, l.client.Broker(1), req)
+	return end.Offset, err
 }
 
 // loseTwoOfThree kills the nodes 2 and 3, which have the topic that it returns. Node 1 begins an upload before they are
 // fenced, so the metadata topic ends above its high watermark, and has too few replicas to move it.
-func loseTwoOfThree(t *testing.T, version string) (*lab, *topic, replication.Delivered) {
+func loseTwoOfThree(t *testing.T, version string) (*lab, *topic, cluster.Delivered) {
 	l := launch(t, version, 3, func(_ *lab, o *kafka.Options) {
 		o.Properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
 	})

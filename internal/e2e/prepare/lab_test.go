@@ -22,7 +22,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -127,14 +129,12 @@ func (l *lab) run(name string, test func(*lab)) {
 
 func (l *lab) must(err error) {
 	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	testkit.Must(l.t, err)
 }
 
 func (l *lab) await(what string, condition func(context.Context) error) {
 	l.t.Helper()
-	l.must(replication.Poll(l.ctx, what, condition))
+	l.must(cluster.Poll(l.ctx, what, condition))
 }
 
 func (l *lab) file(name string, content []byte) string {
@@ -158,7 +158,7 @@ func (l *lab) folders(node int32, partition string) []string {
 
 // process is a tiergate that has been started.
 type process struct {
-	*replication.Command
+	*cluster.Command
 	l    *lab
 	args []string
 }
@@ -171,7 +171,7 @@ func (l *lab) start(args ...string) *process {
 	}
 	cmd := exec.CommandContext(l.ctx, words[0], words[1:]...)
 	cmd.Dir = l.dir
-	started, err := replication.StartCommand(cmd, l.dir)
+	started, err := cluster.StartCommand(cmd, l.dir)
 	l.must(err)
 	return &process{started, l, args}
 }

@@ -19,7 +19,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/tierlog"
 	"tiergate/loadtest/kafka"
 )
@@ -50,12 +50,12 @@ func (l *lab) lose(nodes ...int32) {
 }
 
 // uploadedPart returns what is delivered below an offset. No abort marker from there on is left.
-func uploadedPart(d replication.Delivered, end int64) replication.Delivered {
-	beyond := func(r replication.Record) bool { return r.Offset >= end }
-	return replication.Delivered{Uncommitted: slices.DeleteFunc(slices.Clone(d.Uncommitted), beyond), Committed: slices.DeleteFunc(slices.Clone(d.Committed), beyond)}
+func uploadedPart(d cluster.Delivered, end int64) cluster.Delivered {
+	beyond := func(r cluster.Record) bool { return r.Offset >= end }
+	return cluster.Delivered{Uncommitted: slices.DeleteFunc(slices.Clone(d.Uncommitted), beyond), Committed: slices.DeleteFunc(slices.Clone(d.Committed), beyond)}
 }
 
-func (l *lab) delivers(p *topic, want replication.Delivered) {
+func (l *lab) delivers(p *topic, want cluster.Delivered) {
 	l.t.Helper()
 	if got := p.reaches(codec.LatestTimestamp, p.start).must().read(); len(want.Uncommitted) == 0 || !reflect.DeepEqual(got, want) {
 		l.t.Errorf("%s delivers\n%v\nwant\n%v", p.name, got, want)
@@ -101,12 +101,12 @@ func allLost(l *lab, nodes ...int32) {
 	offsets.AddOffset("local", 0, 10, -1)
 	offsets.AddOffset("single", 0, 9, -1)
 	l.await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, "ahead", offsets) })
-	want := map[string]replication.Delivered{}
+	want := map[string]cluster.Delivered{}
 	for name, p := range topics {
 		want[name] = uploadedPart(p.read(), p.start)
 	}
 	// Its marker was not uploaded.
-	want["aborted"] = replication.Delivered{Uncommitted: want["aborted"].Uncommitted, Committed: want["aborted"].Uncommitted}
+	want["aborted"] = cluster.Delivered{Uncommitted: want["aborted"].Uncommitted, Committed: want["aborted"].Uncommitted}
 
 	l.lose(nodes...)
 	if out := l.startPrepare(nodes[0]).wait(2); !strings.Contains(out, "A START WOULD LOSE") || !strings.Contains(out, "--restore") {
@@ -153,7 +153,7 @@ func allLost(l *lab, nodes ...int32) {
 // remoteCount waits until remote storage has so many segments.
 func (p *topic) remoteCount(want int) *topic {
 	return p.do(func() error {
-		return replication.Poll(p.l.ctx, "remote segments to be deleted", func(context.Context) error {
+		return cluster.Poll(p.l.ctx, "remote segments to be deleted", func(context.Context) error {
 			if got := p.remoteSegments(); len(got) != want {
 				return fmt.Errorf("%v", got)
 			}
@@ -216,7 +216,7 @@ func javaClients(l *lab) {
 	p := l.topic("java", 2).must()
 	source, err := filepath.Abs("testdata/Clients.java")
 	l.must(err)
-	java, err := replication.StartCommand(l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir), l.dir)
+	java, err := cluster.StartCommand(l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir), l.dir)
 	l.must(err)
 	defer java.Kill()
 	clients := &process{Command: java, l: l}

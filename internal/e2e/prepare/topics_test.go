@@ -26,7 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
-	"tiergate/internal/lab/replication"
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -125,7 +125,7 @@ func (p *topic) offset(ctx context.Context, timestamp int64) (int64, error) {
 
 func (p *topic) reaches(timestamp, want int64) *topic {
 	return p.do(func() error {
-		return replication.Poll(p.l.ctx, fmt.Sprintf("offset %d to reach %d", timestamp, want), func(ctx context.Context) error {
+		return cluster.Poll(p.l.ctx, fmt.Sprintf("offset %d to reach %d", timestamp, want), func(ctx context.Context) error {
 			got, err := p.offset(ctx, timestamp)
 			if errors.Is(err, kerr.LeaderNotAvailable) {
 				// The controller can miss the election of a broker on a new disk. The manual's remedy is a preferred election.
@@ -200,7 +200,7 @@ func (p *topic) elect(node int32) *topic {
 
 func (p *topic) electUncleanly(node int32) *topic {
 	return p.do(func() error {
-		return replication.Poll(p.l.ctx, "an unclean election", func(ctx context.Context) error {
+		return cluster.Poll(p.l.ctx, "an unclean election", func(ctx context.Context) error {
 			_, _ = p.l.Admin().ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{p.name: {0: {}}})
 			_, leader, err := p.l.LeaderEpoch(ctx, p.name)
 			if err == nil && leader != node {
@@ -216,12 +216,11 @@ func (p *topic) assign(replicas ...int32) *topic {
 		var req kadm.AlterPartitionAssignmentsReq
 		req.Assign(p.name, 0, replicas)
 		p.replicas = replicas
-		resp, err := p.l.Admin().AlterPartitionAssignments(p.l.ctx, req)
-		return cmp.Or(err, resp.Error())
+		return cluster.Reassign(p.l.ctx, p.l.Admin(), req)
 	})
 }
 
-func (p *topic) read() replication.Delivered {
+func (p *topic) read() cluster.Delivered {
 	p.l.t.Helper()
 	d, err := p.l.ReadBoth(p.l.ctx, p.name, 0)
 	p.l.must(err)
@@ -292,7 +291,7 @@ func (l *lab) leadsRight(node int32, topics map[string]*topic) {
 	l.t.Helper()
 	l.must(l.AwaitISR(l.ctx, node, names(topics)...))
 	l.intact(node, names(topics)...)
-	before, segments := map[string]replication.Delivered{}, map[string][]string{}
+	before, segments := map[string]cluster.Delivered{}, map[string][]string{}
 	for name, p := range topics {
 		before[name], segments[name] = p.read(), p.remoteSegments()
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -29,8 +30,8 @@ const (
 // replicaNodes have the replicas of every case. They stop in reverse order, so node 2 is always the last leader.
 var replicaNodes = [3]int32{2, 3, 4}
 
-// cluster is a set of real brokers that can return to the moment after the loss. Its methods fail the test on an error.
-type cluster struct {
+// lab is a set of real brokers that can return to the moment after the loss. Its methods fail the test on an error.
+type lab struct {
 	*kafka.Cluster
 	t       *testing.T
 	ctx     context.Context
@@ -41,9 +42,9 @@ type cluster struct {
 	startTime time.Duration
 }
 
-func launch(t *testing.T, version string) *cluster {
+func launch(t *testing.T, version string) *lab {
 	t.Helper()
-	c := &cluster{t: t, ctx: t.Context(), version: version, dir: scratchDir(t)}
+	c := &lab{t: t, ctx: t.Context(), version: version, dir: scratchDir(t)}
 	options := kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: javaOptions,
 		Nodes: []kafka.NodeOptions{{NodeID: survivor}},
@@ -64,9 +65,7 @@ func scratchDir(t *testing.T) string {
 		return t.TempDir()
 	}
 	dir, err := os.MkdirTemp("/dev/shm", "tiergate-recovery-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir
 }
@@ -96,14 +95,12 @@ var javaOptions = []string{
 	"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager=info",
 }
 
-func (c *cluster) must(err error) {
+func (c *lab) must(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 }
 
-func (c *cluster) newClient(options ...kgo.Opt) *kgo.Client {
+func (c *lab) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := c.Client(append(options, kgo.RequestTimeoutOverhead(time.Minute))...)
 	c.must(err)
 	return client
@@ -113,7 +110,7 @@ func (c *cluster) newClient(options ...kgo.Opt) *kgo.Client {
 func broker(client *kgo.Client, node int32) *kgo.Broker { return client.SeedBrokers()[node-1] }
 
 // start starts nodes at the same time. It does nothing for a node that runs.
-func (c *cluster) start(nodes ...int32) {
+func (c *lab) start(nodes ...int32) {
 	c.t.Helper()
 	errs := make([]error, len(nodes))
 	var started sync.WaitGroup
@@ -131,7 +128,7 @@ func (c *cluster) start(nodes ...int32) {
 }
 
 // stop shuts nodes down one after the other, and waits until the controller has fenced each.
-func (c *cluster) stop(nodes ...int32) {
+func (c *lab) stop(nodes ...int32) {
 	c.t.Helper()
 	for _, id := range nodes {
 		c.must(c.Node(id).Stop(c.ctx))
@@ -142,7 +139,7 @@ func (c *cluster) stop(nodes ...int32) {
 }
 
 // await waits for something that must happen.
-func (c *cluster) await(what string, condition func() error) {
+func (c *lab) await(what string, condition func() error) {
 	c.t.Helper()
 	deadline := time.Now().Add(kafka.WaitTimeout)
 	for err := condition(); err != nil; err = condition() {
@@ -154,7 +151,7 @@ func (c *cluster) await(what string, condition func() error) {
 }
 
 // pause is longer than that of kafka.Poll, because each attempt concerns hundreds of partitions.
-func (c *cluster) pause() {
+func (c *lab) pause() {
 	select {
 	case <-time.After(300 * time.Millisecond):
 	case <-c.ctx.Done():
@@ -163,7 +160,7 @@ func (c *cluster) pause() {
 }
 
 // snapshotPaths maps each directory of the cluster to the place of its copy.
-func (c *cluster) snapshotPaths() map[string]string {
+func (c *lab) snapshotPaths() map[string]string {
 	paths := map[string]string{c.RemoteDir(): filepath.Join(c.dir, "snapshot", "remote")}
 	for _, n := range c.Nodes() {
 		paths[n.DataDir()] = filepath.Join(c.dir, "snapshot", fmt.Sprint(n.NodeID()))
@@ -172,14 +169,14 @@ func (c *cluster) snapshotPaths() map[string]string {
 }
 
 // takeSnapshot copies remote storage and the log directories. No node may run.
-func (c *cluster) takeSnapshot() {
+func (c *lab) takeSnapshot() {
 	for live, saved := range c.snapshotPaths() {
 		c.must(os.CopyFS(saved, os.DirFS(live)))
 	}
 }
 
 // rewind kills all nodes, and puts the snapshot back.
-func (c *cluster) rewind() {
+func (c *lab) rewind() {
 	for _, n := range c.Nodes() {
 		n.Kill()
 	}

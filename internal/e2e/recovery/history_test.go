@@ -126,7 +126,7 @@ func partitionsOf(slots []*slot, crossings ...crossing) (partitions []partition)
 
 // writeHistory has the brokers write and upload the logs, and copies directories on the way. Then it stops all nodes and
 // takes the snapshot, in which the nodes 2 to 4 have no partition directory.
-func (c *cluster) writeHistory(slots []*slot) donors {
+func (c *lab) writeHistory(slots []*slot) donors {
 	c.move(metadataPartition, survivor)
 	c.createTopics(slots)
 	all := partitionsOf(slots)
@@ -159,7 +159,7 @@ func (c *cluster) writeHistory(slots []*slot) donors {
 	return d
 }
 
-func (c *cluster) createTopics(slots []*slot) {
+func (c *lab) createTopics(slots []*slot) {
 	segmentKey := "segment.bytes"
 	if kafka.AtLeast(c.version, 4, 1) {
 		segmentKey = "internal.segment.bytes"
@@ -181,7 +181,7 @@ func (c *cluster) createTopics(slots []*slot) {
 }
 
 // writeAcrossRemoteEnd writes the offsets from 5 on, which depend on the crossing.
-func (c *cluster) writeAcrossRemoteEnd(slots []*slot) {
+func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
 	producers := map[crossing]*kgo.Client{}
 	for _, x := range []crossing{committed, aborted, open} {
 		producers[x] = c.newClient(kgo.TransactionalID(string(x)), kgo.TransactionTimeout(time.Hour))
@@ -217,7 +217,7 @@ func (c *cluster) writeAcrossRemoteEnd(slots []*slot) {
 }
 
 // appendRecords writes the offsets from first up to end, each in a batch of its own.
-func (c *cluster) appendRecords(history string, first, end int64, partitions []partition) {
+func (c *lab) appendRecords(history string, first, end int64, partitions []partition) {
 	c.awaitOffsets(partitions, codec.LatestTimestamp, first)
 	v := c.view()
 	for offset := first; offset < end; offset++ {
@@ -227,7 +227,7 @@ func (c *cluster) appendRecords(history string, first, end int64, partitions []p
 	}
 }
 
-func (c *cluster) awaitOffsets(partitions []partition, timestamp, want int64) {
+func (c *lab) awaitOffsets(partitions []partition, timestamp, want int64) {
 	c.await(fmt.Sprintf("offset %d at the timestamp %d", want, timestamp), func() error {
 		offsets := c.listOffsets(c.view(), partitions, timestamp)
 		for _, p := range partitions {
@@ -239,14 +239,14 @@ func (c *cluster) awaitOffsets(partitions []partition, timestamp, want int64) {
 	})
 }
 
-func (c *cluster) copySlots(slots []*slot, end int64) {
+func (c *lab) copySlots(slots []*slot, end int64) {
 	for _, s := range slots {
 		s.copies[end] = c.copyDirectory(replicaNodes[0], s.partition)
 	}
 }
 
 // copyDirectory returns what a kill would leave of a replica, if its broker runs.
-func (c *cluster) copyDirectory(node int32, p partition) files {
+func (c *lab) copyDirectory(node int32, p partition) files {
 	dir := filepath.Join(c.Node(node).DataDir(), p.String())
 	entries, err := os.ReadDir(dir)
 	c.must(err)
@@ -263,7 +263,7 @@ func (c *cluster) copyDirectory(node int32, p partition) files {
 }
 
 // loseReplicas leaves every partition without a leader, and takes the snapshot.
-func (c *cluster) loseReplicas(slots []*slot) {
+func (c *lab) loseReplicas(slots []*slot) {
 	c.stop(replicaNodes[2], replicaNodes[1], replicaNodes[0])
 	assignments := map[partition][]int32{}
 	trimmed := map[string]bool{}

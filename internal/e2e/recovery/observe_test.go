@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 )
 
 // outcome is what became of a case.
@@ -50,7 +51,7 @@ func turnLabel(turn int) string { return fmt.Sprint("turn", turn) }
 
 // observer watches the cases of one run. Some of them never recover, so no wait can be for all of them.
 type observer struct {
-	*cluster
+	*lab
 	// promised are the partitions that must recover. They get more time.
 	promised map[partition]bool
 	// stuck are the partitions for which a wait has ended in vain. Nothing waits for them again.
@@ -176,7 +177,7 @@ func (o *observer) takeTurn(number int, partitions []partition) map[partition]*t
 
 // readAll reads over several connections. A request can be for one partition only, since brokers before 4.2 read
 // remote storage for just one partition of a request.
-func (c *cluster) readAll(v view, partitions []partition) map[partition]reading {
+func (c *lab) readAll(v view, partitions []partition) map[partition]reading {
 	const connections = 6
 	starts := c.listOffsets(v, partitions, codec.EarliestTimestamp)
 	readings := make([]reading, len(partitions))
@@ -204,7 +205,7 @@ func (c *cluster) readAll(v view, partitions []partition) map[partition]reading 
 
 // read fetches with read_committed up to the last stable offset, and with read_uncommitted from there on. A response
 // to read_committed has the aborted records too, so each response shows what both kinds of consumer get.
-func (c *cluster) read(client *kgo.Client, v view, p partition, logStart int64) reading {
+func (c *lab) read(client *kgo.Client, v view, p partition, logStart int64) reading {
 	r := reading{logStart: logStart, uncommitted: map[int64]string{}, committed: map[int64]string{}}
 	level := kgo.ReadCommitted()
 	for offset := logStart; ; {
@@ -242,36 +243,23 @@ func collect(labels map[int64]string, resp *kmsg.FetchResponseTopicPartition, of
 	return next
 }
 
-func (c *cluster) fetch(
+func (c *lab) fetch(
 	client *kgo.Client, v view, p partition, offset int64, level kgo.IsolationLevel,
 ) (*kmsg.FetchResponseTopicPartition, error) {
 	if v.leader(p) <= 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
-	wanted := kmsg.NewFetchRequestTopicPartition()
-	wanted.Partition = p.Index
-	wanted.FetchOffset = offset
-	wanted.PartitionMaxBytes = 16 * segmentBytes
-	req := kmsg.NewPtrFetchRequest()
+	req := cluster.FetchRequest(p.Topic, p.Index, offset, 16*segmentBytes)
 	req.MaxWaitMillis = 10_000 // This is for remote storage. With MinBytes 0, a local read does not wait.
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: v.topicIDs[p.Topic]}}
-	req.Topics[0].Partitions = append(req.Topics[0].Partitions, wanted)
+	req.Topics[0].TopicID = v.topicIDs[p.Topic]
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}
-	resp, err := req.RequestWith(c.ctx, broker(client, v.leader(p)))
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, fmt.Errorf("the response has no partition (error code %d)", resp.ErrorCode)
-	}
-	got := &resp.Topics[0].Partitions[0]
-	return got, kerr.ErrorForCode(got.ErrorCode)
+	return cluster.Fetch(c.ctx, broker(client, v.leader(p)), req)
 }
 
 // originalSegments returns the base offsets of the segments of the snapshot that are still in remote storage.
-func (c *cluster) originalSegments(partitions []partition) map[partition][]int64 {
+func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
 	saved := c.snapshotPaths()[c.RemoteDir()]
 	segments := map[partition][]int64{}
 	for _, p := range partitions {

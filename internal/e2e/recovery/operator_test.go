@@ -63,7 +63,7 @@ const (
 
 // operator is the person who recovers the brokers. It knows nothing about the cases but what tiergate prints.
 type operator struct {
-	*cluster
+	*lab
 	partitions []partition
 	// skipped is a node on which the operator runs nothing, or 0.
 	skipped int32
@@ -81,9 +81,9 @@ type operator struct {
 	diary map[partition][]string
 }
 
-func newOperator(c *cluster, partitions []partition) *operator {
+func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
-		cluster: c, partitions: partitions, latest: map[int32]result{},
+		lab: c, partitions: partitions, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
 	}
 }

@@ -121,7 +121,7 @@ func TestTable(t *testing.T) {
 	}
 	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
-			tb := &table{cluster: launch(t, version), slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
+			tb := &table{lab: launch(t, version), slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
 			tb.installCommands()
 			tb.donors = tb.writeHistory(tb.slots)
 			total := tally{}
@@ -137,7 +137,7 @@ func TestTable(t *testing.T) {
 
 // table runs scenes on one version of Kafka.
 type table struct {
-	*cluster
+	*lab
 	slots  []*slot
 	donors donors
 	// controls are the outcomes with Kafka alone, by layout and order.
@@ -147,7 +147,7 @@ type table struct {
 func (tb *table) run(t *testing.T, sc scene) tally {
 	tb.t = t
 	cases := layout(tb.slots, sc.layout)
-	op := newOperator(tb.cluster, partitionsOf(tb.slots))
+	op := newOperator(tb.lab, partitionsOf(tb.slots))
 	tb.begin(cases)
 	followed := where(sc.play(op, cases, sc.order), func(partition) bool { return true })
 	outcomes := tb.conclude(followed, op.finish)
@@ -202,7 +202,7 @@ func (tb *table) begin(cases []testCase) {
 func (tb *table) conclude(promised map[partition]bool, finish func()) map[partition]*outcome {
 	began := time.Now()
 	partitions := partitionsOf(tb.slots)
-	o := &observer{cluster: tb.cluster, promised: promised, stuck: map[partition]bool{}}
+	o := &observer{lab: tb.lab, promised: promised, stuck: map[partition]bool{}}
 	o.awaitFullISRs(partitions)
 	o.abortOpenTransaction(partitionsOf(tb.slots, open))
 	finish()

@@ -5,15 +5,15 @@ package recovery
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lab/cluster"
 )
 
 // This file has requests about many partitions at once.
@@ -51,7 +51,7 @@ func (v view) byLeader(partitions []partition) map[int32]map[string][]int32 {
 	return groups
 }
 
-func (c *cluster) view() view {
+func (c *lab) view() view {
 	var resp *kmsg.MetadataResponse
 	c.await("metadata", func() (err error) {
 		resp, err = kmsg.NewPtrMetadataRequest().RequestWith(c.ctx, broker(c.client, survivor))
@@ -70,7 +70,7 @@ func (c *cluster) view() view {
 	return v
 }
 
-func (c *cluster) awaitFenced(node int32) {
+func (c *lab) awaitFenced(node int32) {
 	c.await(fmt.Sprintf("node %d to be fenced", node), func() error {
 		if brokers := c.view().brokers; slices.Contains(brokers, node) {
 			return fmt.Errorf("the brokers are %v", brokers)
@@ -80,24 +80,13 @@ func (c *cluster) awaitFenced(node int32) {
 }
 
 // createTopic creates a topic with one partition for each assignment.
-func (c *cluster) createTopic(name string, configs map[string]string, assignments ...[]int32) {
-	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
-	for i, replicas := range assignments {
-		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: replicas}
-		t.ReplicaAssignment = append(t.ReplicaAssignment, assignment)
-	}
-	for key, value := range configs {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(c.ctx, broker(c.client, survivor))
-	c.must(err)
-	c.must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+func (c *lab) createTopic(name string, configs map[string]string, assignments ...[]int32) {
+	topic := cluster.Topic{Name: name, Replicas: assignments, Configs: configs}
+	c.must(cluster.Create(c.ctx, broker(c.client, survivor), topic))
 }
 
 // reassign requests new lists of replicas.
-func (c *cluster) reassign(assignments map[partition][]int32) error {
+func (c *lab) reassign(assignments map[partition][]int32) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	topics := map[string][]kmsg.AlterPartitionAssignmentsRequestTopicPartition{}
 	for p, replicas := range assignments {
@@ -114,7 +103,7 @@ func (c *cluster) reassign(assignments map[partition][]int32) error {
 }
 
 // move makes a node the only replica of a partition.
-func (c *cluster) move(p partition, node int32) {
+func (c *lab) move(p partition, node int32) {
 	c.must(c.reassign(map[partition][]int32{p: {node}}))
 	c.await(fmt.Sprintf("%s on node %d", p, node), func() error {
 		if got := c.view().partitions[p]; len(got.Replicas) != 1 || got.Leader != node {
@@ -125,26 +114,17 @@ func (c *cluster) move(p partition, node int32) {
 }
 
 // requestElections does not return the result for each partition. The caller looks at the leaders.
-func (c *cluster) requestElections(how kadm.ElectLeadersHow, partitions []partition) error {
-	if len(partitions) == 0 {
-		return nil
-	}
+func (c *lab) requestElections(how kadm.ElectLeadersHow, partitions []partition) error {
 	var set kadm.TopicsSet
 	for _, p := range partitions {
 		set.Add(p.Topic, p.Index)
 	}
-	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType = int8(how)
-	for _, t := range set.Sorted() {
-		req.Topics = append(req.Topics, kmsg.ElectLeadersRequestTopic{Topic: t.Topic, Partitions: t.Partitions})
-	}
-	_, err := req.RequestWith(c.ctx, broker(c.client, survivor))
-	return err
+	return cluster.Elect(c.ctx, broker(c.client, survivor), how, set)
 }
 
 // passLeadership makes the next replica of each partition its leader. If that replica is not in the ISR, the one after
 // it leads. A partition whose ISR has only the leader stays as it is.
-func (c *cluster) passLeadership(partitions []partition) {
+func (c *lab) passLeadership(partitions []partition) {
 	v := c.view()
 	assignments := map[partition][]int32{}
 	for _, p := range partitions {
@@ -175,7 +155,7 @@ func (c *cluster) passLeadership(partitions []partition) {
 }
 
 // listOffsets returns the offsets at a timestamp. A partition whose leader returns an error is not in the result.
-func (c *cluster) listOffsets(v view, partitions []partition, timestamp int64) map[partition]int64 {
+func (c *lab) listOffsets(v view, partitions []partition, timestamp int64) map[partition]int64 {
 	offsets := map[partition]int64{}
 	for leader, topics := range v.byLeader(partitions) {
 		req := kmsg.NewPtrListOffsetsRequest()
@@ -205,8 +185,8 @@ func (c *cluster) listOffsets(v view, partitions []partition, timestamp int64) m
 }
 
 // produce writes the same record to each partition with acks=all, and returns the offsets of those that were acknowledged.
-func (c *cluster) produce(v view, partitions []partition, value []byte) map[partition]int64 {
-	batch := batchOf(value)
+func (c *lab) produce(v view, partitions []partition, value []byte) map[partition]int64 {
+	batch := cluster.Batch(cluster.BatchHeader(time.Now()), kmsg.Record{Value: value})
 	offsets := map[partition]int64{}
 	for leader, topics := range v.byLeader(partitions) {
 		req := kmsg.NewPtrProduceRequest()
@@ -234,19 +214,4 @@ func (c *cluster) produce(v view, partitions []partition, value []byte) map[part
 		}
 	}
 	return offsets
-}
-
-// batchOf returns a record batch with one record.
-func batchOf(value []byte) []byte {
-	record := kmsg.Record{Value: value}
-	record.Length = int32(len(record.AppendTo(nil)) - 1) // A length of 0 takes one byte.
-	now := time.Now().UnixMilli()
-	batch := kmsg.RecordBatch{
-		Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-		NumRecords: 1, Records: record.AppendTo(nil),
-	}
-	raw := batch.AppendTo(nil)
-	binary.BigEndian.PutUint32(raw[8:], uint32(len(raw)-12))
-	binary.BigEndian.PutUint32(raw[17:], crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return raw
 }

@@ -17,13 +17,13 @@ import (
 )
 
 // installCommands fills a directory with tiergate and with Kafka's scripts, which its jars do not include.
-func (c *cluster) installCommands() {
+func (c *lab) installCommands() {
 	c.must(os.Mkdir(c.commandsDir(), 0o755))
 	c.must(stand.WriteKafkaScripts(c.Jars(), c.commandsDir()))
 	c.must(os.Symlink(stand.Binary(), filepath.Join(c.commandsDir(), "tiergate")))
 }
 
-func (c *cluster) commandsDir() string { return filepath.Join(c.dir, "bin") }
+func (c *lab) commandsDir() string { return filepath.Join(c.dir, "bin") }
 
 func shellLine(words ...string) string {
 	quoted := make([]string, len(words))
@@ -34,7 +34,7 @@ func shellLine(words ...string) string {
 }
 
 // shell runs a line as a person's shell does.
-func (c *cluster) shell(line string) kafka.Result {
+func (c *lab) shell(line string) kafka.Result {
 	ctx, cancel := context.WithTimeout(c.ctx, kafka.WaitTimeout)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
