@@ -36,10 +36,7 @@ type secured struct {
 	dir, tiergate, tokenEndpoint string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	testkit.Must(t, err)
-}
+var must = testkit.Must
 
 func execute(t *testing.T, name string, args ...string) {
 	t.Helper()

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -43,8 +44,8 @@ type broker struct {
 	name string
 }
 
-// cluster is a controller and two brokers.
-type cluster struct {
+// pair is a controller and two brokers.
+type pair struct {
 	*kafka.Cluster
 	one, two *broker
 	port     int
@@ -54,12 +55,12 @@ type cluster struct {
 }
 
 // launch starts a cluster with the listeners that the events need.
-func launch(ctx context.Context, version string, events []event, certs *certificates) (*cluster, error) {
+func launch(ctx context.Context, version string, events []event, certs *certificates) (*pair, error) {
 	ports, err := kafka.FreePorts(1 + len(events))
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{port: ports[0], forwardedPorts: map[string]int{}}
+	c := &pair{port: ports[0], forwardedPorts: map[string]int{}}
 	fenceAfter := sessionTimeout
 	for i, e := range events {
 		if e.forwarded != "" {
@@ -101,7 +102,7 @@ func launch(ctx context.Context, version string, events []event, certs *certific
 }
 
 // listeners returns a broker's listeners for clients. At first all have one IP address, as the launcher requires.
-func (c *cluster) listeners(nodeID int32) []kafka.Listener {
+func (c *pair) listeners(nodeID int32) []kafka.Listener {
 	protocols := map[string]string{withPlaintext: "PLAINTEXT", withTLS: "SSL", withSASL: "SASL_PLAINTEXT"}
 	host := forwardedName(nodeID)
 	all := []kafka.Listener{{Name: "CLIENTS", Port: c.port}}
@@ -111,21 +112,21 @@ func (c *cluster) listeners(nodeID int32) []kafka.Listener {
 	return all
 }
 
-func (c *cluster) brokers() []*broker { return []*broker{c.one, c.two} }
+func (c *pair) brokers() []*broker { return []*broker{c.one, c.two} }
 
 // newIP returns a loopback address that no broker has had lately.
-func (c *cluster) newIP() string {
+func (c *pair) newIP() string {
 	c.lastIP++
 	return fmt.Sprintf("127.0.0.%d", 100+c.lastIP%100)
 }
 
 // advertised returns the address that a broker gives to clients.
-func (c *cluster) advertised(b *broker) string {
+func (c *pair) advertised(b *broker) string {
 	return net.JoinHostPort(cmp.Or(b.name, b.ip), strconv.Itoa(c.port))
 }
 
 // listen returns the properties that give a broker its listeners. The launcher's would bind all to one IP address.
-func (c *cluster) listen(b *broker) map[string]string {
+func (c *pair) listen(b *broker) map[string]string {
 	replication := "PLAINTEXT://" + b.Address()
 	bound := replication + ",CLIENTS://" + net.JoinHostPort(b.ip, strconv.Itoa(c.port))
 	advertised := replication + ",CLIENTS://" + c.advertised(b)
@@ -137,7 +138,7 @@ func (c *cluster) listen(b *broker) map[string]string {
 }
 
 // start starts brokers at the same time, each at the address that it has now.
-func (c *cluster) start(ctx context.Context, brokers ...*broker) error {
+func (c *pair) start(ctx context.Context, brokers ...*broker) error {
 	return together(brokers, func(b *broker) error {
 		for name, value := range c.listen(b) {
 			if err := b.SetProperty(name, value); err != nil {
@@ -149,7 +150,7 @@ func (c *cluster) start(ctx context.Context, brokers ...*broker) error {
 }
 
 // stop shuts brokers down at the same time.
-func (c *cluster) stop(ctx context.Context, brokers ...*broker) error {
+func (c *pair) stop(ctx context.Context, brokers ...*broker) error {
 	return together(brokers, func(b *broker) error { return b.Stop(ctx) })
 }
 
@@ -172,26 +173,19 @@ func (b *broker) signal(signal syscall.Signal) error {
 	return syscall.Kill(pid, signal)
 }
 
-// request sends a request to one broker. A client with retries might choose a broker that is frozen.
-func (b *broker) request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+// Request sends a request to one broker. A client with retries might choose a broker that is frozen.
+func (b *broker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	conn, err := kafka.Dial(ctx, b.Address(), "client-recovery")
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	return conn.Request(ctx, request)
+	return cluster.Address(b.Address()).Request(ctx, request)
 }
 
 // await waits until the broker's metadata of all topics meets a condition.
 func (b *broker) await(ctx context.Context, what string, condition func(*kmsg.MetadataResponse) error) error {
-	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
-	defer cancel()
-	return kafka.Poll(ctx, what, func(ctx context.Context) error {
+	return cluster.Poll(ctx, what, func(ctx context.Context) error {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Version = 9
-		response, err := b.request(ctx, request)
+		response, err := b.Request(ctx, request)
 		if err != nil {
 			return err
 		}
@@ -200,7 +194,7 @@ func (b *broker) await(ctx context.Context, what string, condition func(*kmsg.Me
 }
 
 // awaitFenced waits until node 1 no longer lists node 2.
-func (c *cluster) awaitFenced(ctx context.Context) error {
+func (c *pair) awaitFenced(ctx context.Context) error {
 	return c.one.await(ctx, "node 2 to be fenced", func(metadata *kmsg.MetadataResponse) error {
 		if slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 2 }) {
 			return errors.New("node 1 lists it")
@@ -210,10 +204,10 @@ func (c *cluster) awaitFenced(ctx context.Context) error {
 }
 
 // unregister removes node 2 from the cluster for good. The node must be down.
-func (c *cluster) unregister(ctx context.Context) error {
+func (c *pair) unregister(ctx context.Context) error {
 	request := kmsg.NewPtrUnregisterBrokerRequest()
 	request.BrokerID = 2
-	response, err := c.one.request(ctx, request)
+	response, err := c.one.Request(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,7 @@ func selected(all, chosen []string) []string {
 // lab is what the events on one cluster share.
 type lab struct {
 	options      Options
-	cluster      *cluster
+	cluster      *pair
 	hosts        *hosts
 	certificates *certificates
 }

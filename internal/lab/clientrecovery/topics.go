@@ -12,42 +12,28 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
 // createTopics creates topics with one or two replicas of each partition.
-func (c *cluster) createTopics(ctx context.Context, replicas int, names ...string) error {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Version = 5
+func (c *pair) createTopics(ctx context.Context, replicas int, names ...string) error {
+	assignment := [][]int32{[]int32{1, 2}[:replicas], []int32{2, 1}[:replicas]}
+	var topics []cluster.Topic
 	for _, name := range names {
-		request.Topics = append(request.Topics, kmsg.CreateTopicsRequestTopic{
-			Topic:             name,
-			NumPartitions:     -1,
-			ReplicationFactor: -1,
-			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{
-				{Partition: 0, Replicas: []int32{1, 2}[:replicas]},
-				{Partition: 1, Replicas: []int32{2, 1}[:replicas]},
-			},
-		})
+		topics = append(topics, cluster.Topic{Name: name, Replicas: assignment})
 	}
-	response, err := c.one.request(ctx, request)
-	if err != nil {
+	if err := cluster.Create(ctx, cluster.AtVersion(c.one, 5), topics...); err != nil {
 		return err
-	}
-	for _, topic := range response.(*kmsg.CreateTopicsResponse).Topics {
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			return fmt.Errorf("create topic %s: %w", topic.Topic, err)
-		}
 	}
 	return c.restoreLeaders(ctx, names...)
 }
 
 // restoreLeaders waits until all replicas of the topics are in sync, and the preferred replicas lead.
-func (c *cluster) restoreLeaders(ctx context.Context, topics ...string) error {
+func (c *pair) restoreLeaders(ctx context.Context, topics ...string) error {
 	return together(c.brokers(), func(b *broker) error {
 		if !b.Running() {
 			return nil
@@ -62,7 +48,7 @@ func (c *cluster) restoreLeaders(ctx context.Context, topics ...string) error {
 			}
 			if slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != p.Replicas[0] }) {
 				// Without topics, the request elects the preferred leaders of all partitions.
-				_, err := b.request(ctx, kmsg.NewPtrElectLeadersRequest())
+				_, err := b.Request(ctx, kmsg.NewPtrElectLeadersRequest())
 				return errors.Join(errors.New("another replica leads"), err)
 			}
 			return nil
@@ -85,15 +71,14 @@ func partitionsOf(metadata *kmsg.MetadataResponse, topics []string) ([]kmsg.Meta
 }
 
 // emptyNodeTwo reassigns all partitions of the topics to node 1 alone.
-func (c *cluster) emptyNodeTwo(ctx context.Context, topics ...string) error {
+func (c *pair) emptyNodeTwo(ctx context.Context, topics ...string) error {
 	var request kadm.AlterPartitionAssignmentsReq
 	for _, topic := range topics {
 		for partition := range int32(partitions) {
 			request.Assign(topic, partition, []int32{1})
 		}
 	}
-	response, err := c.Admin().AlterPartitionAssignments(ctx, request)
-	if err := errors.Join(err, response.Error()); err != nil {
+	if err := cluster.Reassign(ctx, c.Admin(), request); err != nil {
 		return fmt.Errorf("reassign the partitions: %w", err)
 	}
 	return c.one.await(ctx, "the reassignment", func(metadata *kmsg.MetadataResponse) error {
@@ -116,7 +101,7 @@ type record struct {
 func value(producer string, number int) string { return producer + " " + strconv.Itoa(number) }
 
 // readBack returns how often each record is in a topic.
-func (c *cluster) readBack(ctx context.Context, topic string) (map[record]int, error) {
+func (c *pair) readBack(ctx context.Context, topic string) (map[record]int, error) {
 	ctx, cancel := context.WithTimeout(ctx, kafka.WaitTimeout)
 	defer cancel()
 	var ends map[string]map[int32]kafka.Position

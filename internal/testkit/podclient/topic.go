@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -17,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lab/cluster"
 )
 
 const (
@@ -43,24 +46,12 @@ func (t topic) record(partition int32, offset int64) *kgo.Record {
 
 // create makes the topic. Its leaders keep all records locally, so Kafka alone would copy all of them to a new replica.
 func (t topic) create(ctx context.Context, partitions int32, replicas []int32) error {
-	wanted := kmsg.NewCreateTopicsRequestTopic()
-	wanted.Topic = t.name
-	wanted.NumPartitions = -1
-	wanted.ReplicationFactor = -1
-	for partition := range partitions {
-		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: partition, Replicas: replicas}
-		wanted.ReplicaAssignment = append(wanted.ReplicaAssignment, assignment)
+	wanted := cluster.Topic{
+		Name:     t.name,
+		Replicas: slices.Repeat([][]int32{replicas}, int(partitions)),
+		Configs:  map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"},
 	}
-	for key, setting := range map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"} {
-		wanted.Configs = append(wanted.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &setting})
-	}
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Topics = append(request.Topics, wanted)
-	response, err := request.RequestWith(ctx, t.client)
-	if err != nil {
-		return err
-	}
-	if err := kerr.ErrorForCode(response.Topics[0].ErrorCode); !errors.Is(err, kerr.TopicAlreadyExists) {
+	if err := cluster.Create(ctx, t.client, wanted); !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
 	}
 	return nil // an earlier attempt has timed out, and succeeded
