@@ -291,6 +291,21 @@ func TestElectTakesTheLongestReplicaAndKeepsTheOrder(t *testing.T) {
 	}
 }
 
+// A restore prepares the replicas of an earlier run anew, and its dry run must say so too.
+func TestADryRunPlansForALogThatWouldBeSetAside(t *testing.T) {
+	s := outputScene(t, "first-run")
+	s.JSON = true
+	s.run(t.Context())
+
+	s.Restore = true
+	for _, s.DryRun = range []bool{true, false} {
+		_, out := s.run(t.Context())
+		if !strings.Contains(out, `"action":"set_aside"`) || !strings.Contains(out, `"prepared":[{"topic":"orders"`) {
+			t.Errorf("dry run %t: orders is not prepared anew:\n%s", s.DryRun, out)
+		}
+	}
+}
+
 func TestNoElectionInTheWrongOrder(t *testing.T) {
 	s := outputScene(t, "pod-election")
 	s.Elect = true

@@ -43,9 +43,14 @@ func (w *writer) restore(ctx context.Context, all []*judgment) error {
 }
 
 func (w *writer) setAside(j *judgment) (err error) {
-	if j.partitionDir == nil || w.options.DryRun {
+	if j.partitionDir == nil {
 		return nil
 	}
+	if w.options.DryRun {
+		w.dirs.Forget(j.partitionDir) // The later steps must plan for the replica as they do in a real run.
+		return nil
+	}
+
 	if j.keptIn, err = j.partitionDir.SetAside(); err != nil {
 		return err
 	}

@@ -270,12 +270,20 @@ func (r *report) stepsToStart() []step {
 		steps = append(steps, step{Do: doAfter, Command: r.resetCommand(g), Text: "These groups have committed offsets beyond the new end, " +
 			"and would miss new records. Stop them now. When the partitions have leaders, reset them:"})
 	}
+	return append(steps, r.checkStep())
+}
+
+func (r *report) checkStep() step {
 	check := step{Do: doAfter, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
 	if r.options.inPod() {
 		check = step{Do: doAfter, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
 			"read remote storage.", r.result.Node)}
 	}
-	return append(steps, check)
+	if len(r.result.Restored) > 0 {
+		// On a newly formatted disk, Kafka may elect nobody. The broker then never gets in sync.
+		check.Text = "If a partition stays without a leader, the following check prints the election for it. " + check.Text
+	}
+	return check
 }
 
 var startOrderSentences = map[int]string{

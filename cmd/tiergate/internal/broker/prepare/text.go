@@ -36,7 +36,7 @@ func (r *report) text(plan []policy.Planned) string {
 	details := r.quorumText() + res.restoredText() + r.localLogsText() + r.changesText()
 	switch {
 	case res.DryRun && len(plan) > 0:
-		details = policy.PlanText(res.Node, plan, r.size, sentence) + details
+		details = r.earlierText() + policy.PlanText(res.Node, plan, r.size, sentence) + details
 	case len(plan) > 0 && res.InSync == nil:
 		details = r.earlierText() + res.preparedText() + details
 	}
