@@ -162,13 +162,26 @@ func (s *Set) Map() []listeners.Row {
 	return rows
 }
 
-// reachable returns an error if a new client cannot read the broker list although the previous client of the same-named
-// cluster can reach a broker. In that case a new setting is wrong, such as a password or a port.
+// reachable returns an error if a new client does less than the previous client of the same-named cluster. In that case
+// a new setting is wrong, such as a password or a port.
 func (s *Set) reachable(ctx context.Context, old *Set) error {
-	err := cmp.Or(s.List(ctx, func(c *Cluster) bool {
-		before := old.find(func(o *Cluster) bool { return o.Name == c.Name })
+	previous := func(c *Cluster) *Cluster { return old.find(func(o *Cluster) bool { return o.Name == c.Name }) }
+	errs := s.List(ctx, func(c *Cluster) bool {
+		before := previous(c)
 		return before != nil && before.Client != c.Client && before.Brokers.Ready() == nil
-	})...)
+	})
+
+	for i, c := range s.Clusters {
+		if errs[i] == nil || c.Brokers.Ready() != nil || previous(c).Upstream.SASL != nil {
+			continue
+		}
+		// If the brokers require a login and tiergate had none, reaching them is all that the previous client did.
+		if cmp.Or(old.List(ctx, func(o *Cluster) bool { return o.Name == c.Name })...) != nil {
+			errs[i] = nil
+		}
+	}
+
+	err := cmp.Or(errs...)
 	if err != nil {
 		return fmt.Errorf("the new settings of upstream do not work, and the previous ones do: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/config"
@@ -68,5 +69,22 @@ func TestTrialOfNewUpstreamSettings(t *testing.T) {
 				t.Errorf("got %v, want %s", err, want)
 			}
 		})
+	}
+}
+
+// Without a login, no settings can read the broker list of these brokers.
+func TestTrialWithoutALogin(t *testing.T) {
+	brokers := must(kfake.NewCluster(kfake.NumBrokers(2), kfake.EnableSASL(), kfake.Superuser("PLAIN", "user", "secret")))
+	t.Cleanup(brokers.Close)
+	current := open(t, direct(t, brokers.ListenAddrs()[0], ""))
+	current.Load().Start(t.Context())
+	fixture.Await(t, "broker", func() bool { return current.Load().Ready() == nil })
+
+	apply := func(*Set) error { return nil }
+	if err := current.Replace(t.Context(), direct(t, "127.0.0.1:1", ""), apply); err == nil {
+		t.Error("an address without a broker was accepted")
+	}
+	if err := current.Replace(t.Context(), direct(t, brokers.ListenAddrs()[1], ""), apply); err != nil {
+		t.Errorf("the address of another broker was refused: %v", err)
 	}
 }
