@@ -119,9 +119,12 @@ func findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, k
 
 // age returns the text in the table.
 func (r *partitionRow) age() string {
+	if _, pending := r.progress().First(); !pending {
+		return "-"
+	}
 	age := time.Since(r.oldest)
 	if r.oldest.IsZero() || age < 0 { // the producer's clock is ahead
-		return "-"
+		return "unknown"
 	}
 	return age.Round(time.Second).String()
 }

@@ -53,7 +53,7 @@ func TestWatchPrintsOffsetsFirst(t *testing.T) {
 	if err := options.List(ctx, "test", out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`payments .* 1299 +1700 +2100 +400 +- `).MatchString(first) {
+	if !regexp.MustCompile(`payments .* 1299 +1700 +2100 +400 +unknown `).MatchString(first) {
 		t.Errorf("want offsets without an age, got\n%s", first)
 	}
 }
@@ -68,7 +68,7 @@ func TestWatchFitsATerminal(t *testing.T) {
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
 	size := terminal.Size{Columns: 80, Rows: 24}
 	got := table.screen("now\n\n", size)
-	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST +BYTES\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +- +unknown\n[^\n]* 98 .*` +
+	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST +BYTES\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
 		`Too narrow for LOG START, .*\nand 84 more partitions, with 3,486 records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
