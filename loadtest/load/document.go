@@ -62,7 +62,7 @@ func (s *Scenario) Time() string {
 		}
 		turns := 0
 		for _, t := range p.Targets {
-			if len(p.workloadsOn(t)) > 0 {
+			if s.target(t) != nil && len(p.workloadsOn(t)) > 0 {
 				turns++
 			}
 		}

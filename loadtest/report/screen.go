@@ -69,7 +69,7 @@ func (s *screen) table(t Table) {
 	}
 }
 
-// wrap breaks a text into lines of at most width characters, at spaces where it can. Control
+// wrap breaks a text into lines of at most width characters, at spaces or else at hyphens. Control
 // characters count as spaces, so that the error text of a broker cannot control the terminal.
 func wrap(text string, width int) []string {
 	var lines []string
@@ -78,9 +78,17 @@ func wrap(text string, width int) []string {
 			lines[last] += " " + word
 			continue
 		}
-		for part := range slices.Chunk([]rune(word), width) {
-			lines = append(lines, string(part))
+
+		rest := []rune(word)
+		for len(rest) > width {
+			part := string(rest[:width])
+			if hyphen := strings.LastIndexByte(part, '-'); hyphen > 0 {
+				part = part[:hyphen+1]
+			}
+			lines = append(lines, part)
+			rest = rest[utf8.RuneCountInString(part):]
 		}
+		lines = append(lines, string(rest))
 	}
 	return lines
 }

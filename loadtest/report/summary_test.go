@@ -76,3 +76,9 @@ func TestNoRatiosWithoutFigures(t *testing.T) {
 		t.Errorf("a table of ratios in\n%s", text)
 	}
 }
+
+func TestWrapBreaksALongNameAtAHyphen(t *testing.T) {
+	if got := strings.Join(wrap("produce-consume-consumed", 23), " "); got != "produce-consume- consumed" {
+		t.Errorf("got the lines %q", got)
+	}
+}
