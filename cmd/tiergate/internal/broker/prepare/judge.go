@@ -50,6 +50,9 @@ type judgment struct {
 	keptIn string
 }
 
+// awaitsBroker reports whether the partition may have no leader until the broker starts.
+func (j *judgment) awaitsBroker() bool { return j.leader < 0 && j.facts.AffectsElection() }
+
 // judgments are those of one broker.
 type judgments []*judgment
 

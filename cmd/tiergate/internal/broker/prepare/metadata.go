@@ -36,8 +36,24 @@ type metadata struct {
 	partitions map[lookup.Partition]*partition
 }
 
-// describe requests the metadata of topics; nil: of all.
+// describe returns the metadata of topics; nil: of all. Every leader in the result is in its broker list.
+//
+// Kafka reads the topics first and the brokers afterwards (KafkaApis.handleTopicMetadataRequest). So a broker that is
+// fenced in between is missing from the list, but still leads. Its partitions would seem to be in no danger.
 func describe(ctx context.Context, from kmsg.Requestor, topics []string) (*metadata, error) {
+	m, err := requestMetadata(ctx, from, topics)
+	if err == nil && len(m.unlistedLeaders()) > 0 {
+		m, err = requestMetadata(ctx, from, topics)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	m.fence(m.unlistedLeaders())
+	return m, nil
+}
+
+func requestMetadata(ctx context.Context, from kmsg.Requestor, topics []string) (*metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, placement.RequestTimeout)
 	defer cancel()
 	resp, err := lookup.Metadata(ctx, from, topics)
@@ -57,6 +73,16 @@ func describe(ctx context.Context, from kmsg.Requestor, topics []string) (*metad
 // lists reports whether a broker is running and not fenced.
 func (m *metadata) lists(id int32) bool {
 	return slices.ContainsFunc(m.brokers, func(n codec.Node) bool { return n.NodeID == id })
+}
+
+func (m *metadata) unlistedLeaders() []int32 {
+	var leaders []int32
+	for _, p := range m.partitions {
+		if p.leader >= 0 {
+			leaders = append(leaders, p.leader)
+		}
+	}
+	return slices.DeleteFunc(sortedNodes(leaders), m.lists)
 }
 
 // fence does what a controller will do when it notices that these brokers are down. If none of an ISR is left, any of

@@ -146,6 +146,12 @@ var outputCases = map[string]struct {
 	"restore-diverged":     {code: 2, change: func(s *scene) { s.hasLog(120) }},
 	"restore-election":     {code: 2, change: (*scene).hasShortReplicaInFront},
 
+	"pod-outage-before-saving": {code: 2, atOnce: true, change: func(s *scene) {
+		s.replicas = []int32{self}
+		justStarted := usualLog()
+		justStarted.pending = 0
+		s.logs[lookup.Partition{Topic: "payments"}] = justStarted
+	}},
 	"pod-wiped":                {code: 2, change: func(*scene) {}},
 	"pod-unchecked":            {code: 2, change: func(s *scene) { s.tb.Setenv(restoreVariable, "true") }},
 	"pod-election":             {code: 2, change: (*scene).hasShortReplicaInFront},

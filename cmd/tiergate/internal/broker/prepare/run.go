@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"tiergate/internal/number"
@@ -109,6 +110,11 @@ func uncanceled(err error) error {
 // place may change a candidate before it is decided.
 func (r *run) prepareAll(ctx context.Context, partitions []*partition, place func(*candidate) error) error {
 	deadline := time.Now().Add(r.options.Wait)
+	// A shorter copy is not worth a longer outage.
+	if r.options.Protect && slices.ContainsFunc(r.judgments, (*judgment).awaitsBroker) {
+		deadline = time.Now()
+	}
+
 	for len(partitions) > 0 {
 		all, err := r.decider.decide(ctx, partitions, place)
 		if err != nil {

@@ -89,6 +89,12 @@ func (s *site) look(ctx context.Context) error {
 		s.askControllers(ctx)
 		m.fence(s.silentBrokers(ctx, m))
 	}
+
+	// A stopped broker does not return to the list, so such a response is from a broker that lags behind.
+	wasFenced := s.metadata != nil && !s.metadata.lists(s.broker.ID) && !s.dirs.Running
+	if wasFenced && m.lists(s.broker.ID) {
+		return nil
+	}
 	s.metadata = m
 	return nil
 }
