@@ -71,9 +71,12 @@ func (c *lab) judge(sc scene) {
 	result := got.String()
 
 	var alone outcome
-	if sc.mayLose {
+	for range sc.maxControls() {
 		alone = c.play(sc, kafkaAlone)
 		result += "; Kafka alone: " + alone.String()
+		if len(sc.objections(got, alone)) == 0 {
+			break
+		}
 	}
 	for _, objection := range sc.objections(got, alone) {
 		c.t.Error(objection)
@@ -88,6 +91,18 @@ func (c *lab) judge(sc scene) {
 		fmt.Fprintf(file, "%s: %s\n", c.t.Name(), result)
 		c.must(file.Close())
 	}
+}
+
+// maxControls is how often Kafka alone may run to show the same defects. If two of three voters have new volumes, a
+// race decides whether it keeps all records or almost none.
+func (sc scene) maxControls() int {
+	switch {
+	case !sc.mayLose:
+		return 0
+	case sc.layout == combined && len(sc.newVolumes) == 2:
+		return 4
+	}
+	return 1
 }
 
 func skipIfPassed(t *testing.T) {

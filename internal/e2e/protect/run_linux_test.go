@@ -41,6 +41,8 @@ type run struct {
 	podsDir string
 	// acknowledged has the records of each topic before the fault.
 	acknowledged map[string][]cluster.Record
+	// deleted are the topics that the fault has deleted.
+	deleted []string
 	// began is when the first pod was created, and changed is when a pod or the operator last did something.
 	began, changed time.Time
 	outcome        outcome
@@ -59,6 +61,10 @@ func (c *lab) play(sc scene, m mode) outcome {
 	r.observe(writes)
 	r.logf("%s: %s", m, r.outcome)
 	return r.outcome
+}
+
+func (r *run) topics() []topic {
+	return slices.DeleteFunc(r.lab.topics(), func(t topic) bool { return slices.Contains(r.deleted, t.name) })
 }
 
 func (r *run) logf(format string, args ...any) {

@@ -4,12 +4,17 @@
 package protect
 
 import (
+	"cmp"
+	"context"
 	"path/filepath"
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -43,9 +48,11 @@ var scenes = []scene{
 	},
 
 	{
-		name: "fenced-second", layout: separate, fault: fenceInTurn, newVolumes: []int32{1}, start: together,
+		name: "fenced-second", layout: separate, fault: fenceWithoutLastReplicas, newVolumes: []int32{1}, start: together,
 		unattended: true,
 	},
+	// In 4.4, the metadata topic waits for node 1 too. Before an election, nobody can tell what its start would delete.
+	{name: "fenced-second-with-last-replicas", layout: separate, fault: fenceInTurn, newVolumes: []int32{1}, start: together},
 	{name: "unwritten-topic", layout: separate, fault: cleanStop, staysDown: 1, start: inTurn},
 	{
 		name: "nothing-uploaded", layout: separate, fault: crash(1), newVolumes: []int32{1}, start: together,
@@ -64,6 +71,7 @@ var scenes = []scene{
 }
 
 func TestScenes(t *testing.T) {
+	t.Parallel()
 	versions := []string{kafka.Kafka41}
 	if *all {
 		versions = append(versions, kafka.Kafka39, kafka.Kafka44)
@@ -104,6 +112,23 @@ func fenceInTurn(r *run) {
 	r.saveFencedInTurn()
 	r.rewind(fencedInTurn)
 	r.must(r.Node(controller).Start(r.ctx))
+}
+
+// fenceWithoutLastReplicas deletes the topics of which node 1 had the last replica.
+func fenceWithoutLastReplicas(r *run) {
+	fenceInTurn(r)
+	r.deleted = []string{"not-uploaded-1", "unwritten-3"}
+
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.Version = 5
+	req.TopicNames = r.deleted
+	r.must(cluster.Poll(r.ctx, "the deletion", func(ctx context.Context) error {
+		resp, err := req.RequestWith(ctx, cluster.Address(r.Node(controller).ControllerAddress()))
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(cmp.Or(resp.Topics[0].ErrorCode, resp.Topics[1].ErrorCode))
+	}))
 }
 
 // deleteRecordsAndCrash moves one log start into the remote log, and one beyond it. Node 1 is killed before it has

@@ -16,6 +16,7 @@ func TestTable(t *testing.T) {
 	if !*all {
 		t.Skip("the table takes hours; `make protect` runs it")
 	}
+	t.Parallel()
 	playAll(t, kafka.Kafka41, pairsFirst(rows()))
 }
 
