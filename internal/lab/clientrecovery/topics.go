@@ -83,7 +83,7 @@ func (c *pair) emptyNodeTwo(ctx context.Context, topics ...string) error {
 	}
 	return c.one.await(ctx, "the reassignment", func(metadata *kmsg.MetadataResponse) error {
 		all, err := partitionsOf(metadata, topics)
-		if slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return len(p.Replicas) > 1 }) {
+		if slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return slices.Contains(p.Replicas, 2) }) {
 			return errors.New("node 2 still has a replica")
 		}
 		return err
