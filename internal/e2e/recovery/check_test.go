@@ -25,6 +25,9 @@ func (op *operator) finish() {
 	}
 	// The manual ends with this check also for a broker whose output the operator did not see.
 	op.check(shellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read"))
+	if op.early != 0 {
+		op.repairEarlyStart()
+	}
 }
 
 // printedCommand matches a here-document that writes a plan, or a call of one of Kafka's tools.

@@ -33,6 +33,7 @@ type recoveryRow struct {
 	partition
 	Local      string `json:"local"`
 	LocalEnd   *int64 `json:"local_end"`
+	RemoteEnd  *int64 `json:"remote_end"`
 	Action     string `json:"action"`
 	Hold       bool   `json:"hold"`
 	Reason     string `json:"reason"`
@@ -69,8 +70,10 @@ type operator struct {
 	skipped int32
 	// omitsChecked means that the operator never uses --checked.
 	omitsChecked bool
-	// latest is the latest result on each node.
-	latest map[int32]result
+	// early is a node that the operator started before tiergate had run anywhere, or 0.
+	early int32
+	// first and latest are the first and the latest result on each node.
+	first, latest map[int32]result
 	// after are the commands to run once all brokers run.
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
@@ -83,7 +86,7 @@ type operator struct {
 
 func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
-		lab: c, partitions: partitions, latest: map[int32]result{},
+		lab: c, partitions: partitions, first: map[int32]result{}, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
 	}
 }
@@ -150,6 +153,9 @@ func (op *operator) prepare(node int32, flags ...string) result {
 		if s.Do == "after" && !slices.Contains(op.after, s.Command) {
 			op.after = append(op.after, s.Command)
 		}
+	}
+	if _, ran := op.first[node]; !ran {
+		op.first[node] = res
 	}
 	op.latest[node] = res
 	return res

@@ -49,12 +49,12 @@ var (
 )
 
 var scenes = []scene{
+	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, always: true, play: startTooEarly},
+	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "follows", layout: 1, order: lastLeaderFirst, play: follow},
 	{name: "metadata-offline", layout: 2, order: []int32{4, 3, 2}, always: true, play: followWithMetadataOffline},
-	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, always: true, play: startTooEarly},
 	{name: "skips-3", layout: 3, order: lastLeaderFirst, always: true, play: withoutChecked(skip(3))},
 	{name: "ignores-the-output", layout: 3, order: lastLeaderFirst, play: ignore},
-	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "skips-2", layout: 4, order: lastLeaderLast, play: skip(2)},
 	{name: "skips-2-without-checked", layout: 4, order: lastLeaderLast, play: withoutChecked(skip(2))},
 }
@@ -82,7 +82,8 @@ func followWithMetadataOffline(op *operator, cases []testCase, order []int32) []
 
 // startTooEarly starts a broker before tiergate has run anywhere. If that gives a partition no leader, nothing is lost yet.
 func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
-	op.startBroker(order[0])
+	op.early = order[0]
+	op.startBroker(op.early)
 	v := op.view()
 	leaderless := slices.DeleteFunc(slices.Clone(op.partitions), func(p partition) bool { return v.leader(p) >= 0 })
 	follow(op, cases, order)
