@@ -46,7 +46,7 @@ const connectionFails = "a connection fails"
 // ofConnections matches such errors. The Python clients report only the name of a class, kcat only its
 // exit code; Sarama's circuit breaker opens for 10 s when connections to a leader failed.
 var ofConnections = regexp.MustCompile(`connection refused|connection reset|broken pipe|EOF|closed network connection|` +
-	`broker not connected|circuit breaker is open|KafkaConnectionError|exit code`)
+	`broker not connected|circuit breaker is open|KafkaConnectionError|KafkaJSConnection|ECONNREFUSED|ECONNRESET|exit code`)
 
 // start is what comes before the first fault.
 const start = "start"

@@ -50,14 +50,17 @@ async function consume (count) {
   check('consumed', values.sort().join() === [...numbers('plain ', 300), ...numbers('plain ', 300)].sort().join(), true)
 }
 
+// When its retries end, KafkaJS wraps every kind of error in the same class.
+const rootCause = e => e.cause ? rootCause(e.cause) : e
+
 if (mode === 'traffic') {
   const producer = kafka.producer()
   const consumer = kafka.consumer({ groupId: topic + '-group' })
   await Promise.all([producer.connect(), consumer.connect()])
   await consumer.subscribe({ topic, fromBeginning: true })
-  consumer.on('consumer.crash', e => fail('consume', e.payload.error))
+  consumer.on('consumer.crash', e => fail('consume', rootCause(e.payload.error)))
   await consumer.run({ eachMessage: async ({ message }) => report('consume', message.value) })
-  await sendNumbers(value => producer.send({ topic, messages: [{ value }] }))
+  await sendNumbers(value => producer.send({ topic, messages: [{ value }] }).catch(e => { throw rootCause(e) }))
 }
 await call('connect', () => admin.connect())
 await call('describe', async () => {

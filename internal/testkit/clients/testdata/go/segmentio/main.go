@@ -30,6 +30,8 @@ func connect(c *calls.Client) (*kafka.Transport, *kafka.Dialer) {
 func traffic(ctx context.Context, c *calls.Client) error {
 	transport, dialer := connect(c)
 	w := &kafka.Writer{Addr: kafka.TCP(c.Bootstrap), Topic: c.Topic, Transport: transport, RequiredAcks: kafka.RequireAll, BatchTimeout: 10 * time.Millisecond}
+	// The default of 10 can end before a killed broker is fenced. Chance then decides which error the last attempt has.
+	w.MaxAttempts = 100
 	r := kafka.NewReader(kafka.ReaderConfig{Brokers: []string{c.Bootstrap}, GroupID: c.Topic + "-group", Topic: c.Topic, Dialer: dialer, StartOffset: kafka.FirstOffset})
 	return calls.Traffic(func(value []byte) error {
 		return w.WriteMessages(ctx, kafka.Message{Value: value})
