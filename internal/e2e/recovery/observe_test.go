@@ -164,6 +164,12 @@ func (o *observer) takeTurn(number int, partitions []partition) map[partition]*t
 		for p, last := range o.listOffsets(v, pending, codec.LatestTieredTimestamp) {
 			turns[p].uploaded = turns[p].written >= 0 && last >= turns[p].written-1
 		}
+		// If the log starts with the new record, there is nothing to upload yet. The next turn shows whether uploads work.
+		for p, start := range o.listOffsets(v, pending, codec.EarliestTimestamp) {
+			if number == 0 && start >= 0 && start == turns[p].written {
+				turns[p].uploaded = true
+			}
+		}
 		return where(pending, func(p partition) bool { return turns[p].uploaded })
 	})
 	o.settle("the end of the log in a read", partitions, func(v view, pending []partition) map[partition]bool {
