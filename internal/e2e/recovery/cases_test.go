@@ -43,6 +43,8 @@ var knownLosses = []struct {
 	{topicConfig{minISR: 1}, committed, [3]state{absent, complete, absent}},
 	// The running replicas do not know the last leader's latest epoch.
 	{topicConfig{minISR: 1}, epochChange, [3]state{complete, atRemoteEnd, absent}},
+	// If node 2 starts too early, it is stopped while it deletes the first remote segment.
+	{topicConfig{minISR: 1, trimmed: true}, nothing, [3]state{absent, complete, absent}},
 }
 
 // newSlots returns a slot for each known loss, and then a number of slots for each combination of topic and crossing.

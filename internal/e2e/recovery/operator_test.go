@@ -23,6 +23,12 @@ type result struct {
 	StartOrder int           `json:"start_order"`
 	Rows       []recoveryRow `json:"recovery"`
 	Next       []step        `json:"next"`
+	Restored   []restoredRow `json:"restored"`
+}
+
+type restoredRow struct {
+	partition
+	Start int64 `json:"start"`
 }
 
 func (res result) onlyLacksChecks() bool {
@@ -74,6 +80,8 @@ type operator struct {
 	early int32
 	// first and latest are the first and the latest result on each node.
 	first, latest map[int32]result
+	// remoteStarts has the offset FIRST of each restored partition.
+	remoteStarts map[partition]int64
 	// after are the commands to run once all brokers run.
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
@@ -88,6 +96,7 @@ func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
 		lab: c, partitions: partitions, first: map[int32]result{}, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
+		remoteStarts: map[partition]int64{},
 	}
 }
 
@@ -148,6 +157,9 @@ func (op *operator) prepare(node int32, flags ...string) result {
 	}
 	for _, row := range res.Rows {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
+	}
+	for _, row := range res.Restored {
+		op.remoteStarts[row.partition] = row.Start
 	}
 	for _, s := range res.Next {
 		if s.Do == "after" && !slices.Contains(op.after, s.Command) {

@@ -83,6 +83,10 @@ func followWithMetadataOffline(op *operator, cases []testCase, order []int32) []
 // startTooEarly starts a broker before tiergate has run anywhere. If that gives a partition no leader, nothing is lost yet.
 func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
 	op.early = order[0]
+	if op.early == replicaNodes[0] {
+		resume := op.stallDeletions(cases)
+		defer resume()
+	}
 	op.startBroker(op.early)
 	v := op.view()
 	leaderless := slices.DeleteFunc(slices.Clone(op.partitions), func(p partition) bool { return v.leader(p) >= 0 })
