@@ -24,9 +24,12 @@ func (op *operator) finish() {
 		op.check(line)
 	}
 	// The manual ends with this check also for a broker whose output the operator did not see.
-	op.check(shellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read"))
+	checkAll := shellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
+	op.check(checkAll)
 	if op.early != 0 {
 		op.repairEarlyStart()
+		// The restarts can undo an election that the first check has printed.
+		op.check(checkAll)
 	}
 }
 
