@@ -17,13 +17,14 @@ import (
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 var faults = flag.Int("faults", 21, "the number of faults of TestFaults")
 
 func TestFaults(t *testing.T) {
-	onlyWithAll(t)
+	stand.NeedAll(t)
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41})
 	signals := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGINT}
 	for i := range *faults {
@@ -46,7 +47,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	pending := l.pending(moved...)
 	l.add(moved...)
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Redirecting"))
+	l.Must(p.Await(l.Ctx, "Redirecting"))
 	if after <= 0 {
 		l.awaitDrop(pending)
 	}
@@ -58,37 +59,37 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 		l.ends(p, -1)
 	case syscall.SIGINT:
 		l.ends(p, 0, 2, 3)
-		l.t.Logf("in doubt: %+v", l.result(p).InDoubt)
+		l.T.Logf("in doubt: %+v", l.result(p).InDoubt)
 	default: // it stays frozen until the broker is in sync
 	}
-	l.await("direct connections to both leaders", func() bool { return l.direct(1) && l.direct(2) })
-	l.t.Logf("direct after %s", time.Since(began).Round(100*time.Millisecond))
+	l.awaitTrue("direct connections to both leaders", func() bool { return l.direct(1) && l.direct(2) })
+	l.T.Logf("direct after %s", time.Since(began).Round(100*time.Millisecond))
 
 	l.limit(0)
 	if failed := l.awaitSyncOrFailure(0, moved); len(failed) > 0 {
-		l.t.Logf("the broker has stopped fetching %v", failed)
+		l.T.Logf("the broker has stopped fetching %v", failed)
 		if signal == syscall.SIGINT {
-			l.t.Error("that must not happen after Ctrl-C")
+			l.T.Error("that must not happen after Ctrl-C")
 		}
 		report, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json")
-		l.must(err)
-		report.Wait(l.ctx)
+		l.Must(err)
+		report.Wait(l.Ctx)
 		for _, f := range failed {
 			if !slices.ContainsFunc(strings.Split(report.Output(), "\n"), func(line string) bool {
 				return strings.Contains(line, fmt.Sprintf(`"topic":%q,"partition":%d,`, f.Topic, f.Partition)) && strings.Contains(line, `"in_sync":false`)
 			}) {
-				l.t.Errorf("tiergate replicas does not list %+v as out of sync", f)
+				l.T.Errorf("tiergate replicas does not list %+v as out of sync", f)
 			}
 		}
 		// A new leader epoch restarts the fetch.
 		for _, leader := range []int32{1, 2} {
-			l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...))
+			l.Must(l.Elect(l.Ctx, leader, rebuildlab.Names(moved...)...))
 		}
 	}
 	if signal == syscall.SIGSTOP {
-		l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(moved...)...))
+		l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
 		p.Signal(syscall.SIGCONT)
-		l.must(p.Await(l.ctx, "Redirecting again"))
+		l.Must(p.Await(l.Ctx, "Redirecting again"))
 		p.Signal(syscall.SIGINT)
 		l.ends(p, 0)
 	}
@@ -106,7 +107,7 @@ func (l *lab) awaitDrop(pending map[string][]int64) {
 			}
 		}
 	}
-	l.t.Fatal("no replica skips")
+	l.T.Fatal("no replica skips")
 }
 
 // direct reports whether a leader sees a connection from a socket of the broker's process.
@@ -114,9 +115,9 @@ func (l *lab) direct(leader int32) bool {
 	address := l.ReplicationAddress(leader)
 	port := address[strings.LastIndexByte(address, ':'):]
 	own, err := l.Host(l.node).Run("ss -Htnp state established dport = " + port)
-	l.must(err)
+	l.Must(err)
 	seen, err := l.Host(leader).Run("ss -Htn state established sport = " + port)
-	l.must(err)
+	l.Must(err)
 	for line := range strings.Lines(own) {
 		if fields := strings.Fields(line); strings.Contains(line, fmt.Sprintf("pid=%d,", l.Node(l.node).PID())) && strings.Contains(seen, fields[2]) {
 			return true
@@ -128,12 +129,12 @@ func (l *lab) direct(leader int32) bool {
 // awaitSyncOrFailure waits until each replica is in sync, or the broker has logged that it no longer fetches it.
 // from is a length of that log.
 func (l *lab) awaitSyncOrFailure(from int, topics []rebuildlab.Topic) (failed []rebuildlab.Partition) {
-	l.await("replicas that are in sync, or have failed", func() bool {
+	l.awaitTrue("replicas that are in sync, or have failed", func() bool {
 		failed = nil
 		log, err := os.ReadFile(l.Node(l.node).LogPath())
-		l.must(err)
-		described, err := l.Admin().Metadata(l.ctx, rebuildlab.Names(topics...)...)
-		l.must(err)
+		l.Must(err)
+		described, err := l.Admin().Metadata(l.Ctx, rebuildlab.Names(topics...)...)
+		l.Must(err)
 		for _, t := range described.Topics {
 			for _, p := range t.Partitions {
 				switch {
@@ -154,17 +155,17 @@ func (l *lab) awaitSyncOrFailure(from int, topics []rebuildlab.Topic) (failed []
 func stoppedUnreadable(l *lab) {
 	remote := topics("stopped", 1, 2)[1]
 	stop := l.fill(remote)
-	l.must(l.DisconnectRemote(l.node))
+	l.Must(l.DisconnectRemote(l.node))
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Redirecting"))
-	l.await("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
-	l.must(l.Reassign(l.ctx, []int32{l.node}, remote))
-	l.must(p.Await(l.ctx, "could not read the leader epochs"))
+	l.Must(p.Await(l.Ctx, "Redirecting"))
+	l.awaitTrue("no direct connection", func() bool { return !l.direct(1) && !l.direct(2) })
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, remote))
+	l.Must(p.Await(l.Ctx, "could not read the leader epochs"))
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 2)
 	if r := l.result(p); len(r.InDoubt) == 0 || len(r.Skipped) > 0 {
-		l.t.Errorf("want replicas in doubt, and no skip, in %+v", r)
+		l.T.Errorf("want replicas in doubt, and no skip, in %+v", r)
 	}
-	l.must(l.ConnectRemote(l.node))
+	l.Must(l.ConnectRemote(l.node))
 	l.finish(stop, remote)
 }

@@ -7,23 +7,18 @@ package rebuild
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
-
-var all = flag.Bool("all", false, "also run the tests that take long")
 
 const (
 	mib = 1 << 20
@@ -42,31 +37,20 @@ func TestMain(m *testing.M) {
 	os.Exit(stand.Main(m, []string{kafka.Kafka41}))
 }
 
-func onlyWithAll(t *testing.T) {
-	t.Helper()
-	if !*all {
-		t.Skip("takes long: run with -args -all")
-	}
-}
-
 // lab is a cluster in which one node is rebuilt. Methods without an error result fail the test.
 type lab struct {
 	*rebuildlab.Lab
-	t    *testing.T
-	ctx  context.Context
+	stand.Base
 	node int32
 }
 
 func launch(t *testing.T, o rebuildlab.Options) *lab {
 	t.Helper()
-	stand.NeedBrokers(t)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
-	t.Cleanup(cancel)
-	l := &lab{t: t, ctx: ctx}
+	l := &lab{Base: stand.NewBase(t)}
 	o.Binary = stand.Binary()
 	var err error
-	l.Lab, err = rebuildlab.Launch(ctx, o)
-	l.must(err)
+	l.Lab, err = rebuildlab.Launch(l.Ctx, o)
+	l.Must(err)
 	t.Cleanup(l.Close)
 	l.node = int32(len(l.Brokers()))
 	return l
@@ -74,22 +58,19 @@ func launch(t *testing.T, o rebuildlab.Options) *lab {
 
 // run runs a subtest, unless an earlier one has left the cluster in an unknown state.
 func (l *lab) run(name string, test func(*lab)) {
-	if l.t.Failed() {
+	if l.T.Failed() {
 		return
 	}
-	l.t.Run(name, func(t *testing.T) {
+	l.T.Run(name, func(t *testing.T) {
 		t.Cleanup(func() {
 			if t.Failed() {
 				t.Log(l.Node(l.node).LogTail())
 			}
 		})
-		test(&lab{l.Lab, t, l.ctx, l.node})
+		sub := *l
+		sub.T = t
+		test(&sub)
 	})
-}
-
-func (l *lab) must(err error) {
-	l.t.Helper()
-	testkit.Must(l.t, err)
 }
 
 // topics returns one topic that is wholly local, and one whose first segments are only remote.
@@ -102,22 +83,22 @@ func topics(name string, replicas ...int32) []rebuildlab.Topic {
 
 // fill fills topics, and produces to them until the result is called.
 func (l *lab) fill(topics ...rebuildlab.Topic) (stop func()) {
-	l.t.Helper()
-	l.must(l.Fill(l.ctx, topics...))
-	stopProducer := l.Produce(l.ctx, topics...)
-	l.t.Cleanup(func() { stopProducer() })
-	return func() { l.t.Helper(); l.must(stopProducer()) }
+	l.T.Helper()
+	l.Must(l.Fill(l.Ctx, topics...))
+	stopProducer := l.Produce(l.Ctx, topics...)
+	l.T.Cleanup(func() { stopProducer() })
+	return func() { l.T.Helper(); l.Must(stopProducer()) }
 }
 
 // limit limits what the rebuilt node receives; 0: no limit.
-func (l *lab) limit(rate int) { l.t.Helper(); l.must(l.Host(l.node).Limit(rate)) }
+func (l *lab) limit(rate int) { l.T.Helper(); l.Must(l.Host(l.node).Limit(rate)) }
 
 // add begins a slow reassignment to the rebuilt node, and waits until it has copied some records.
 func (l *lab) add(topics ...rebuildlab.Topic) {
-	l.t.Helper()
+	l.T.Helper()
 	l.limit(slow)
-	l.must(l.Reassign(l.ctx, []int32{l.node}, topics...))
-	l.await("the first records", func() bool {
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, topics...))
+	l.awaitTrue("the first records", func() bool {
 		return slices.ContainsFunc(topics, func(t rebuildlab.Topic) bool {
 			for p := range int32(t.Partitions) {
 				if log, _ := l.LocalLog(l.node, t.Name, p); log.Bytes > 0 {
@@ -129,9 +110,9 @@ func (l *lab) add(topics ...rebuildlab.Topic) {
 	})
 }
 
-func (l *lab) await(what string, done func() bool) {
-	l.t.Helper()
-	testkit.Await(l.t, l.ctx, what, func(context.Context) error {
+func (l *lab) awaitTrue(what string, done func() bool) {
+	l.T.Helper()
+	l.Await(what, func(context.Context) error {
 		if !done() {
 			return fmt.Errorf("not yet")
 		}
@@ -140,9 +121,9 @@ func (l *lab) await(what string, done func() bool) {
 }
 
 func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
-	l.t.Helper()
-	l.must(err)
-	t := l.t
+	l.T.Helper()
+	l.Must(err)
+	t := l.T
 	t.Cleanup(func() {
 		if p.Kill(); t.Failed() || testing.Verbose() {
 			t.Log("tiergate printed:\n" + p.Output())
@@ -152,43 +133,43 @@ func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
 }
 
 func (l *lab) rebuild(flags ...string) *cluster.Command {
-	l.t.Helper()
+	l.T.Helper()
 	return l.started(l.Rebuild(l.node, flags...))
 }
 
 // ends waits for an exit code, and checks that no rule is left.
 func (l *lab) ends(p *cluster.Command, codes ...int) {
-	l.t.Helper()
-	code, err := p.Wait(l.ctx)
-	if l.must(err); !slices.Contains(codes, code) {
-		l.t.Fatalf("exit code %d, want %v", code, codes)
+	l.T.Helper()
+	code, err := p.Wait(l.Ctx)
+	if l.Must(err); !slices.Contains(codes, code) {
+		l.T.Fatalf("exit code %d, want %v", code, codes)
 	}
 	if rules := l.rules(); strings.Contains(rules, "tiergate") {
-		l.t.Fatalf("rules are left:\n%s", rules)
+		l.T.Fatalf("rules are left:\n%s", rules)
 	}
 }
 
 func (l *lab) rules() string {
-	l.t.Helper()
+	l.T.Helper()
 	rules, err := l.Rules(l.node)
-	l.must(err)
+	l.Must(err)
 	return rules
 }
 
 func (l *lab) result(p *cluster.Command) rebuildlab.Result {
-	l.t.Helper()
+	l.T.Helper()
 	var r rebuildlab.Result
-	l.must(p.ReadResult(&r))
+	l.Must(p.ReadResult(&r))
 	return r
 }
 
 // pending returns the first offsets that are not uploaded, by topic.
 func (l *lab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
-	l.t.Helper()
+	l.T.Helper()
 	all := map[string][]int64{}
 	for _, t := range topics {
-		first, err := l.Pending(l.ctx, t)
-		l.must(err)
+		first, err := l.Pending(l.Ctx, t)
+		l.Must(err)
 		all[t.Name] = first
 	}
 	return all
@@ -197,13 +178,13 @@ func (l *lab) pending(topics ...rebuildlab.Topic) map[string][]int64 {
 // skipped checks that the result lists every partition, and that the broker's first segment begins
 // at the listed offset, which is not below what was uploaded before.
 func (l *lab) skipped(r rebuildlab.Result, pending map[string][]int64) {
-	l.t.Helper()
+	l.T.Helper()
 	for topic, offsets := range pending {
 		for p, first := range offsets {
 			i := slices.IndexFunc(r.Skipped, func(s rebuildlab.Partition) bool { return s.Topic == topic && int(s.Partition) == p })
 			log, err := l.LocalLog(l.node, topic, int32(p))
-			if l.must(err); i < 0 || log.Start < first || log.Start != r.Skipped[i].Start {
-				l.t.Errorf("%s-%d begins at %d, want %d or more, and that in %+v", topic, p, log.Start, first, r.Skipped)
+			if l.Must(err); i < 0 || log.Start < first || log.Start != r.Skipped[i].Start {
+				l.T.Errorf("%s-%d begins at %d, want %d or more, and that in %+v", topic, p, log.Start, first, r.Skipped)
 			}
 		}
 	}
@@ -211,45 +192,45 @@ func (l *lab) skipped(r rebuildlab.Result, pending map[string][]int64) {
 
 // finish waits until the rebuilt node is in sync, verifies it as leader, and deletes the topics.
 func (l *lab) finish(stop func(), topics ...rebuildlab.Topic) {
-	l.t.Helper()
+	l.T.Helper()
 	l.limit(0)
 	names := rebuildlab.Names(topics...)
-	l.must(l.AwaitISR(l.ctx, l.node, names...))
+	l.Must(l.AwaitISR(l.Ctx, l.node, names...))
 	stop()
 	survey, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address())
-	l.must(err)
-	if code, err := survey.Wait(l.ctx); code != 0 {
-		l.t.Errorf("tiergate replicas has the exit code %d (%v):\n%s", code, err, survey.Output())
+	l.Must(err)
+	if code, err := survey.Wait(l.Ctx); code != 0 {
+		l.T.Errorf("tiergate replicas has the exit code %d (%v):\n%s", code, err, survey.Output())
 	}
-	l.must(l.Verify(l.ctx, l.node, topics...))
+	l.Must(l.Verify(l.Ctx, l.node, topics...))
 	l.drop(topics...)
 }
 
 // says checks that tiergate has printed some texts.
 func (l *lab) says(p *cluster.Command, texts ...string) {
-	l.t.Helper()
+	l.T.Helper()
 	for _, text := range texts {
 		if !strings.Contains(p.Output(), text) {
-			l.t.Errorf("want %q in the output", text)
+			l.T.Errorf("want %q in the output", text)
 		}
 	}
 }
 
 // stepIn starts a tiergate that stays, and waits until the broker replicates through it.
 func (l *lab) stepIn(flags ...string) *cluster.Command {
-	l.t.Helper()
+	l.T.Helper()
 	p := l.rebuild(append(flags, "--json", "--keep-waiting")...)
-	l.must(p.Await(l.ctx, "Redirecting"))
+	l.Must(p.Await(l.Ctx, "Redirecting"))
 	for _, t := range bystanders { // the acknowledgement needs a new Fetch
-		l.must(l.AwaitISR(l.ctx, l.node, t.Name))
-		l.must(l.Write(l.ctx, t, 1))
+		l.Must(l.AwaitISR(l.Ctx, l.node, t.Name))
+		l.Must(l.Write(l.Ctx, t, 1))
 	}
 	return p
 }
 
 // stepOut sends one Ctrl-C.
 func (l *lab) stepOut(p *cluster.Command, codes ...int) rebuildlab.Result {
-	l.t.Helper()
+	l.T.Helper()
 	p.Signal(syscall.SIGINT)
 	l.ends(p, codes...)
 	return l.result(p)
@@ -261,25 +242,25 @@ var bystanders = []rebuildlab.Topic{{Name: "bystander-1", Partitions: 1, Replica
 // launchWatched starts three brokers that have the bystanders.
 func launchWatched(t *testing.T, o rebuildlab.Options) *lab {
 	t.Helper()
-	onlyWithAll(t)
+	stand.NeedAll(t)
 	o.Version = kafka.Kafka41
 	l := launch(t, o)
-	l.must(l.Fill(l.ctx, bystanders...))
+	l.Must(l.Fill(l.Ctx, bystanders...))
 	return l
 }
 
 // unharmed writes to the bystanders until the result is called. No write may fail, and no ISR shrink.
 func (l *lab) unharmed() (stop func()) {
-	l.t.Helper()
-	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(bystanders...)...))
-	b, err := l.Bystander(l.ctx, bystanders...)
-	l.must(err)
-	l.t.Cleanup(func() { b.Stop() })
+	l.T.Helper()
+	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))
+	b, err := l.Bystander(l.Ctx, bystanders...)
+	l.Must(err)
+	l.T.Cleanup(func() { b.Stop() })
 	return func() {
-		l.t.Helper()
+		l.T.Helper()
 		harm := b.Stop()
-		if l.t.Log(harm); harm.Failed > 0 || harm.Shrinks > 0 {
-			l.t.Error("want no failed write, and no ISR that shrinks")
+		if l.T.Log(harm); harm.Failed > 0 || harm.Shrinks > 0 {
+			l.T.Error("want no failed write, and no ISR that shrinks")
 		}
 	}
 }
@@ -300,28 +281,28 @@ func small(name string, partitions int) rebuildlab.Topic {
 
 // ready fills topics, and waits until their leaders know the uploads.
 func (l *lab) ready(topics ...rebuildlab.Topic) {
-	l.t.Helper()
-	l.must(l.Fill(l.ctx, topics...))
+	l.T.Helper()
+	l.Must(l.Fill(l.Ctx, topics...))
 	l.pending(topics...)
 }
 
 // move adds the rebuilt node to topics, and waits until it is in sync.
 func (l *lab) move(topics ...rebuildlab.Topic) {
-	l.t.Helper()
-	l.must(l.Reassign(l.ctx, []int32{l.node}, topics...))
-	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(topics...)...))
+	l.T.Helper()
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, topics...))
+	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(topics...)...))
 }
 
 // restart stops a node, calls a function, and starts the node.
 func (l *lab) restart(node int32, meanwhile func(*kafka.Node)) {
-	l.t.Helper()
-	l.must(l.Node(node).Stop(l.ctx))
+	l.T.Helper()
+	l.Must(l.Node(node).Stop(l.Ctx))
 	meanwhile(l.Node(node))
-	l.must(l.Node(node).Start(l.ctx))
+	l.Must(l.Node(node).Start(l.Ctx))
 }
 
 func (l *lab) drop(topics ...rebuildlab.Topic) {
-	l.t.Helper()
-	_, err := l.Admin().DeleteTopics(l.ctx, rebuildlab.Names(topics...)...)
-	l.must(err)
+	l.T.Helper()
+	_, err := l.Admin().DeleteTopics(l.Ctx, rebuildlab.Names(topics...)...)
+	l.Must(err)
 }

@@ -43,14 +43,14 @@ func (l *lab) host(node int32) string { return l.Host(node).IPv4.String() }
 
 // foreignTable adds a table of another program to a node, until the test ends.
 func (l *lab) foreignTable(node int32, chains string) {
-	l.t.Helper()
-	l.must(l.Nft(node, "table ip foreign {\n"+chains+"\n}"))
-	l.t.Cleanup(func() { l.Nft(node, "delete table ip foreign") })
+	l.T.Helper()
+	l.Must(l.Nft(node, "table ip foreign {\n"+chains+"\n}"))
+	l.T.Cleanup(func() { l.Nft(node, "delete table ip foreign") })
 }
 
 // closeFirewall drops outgoing packets, except on loopback, of known connections, and to the other brokers.
 func (l *lab) closeFirewall() {
-	l.t.Helper()
+	l.T.Helper()
 	l.foreignTable(l.node, fmt.Sprintf(`chain out { type filter hook output priority 0; policy drop
 		oif lo accept; ct state established,related accept; ip daddr { %s, %s } accept; }`, l.host(1), l.host(2)))
 }
@@ -66,7 +66,7 @@ func firewall(l *lab, name string, with bool) {
 			refused, err := l.Rebuild(l.node, flag)
 			l.refuses("accept TCP to 127.0.0.1", refused, err)
 		}
-		l.must(l.Nft(l.node, "add rule ip foreign out ip daddr 127.0.0.1 meta l4proto tcp accept"))
+		l.Must(l.Nft(l.node, "add rule ip foreign out ip daddr 127.0.0.1 meta l4proto tcp accept"))
 		p = l.stepIn()
 	}
 	if l.move(moved); with {
@@ -77,9 +77,9 @@ func firewall(l *lab, name string, with bool) {
 }
 
 func (l *lab) skips(r rebuildlab.Result, least int) {
-	l.t.Helper()
-	if l.t.Logf("%d replicas skipped", len(r.Skipped)); len(r.Skipped) < least {
-		l.t.Errorf("want at least %d skips in %+v", least, r)
+	l.T.Helper()
+	if l.T.Logf("%d replicas skipped", len(r.Skipped)); len(r.Skipped) < least {
+		l.T.Errorf("want at least %d skips in %+v", least, r)
 	}
 }
 
@@ -89,7 +89,7 @@ func laterFirewall(l *lab) {
 	p := l.stepIn()
 	l.foreignTable(l.node, "chain out { type filter hook output priority 0; ip daddr 127.0.0.1 drop; }")
 	l.ends(p, 1)
-	l.t.Log(l.result(p).Cause)
+	l.T.Log(l.result(p).Cause)
 	stop()
 }
 
@@ -98,7 +98,7 @@ func noBackoff(l *lab, name string, with bool) {
 	moved := topics(name, 1, 2)
 	l.ready(moved...)
 	if !with {
-		l.restart(l.node, func(n *kafka.Node) { l.must(n.SetProperty(backoff, "0")) })
+		l.restart(l.node, func(n *kafka.Node) { l.Must(n.SetProperty(backoff, "0")) })
 	}
 	stop := l.unharmed()
 	var p *cluster.Command
@@ -111,9 +111,9 @@ func noBackoff(l *lab, name string, with bool) {
 	stop()
 	l.finish(func() {}, moved...)
 	if with {
-		l.must(l.Node(l.node).Stop(l.ctx))
-		l.must(l.Node(l.node).SetProperty(backoff, "1000"))
-		l.must(l.Node(l.node).Start(l.ctx))
+		l.Must(l.Node(l.node).Stop(l.Ctx))
+		l.Must(l.Node(l.node).SetProperty(backoff, "1000"))
+		l.Must(l.Node(l.node).Start(l.Ctx))
 	}
 }
 
@@ -135,31 +135,31 @@ func serviceAddress(l *lab, name string, with bool) {
 	}
 	stop()
 	l.drop(moved)
-	l.t.Cleanup(func() { l.Host(1).Run("ss -K sport = :" + port) }) // without the rules, its packets would go astray
+	l.T.Cleanup(func() { l.Host(1).Run("ss -K sport = :" + port) }) // without the rules, its packets would go astray
 }
 
 // resetConnections resets those to a leader's inter-broker listener, and reports whether there were any.
 func (l *lab) resetConnections(leader int32) bool {
-	l.t.Helper()
+	l.T.Helper()
 	_, port, _ := net.SplitHostPort(l.ReplicationAddress(leader))
 	closed, err := l.Host(leader).Run("ss -HK state established sport = :" + port)
-	l.must(err)
+	l.Must(err)
 	return closed != ""
 }
 
 func (l *lab) reconnect(leader int32) {
-	l.t.Helper()
-	l.await("a connection that can be reset, which needs CONFIG_INET_DIAG_DESTROY", func() bool { return l.resetConnections(leader) })
+	l.T.Helper()
+	l.awaitTrue("a connection that can be reset, which needs CONFIG_INET_DIAG_DESTROY", func() bool { return l.resetConnections(leader) })
 }
 
 // serveInFront restarts a node so that its followers pass through a tiergate with the mode always.
 func (l *lab) serveInFront(node int32) {
-	config, front := filepath.Join(l.t.TempDir(), "tiergate.yaml"), l.host(node)+":19092"
-	l.must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
+	config, front := filepath.Join(l.T.TempDir(), "tiergate.yaml"), l.host(node)+":19092"
+	l.Must(os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nlisteners: [{name: replication, direct: {%q: %q}}]\nreplica_bootstrap: always\n",
 		l.ReplicationAddress(1), front, l.ReplicationAddress(node)), 0o600))
 	l.started(l.Tiergate(node, "serve", config))
 	l.restart(node, func(n *kafka.Node) {
-		l.must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
+		l.Must(n.SetProperty("advertised.listeners", fmt.Sprintf("PLAINTEXT://%s,%s://%s", n.Address(), replication.Listener, front)))
 	})
 }
 
@@ -171,19 +171,19 @@ func restartedFollower(l *lab, name string, with bool) {
 	segment := filepath.Join(l.Node(l.node).DataDir(), name+"-0", "00000000000000000000.log")
 	held := filepath.Join(filepath.Dir(l.Node(l.node).DataDir()), name) // keeps the inode from being used again
 	l.restart(l.node, func(*kafka.Node) {
-		l.must(os.Link(segment, held))
-		l.must(l.Write(l.ctx, kept, 3))
+		l.Must(os.Link(segment, held))
+		l.Must(l.Write(l.Ctx, kept, 3))
 		if with {
 			p = l.rebuild("--json", "-b", l.ReplicationAddress(1))
-			l.must(p.Await(l.ctx, `"broker_runs":false`))
+			l.Must(p.Await(l.Ctx, `"broker_runs":false`))
 		}
 	})
-	if l.must(l.AwaitISR(l.ctx, l.node, name)); with {
+	if l.Must(l.AwaitISR(l.Ctx, l.node, name)); with {
 		l.ends(p, 0)
 	}
 	before, _ := os.Stat(held)
 	if after, err := os.Stat(segment); err != nil || !os.SameFile(before, after) {
-		l.t.Errorf("the follower has deleted its log (%v)", err)
+		l.T.Errorf("the follower has deleted its log (%v)", err)
 	}
 	l.finish(func() {}, kept)
 }
@@ -198,8 +198,8 @@ func TestKeys(t *testing.T) {
 func renewedKey(l *lab, _ string, with bool) {
 	renew := func(lifetime time.Duration) {
 		file, err := l.WriteKey("kafka-3", l.node, lifetime)
-		l.must(err)
-		l.must(l.Configure(l.ctx, l.node, rebuildlab.KeyStore, file))
+		l.Must(err)
+		l.Must(l.Configure(l.Ctx, l.node, rebuildlab.KeyStore, file))
 	}
 	const lifetime = 30 * time.Second
 	renew(lifetime)
@@ -212,10 +212,10 @@ func renewedKey(l *lab, _ string, with bool) {
 	renew(time.Hour)
 	<-expired
 	l.reconnect(1)
-	l.must(l.Write(l.ctx, bystanders[0], 1))
+	l.Must(l.Write(l.Ctx, bystanders[0], 1))
 	if with {
 		if l.direct(1) {
-			l.t.Error("the broker replicates directly")
+			l.T.Error("the broker replicates directly")
 		}
 		l.stepOut(p, 0)
 	}
@@ -226,13 +226,13 @@ func renewedKey(l *lab, _ string, with bool) {
 func brokerLacksRights(l *lab) {
 	moved := small("denied", 2)
 	l.ready(moved)
-	_, err := l.Admin().CreateACLs(l.ctx, kadm.NewACLs().Clusters().Allow("User:CN=limited").AllowHosts("*").Operations(kadm.OpClusterAction).ResourcePatternType(kadm.ACLPatternLiteral))
-	l.must(err)
+	_, err := l.Admin().CreateACLs(l.Ctx, kadm.NewACLs().Clusters().Allow("User:CN=limited").AllowHosts("*").Operations(kadm.OpClusterAction).ResourcePatternType(kadm.ACLPatternLiteral))
+	l.Must(err)
 	key, err := l.WriteKey("limited", l.node, time.Hour)
-	l.must(err)
-	_, err = l.Admin().AlterBrokerConfigs(l.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: rebuildlab.KeyStore}}, l.node)
-	l.must(err)
-	l.restart(l.node, func(n *kafka.Node) { l.must(n.SetProperty(rebuildlab.KeyStore, key)) })
+	l.Must(err)
+	_, err = l.Admin().AlterBrokerConfigs(l.Ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: rebuildlab.KeyStore}}, l.node)
+	l.Must(err)
+	l.restart(l.node, func(n *kafka.Node) { l.Must(n.SetProperty(rebuildlab.KeyStore, key)) })
 	p := l.stepIn("--tls-ca", l.File("ca.pem"), "--tls-cert", l.File("kafka-1.pem"))
 	l.limit(slow) // so that tiergate sees the replicas out of sync
 	l.move(moved)
@@ -242,9 +242,9 @@ func brokerLacksRights(l *lab) {
 
 // reasons checks why the partitions of a topic did not skip.
 func (l *lab) reasons(r rebuildlab.Result, t rebuildlab.Topic, want string) {
-	l.t.Helper()
+	l.T.Helper()
 	found := slices.DeleteFunc(slices.Clone(r.NotSkipped), func(p rebuildlab.Partition) bool { return p.Topic != t.Name || p.Reason != want })
 	if len(found) != t.Partitions {
-		l.t.Errorf("want the reason %q for all of %s in %+v", want, t.Name, r.NotSkipped)
+		l.T.Errorf("want the reason %q for all of %s in %+v", want, t.Name, r.NotSkipped)
 	}
 }

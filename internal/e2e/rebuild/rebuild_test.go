@@ -36,7 +36,7 @@ func TestRebuild(t *testing.T) {
 }
 
 func TestVersionsAndProtocols(t *testing.T) {
-	onlyWithAll(t)
+	stand.NeedAll(t)
 	for _, o := range []rebuildlab.Options{
 		{Version: kafka.Kafka39, Security: rebuildlab.SASLSSL},
 		{Version: kafka.Kafka41, IPv6: true},
@@ -59,9 +59,9 @@ func TestVersionsAndProtocols(t *testing.T) {
 
 // refuses checks that a command changes nothing, and says why.
 func (l *lab) refuses(want string, p *cluster.Command, err error) {
-	l.t.Helper()
+	l.T.Helper()
 	if l.ends(l.started(p, err), 1); !strings.Contains(p.Output(), want) {
-		l.t.Errorf("want %q in the output", want)
+		l.T.Errorf("want %q in the output", want)
 	}
 }
 
@@ -77,13 +77,13 @@ func missing(l *lab) {
 	l.refuses("is in another network namespace", p, err)
 	p, err = l.Tiergate(l.node, "rebuild", "--node-id", "3", "--log-dir", l.Node(l.node).DataDir(), "-b", l.Node(1).Address())
 	l.refuses("is not the inter-broker listener REPLICATION", p, err)
-	p, err = l.Rebuild(l.node, "--log-dir", l.t.TempDir())
+	p, err = l.Rebuild(l.node, "--log-dir", l.T.TempDir())
 	l.refuses("no process here has locked", p, err)
 }
 
 func rights(l *lab) {
-	password := l.t.TempDir() + "/password"
-	l.must(os.WriteFile(password, []byte("of the lab"), 0o600))
+	password := l.T.TempDir() + "/password"
+	l.Must(os.WriteFile(password, []byte("of the lab"), 0o600))
 	p, err := l.Rebuild(l.node, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", password)
 	l.refuses("lacks DESCRIBE_CONFIGS on the cluster", p, err)
 }
@@ -96,7 +96,7 @@ func wiped(l *lab) {
 	copied[0].Partitions, copied[1].Partitions = 1, 1
 	every := slices.Concat(skipping, copied)
 	stop := l.fill(every...)
-	l.must(l.WipeDisk(l.ctx, l.node, rebuildlab.Names(every...)...))
+	l.Must(l.WipeDisk(l.Ctx, l.node, rebuildlab.Names(every...)...))
 	pending := l.pending(skipping...)
 	flags := []string{"--json", "-b", l.ReplicationAddress(1), "--exclude-topic", "copied-r*"}
 	want := map[string]string{"wiped-local": "", "wiped-remote": "", "copied-local": "unclean_election", "copied-remote": "not_chosen", "__remote_log_metadata": "not_tiered"}
@@ -109,27 +109,27 @@ func wiped(l *lab) {
 		var p rebuildlab.Partition
 		if json.Unmarshal([]byte(line), &p) == nil {
 			if lines++; p.Reason != want[p.Topic] {
-				l.t.Errorf("the plan has %s, want the reason %q", line, want[p.Topic])
+				l.T.Errorf("the plan has %s, want the reason %q", line, want[p.Topic])
 			}
 		}
 	}
 	if lines != 9 {
-		l.t.Errorf("the plan has %d partitions, want 9", lines)
+		l.T.Errorf("the plan has %d partitions, want 9", lines)
 	}
 
 	p := l.rebuild(flags...)
-	l.must(p.Await(l.ctx, `"broker_runs":false`))
-	l.must(l.Node(l.node).Start(l.ctx))
+	l.Must(p.Await(l.Ctx, `"broker_runs":false`))
+	l.Must(l.Node(l.node).Start(l.Ctx))
 	l.ends(p, 0)
 	r := l.result(p)
 	l.skipped(r, pending)
 	for _, c := range r.NotSkipped {
 		if c.Reason != want[c.Topic] {
-			l.t.Errorf("%+v, want the reason %q", c, want[c.Topic])
+			l.T.Errorf("%+v, want the reason %q", c, want[c.Topic])
 		}
 	}
 	if log, err := l.LocalLog(l.node, "copied-local", 0); err != nil || log.Start != 0 || len(r.NotSkipped) != 3 || r.End != "complete" {
-		l.t.Errorf("copied-local-0 begins at %d (%v), want 0, and three partitions that did not skip in %+v", log.Start, err, r)
+		l.T.Errorf("copied-local-0 begins at %d (%v), want 0, and three partitions that did not skip in %+v", log.Start, err, r)
 	}
 	l.finish(stop, every...)
 }
@@ -146,28 +146,28 @@ func reassignment(l *lab) {
 	} else {
 		p = l.fromContainer("--json", "--keep-waiting")
 	}
-	l.must(p.Await(l.ctx, "Redirecting"))
+	l.Must(p.Await(l.Ctx, "Redirecting"))
 
 	if len(l.Flags) > 0 {
 		// This process has the broker's user, and must get the leader's certificate, not one of the issuer.
-		conn, err := l.Host(l.node).Dial(l.ctx, "tcp", l.ReplicationAddress(1))
-		l.must(err)
+		conn, err := l.Host(l.node).Dial(l.Ctx, "tcp", l.ReplicationAddress(1))
+		l.Must(err)
 		other := tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
-		l.must(other.HandshakeContext(l.ctx))
+		l.Must(other.HandshakeContext(l.Ctx))
 		if name := other.ConnectionState().PeerCertificates[0].Subject.CommonName; name != "kafka-1" {
-			l.t.Errorf("another process has reached %q, want kafka-1", name)
+			l.T.Errorf("another process has reached %q, want kafka-1", name)
 		}
 		other.Close()
 	}
 	second := l.rebuild()
-	if code, err := second.Wait(l.ctx); err != nil || code != 1 || !strings.Contains(second.Output(), "another tiergate rebuild runs") {
-		l.t.Errorf("a second run: exit code %d (%v)", code, err)
+	if code, err := second.Wait(l.Ctx); err != nil || code != 1 || !strings.Contains(second.Output(), "another tiergate rebuild runs") {
+		l.T.Errorf("a second run: exit code %d (%v)", code, err)
 	}
 
-	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(moved...)...))
-	l.must(p.Await(l.ctx, `"replicas":7,"in_sync":7`))
+	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(moved...)...))
+	l.Must(p.Await(l.Ctx, `"replicas":7,"in_sync":7`))
 	if !p.Running() {
-		l.t.Fatal("it has ended despite --keep-waiting")
+		l.T.Fatal("it has ended despite --keep-waiting")
 	}
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 0)
@@ -190,23 +190,23 @@ func newBroker(l *lab) {
 	metadata := rebuildlab.Topic{Name: "__remote_log_metadata", Partitions: 1, Replicas: []int32{1, 2}}
 	moved := topics("new", 1, 2)
 	stop := l.fill(moved...)
-	l.must(l.Reassign(l.ctx, nil, metadata))
-	l.must(l.WipeDisk(l.ctx, l.node, metadata.Name))
+	l.Must(l.Reassign(l.Ctx, nil, metadata))
+	l.Must(l.WipeDisk(l.Ctx, l.node, metadata.Name))
 	p := l.rebuild("-b", l.ReplicationAddress(1))
-	l.must(l.Node(l.node).Start(l.ctx))
-	l.must(p.Await(l.ctx, "waiting for a reassignment"))
+	l.Must(l.Node(l.node).Start(l.Ctx))
+	l.Must(p.Await(l.Ctx, "waiting for a reassignment"))
 
-	l.must(l.Node(2).Stop(l.ctx))
-	l.must(l.Node(2).MoveListener(replication.Listener))
-	l.must(l.Node(2).Start(l.ctx))
-	l.must(l.ElectPreferred(l.ctx, moved...))
+	l.Must(l.Node(2).Stop(l.Ctx))
+	l.Must(l.Node(2).MoveListener(replication.Listener))
+	l.Must(l.Node(2).Start(l.Ctx))
+	l.Must(l.ElectPreferred(l.Ctx, moved...))
 	_, port, _ := net.SplitHostPort(l.ReplicationAddress(2))
-	l.await("a redirect of the new port", func() bool { return strings.Contains(l.rules(), " . "+port) })
-	l.must(l.AwaitISR(l.ctx, 2, rebuildlab.Names(moved...)...))
+	l.awaitTrue("a redirect of the new port", func() bool { return strings.Contains(l.rules(), " . "+port) })
+	l.Must(l.AwaitISR(l.Ctx, 2, rebuildlab.Names(moved...)...))
 	l.pending(moved...)
-	l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 	if l.ends(p, 0); !strings.Contains(p.Output(), "6 partitions skipped") {
-		l.t.Error("want 6 partitions that have skipped")
+		l.T.Error("want 6 partitions that have skipped")
 	}
 	l.finish(stop, moved...)
 }
@@ -215,20 +215,20 @@ func newBroker(l *lab) {
 func unreadable(l *lab) {
 	local := topics("unreadable", 1, 2)[0]
 	stop := l.fill(local)
-	l.must(l.DisconnectRemote(l.node))
+	l.Must(l.DisconnectRemote(l.node))
 	l.add(local)
 	p := l.rebuild("--json")
-	l.must(p.Await(l.ctx, "could not read the leader epochs"))
+	l.Must(p.Await(l.Ctx, "could not read the leader epochs"))
 	l.limit(0)
 	l.ends(p, 0)
 	if r := l.result(p); len(r.Skipped) > 0 || len(r.NotSkipped) != 3 {
-		l.t.Errorf("want three partitions that did not skip in %+v", r)
+		l.T.Errorf("want three partitions that did not skip in %+v", r)
 	}
 	for partition := range int32(local.Partitions) {
 		if log, err := l.LocalLog(l.node, local.Name, partition); err != nil || log.Start != 0 {
-			l.t.Errorf("partition %d begins at %d (%v), want 0", partition, log.Start, err)
+			l.T.Errorf("partition %d begins at %d (%v), want 0", partition, log.Start, err)
 		}
 	}
-	l.must(l.ConnectRemote(l.node))
+	l.Must(l.ConnectRemote(l.node))
 	l.finish(stop, local)
 }

@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/machine"
 )
 
 // TestThousandPartitions moves them to a broker twice, at 50 MiB/s: without tiergate, and with it.
 func TestThousandPartitions(t *testing.T) {
-	onlyWithAll(t)
+	stand.NeedAll(t)
 	l := launch(t, rebuildlab.Options{Version: kafka.Kafka41, HeapMiB: 1024, Properties: map[string]string{
 		"remote.log.manager.task.interval.ms": "5000", "log.retention.check.interval.ms": "5000",
 	}})
@@ -29,25 +30,25 @@ func TestThousandPartitions(t *testing.T) {
 	l.limit(50 * mib)
 	move := func() time.Duration {
 		began := time.Now()
-		l.must(l.Reassign(l.ctx, []int32{l.node}, many))
-		l.must(l.AwaitISR(l.ctx, l.node, many.Name))
+		l.Must(l.Reassign(l.Ctx, []int32{l.node}, many))
+		l.Must(l.AwaitISR(l.Ctx, l.node, many.Name))
 		return time.Since(began).Round(100 * time.Millisecond)
 	}
 	without := move()
-	l.must(l.Reassign(l.ctx, nil, many))
-	l.must(l.AwaitOutOfISR(l.ctx, l.node, many.Name))
-	l.await("the broker to delete its replicas", func() bool {
+	l.Must(l.Reassign(l.Ctx, nil, many))
+	l.Must(l.AwaitOutOfISR(l.Ctx, l.node, many.Name))
+	l.awaitTrue("the broker to delete its replicas", func() bool {
 		entries, err := os.ReadDir(l.Node(l.node).DataDir())
 		return err == nil && len(entries) < 50
 	})
 
 	before := l.Logged("Shrinking ISR")
 	p := l.rebuild("--json", "--keep-waiting")
-	l.must(p.Await(l.ctx, "Redirecting"))
+	l.Must(p.Await(l.Ctx, "Redirecting"))
 	with := move()
-	l.must(p.Await(l.ctx, `"replicas":1007,"in_sync":1007`))
+	l.Must(p.Await(l.Ctx, `"replicas":1007,"in_sync":1007`))
 	usage, err := machine.Of(p.PID())
-	l.must(err)
+	l.Must(err)
 	p.Signal(syscall.SIGINT)
 	l.ends(p, 0)
 	l.skipped(l.result(p), pending)

@@ -49,23 +49,23 @@ func TestStorage(t *testing.T) {
 
 // storage gives the broker's downloads a fault, until the test ends.
 func (l *lab) storage(f replication.Fault) {
-	l.t.Helper()
-	l.must(l.Storage.Set(l.node, f))
-	l.t.Cleanup(func() { l.Storage.Set(l.node, replication.Fault{}) })
+	l.T.Helper()
+	l.Must(l.Storage.Set(l.node, f))
+	l.T.Cleanup(func() { l.Storage.Set(l.node, replication.Fault{}) })
 }
 
 func (l *lab) downloads() int {
-	l.t.Helper()
+	l.T.Helper()
 	all, err := l.Storage.Downloads(l.node)
-	l.must(err)
+	l.Must(err)
 	return len(all)
 }
 
 // remove takes the topics from the rebuilt node, so that they can be moved there again.
 func (l *lab) remove(topics ...rebuildlab.Topic) {
-	l.t.Helper()
-	l.must(l.Reassign(l.ctx, nil, topics...))
-	l.await("the broker to delete its replicas", func() bool {
+	l.T.Helper()
+	l.Must(l.Reassign(l.Ctx, nil, topics...))
+	l.awaitTrue("the broker to delete its replicas", func() bool {
 		return !slices.ContainsFunc(topics, func(t rebuildlab.Topic) bool {
 			for p := range int32(t.Partitions) {
 				if _, err := l.LocalLog(l.node, t.Name, p); err == nil {
@@ -98,20 +98,20 @@ func interrupted(l *lab, many rebuildlab.Topic) {
 	l.storage(replication.Fault{Delay: 400 * time.Millisecond})
 	p, before, logged := l.stepIn(), l.downloads(), l.logLength()
 	stop := l.unharmed()
-	l.must(l.Reassign(l.ctx, []int32{l.node}, many))
-	l.await("some skips", func() bool { return l.downloads() > before+12 })
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, many))
+	l.awaitTrue("some skips", func() bool { return l.downloads() > before+12 })
 	r := l.stepOut(p, 0, 3)
 	stopped := l.awaitSyncOrFailure(logged, []rebuildlab.Topic{many})
-	if l.t.Logf("%d skipped, %d in doubt, %d stopped", len(r.Skipped), len(r.InDoubt), len(stopped)); len(stopped) > 0 {
-		l.t.Errorf("the broker has stopped fetching %v", stopped)
+	if l.T.Logf("%d skipped, %d in doubt, %d stopped", len(r.Skipped), len(r.InDoubt), len(stopped)); len(stopped) > 0 {
+		l.T.Errorf("the broker has stopped fetching %v", stopped)
 	}
 	stop()
 }
 
 func (l *lab) logLength() int {
-	l.t.Helper()
+	l.T.Helper()
 	info, err := os.Stat(l.Node(l.node).LogPath())
-	l.must(err)
+	l.Must(err)
 	return int(info.Size())
 }
 
@@ -130,12 +130,12 @@ func silentStorage(l *lab, name string, with bool) {
 	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
 	p, before := l.stepIn(), l.downloads()
 	stop := l.unharmed()
-	l.must(l.Reassign(l.ctx, []int32{l.node}, moved))
-	l.must(p.Await(l.ctx, " has skipped"))
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved))
+	l.Must(p.Await(l.Ctx, " has skipped"))
 	l.storage(silent)
-	l.must(l.AwaitISR(l.ctx, l.node, name))
+	l.Must(l.AwaitISR(l.Ctx, l.node, name))
 	stop()
-	l.t.Logf("%d downloads", l.downloads()-before)
+	l.T.Logf("%d downloads", l.downloads()-before)
 	l.storage(replication.Fault{})
 	<-time.After(silent.Delay) // A download that began during the fault would make tiergate's last read fail, and rightly so.
 	l.skips(l.stepOut(p, 0), 1)
@@ -144,12 +144,12 @@ func silentStorage(l *lab, name string, with bool) {
 
 // kinds returns ready topics whose leader's local log begins at 0, at a log start above that, and above the log start.
 func (l *lab) kinds(name string) []rebuildlab.Topic {
-	l.t.Helper()
+	l.T.Helper()
 	all := []rebuildlab.Topic{small(name+"-from-zero", 1), small(name+"-trimmed", 1), small(name+"-remote", 1)}
 	all[1].Bytes, all[1].Replicas = 3*mib+mib/8, []int32{2, 1}
 	all[2].Bytes, all[2].LocalBytes = 5*mib+mib/8, 3*mib
 	l.ready(all...)
-	l.must(l.Trim(l.ctx, all[1], 40))
+	l.Must(l.Trim(l.Ctx, all[1], 40))
 	return all
 }
 
@@ -162,10 +162,10 @@ func killsAndFreezes(l *lab) {
 	for i := range *kills {
 		signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP}[i%2]
 		p, nth, logged := l.stepIn(), l.downloads()+1+i/2%6, l.logLength()
-		l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+		l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 		for deadline := time.Now().Add(time.Minute); l.downloads() < nth; <-time.After(time.Millisecond) {
 			if time.Now().After(deadline) {
-				l.t.Fatal("not all replicas skip")
+				l.T.Fatal("not all replicas skip")
 			}
 		}
 		<-time.After(rand.N(delay + 30*time.Millisecond))
@@ -174,10 +174,10 @@ func killsAndFreezes(l *lab) {
 		p.Kill()
 		for _, s := range stopped {
 			if counts[fmt.Sprint(signal, " ", s.Topic)]++; s.Topic != moved[0].Name {
-				l.t.Errorf("%s: the broker has stopped fetching %s", signal, s.Topic)
+				l.T.Errorf("%s: the broker has stopped fetching %s", signal, s.Topic)
 			}
 		}
-		l.t.Logf("%d signals; stopped replicas: %v", i+1, counts)
+		l.T.Logf("%d signals; stopped replicas: %v", i+1, counts)
 		l.intact()
 		l.remove(moved...)
 	}
@@ -187,11 +187,11 @@ func killsAndFreezes(l *lab) {
 
 // intact checks that no replica is damaged.
 func (l *lab) intact() {
-	l.t.Helper()
+	l.T.Helper()
 	p, err := l.Tiergate(l.node, "replicas", "-b", l.Node(1).Address(), "--json")
-	l.must(err)
-	if _, err := p.Wait(l.ctx); err != nil || !strings.Contains(p.Output(), `"intact"`) || strings.Contains(p.Output(), `"state":"damaged"`) {
-		l.t.Errorf("tiergate replicas (%v):\n%s", err, p.Output())
+	l.Must(err)
+	if _, err := p.Wait(l.Ctx); err != nil || !strings.Contains(p.Output(), `"intact"`) || strings.Contains(p.Output(), `"state":"damaged"`) {
+		l.T.Errorf("tiergate replicas (%v):\n%s", err, p.Output())
 	}
 }
 
@@ -215,9 +215,9 @@ func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 		l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true})
 	})
 	leader, fetchers := int32(1+random.IntN(2)), strconv.Itoa(1+int(seed%2))
-	maybe("election", func(l *lab, _ *cluster.Command) { l.must(l.Elect(l.ctx, leader, rebuildlab.Names(moved...)...)) })
+	maybe("election", func(l *lab, _ *cluster.Command) { l.Must(l.Elect(l.Ctx, leader, rebuildlab.Names(moved...)...)) })
 	maybe(fetchers+" fetchers", func(l *lab, _ *cluster.Command) {
-		l.must(l.Configure(l.ctx, l.node, "num.replica.fetchers", fetchers))
+		l.Must(l.Configure(l.Ctx, l.node, "num.replica.fetchers", fetchers))
 	})
 	maybe("firewall", func(l *lab, _ *cluster.Command) { l.closeFirewall() })
 	maybe("resets", func(l *lab, _ *cluster.Command) { l.resetConnections(leader) })
@@ -236,22 +236,22 @@ func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 func randomHistories(l *lab) {
 	tiered := l.kinds("history")
 	plain := rebuildlab.Topic{Name: "history-plain", Partitions: 1, Replicas: []int32{1, 2}, Configs: map[string]string{"remote.storage.enable": "false"}}
-	l.must(l.Fill(l.ctx, plain))
-	stop, moved := l.Produce(l.ctx, plain), append(slices.Clone(tiered), plain)
-	l.t.Cleanup(func() { stop() })
+	l.Must(l.Fill(l.Ctx, plain))
+	stop, moved := l.Produce(l.Ctx, plain), append(slices.Clone(tiered), plain)
+	l.T.Cleanup(func() { stop() })
 	for s := *seed; s < *seed+uint64(*histories); s++ {
 		l.compare(fmt.Sprint("seed ", s), func(l *lab, _ string, with bool) {
 			history(l, draw(s, moved), moved, with)
 			if log, err := l.LocalLog(l.node, plain.Name, 0); err != nil || log.Start != 0 {
-				l.t.Errorf("the plain topic begins at %d (%v), want 0", log.Start, err)
+				l.T.Errorf("the plain topic begins at %d (%v), want 0", log.Start, err)
 			}
 			l.intact()
-			l.must(l.Reassign(l.ctx, nil, plain))
+			l.Must(l.Reassign(l.Ctx, nil, plain))
 			l.remove(tiered...)
 		})
 	}
 	l.move(moved...)
-	l.finish(func() { l.must(stop()) }, moved...)
+	l.finish(func() { l.Must(stop()) }, moved...)
 }
 
 func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
@@ -261,11 +261,11 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 	}
 	l.storage(replication.Fault{Delay: 200 * time.Millisecond})
 	stop, logged := l.unharmed(), l.logLength()
-	l.must(l.Reassign(l.ctx, []int32{l.node}, moved...))
+	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 	began, mayStop := time.Now(), false
 	for _, e := range events {
 		<-time.After(time.Until(began.Add(e.after)))
-		l.t.Log(e.after, e.name)
+		l.T.Log(e.after, e.name)
 		e.do(l, p)
 		mayStop = mayStop || slices.Contains([]string{syscall.SIGKILL.String(), syscall.SIGSTOP.String(), "firewall"}, e.name)
 	}
@@ -273,17 +273,17 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 	l.storage(replication.Fault{})
 	stopped := l.awaitSyncOrFailure(logged, moved)
 	if len(stopped) > 0 {
-		if l.t.Logf("the broker has stopped fetching %v", stopped); !with || !mayStop {
-			l.t.Fail()
+		if l.T.Logf("the broker has stopped fetching %v", stopped); !with || !mayStop {
+			l.T.Fail()
 		}
 	}
 	if stop(); with {
 		p.Signal(syscall.SIGINT)
 		p.Signal(syscall.SIGCONT)
-		code, err := p.Wait(l.ctx)
-		l.must(err)
-		if l.t.Logf("exit code %d", code); code == 0 && len(stopped) > 0 {
-			l.t.Error("that is a false all-clear")
+		code, err := p.Wait(l.Ctx)
+		l.Must(err)
+		if l.T.Logf("exit code %d", code); code == 0 && len(stopped) > 0 {
+			l.T.Error("that is a false all-clear")
 		}
 	}
 }

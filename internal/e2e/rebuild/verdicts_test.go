@@ -30,9 +30,9 @@ func TestVerdicts(t *testing.T) {
 
 // doubts checks the number of replicas in doubt, and their state.
 func (l *lab) doubts(r rebuildlab.Result, least int, state string) {
-	l.t.Helper()
+	l.T.Helper()
 	if len(r.InDoubt) < least || slices.ContainsFunc(r.InDoubt, func(p rebuildlab.Partition) bool { return p.State != state }) {
-		l.t.Errorf("want at least %d replicas in doubt, all %s, in %+v", least, state, r.InDoubt)
+		l.T.Errorf("want at least %d replicas in doubt, all %s, in %+v", least, state, r.InDoubt)
 	}
 }
 
@@ -40,30 +40,30 @@ func (l *lab) doubts(r rebuildlab.Result, least int, state string) {
 func unreadableRecords(l *lab) {
 	moved := small("indexes", 4)
 	l.ready(moved)
-	l.must(l.HideSegments(l.node))
+	l.Must(l.HideSegments(l.node))
 	p := l.stepIn()
 	l.move(moved)
 	r := l.stepOut(p, 2)
 	if l.doubts(r, 1, "unreadable"); len(r.Skipped) != 1 {
-		l.t.Errorf("want one skip in %+v", r)
+		l.T.Errorf("want one skip in %+v", r)
 	}
-	l.must(l.ConnectRemote(l.node))
+	l.Must(l.ConnectRemote(l.node))
 	l.finish(func() {}, moved)
 }
 
 func twoNewReplicas(l *lab) {
 	moved := rebuildlab.Topic{Name: "two", Partitions: 1, Replicas: []int32{1}, Bytes: 30*mib + mib/4, Configs: map[string]string{"min.insync.replicas": "1"}}
 	l.ready(moved)
-	l.must(l.Host(2).Limit(slow))
+	l.Must(l.Host(2).Limit(slow))
 	l.limit(2 * slow)
-	l.must(l.Reassign(l.ctx, []int32{2, l.node}, moved))
-	l.await("records at node 2", func() bool { log, _ := l.LocalLog(2, moved.Name, 0); return log.Bytes > 0 })
+	l.Must(l.Reassign(l.Ctx, []int32{2, l.node}, moved))
+	l.awaitTrue("records at node 2", func() bool { log, _ := l.LocalLog(2, moved.Name, 0); return log.Bytes > 0 })
 	p := l.rebuild("--verbose")
-	l.must(p.Await(l.ctx, "lagging_replica"))
+	l.Must(p.Await(l.Ctx, "lagging_replica"))
 	l.limit(0)
 	l.ends(p, 0)
 	l.says(p, "start tiergate on each broker before the reassignment", "use --keep-waiting")
-	l.must(l.Host(2).Limit(0))
+	l.Must(l.Host(2).Limit(0))
 	l.drop(moved)
 }
 
@@ -71,8 +71,8 @@ func twoNewReplicas(l *lab) {
 func otherLogFolders(l *lab) {
 	var p *cluster.Command
 	l.restart(l.node, func(*kafka.Node) {
-		p = l.rebuild("-b", l.ReplicationAddress(1), "--log-dir", l.t.TempDir())
-		l.must(p.Await(l.ctx, "waiting for the broker to start"))
+		p = l.rebuild("-b", l.ReplicationAddress(1), "--log-dir", l.T.TempDir())
+		l.Must(p.Await(l.Ctx, "waiting for the broker to start"))
 	})
 	l.ends(p, 1)
 	l.says(p, "no process here has locked")
@@ -85,7 +85,7 @@ func wholeAnyway(l *lab) {
 	var p *cluster.Command
 	l.restart(l.node, func(*kafka.Node) {
 		p = l.rebuild("--json", "-b", l.ReplicationAddress(1))
-		l.must(p.Await(l.ctx, `"broker_runs":false`))
+		l.Must(p.Await(l.Ctx, `"broker_runs":false`))
 	})
 	l.ends(p, 0)
 	l.reasons(l.result(p), whole, "in_sync")
@@ -96,32 +96,32 @@ func onlyReplica(l *lab) {
 	only := small("only", 1)
 	only.Replicas, only.Configs = []int32{l.node}, map[string]string{"min.insync.replicas": "1"}
 	l.ready(only)
-	l.must(l.WipeDisk(l.ctx, l.node, rebuildlab.Names(bystanders...)...))
+	l.Must(l.WipeDisk(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))
 	plan := l.rebuild("--dry-run", "-b", l.ReplicationAddress(1))
 	l.ends(plan, 2)
 	l.says(plan, "only-0", "tiergate prepare --restore")
 	p := l.rebuild("--json", "-b", l.ReplicationAddress(1))
-	l.must(p.Await(l.ctx, "tiergate prepare --restore"))
-	l.must(l.Node(l.node).Start(l.ctx))
+	l.Must(p.Await(l.Ctx, "tiergate prepare --restore"))
+	l.Must(l.Node(l.node).Start(l.Ctx))
 	l.ends(p, 2)
 	l.doubts(l.result(p), 1, "lost")
 	l.drop(only)
 }
 
 func failedLogFolder(l *lab) {
-	second := filepath.Join(l.t.TempDir(), "second")
+	second := filepath.Join(l.T.TempDir(), "second")
 	l.restart(l.node, func(n *kafka.Node) {
-		l.must(n.SetProperty("log.dirs", n.DataDir()+","+second))
-		l.must(n.Wipe(l.ctx))
+		l.Must(n.SetProperty("log.dirs", n.DataDir()+","+second))
+		l.Must(n.Wipe(l.Ctx))
 	})
 	spread := small("spread", 2)
 	spread.Replicas = []int32{1, 2, 3}
 	l.ready(spread)
-	l.must(l.AwaitISR(l.ctx, l.node, rebuildlab.Names(bystanders...)...))
-	l.must(os.Rename(second, second+".failed"))
-	l.must(os.WriteFile(second, nil, 0o600))
-	l.await("offline replicas", func() bool {
-		described, err := l.Admin().Metadata(l.ctx)
+	l.Must(l.AwaitISR(l.Ctx, l.node, rebuildlab.Names(bystanders...)...))
+	l.Must(os.Rename(second, second+".failed"))
+	l.Must(os.WriteFile(second, nil, 0o600))
+	l.awaitTrue("offline replicas", func() bool {
+		described, err := l.Admin().Metadata(l.Ctx)
 		offline := false
 		described.Topics.EachPartition(func(p kadm.PartitionDetail) { offline = offline || len(p.OfflineReplicas) > 0 })
 		return err == nil && offline

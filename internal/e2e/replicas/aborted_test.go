@@ -23,20 +23,20 @@ func TestAbortedTransaction(t *testing.T) {
 	c.run("Kafka's own KIP-1023 delivers aborted records", func(c *lab) {
 		p := rebuildAcrossAbort(c, "native")
 		if got := c.segments(2, p)[0]; got != 2803 {
-			c.t.Errorf("the follower's log starts at %d, want 2803", got)
+			c.T.Errorf("the follower's log starts at %d, want 2803", got)
 		}
 		if got := c.decisions(1, p.topic); len(got) != 0 {
-			c.t.Errorf("decisions %v, want none with replica_bootstrap: off", got)
+			c.T.Errorf("decisions %v, want none with replica_bootstrap: off", got)
 		}
 		c.elect([]*partition{p}, 2)
 		got, err := c.read(p, readCommitted)
-		c.must(err)
+		c.Must(err)
 		if len(got) != 3003 || !slices.Equal(got, p.want(readUncommitted)) {
-			c.t.Errorf("read_committed delivers %d records, want 3003 with the aborted ones: has Kafka fixed this?", len(got))
+			c.T.Errorf("read_committed delivers %d records, want 3003 with the aborted ones: has Kafka fixed this?", len(got))
 		}
 	})
 	c.run("tiergate keeps them hidden", func(c *lab) {
-		c.must(c.SetMode(c.ctx, replication.Always))
+		c.Must(c.SetMode(c.Ctx, replication.Always))
 		p := rebuildAcrossAbort(c, "guarded")
 		c.wantDecision(p, 2, "aborted_transaction", 1200)
 		c.elect([]*partition{p}, 2)
@@ -44,7 +44,7 @@ func TestAbortedTransaction(t *testing.T) {
 	})
 	for _, mode := range []replication.Mode{replication.Always, replication.Off} {
 		c.run("no remote segment before the local start/"+string(mode), func(c *lab) {
-			c.must(c.SetMode(c.ctx, mode))
+			c.Must(c.SetMode(c.Ctx, mode))
 			c.mode = mode
 			whollyLocalAboveZero(c)
 		})
@@ -57,14 +57,14 @@ func whollyLocalAboveZero(c *lab) {
 	p := c.createTopic("local-"+string(c.mode), 1, smallSegment, 1)[0]
 	c.fill(p, 9, smallBatch, smallRecord)
 	w, err := c.transactionalProducer(p)
-	c.must(err)
-	c.must(w.write(3, 10))
+	c.Must(err)
+	c.Must(w.write(3, 10))
 	c.fill(p, 1, smallBatch, smallRecord)
-	c.must(w.abort())
+	c.Must(w.abort())
 	pending := c.awaitUploads(p)
 	p.start = 30
-	c.must(c.DeleteRecords(c.ctx, p.topic, p.start))
-	c.await("the first remote segment to be deleted", func(context.Context) error {
+	c.Must(c.DeleteRecords(c.Ctx, p.topic, p.start))
+	c.Await("the first remote segment to be deleted", func(context.Context) error {
 		if first := c.remoteSegments(p)[0]; first != p.start {
 			return fmt.Errorf("it begins at %d", first)
 		}
@@ -90,12 +90,12 @@ func rebuildAcrossAbort(c *lab, topic string) *partition {
 	c.deleteLocally(all, 1, 2)
 	c.fill(p, 16, batch, size)
 	w, err := c.transactionalProducer(p)
-	c.must(err)
-	c.must(w.write(3, 10))
+	c.Must(err)
+	c.Must(w.write(3, 10))
 	c.fill(p, 2, batch, size)
-	c.must(w.abort())
+	c.Must(w.abort())
 	if pending, committed := c.awaitUploads(p), len(p.want(readCommitted)); pending != 2803 || committed != 3000 {
-		c.t.Fatalf("uploaded up to %d, with %d committed records: want 2803 and 3000", pending, committed)
+		c.T.Fatalf("uploaded up to %d, with %d committed records: want 2803 and 3000", pending, committed)
 	}
 	c.wantRecords(p)
 	c.rebuild(2, all)

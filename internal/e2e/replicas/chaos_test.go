@@ -19,15 +19,14 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // TestHistoriesWithFaults runs 210 histories. Those of one round share the faults of the brokers, in a random
 // order; each has its own records, transactions, leaders and reassignments.
 func TestHistoriesWithFaults(t *testing.T) {
-	if !*allFlag {
-		t.Skip("runs with -all: make replica-faults. TestFaults has a sample")
-	}
+	stand.NeedAll(t)
 	f := launchFaulty(t, kafka.Kafka41, replication.Always, nil)
 	for round := range 2 {
 		f.run(fmt.Sprint(round), func(f *faulty) { historiesWithFaults(f, fmt.Sprint("faults-", round), 105, len(faults)) })
@@ -77,7 +76,7 @@ var faults = []struct {
 			gate := c.Gate(2 + c.random.Int32N(3))
 			gate.Kill()
 			c.electSome()
-			c.must(gate.Start(c.ctx))
+			c.Must(gate.Start(c.Ctx))
 		}
 	}},
 	{"a consumer quota", func(c *chaos, id int32) {
@@ -96,7 +95,7 @@ var faults = []struct {
 // historiesWithFaults writes random histories with some of the faults, each at most once.
 func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
-	f.t.Logf("-seed %d", seed)
+	f.T.Logf("-seed %d", seed)
 	c := &chaos{faulty: f, random: rand.New(rand.NewPCG(seed, 0)), all: f.createTopic(topic, partitions, smallSegment, 2, 3, 4)}
 	c.replicas, c.remote, c.starts = make([][]int32, partitions), make([][]int64, partitions), make([][]int64, partitions)
 	for _, p := range c.all {
@@ -110,7 +109,7 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 
 	for _, i := range c.random.Perm(len(faults))[:n] {
 		id := 2 + c.random.Int32N(3)
-		f.t.Logf("%s: broker %d", faults[i].name, id)
+		f.T.Logf("%s: broker %d", faults[i].name, id)
 		c.electSome()
 		c.observe()
 		c.write(3)
@@ -130,7 +129,7 @@ func (c *chaos) write(least int) {
 
 // state returns the partitions as the steady broker sees them.
 func (c *chaos) state() (all []kmsg.MetadataResponseTopicPartition) {
-	c.await("the metadata", func(ctx context.Context) error {
+	c.Await("the metadata", func(ctx context.Context) error {
 		topic, err := kafka.TopicMetadata(ctx, c.client.Broker(steady), c.all[0].topic)
 		all = topic.Partitions
 		return err
@@ -141,17 +140,17 @@ func (c *chaos) state() (all []kmsg.MetadataResponseTopicPartition) {
 
 // observe waits until every replica is in sync, and notes leaders, replicas, remote segments and local starts.
 func (c *chaos) observe() {
-	c.t.Helper()
+	c.T.Helper()
 	c.sync()
 	c.awaitAllInSync()
 	for i, got := range c.state() {
 		p := c.all[i]
 		p.leader, c.replicas[i] = got.Leader, got.Replicas
 		c.wantRemote(p, c.remote[i])
-		c.must(c.reaches(p.leader, p, codec.LatestTimestamp, p.end))
+		c.Must(c.reaches(p.leader, p, codec.LatestTimestamp, p.end))
 		// An upload that has not finished may be deleted.
-		uploaded, err := c.offset(c.ctx, p.leader, p, codec.LatestTieredTimestamp)
-		c.must(err)
+		uploaded, err := c.offset(c.Ctx, p.leader, p, codec.LatestTieredTimestamp)
+		c.Must(err)
 		c.remote[i] = slices.DeleteFunc(c.remoteSegments(p), func(base int64) bool { return base > uploaded && !slices.Contains(c.remote[i], base) })
 		for _, id := range got.Replicas {
 			c.starts[i] = append(c.starts[i], c.segments(id, p)[0])
@@ -173,7 +172,7 @@ func (c *chaos) assign(change func(i int) []int32) (changed kadm.TopicsSet) {
 		}
 	}
 	if len(req) > 0 {
-		c.await("the reassignment", func(ctx context.Context) error { return cluster.Reassign(ctx, c.Admin(), req) })
+		c.Await("the reassignment", func(ctx context.Context) error { return cluster.Reassign(ctx, c.Admin(), req) })
 	}
 	return changed
 }
@@ -219,7 +218,7 @@ func (c *chaos) elect(leader func(i int) int32) {
 		id := leader(i)
 		return append([]int32{id}, slices.DeleteFunc(slices.Clone(c.replicas[i]), func(other int32) bool { return other == id })...)
 	})
-	c.await("the election", func(ctx context.Context) error {
+	c.Await("the election", func(ctx context.Context) error {
 		_, err := c.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
 		return err
 	})
@@ -230,7 +229,7 @@ func (c *chaos) killBroker(id int32, meanwhile func()) {
 	c.pause(1500 * time.Millisecond)
 	c.Node(id).Kill()
 	meanwhile()
-	c.must(c.Node(id).Start(c.ctx))
+	c.Must(c.Node(id).Start(c.Ctx))
 }
 
 // unclean stops a broker, writes on, adds replicas, stops the two others, and lets the first one lead.
@@ -242,7 +241,7 @@ func (c *chaos) unclean(id int32) {
 			lagging = append(lagging, p)
 		}
 	}
-	c.must(c.Node(id).Stop(c.ctx))
+	c.Must(c.Node(id).Stop(c.Ctx))
 	c.sync()
 	for i, got := range c.state() {
 		c.all[i].leader = got.Leader
@@ -264,12 +263,12 @@ func (c *chaos) unclean(id int32) {
 	}
 	c.addReplicas()
 	for _, other := range others {
-		c.must(c.AwaitISR(c.ctx, other, c.all[0].topic))
+		c.Must(c.AwaitISR(c.Ctx, other, c.all[0].topic))
 	}
 	for _, other := range others {
-		c.must(c.Node(other).Stop(c.ctx))
+		c.Must(c.Node(other).Stop(c.Ctx))
 	}
-	c.must(c.Node(id).Start(c.ctx))
+	c.Must(c.Node(id).Start(c.Ctx))
 	c.cuts = map[*partition]cut{}
 	for _, p := range lagging {
 		c.cuts[p] = cut{to: p.end, remote: c.remoteSegments(p)}
@@ -279,7 +278,7 @@ func (c *chaos) unclean(id int32) {
 		lost.from = p.end
 		c.cuts[p] = lost
 	}
-	c.must(c.StartNodes(c.ctx))
+	c.Must(c.StartNodes(c.Ctx))
 	c.observe()
 	each(c.lab, c.histories, func(h *history) error { return h.addProducers(c.lab) })
 }
@@ -288,7 +287,7 @@ func (c *chaos) unclean(id int32) {
 func (c *chaos) verify() {
 	c.observe()
 	if found := c.damaged(c.all[0].topic); len(found) > 0 {
-		c.t.Errorf("tiergate replicas finds %+v", found)
+		c.T.Errorf("tiergate replicas finds %+v", found)
 	}
 	outcomes, held, excused := map[string]int{}, 0, map[*partition]bool{}
 	for i, p := range c.all {
@@ -305,14 +304,14 @@ func (c *chaos) verify() {
 				excused[p] = true
 				for _, id := range []int32{2, 3, 4} {
 					if c.logged(id, p, fmt.Sprintf(`"outcome":"skipped","start":%d,`, start)) > 0 {
-						c.t.Errorf("%v: a replica was sent to %d, inside an aborted transaction", p, start)
+						c.T.Errorf("%v: a replica was sent to %d, inside an aborted transaction", p, start)
 					}
 				}
 			}
 		}
 	}
 	for _, id := range []int32{2, 3, 4} {
-		c.await(fmt.Sprint("leader ", id), func(context.Context) error {
+		c.Await(fmt.Sprint("leader ", id), func(context.Context) error {
 			c.elect(func(int) int32 { return id })
 			if slices.ContainsFunc(c.state(), func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader != id }) {
 				return errors.New("others lead")
@@ -323,7 +322,7 @@ func (c *chaos) verify() {
 		// The leader has then set its log start from the remote log, and could have deleted segments.
 		each(c.lab, c.all, func(p *partition) error { return c.reaches(id, p, codec.LatestTieredTimestamp, 0) })
 		each(c.lab, c.all, func(p *partition) error {
-			if start, err := c.offset(c.ctx, id, p, codec.EarliestTimestamp); err != nil || start != 0 {
+			if start, err := c.offset(c.Ctx, id, p, codec.EarliestTimestamp); err != nil || start != 0 {
 				return fmt.Errorf("%v: broker %d has the log start %d: %w", p, id, start, err)
 			}
 			if c.overruns(p) {
@@ -337,7 +336,7 @@ func (c *chaos) verify() {
 	}
 	c.observe()
 	overrun := slices.DeleteFunc(slices.Clone(c.all), func(p *partition) bool { return !c.overruns(p) })
-	c.t.Logf("%d histories; last outcomes %v; %d times held back; %d with Kafka's own start inside an aborted transaction; %d with a remote segment that overruns",
+	c.T.Logf("%d histories; last outcomes %v; %d times held back; %d with Kafka's own start inside an aborted transaction; %d with a remote segment that overruns",
 		len(c.all), outcomes, held, len(excused), len(overrun))
 }
 
@@ -353,7 +352,7 @@ func (c *chaos) deliversAround(p *partition, lost cut) error {
 	inside := func(r record) bool { return lost.from <= r.offset && r.offset < lost.to }
 	got, err := c.read(p, readUncommitted)
 	if got, want := slices.DeleteFunc(got, inside), slices.DeleteFunc(p.want(readUncommitted), inside); err == nil && !slices.Equal(got, want) {
-		c.t.Errorf("%v: broker %d delivers unexpected %v, missing %v", p, p.leader, without(got, want), without(want, got))
+		c.T.Errorf("%v: broker %d delivers unexpected %v, missing %v", p, p.leader, without(got, want), without(want, got))
 	}
 	return err
 }

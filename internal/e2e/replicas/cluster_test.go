@@ -16,7 +16,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,7 +23,6 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
-	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -34,8 +32,7 @@ func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41, kafk
 // lab is brokers from 1 on, each behind its tiergate. Methods without an error result fail the test.
 type lab struct {
 	*replication.Cluster
-	t      *testing.T
-	ctx    context.Context
+	stand.Base
 	client *kgo.Client
 	mode   replication.Mode
 	// remote is the folder of remote storage, if it is not the launcher's.
@@ -46,9 +43,8 @@ type lab struct {
 
 func launch(t *testing.T, o replication.Options) *lab {
 	t.Helper()
-	stand.NeedBrokers(t)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
-	t.Cleanup(cancel)
+	c := &lab{Base: stand.NewBase(t), mode: o.Mode}
+	c.Timeout = *waitFlag
 	properties := map[string]string{
 		"remote.log.manager.copier.thread.pool.size": "16", // an upload mostly waits for its metadata
 		"remote.log.reader.threads":                  "4",
@@ -57,11 +53,11 @@ func launch(t *testing.T, o replication.Options) *lab {
 	}
 	maps.Copy(properties, o.Properties)
 	o.Binary, o.Properties, o.YAML = stand.Binary(), properties, "log: {format: json}"
-	c := &lab{t: t, ctx: ctx, mode: o.Mode}
 	var err error
-	c.Cluster, err = replication.Launch(ctx, o)
-	c.must(err)
+	c.Cluster, err = replication.Launch(c.Ctx, o)
+	c.Must(err)
 	t.Cleanup(c.Close)
+	c.InstallCommands(c.Jars(), t.TempDir())
 	t.Cleanup(func() {
 		for _, n := range c.Brokers() {
 			if id := n.NodeID(); t.Failed() {
@@ -75,37 +71,21 @@ func launch(t *testing.T, o replication.Options) *lab {
 	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
 	versions.SetMaxKeyVersion(int16(kmsg.EndTxn), 4)
 	c.client, err = c.Client(kgo.MaxVersions(versions))
-	c.must(err)
+	c.Must(err)
 	t.Cleanup(c.client.Close)
 	return c
 }
 
 // run runs a subtest on the same brokers.
 func (c *lab) run(name string, test func(c *lab)) {
-	c.t.Run(name, func(t *testing.T) {
+	c.T.Run(name, func(t *testing.T) {
 		sub := *c
-		sub.t = t
+		sub.T = t
 		test(&sub)
 	})
 }
 
-func (c *lab) must(err error) {
-	c.t.Helper()
-	testkit.Must(c.t, err)
-}
-
 var waitFlag = flag.Duration("wait", kafka.WaitTimeout, "the longest wait for a condition")
-
-func (c *lab) poll(what string, condition func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(c.ctx, *waitFlag)
-	defer cancel()
-	return kafka.Poll(ctx, what, condition)
-}
-
-func (c *lab) await(what string, condition func(context.Context) error) {
-	c.t.Helper()
-	c.must(c.poll(what, condition))
-}
 
 // decision is a log line "replica bootstrap".
 type decision struct {
@@ -121,16 +101,16 @@ type decision struct {
 // decisions returns the last decision of a leader's tiergate for each partition of a topic. A
 // follower repeats its request until it has read the metadata of the remote segments.
 func (c *lab) decisions(leader int32, topic string) map[int32]decision {
-	c.t.Helper()
+	c.T.Helper()
 	log, err := os.ReadFile(c.Gate(leader).LogPath())
-	c.must(err)
+	c.Must(err)
 	last := map[int32]decision{}
 	for line := range bytes.Lines(log) {
 		if !bytes.Contains(line, []byte(`"msg":"replica bootstrap"`)) || !bytes.HasSuffix(line, []byte("\n")) {
 			continue
 		}
 		var d decision
-		c.must(json.Unmarshal(line, &d))
+		c.Must(json.Unmarshal(line, &d))
 		if d.Topic == topic {
 			last[d.Partition] = d
 		}
@@ -140,48 +120,48 @@ func (c *lab) decisions(leader int32, topic string) map[int32]decision {
 
 // wantDecision checks the last decision for a partition, and that the follower's log starts there.
 func (c *lab) wantDecision(p *partition, follower int32, outcome string, start int64) {
-	c.t.Helper()
-	c.await("the decision in tiergate's log", func(context.Context) error {
+	c.T.Helper()
+	c.Await("the decision in tiergate's log", func(context.Context) error {
 		if _, ok := c.decisions(p.leader, p.topic)[p.index]; !ok {
 			return fmt.Errorf("none for %v", p)
 		}
 		return nil
 	})
 	if d := c.decisions(p.leader, p.topic)[p.index]; d.Outcome != outcome || d.Start != start || d.Replica != follower {
-		c.t.Errorf("%v: decision %+v, want %s with start %d for replica %d", p, d, outcome, start, follower)
+		c.T.Errorf("%v: decision %+v, want %s with start %d for replica %d", p, d, outcome, start, follower)
 	}
 	c.wantStart(follower, p, start)
-	counted, err := c.Gate(p.leader).Metric(c.ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
+	counted, err := c.Gate(p.leader).Metric(c.Ctx, "tiergate_replica_bootstrap_partitions_total", `outcome="`+outcome+`"`)
 	if err != nil || counted == 0 {
-		c.t.Errorf("the metric counts %v with the outcome %s (error %v), want at least 1", counted, outcome, err)
+		c.T.Errorf("the metric counts %v with the outcome %s (error %v), want at least 1", counted, outcome, err)
 	}
 }
 
 func (c *lab) wantStart(id int32, p *partition, start int64) {
-	c.t.Helper()
+	c.T.Helper()
 	if got := c.segments(id, p)[0]; got != start {
-		c.t.Errorf("%v: the log of broker %d starts at %d, want %d", p, id, got, start)
+		c.T.Errorf("%v: the log of broker %d starts at %d, want %d", p, id, got, start)
 	}
 }
 
 // remoteSegments returns the base offsets of a partition's remote segments in ascending order, each once.
 func (c *lab) remoteSegments(p *partition) []int64 {
-	c.t.Helper()
+	c.T.Helper()
 	files, err := filepath.Glob(filepath.Join(cmp.Or(c.remote, c.RemoteDir()), "*", p.String()+"-*", "*.log"))
-	c.must(err)
+	c.Must(err)
 	bases := make([]int64, len(files))
 	for i, file := range files {
 		_, err := fmt.Sscanf(filepath.Base(file), "%d-", &bases[i])
-		c.must(err)
+		c.Must(err)
 	}
 	return slices.Compact(bases)
 }
 
 // logged counts the lines of a broker's tiergate about a partition that have all the texts.
 func (c *lab) logged(id int32, p *partition, texts ...string) int {
-	c.t.Helper()
+	c.T.Helper()
 	log, err := os.ReadFile(c.Gate(id).LogPath())
-	c.must(err)
+	c.Must(err)
 	texts, n := append(texts, fmt.Sprintf(`"topic":%q,"partition":%d,`, p.topic, p.index)), 0
 	for line := range strings.Lines(string(log)) {
 		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
@@ -192,8 +172,8 @@ func (c *lab) logged(id int32, p *partition, texts ...string) int {
 }
 
 func (c *lab) wantLogged(id int32, p *partition, texts ...string) {
-	c.t.Helper()
-	c.await(fmt.Sprintf("%q in the log of tiergate %d", texts, id), func(context.Context) error {
+	c.T.Helper()
+	c.Await(fmt.Sprintf("%q in the log of tiergate %d", texts, id), func(context.Context) error {
 		if c.logged(id, p, texts...) == 0 {
 			return fmt.Errorf("no such line for %v", p)
 		}
@@ -203,15 +183,15 @@ func (c *lab) wantLogged(id int32, p *partition, texts ...string) {
 
 // segments returns the base offsets of a replica's local segments in ascending order.
 func (c *lab) segments(id int32, p *partition) []int64 {
-	c.t.Helper()
+	c.T.Helper()
 	files, err := filepath.Glob(filepath.Join(c.Node(id).DataDir(), p.String(), "*.log"))
 	if len(files) == 0 {
-		c.t.Fatalf("broker %d has no segment of %v: %v", id, p, cmp.Or(err, os.ErrNotExist))
+		c.T.Fatalf("broker %d has no segment of %v: %v", id, p, cmp.Or(err, os.ErrNotExist))
 	}
 	bases := make([]int64, len(files))
 	for i, file := range files {
 		_, err := fmt.Sscanf(filepath.Base(file), "%d.log", &bases[i])
-		c.must(err)
+		c.Must(err)
 	}
 	return bases
 }
@@ -224,19 +204,19 @@ func (c *lab) request(ctx context.Context, id int32, req kmsg.Request, version i
 
 // rebuild wipes a follower, starts it, and waits until it is in sync.
 func (c *lab) rebuild(id int32, all []*partition) {
-	c.t.Helper()
+	c.T.Helper()
 	c.awaitAllInSync()
-	c.must(c.WipeDisk(c.ctx, id, all[0].topic))
-	c.must(c.Node(id).Start(c.ctx))
+	c.Must(c.WipeDisk(c.Ctx, id, all[0].topic))
+	c.Must(c.Node(id).Start(c.Ctx))
 	c.awaitAllInSync()
 }
 
 // awaitAllInSync waits until both brokers see every replica in sync, also those of internal topics.
 // Only then can a broker be stopped without a partition going offline.
 func (c *lab) awaitAllInSync() {
-	c.t.Helper()
+	c.T.Helper()
 	for _, n := range c.Brokers() {
-		c.await("all replicas to be in sync", func(ctx context.Context) error {
+		c.Await("all replicas to be in sync", func(ctx context.Context) error {
 			resp, err := c.request(ctx, n.NodeID(), kmsg.NewPtrMetadataRequest(), 9)
 			if err != nil {
 				return err

@@ -32,16 +32,16 @@ func TestCostOfTheWay(t *testing.T) {
 		t.Skip("a measurement: make replica-cost")
 	}
 	c := launch(t, replication.Options{Version: kafka.Kafka41, Mode: replication.Always, Properties: map[string]string{"replica.fetch.wait.max.ms": "500"}})
-	c.must(c.CreateAssigned(c.ctx, "cost", costPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
+	c.Must(c.CreateAssigned(c.Ctx, "cost", costPartitions, []int32{2, 1}, map[string]string{"min.insync.replicas": "2"}))
 	producer, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
-	c.must(err)
+	c.Must(err)
 	defer producer.Close()
-	c.must(c.Gate(2).Stop())
+	c.Must(c.Gate(2).Stop())
 
 	front, back := c.GateAddress(2), c.Node(2).ListenerAddress(replication.Listener)
 	tiergate := func(binary string) func() (*kafka.Process, error) {
 		return func() (*kafka.Process, error) {
-			g, err := gate.Start(c.ctx, gate.Options{Binary: binary, Folder: t.TempDir(), Config: fmt.Sprintf(
+			g, err := gate.Start(c.Ctx, gate.Options{Binary: binary, Folder: t.TempDir(), Config: fmt.Sprintf(
 				"upstream: {bootstrap_servers: [%[2]q]}\nlisteners: [{name: replication, direct: {%[1]q: %[2]q}}]\nreplica_bootstrap: always\n", front, back)})
 			if err != nil {
 				return nil, err
@@ -58,7 +58,7 @@ func TestCostOfTheWay(t *testing.T) {
 	ways := []*way{
 		{name: "tiergate", start: tiergate(stand.Binary())},
 		{name: "HAProxy", start: func() (*kafka.Process, error) {
-			return gate.Relay{Program: gate.HAProxy, Listen: front, Broker: back, Threads: 2, Folder: t.TempDir()}.Start(c.ctx)
+			return gate.Relay{Program: gate.HAProxy, Listen: front, Broker: back, Threads: 2, Folder: t.TempDir()}.Start(c.Ctx)
 		}},
 	}
 	if *baselineFlag != "" {
@@ -68,13 +68,13 @@ func TestCostOfTheWay(t *testing.T) {
 		for i := range ways {
 			w := ways[(i+round)%len(ways)]
 			process, err := w.start()
-			c.must(err)
+			c.Must(err)
 			measure := func(n int, pace time.Duration) (latencies []float64, cpu float64) {
 				before, err := machine.Of(process.PID())
-				c.must(err)
+				c.Must(err)
 				latencies = c.produce(producer, n, pace)
 				after, err := machine.Of(process.PID())
-				c.must(err)
+				c.Must(err)
 				return latencies, (after.CPU - before.CPU).Seconds() * 1000
 			}
 			c.produce(producer, 100, 0) // the follower has then connected
@@ -113,13 +113,13 @@ func (c *lab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
 		if wait := time.Until(due); wait > 0 {
 			<-time.After(wait)
 		}
-		client.Produce(c.ctx, &kgo.Record{Topic: "cost", Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
+		client.Produce(c.Ctx, &kgo.Record{Topic: "cost", Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
 			latencies[i], errs[i] = time.Since(due).Seconds()*1000, err
 			pending.Done()
 		})
 	}
 	pending.Wait()
-	c.must(errors.Join(errs...))
+	c.Must(errors.Join(errs...))
 	return latencies
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -43,7 +44,7 @@ func TestReplacedDisks(t *testing.T) {
 
 // acrossPending returns a partition with a transaction from offset 70 to 103. It is uploaded up to 92, and entirely local.
 func (c *lab) acrossPending(topic string, end func(*producer) error, replicas ...int32) *partition {
-	c.t.Helper()
+	c.T.Helper()
 	p := c.withTransaction(topic, 7, 3, end, replicas...)
 	c.wantPending(p, 93)
 	return p
@@ -51,35 +52,35 @@ func (c *lab) acrossPending(topic string, end func(*producer) error, replicas ..
 
 // withTransaction writes some batches, a transaction of three records, more batches, and the end of the transaction.
 func (c *lab) withTransaction(topic string, before, inside int, end func(*producer) error, replicas ...int32) *partition {
-	c.t.Helper()
+	c.T.Helper()
 	p := c.createTopic(topic, 1, smallSegment, replicas...)[0]
 	c.fill(p, before, smallBatch, smallRecord)
 	w, err := c.transactionalProducer(p)
-	c.must(err)
-	c.must(w.write(3, 10))
+	c.Must(err)
+	c.Must(w.write(3, 10))
 	c.fill(p, inside, smallBatch, smallRecord)
-	c.must(end(w))
+	c.Must(end(w))
 	return p
 }
 
 func (c *lab) wantPending(p *partition, want int64) {
-	c.t.Helper()
+	c.T.Helper()
 	if got := c.awaitUploads(p); got != want {
-		c.t.Fatalf("%v is uploaded up to %d, want %d", p, got, want)
+		c.T.Fatalf("%v is uploaded up to %d, want %d", p, got, want)
 	}
 }
 
 // lead makes a node the leader of the topics of the partitions.
 func (c *lab) lead(node int32, all ...*partition) {
-	c.t.Helper()
+	c.T.Helper()
 	var topics []string
 	for _, p := range all {
 		p.leader = node
 		topics = append(topics, p.topic)
 	}
 	topics = slices.Compact(topics)
-	c.must(c.AwaitISR(c.ctx, node, topics...))
-	c.must(c.Elect(c.ctx, node, topics...))
+	c.Must(c.AwaitISR(c.Ctx, node, topics...))
+	c.Must(c.Elect(c.Ctx, node, topics...))
 	each(c, all, func(p *partition) error { return c.reaches(node, p, codec.LatestTimestamp, p.end) })
 }
 
@@ -99,17 +100,17 @@ func nextRebuild(c *lab) {
 	// Here the leader's own local log begins inside the transaction, so Kafka alone builds followers there.
 	harmed := c.acrossPending("alone-harmed", abort, 1, 2, 3)
 	c.configure(harmed.topic, "local.retention.bytes", "1")
-	c.must(c.reaches(1, harmed, codec.EarliestLocalTimestamp, 93))
+	c.Must(c.reaches(1, harmed, codec.EarliestLocalTimestamp, 93))
 	c.configure(harmed.topic, "local.retention.bytes", "-2")
 
 	all := []*partition{aborted, kept, committed, control, uploaded}
 	c.awaitAllInSync()
-	c.must(c.WipeDisk(c.ctx, 2, control.topic))
+	c.Must(c.WipeDisk(c.Ctx, 2, control.topic))
 	c.wantPrepared(2, aborted, "aborted_transaction")
 	c.wantPrepared(2, kept, "aborted_transaction", "--keep-local", "2500B")
 	c.wantPrepared(2, committed, "93")
 	c.wantPrepared(2, uploaded, "40", "--keep-local", "7000B")
-	c.must(c.Node(2).Start(c.ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
 	c.lead(2, all...)
 	c.wantRecords(all...)
 
@@ -121,11 +122,11 @@ func nextRebuild(c *lab) {
 
 	c.lead(3, harmed)
 	got, err := c.read(harmed, readCommitted)
-	c.must(err)
+	c.Must(err)
 	if !slices.Equal(got, harmed.want(readUncommitted)) {
-		c.t.Fatalf("%v delivers %d records, want the aborted ones too: has Kafka fixed this?", harmed, len(got))
+		c.T.Fatalf("%v delivers %d records, want the aborted ones too: has Kafka fixed this?", harmed, len(got))
 	}
-	c.followAdvice(c.survey(harmed.topic, 2, "on node 3 is inconsistent: it was built at offset 93, inside a transaction that began at 70"))
+	c.RunPrinted(c.survey(harmed.topic, 2, "on node 3 is inconsistent: it was built at offset 93, inside a transaction that began at 70"))
 	harmed.leader = 1
 	c.wantRecords(harmed)
 	c.settle(harmed)
@@ -138,22 +139,22 @@ func nextRebuild(c *lab) {
 func stuckLastStableOffset(c *lab) {
 	p := c.acrossPending("stuck", (*producer).commit, 3, 2)
 	c.awaitAllInSync()
-	c.must(c.WipeTopics(c.ctx, 2, p.topic))
+	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
 	c.wantPrepared(2, p, "93")
-	c.must(c.Node(3).Stop(c.ctx))
-	c.must(c.Node(2).Start(c.ctx))
+	c.Must(c.Node(3).Stop(c.Ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
 
 	// Node 3 has more records, so no election is advised.
-	if output := c.survey(p.topic, 2, "Kafka waits for node 3"); len(printedCommands(output)) > 0 {
-		c.t.Errorf("an election is advised:\n%s", output)
+	if output := c.survey(p.topic, 2, "Kafka waits for node 3"); len(stand.PrintedCommands(output)) > 0 {
+		c.T.Errorf("an election is advised:\n%s", output)
 	}
 	c.awaitElection([]*partition{p}, 2, kadm.ElectLiveReplica)
 	p.records = slices.DeleteFunc(p.records, func(w written) bool { return w.offset >= 93 })
 	c.fill(p, 2, smallBatch, smallRecord)
-	c.must(c.Node(3).Start(c.ctx))
+	c.Must(c.Node(3).Start(c.Ctx))
 	c.lead(3, p)
 
-	c.followAdvice(c.survey(p.topic, 2, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
+	c.RunPrinted(c.survey(p.topic, 2, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
 	c.survey(p.topic, 0, "2 intact")
 	c.lead(3, p)
 	c.settle(p)
@@ -164,14 +165,14 @@ func stuckLastStableOffset(c *lab) {
 func hangingTransaction(c *lab) {
 	p := c.createTopic("hanging", 1, smallSegment, 2, 3)[0]
 	w, err := c.transactionalProducer(p)
-	c.must(err)
-	c.must(w.write(3, 10))
+	c.Must(err)
+	c.Must(w.write(3, 10))
 	c.survey(p.topic, 0, "2 intact") // a transaction that is under way is no finding
-	c.must(w.commit())
+	c.Must(w.commit())
 	w.open = &transaction{first: -1, aborted: true}
-	c.must(w.write(3, 10))
+	c.Must(w.write(3, 10))
 
-	c.followAdvice(c.survey(p.topic, 2, "a transaction is open from offset 4 on, although its coordinator has completed it"))
+	c.RunPrinted(c.survey(p.topic, 2, "a transaction is open from offset 4 on, although its coordinator has completed it"))
 	c.settle(p)
 	c.survey(p.topic, 0, "2 intact")
 	c.wantRecords(p)
@@ -186,33 +187,33 @@ func missedElection(c *lab) {
 	p := c.createTopic("leaderless", 1, smallSegment, 2)[0]
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.assignToMissingDirectory(2, p)
-	c.await("an online replica without a leader", func(ctx context.Context) error {
+	c.Await("an online replica without a leader", func(ctx context.Context) error {
 		return c.state(ctx, 1, []*partition{p}, func(_ *partition, got kmsg.MetadataResponseTopicPartition) bool {
 			return got.Leader < 0 && len(got.OfflineReplicas) == 0
 		})
 	})
-	c.followAdvice(c.survey(p.topic, 2, "PROBLEM: no leader for 1 partition: leaderless-0. A complete replica is running"))
+	c.RunPrinted(c.survey(p.topic, 2, "PROBLEM: no leader for 1 partition: leaderless-0. A complete replica is running"))
 	c.survey(p.topic, 0, "1 intact")
 	c.wantRecords(p)
 }
 
 func (c *lab) assignToMissingDirectory(node int32, p *partition) {
-	c.t.Helper()
+	c.T.Helper()
 	log, err := os.ReadFile(c.Node(node).LogPath())
-	c.must(err)
+	c.Must(err)
 	registrations := regexp.MustCompile(`registered broker \d+ with broker epoch (\d+)`).FindAllSubmatch(log, -1)
 	if len(registrations) == 0 {
-		c.t.Fatalf("the log of node %d has no broker epoch", node)
+		c.T.Fatalf("the log of node %d has no broker epoch", node)
 	}
 	epoch, err := strconv.ParseInt(string(registrations[len(registrations)-1][1]), 10, 64)
-	c.must(err)
-	topic, err := kafka.TopicMetadata(c.ctx, c.client, p.topic)
-	c.must(err)
+	c.Must(err)
+	topic, err := kafka.TopicMetadata(c.Ctx, c.client, p.topic)
+	c.Must(err)
 
-	controller, err := kafka.Dial(c.ctx, c.Node(1).ControllerAddress(), "test")
-	c.must(err)
+	controller, err := kafka.Dial(c.Ctx, c.Node(1).ControllerAddress(), "test")
+	c.Must(err)
 	defer controller.Close()
-	resp, err := controller.Request(c.ctx, &kmsg.AssignReplicasToDirsRequest{
+	resp, err := controller.Request(c.Ctx, &kmsg.AssignReplicasToDirsRequest{
 		BrokerID: node, BrokerEpoch: epoch,
 		Directories: []kmsg.AssignReplicasToDirsRequestDirectory{{
 			ID: [16]byte{1, 2, 3},
@@ -222,8 +223,8 @@ func (c *lab) assignToMissingDirectory(node int32, p *partition) {
 			}},
 		}},
 	})
-	c.must(err)
-	c.must(kerr.ErrorForCode(resp.(*kmsg.AssignReplicasToDirsResponse).ErrorCode))
+	c.Must(err)
+	c.Must(kerr.ErrorForCode(resp.(*kmsg.AssignReplicasToDirsResponse).ErrorCode))
 }
 
 // lostMetadata replaces the disk that has the only replica of __remote_log_metadata. Node 3 leads, and has every record locally.
@@ -238,9 +239,9 @@ func lostMetadata(c *lab) {
 
 	// One replica skips while the metadata still has three replicas.
 	c.awaitAllInSync()
-	c.must(c.WipeTopics(c.ctx, 2, earlier.topic))
+	c.Must(c.WipeTopics(c.Ctx, 2, earlier.topic))
 	c.wantPrepared(2, earlier, "90")
-	c.must(c.Node(2).Start(c.ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
 	c.awaitAllInSync()
 
 	metadata := []*partition{{topic: codec.RemoteLogMetadata, leader: 1}}
@@ -249,32 +250,32 @@ func lostMetadata(c *lab) {
 	proxyCopies(c)
 
 	// That replica is on a disk of its own, which survives.
-	c.must(c.Node(2).Stop(c.ctx))
-	c.must(c.AwaitOutOfISR(c.ctx, 2, wiped.topic, control.topic, earlier.topic))
+	c.Must(c.Node(2).Stop(c.Ctx))
+	c.Must(c.AwaitOutOfISR(c.Ctx, 2, wiped.topic, control.topic, earlier.topic))
 	directory := filepath.Join(c.Node(2).DataDir(), earlier.String())
 	saved := filepath.Join(filepath.Dir(c.Node(2).DataDir()), earlier.String())
-	c.must(errors.Join(os.Rename(directory, saved), c.Node(2).Wipe(c.ctx), os.Rename(saved, directory)))
+	c.Must(errors.Join(os.Rename(directory, saved), c.Node(2).Wipe(c.Ctx), os.Rename(saved, directory)))
 
 	plan, _ := c.tiergate("rebuild", c.Node(2).PropertiesPath(), "-b", c.otherBroker(2), "--min-saving", "1", "--dry-run", "--json")
 	if want := `"topic":"wiped","partition":0,"skips":false,"reason":"metadata_at_risk"`; !strings.Contains(plan, want) {
-		c.t.Errorf("tiergate rebuild --dry-run prints\n%s\nwant %s", plan, want)
+		c.T.Errorf("tiergate rebuild --dry-run prints\n%s\nwant %s", plan, want)
 	}
 	c.wantPrepared(2, wiped, "metadata_at_risk")
-	c.must(c.Node(2).Start(c.ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
 	c.lead(2, wiped, control)
 	for _, p := range []*partition{wiped, control} {
 		p.start = c.settle(p)
 		if p.start > 0 {
-			c.t.Errorf("%v has lost the records below %d", p, p.start)
+			c.T.Errorf("%v has lost the records below %d", p, p.start)
 		}
 	}
 	c.wantRecords(wiped, control)
 
 	output := c.survey(earlier.topic, 2, "on node 2 is unreadable: its local log starts at 90, and its broker finds no metadata")
-	c.followAdvice(output)
+	c.RunPrinted(output)
 	c.survey(earlier.topic, 0, "2 intact")
-	c.must(c.Node(3).Stop(c.ctx))
-	c.must(c.Node(3).Start(c.ctx))
+	c.Must(c.Node(3).Stop(c.Ctx))
+	c.Must(c.Node(3).Start(c.Ctx))
 	c.lead(3, earlier)
 	c.settle(earlier)
 	c.deleteLocally([]*partition{earlier}, 3)
@@ -283,15 +284,15 @@ func lostMetadata(c *lab) {
 
 // proxyCopies adds a replica through the proxy while another broker has the only replica of the metadata.
 func proxyCopies(c *lab) {
-	c.must(c.SetMode(c.ctx, replication.Always))
+	c.Must(c.SetMode(c.Ctx, replication.Always))
 	p := c.partlyLocal("through-proxy", 1)
 	c.fill(p, 7, smallBatch, smallRecord)
 	c.wantPending(p, 100)
 	c.reassign([]*partition{p}, 1, 3)
 	c.awaitISR([]*partition{p}, 1, 3)
 	c.wantDecision(p, 3, "metadata_at_risk", 40)
-	c.must(c.SetMode(c.ctx, replication.Off))
+	c.Must(c.SetMode(c.Ctx, replication.Off))
 	if c.logged(1, p, `"level":"WARN"`, "a replica does not skip") == 0 {
-		c.t.Error("the proxy has not warned")
+		c.T.Error("the proxy has not warned")
 	}
 }

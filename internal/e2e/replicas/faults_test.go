@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -20,8 +19,6 @@ import (
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
-
-var allFlag = flag.Bool("all", false, "run the faults on every version, beside Kafka alone, and all random histories")
 
 // TestFaults has one more fault while a replica is built. With the mode off, it asserts what Kafka alone does.
 func TestFaults(t *testing.T) {
@@ -36,7 +33,7 @@ func TestFaults(t *testing.T) {
 		{"4.4", kafka.Kafka44, both, nil},
 		{"4.4 with KIP-1023", kafka.Kafka44, []replication.Mode{replication.Requested, replication.Off}, map[string]string{replication.LastTieredOffset: "true"}},
 	} {
-		if !*allFlag {
+		if !stand.All() {
 			if c.modes = c.modes[:1]; i > 0 {
 				t.Logf("%s runs with -all: make replica-faults", c.name)
 				continue
@@ -45,7 +42,7 @@ func TestFaults(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := launchFaulty(t, c.version, c.modes[0], c.properties)
 			for _, mode := range c.modes {
-				f.must(f.SetMode(f.ctx, mode))
+				f.Must(f.SetMode(f.Ctx, mode))
 				f.mode = mode
 				f.run(string(mode), func(f *faulty) {
 					f.run("storage is away while the leader changes", outageAndElection)
@@ -58,7 +55,7 @@ func TestFaults(t *testing.T) {
 					}
 				})
 			}
-			if !*allFlag {
+			if !stand.All() {
 				f.run("a random history", func(f *faulty) { historiesWithFaults(f, "sample", 12, 3) })
 			}
 		})
@@ -84,7 +81,7 @@ func (f *faulty) usual(name string, n int32) []*partition {
 	fill(9)
 	for _, p := range all {
 		if got := f.awaitUploads(p); got != 130 {
-			f.t.Fatalf("uploaded up to %d, want 130", got)
+			f.T.Fatalf("uploaded up to %d, want 130", got)
 		}
 	}
 	return all
@@ -92,7 +89,7 @@ func (f *faulty) usual(name string, n int32) []*partition {
 
 // wantDecision is that of the cluster, or with the mode off that the follower starts at 40.
 func (f *faulty) wantDecision(p *partition, follower int32, outcome string, start int64) {
-	f.t.Helper()
+	f.T.Helper()
 	if f.alone() {
 		f.wantStart(follower, p, 40)
 		return
@@ -102,16 +99,16 @@ func (f *faulty) wantDecision(p *partition, follower int32, outcome string, star
 
 // wantLoss makes broker 4 the leader, and checks whether it drops records and remote segments.
 func (f *faulty) wantLoss(p *partition, loses bool, others ...int32) {
-	f.t.Helper()
+	f.T.Helper()
 	remote := f.remoteSegments(p)
 	f.lead([]*partition{p}, append([]int32{4}, others...)...)
 	start := f.settle(p)
-	f.t.Logf("%v: as leader, broker 4 has the log start %d", p, start)
+	f.T.Logf("%v: as leader, broker 4 has the log start %d", p, start)
 	switch {
 	case loses != (start > 0):
-		f.t.Errorf("%v: the log start is %d; want a loss: %v", p, start, loses)
+		f.T.Errorf("%v: the log start is %d; want a loss: %v", p, start, loses)
 	case loses:
-		f.await("the first remote segment to be deleted", func(context.Context) error {
+		f.Await("the first remote segment to be deleted", func(context.Context) error {
 			if now := f.remoteSegments(p); len(now) > 0 && now[0] == 0 {
 				return fmt.Errorf("the remote segments are %v", now)
 			}
@@ -125,10 +122,10 @@ func (f *faulty) wantLoss(p *partition, loses bool, others ...int32) {
 
 // wantRemote checks that no remote segment is gone.
 func (f *faulty) wantRemote(p *partition, before []int64) {
-	f.t.Helper()
+	f.T.Helper()
 	now := f.remoteSegments(p)
 	if slices.ContainsFunc(before, func(base int64) bool { return !slices.Contains(now, base) }) {
-		f.t.Errorf("%v had the remote segments %v, and has %v", p, before, now)
+		f.T.Errorf("%v had the remote segments %v, and has %v", p, before, now)
 	}
 }
 
@@ -138,7 +135,7 @@ func outageAndElection(f *faulty) {
 	restore := f.loseStorage(4)
 	f.reassign(all, 2, 3, 4)
 	for _, p := range all {
-		f.await("broker 4 to drop its log", func(context.Context) error {
+		f.Await("broker 4 to drop its log", func(context.Context) error {
 			if log, err := f.LocalLog(4, p.topic, p.index); err != nil || log.Start == 0 {
 				return fmt.Errorf("its log is %+v: %w", log, err)
 			}
@@ -147,9 +144,9 @@ func outageAndElection(f *faulty) {
 	}
 	f.lead(all, 3, 2, 4)
 	if !f.alone() {
-		f.await("broker 4 to be held back", func(ctx context.Context) error {
+		f.Await("broker 4 to be held back", func(ctx context.Context) error {
 			if f.hasISR(ctx, all[:1], 2, 3, 4) == nil {
-				f.t.Error("broker 4 has joined the ISR without remote storage")
+				f.T.Error("broker 4 has joined the ISR without remote storage")
 				return nil
 			}
 			if n, err := f.Gate(3).Metric(ctx, "tiergate_replicas_held_back", `reason="no_epochs"`, `replica="4"`); err != nil || n != 2 {
@@ -159,16 +156,16 @@ func outageAndElection(f *faulty) {
 		})
 		// It stays out across a restart of tiergate.
 		f.Gate(3).Kill()
-		f.must(f.Gate(3).Start(f.ctx))
+		f.Must(f.Gate(3).Start(f.Ctx))
 		failed := f.failedBuilds(4, all[0])
-		f.await("further tries", func(ctx context.Context) error {
-			if n := f.failedBuilds(4, all[0]); n < failed+3 && !f.t.Failed() {
+		f.Await("further tries", func(ctx context.Context) error {
+			if n := f.failedBuilds(4, all[0]); n < failed+3 && !f.T.Failed() {
 				return fmt.Errorf("%d of 3", n-failed)
 			}
 			return nil
 		})
-		if err := f.hasISR(f.ctx, all, 2, 3); err != nil {
-			f.t.Error(err)
+		if err := f.hasISR(f.Ctx, all, 2, 3); err != nil {
+			f.T.Error(err)
 		}
 		restore()
 	}
@@ -184,13 +181,13 @@ func outageAndElection(f *faulty) {
 
 // wantDamaged checks what `tiergate replicas` says of broker 4, and follows its advice for the last partition.
 func (f *faulty) wantDamaged(all []*partition, damaged bool, reason string) {
-	f.t.Helper()
+	f.T.Helper()
 	last := all[len(all)-1]
 	found := f.damaged(last.topic)
 	for _, p := range all {
 		got := slices.DeleteFunc(slices.Clone(found), func(r surveyed) bool { return r.Partition != p.index })
 		if damaged != (len(got) > 0) || damaged && (len(got) != 1 || got[0].Replica != 4 || got[0].Reason != reason) {
-			f.t.Fatalf("%v: tiergate replicas finds %+v; want broker 4 with %s: %v", p, got, reason, damaged)
+			f.T.Fatalf("%v: tiergate replicas finds %+v; want broker 4 with %s: %v", p, got, reason, damaged)
 		}
 		if damaged && p == last {
 			f.reassign([]*partition{p}, got[0].Repair.Without...)
@@ -202,8 +199,8 @@ func (f *faulty) wantDamaged(all []*partition, damaged bool, reason string) {
 }
 
 func (f *faulty) awaitRemoved(id int32, p *partition) {
-	f.t.Helper()
-	f.await(fmt.Sprintf("broker %d to delete %v", id, p), func(context.Context) error {
+	f.T.Helper()
+	f.Await(fmt.Sprintf("broker %d to delete %v", id, p), func(context.Context) error {
 		if _, err := f.LocalLog(id, p.topic, p.index); err == nil {
 			return errors.New("it has a log")
 		}
@@ -221,8 +218,8 @@ type surveyed struct {
 
 // damaged returns the replicas that `tiergate replicas` calls damaged, once it knows the state of each.
 func (f *faulty) damaged(topic string) (found []surveyed) {
-	f.t.Helper()
-	f.await("the result of tiergate replicas", func(ctx context.Context) error {
+	f.T.Helper()
+	f.Await("the result of tiergate replicas", func(ctx context.Context) error {
 		out, exit := exec.CommandContext(ctx, stand.Binary(), "replicas", "-b", f.Node(steady).Address(), "--topic", topic, "--json").Output()
 		var all []surveyed
 		if err := json.Unmarshal([]byte("["+strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", ",")+"]"), &all); err != nil || len(all) == 0 {
@@ -247,7 +244,7 @@ func uncleanElections(f *faulty, native bool) {
 	low, high, stale := f.usual("low", 1), f.usual("high", 2), f.usual("stale", 1)
 	added, overrun := slices.Concat(low, high), f.usual("overrun", 1)
 	all := slices.Concat(added, stale, overrun)
-	f.must(f.Node(3).Stop(f.ctx))
+	f.Must(f.Node(3).Stop(f.Ctx))
 	for _, p := range all {
 		f.fill(p, 6, smallBatch, smallRecord)
 		f.awaitUploads(p)
@@ -262,24 +259,24 @@ func uncleanElections(f *faulty, native bool) {
 	if native {
 		f.wantStart(4, low[0], 190)
 	} else if f.wantStart(4, low[0], 40); !f.alone() && f.logged(2, low[0], `"outcome":"lagging_replica"`) == 0 {
-		f.t.Error("no outcome lagging_replica")
+		f.T.Error("no outcome lagging_replica")
 	}
 
-	f.must(f.Node(4).Stop(f.ctx))
+	f.Must(f.Node(4).Stop(f.Ctx))
 	thaw := f.freeze(2)
-	f.must(f.Node(3).Start(f.ctx))
+	f.Must(f.Node(3).Start(f.Ctx))
 	f.electUnclean(all, 3)
 	thaw()
 	f.fill(overrun[0], 1, 1, smallSegment-500)
 	for _, p := range all {
 		f.fill(p, 1, smallBatch, smallRecord)
 	}
-	f.must(f.Node(4).Start(f.ctx))
+	f.Must(f.Node(4).Start(f.Ctx))
 	f.awaitAllInSync()
 
 	f.deleteLocally(overrun, 3)
 	if got, err := f.read(overrun[0], readUncommitted); err != nil || got[140].size != smallRecord {
-		f.t.Errorf("remote storage does not deliver the lost record at 140 (error %v): has Kafka fixed this?", err)
+		f.T.Errorf("remote storage does not deliver the lost record at 140 (error %v): has Kafka fixed this?", err)
 	}
 
 	if f.alone() { // the old leader of high has lost its epochs too
@@ -336,13 +333,13 @@ func consumerQuota(f *faulty) {
 	stop := f.slowestWrite(bystander, 50*time.Millisecond, 1)
 	f.reassign(all, 2, 3, 4)
 	f.awaitISR(all, 2, 3, 4)
-	f.t.Logf("the slowest write to another topic took %v", stop().Round(time.Millisecond))
+	f.T.Logf("the slowest write to another topic took %v", stop().Round(time.Millisecond))
 	if n := f.shrinks(2, bystander); n > 0 {
-		f.t.Errorf("the ISR of another topic shrank %d times", n)
+		f.T.Errorf("the ISR of another topic shrank %d times", n)
 	}
 	if !f.alone() {
 		// The event loops bring this counter up to date only once a second.
-		f.await("one connection to be closed for the quota", func(ctx context.Context) error {
+		f.Await("one connection to be closed for the quota", func(ctx context.Context) error {
 			n, err := f.Gate(2).Metric(ctx, "tiergate_sessions_ended_total", `reason="lookup_throttled"`)
 			if err == nil && n != 1 {
 				err = fmt.Errorf("%v were closed, after the decisions %+v", n, f.decisions(2, all[0].topic))
@@ -350,7 +347,7 @@ func consumerQuota(f *faulty) {
 			return err
 		})
 		f.Gate(2).Kill() // which ends its pause
-		f.must(f.Gate(2).Start(f.ctx))
+		f.Must(f.Gate(2).Start(f.Ctx))
 	}
 	f.lead(all, 4, 2, 3)
 	f.wantRecords(all...)
@@ -364,10 +361,10 @@ func lateMetadata(f *faulty) {
 	stop := f.slowestWrite(all[0], 300*time.Millisecond, smallBatch)
 	began := time.Now()
 	f.reassign(all, 2, 3, 4)
-	err := f.poll("broker 4 to be in sync", func(ctx context.Context) error { return f.hasISR(ctx, all, 2, 3, 4) })
+	err := f.Poll("broker 4 to be in sync", func(ctx context.Context) error { return f.hasISR(ctx, all, 2, 3, 4) })
 	stop()
-	f.must(err)
-	f.t.Logf("in sync after %v, from offset %d on", time.Since(began).Round(time.Second), f.segments(4, all[0])[0])
+	f.Must(err)
+	f.T.Logf("in sync after %v, from offset %d on", time.Since(began).Round(time.Second), f.segments(4, all[0])[0])
 	f.metadata.lag.Store(0)
 	f.wantLoss(all[0], false, 2, 3)
 }
@@ -380,9 +377,9 @@ func copyingDisabled(f *faulty) {
 	f.reassign(all, 2, 3, 4)
 	f.awaitISR(all, 2, 3, 4)
 	f.wantDecision(p, 4, "copy_disabled", 40)
-	f.must(f.AlterTopicConfigs(f.ctx, p.topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}))
+	f.Must(f.AlterTopicConfigs(f.Ctx, p.topic, map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}))
 	p.start = 40
-	f.must(f.reaches(2, p, codec.EarliestTimestamp, p.start))
+	f.Must(f.reaches(2, p, codec.EarliestTimestamp, p.start))
 	f.lead(all, 4, 2, 3)
 	f.wantRecords(p)
 }
@@ -392,23 +389,23 @@ func noSafeStart(f *faulty) {
 	all := f.createTopic("spanned-"+string(f.mode), 1, smallSegment, 2)
 	p := all[0]
 	w, err := f.transactionalProducer(p)
-	f.must(err)
-	f.must(w.write(3, 10))
+	f.Must(err)
+	f.Must(w.write(3, 10))
 	f.fill(p, 10, smallBatch, smallRecord)
-	f.must(w.abort())
+	f.Must(w.abort())
 	f.awaitUploads(p)
 	f.configure(p.topic, "local.retention.bytes", "6000")
-	f.must(f.reaches(2, p, codec.EarliestLocalTimestamp, 33))
+	f.Must(f.reaches(2, p, codec.EarliestLocalTimestamp, 33))
 	f.configure(p.topic, "local.retention.bytes", "-2")
 	f.reassign(all, 2, 4)
 	f.awaitISR(all, 2, 4)
 	f.lead(all, 4, 2)
 	got, err := f.read(p, readCommitted)
-	f.must(err)
+	f.Must(err)
 	if len(got) != 103 {
-		f.t.Errorf("read_committed delivers %d records, want 103 with the aborted ones: has Kafka fixed this?", len(got))
+		f.T.Errorf("read_committed delivers %d records, want 103 with the aborted ones: has Kafka fixed this?", len(got))
 	}
 	if !f.alone() && f.logged(2, p, `"level":"WARN"`, `"outcome":"no_safe_start"`) == 0 {
-		f.t.Errorf("no warning with the outcome no_safe_start, but %+v", f.decisions(2, p.topic))
+		f.T.Errorf("no warning with the outcome no_safe_start, but %+v", f.decisions(2, p.topic))
 	}
 }

@@ -56,7 +56,7 @@ func launchFaulty(t *testing.T, version string, mode replication.Mode, propertie
 	})
 	f.remote = remote
 	_, err := f.transactionalProducer(&partition{topic: "none"}) // creates __transaction_state
-	f.must(err)
+	f.Must(err)
 	for topic, n := range map[string]int32{codec.RemoteLogMetadata: 1, "__transaction_state": 3} {
 		var all []*partition
 		for i := range n {
@@ -86,31 +86,31 @@ func (f *faulty) link(id int32) string { return filepath.Join(f.links, strconv.I
 // loseStorage takes remote storage from a broker until restore is called.
 func (f *faulty) loseStorage(id int32) (restore func()) {
 	point := func(to string) {
-		f.must(os.Symlink(to, f.link(id)+".new"))
-		f.must(os.Rename(f.link(id)+".new", f.link(id)))
+		f.Must(os.Symlink(to, f.link(id)+".new"))
+		f.Must(os.Rename(f.link(id)+".new", f.link(id)))
 	}
 	point(os.DevNull)
 	restore = func() { point(f.remote) }
-	f.t.Cleanup(restore)
+	f.T.Cleanup(restore)
 	return restore
 }
 
 // freeze stops a broker's process until thaw is called.
 func (f *faulty) freeze(id int32) (thaw func()) {
 	pid := f.Node(id).PID()
-	f.must(syscall.Kill(pid, syscall.SIGSTOP))
-	return func() { f.must(syscall.Kill(pid, syscall.SIGCONT)) }
+	f.Must(syscall.Kill(pid, syscall.SIGSTOP))
+	return func() { f.Must(syscall.Kill(pid, syscall.SIGCONT)) }
 }
 
 // limitConsumers gives the lookups on a follower's connections a consumer quota, until lift is called.
 func (f *faulty) limitConsumers(follower int32, bytesPerSecond float64) (lift func()) {
 	alter := func(op kadm.AlterClientQuotaOp) {
-		altered, err := f.Admin().AlterClientQuotas(f.ctx, []kadm.AlterClientQuotaEntry{{
+		altered, err := f.Admin().AlterClientQuotas(f.Ctx, []kadm.AlterClientQuotaEntry{{
 			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new(fmt.Sprintf("broker-%d-fetcher-0", follower))}},
 			Ops:    []kadm.AlterClientQuotaOp{op},
 		}})
-		f.must(err)
-		f.must(altered[0].Err)
+		f.Must(err)
+		f.Must(altered[0].Err)
 	}
 	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Value: bytesPerSecond})
 	return func() { alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Remove: true}) }
@@ -118,7 +118,7 @@ func (f *faulty) limitConsumers(follower int32, bytesPerSecond float64) (lift fu
 
 // lead makes the first of the replicas the leader. It must be in the ISR.
 func (f *faulty) lead(all []*partition, replicas ...int32) {
-	f.t.Helper()
+	f.T.Helper()
 	f.reassign(all, replicas...)
 	f.awaitElection(all, replicas[0], kadm.ElectPreferredReplica)
 }
@@ -126,7 +126,7 @@ func (f *faulty) lead(all []*partition, replicas ...int32) {
 // electUnclean makes the only live replica the leader. Its log is now all that the partitions have. The
 // requests go to the steady broker, since a client's might go to a frozen one.
 func (f *faulty) electUnclean(all []*partition, leader int32) {
-	f.t.Helper()
+	f.T.Helper()
 	var set kadm.TopicsSet
 	for _, p := range all {
 		set.Add(p.topic, p.index)
@@ -135,7 +135,7 @@ func (f *faulty) electUnclean(all []*partition, leader int32) {
 
 	broker := cluster.AtVersion(cluster.Address(f.Node(steady).Address()), 2)
 	for _, p := range all {
-		f.await(fmt.Sprintf("broker %d to lead %v", leader, p), func(ctx context.Context) error {
+		f.Await(fmt.Sprintf("broker %d to lead %v", leader, p), func(ctx context.Context) error {
 			if err := cluster.Elect(ctx, broker, kadm.ElectLiveReplica, set); err != nil {
 				return err
 			}
@@ -151,7 +151,7 @@ func (f *faulty) electUnclean(all []*partition, leader int32) {
 // failedBuilds counts how often a broker has logged that it cannot build a partition from remote storage.
 func (f *faulty) failedBuilds(id int32, p *partition) int {
 	log, err := os.ReadFile(f.Node(id).LogPath())
-	f.must(err)
+	f.Must(err)
 	return strings.Count(string(log), "remote log auxiliary state for "+p.String()+"\n")
 }
 
@@ -177,7 +177,7 @@ func (f *faulty) slowestWrite(p *partition, pause time.Duration, records int) (s
 	}()
 	return func() time.Duration {
 		close(stopped)
-		f.must(cmp.Or(<-done, f.ctx.Err()))
+		f.Must(cmp.Or(<-done, f.Ctx.Err()))
 		return slowest
 	}
 }

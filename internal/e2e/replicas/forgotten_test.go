@@ -50,14 +50,14 @@ func repeatedBatch(c *lab) {
 	}
 	send := func() sent {
 		w, err := c.idempotentProducer(p)
-		c.must(err)
+		c.Must(err)
 		s := sent{w, w.batch(len(p.records), 1, 10), p.end}
-		c.must(w.write(1, 10))
+		c.Must(w.write(1, 10))
 		return s
 	}
 	repeat := func(s sent) int64 {
 		base, err := s.send(s.batch)
-		c.must(err)
+		c.Must(err)
 		return base
 	}
 	skipped := send()
@@ -65,16 +65,16 @@ func repeatedBatch(c *lab) {
 	copied := send()
 	pending := c.awaitUploads(p)
 	if got := repeat(skipped); got != skipped.base {
-		c.t.Fatalf("the old leader gives a repeated batch offset %d, want %d", got, skipped.base)
+		c.T.Fatalf("the old leader gives a repeated batch offset %d, want %d", got, skipped.base)
 	}
 	c.addFollower(p)
 	c.wantDecision(p, 2, "skipped", pending)
 	c.elect([]*partition{p}, 2)
 	if got := repeat(copied); got != copied.base {
-		c.t.Errorf("a repeated batch from above the start has offset %d, want %d as before", got, copied.base)
+		c.T.Errorf("a repeated batch from above the start has offset %d, want %d as before", got, copied.base)
 	}
 	if got := repeat(skipped); got != p.end {
-		c.t.Errorf("a repeated batch from below the start has offset %d, want it appended at %d", got, p.end)
+		c.T.Errorf("a repeated batch from below the start has offset %d, want it appended at %d", got, p.end)
 	}
 }
 
@@ -93,7 +93,7 @@ func forgottenProducers(c *lab, transactionVersion int16) {
 	c.fill(p, 7, smallBatch, smallRecord)
 	pending := c.awaitUploads(p)
 	if pending < last {
-		c.t.Fatalf("uploaded up to %d, want the producers' batches below %d", pending, last)
+		c.T.Fatalf("uploaded up to %d, want the producers' batches below %d", pending, last)
 	}
 	c.addFollower(p)
 	c.wantDecision(p, 2, "skipped", pending)
@@ -103,10 +103,10 @@ func forgottenProducers(c *lab, transactionVersion int16) {
 }
 
 func (c *lab) setTransactionVersion(level int16) {
-	c.t.Helper()
+	c.T.Helper()
 	const feature, upgrade, safeDowngrade = "transaction.version", 1, 2
 	for _, n := range c.Brokers() {
-		c.await(fmt.Sprint(feature, " ", level), func(ctx context.Context) error {
+		c.Await(fmt.Sprint(feature, " ", level), func(ctx context.Context) error {
 			req := kmsg.NewPtrApiVersionsRequest()
 			req.ClientSoftwareName, req.ClientSoftwareVersion = "test", "1"
 			resp, err := c.request(ctx, n.NodeID(), req, 3)
@@ -132,32 +132,32 @@ func (c *lab) setTransactionVersion(level int16) {
 // javaProducers starts testdata/Producers.java. The function writes one record, and fails the test
 // if the producer has an exception.
 func (c *lab) javaProducers(p *partition) func(kind string) {
-	c.t.Helper()
+	c.T.Helper()
 	source, err := filepath.Abs("testdata/Producers.java")
-	c.must(err)
-	cmd := c.Jars().Command(kafka.Tool{Class: source, Args: []string{strings.Join(c.BootstrapServers(), ","), p.topic}}, c.t.TempDir())
+	c.Must(err)
+	cmd := c.Jars().Command(kafka.Tool{Class: source, Args: []string{strings.Join(c.BootstrapServers(), ","), p.topic}}, c.T.TempDir())
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	var in io.Writer
 	in, err = cmd.StdinPipe()
-	c.must(err)
+	c.Must(err)
 	out, childOut, err := os.Pipe()
-	c.must(err)
+	c.Must(err)
 	cmd.Stdout = childOut
 	process, err := kafka.StartProcess(cmd)
 	childOut.Close()
-	c.must(err)
-	c.t.Cleanup(func() {
+	c.Must(err)
+	c.T.Cleanup(func() {
 		process.Kill()
 		out.Close()
-		c.t.Logf("the producers logged:\n%s", &stderr)
+		c.T.Logf("the producers logged:\n%s", &stderr)
 	})
 	return func(kind string) {
-		c.t.Helper()
+		c.T.Helper()
 		w := written{record: record{key: strconv.Itoa(len(p.records))}}
 		fmt.Fprintln(in, kind, w.key)
 		if _, err := fmt.Fscanln(out, &w.offset); err != nil || w.offset != p.end {
-			c.t.Fatalf("%s: offset %d (error %v), want %d", kind, w.offset, err, p.end)
+			c.T.Fatalf("%s: offset %d (error %v), want %d", kind, w.offset, err, p.end)
 		}
 		p.end++
 		if kind != "idempotent" {
@@ -165,6 +165,6 @@ func (c *lab) javaProducers(p *partition) func(kind string) {
 			p.end++
 		}
 		p.records = append(p.records, w)
-		c.must(c.reaches(p.leader, p, codec.LatestTimestamp, p.end))
+		c.Must(c.reaches(p.leader, p, codec.LatestTimestamp, p.end))
 	}
 }

@@ -89,7 +89,7 @@ func (h *history) deleteRecords(c *lab) error {
 	}
 	var before kadm.Offsets
 	before.AddOffset(h.topic, h.index, h.start, -1)
-	return c.poll("DeleteRecords", func(ctx context.Context) error {
+	return c.Poll("DeleteRecords", func(ctx context.Context) error {
 		deleted, err := c.Admin().DeleteRecords(ctx, before)
 		return cmp.Or(err, deleted.Error())
 	})
@@ -116,7 +116,7 @@ func (p *partition) spanning(offset int64) (committed, aborted int) {
 // too, and tiergate has no safer offset to respond with. Transactions span all later segment boundaries at random.
 func randomHistories(c *lab) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
-	c.t.Logf("-seed %d", seed)
+	c.T.Logf("-seed %d", seed)
 	all := c.createTopic("histories", 208, smallSegment, 1, 2)
 	var histories []*history
 	for _, p := range all {
@@ -143,26 +143,26 @@ func randomHistories(c *lab) {
 	each(c, histories, func(h *history) error { return errors.Join(h.advance(5), h.deleteRecords(c)) })
 
 	c.awaitAllInSync()
-	c.must(c.WipeDisk(c.ctx, 2, all[0].topic))
+	c.Must(c.WipeDisk(c.Ctx, 2, all[0].topic))
 	each(c, histories, func(h *history) error { return h.advance(1) })
 	started := make(chan error, 1)
-	go func() { started <- c.Node(2).Start(c.ctx) }()
+	go func() { started <- c.Node(2).Start(c.Ctx) }()
 	// Partitions are written in turn from the broker's start until all of them are in sync.
 	const group = 16
 	rounds := 0
-	c.await("the rebuilt broker to be in sync", func(ctx context.Context) error {
+	c.Await("the rebuilt broker to be in sync", func(ctx context.Context) error {
 		each(c, histories[rounds*group%len(histories):][:group], func(h *history) error { return h.advance(1) })
 		rounds++
 		return c.hasISR(ctx, all, 1, 2)
 	})
-	c.must(<-started)
+	c.Must(<-started)
 	each(c, histories, (*history).endTransactions)
 	c.awaitAllInSync()
 
 	c.wantRecords(all...)
 	c.elect(all, 2)
 	c.wantRecords(all...)
-	c.t.Logf("%d times a partition was written during the rebuild", rounds*group)
+	c.T.Logf("%d times a partition was written during the rebuild", rounds*group)
 	checkStarts(c, histories)
 }
 
@@ -178,24 +178,24 @@ func checkStarts(c *lab, histories []*history) {
 		if !ok {
 			// A follower requests no -4 if the leader has the log start locally.
 			if h.start < h.local {
-				c.t.Errorf("%v: no decision, with log start %d and earliest local offset %d", h, h.start, h.local)
+				c.T.Errorf("%v: no decision, with log start %d and earliest local offset %d", h, h.start, h.local)
 			}
 			outcomes["no request"]++
 			continue
 		}
 		outcomes[d.Outcome]++
 		if first := c.segments(2, h.partition)[0]; first != d.Start {
-			c.t.Errorf("%v: the follower's log starts at %d, after %+v", h, first, d)
+			c.T.Errorf("%v: the follower's log starts at %d, after %+v", h, first, d)
 		}
 		committed, aborted := h.spanning(d.Start)
 		if aborted > 0 {
-			c.t.Errorf("%v: an aborted transaction spans the start of %+v", h, d)
+			c.T.Errorf("%v: an aborted transaction spans the start of %+v", h, d)
 		}
 		if committed > 0 {
 			acrossCommit++
 		}
 		if skipped := d.Outcome == "skipped"; skipped != (d.Start > h.local) || d.Start < h.local || d.Skipped != d.Start-h.local {
-			c.t.Errorf("%v: %+v, with the earliest local offset %d", h, d, h.local)
+			c.T.Errorf("%v: %+v, with the earliest local offset %d", h, d, h.local)
 		}
 		if d.Outcome == "aborted_transaction" && !slices.ContainsFunc(c.segments(1, h.partition), func(base int64) bool {
 			// The guard also refuses a transaction whose marker is the last uploaded record.
@@ -203,11 +203,11 @@ func checkStarts(c *lab, histories []*history) {
 			_, upTo := h.spanning(base - 1)
 			return across+upTo > 0
 		}) {
-			c.t.Errorf("%v: %+v, but no aborted transaction reaches the end of a segment", h, d)
+			c.T.Errorf("%v: %+v, but no aborted transaction reaches the end of a segment", h, d)
 		}
 	}
-	c.t.Logf("%d histories with %d records: %v; %d starts inside a committed transaction", len(histories), records, outcomes, acrossCommit)
+	c.T.Logf("%d histories with %d records: %v; %d starts inside a committed transaction", len(histories), records, outcomes, acrossCommit)
 	if outcomes["skipped"] < len(histories)/4 || outcomes["aborted_transaction"] < 5 || acrossCommit < 5 {
-		c.t.Errorf("want a quarter skipped, 5 with aborted_transaction, and 5 starts inside a committed transaction")
+		c.T.Errorf("want a quarter skipped, 5 with aborted_transaction, and 5 starts inside a committed transaction")
 	}
 }

@@ -19,17 +19,17 @@ func unevenSegments(c *lab, topic string) *partition {
 	c.removeFollower(p)
 	c.fill(p, 7, smallBatch, smallRecord)
 	if got := c.awaitUploads(p); got != 100 {
-		c.t.Fatalf("uploaded up to %d, want 100", got)
+		c.T.Fatalf("uploaded up to %d, want 100", got)
 	}
 	c.configure(topic, segmentBytes, "65536")
-	c.must(c.SetMode(c.ctx, replication.Off))
+	c.Must(c.SetMode(c.Ctx, replication.Off))
 	c.addFollower(p)
-	c.must(c.SetMode(c.ctx, replication.Always))
+	c.Must(c.SetMode(c.Ctx, replication.Always))
 	c.elect(all, 2)
 	c.removeFollower(p)
-	c.must(c.reaches(2, p, codec.LatestTieredTimestamp, 99))
+	c.Must(c.reaches(2, p, codec.LatestTieredTimestamp, 99))
 	if got := c.segments(2, p); len(got) != 1 || got[0] != 40 {
-		c.t.Fatalf("the new leader has the segments %v, want one from 40 on", got)
+		c.T.Fatalf("the new leader has the segments %v, want one from 40 on", got)
 	}
 	return p
 }
@@ -37,7 +37,7 @@ func unevenSegments(c *lab, topic string) *partition {
 // startSegment writes a batch into a new segment. The size of segments stays large, because a
 // follower refuses a response that exceeds it.
 func (c *lab) startSegment(p *partition) {
-	c.t.Helper()
+	c.T.Helper()
 	c.configure(p.topic, segmentBytes, "4096")
 	c.fill(p, 1, smallBatch, smallRecord)
 	c.configure(p.topic, segmentBytes, "65536")
@@ -61,22 +61,22 @@ func overlappingSegments(c *lab) {
 func uploadAfterDecision(c *lab, r *relay) {
 	p := unevenSegments(c, "late-upload")
 	w, err := c.transactionalProducer(p)
-	c.must(err)
-	c.must(w.write(3, 10))
+	c.Must(err)
+	c.Must(w.write(3, 10))
 	c.startSegment(p) // the open transaction delays the upload
 	barrier := c.partlyLocal("barrier", 1)
 
 	// The delay stops all replication from broker 2.
-	c.must(c.Elect(c.ctx, 1, "__remote_log_metadata", "__transaction_state"))
+	c.Must(c.Elect(c.Ctx, 1, "__remote_log_metadata", "__transaction_state"))
 	delayed, release := r.delayListOffsets()
 	defer release()
 	c.reassign([]*partition{p}, 2, 1)
 	select {
 	case <-delayed:
-	case <-c.ctx.Done():
-		c.t.Fatal("the follower has sent no ListOffsets request")
+	case <-c.Ctx.Done():
+		c.T.Fatal("the follower has sent no ListOffsets request")
 	}
-	c.must(w.abort())
+	c.Must(w.abort())
 	c.awaitUploads(p)
 	// A broker reads the metadata of all uploads in order, and its own upload waits for that. So
 	// after this one, broker 1 knows the overlapping segment.

@@ -78,7 +78,7 @@ func (c *lab) segmentKey() string {
 // createTopic creates a tiered topic that keeps everything locally. The first replica is the
 // leader. The topic is deleted when the test ends.
 func (c *lab) createTopic(name string, partitions int32, segment int, replicas ...int32) []*partition {
-	c.t.Helper()
+	c.T.Helper()
 	size := c.segmentKey()
 	if segment >= 1<<20 {
 		size = "segment.bytes"
@@ -87,17 +87,17 @@ func (c *lab) createTopic(name string, partitions int32, segment int, replicas .
 		"remote.storage.enable": "true", "retention.ms": "-1", size: strconv.Itoa(segment), "segment.index.bytes": "4096",
 	}
 	topic := cluster.Topic{Name: name, Replicas: slices.Repeat([][]int32{replicas}, int(partitions)), Configs: configs}
-	c.must(cluster.Create(c.ctx, c.client, topic))
-	c.must(kafka.AwaitLeaders(c.ctx, c.client, []string{name}, partitions))
+	c.Must(cluster.Create(c.Ctx, c.client, topic))
+	c.Must(kafka.AwaitLeaders(c.Ctx, c.client, []string{name}, partitions))
 
 	var all []*partition
 	for i := range partitions {
 		all = append(all, &partition{topic: name, index: i, leader: replicas[0]})
 	}
-	c.t.Cleanup(func() {
-		if !c.t.Failed() && !c.keepsTopics {
-			_, err := c.Admin().DeleteTopic(c.ctx, name)
-			c.must(err)
+	c.T.Cleanup(func() {
+		if !c.T.Failed() && !c.keepsTopics {
+			_, err := c.Admin().DeleteTopic(c.Ctx, name)
+			c.Must(err)
 		}
 	})
 	return all
@@ -108,7 +108,7 @@ const smallSegment, smallBatch, smallRecord = 4096, 10, 100
 
 // partlyLocal returns a partition with one replica whose 40 records are remote only.
 func (c *lab) partlyLocal(topic string, leader int32) *partition {
-	c.t.Helper()
+	c.T.Helper()
 	all := c.createTopic(topic, 1, smallSegment, leader)
 	c.fill(all[0], 4, smallBatch, smallRecord)
 	c.deleteLocally(all, leader)
@@ -117,22 +117,22 @@ func (c *lab) partlyLocal(topic string, leader int32) *partition {
 
 // each calls f for many partitions at the same time.
 func each[T any](c *lab, all []T, f func(T) error) {
-	c.t.Helper()
+	c.T.Helper()
 	var group errgroup.Group
 	group.SetLimit(32)
 	for _, one := range all {
 		group.Go(func() error { return f(one) })
 	}
-	c.must(group.Wait())
+	c.Must(group.Wait())
 }
 
 // configure sets a topic config and waits until every running broker has applied it.
 func (c *lab) configure(topic, key, value string) {
-	c.t.Helper()
+	c.T.Helper()
 	// A broker describes a change before its logs have it, but it applies changes in order. So a
 	// second change without an effect shows that the first one is applied.
 	for _, change := range [][2]string{{key, value}, {"delete.retention.ms", strconv.FormatInt(serial.Add(1), 10)}} {
-		c.must(c.AlterTopicConfigs(c.ctx, topic, map[string]string{change[0]: change[1]}))
+		c.Must(c.AlterTopicConfigs(c.Ctx, topic, map[string]string{change[0]: change[1]}))
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: change[:1]}}
 		for _, n := range c.Brokers() {
@@ -140,7 +140,7 @@ func (c *lab) configure(topic, key, value string) {
 			if !n.Running() {
 				continue
 			}
-			c.await(change[0]+" of "+topic, func(ctx context.Context) error {
+			c.Await(change[0]+" of "+topic, func(ctx context.Context) error {
 				resp, err := req.RequestWith(ctx, c.client.Broker(int(id)))
 				if err != nil {
 					return err
@@ -167,7 +167,7 @@ func (c *lab) offset(ctx context.Context, id int32, p *partition, timestamp int6
 
 // reaches waits until a broker's offset for a timestamp is at least want.
 func (c *lab) reaches(id int32, p *partition, timestamp, want int64) error {
-	return c.poll(fmt.Sprintf("offset %d of %v on broker %d to reach %d", timestamp, p, id, want), func(ctx context.Context) error {
+	return c.Poll(fmt.Sprintf("offset %d of %v on broker %d to reach %d", timestamp, p, id, want), func(ctx context.Context) error {
 		got, err := c.offset(ctx, id, p, timestamp)
 		if err == nil && got < want {
 			err = fmt.Errorf("it is %d", got)
@@ -179,7 +179,7 @@ func (c *lab) reaches(id int32, p *partition, timestamp, want int64) error {
 // deleteLocally has the replicas delete all local records once they are uploaded, and keep all later
 // ones. So the earliest local offset is the present end of each partition. No transaction may be open.
 func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
-	c.t.Helper()
+	c.T.Helper()
 	c.configure(all[0].topic, "local.retention.ms", "1")
 	for _, id := range replicas {
 		each(c, all, func(p *partition) error { return c.reaches(id, p, codec.EarliestLocalTimestamp, p.end) })
@@ -190,18 +190,18 @@ func (c *lab) deleteLocally(all []*partition, replicas ...int32) {
 // awaitUploads waits until all segments but the active one are uploaded, and returns the active
 // segment's base offset.
 func (c *lab) awaitUploads(p *partition) int64 {
-	c.t.Helper()
+	c.T.Helper()
 	active := slices.Max(c.segments(p.leader, p))
-	c.must(c.reaches(p.leader, p, codec.LatestTieredTimestamp, active-1))
+	c.Must(c.reaches(p.leader, p, codec.LatestTieredTimestamp, active-1))
 	return active
 }
 
 // settle waits until a new leader has looked at the remote log. It sets its log start from that before it knows -5.
 func (c *lab) settle(p *partition) (logStart int64) {
-	c.t.Helper()
+	c.T.Helper()
 	c.fill(p, 4, smallBatch, smallRecord)
 	c.awaitUploads(p)
-	c.await("the log start", func(ctx context.Context) (err error) {
+	c.Await("the log start", func(ctx context.Context) (err error) {
 		logStart, err = c.offset(ctx, p.leader, p, codec.EarliestTimestamp)
 		return err
 	})
@@ -234,30 +234,30 @@ func (c *lab) hasISR(ctx context.Context, all []*partition, isr ...int32) error 
 }
 
 func (c *lab) awaitISR(all []*partition, isr ...int32) {
-	c.t.Helper()
-	c.await(fmt.Sprint("the ISR ", isr), func(ctx context.Context) error { return c.hasISR(ctx, all, isr...) })
+	c.T.Helper()
+	c.Await(fmt.Sprint("the ISR ", isr), func(ctx context.Context) error { return c.hasISR(ctx, all, isr...) })
 }
 
 // reassign starts to move partitions to these replicas.
 func (c *lab) reassign(all []*partition, replicas ...int32) {
-	c.t.Helper()
+	c.T.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, p := range all {
 		req.Assign(p.topic, p.index, replicas)
 	}
-	c.must(cluster.Reassign(c.ctx, c.Admin(), req))
+	c.Must(cluster.Reassign(c.Ctx, c.Admin(), req))
 }
 
 // addFollower reassigns a partition with one replica to both brokers, and waits until both are in sync.
 func (c *lab) addFollower(p *partition) {
-	c.t.Helper()
+	c.T.Helper()
 	c.reassign([]*partition{p}, p.leader, other(p.leader))
 	c.awaitISR([]*partition{p}, 1, 2)
 }
 
 // removeFollower leaves the leader as the only replica.
 func (c *lab) removeFollower(p *partition) {
-	c.t.Helper()
+	c.T.Helper()
 	c.reassign([]*partition{p}, p.leader)
 	c.awaitISR([]*partition{p}, p.leader)
 }
@@ -266,19 +266,19 @@ func other(id int32) int32 { return 3 - id }
 
 // elect makes a broker the leader of partitions that have both brokers in their ISR.
 func (c *lab) elect(all []*partition, leader int32) {
-	c.t.Helper()
+	c.T.Helper()
 	c.reassign(all, leader, other(leader))
 	c.awaitElection(all, leader, kadm.ElectPreferredReplica)
 }
 
 func (c *lab) awaitElection(all []*partition, leader int32, how kadm.ElectLeadersHow) {
-	c.t.Helper()
+	c.T.Helper()
 	var set kadm.TopicsSet
 	for _, p := range all {
 		set.Add(p.topic, p.index)
 		p.leader = leader
 	}
-	c.await(fmt.Sprint("leader ", leader), func(ctx context.Context) error {
+	c.Await(fmt.Sprint("leader ", leader), func(ctx context.Context) error {
 		if _, err := c.Admin().ElectLeaders(ctx, how, set); err != nil {
 			return err
 		}
@@ -291,7 +291,7 @@ func (c *lab) awaitElection(all []*partition, leader int32, how kadm.ElectLeader
 func (c *lab) read(p *partition, level isolation) ([]record, error) {
 	var records []record
 	next := p.start
-	err := c.poll(fmt.Sprintf("the records of %v", p), func(ctx context.Context) error {
+	err := c.Poll(fmt.Sprintf("the records of %v", p), func(ctx context.Context) error {
 		conn, err := kafka.Dial(ctx, c.Node(p.leader).Address(), "reader")
 		if err != nil {
 			return err
@@ -329,7 +329,7 @@ func (c *lab) read(p *partition, level isolation) ([]record, error) {
 
 // wantRecords checks that the leaders deliver exactly what was written, at both isolation levels.
 func (c *lab) wantRecords(all ...*partition) {
-	c.t.Helper()
+	c.T.Helper()
 	each(c, all, func(p *partition) error {
 		return errors.Join(c.delivers(p, readUncommitted), c.delivers(p, readCommitted))
 	})
@@ -339,7 +339,7 @@ func (c *lab) wantRecords(all ...*partition) {
 func (c *lab) delivers(p *partition, level isolation) error {
 	got, err := c.read(p, level)
 	if want := p.want(level); err == nil && !slices.Equal(got, want) {
-		c.t.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",
+		c.T.Errorf("%v, %v: broker %d delivers %d records, want %d; unexpected %v, missing %v",
 			p, level, p.leader, len(got), len(want), without(got, want), without(want, got))
 	}
 	return err

@@ -46,7 +46,7 @@ func TestReplicationPath(t *testing.T) {
 	roll := func(c *lab, restart func(context.Context, int32) error) {
 		for _, id := range []int32{2, 1} {
 			c.awaitAllInSync()
-			c.must(restart(c.ctx, id))
+			c.Must(restart(c.Ctx, id))
 			all[0].leader = other(id)
 			load.awaitProgress(c)
 		}
@@ -57,9 +57,9 @@ func TestReplicationPath(t *testing.T) {
 		before := c.shrinks(1, all[0])
 		disturb()
 		load.awaitProgress(c)
-		c.must(c.hasISR(c.ctx, all, 1, 2))
+		c.Must(c.hasISR(c.Ctx, all, 1, 2))
 		if got := c.shrinks(1, all[0]) - before; got != 0 {
-			c.t.Errorf("the ISR shrank %d times, want never", got)
+			c.T.Errorf("the ISR shrank %d times, want never", got)
 		}
 	}
 
@@ -71,25 +71,25 @@ func TestReplicationPath(t *testing.T) {
 	})
 	c.run("tiergate is restarted", func(c *lab) {
 		keepsISR(c, func() {
-			c.must(c.Gate(1).Stop())
-			c.must(c.Gate(1).Start(c.ctx))
+			c.Must(c.Gate(1).Stop())
+			c.Must(c.Gate(1).Start(c.Ctx))
 		})
 	})
 	c.run("tiergate is killed and started", func(c *lab) {
 		keepsISR(c, func() {
 			c.Gate(1).Kill()
-			c.must(c.Gate(1).Start(c.ctx))
+			c.Must(c.Gate(1).Start(c.Ctx))
 		})
 	})
 	c.run("tiergate is down for longer than replica.lag.time.max.ms", func(c *lab) {
 		before := c.shrinks(1, all[0])
-		c.must(c.Gate(1).Stop())
+		c.Must(c.Gate(1).Stop())
 		c.awaitISR(all, 1)
 		load.awaitProgress(c) // with min.insync.replicas=1
-		c.must(c.Gate(1).Start(c.ctx))
+		c.Must(c.Gate(1).Start(c.Ctx))
 		c.awaitAllInSync()
 		if c.shrinks(1, all[0]) == before {
-			c.t.Error("the broker has not logged that the ISR shrank")
+			c.T.Error("the broker has not logged that the ISR shrank")
 		}
 	})
 	c.run("unclean election", uncleanElection)
@@ -106,8 +106,8 @@ func TestReplicationPath(t *testing.T) {
 		})
 	})
 	c.run("no record is lost or repeated", func(c *lab) {
-		c.must(load.stop())
-		c.t.Logf("%d records", len(all[0].records))
+		c.Must(load.stop())
+		c.T.Logf("%d records", len(all[0].records))
 		c.wantRecords(all...)
 		c.elect(all, 2)
 		c.wantRecords(all...)
@@ -116,8 +116,8 @@ func TestReplicationPath(t *testing.T) {
 
 // wantCheck waits until `tiergate check` prints these texts for a broker's tiergate.
 func (c *lab) wantCheck(id int32, texts ...string) {
-	c.t.Helper()
-	c.await("the result of check", func(ctx context.Context) error {
+	c.T.Helper()
+	c.Await("the result of check", func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, stand.Binary(), "check", "--config", c.Gate(id).ConfigPath()).CombinedOutput()
 		for _, text := range texts {
 			if !strings.Contains(string(out), text) {
@@ -131,34 +131,34 @@ func (c *lab) wantCheck(id int32, texts ...string) {
 // shrinks returns how often a leader has logged that it shrinks the ISR of a partition. Polling the
 // ISR could miss that.
 func (c *lab) shrinks(leader int32, p *partition) int {
-	c.t.Helper()
+	c.T.Helper()
 	log, err := os.ReadFile(c.Node(leader).LogPath())
-	c.must(err)
+	c.Must(err)
 	return len(regexp.MustCompile(`Partition `+p.String()+` .*Shrinking ISR`).FindAll(log, -1))
 }
 
 // upgrade runs `tiergate upgrade` and waits until the old process has ended. The new one is no child
 // of the test, and is killed when the subtest ends; the gate then starts a child again.
 func (c *lab) upgrade(id int32) {
-	c.t.Helper()
+	c.T.Helper()
 	g := c.Gate(id)
 	config, err := os.ReadFile(g.ConfigPath())
-	c.must(err)
+	c.Must(err)
 	admin := regexp.MustCompile(`admin:\s+address: "(.+)"`).FindSubmatch(config)
 	if admin == nil {
-		c.t.Fatalf("no admin address in\n%s", config)
+		c.T.Fatalf("no admin address in\n%s", config)
 	}
-	out, err := exec.CommandContext(c.ctx, stand.Binary(), "upgrade", "--admin", string(admin[1])).CombinedOutput()
+	out, err := exec.CommandContext(c.Ctx, stand.Binary(), "upgrade", "--admin", string(admin[1])).CombinedOutput()
 	pid := regexp.MustCompile(`Process (\d+) has taken over`).FindSubmatch(out)
 	if err != nil || pid == nil {
-		c.t.Fatalf("tiergate upgrade: %v\n%s", err, out)
+		c.T.Fatalf("tiergate upgrade: %v\n%s", err, out)
 	}
 	number, _ := strconv.Atoi(string(pid[1]))
 	successor, err := os.FindProcess(number)
-	c.must(err)
-	c.t.Cleanup(func() {
-		c.must(successor.Kill())
-		c.await("the port to be free", func(ctx context.Context) error {
+	c.Must(err)
+	c.T.Cleanup(func() {
+		c.Must(successor.Kill())
+		c.Await("the port to be free", func(ctx context.Context) error {
 			conn, err := kafka.Dial(ctx, c.GateAddress(id), "test")
 			if err != nil {
 				return nil
@@ -166,13 +166,13 @@ func (c *lab) upgrade(id int32) {
 			conn.Close()
 			return fmt.Errorf("%s accepts connections", c.GateAddress(id))
 		})
-		c.must(g.Start(c.ctx))
+		c.Must(g.Start(c.Ctx))
 	})
 	select {
 	case <-g.Process().Done():
-		c.must(g.Process().Err())
-	case <-c.ctx.Done():
-		c.t.Fatal("the old process has not ended")
+		c.Must(g.Process().Err())
+	case <-c.Ctx.Done():
+		c.T.Fatal("the old process has not ended")
 	}
 }
 
@@ -183,10 +183,10 @@ type traffic struct {
 }
 
 func (c *lab) startTraffic(p *partition) *traffic {
-	c.t.Helper()
+	c.T.Helper()
 	client, err := c.Client(kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0))
-	c.must(err)
-	c.t.Cleanup(client.Close)
+	c.Must(err)
+	c.T.Cleanup(client.Close)
 	load := new(traffic)
 	stopped, done := make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -200,7 +200,7 @@ func (c *lab) startTraffic(p *partition) *traffic {
 			case <-pace.C:
 			}
 			r := &kgo.Record{Topic: p.topic, Partition: p.index, Key: []byte(strconv.Itoa(len(p.records))), Value: make([]byte, smallRecord)}
-			if err := client.ProduceSync(c.ctx, r).FirstErr(); err != nil {
+			if err := client.ProduceSync(c.Ctx, r).FirstErr(); err != nil {
 				done <- err
 				return
 			}
@@ -217,9 +217,9 @@ func (c *lab) startTraffic(p *partition) *traffic {
 }
 
 func (l *traffic) awaitProgress(c *lab) {
-	c.t.Helper()
+	c.T.Helper()
 	want := l.acknowledged.Load() + 50
-	c.await("50 more acknowledged records", func(context.Context) error {
+	c.Await("50 more acknowledged records", func(context.Context) error {
 		if got := l.acknowledged.Load(); got < want {
 			return fmt.Errorf("%d of %d", got, want)
 		}
@@ -237,22 +237,22 @@ func uncleanElection(c *lab) {
 	c.fill(p, 4, smallBatch, smallRecord)
 	kept := len(p.records) // the remote segment from 70 to 100 will be cut at 80
 
-	c.must(c.Elect(c.ctx, 1, "__remote_log_metadata"))
-	c.must(c.Gate(2).Stop())
+	c.Must(c.Elect(c.Ctx, 1, "__remote_log_metadata"))
+	c.Must(c.Gate(2).Stop())
 	c.fill(p, 3, smallBatch, smallRecord)
 	c.awaitISR(all, 2)
 	if got := c.awaitUploads(p); got != 100 {
-		c.t.Fatalf("uploaded up to %d, want 100", got)
+		c.T.Fatalf("uploaded up to %d, want 100", got)
 	}
-	c.must(c.Node(2).Stop(c.ctx))
+	c.Must(c.Node(2).Stop(c.Ctx))
 	c.awaitElection(all, 1, kadm.ElectLiveReplica)
 	p.records, p.end = p.records[:kept], int64(kept)
 	c.removeFollower(p)
-	c.must(c.Node(2).Start(c.ctx))
-	c.must(c.Gate(2).Start(c.ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
+	c.Must(c.Gate(2).Start(c.Ctx))
 	c.awaitAllInSync()
 	c.fill(p, 1, 25, 1) // other records at the lost offsets, in the same segment
-	c.must(c.reaches(1, p, codec.LatestTieredTimestamp, 79))
+	c.Must(c.reaches(1, p, codec.LatestTieredTimestamp, 79))
 
 	c.addFollower(p)
 	c.wantDecision(p, 2, "epoch_boundary", 40)

@@ -59,7 +59,7 @@ func (c *lab) transactionalProducer(p *partition) (*producer, error) {
 func (w *producer) init() error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = w.transactionalID, int32(time.Hour.Milliseconds())
-	return w.c.poll("a producer id", func(ctx context.Context) error {
+	return w.c.Poll("a producer id", func(ctx context.Context) error {
 		resp, err := req.RequestWith(ctx, w.c.client)
 		if err != nil {
 			return err
@@ -116,7 +116,7 @@ func (w *producer) batch(firstKey, records, size int) []byte {
 // send returns the base offset that the leader gives a batch.
 func (w *producer) send(batch []byte) (base int64, err error) {
 	var refused error
-	err = w.c.poll(fmt.Sprintf("a write to %v", w.p), func(ctx context.Context) error {
+	err = w.c.Poll(fmt.Sprintf("a write to %v", w.p), func(ctx context.Context) error {
 		req := kmsg.NewPtrProduceRequest()
 		req.TransactionID, req.Acks, req.TimeoutMillis = w.transactionalID, -1, 120_000
 		req.Topics = []kmsg.ProduceRequestTopic{{Topic: w.p.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: w.p.index, Records: batch}}}}
@@ -139,7 +139,7 @@ func (w *producer) begin() error {
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch = *w.transactionalID, w.id, w.epoch
 	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: w.p.topic, Partitions: []int32{w.p.index}}}
 	w.open = &transaction{first: -1}
-	return w.c.poll(fmt.Sprintf("a transaction on %v", w.p), func(ctx context.Context) error {
+	return w.c.Poll(fmt.Sprintf("a transaction on %v", w.p), func(ctx context.Context) error {
 		resp, err := req.RequestWith(ctx, w.c.client)
 		if err != nil {
 			return err
@@ -159,7 +159,7 @@ func (w *producer) abort() error {
 func (w *producer) finish() error {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = *w.transactionalID, w.id, w.epoch, !w.open.aborted
-	err := w.c.poll(fmt.Sprintf("the end of a transaction on %v", w.p), func(ctx context.Context) error {
+	err := w.c.Poll(fmt.Sprintf("the end of a transaction on %v", w.p), func(ctx context.Context) error {
 		resp, err := req.RequestWith(ctx, w.c.client)
 		if err != nil {
 			return err
@@ -176,8 +176,8 @@ func (w *producer) finish() error {
 
 // fill writes batches without a producer id.
 func (c *lab) fill(p *partition, batches, records, size int) {
-	c.t.Helper()
+	c.T.Helper()
 	for range batches {
-		c.must(c.plainProducer(p).write(records, size))
+		c.Must(c.plainProducer(p).write(records, size))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -20,9 +21,7 @@ import (
 // All topics get the same records, and differ in when tiergate prepares them. After each replacement the new replica
 // leads, so the next one is built from it. It must deliver what was written, and what the topic without tiergate does.
 func TestEveryDiskInTurn(t *testing.T) {
-	if !*allFlag {
-		t.Skip("make replica-faults runs it")
-	}
+	stand.NeedAll(t)
 	const brokers, partitions = 3, 8
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("-seed %d", seed)
@@ -61,7 +60,7 @@ func TestEveryDiskInTurn(t *testing.T) {
 			c.awaitUploads(p)
 		}
 		c.awaitAllInSync()
-		c.must(c.WipeDisk(c.ctx, node, all[0].topic))
+		c.Must(c.WipeDisk(c.Ctx, node, all[0].topic))
 		for _, v := range variants {
 			if disk < v.disks {
 				countOutcomes(outcomes, c.prepare(node, append([]string{"--topic", v.topic}, v.flags...)...))
@@ -70,7 +69,7 @@ func TestEveryDiskInTurn(t *testing.T) {
 		// Low partitions get few records, so that their last aborts are still not uploaded when the next disk is replaced.
 		write := func(w *workload) error { return w.run(w.random.IntN(int(w.p.index) + 1)) }
 		each(c, workloads, write)
-		c.must(c.Node(node).Start(c.ctx))
+		c.Must(c.Node(node).Start(c.Ctx))
 		c.lead(node, all...)
 		each(c, workloads, write)
 		each(c, workloads, (*workload).finishAll)
@@ -114,13 +113,13 @@ func countOutcomes(counts map[string]int, result prepared) {
 // wantSameValues compares what read_committed consumers get from two partitions. Offsets may differ, since a
 // coordinator that changes can write a marker twice.
 func (c *lab) wantSameValues(p, control *partition) {
-	c.t.Helper()
+	c.T.Helper()
 	got, err := c.read(p, readCommitted)
-	c.must(err)
+	c.Must(err)
 	want, err := c.read(control, readCommitted)
-	c.must(err)
+	c.Must(err)
 	if !slices.EqualFunc(got, want, func(a, b record) bool { return a.key == b.key }) {
-		c.t.Errorf("%v delivers %d records, and %v %d", p, len(got), control, len(want))
+		c.T.Errorf("%v delivers %d records, and %v %d", p, len(got), control, len(want))
 	}
 }
 

@@ -44,9 +44,9 @@ func TestSASLOverTLS(t *testing.T) {
 		ListenerYAML: fmt.Sprintf("tls: {cert_file: %[1]q, key_file: %[1]q}", keystore),
 	})
 	// Kafka itself needs the first two: CLUSTER_ACTION to replicate, and DESCRIBE for ListOffsets.
-	c.must(security.AllowCluster(c.ctx, c.Kafka(), "broker", kadm.OpClusterAction))
-	c.must(security.Allow(c.ctx, c.Kafka(), "broker", "*", kadm.OpDescribe))
-	c.must(security.Allow(c.ctx, c.Kafka(), "broker", "readable", kadm.OpRead))
+	c.Must(security.AllowCluster(c.Ctx, c.Kafka(), "broker", kadm.OpClusterAction))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "*", kadm.OpDescribe))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", "readable", kadm.OpRead))
 
 	readable, unreadable := c.partlyLocal("readable", 1), c.partlyLocal("unreadable", 1)
 	for _, p := range []*partition{readable, unreadable} {

@@ -19,6 +19,7 @@ import (
 
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/security"
+	"tiergate/internal/testkit/stand"
 )
 
 var sequencesFlag = flag.Int("sequences", 6, "how many random sequences TestSequencesOfFaults runs in each mode")
@@ -26,9 +27,7 @@ var sequencesFlag = flag.Int("sequences", 6, "how many random sequences TestSequ
 // TestSequencesOfFaults draws each kind of fault on its own, with a random beginning and end, while replicas are
 // added. Each sequence runs in both modes and with Kafka alone. internal/replica simulates many more.
 func TestSequencesOfFaults(t *testing.T) {
-	if !*allFlag {
-		t.Skip("runs with -all: make replica-faults")
-	}
+	stand.NeedAll(t)
 	c, seed := launchPair(t), cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("-seed %d", seed)
 	for i := range *sequencesFlag {
@@ -51,7 +50,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	c.configure(plain.topic, segmentBytes, strconv.Itoa(smallSegment))
 	c.fill(plain, 1, smallBatch, smallRecord)
 	if random.IntN(2) == 0 {
-		c.must(c.DeleteRecords(c.ctx, hidden.topic, hidden.end))
+		c.Must(c.DeleteRecords(c.Ctx, hidden.topic, hidden.end))
 	}
 	c.awaitAllInSync()
 	keeps := c.keeps(plain)
@@ -64,34 +63,34 @@ func (c *pair) sequence(random *rand.Rand) {
 		}
 	}
 	for _, fault := range []replication.Fault{{Delay: 400 * time.Millisecond}, {Delay: 3 * time.Second, Fails: true}, {Fails: true}} {
-		draw(fmt.Sprintf("storage %+v", fault), func() { c.must(c.storage.Set(2, fault)) }, func() { c.must(c.storage.Set(2, replication.Fault{})) })
+		draw(fmt.Sprintf("storage %+v", fault), func() { c.Must(c.storage.Set(2, fault)) }, func() { c.Must(c.storage.Set(2, replication.Fault{})) })
 	}
 	restarts, lacksRights := false, false
 	rights := func(user string, rights ...kadm.ACLOperation) {
 		draw(fmt.Sprint(user, " lacks ", rights),
 			func() {
 				lacksRights = true
-				c.must(security.Revoke(c.ctx, c.Kafka(), user, granted, rights...))
+				c.Must(security.Revoke(c.Ctx, c.Kafka(), user, granted, rights...))
 			},
-			func() { c.must(security.Allow(c.ctx, c.Kafka(), user, granted, rights...)) })
+			func() { c.Must(security.Allow(c.Ctx, c.Kafka(), user, granted, rights...)) })
 	}
 	rights("broker", brokerRights[random.IntN(2):]...)
 	rights("tiergate", kadm.OpDescribe)
-	draw("tiergate is killed", c.Gate(1).Kill, func() { c.must(c.Gate(1).Start(c.ctx)) })
+	draw("tiergate is killed", c.Gate(1).Kill, func() { c.Must(c.Gate(1).Start(c.Ctx)) })
 	backoff, fetchers := []string{"0", "250", "3000"}[random.IntN(3)], strconv.Itoa(1+random.IntN(3))
 	draw(fmt.Sprintf("the follower is down, and gets an empty epoch file, the backoff %s and %s fetchers", backoff, fetchers), func() {
 		restarts = true
-		c.must(c.Node(2).Stop(c.ctx))
+		c.Must(c.Node(2).Stop(c.Ctx))
 		c.emptyEpochFile(plain)
-		c.must(c.Node(2).SetProperty("replica.fetch.backoff.ms", backoff))
-		c.must(c.Node(2).SetProperty("num.replica.fetchers", fetchers))
-	}, func() { c.must(c.Node(2).Start(c.ctx)) })
+		c.Must(c.Node(2).SetProperty("replica.fetch.backoff.ms", backoff))
+		c.Must(c.Node(2).SetProperty("num.replica.fetchers", fetchers))
+	}, func() { c.Must(c.Node(2).Start(c.Ctx)) })
 
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	var last time.Duration
 	for _, s := range steps {
 		<-time.After(s.at - last)
-		c.t.Logf("%v: %s", s.at, s.name)
+		c.T.Logf("%v: %s", s.at, s.name)
 		s.take()
 		last = s.at
 	}
@@ -99,7 +98,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	c.awaitEach(added)
 	c.awaitAllInSync()
 	if keeps(); !restarts && c.shrinks(1, plain) > 0 {
-		c.t.Error("the ISR of another topic shrank")
+		c.T.Error("the ISR of another topic shrank")
 	}
 	c.fill(plain, 1, smallBatch, smallRecord)
 	c.fill(hidden, 1, smallBatch, smallRecord)
@@ -110,15 +109,15 @@ func (c *pair) sequence(random *rand.Rand) {
 	for _, p := range added {
 		// The log start stays 0 if the first local record is of epoch 0 too.
 		epochs, err := os.ReadFile(c.fileOf(p, "leader-epoch-checkpoint"))
-		c.must(err)
+		c.Must(err)
 		switch start := c.settle(p); {
 		case start == 0 && strings.Contains(string(epochs), "\n0 0\n"):
 			c.wantRecords(p)
 		case c.mode != replication.Off && (!restarts || !lacksRights):
-			c.t.Errorf("%v: as leader, broker 2 has the log start %d, and the epochs %q", p, start, epochs)
+			c.T.Errorf("%v: as leader, broker 2 has the log start %d, and the epochs %q", p, start, epochs)
 		default:
 			lost++
 		}
 	}
-	c.t.Logf("%d of %d replicas have lost their epochs", lost, len(added))
+	c.T.Logf("%d of %d replicas have lost their epochs", lost, len(added))
 }

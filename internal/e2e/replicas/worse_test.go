@@ -24,6 +24,7 @@ import (
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -60,23 +61,23 @@ func launchPair(t *testing.T) *pair {
 			return c.storage.Install(&o.Nodes[1])
 		},
 	})
-	c.must(security.AllowCluster(c.ctx, c.Kafka(), "broker", kadm.OpClusterAction))
-	c.must(security.Allow(c.ctx, c.Kafka(), "broker", granted, brokerRights...))
-	c.must(security.Allow(c.ctx, c.Kafka(), "tiergate", granted, kadm.OpDescribe))
+	c.Must(security.AllowCluster(c.Ctx, c.Kafka(), "broker", kadm.OpClusterAction))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "broker", granted, brokerRights...))
+	c.Must(security.Allow(c.Ctx, c.Kafka(), "tiergate", granted, kadm.OpDescribe))
 	return c
 }
 
 // with runs a subtest in a mode and, with -all, again with Kafka alone.
 func (c *pair) with(mode replication.Mode, name string, test func(c *pair)) {
 	c.in(mode, name, test)
-	if *allFlag {
+	if stand.All() {
 		c.in(replication.Off, name, test)
 	}
 }
 
 func (c *pair) in(mode replication.Mode, name string, test func(c *pair)) {
 	c.run(name+", "+string(mode), func(sub *lab) {
-		sub.must(sub.SetMode(sub.ctx, mode))
+		sub.Must(sub.SetMode(sub.Ctx, mode))
 		sub.mode = mode
 		test(&pair{sub, c.storage})
 	})
@@ -87,7 +88,7 @@ func TestNotWorseThanKafka(t *testing.T) {
 	c := launchPair(t)
 	c.with(replication.Requested, "a follower restarts without epochs", restartWithoutEpochs)
 	c.with(replication.Always, "slow storage", slowStorage)
-	if *allFlag {
+	if stand.All() {
 		c.with(replication.Always, "silent storage", silentStorage)
 	}
 }
@@ -97,7 +98,7 @@ func (c *pair) name(prefix string) string { return fmt.Sprintf("%s-%d", prefix, 
 // plain returns a partition without remote storage that has 100 records on both brokers.
 func (c *pair) plain(prefix string) *partition {
 	name := c.name(prefix)
-	c.must(c.CreateAssigned(c.ctx, name, 1, []int32{1, 2}, map[string]string{"min.insync.replicas": "2"}))
+	c.Must(c.CreateAssigned(c.Ctx, name, 1, []int32{1, 2}, map[string]string{"min.insync.replicas": "2"}))
 	p := &partition{topic: name, leader: 1}
 	c.fill(p, 10, smallBatch, smallRecord)
 	return p
@@ -128,18 +129,18 @@ func (c *pair) fileOf(p *partition, name string) string {
 }
 
 func (c *pair) emptyEpochFile(p *partition) {
-	c.must(os.Truncate(c.fileOf(p, "leader-epoch-checkpoint"), 0))
+	c.Must(os.Truncate(c.fileOf(p, "leader-epoch-checkpoint"), 0))
 }
 
 // keeps returns the check that the follower has not written its first segment again.
 func (c *pair) keeps(p *partition) (check func()) {
 	first := c.fileOf(p, fmt.Sprintf("%020d.log", c.segments(2, p)[0]))
 	before, err := os.Stat(first)
-	c.must(err)
+	c.Must(err)
 	return func() {
-		c.t.Helper()
+		c.T.Helper()
 		if now, err := os.Stat(first); err != nil || !now.ModTime().Equal(before.ModTime()) {
-			c.t.Errorf("%v: the follower's first segment was deleted or written again (error %v)", p, err)
+			c.T.Errorf("%v: the follower's first segment was deleted or written again (error %v)", p, err)
 		}
 	}
 }
@@ -150,14 +151,14 @@ func restartWithoutEpochs(c *pair) {
 	tiered := c.createTopic(c.name(granted+"tiered"), 1, smallSegment, 1, 2)[0]
 	c.fill(tiered, 10, smallBatch, smallRecord)
 	c.awaitUploads(tiered)
-	c.must(c.DeleteRecords(c.ctx, hidden.topic, hidden.end))
-	c.must(c.reaches(2, hidden, codec.EarliestTimestamp, hidden.end))
+	c.Must(c.DeleteRecords(c.Ctx, hidden.topic, hidden.end))
+	c.Must(c.reaches(2, hidden, codec.EarliestTimestamp, hidden.end))
 	c.awaitAllInSync()
-	c.must(c.Node(2).Stop(c.ctx))
+	c.Must(c.Node(2).Stop(c.Ctx))
 	c.emptyEpochFile(plain)
 	c.emptyEpochFile(tiered)
 	checks := []func(){c.keeps(plain), c.keeps(tiered)}
-	c.must(c.Node(2).Start(c.ctx))
+	c.Must(c.Node(2).Start(c.Ctx))
 	c.awaitAllInSync()
 	for _, check := range checks {
 		check()
@@ -167,9 +168,9 @@ func restartWithoutEpochs(c *pair) {
 	}
 	c.wantLogged(1, tiered, "replica not held back", `"reason":"has_records"`)
 	if n := c.logged(1, plain); n > 0 {
-		c.t.Errorf("%d log lines are about the topic without remote storage", n)
+		c.T.Errorf("%d log lines are about the topic without remote storage", n)
 	}
-	c.await("the warning about the rights", func(context.Context) error {
+	c.Await("the warning about the rights", func(context.Context) error {
 		if log, err := os.ReadFile(c.Gate(1).LogPath()); err != nil || !bytes.Contains(log, []byte(`"reason":"denied"`)) {
 			return errors.Join(errors.New("there is none"), err)
 		}
@@ -180,7 +181,7 @@ func restartWithoutEpochs(c *pair) {
 func (c *pair) downloads() int {
 	all, err := c.storage.Downloads(2)
 	if err != nil {
-		c.t.Error(err)
+		c.T.Error(err)
 	}
 	return len(all)
 }
@@ -214,7 +215,7 @@ func (c *pair) writeOn(p *partition, downloads func() int) (stop func() waits) {
 	}()
 	return func() waits {
 		close(stopped)
-		c.must(<-done)
+		c.Must(<-done)
 		return most
 	}
 }
@@ -222,21 +223,21 @@ func (c *pair) writeOn(p *partition, downloads func() int) (stop func() waits) {
 // addWith adds broker 2 to partitions while its storage has a fault, until meanwhile returns, and writes to another topic.
 func (c *pair) addWith(fault replication.Fault, all []*partition, meanwhile func()) waits {
 	bystander := c.plain(granted + "bystander")
-	c.must(c.storage.Set(2, fault))
+	c.Must(c.storage.Set(2, fault))
 	var last atomic.Int64 // of the downloads with the fault
 	last.Store(math.MaxInt32)
 	stop := c.writeOn(bystander, func() int { return min(c.downloads(), int(last.Load())) })
 	c.reassign(all, 1, 2)
 	meanwhile()
 	last.Store(int64(c.downloads()))
-	c.must(c.storage.Set(2, replication.Fault{}))
+	c.Must(c.storage.Set(2, replication.Fault{}))
 	c.awaitEach(all)
 	most := stop()
 	skipped := slices.DeleteFunc(slices.Clone(all), func(p *partition) bool { return c.segments(2, p)[0] != 130 })
-	c.t.Logf("%d of %d replicas have skipped; a write to another topic waited for up to %d downloads, and %v; its ISR shrank %d times",
+	c.T.Logf("%d of %d replicas have skipped; a write to another topic waited for up to %d downloads, and %v; its ISR shrank %d times",
 		len(skipped), len(all), most.downloads, most.slowest.Round(100*time.Millisecond), c.shrinks(1, bystander))
 	if c.mode != replication.Off && (c.shrinks(1, bystander) > 0 || len(skipped) < len(all)*9/10) {
-		c.t.Error("want no smaller ISR, and 9 of 10 skipped")
+		c.T.Error("want no smaller ISR, and 9 of 10 skipped")
 	}
 	return most
 }
@@ -252,7 +253,7 @@ var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow stor
 
 func slowStorage(c *pair) {
 	n := int32(16)
-	if *allFlag {
+	if stand.All() {
 		n = int32(*slowFlag)
 	}
 	all := c.backlog(n)
@@ -260,14 +261,14 @@ func slowStorage(c *pair) {
 	const bursts = 2 * 3 * 2
 	most := c.addWith(replication.Fault{Delay: 300 * time.Millisecond}, all, func() { c.awaitEach(all) })
 	if alone := c.mode == replication.Off; alone != (most.downloads > bursts) {
-		c.t.Errorf("a write waited for %d downloads; want more than %d only with Kafka alone", most.downloads, bursts)
+		c.T.Errorf("a write waited for %d downloads; want more than %d only with Kafka alone", most.downloads, bursts)
 	}
 }
 
 func silentStorage(c *pair) {
 	all, before := c.backlog(8), c.downloads()
 	most := c.addWith(replication.Fault{Delay: 10 * time.Second, Fails: true}, all, func() {
-		c.await("three downloads", func(context.Context) error {
+		c.Await("three downloads", func(context.Context) error {
 			if n := c.downloads() - before; n < 3 {
 				return fmt.Errorf("%d have begun", n)
 			}
@@ -275,6 +276,6 @@ func silentStorage(c *pair) {
 		})
 	})
 	if alone := c.mode == replication.Off; alone != (most.downloads > 1) {
-		c.t.Errorf("a write waited for %d downloads; want more than one only with Kafka alone", most.downloads)
+		c.T.Errorf("a write waited for %d downloads; want more than one only with Kafka alone", most.downloads)
 	}
 }

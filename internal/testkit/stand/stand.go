@@ -22,7 +22,7 @@ import (
 // and the machine lacks what these need, it fails with one sentence: such tests are never left out in
 // silence.
 func Main(m *testing.M, versions []string, flags ...string) int {
-	flag.Parse()
+	parseFlags()
 	if len(versions) > 0 && !BrokersWanted() {
 		fmt.Fprintln(os.Stderr, LeftOut)
 		_ = flag.Set("test.short", "true") // The flag exists in every test binary.
