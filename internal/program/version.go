@@ -30,3 +30,19 @@ func Version(linked string, info *debug.BuildInfo) string {
 	}
 	return Release
 }
+
+// commit is set by the Makefile with -ldflags -X, and never changed. The Go tool's own record is not enough,
+// because GOFLAGS=-buildvcs=false turns it off.
+var commit string
+
+// Commit returns the git commit that a binary was built from, or "" if that is unknown. info may be nil.
+func Commit(info *debug.BuildInfo) string {
+	if info != nil {
+		for _, setting := range info.Settings {
+			if setting.Key == "vcs.revision" {
+				return setting.Value
+			}
+		}
+	}
+	return commit
+}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+
+	"tiergate/internal/program"
 )
 
 // VersionCmd is `tiergate-loadtest version`.
@@ -20,12 +22,9 @@ func (c *VersionCmd) Run(env *Env) error {
 
 // build names this program in a report. It includes the commit, because builds without a tag share one version.
 func (e *Env) build() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, setting := range info.Settings {
-			if setting.Key == "vcs.revision" {
-				return fmt.Sprintf("%s (%.7s)", e.Version, setting.Value)
-			}
-		}
+	info, _ := debug.ReadBuildInfo()
+	if commit := program.Commit(info); commit != "" {
+		return fmt.Sprintf("%s (%.7s)", e.Version, commit)
 	}
 	return e.Version
 }

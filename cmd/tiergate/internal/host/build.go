@@ -35,11 +35,11 @@ func ReadBuild(linked string) Build {
 
 func buildOf(linked string, info *debug.BuildInfo) Build {
 	b := Build{Version: program.Version(linked, info), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	commit := program.Commit(info)
+	b.Revision = commit[:min(12, len(commit))]
 	if info != nil {
 		for _, s := range info.Settings {
 			switch {
-			case s.Key == "vcs.revision":
-				b.Revision = s.Value[:min(12, len(s.Value))]
 			case s.Key == "vcs.time":
 				b.Time = s.Value
 			case s.Key == "vcs.modified" && s.Value == "true":
