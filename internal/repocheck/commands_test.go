@@ -78,8 +78,8 @@ func TestCommandsOfPages(t *testing.T) {
 	bin := buildPrograms(t)
 	tried := make(map[string]bool)
 	for _, page := range pages(t) {
-		if page == "CHANGELOG.md" {
-			continue // it names commands that were removed
+		if strings.HasPrefix(page, "CHANGELOG") {
+			continue // The changelogs name commands that were removed.
 		}
 		text, err := os.ReadFile(page)
 		if err != nil {
