@@ -79,15 +79,32 @@ func newTerminal(t *testing.T, bin string) *terminal {
 	port := func(i int) string { return strconv.Itoa(ports[i]) }
 	admin := "127.0.0.1:" + port(9)
 	return &terminal{
-		t: t, dir: t.TempDir(), bin: bin, admin: admin, ports: fmt.Sprintf("--port %s --admin %s ", port(0), admin),
+		t: t, dir: builtClone(t, bin), bin: bin, admin: admin, ports: fmt.Sprintf("--port %s --admin %s ", port(0), admin),
 		real: strings.NewReplacer("kafka-0:9092", cluster.Addresses()[0], ":9192", ":"+port(0), ":9193", ":"+port(1), "-9200", "-"+port(8), ":9644", ":"+port(9)),
 	}
+}
+
+// builtClone returns a directory in which make finds its files, and the programs of bin.
+func builtClone(t *testing.T, bin string) string {
+	t.Helper()
+	root, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for name, target := range map[string]string{"bin": bin, "Makefile": root + "/Makefile", "deploy": root + "/deploy"} {
+		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
 }
 
 // run runs a step. `tiergate serve` goes on until the test ends, as in a terminal of its own.
 func (m *terminal) run(s step) {
 	t := m.t
 	line := regexp.MustCompile(`^tiergate (serve|init) -b`).ReplaceAllString(m.real.Replace(s.command), "tiergate $1 "+m.ports+"-b")
+	line = strings.Replace(line, "make demo", "make --assume-old=build demo", 1) // The test has built the programs.
 	want := m.real.Replace(s.output)
 	stdout, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
 	if err != nil {
@@ -130,6 +147,7 @@ func (m *terminal) ready() bool {
 
 // The first pages that a user reads show what the programs really print.
 func TestTranscriptsOfPages(t *testing.T) {
+	need(t, "make")
 	bin := buildPrograms(t)
 	for _, name := range []string{"README.md", "docs/getting-started.md"} {
 		t.Run(name, func(t *testing.T) {
