@@ -32,6 +32,7 @@ func TestVersionsAgree(t *testing.T) {
 		{file: "deploy/chart/Chart.yaml", pattern: `^appVersion: "(.*)"`, want: release},
 		{file: "deploy/chart/examples/gateway.yaml", pattern: `/tiergate:(\S+)`, want: release},
 		{file: "deploy/Containerfile", pattern: `golang:(\S+)`, want: find("Makefile", `^RELEASE_GO \?= go(.*)`)},
+		{file: ".github/workflows/nightly.yml", pattern: `go-version: "(.*?)"`, want: find("go.mod", `^go (\d+\.\d+)`)},
 	} {
 		if got := find(c.file, c.pattern); got != c.want {
 			t.Errorf("%s has the version %s, want %s", c.file, got, c.want)
@@ -63,7 +64,7 @@ func TestReleaseCheckResumes(t *testing.T) {
 		{before: setup + "; touch proxy/a.go" + commit, arguments: "lint", made: "ci-packages lint"},
 		{arguments: "status", fails: true},
 		{arguments: "no-such-part", fails: true},
-		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench dist", fails: true},
+		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench load storm dist", fails: true},
 		{before: "rm fail-vuln", made: "ci-packages vuln"},
 		{arguments: "status"},
 		{before: "touch proxy/a_test.go proxy/a.md" + commit, made: "ci-packages dist"},

@@ -3,12 +3,19 @@
 
 name: Set up the toolchains
 description: Installs what .ci/run expects of a machine. The runner's image has Maven, Rust, gcc and make.
+inputs:
+  go-version:
+    description: A Go version such as "1.26". The default is the Go of releases, RELEASE_GO in the Makefile.
+    required: false
 runs:
   using: composite
   steps:
+    - id: release
+      shell: bash
+      run: sed -n 's/^RELEASE_GO ?= go/go=/p' Makefile | grep . >>"$GITHUB_OUTPUT"
     - uses: actions/setup-go@v5
       with:
-        go-version: "1.26" # go.mod names the oldest patch release, which lacks security fixes.
+        go-version: ${{ inputs.go-version || steps.release.outputs.go }}
         check-latest: true
     - uses: actions/setup-java@v4
       with:
