@@ -10,22 +10,27 @@ import (
 	"path/filepath"
 	"strings"
 
+	"tiergate/internal/input/parse"
 	"tiergate/upstream/login"
 )
 
 // bitnamiConfigDir is where Bitnami's broker reads its files. The start script copies the mounted ones there.
 const bitnamiConfigDir = "/opt/bitnami/kafka/config"
 
+// bitnamiPassword is the password of a login whose variable is not set.
+const bitnamiPassword = "bitnami"
+
 // bitnamiFileVariables can be given as a file, with the suffix _FILE. These are the ones that tiergate needs.
 var bitnamiFileVariables = []string{
 	"KAFKA_MOUNTED_CONF_DIR", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_INTER_BROKER_USER", "KAFKA_INTER_BROKER_PASSWORD",
+	"KAFKA_CONTROLLER_USER", "KAFKA_CONTROLLER_PASSWORD", "KAFKA_CFG_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS",
 	"KAFKA_CERTIFICATE_PASSWORD", "KAFKA_TLS_TRUSTSTORE_FILE", "KAFKA_TLS_TYPE",
 }
 
 // bitnamiAliases may be set with the prefix KAFKA_, which then wins over KAFKA_CFG_. These are the ones that tiergate needs.
 var bitnamiAliases = []string{
 	"ADVERTISED_LISTENERS", "BROKER_ID", "NODE_ID", "PROCESS_ROLES", "INTER_BROKER_LISTENER_NAME", "LISTENERS",
-	"LISTENER_SECURITY_PROTOCOL_MAP", "LOG_DIRS", "SSL_ENDPOINT_IDENTIFICATION_ALGORITHM",
+	"LISTENER_SECURITY_PROTOCOL_MAP", "LOG_DIRS", "SSL_ENDPOINT_IDENTIFICATION_ALGORITHM", "CONTROLLER_QUORUM_BOOTSTRAP_SERVERS",
 }
 
 // bitnami follows kafka-env.sh, libkafka.sh, setup.sh and run.sh in bitnami/containers.
@@ -141,12 +146,25 @@ func (config configuration) setContent(key, file string) {
 	config.properties[key] = content
 }
 
-// setBitnamiSASL sets the login of the inter-broker listener, unless a JAAS file is mounted.
+// setBitnamiSASL sets the logins for other brokers and for the controllers, unless a JAAS file is mounted.
 func (c container) setBitnamiSASL(config configuration, given properties) {
-	var module string
-	switch mechanism := given.get("sasl.mechanism.inter.broker.protocol"); {
-	case config.jaasFile != "":
+	if config.jaasFile != "" {
 		return
+	}
+	for _, listener := range parse.List(cmp.Or(given.get("controller.listener.names"), "CONTROLLER")) {
+		config.setLogin(listener, given.get("sasl.mechanism.controller.protocol"),
+			cmp.Or(c.variables["KAFKA_CONTROLLER_USER"], "controller_user"),
+			cmp.Or(c.variables["KAFKA_CONTROLLER_PASSWORD"], bitnamiPassword))
+	}
+	config.setLogin(cmp.Or(given.get("inter.broker.listener.name"), "INTERNAL"), given.get("sasl.mechanism.inter.broker.protocol"),
+		cmp.Or(c.variables["KAFKA_INTER_BROKER_USER"], "user"),
+		cmp.Or(c.variables["KAFKA_INTER_BROKER_PASSWORD"], bitnamiPassword))
+}
+
+// setLogin sets the JAAS configuration of a listener, if its mechanism has a user and a password.
+func (config configuration) setLogin(listener, mechanism, user, password string) {
+	var module string
+	switch {
 	case mechanism == "PLAIN":
 		module = "org.apache.kafka.common.security.plain.PlainLoginModule"
 	case strings.HasPrefix(mechanism, "SCRAM"):
@@ -154,9 +172,6 @@ func (c container) setBitnamiSASL(config configuration, given properties) {
 	default:
 		return
 	}
-	listener := cmp.Or(given.get("inter.broker.listener.name"), "INTERNAL")
-	key := jaasKey(listener, given.get("sasl.mechanism.inter.broker.protocol"))
-	user := cmp.Or(c.variables["KAFKA_INTER_BROKER_USER"], "user")
-	password := c.variables["KAFKA_INTER_BROKER_PASSWORD"]
-	config.properties[key] = propertyValue(fmt.Sprintf(`%s required username="%s" password="%s";`, module, user, password))
+	entry := fmt.Sprintf(`%s required username="%s" password="%s";`, module, user, password)
+	config.properties[jaasKey(listener, mechanism)] = propertyValue(entry)
 }

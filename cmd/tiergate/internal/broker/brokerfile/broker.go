@@ -144,7 +144,12 @@ func (b *Broker) takeID(s settings) error {
 
 // addressOf returns where a listener is advertised, or "".
 func (p properties) addressOf(listener string) string {
-	for _, entry := range parse.List(cmp.Or(p.get("advertised.listeners"), p.get("listeners"), "PLAINTEXT://:9092")) {
+	return addressIn(cmp.Or(p.get("advertised.listeners"), p.get("listeners"), "PLAINTEXT://:9092"), listener)
+}
+
+// addressIn returns the address of a listener in a list such as "A://host:1,B://:2", or "".
+func addressIn(list, listener string) string {
+	for _, entry := range parse.List(list) {
 		name, address, _ := strings.Cut(entry, "://")
 		host, port, err := net.SplitHostPort(address)
 		if err != nil || !strings.EqualFold(name, listener) {

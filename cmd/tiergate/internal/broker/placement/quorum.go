@@ -5,26 +5,20 @@ package placement
 
 import (
 	"context"
-	"errors"
-	"math"
+	"encoding/base64"
+	"net"
 	"slices"
-	"sync"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/broker/brokerfile"
-	"tiergate/codec"
-	"tiergate/internal/lookup"
 )
 
-const (
-	// controllerTimeout bounds the requests to one controller.
-	controllerTimeout = 5 * time.Second
-	// firstSeed is the node id that kgo gives its first seed broker. A controller is in no broker list.
-	firstSeed = math.MinInt32
-)
+// controllerTimeout bounds one round of requests about the quorum.
+const controllerTimeout = 5 * time.Second
 
 // History says whether brokers have ever run in a cluster.
 type History uint8
@@ -41,11 +35,34 @@ type Quorum struct {
 	// Responding is their number. Silent are the ids of the rest, and of this node if it is a controller.
 	Responding int
 	Silent     []int32
-	// Active means that one of them leads the quorum.
+	// Active means that the quorum's leader has responded. Responding and Silent may then be incomplete.
 	Active bool
 	// Followed is a node that one of them takes for the leader, or -1.
 	Followed int32
 	History  History
+	// Voters are those of a dynamic quorum, if it is active. A static quorum has none here.
+	Voters []Voter
+	// CanAutoJoin means that the cluster's version lets a node make itself a voter.
+	CanAutoJoin bool
+	// Refusal says why the controllers have not told everything, if the cause is tiergate's login or permissions.
+	Refusal error
+}
+
+// Voter is a member of a dynamic quorum (KIP-853). A node with another directory id only observes.
+type Voter struct {
+	ID          int32
+	DirectoryID string
+	// Address is empty if the voter lacks the broker's controller listener.
+	Address string
+}
+
+// Voter returns the voter with a node id.
+func (q Quorum) Voter(node int32) (Voter, bool) {
+	i := slices.IndexFunc(q.Voters, func(v Voter) bool { return v.ID == node })
+	if i < 0 {
+		return Voter{}, false
+	}
+	return q.Voters[i], true
 }
 
 // NeedsFirst reports whether a node is among the fewest silent voters whose start gives the quorum a majority. All
@@ -60,97 +77,63 @@ func (q Quorum) NeedsFirst(node int32) bool {
 	return slices.Contains(order[:max(majority-q.Responding, 0)], node)
 }
 
-// DescribeQuorum asks all controllers in a broker's settings, with the broker's own login. It changes nothing.
-func DescribeQuorum(ctx context.Context, b *brokerfile.Broker, o Options) Quorum {
+// AskLeader completes q through a running broker, which passes the request on to the quorum's leader. That needs
+// neither the controllers' addresses nor a login there.
+func (c *Cluster) AskLeader(ctx context.Context, b *brokerfile.Broker, q *Quorum) {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 
-	client := b.ForControllers()
-	controllers := b.Controllers()
-	responses := make([]*Quorum, len(controllers))
-	var requests sync.WaitGroup
-	for i, controller := range controllers {
-		if controller.ID != b.ID {
-			requests.Go(func() { responses[i] = askController(ctx, client, o, controller.Address) })
-		}
+	resp, err := quorumRequest().RequestWith(ctx, c.Client)
+	if err != nil || !isFromLeader(resp) {
+		return
 	}
-	requests.Wait()
-
-	q := Quorum{Followed: -1}
-	for i, one := range responses {
-		if one == nil {
-			q.Silent = append(q.Silent, controllers[i].ID)
-			continue
-		}
-		q.Responding++
-		q.Active = q.Active || one.Active
-		q.Followed = max(q.Followed, one.Followed)
-		q.History = max(q.History, one.History)
-	}
-	return q
+	q.Active = true
+	q.Voters = votersOf(resp, b.ControllerListener())
+	versions, err := versionsRequest().RequestWith(ctx, c.Client)
+	q.CanAutoJoin = err == nil && canAutoJoin(versions)
 }
 
-// askController returns nil if the controller does not respond, or refuses the principal.
-func askController(ctx context.Context, b *brokerfile.Broker, o Options, address string) *Quorum {
-	o.Servers = []string{address}
-	c, err := newCluster(b, o)
-	if err != nil {
-		return nil
-	}
-	defer c.Close()
-	controller := c.Client.Broker(firstSeed)
-
+func quorumRequest() *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{
-		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}},
+		{Topic: metadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}},
 	}
-	resp, err := req.RequestWith(ctx, controller)
-	if err != nil || resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return nil
-	}
-
-	if resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return &Quorum{Followed: followedBy(ctx, controller)}
-	}
-	return &Quorum{Active: true, Followed: -1, History: historyOf(ctx, controller)}
+	return req
 }
 
-// followedBy returns the leader that a controller knows, or -1. Only the refusal of a Fetch names it.
-func followedBy(ctx context.Context, controller kmsg.Requestor) int32 {
-	row := kmsg.NewFetchRequestTopicPartition()
-	row.CurrentLeaderEpoch = 0
-	row.LastFetchedEpoch = 0
-	req := kmsg.NewPtrFetchRequest()
-	req.Topics = []kmsg.FetchRequestTopic{
-		{Topic: "__cluster_metadata", TopicID: [16]byte{15: 1}, Partitions: []kmsg.FetchRequestTopicPartition{row}},
-	}
-
-	resp, err := req.RequestWith(ctx, controller)
-	if err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
-		return -1
-	}
-	return resp.Topics[0].Partitions[0].CurrentLeader.LeaderID
+func hasPartition(resp *kmsg.DescribeQuorumResponse) bool {
+	return resp.ErrorCode == 0 && len(resp.Topics) > 0 && len(resp.Topics[0].Partitions) > 0
 }
 
-// historyOf looks for the topics that brokers create by themselves. A controller lists neither topics nor brokers, but
-// it describes the config of a topic (KIP-919).
-func historyOf(ctx context.Context, controller kmsg.Requestor) History {
-	// Until it has loaded the metadata, a controller knows no topic, and has no finalized features.
-	versions, err := versionsRequest().RequestWith(ctx, controller)
-	if err != nil || versions.FinalizedFeaturesEpoch < 0 {
-		return UnknownHistory
+func isFromLeader(resp *kmsg.DescribeQuorumResponse) bool {
+	return hasPartition(resp) && resp.Topics[0].Partitions[0].ErrorCode == 0
+}
+
+// votersOf goes by the directory ids, which are zero in a static quorum. The settings cannot tell: either kind of quorum
+// works with either way to name the controllers.
+func votersOf(resp *kmsg.DescribeQuorumResponse, listener string) []Voter {
+	addresses := map[int32]string{}
+	for _, node := range resp.Nodes {
+		for _, l := range node.Listeners {
+			if strings.EqualFold(l.Name, listener) {
+				addresses[node.NodeID] = net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
+			}
+		}
 	}
 
-	topics := []string{codec.RemoteLogMetadata, "__consumer_offsets"}
-	configs, _ := lookup.TopicConfigs(ctx, controller, topics, "cleanup.policy") // The topics have the error too.
-	history := NewCluster
-	for _, config := range configs {
-		if config.Err == nil {
-			return ExistingCluster
-		}
-		if !errors.Is(config.Err, kerr.UnknownTopicOrPartition) {
-			history = UnknownHistory
+	var voters []Voter
+	for _, v := range resp.Topics[0].Partitions[0].CurrentVoters {
+		if v.ReplicaDirectoryID != [16]byte{} {
+			id := base64.RawURLEncoding.EncodeToString(v.ReplicaDirectoryID[:])
+			voters = append(voters, Voter{ID: v.ReplicaID, DirectoryID: id, Address: addresses[v.ReplicaID]})
 		}
 	}
-	return history
+	return voters
+}
+
+// canAutoJoin looks for version 1 of AddRaftVoter, which Kafka 4.2 has added for that purpose.
+func canAutoJoin(versions *kmsg.ApiVersionsResponse) bool {
+	return slices.ContainsFunc(versions.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool {
+		return api.ApiKey == kmsg.AddRaftVoter.Int16() && api.MaxVersion >= 1
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,10 +44,20 @@ func (s *site) clusterState() clusterState {
 }
 
 func (s *site) askControllers(ctx context.Context) {
-	q := placement.DescribeQuorum(ctx, s.broker, s.clientOptions())
+	q := s.describeQuorum(ctx)
 	if ctx.Err() == nil {
 		s.quorum = &q
 	}
+}
+
+// describeQuorum turns to a broker if the settings lead to no controller that responds.
+func (s *site) describeQuorum(ctx context.Context) placement.Quorum {
+	q := placement.DescribeQuorum(ctx, s.broker, s.clientOptions())
+	mayNeedVoters := s.broker.IsController() || !s.disk.used && len(q.Silent) > 0
+	if mayNeedVoters && q.Responding == 0 && s.cluster != nil {
+		s.cluster.AskLeader(ctx, s.broker, &q)
+	}
+	return q
 }
 
 // awaitBroker is connect. On a disk that may have lost its logs, --protect waits until another broker responds: when
@@ -66,20 +77,41 @@ func (s *site) awaitBroker(ctx context.Context) error {
 		}
 		limit := s.patienceWithoutBroker()
 		if !s.waitsFor(limit) {
-			return err
+			return s.explainWait(err)
 		}
 		s.display.progress("connecting", 0, 1, fmt.Sprintf(
 			"Node %d may have lost its logs. Waiting up to %s for another broker to respond.", s.broker.ID, number.Duration(limit)))
 		if program.Sleep(ctx, 2*lookEvery) != nil {
-			return err
+			return s.explainWait(err)
 		}
 	}
 }
 
-func (s *site) patienceWithoutBroker() time.Duration {
-	controllers := s.broker.Controllers()
+// explainWait adds what the controllers have said to the error of a wait for brokers.
+func (s *site) explainWait(err error) error {
 	switch {
-	case len(controllers) == 1 && controllers[0].ID == s.broker.ID:
+	case s.quorum != nil && s.quorum.Refusal != nil:
+		return errors.Join(err, s.quorum.Refusal)
+	case s.mustAwaitBroker(err) && s.clusterState() == clusterExists && s.options.inPod():
+		return fmt.Errorf("%w\nIf other brokers are running, -b is wrong. The chart takes it from prepare.bootstrapServers", err)
+	}
+	return err
+}
+
+// isOnlyController reports whether the cluster is known to have no other controller. The bootstrap servers of a dynamic
+// quorum may be incomplete, so there -b must name no other node either.
+func (s *site) isOnlyController() bool {
+	controllers := s.broker.Controllers()
+	if len(controllers) != 1 || !controllers[0].IsSelf {
+		return false
+	}
+	isOther := func(address string) bool { return !s.broker.IsOwnAddress(address) }
+	return !s.broker.HasDynamicQuorum() || !slices.ContainsFunc(s.options.BootstrapServers, isOther)
+}
+
+func (s *site) patienceWithoutBroker() time.Duration {
+	switch {
+	case s.isOnlyController():
 		return 0 // No broker starts without the only controller.
 	case s.broker.IsController() && s.clusterState() == clusterNoQuorum && !s.quorum.NeedsFirst(s.broker.ID):
 		return s.options.Wait * 3 / 2 // The voter that is needed starts after --wait.

@@ -99,6 +99,7 @@ func (s *site) connect(ctx context.Context) error {
 		}
 		options.Servers = servers
 	}
+	s.servers = options.Servers
 
 	cluster, err := placement.Connect(limited, s.broker, options)
 	if err != nil {

@@ -151,12 +151,6 @@ func TestANewerKafkaIsNamed(t *testing.T) {
 	}
 }
 
-func TestAControllerIsFormattedToJoinItsQuorum(t *testing.T) {
-	s := newScene(t)
-	s.properties = "process.roles=broker,controller\ncontroller.quorum.bootstrap.servers=a:1\n"
-	s.expect(t.Context(), 0, "server.properties --no-initial-controllers", atX)
-}
-
 func TestWithoutEmptyFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"f --node-id= --protect":                 "f --protect",

@@ -29,6 +29,7 @@ type report struct {
 	kafka shell.Kafka
 	// formatCommand is empty unless the operator must format a log directory.
 	formatCommand string
+	membership    membership
 	pod           pod
 	size          terminal.Size
 }
@@ -50,6 +51,7 @@ func (r *run) report() *report {
 	if !r.dirs.Formatted() && !r.options.inPod() && !r.broker.StartScriptFormats() {
 		rep.formatCommand = r.formatCommand()
 	}
+	rep.membership = r.membership()
 	if r.isOrdinaryStart() {
 		rep.lacking = len(r.replicas(func(p *partition) bool { return r.dirs.PartitionDir(p.Partition) == nil }))
 	}

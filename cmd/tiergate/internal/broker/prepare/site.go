@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -15,6 +16,9 @@ import (
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 )
+
+// maxPodServers keeps a command short enough for a termination message.
+const maxPodServers = 4
 
 // site is the broker and its cluster, as far as they are open. It has no results, so the parts of a run can share it.
 type site struct {
@@ -32,6 +36,10 @@ type site struct {
 	metadata *metadata
 	// quorum is the controllers' latest response, or nil if they were not asked.
 	quorum *placement.Quorum
+	// checkedQuorum is the response on which the advice rests. It is nil if no broker has responded.
+	checkedQuorum *placement.Quorum
+	// servers are those of -b. If --protect has tried them, they begin with one that listens.
+	servers []string
 	// presumesFencing means that silent brokers count as fenced, since no controller was there to fence them.
 	presumesFencing bool
 }
@@ -136,8 +144,9 @@ func (s *site) checkCluster(ctx context.Context, partitions []*partition) error 
 
 // bootstrap returns the addresses for the commands that the output suggests. Any one of them may be of a stopped broker.
 func (s *site) bootstrap() string {
-	if servers := s.options.BootstrapServers; len(servers) > 0 {
-		return strings.Join(servers, ",")
+	servers := s.options.BootstrapServers
+	if s.options.inPod() && len(s.servers) > maxPodServers {
+		servers = s.servers[:maxPodServers]
 	}
-	return s.broker.Address
+	return cmp.Or(strings.Join(servers, ","), s.broker.Address)
 }

@@ -15,6 +15,7 @@ func (r *run) stopped(ctx context.Context) error {
 	if err := r.removeLeftovers(ctx); err != nil {
 		return err
 	}
+	defer r.checkControllers(ctx)
 	if r.dirs.Running {
 		return fmt.Errorf("node %d is running. Give --plan before a reassignment, or use \"tiergate rebuild\" for a copy that is under way",
 			r.broker.ID)
@@ -34,6 +35,9 @@ func (r *run) stopped(ctx context.Context) error {
 		if err := r.awaitFenced(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.checkFormatIsSafe(ctx); err != nil {
+		return err
 	}
 	// This comes first, so that a timeout while replicas are prepared cannot leave the start unchecked.
 	if err := r.recoverLogs(ctx); err != nil || unfit != nil {

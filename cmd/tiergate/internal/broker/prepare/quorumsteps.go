@@ -1,0 +1,134 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/shell"
+	"tiergate/internal/program"
+)
+
+const quorumTool = "kafka-metadata-quorum.sh"
+
+func refusalText(refusal error) string {
+	return fmt.Sprintf("%v. Until that is fixed, --protect cannot hold back a new disk while no broker responds.", refusal)
+}
+
+// membershipText says what is wrong between the node and the controllers, also where no steps follow.
+func (r *report) membershipText() string {
+	var text string
+	// Elsewhere a note has said it, but a termination message has no notes.
+	if refusal := r.membership.refusal; refusal != nil && r.options.inPod() {
+		text = program.Printable(refusalText(refusal)) + "\n"
+	}
+	switch j := r.membership.join; {
+	case j == nil:
+	case j.oldID == "":
+		text += fmt.Sprintf("Node %d is a controller, but not a voter of the quorum.\n", r.result.Node)
+	default:
+		text += fmt.Sprintf("The quorum knows node %d by the directory id %s of an earlier disk. With another id, the node does not vote.\n",
+			r.result.Node, j.oldID)
+	}
+	return text
+}
+
+// withQuorumSteps adds to the steps of a start what is still open before it, and what makes the node a voter after it.
+func (r *report) withQuorumSteps(steps []step) []step {
+	if r.result.HeldBack || len(steps) == 0 {
+		return steps
+	}
+	// A pod starts by itself, so it has no such step.
+	started := slices.IndexFunc(steps, func(s step) bool { return s.Do == doStart }) + 1
+	if started == 0 && !r.options.inPod() {
+		return steps
+	}
+	return slices.Concat(r.openSteps(), steps[:started], r.joinSteps(), steps[started:])
+}
+
+func (r *report) openSteps() []step {
+	m := r.membership
+	var steps []step
+	if m.refusal != nil {
+		steps = append(steps, step{Do: doFix, Text: "The controllers have refused tiergate, so nothing was checked there. " +
+			"If they refuse the broker too, it cannot start. Fix the login or the ACL that is named above."})
+	}
+	if m.unknown {
+		steps = append(steps, step{Do: doFix, Text: fmt.Sprintf("No leader of the quorum has responded, so the voters are not checked. "+
+			`If its disk gets a new directory id, node %d does not vote: see "A dynamic quorum" in docs/prepare.md.`, r.result.Node)})
+	}
+	if len(m.servers) == 0 {
+		return steps
+	}
+
+	const problem = "The broker's settings name no other controller that responds, so a new disk does not find the quorum. "
+	setting := "controller.quorum.bootstrap.servers=" + strings.Join(m.servers, ",")
+	if m.settingsFile == "" {
+		return append(steps, step{Do: doFix, Text: problem + "Set " + program.Printable(setting) + "."})
+	}
+	return append(steps, step{
+		Do: doRun, Text: problem + "Name the other voters, here and wherever that file comes from:",
+		Command: shell.Line("printf", `\n%s\n`, setting) + " >> " + shell.Line(m.settingsFile),
+	})
+}
+
+func (r *report) joinSteps() []step {
+	j := r.membership.join
+	if j == nil {
+		return nil
+	}
+	node := r.result.Node
+	check := step{
+		Do: doAfter, Command: r.kafka.Command(quorumTool, "describe", "--status"),
+		Text: fmt.Sprintf("REPLACE NO OTHER DISK until CurrentVoters has node %d, and CurrentObservers does not:", node),
+	}
+	if j.isAutomatic {
+		check.Text = fmt.Sprintf("Node %d makes itself a voter. %s", node, check.Text)
+		return []step{check}
+	}
+
+	place := "on this machine"
+	if r.membership.settingsFile == "" {
+		place = "in the broker's container"
+	}
+	if j.oldID == "" {
+		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. Run this %s:", node, place)
+		return []step{{Do: doAfter, Text: text, Command: r.addVoterCommand(j)}, check}
+	}
+	text := fmt.Sprintf("When the broker runs, make node %d a voter again. Run both commands %s. If the second times out, repeat it:",
+		node, place)
+	return []step{
+		{Do: doAfter, Text: text, Command: j.unlessVoting(r.removeVoterCommand(j))},
+		{Do: doAfter, Text: text, Command: j.unlessVoting(r.addVoterCommand(j))},
+		check,
+	}
+}
+
+// unlessVoting keeps a command from running if the format has kept the old id. The removal would then cost a voter.
+func (j *join) unlessVoting(line string) string {
+	if !j.mayKeepID {
+		return line
+	}
+	return shell.Line("grep", "-q", "directory.id="+j.oldID, filepath.Join(j.dir, "meta.properties")) + " || " + line
+}
+
+func (r *report) removeVoterCommand(j *join) string {
+	return r.kafka.Command(quorumTool, "remove-controller",
+		fmt.Sprint("--controller-id=", r.result.Node), "--controller-directory-id="+j.oldID)
+}
+
+// addVoterCommand writes the tool's file, which must have both the node's settings and the login of a client. The
+// broker's own file has no such login, and lacks what variables and overrides set. Source: MetadataQuorumCommand.
+func (r *report) addVoterCommand(j *join) string {
+	line := shell.Line("printf", `%s\n`, fmt.Sprint("node.id=", r.result.Node), "process.roles=controller", "metadata.log.dir="+j.dir,
+		"controller.listener.names="+j.listener, "listeners="+j.listener+"://"+j.address)
+	if file := r.kafka.CommandConfig; file != "" {
+		line += " | " + shell.Line("cat", "-", file)
+	}
+	tool := shell.Kafka{Bootstrap: r.kafka.Bootstrap, CommandConfig: "/dev/stdin"}
+	return line + " | " + tool.Command(quorumTool, "add-controller")
+}
