@@ -28,6 +28,8 @@ type consumer struct {
 	next map[int32]int64
 	// rate bounds the records per second of a slow consumer. 0 means no bound.
 	rate float64
+	// starved is the time that the consumer has spent in polls since its last record.
+	starved time.Duration
 }
 
 // consumerOptions are the options of a workload's consumers.
@@ -72,11 +74,13 @@ func mineOf(partitions, i, n int) []int32 {
 
 // poll reads records, or waits for them until ctx ends.
 func (c *consumer) poll(ctx context.Context) (int, error) {
+	began := time.Now()
 	fetches := c.client.PollRecords(ctx, c.most())
 	if err := fetchError(ctx, fetches, c.gauge); err != nil {
 		return 0, err
 	}
 	now, count := time.Now(), 0
+	c.starved += now.Sub(began)
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		records, bytes := 0, 0
 		for _, r := range p.Records {
@@ -92,6 +96,9 @@ func (c *consumer) poll(ctx context.Context) (int, error) {
 		}
 		count += records
 	})
+	if count > 0 {
+		c.starved = 0
+	}
 	return count, nil
 }
 
@@ -101,6 +108,8 @@ func (c *consumer) take(r *kgo.Record, now time.Time) int {
 	st, err := c.reading.arrived(r.Partition, r.Offset, r.Value)
 	if err == nil && c.timed {
 		c.gauge.record(st.dueTime(), now, size)
+		// Waiting for a record that is not due yet is no pause.
+		c.gauge.waited(now.Add(-min(c.starved, now.Sub(st.dueTime()))), now)
 	}
 	return size
 }

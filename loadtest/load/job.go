@@ -194,6 +194,7 @@ func (j *recordsJob) prepare(ctx context.Context) error {
 	if w.Kind == WorkloadProduceConsume {
 		j.got = j.measure("-consumed", w.consumeText(), "records", "from when a record was due until a consumer received it", j.loop())
 		j.got.meter.source = j.sent.meter
+		j.got.meter.backlog = w.ConsumeRate > 0
 		return j.consume(j.got.meter)
 	}
 	if w.Kind == WorkloadGroupChurn {

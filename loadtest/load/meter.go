@@ -28,6 +28,9 @@ type meter struct {
 	loop loop
 	// source is the meter of the producers whose records this meter's consumers read, or nil.
 	source *meter
+	// backlog is set for consumers that are slow on purpose. Their latency is the age of a record in their backlog, which
+	// grows without any fault. So only the time that they have waited counts as a pause.
+	backlog bool
 
 	mu     sync.Mutex
 	gauges []*gauge
@@ -161,8 +164,8 @@ func (g *gauge) transferred(at time.Time, t traffic) {
 	g.traffic.add(t)
 }
 
-// waited records how long a client has been trying an operation, for workloads whose latency covers only the last
-// attempt. Time in the warm-up does not count.
+// waited records how long a client has been trying an operation, for workloads whose latency does not show that.
+// Time in the warm-up does not count.
 func (g *gauge) waited(from, to time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -321,6 +324,9 @@ func (m *meter) addPause(r *report.Round) {
 		return
 	}
 	pause := r.Latency.Max()
+	if m.backlog {
+		pause = 0
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.each(func(g *gauge) { pause = max(pause, float64(g.longest.Microseconds())) })

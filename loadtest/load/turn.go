@@ -185,7 +185,11 @@ func (u *turn) reportTurn(w *watch) {
 			if f, ok := j.(figurer); ok {
 				round.Figures = f.figures(w, &round)
 			}
-			if m.meter.fellBehind(&round) && !u.report.Simulated {
+			switch {
+			case u.report.Simulated:
+			case m.meter.backlog:
+				u.remark("%s is slow on purpose, so its latency is the age of its backlog, and no pause", m.workload.Name)
+			case m.meter.fellBehind(&round):
 				u.remark("%s fell behind its rate, so its throughput is what was offered, and its latency shows the "+
 					"backlog", m.workload.Name)
 			}
