@@ -6,35 +6,64 @@ package load
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"tiergate/config"
 	"tiergate/loadtest/kafka"
 )
 
-// access has what a client needs to connect: the bootstrap addresses, TLS and SASL.
+// access has what a client needs to connect: the addresses, TLS and SASL.
 type access struct {
 	bootstrap []string
+	connectTo config.ConnectTo
 	tls       *tls.Config    // nil: plaintext
 	sasl      sasl.Mechanism // nil: none
 }
 
 // access returns the settings for direct connections to the brokers.
-func (c *cluster) access() access { return access{c.bootstrap, c.tls, c.sasl} }
+func (c *cluster) access() access {
+	return access{bootstrap: c.bootstrap, connectTo: c.spec.connectTo, tls: c.tls, sasl: c.sasl}
+}
 
 // access returns the settings for connections through the target. A tiergate that the run starts has plaintext
-// listeners, and passes SASL through.
+// listeners, passes SASL through, and follows --connect-to itself.
 func (t *target) access() access {
-	a := access{t.bootstrap, t.cluster.tls, t.cluster.sasl}
 	if t.spec.Kind == TargetTiergate {
-		a.tls = nil
+		return access{bootstrap: t.bootstrap, sasl: t.cluster.sasl}
 	}
+	a := t.cluster.access()
+	a.bootstrap = t.bootstrap
 	return a
+}
+
+// tlsFor returns the TLS settings for an advertised address, or nil. The certificate must be for the advertised host,
+// whichever address is dialed.
+func (a access) tlsFor(address string) *tls.Config {
+	if a.tls == nil {
+		return nil
+	}
+	c := a.tls.Clone()
+	c.ServerName, _, _ = net.SplitHostPort(address)
+	return c
+}
+
+// dialConn opens a connection for kgo.
+func (a access) dialConn(ctx context.Context, network, address string) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	if a.tls == nil {
+		return dialer.DialContext(ctx, network, a.connectTo.Lookup(address))
+	}
+	return (&tls.Dialer{NetDialer: dialer, Config: a.tlsFor(address)}).DialContext(ctx, network, a.connectTo.Lookup(address))
 }
 
 // dial opens a raw connection.
 func (a access) dial(ctx context.Context, address string) (*kafka.Conn, error) {
-	conn, err := kafka.DialTLS(ctx, address, clientID, a.tls)
+	conn, err := kafka.DialTLS(ctx, a.connectTo.Lookup(address), clientID, a.tlsFor(address))
 	if err != nil || a.sasl == nil {
 		return conn, err
 	}
@@ -43,4 +72,17 @@ func (a access) dial(ctx context.Context, address string) (*kafka.Conn, error) {
 		return nil, err
 	}
 	return conn, nil
+}
+
+// connectToKeys returns the key upstream.connect_to of tiergate's configuration, or "".
+func connectToKeys(mapping config.ConnectTo) string {
+	if len(mapping) == 0 {
+		return ""
+	}
+	var lines []string
+	for from, to := range mapping {
+		lines = append(lines, fmt.Sprintf("    %q: %q\n", from.String(), to.String()))
+	}
+	slices.Sort(lines)
+	return "  connect_to:\n" + strings.Join(lines, "")
 }

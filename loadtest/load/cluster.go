@@ -73,10 +73,7 @@ func baseOptions(a access) []kgo.Opt {
 	if a.sasl != nil {
 		opts = append(opts, kgo.SASL(a.sasl))
 	}
-	if a.tls != nil {
-		return append(opts, kgo.Dialer((&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: a.tls}).DialContext))
-	}
-	return append(opts, kgo.DialTimeout(dialTimeout))
+	return append(opts, kgo.Dialer(a.dialConn))
 }
 
 // dialTimeout bounds opening one connection.
@@ -338,7 +335,11 @@ func (c *Cluster) words() string {
 	case ClusterSim:
 		return fmt.Sprintf("simulated (kfake) Kafka %s, %d brokers", c.Version, c.Brokers)
 	case ClusterExisting:
-		return "existing, at " + strings.Join(c.Bootstrap, ", ")
+		text := "existing, at " + strings.Join(c.Bootstrap, ", ")
+		if len(c.connectTo) > 0 {
+			text += ", with --connect-to"
+		}
+		return text
 	case ClusterFrames:
 	}
 	return "one thread that responds with prepared frames"

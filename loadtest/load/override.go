@@ -5,12 +5,12 @@ package load
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"tiergate/loadtest/gate"
-	"tiergate/upstream/login"
 )
 
 // with returns the scenario with the options applied, and notes on what is left out.
@@ -27,7 +27,10 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	c.Targets = slices.Clone(s.Targets)
 	c.Phases = s.oneByOne()
 	var missing []string
-	if err := c.overrideClusters(o.Cluster, o.Login); err != nil {
+	if err := c.overrideClusters(o.Cluster); err != nil {
+		return nil, nil, err
+	}
+	if err := c.setAccess(o); err != nil {
 		return nil, nil, err
 	}
 	for _, name := range o.Targets {
@@ -144,15 +147,24 @@ func (s *Scenario) impossible(t Target) string {
 	return ""
 }
 
-// overrideClusters applies Options.Cluster and Options.Login.
-func (s *Scenario) overrideClusters(from string, as login.Login) error {
-	defer func() {
-		for i := range s.Clusters {
-			if s.Clusters[i].Kind == ClusterExisting {
-				s.Clusters[i].login = as
-			}
+// setAccess applies Options.Login and Options.ConnectTo to the existing clusters.
+func (s *Scenario) setAccess(o Options) error {
+	applied := false
+	for i := range s.Clusters {
+		if c := &s.Clusters[i]; c.Kind == ClusterExisting {
+			c.login = o.Login
+			c.connectTo = o.ConnectTo
+			applied = true
 		}
-	}()
+	}
+	if len(o.ConnectTo) > 0 && !applied {
+		return errors.New("--connect-to needs an existing cluster: add --cluster HOST:PORT")
+	}
+	return nil
+}
+
+// overrideClusters applies Options.Cluster.
+func (s *Scenario) overrideClusters(from string) error {
 	if from == "" {
 		return nil
 	}

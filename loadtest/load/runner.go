@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/config"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
@@ -36,6 +37,8 @@ type Options struct {
 	Targets []string
 	// Login is how clients connect to existing clusters and external targets.
 	Login login.Login
+	// ConnectTo has the addresses of existing clusters and external targets that are dialed at another host and port.
+	ConnectTo config.ConnectTo
 	// Duration overrides the measured time of every phase, and Rounds the number of rounds. 0 keeps the scenario's
 	// value.
 	Duration time.Duration
@@ -235,6 +238,9 @@ func (r *runner) prepare(ctx context.Context) error {
 		}
 		r.clusters[c.Name] = up
 		r.report.Environment.Software = append(r.report.Environment.Software, up.software())
+		if err := r.checkBrokers(ctx, up); err != nil {
+			return fmt.Errorf("cluster %s: %w", c.Name, err)
+		}
 		if err := r.createTopics(ctx, up); err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"slices"
 
+	"tiergate/config"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -48,8 +49,9 @@ type Cluster struct {
 	Properties map[string]string `yaml:"properties"`
 	// Bootstrap are the addresses of an existing cluster.
 	Bootstrap []string `yaml:"bootstrap" for:"existing"`
-	// login is how clients connect to an existing cluster. It comes from Options.
-	login login.Login
+	// login and connectTo are how clients connect to an existing cluster. They come from Options.
+	login     login.Login
+	connectTo config.ConnectTo
 }
 
 // Topic is a topic that workloads share. It is created on every cluster before the first phase.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"tiergate/cmd/internal/connectto"
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
 	"tiergate/upstream/login"
@@ -19,14 +20,15 @@ type RunCmd struct {
 	Scenario    string `arg:"" help:"A YAML file, or the name of a built-in scenario."`
 	Cluster     string `help:"Overrides the scenario's clusters: real (started here; needs Java 17 and Maven), sim (simulated in this process), or HOST:PORT,... of an existing cluster." placeholder:"real|sim|HOST:PORT"`
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
-	Target      []string      `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
-	Duration    time.Duration `help:"Overrides the measured time of every phase." placeholder:"TIME"`
-	Rounds      int           `help:"Overrides the rounds of every phase." placeholder:"N"`
-	Phase       []string      `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
-	Out         string        `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
-	Profile     bool          `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
-	DryRun      bool          `help:"Only check the scenario and the flags, and print what a run would do."`
-	Doc         string        `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+	Forwards    connectto.Flag `embed:""`
+	Target      []string       `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
+	Duration    time.Duration  `help:"Overrides the measured time of every phase." placeholder:"TIME"`
+	Rounds      int            `help:"Overrides the rounds of every phase." placeholder:"N"`
+	Phase       []string       `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
+	Out         string         `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
+	Profile     bool           `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
+	DryRun      bool           `help:"Only check the scenario and the flags, and print what a run would do."`
+	Doc         string         `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 
 // Help returns the text for --help.
@@ -41,7 +43,8 @@ Ctrl-C ends the run and reports the results so far, after verification. A second
 Examples:
 
     tiergate-loadtest run quick
-    tiergate-loadtest run quick --cluster kafka-0:9093 --command-config client.properties
+    tiergate-loadtest run quick --cluster kafka-0:9092 --command-config client.properties
+    tiergate-loadtest run quick --cluster kafka-0:9092 --connect-to kafka-0:9092=127.0.0.1:19092
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
     tiergate-loadtest run endurance --duration 2m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
@@ -73,6 +76,10 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	if err != nil {
 		return err
 	}
+	connectTo, err := c.Forwards.Mapping()
+	if err != nil {
+		return err
+	}
 	as, note, err := c.Login()
 	if err != nil {
 		return err
@@ -82,7 +89,7 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	}
 	o := load.Options{
 		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
-		Profile: c.Profile, Now: stop.Now,
+		ConnectTo: connectTo, Profile: c.Profile, Now: stop.Now,
 	}
 	plan, err := load.Plan(o) // also for a real run: one that is refused must not replace the logs of the last one
 	if err != nil {
