@@ -113,9 +113,17 @@ func (s *setting) measure(suffix, text, operation, latency string, l loop) *meas
 	return &measured{
 		workload: report.Workload{
 			Name: s.spec.Name + suffix, Kind: string(s.spec.Kind), Phase: s.phase, Text: text, Operation: operation, Latency: latency,
+			Paced: s.spec.paced(),
 		},
 		meter: newMeter(l),
 	}
+}
+
+// paced reports whether the scenario sets the speed of the workload, so that its throughput says nothing about a target.
+func (w *Workload) paced() bool {
+	pauses := w.Kind == WorkloadTiering || w.Kind == WorkloadPendingUpload && w.Every > 0
+	readsSlowly := w.ConsumeRate > 0 && (w.Kind == WorkloadConsume || w.Kind == WorkloadCatchUp)
+	return w.Rate > 0 || pauses || readsSlowly
 }
 
 // loop returns openLoop if the workload has a rate, and closedLoop otherwise.

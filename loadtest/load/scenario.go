@@ -13,8 +13,8 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Scenario describes a run. docs/loadtest.md lists every key with its unit and default. The decoder applies these
-// struct tags: "default", "min" (the lowest value), "oneof" (the allowed words) and "for" (the kinds that have the key;
+// Scenario describes a run. docs/loadtest-scenarios.md lists every key with its unit and default. The decoder applies
+// these struct tags: "default", "min" (the lowest value), "oneof" (the allowed words) and "for" (the kinds that have the key;
 // see groups).
 type Scenario struct {
 	Name     string    `yaml:"name"`

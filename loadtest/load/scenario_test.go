@@ -190,13 +190,13 @@ func TestRoundsOfComparisons(t *testing.T) {
 }
 
 func TestEveryKeyIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../docs/loadtest.md")
+	text, err := os.ReadFile("../../docs/loadtest-scenarios.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range keysOfScenarios() {
 		if !strings.Contains(string(text), "`"+key+"`") {
-			t.Errorf("docs/loadtest.md does not document `%s`", key)
+			t.Errorf("docs/loadtest-scenarios.md does not document `%s`", key)
 		}
 	}
 }

@@ -55,6 +55,7 @@ func newWatch(u *turn) *watch {
 type used struct {
 	machine.Usage
 	harness, server, machine time.Duration
+	ticks                    ticks
 }
 
 // used reads the usage from the kernel. It leaves out processes that have ended, and figures that are unknown.
@@ -74,6 +75,7 @@ func (w *watch) used() used {
 	}
 	u.harness, _ = machine.Own()
 	u.machine, _ = machine.Busy()
+	u.ticks = readTicks()
 	return u
 }
 
@@ -232,6 +234,7 @@ func (w *watch) close() {
 // turn returns the turn for the report.
 func (w *watch) turn() report.Turn {
 	t := report.Turn{Phase: w.turnOf.phase.Name, Round: w.turnOf.round, Start: w.start, Seconds: w.end.Sub(w.start).Seconds()}
+	t.MachineBusy = busyShare(w.initial, w.before, w.end.Sub(w.start))
 	if w.turnOf.target.launch != nil && (w.before != used{}) {
 		t.Process = w.process
 	}

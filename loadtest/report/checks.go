@@ -43,7 +43,8 @@ func (r *Run) boundsIn(rows [][]Checked) section {
 		}
 		t.Rows = append(t.Rows, row)
 		if c.paired() {
-			s.Text = "A comparison is held or missed if its whole 95 % confidence interval [in brackets] is; an interval needs six rounds. The result of the run goes by the medians."
+			s.Text = "A bound is met if its whole 95 % confidence interval [in brackets] is within the limit. An interval needs six rounds. " +
+				"The run fails only if a median is beyond its limit."
 		}
 	}
 	s.Tables = []Table{t}
@@ -68,6 +69,8 @@ func (c Checked) words() string {
 		return "not measured"
 	case c.Verdict == CannotTell && !c.Held:
 		return string(CannotTell) + ", median missed"
+	case c.Verdict == Held:
+		return "met"
 	}
 	return string(c.Verdict)
 }

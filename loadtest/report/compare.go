@@ -4,21 +4,23 @@
 package report
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 )
 
-// These thresholds decide what Compare calls a change.
+// falseAlarms is the highest probability with which two runs that differ only by chance show any regression. Each
+// figure gets an equal part of it (Bonferroni), because one of many figures is easily worse by chance.
+const falseAlarms = 1 - confidence
+
+// A change counts only beyond a margin. The rounds of a run share its processes and the state of the machine, so two
+// runs differ by more than their rounds suggest.
 const (
-	// leastRounds is the number of rounds needed to distinguish a change from noise. If two
-	// runs differ by chance only, all rounds of the second are worse than all of the first
-	// with a probability of 1 in 20 for three rounds each, and of 1 in 252 for five.
-	leastRounds = 3
-	// leastChange is the smallest relevant difference of medians.
-	leastChange = 0.03
+	// ratioMargin is for ratios to a baseline, in which the state of the machine mostly cancels out.
+	ratioMargin    = 0.05
+	absoluteMargin = 0.10
+	// memoryMargin is larger, because a process keeps its memory from round to round.
+	memoryMargin = 0.25
 )
 
 // Tendency is how a figure changed from one run to another.
@@ -26,14 +28,13 @@ type Tendency string
 
 // The tendencies.
 const (
-	// Worse: every round of the second run is worse than every round of the first, and
-	// the medians differ by more than 3 %.
+	// Worse: the second run is worse by more than a margin, and chance is ruled out for all figures together.
 	Worse Tendency = "WORSE"
-	// Better: every round of the second run is better, in the same way.
+	// Better: the second run is better, in the same way.
 	Better Tendency = "better"
-	// Same: within the spread of the rounds.
+	// Same: the runs have enough rounds to show a change, and their medians differ by no more than the margin.
 	Same Tendency = "same"
-	// Undecided: a run has fewer than three rounds.
+	// Undecided: the runs have too few rounds to show any change, or to tell the difference of their medians from chance.
 	Undecided Tendency = "too few rounds"
 )
 
@@ -51,6 +52,11 @@ type Change struct {
 	// Context is set if the target is the baseline of other targets. A change then comes from the brokers or the
 	// machine, and is not a regression.
 	Context bool
+
+	// againstWorse and againstBetter count the pairs of rounds that contradict such a change.
+	againstWorse, againstBetter int
+	// needed is the estimated number of rounds that would decide an Undecided change.
+	needed int
 }
 
 // Comparison compares two runs.
@@ -79,7 +85,16 @@ func Compare(a, b *Run) Comparison {
 			}
 		}
 	}
+	limit := falseAlarms / float64(max(1, len(c.judged())))
+	for i := range c.Changes {
+		c.Changes[i].decide(limit)
+	}
 	return c
+}
+
+// judged returns the changes that can be regressions.
+func (c Comparison) judged() []Change {
+	return slices.DeleteFunc(slices.Clone(c.Changes), func(change Change) bool { return change.Context })
 }
 
 // Regressions returns the changes that are worse and not due to the brokers or the machine.
@@ -106,17 +121,17 @@ func changes(a, b *Run, target, workload string) []Change {
 	}
 	for _, f := range b.Target(target).compared(workload) {
 		change := Change{Target: target, Workload: workload, Figure: f, Context: context}
-		change.A, change.B = a.Target(target).Spread(workload, f), b.Target(target).Spread(workload, f)
+		first, second := a.Target(target).values(workload, f), b.Target(target).values(workload, f)
 		if beside != "" && !f.used() {
-			ratioA, ratioB := a.Ratio(target, beside, workload, f), b.Ratio(target, beside, workload, f)
-			if ratioA.Known() && ratioB.Known() {
-				change.A = ratioA
-				change.B = ratioB
+			firstRatios := a.pairs(target, workload, beside, workload, f, divide)
+			secondRatios := b.pairs(target, workload, beside, workload, f, divide)
+			if len(firstRatios) > 0 && len(secondRatios) > 0 {
+				first, second = firstRatios, secondRatios
 				change.Beside = beside
 			}
 		}
+		change.measure(first, second)
 		if change.A.Known() && change.B.Known() && (change.A.Median != 0 || change.B.Median != 0) {
-			change.decide()
 			found = append(found, change)
 		}
 	}
@@ -124,12 +139,15 @@ func changes(a, b *Run, target, workload string) []Change {
 }
 
 // compared returns the figures by which two runs of a workload are compared. Percentiles above p99 are left out,
-// because they rest on too few operations. CPU and memory belong to all workloads of a phase, so they are compared only
-// with its first workload.
+// because they rest on too few operations, and so is a throughput that the scenario sets. CPU and memory belong to all
+// workloads of a phase, so they are compared only with its first workload.
 func (t *Target) compared(workload string) []Figure {
 	w := t.Workload(workload)
 	work, cost := w.work()
 	found := []Figure{work, FigureP50, FigureP99}
+	if w.Paced {
+		found = found[1:]
+	}
 	first := slices.IndexFunc(t.Workloads, func(other Workload) bool { return other.Phase == w.Phase })
 	if t.Workloads[first].Name == workload {
 		found = append(found, cost, FigurePeakRSS)
@@ -140,19 +158,54 @@ func (t *Target) compared(workload string) []Figure {
 // used reports whether the figure describes the target's processes.
 func (f Figure) used() bool { return f.shape().kind >= ofUse }
 
-// decide sets Ratio and Tendency.
-func (c *Change) decide() {
-	c.Ratio = c.B.Median / c.A.Median
-	more, less := c.B.Min > c.A.Max, c.B.Max < c.A.Min
+// margin returns the factor by which the figure must change.
+func (c *Change) margin() float64 {
 	switch {
-	case c.A.Rounds < leastRounds || c.B.Rounds < leastRounds:
-		c.Tendency = Undecided
-	case math.Abs(c.Ratio-1) <= leastChange || !more && !less:
-		c.Tendency = Same
-	case more == c.Figure.MoreIsBetter():
-		c.Tendency = Better
-	default:
+	case c.Beside != "":
+		return 1 + ratioMargin
+	case c.Figure == FigurePeakRSS:
+		return 1 + memoryMargin
+	}
+	return 1 + absoluteMargin
+}
+
+// measure compares the rounds of the two runs.
+func (c *Change) measure(first, second []float64) {
+	c.A, c.B = NewSpread(first), NewSpread(second)
+	c.Ratio = c.B.Median / c.A.Median
+	c.againstWorse = exceptions(first, second, c.margin())
+	c.againstBetter = exceptions(second, first, c.margin())
+	if c.Figure.MoreIsBetter() {
+		c.againstWorse, c.againstBetter = c.againstBetter, c.againstWorse
+	}
+}
+
+// looksWorse reports whether the median is worse by more than the margin.
+func (c *Change) looksWorse() bool {
+	if c.Figure.MoreIsBetter() {
+		return c.Ratio < 1/c.margin()
+	}
+	return c.Ratio > c.margin()
+}
+
+// decide sets Tendency. limit is the highest probability with which chance may explain a change.
+func (c *Change) decide(limit float64) {
+	n, m := c.A.Rounds, c.B.Rounds
+	differs := c.Ratio > c.margin() || c.Ratio < 1/c.margin()
+	switch {
+	case chanceOf(c.againstWorse, n, m) <= limit:
 		c.Tendency = Worse
+	case chanceOf(c.againstBetter, n, m) <= limit:
+		c.Tendency = Better
+	case differs:
+		c.Tendency = Undecided
+		share := float64(min(c.againstWorse, c.againstBetter)) / float64(n*m)
+		c.needed = max(roundsFor(share, limit), min(n, m)+1)
+	case chanceOf(0, n, m) > limit:
+		c.Tendency = Undecided
+		c.needed = roundsFor(0, limit)
+	default:
+		c.Tendency = Same
 	}
 }
 
@@ -173,6 +226,9 @@ func notes(a, b *Run) []string {
 	}{{a, b, "first"}, {b, a, "second"}} {
 		if len(side.has.throttled()) > 0 {
 			found = append(found, fmt.Sprintf("a broker throttled the %s run", side.word))
+		}
+		if len(side.has.saturated()) > 0 {
+			found = append(found, fmt.Sprintf("the machine was the limit in the %s run, in %s", side.word, side.has.saturatedWords()))
 		}
 		for i := range side.has.Targets {
 			t := &side.has.Targets[i]
@@ -197,18 +253,8 @@ func notes(a, b *Run) []string {
 // Text shows the comparison for a terminal, as Markdown.
 func (c Comparison) Text() string {
 	var b strings.Builder
-	regressions := len(c.Regressions())
-	switch {
-	case len(c.Failures) > 0:
-		b.WriteString("**FAILED: the verification of the second run failed.**\n")
-	case regressions > 0:
-		fmt.Fprintf(&b, "**%s beyond the spread of the rounds.**\n", count(regressions, "regression"))
-	case len(c.Changes) == 0:
-		b.WriteString("**The runs have no figure in common.**\n")
-	default:
-		b.WriteString("**No regression beyond the spread of the rounds.**\n")
-	}
-	for _, list := range [][]string{c.Failures, c.Notes} {
+	fmt.Fprintf(&b, "**%s**\n", c.headline())
+	for _, list := range [][]string{c.Failures, c.open(), c.Notes} {
 		if len(list) > 0 {
 			fmt.Fprintf(&b, "\n- %s.\n", strings.Join(list, ".\n- "))
 		}
@@ -218,19 +264,76 @@ func (c Comparison) Text() string {
 		table.Rows = append(table.Rows, change.row())
 	}
 	if len(table.Rows) > 0 {
-		fmt.Fprintf(&b, "\nMedians over rounds (least to most). WORSE and better: all rounds of the second run are worse or better than all rounds of the first, and the medians differ by more than %g %%.\n\n%s",
-			100*leastChange, table.Markdown())
+		fmt.Fprintf(&b, "\nMedians over rounds (least to most). A change counts if it exceeds %g %% for a ratio, %g %% for memory or %g %% for "+
+			"another figure, and if chance is ruled out for all figures together.\n\n%s",
+			100*ratioMargin, 100*memoryMargin, 100*absoluteMargin, table.Markdown())
 	}
 	return b.String()
 }
 
-func (c Change) row() []string {
+// headline is the result in a sentence. It says "no regression" only if the rounds suffice for every figure.
+func (c Comparison) headline() string {
+	switch regressions := len(c.Regressions()); {
+	case len(c.Failures) > 0:
+		return "FAILED: the verification of the second run failed."
+	case regressions > 0:
+		return count(regressions, "regression") + " that chance does not explain."
+	case len(c.Changes) == 0:
+		return "The runs have no figure in common."
+	case len(c.judged()) == 0:
+		return "The runs have only figures of a baseline in common, which show the brokers and the machine."
+	case len(c.open()) > 0:
+		return "No regression is proven, but the runs have too few rounds to rule one out."
+	}
+	return fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure"))
+}
+
+// open says which figures may hide a regression, and how many rounds would tell. It returns sentences without a full stop.
+func (c Comparison) open() []string {
+	judged := c.judged()
+	limit := falseAlarms / float64(len(judged))
+	var blind, suspects []Change
+	for _, change := range judged {
+		switch {
+		case change.Tendency != Undecided:
+		case chanceOf(0, change.A.Rounds, change.B.Rounds) > limit:
+			blind = append(blind, change)
+		case change.looksWorse():
+			suspects = append(suspects, change)
+		}
+	}
+
+	var found []string
+	if len(blind) > 0 {
+		rounds := roundsFor(0, limit)
+		found = append(found, fmt.Sprintf("for %d of %s, even a large change could be chance: each run needs at least %d rounds (run --rounds %d)",
+			len(blind), count(len(judged), "figure"), rounds, rounds))
+	}
+	if len(suspects) > 0 {
+		clearest := slices.MinFunc(suspects, func(a, b Change) int { return a.needed - b.needed })
+		found = append(found, fmt.Sprintf("for %d of %s, the median is worse, which may be chance: the clearest case (%s, %s, %s) needs %s in each run",
+			len(suspects), count(len(judged), "figure"), clearest.Target, clearest.Workload, clearest.Figure.Words(), clearest.neededWords()))
+	}
+	return found
+}
+
+func (c *Change) neededWords() string {
+	if c.needed > mostRounds {
+		return fmt.Sprintf("more than %d rounds", c.needed-1)
+	}
+	return fmt.Sprintf("about %d rounds", c.needed)
+}
+
+func (c *Change) row() []string {
 	show, words := c.Figure.Text, c.Figure.Words()
 	if c.Beside != "" {
 		show, words = ratioText, words+" beside "+c.Beside
 	}
-	tendency := cmp.Or(string(c.Tendency), string(Same))
-	if c.Context && (c.Tendency == Worse || c.Tendency == Better) {
+	tendency := string(c.Tendency)
+	switch {
+	case c.Tendency == Undecided && c.needed > 0:
+		tendency = "needs " + c.neededWords()
+	case c.Context && (c.Tendency == Worse || c.Tendency == Better):
 		tendency = strings.ToLower(tendency) + ": brokers or machine"
 	}
 	return []string{c.Target, c.Workload, words, c.A.text(show), c.B.text(show), ratioText(c.Ratio), tendency}

@@ -5,6 +5,8 @@ package report
 
 import (
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -48,14 +50,104 @@ func TestCompareTellsChangeFromSpread(t *testing.T) {
 			t.Errorf("%v and %v: regressed %v, want %v", a, b, !regressed, regressed)
 		}
 	}
-	f([]int64{100, 110, 120}, []int64{100, 110, 120}, "same 1.000", false)
-	f([]int64{100, 110, 120}, []int64{99, 98, 97}, "WORSE 0.891", true)
-	f([]int64{100, 110, 120}, []int64{100, 98, 97}, "same 0.891", false) // one round of each is equal
-	f([]int64{100, 110, 120}, []int64{121, 130, 140}, "better 1.182", false)
-	f([]int64{100, 110, 120}, []int64{120, 130, 140}, "same 1.182", false)
-	f([]int64{1000, 1001, 1002}, []int64{999, 998, 997}, "same 0.997", false) // below leastChange
+	six := []int64{100, 102, 104, 106, 108, 110}
+	f(six, six, "same 1.000", false)
+	f(six, []int64{70, 72, 74, 76, 78, 80}, "WORSE 0.714", true)
+	f(six, []int64{130, 132, 134, 136, 138, 140}, "better 1.286", false)
+	f(six, []int64{94, 95, 96, 97, 98, 99}, "same 0.919", false) // within the margin
+	f(six, []int64{70, 72, 74, 76, 108, 110}, "too few rounds 0.714", false)
 	f([]int64{100, 110}, []int64{50, 51, 52}, "too few rounds 0.486", false)
 	f([]int64{100, 110, 120}, []int64{50}, "too few rounds 0.455", false)
+}
+
+// many returns a run with 16 figures. speed is called for each round of each.
+func many(rounds int, speed func(workload int) int64) *Run {
+	r := single(TargetExternal)
+	r.Targets[0].Workloads = nil
+	for i := range 16 {
+		speeds := make([]int64, rounds)
+		for j := range speeds {
+			speeds[j] = speed(i)
+		}
+		w := single(TargetExternal, speeds...).Targets[0].Workloads[0]
+		w.Name = fmt.Sprint("w", i)
+		r.Targets[0].Workloads = append(r.Targets[0].Workloads, w)
+	}
+	return r
+}
+
+func TestCompareRulesOutChanceForAllFigures(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	noise := func(int) int64 { return 100 + random.Int64N(1000) }
+	for _, rounds := range []int{3, 6, 12} {
+		alarms := 0
+		for range 200 {
+			if Compare(many(rounds, noise), many(rounds, noise)).Regressed() {
+				alarms++
+			}
+		}
+		if alarms > 10 {
+			t.Errorf("%d rounds: %d of 200 pairs of equal runs regressed, want at most 5 %%", rounds, alarms)
+		}
+	}
+}
+
+// The rounds that the comparison asks for suffice, and one less does not.
+func TestCompareSaysHowManyRoundsItNeeds(t *testing.T) {
+	before := func(int) int64 { return 130 }
+	after := func(workload int) int64 { return 130 - 30*int64(1-min(workload, 1)) }
+	f := func(rounds int, want string) {
+		t.Helper()
+		text, _, _ := strings.Cut(Compare(many(rounds, before), many(rounds, after)).Text(), "\n\nMedians")
+		equal(t, fmt.Sprint(rounds, " rounds"), text, want)
+	}
+	const open = "**No regression is proven, but the runs have too few rounds to rule one out.**\n\n" +
+		"- for 16 of 16 figures, even a large change could be chance: each run needs at least 6 rounds (run --rounds 6)."
+	f(3, open)
+	f(5, open)
+	f(6, "**1 regression that chance does not explain.**")
+
+	noisy := Compare(single(TargetExternal, 100, 102, 104, 106, 108, 110), single(TargetExternal, 70, 72, 74, 76, 108, 110))
+	equal(t, "noisy", strings.Join(noisy.open(), "\n"),
+		"for 1 of 1 figure, the median is worse, which may be chance: the clearest case (it, consume, throughput) needs about 18 rounds in each run")
+	equal(t, "unchanged", Compare(many(6, before), many(6, before)).headline(), "No regression in 16 figures.")
+}
+
+// Each value is the number of orders with at most u exceptions, divided by the number of all orders.
+func TestChanceOf(t *testing.T) {
+	f := func(u, n, m int, want float64) {
+		t.Helper()
+		if got := chanceOf(u, n, m); math.Abs(got/want-1) > 1e-9 {
+			t.Errorf("at most %d exceptions among %d and %d values: %v, want %v", u, n, m, got, want)
+		}
+	}
+	f(0, 3, 3, 1.0/20)
+	f(4, 5, 5, 12.0/252)
+	f(2, 3, 5, 4.0/56)
+	f(2, 5, 3, 4.0/56)
+	f(0, 30, 30, 1.0/118264581564861424)
+	f(900, 30, 30, 1)
+	f(480, 31, 31, 0.5)
+}
+
+// twice returns a run with each round twice, which makes the six rounds that a comparison needs.
+func twice(r *Run) *Run {
+	for i := range r.Targets {
+		t := &r.Targets[i]
+		for _, turn := range t.Turns {
+			turn.Round += r.Rounds
+			t.Turns = append(t.Turns, turn)
+		}
+		for j := range t.Workloads {
+			w := &t.Workloads[j]
+			for _, round := range w.Rounds {
+				round.Round += r.Rounds
+				w.Rounds = append(w.Rounds, round)
+			}
+		}
+	}
+	r.Rounds *= 2
+	return r
 }
 
 func TestCompareByBaseline(t *testing.T) {
@@ -68,15 +160,15 @@ func TestCompareByBaseline(t *testing.T) {
 			}
 		}
 	}
-	c := Compare(a, b)
-	equal(t, "half the speed", tendencies(c), `direct produce-1k throughput same 0.500 (context)
+	c := Compare(twice(a), twice(b))
+	equal(t, "half the speed", tendencies(c), `direct produce-1k throughput too few rounds 0.500 (context)
 direct produce-1k p50 same 1.000 (context)
 direct produce-1k p99 same 1.000 (context)
 direct lookups rate same 1.000 (context)
 tiergate produce-1k throughput same 1.000 beside direct
 tiergate produce-1k p50 same 1.000 beside direct
 tiergate produce-1k p99 same 1.000 beside direct
-tiergate produce-1k cpu_per_gb same 2.000
+tiergate produce-1k cpu_per_gb too few rounds 2.000
 tiergate produce-1k peak_rss same 1.000
 tiergate lookups rate same 1.000 beside direct`)
 
@@ -90,7 +182,7 @@ tiergate lookups rate same 1.000 beside direct`)
 	for i := range b.Targets[1].Turns {
 		b.Targets[1].Turns[i].Process[0].RSS = 100 << 20
 	}
-	c = Compare(a, b)
+	c = Compare(a, twice(b))
 	var regressions []string
 	for _, change := range c.Regressions() {
 		regressions = append(regressions, fmt.Sprintf("%s %s %s", change.Workload, change.Figure, change.Beside))

@@ -9,7 +9,7 @@
 //   - Text writes Markdown, and HTML writes a self-contained page with plots. Both have the same tables, and their
 //     templates are page/report.md and page/page.html. Summary is a short form for a terminal, and Excerpt is a short
 //     form for the manual.
-//   - Compare compares two runs, and names the figures that became worse.
+//   - Compare compares two runs, and names the figures that became worse by more than chance explains.
 //
 // # How to read a report
 //

@@ -20,6 +20,7 @@ const mostRatioTables = 2
 // and verification. It has no date.
 func Excerpt(r *Run) string {
 	d := r.document()
+	d.Cost = "" // The manual chooses its own figures.
 	d.Headline = []string{r.extent() + ".", r.usedEnvironment().words() + "."}
 	d.Result.Reasons = r.reasonsBesideBounds()
 	d.Sections = []section{r.boundsIn(r.shortRows())}

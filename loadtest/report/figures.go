@@ -299,10 +299,13 @@ func known(v float64) float64 {
 
 // Spread returns a figure of a workload over the rounds. For latencies of few operations per
 // round, Workload.Merged is better.
-func (t *Target) Spread(workload string, f Figure) Spread {
+func (t *Target) Spread(workload string, f Figure) Spread { return NewSpread(t.values(workload, f)) }
+
+// values returns a figure of a workload in each round that has it.
+func (t *Target) values(workload string, f Figure) []float64 {
 	w := t.Workload(workload)
 	if w == nil {
-		return NewSpread(nil)
+		return nil
 	}
 	var values []float64
 	for i := range w.Rounds {
@@ -310,19 +313,19 @@ func (t *Target) Spread(workload string, f Figure) Spread {
 			values = append(values, v)
 		}
 	}
-	return NewSpread(values)
+	return values
 }
 
 // Ratio returns a figure of a target divided by that of another one in the same round, over the
 // rounds. A round in which the other one has 0 does not count.
 func (r *Run) Ratio(target, against, workload string, f Figure) Spread {
-	return r.pairs(target, workload, against, workload, f, divide)
+	return NewSpread(r.pairs(target, workload, against, workload, f, divide))
 }
 
 // Difference returns a figure of a target minus that of another one in the same round, over the
 // rounds.
 func (r *Run) Difference(target, against, workload string, f Figure) Spread {
-	return r.pairs(target, workload, against, workload, f, subtract)
+	return NewSpread(r.pairs(target, workload, against, workload, f, subtract))
 }
 
 func divide(a, b float64) float64   { return a / b }
@@ -344,14 +347,14 @@ func (r *Run) best(workload string, f Figure, targets []string) string {
 }
 
 // pairs compares the figures of two targets in the same round.
-func (r *Run) pairs(target, workload, against, other string, f Figure, compare func(a, b float64) float64) Spread {
+func (r *Run) pairs(target, workload, against, other string, f Figure, compare func(a, b float64) float64) []float64 {
 	a, b := r.Target(target), r.Target(against)
 	if a == nil || b == nil {
-		return NewSpread(nil)
+		return nil
 	}
 	wa, wb := a.Workload(workload), b.Workload(other)
 	if wa == nil || wb == nil {
-		return NewSpread(nil)
+		return nil
 	}
 	var values []float64
 	for i := range wa.Rounds {
@@ -360,5 +363,5 @@ func (r *Run) pairs(target, workload, against, other string, f Figure, compare f
 			values = append(values, v)
 		}
 	}
-	return NewSpread(values)
+	return values
 }

@@ -29,12 +29,14 @@ var (
 // page is the data for page.html.
 type page struct {
 	document
-	Summary  section
-	Plots    plots
-	Scenario string
-	Library  template.JS
-	Script   template.JS
-	Style    template.CSS
+	Summary section
+	Plots   plots
+	// MainPlots names the group of plots that follows the result, or is empty.
+	MainPlots string
+	Scenario  string
+	Library   template.JS
+	Script    template.JS
+	Style     template.CSS
 }
 
 // HTML writes the report as one self-contained page.
@@ -47,6 +49,9 @@ func HTML(w io.Writer, r *Run) error {
 		document: r.document(), Summary: r.summary(), Plots: r.plots(), Scenario: r.Scenario.Text,
 		// These can be trusted, because they are files of this package and not data of a run.
 		Library: template.JS(library), Script: template.JS(script), Style: template.CSS(libraryStyle + style),
+	}
+	if p.Plots.has(mainPlots) {
+		p.MainPlots = mainPlots
 	}
 	for i := range p.Sections {
 		s := &p.Sections[i]

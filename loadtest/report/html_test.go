@@ -106,7 +106,7 @@ func TestPageShowsTheTables(t *testing.T) {
 		titles = append(titles, match[1])
 	}
 	want := []string{
-		"Bounds", "Phase throughput", "Plots of produce-1k", "produce-1k", "Plots of lookups", "lookups", "CPU and memory", " usage",
+		" main", "Bounds", "Phase throughput", "Plots of produce-1k", "produce-1k", "Plots of lookups", "lookups", "CPU and memory", " usage",
 		"Metrics of the proxies", "Plots", " metrics", "Followers", "Verification", "Injected faults", "Targets", "Scenario", "YAML",
 	}
 	if !slices.Equal(titles, want) {
@@ -144,7 +144,7 @@ func TestNoPlotsOfDots(t *testing.T) {
 	for _, g := range plotsOf(t, pageOf(t, r)).Groups {
 		groups = append(groups, g.Name)
 	}
-	equal(t, "groups", strings.Join(groups, ","), "produce-1k, usage, metrics")
+	equal(t, "groups", strings.Join(groups, ","), "produce-1k, main, usage, metrics")
 }
 
 // drawn is the data for the script.

@@ -50,17 +50,17 @@ func TestVerdicts(t *testing.T) {
 		equal(t, wantRow, fmt.Sprint(r.Result.Bounds[0].Verdict, r.Result.Outcome), fmt.Sprint(want, wantOutcome))
 	}
 	nine := []float64{0.5, 0.9, 0.92, 0.94, 0.95, 0.96, 0.98, 1, 3}
-	f(Bound{By: ByRatio, AtLeast: new(0.9)}, nine, "0.95× [0.90 to 1.00]; at least 0.90×; held", Held, Passed)
+	f(Bound{By: ByRatio, AtLeast: new(0.9)}, nine, "0.95× [0.90 to 1.00]; at least 0.90×; met", Held, Passed)
 	f(Bound{By: ByRatio, AtLeast: new(0.93)}, nine, "0.95× [0.90 to 1.00]; at least 0.93×; cannot tell", CannotTell, Passed)
 	f(Bound{By: ByRatio, AtLeast: new(1.0)}, nine, "0.95× [0.90 to 1.00]; at least 1.00×; cannot tell, median missed", CannotTell, Failed)
 	f(Bound{By: ByRatio, AtLeast: new(1.01)}, nine, "0.95× [0.90 to 1.00]; at least 1.01×; missed", Missed, Failed)
-	f(Bound{By: ByRatio, AtMost: new(1.0)}, nine, "0.95× [0.90 to 1.00]; at most 1.00×; held", Held, Passed)
+	f(Bound{By: ByRatio, AtMost: new(1.0)}, nine, "0.95× [0.90 to 1.00]; at most 1.00×; met", Held, Passed)
 	f(Bound{By: ByRatio, AtMost: new(0.89)}, nine, "0.95× [0.90 to 1.00]; at most 0.89×; missed", Missed, Failed)
 	f(Bound{By: ByRatio, AtLeast: new(0.93), AtMost: new(0.97)}, nine, "0.95× [0.90 to 1.00]; at least 0.93× and at most 0.97×; cannot tell", CannotTell, Passed)
-	f(Bound{By: ByDifference, AtMost: new(1.0)}, nine, "-0.240 MB/s [-0.250 to 0.00 MB/s]; at most 0.000 MB/s; held", Held, Passed)
+	f(Bound{By: ByDifference, AtMost: new(1.0)}, nine, "-0.240 MB/s [-0.250 to 0.00 MB/s]; at most 0.000 MB/s; met", Held, Passed)
 	f(Bound{By: ByRatio, AtLeast: new(0.1)}, nine[:5], "0.92×; at least 0.10×; cannot tell", CannotTell, Passed)
 	f(Bound{By: ByValue, AtLeast: new(1e6)}, nine[:1], "0.500 MB/s; at least 1.00 MB/s; missed", Missed, Failed)
-	f(Bound{By: ByValue, AtMost: new(1e6)}, nine[:1], "0.500 MB/s; at most 1.00 MB/s; held", Held, Passed)
+	f(Bound{By: ByValue, AtMost: new(1e6)}, nine[:1], "0.500 MB/s; at most 1.00 MB/s; met", Held, Passed)
 	f(Bound{By: ByValue, AtMost: new(1e6)}, nil, "–; at most 1.00 MB/s; not measured", CannotTell, Incomplete)
 	equal(t, "reason", withRatios(Bound{By: ByRatio, AtLeast: new(1.0)}, nine...).Result.Reasons[0],
 		"x: 0.95×, want at least 1.00× (cannot tell: the 95 % interval is 0.90 to 1.00)")

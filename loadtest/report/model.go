@@ -122,6 +122,8 @@ type Turn struct {
 	Round   int       `json:"round"`
 	Start   time.Time `json:"start"`
 	Seconds float64   `json:"seconds"`
+	// MachineBusy is the share of the load test's CPUs that was in use, by any process. It is 0 if unknown.
+	MachineBusy float64 `json:"machine_busy,omitempty"`
 	// Process has one point a second, the last one at the end of the turn. It is empty if the
 	// processes of the target are unknown.
 	Process []ProcessPoint `json:"process,omitempty"`
@@ -182,6 +184,8 @@ type Workload struct {
 	// Latency defines the latencies, such as "from the time a record was due until it was
 	// acknowledged"; empty if there are none.
 	Latency string `json:"latency,omitempty"`
+	// Paced is set if the scenario sets the speed, so that the throughput is the same on every target that keeps up.
+	Paced bool `json:"paced,omitempty"`
 	// Planned is the planned number of rounds. If it is 0, Run.Rounds applies.
 	Planned int `json:"planned_rounds,omitempty"`
 	// Rounds are in the order in which they took place.

@@ -261,6 +261,9 @@ func (r *Run) ratiosTable(names []string) Table {
 			if c.figure.shape().kind != ofLatency && c.figure != work && c.figure != cost {
 				return none, false
 			}
+			if c.figure == work && row.target.Workload(row.workload).Paced {
+				return none, false // The ratio is 1 by construction.
+			}
 			s := c.of(row.target.Name, row.target.Baseline, row.workload, c.figure)
 			return s.estimate(c.show), s.Known()
 		})

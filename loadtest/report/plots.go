@@ -26,6 +26,7 @@ type plotGroup struct {
 
 // These groups of plots belong to no workload. The leading space keeps their names apart from those of workloads.
 const (
+	mainPlots    = " main"
 	usagePlots   = " usage"
 	metricsPlots = " metrics"
 )
@@ -97,6 +98,7 @@ func (r *Run) plots() plots {
 	for _, name := range r.workloadNames() {
 		p.add(name, r.workPlot(name), r.latencyPlot(name), r.distributionPlot(name))
 	}
+	p.add(mainPlots, r.cost().plots()...)
 	p.add(usagePlots, r.cpuPlot(), r.memoryPlot())
 	p.add(metricsPlots, r.metricPlots()...)
 	return p

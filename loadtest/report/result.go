@@ -37,7 +37,7 @@ func (r *Run) Check(b Bound) Checked {
 		if b.By == ByDifference {
 			compare = subtract
 		}
-		s := r.pairs(b.Target, b.Workload, b.Against, other, b.Figure, compare)
+		s := NewSpread(r.pairs(b.Target, b.Workload, b.Against, other, b.Figure, compare))
 		return Checked{Bound: b, Value: s.Median, Held: b.allows(s.Median), Interval: s.Interval, Verdict: b.verdict(s.Interval)}
 	}
 	v := r.unpaired(b, other)

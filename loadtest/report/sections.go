@@ -43,7 +43,19 @@ func (r *Run) extent() string {
 	if len(r.Targets) == 0 {
 		return text
 	}
-	return fmt.Sprintf("%s: %s of %s", text, count(r.Rounds, "round"), count(len(r.Targets), "target"))
+	return fmt.Sprintf("%s: %s of %s", text, r.roundsWords(), count(len(r.Targets), "target"))
+}
+
+// roundsWords gives the planned rounds, as a range if the phases differ.
+func (r *Run) roundsWords() string {
+	fewest := r.Rounds
+	for _, name := range r.workloadNames() {
+		fewest = min(fewest, cmp.Or(r.any(name).Planned, r.Rounds))
+	}
+	if fewest < r.Rounds {
+		return fmt.Sprintf("%d to %d rounds", fewest, r.Rounds)
+	}
+	return count(r.Rounds, "round")
 }
 
 func count(n int, what string) string {

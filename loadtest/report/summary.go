@@ -22,8 +22,10 @@ const (
 func Summary(r *Run) string {
 	var s screen
 	s.paragraph(r.title() + ", " + duration(r.Seconds))
+	s.paragraph(r.cost().sentence())
+	s.paragraph(r.cost().source())
 	s.paragraph(r.warning())
-	s.paragraph(r.Result.Outcome.Words())
+	s.paragraph(r.outcome())
 	reasons, more := atMost(r.Result.Reasons, mostReasons, "reasons")
 	s.list(reasons)
 	s.paragraph(more)
@@ -58,33 +60,6 @@ func (r *Run) summary() section {
 	return s
 }
 
-// warning says why the figures must not be quoted, or is empty.
-func (r *Run) warning() string {
-	switch {
-	case r.Simulated:
-		return "The figures mean nothing: the brokers are simulated, and share one process with the clients. Only the verification counts."
-	case len(r.throttled()) > 0:
-		return "A broker throttled the clients because of a quota, so these workloads do not show what a " +
-			"proxy costs: " + strings.Join(r.throttled(), ", ") + "."
-	case r.Rounds == 1 && len(r.ratioSections()) > 0:
-		return "The ratios mean nothing: one round cannot tell a difference from noise."
-	}
-	return ""
-}
-
-// throttled returns the names of the workloads that a broker has throttled.
-func (r *Run) throttled() []string {
-	var names []string
-	for _, t := range r.Targets {
-		for _, w := range t.Workloads {
-			if w.Counts().Throttled > 0 && !slices.Contains(names, w.Name) {
-				names = append(names, w.Name)
-			}
-		}
-	}
-	return names
-}
-
 // notes returns Run.Notes as sentences, and says how well the records of each workload compressed.
 func (r *Run) notes() []string {
 	var notes []string
@@ -113,16 +88,31 @@ func atMost[T any](all []T, n int, what string) (first []T, more string) {
 	return all[:n], fmt.Sprintf("These are the first %d of %s %s.", n, number.Grouped(len(all)), what)
 }
 
+// outcome is the outcome in words. A run passes by its medians, so it also says how many bounds remain open.
+func (r *Run) outcome() string {
+	text := r.Result.Outcome.Words()
+	if open := r.countBounds(CannotTell); open > 0 && r.Result.Outcome == Passed {
+		text += fmt.Sprintf(" For %d of %s, the median is within the limit, but that may be chance.", open, count(len(r.Bounds), "bound"))
+	}
+	return text
+}
+
+func (r *Run) countBounds(v Verdict) int {
+	n := 0
+	for _, b := range r.Bounds {
+		if r.Check(b).Verdict == v {
+			n++
+		}
+	}
+	return n
+}
+
 // verdicts counts the bounds by their verdicts, in a sentence; "" if there is no bound.
 func (r *Run) verdicts() string {
 	if len(r.Bounds) == 0 {
 		return ""
 	}
-	n := map[Verdict]int{}
-	for _, b := range r.Bounds {
-		n[r.Check(b).Verdict]++
-	}
-	return fmt.Sprintf("Bounds: %d %s, %d %s, %d %s.", n[Held], Held, n[Missed], Missed, n[CannotTell], CannotTell)
+	return fmt.Sprintf("Bounds: %d met, %d missed, %d cannot tell.", r.countBounds(Held), r.countBounds(Missed), r.countBounds(CannotTell))
 }
 
 // longestPause names the longest pause of all clients under faults; "" if there was no fault.
@@ -154,15 +144,33 @@ func (r *Run) mainFigures() Table {
 		s := row.target.Spread(row.workload, work)
 		return work.Text(s.Median), s.Known()
 	})
-	table.column("ratio to baseline", rows, func(row row) (string, bool) {
-		work, _ := r.any(row.workload).work()
+	table.column(relativeHead(rows), rows, func(row row) (string, bool) {
+		w := row.target.Workload(row.workload)
+		work, _ := w.work()
 		s := r.Ratio(row.target.Name, row.target.Baseline, row.workload, work)
+		if w.Paced && s.Known() {
+			return none, false // The ratio is 1 by construction.
+		}
 		return s.estimate(ratioText), s.Known()
 	})
 	table.column("p50 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP50) })
 	table.column("p99 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP99) })
 	table.Title = strings.TrimSpace("Medians over rounds. " + table.Title)
 	return table
+}
+
+// relativeHead is the heading of the work of each row, divided by that of its baseline.
+func relativeHead(rows []row) string {
+	var baselines []string
+	for _, row := range rows {
+		if name := row.target.Baseline; name != "" && !slices.Contains(baselines, name) {
+			baselines = append(baselines, name)
+		}
+	}
+	if len(baselines) == 1 {
+		return "work / " + baselines[0]
+	}
+	return "work / its baseline"
 }
 
 // usage has the CPU time and memory of tiergate in the first phases.

@@ -19,15 +19,23 @@ var markdownText string
 // document is a report as the templates show it, page.html and report.md.
 type document struct {
 	Title string
+	// Cost is the result in one sentence, and Source has the figures behind it. Both may be empty.
+	Cost, Source string
 	// Warning says why the figures mean nothing, or is empty.
 	Warning  string
 	Headline []string
+	// Outcome is Result.Outcome in words.
+	Outcome  string
 	Result   Result
 	Sections []section
 }
 
 func (r *Run) document() document {
-	return document{Title: r.title(), Warning: r.warning(), Headline: r.headline(), Result: r.Result, Sections: r.sections()}
+	c := r.cost()
+	return document{
+		Title: r.title(), Cost: c.sentence(), Source: c.source(), Warning: r.warning(), Headline: r.headline(),
+		Outcome: r.outcome(), Result: r.Result, Sections: r.sections(),
+	}
 }
 
 func (r *Run) title() string { return strings.TrimSuffix("Load test: "+r.Scenario.Name, ": ") }

@@ -18,7 +18,8 @@ type CompareCmd struct {
 
 // Help returns the text for --help.
 func (c *CompareCmd) Help() string {
-	return `Compares every figure that both reports have, and names those that became worse by more than the spread of the rounds.
+	return `Compares every figure that both reports have, and reports a regression only if chance is ruled out for all figures together. ` +
+		`If the runs have too few rounds for that, it says how many they need. Most scenarios need six or more.
 
 Example:
 
@@ -26,9 +27,9 @@ Example:
 
 Exit codes:
 
-    0   no figure became worse
+    0   no regression is proven, possibly for lack of rounds
     1   a report could not be read
-    2   a figure became worse, or the verification of the later run failed
+    2   a regression is proven, or the verification of the later run failed
     64  invalid command line`
 }
 

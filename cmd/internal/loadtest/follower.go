@@ -35,7 +35,7 @@ func (c *FollowerCmd) Help() string {
 	return `Wipes a real broker, and measures how many bytes it copies and how long it takes until it is in the ISR, ` +
 		`with replica_bootstrap off and always. The broker then becomes the leader and must deliver the same records as the old one. ` +
 		`It also measures what tiergate on the replication path costs a producer with acks=all. ` +
-		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk. docs/follower.md explains the tables.
+		`It starts brokers with tiered storage, and needs Java 17, Maven and 15 GiB of disk.
 
 --only rebuild compares "tiergate prepare" and "tiergate rebuild" with no proxy and with Kafka's own KIP-1023, on Kafka 4.4 by default. ` +
 		`Each broker gets a network namespace, so it needs Linux, root, iproute2, nft and 25 GiB of disk. docs/prepare.md explains its table.

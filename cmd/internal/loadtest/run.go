@@ -36,7 +36,7 @@ func (c *RunCmd) Help() string {
 	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a summary. ` +
 		`The report is written to the directory that --out names. report.html has the plots, and "compare" reads report.json.
 
-With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for 18 s of that time one producer writes as fast as it can.
+With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for 24 s of that time one producer writes as fast as it can.
 
 Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
 
@@ -53,9 +53,9 @@ Examples:
 
 Exit codes:
 
-    0   everything was measured and verified, and every bound of the scenario holds
+    0   everything was measured and verified, and every bound of the scenario is met
     1   the scenario is invalid, or the run could not start, or failed
-    2   a record was lost, duplicated, out of order or corrupt, a response was wrong, a bound does not hold, or a measurement is missing
+    2   a record was lost, duplicated, out of order or corrupt, a response was wrong, a bound is missed, or a measurement is missing
     64  invalid command line`
 }
 

@@ -13,22 +13,24 @@ targets:
   - {name: direct, kind: direct}
   - {name: tiergate, kind: tiergate, baseline: direct}
 
+# Six rounds are the fewest that can tell a difference from chance.
 phases:
   - name: lookups
     targets: [tiergate]
-    duration: 2s
+    rounds: 6
+    duration: 1s
     workloads:
       - {name: pending-upload, kind: pending-upload, topic: load-quick, clients: 2, every: 10ms}
   - name: steady
-    rounds: 3
-    warm_up: 1s
-    duration: 3s
+    rounds: 6
+    warm_up: 500ms
+    duration: 1500ms
     workloads:
       - {name: steady, kind: produce-consume, rate: 500, partitions: 6, in_flight: 2000}
   # This phase comes last, because a quota that it exhausts would also slow down the next phase.
   - name: maximum
-    rounds: 3
-    warm_up: 1s
-    duration: 2s
+    rounds: 6
+    warm_up: 500ms
+    duration: 1500ms
     workloads:
       - {name: maximum, kind: produce-consume, partitions: 6, in_flight: 2000}
