@@ -6,10 +6,7 @@ package load
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"net"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
@@ -72,17 +69,4 @@ func (a access) dial(ctx context.Context, address string) (*kafka.Conn, error) {
 		return nil, err
 	}
 	return conn, nil
-}
-
-// connectToKeys returns the key upstream.connect_to of tiergate's configuration, or "".
-func connectToKeys(mapping config.ConnectTo) string {
-	if len(mapping) == 0 {
-		return ""
-	}
-	var lines []string
-	for from, to := range mapping {
-		lines = append(lines, fmt.Sprintf("    %q: %q\n", from.String(), to.String()))
-	}
-	slices.Sort(lines)
-	return "  connect_to:\n" + strings.Join(lines, "")
 }

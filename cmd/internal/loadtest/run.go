@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"tiergate/cmd/internal/connectto"
+	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
 	"tiergate/upstream/login"
@@ -20,15 +20,15 @@ type RunCmd struct {
 	Scenario    string `arg:"" help:"A YAML file, or the name of a built-in scenario."`
 	Cluster     string `help:"Overrides the scenario's clusters: real (started here; needs Java 17 and Maven), sim (simulated in this process), or HOST:PORT,... of an existing cluster." placeholder:"real|sim|HOST:PORT"`
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
-	Forwards    connectto.Flag `embed:""`
-	Target      []string       `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
-	Duration    time.Duration  `help:"Overrides the measured time of every phase." placeholder:"TIME"`
-	Rounds      int            `help:"Overrides the rounds of every phase." placeholder:"N"`
-	Phase       []string       `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
-	Out         string         `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
-	Profile     bool           `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
-	DryRun      bool           `help:"Only check the scenario and the flags, and print what a run would do."`
-	Doc         string         `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+	Forwards    loginconfig.Forwards `embed:""`
+	Target      []string             `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
+	Duration    time.Duration        `help:"Overrides the measured time of every phase." placeholder:"TIME"`
+	Rounds      int                  `help:"Overrides the rounds of every phase." placeholder:"N"`
+	Phase       []string             `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
+	Out         string               `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
+	Profile     bool                 `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
+	DryRun      bool                 `help:"Only check the scenario and the flags, and print what a run would do."`
+	Doc         string               `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
 }
 
 // Help returns the text for --help.

@@ -1,25 +1,26 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package connectto has the flag --connect-to, which is the key upstream.connect_to on a command line.
-package connectto
+package loginconfig
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"tiergate/config"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/program"
 )
 
-// Flag is embedded in a command.
-type Flag struct {
+// Forwards is the flag for upstream.connect_to.
+type Forwards struct {
 	ConnectTo []string `placeholder:"FROM=TO" help:"Dial a broker at another address than it advertises, as for a port forward: kafka-0:9092=127.0.0.1:19092. May be repeated."`
 }
 
 // Mapping parses the flag. Its error has the exit code of an invalid command line.
-func (f Flag) Mapping() (config.ConnectTo, error) {
+func (f Forwards) Mapping() (config.ConnectTo, error) {
 	mapping := config.ConnectTo{}
 	for _, entry := range f.ConnectTo {
 		var from, to config.HostPort
@@ -38,4 +39,18 @@ func (f Flag) Mapping() (config.ConnectTo, error) {
 		mapping[from] = to
 	}
 	return mapping, nil
+}
+
+// ConnectToKeys returns the lines of a configuration file, or "".
+func ConnectToKeys(mapping config.ConnectTo) string {
+	if len(mapping) == 0 {
+		return ""
+	}
+
+	var lines []string
+	for from, to := range mapping {
+		lines = append(lines, fmt.Sprintf("    %s: %s\n", strictyaml.Quote(from.String()), strictyaml.Quote(to.String())))
+	}
+	slices.Sort(lines)
+	return "  connect_to:\n" + strings.Join(lines, "")
 }
