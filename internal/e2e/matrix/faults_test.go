@@ -37,16 +37,29 @@ const (
 	tiergateUpgrade  = "`tiergate upgrade`"
 )
 
-// connectionFails is the text for all errors that say no more than that. Wherever a process ends they
-// are to be expected, and whether one reaches the application is chance, and the client's choice:
-// some report a connection that ends, and not one that is refused, and a proxy accepts connections to
-// a broker that is down.
-const connectionFails = "a connection fails"
+// These kinds stand for all errors that say no more than that. Whether such an error reaches the application is
+// chance, and the client's choice. Some clients report a connection that ends, but not one that is refused, and a
+// proxy accepts connections to a broker that is down.
+const (
+	connectionRefused = "a connection is refused"
+	connectionEnds    = "a connection ends"
+)
 
-// ofConnections matches such errors. The Python clients report only the name of a class, kcat only its
-// exit code; Sarama's circuit breaker opens for 10 s when connections to a leader failed.
-var ofConnections = regexp.MustCompile(`connection refused|connection reset|broken pipe|EOF|closed network connection|` +
-	`broker not connected|circuit breaker is open|KafkaConnectionError|KafkaJSConnection|ECONNREFUSED|ECONNRESET|exit code`)
+var (
+	ofRefusals = regexp.MustCompile(`[Cc]onnection refused|ECONNREFUSED`)
+	// The Python clients report only the name of a class. Sarama's circuit breaker opens for 10 s when connections
+	// to a leader have failed. kcat gives up when it has lost all its connections.
+	ofEnds = regexp.MustCompile(`connection reset|broken pipe|\bEOF\b|closed network connection|broker not connected|` +
+		`circuit breaker is open|KafkaConnectionError|KafkaJSConnection|ECONNRESET|All broker connections are down`)
+)
+
+// expectedErrors lists the kinds that each fault may cause through tiergate. An upgrade hands the listening sockets
+// over, so it refuses no connection.
+var expectedErrors = map[string][]string{
+	brokerIsKilled:   {connectionRefused, connectionEnds},
+	tiergateRestarts: {connectionRefused, connectionEnds},
+	tiergateUpgrade:  {connectionEnds},
+}
 
 // start is what comes before the first fault.
 const start = "start"
@@ -198,27 +211,30 @@ func (p *pair) await(ctx context.Context, t *testing.T, name string) {
 	t.Logf("%s: %s %s: errors directly %q, through tiergate %q", name, p.client.Name, p.client.Version, found.Directly, found.Through)
 }
 
-// check compares both sides. What the application sees directly during any fault is usual.
-func (p *pair) check(t *testing.T) {
+// unexpected returns the errors that only tiergate explains. What the application sees directly during any fault is
+// usual, except a refused connection.
+func (p *pair) unexpected(name string) []string {
 	usual := make(map[string]bool)
-	for _, name := range faults() {
-		for _, text := range p.seen[name].Directly {
+	for _, other := range faults() {
+		for _, text := range p.seen[other].Directly {
 			usual[kind(text)] = true
 		}
 	}
-	for _, name := range append([]string{start}, faults()...) {
-		found, ok := p.seen[name]
-		if !ok {
-			continue
+	delete(usual, connectionRefused)
+	return slices.DeleteFunc(slices.Clone(p.seen[name].Through), func(text string) bool {
+		return usual[kind(text)] || slices.Contains(expectedErrors[name], kind(text))
+	})
+}
+
+// check compares both sides.
+func (p *pair) check(t *testing.T) {
+	for _, name := range faults() {
+		if texts := p.unexpected(name); len(texts) > 0 {
+			t.Errorf("%s: through tiergate the application sees %q, which this fault must not cause", name, texts)
+			found := p.seen[name]
+			found.Different = true
+			p.seen[name] = found
 		}
-		for _, text := range found.Through {
-			expected := usual[kind(text)] || kind(text) == connectionFails && name != leadersMove
-			if !expected && name != start {
-				found.Different = true
-				t.Errorf("%s: through tiergate the application sees %q, and never directly", name, text)
-			}
-		}
-		p.seen[name] = found
 	}
 	if p.directly.stopped != "" || p.through.stopped != "" {
 		t.Errorf("the client did not go on; directly %q, through tiergate %q", p.directly.stopped, p.through.stopped)
@@ -334,8 +350,11 @@ func (tr *traffic) Write(text []byte) (int, error) {
 		switch {
 		case l.Error != "":
 			kind := addresses.ReplaceAllString(strings.ReplaceAll(l.Error, tr.topic, "TOPIC"), "ADDRESS")
-			if ofConnections.MatchString(kind) {
-				kind = connectionFails
+			switch {
+			case ofRefusals.MatchString(kind):
+				kind = connectionRefused
+			case ofEnds.MatchString(kind):
+				kind = connectionEnds
 			}
 			tr.kinds[l.Call+": "+integers.ReplaceAllString(kind, "N")] = true
 		case l.Call == "produce":
@@ -441,6 +460,32 @@ func (r *faultResults) text() string {
 		}
 	}
 	return "These clients report errors to the application. The others report none.\n\n" + table
+}
+
+func TestUnexpectedErrors(t *testing.T) {
+	const allDown = "ERROR: Local: All broker connections are down: 3/3 brokers are down: terminating"
+	const refused = "dial tcp 127.0.0.1:9192: connect: connection refused"
+	for _, c := range []struct {
+		fault, message string
+		expected       bool
+	}{
+		{tiergateUpgrade, allDown, true},
+		{leadersMove, allDown, false},
+		{tiergateRestarts, refused, true},
+		{tiergateUpgrade, refused, false},
+		{tiergateRestarts, "Delivery failed for message: Broker: Invalid message", false},
+		{tiergateRestarts, "exit code 139", false},
+		{tiergateRestarts, "unexpected EOF", true},
+		{tiergateRestarts, "_PARTITION_EOF", false},
+	} {
+		tr := &traffic{topic: "orders", kinds: make(map[string]bool)}
+		fmt.Fprintf(tr, `{"call": "produce", "error": %q}`+"\n", c.message)
+		found := disturbance{Directly: []string{"produce: " + connectionRefused}, Through: tr.errors()}
+		p := pair{seen: map[string]disturbance{c.fault: found}}
+		if got := p.unexpected(c.fault); (len(got) == 0) != c.expected {
+			t.Errorf("%+v: the unexpected errors are %q", c, got)
+		}
+	}
 }
 
 func TestFaultText(t *testing.T) {

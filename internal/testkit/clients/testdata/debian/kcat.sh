@@ -26,20 +26,29 @@ consume() { kcat "$@" -C -t "$topic" -o beginning -e -q | sort -n | cksum; }
 group() { timeout 180 kcat "$@" -G "$topic-group" -X auto.offset.reset=earliest -c 300 -q "$topic" | sort -n | cksum; }
 query() { kcat "$@" -Q -t "$TIERED_TOPIC:0:$offset"; }
 
+# attempt WHAT COMMAND... runs a kcat. If that fails, it prints kcat's last message, since the exit code is always 1.
+attempt() {
+	what=$1
+	shift
+	{ log=$("$@" 2>&1 >&3); } 3>&1 && return
+	code=$?
+	printf '%s\n' "$log" >&2
+	message=$(printf '%s\n' "$log" | sed -n 's/^% //p' | tail -n 1 | tr -d '"\134[:cntrl:]')
+	printf '{"call": "%s", "error": "%s"}\n' "$what" "${message:-exit code $code}"
+	return $code
+}
+
 # traffic runs a kcat for each number, whose exit code says whether it was acknowledged, and one that
 # consumes, which is started again when it gives up.
 traffic() {
 	while :; do
-		kcat "$@" -G "$topic-group" -X auto.offset.reset=earliest -u -q -f '{"call": "consume", "result": "%s"}\n' "$topic" ||
-			printf '{"call": "consume", "error": "exit code %s"}\n' $?
+		attempt consume kcat "$@" -G "$topic-group" -X auto.offset.reset=earliest -u -q -f '{"call": "consume", "result": "%s"}\n' "$topic"
 		sleep 0.1
 	done &
 	sent=0
 	while :; do
-		if echo "$sent" | kcat "$@" -P -t "$topic"; then
+		if echo "$sent" | attempt produce kcat "$@" -P -t "$topic"; then
 			printf '{"call": "produce", "result": "%s"}\n' "$sent"
-		else
-			printf '{"call": "produce", "error": "exit code %s"}\n' $?
 		fi
 		sent=$((sent + 1))
 		sleep 0.05
