@@ -33,6 +33,9 @@ class VersionTest(unittest.TestCase):
         today = self.shell.run(f"cd {shlex.quote(str(ROOT))}; deploy/package/version $(deploy/package/describe)").strip()
         for commit in (*releases(), "9999999", "fffffff"):
             self.assert_ascending([f"0.0.0+{commit}", f"0.0.0.1800000000.2000+{commit}", today])
+        _, *released = re.findall(r"^## (\d+\.\S+)$", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+        self.assertIn("1.0.0", released)
+        self.assert_ascending([*reversed(released), today])
 
     def test_the_source_names_its_release_with_and_without_git(self) -> None:
         chart = yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())
