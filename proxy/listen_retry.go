@@ -5,6 +5,7 @@ package proxy
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -20,6 +21,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"tiergate/rewrite"
 )
 
 // lateListenEvery is the time between two tries of a lateListener.
@@ -34,6 +37,8 @@ type lateListener struct {
 	closing chan struct{}
 	// unbound counts the server's listeners whose port is not bound yet.
 	unbound *atomic.Int32
+	// bound is for event loops, which must not wait for mu.
+	bound atomic.Bool
 
 	mu     sync.Mutex
 	got    net.Listener // nil: not yet
@@ -65,6 +70,44 @@ func (s *Server) listen(e Endpoint) (net.Listener, error) {
 	late := &lateListener{log: log, address: e.Address, closing: make(chan struct{}), unbound: &s.unbound}
 	s.unbound.Add(1)
 	return late, nil
+}
+
+// refusingPort is the port at which package rewrite advertises a node without an address.
+const refusingPort = 1
+
+// boundAddresses advertises a node's port only once it is bound, because another program may get the port first.
+type boundAddresses struct {
+	rewrite.Addresses
+	late map[int32]*lateListener
+}
+
+// Advertised implements rewrite.Addresses.
+func (b boundAddresses) Advertised(nodeID int32) (host string, port int32, mapped bool) {
+	host, port, mapped = b.Addresses.Advertised(nodeID)
+	if late := b.late[nodeID]; late != nil && !late.bound.Load() {
+		port = refusingPort
+	}
+	return host, port, mapped
+}
+
+// withholdUnbound gives boundAddresses to the listeners that wait for a node's port.
+func withholdUnbound(endpoints []*endpoint) {
+	changed := map[*rewrite.Rules]*rewrite.Rules{}
+	for _, e := range endpoints {
+		late, isLate := e.socket.Listener.(*lateListener)
+		if !isLate || e.NodeID == nil || e.Rules.Addresses == nil {
+			continue
+		}
+		if changed[e.Rules] == nil {
+			rules := *e.Rules
+			rules.Addresses = boundAddresses{rules.Addresses, map[int32]*lateListener{}}
+			changed[e.Rules] = &rules
+		}
+		changed[e.Rules].Addresses.(boundAddresses).late[*e.NodeID] = late
+	}
+	for _, e := range endpoints {
+		e.Rules = cmp.Or(changed[e.Rules], e.Rules)
+	}
 }
 
 // Ready returns nil if every endpoint is listening. Otherwise the error names the endpoints that are not. Call it
@@ -111,6 +154,7 @@ func (l *lateListener) listen() (net.Listener, error) {
 			return nil, nil //nolint:nilerr,nilnil // it is tried again
 		}
 		l.got = ln
+		l.bound.Store(true)
 		l.unbound.Add(-1)
 		l.log.Info("the port is free: listening")
 	}

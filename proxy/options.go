@@ -59,6 +59,9 @@ type Endpoint struct {
 	Listen func() (net.Listener, error)
 	// Broker describes the broker behind the endpoint for the log, such as "bootstrap", "node 3" or "kafka-0:9092".
 	Broker string
+	// NodeID is the node whose advertised address leads to this endpoint, or nil. While Address is not bound, that
+	// address is not advertised.
+	NodeID *int32
 	// Dial opens the broker side of this endpoint's sessions.
 	Dial Dial
 	// DialName, if set, is called instead of Dial, under the same rules. serverName is the server name (SNI) in the

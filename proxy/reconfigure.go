@@ -98,6 +98,7 @@ func (s *Server) bind(opts *Options) (*binding, error) {
 		}
 		delete(open, key)
 	}
+	withholdUnbound(next.endpoints)
 	for _, k := range open {
 		next.unused = append(next.unused, k)
 	}

@@ -117,9 +117,9 @@ func TestReconfigureAddresses(t *testing.T) {
 	wantPort(stays, 9209)
 	reload("broker", table(9219))
 	wantPort(stays, 9219)
-	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 9})
+	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 10})
 	wantPort(stays, 9209)
-	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 9, Taken: []int32{9209}}) // another listener has it now
+	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 9})
 	wantPort(stays, 1)
 
 	reload("another", table(9309))

@@ -5,13 +5,13 @@ package rewrite
 
 import (
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 )
 
-// unmappedPort is advertised for a node that not even a longer port range could serve. No Kafka broker listens on
-// port 1, so a client that tries the port fails at once and keeps using the proxy's other addresses.
+// unmappedPort is advertised for a node that has no port at the proxy. Any other port could belong to another proxy or
+// to a broker, and records would reach the wrong cluster. Port 1 is privileged and unused, so a client that tries it
+// fails at once and keeps using the proxy's other addresses.
 const unmappedPort = 1
 
 // PortRange advertises nodes at consecutive ports of one host: node FirstNodeID at
@@ -26,29 +26,20 @@ type PortRange struct {
 	FirstPort int32
 	// Count is the number of ports; FirstPort+Count-1 is 65535 at the most.
 	Count int32
-	// Taken lists, in sorted order, the ports that other endpoints of this proxy listen on. A node outside the
-	// range is never advertised at one of these ports, because its clients would reach another node there without
-	// noticing.
+	// Taken has no effect.
+	//
+	// Deprecated: no port outside the range is advertised.
 	Taken []int32
 }
 
-// Advertised implements Addresses. A node outside the range gets the port that it would have in a longer range, so
-// that extending the range later moves no node. If that number is not a valid port (below 1 or above 65535), or is
-// in Taken, the node gets port 1.
+// Advertised implements Addresses. A node outside the range is advertised at port 1.
 func (r PortRange) Advertised(nodeID int32) (host string, port int32, mapped bool) {
-	// The sum is an int64, because node ids go up to MaxInt32 and it must not overflow.
+	// The difference is an int64, because node ids go up to MaxInt32 and it must not overflow.
 	index := int64(nodeID) - int64(r.FirstNodeID)
-	p := index + int64(r.FirstPort)
-	if index >= 0 && index < int64(r.Count) {
-		return r.Host, int32(p), true
-	}
-	if p < 1 || p > math.MaxUint16 {
+	if index < 0 || index >= int64(r.Count) {
 		return r.Host, unmappedPort, false
 	}
-	if _, taken := slices.BinarySearch(r.Taken, int32(p)); taken {
-		return r.Host, unmappedPort, false
-	}
-	return r.Host, int32(p), false
+	return r.Host, r.FirstPort + int32(index), true
 }
 
 // Growth implements Addresses. It assumes the worst case: a response names every node of the range once, and each

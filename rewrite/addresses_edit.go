@@ -26,6 +26,8 @@ type addressEdits struct {
 	// dropEndpoints replaces the node endpoints with an empty array. The endpoints are only a hint, so clients work
 	// without them.
 	dropEndpoints bool
+	// provisional says that a node's port is not bound yet, so the result must not be remembered.
+	provisional bool
 	// cursor and stream read the response, and out has room for the changed one, or is nil. They
 	// are here so that they need not be allocated for each response.
 	cursor codec.Cursor
@@ -79,7 +81,7 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 // keep remembers the first n bytes of front and their rewritten form, which is at the start of out.
 func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, out []byte) {
 	went := out[codec.ResponseFixedLen : len(out)-(len(front)-n)]
-	if l == nil || len(a.edits) == 0 || max(n, len(went)) > maxBrokerList {
+	if l == nil || len(a.edits) == 0 || a.provisional || max(n, len(went)) > maxBrokerList {
 		return
 	}
 	l.rules, l.version = a.rules, version
@@ -150,6 +152,7 @@ const (
 func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 	host, port, mapped := a.rules.Addresses.Advertised(nodeID)
 	if mapped {
+		a.provisional = a.provisional || port == unmappedPort
 		return host, port, fateReplaced
 	}
 	a.unmapped = append(a.unmapped, nodeID)

@@ -6,6 +6,7 @@ package main
 import (
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -72,6 +73,11 @@ func TestPortHeldByConnection(t *testing.T) {
 	if err := client.Ping(within(t)); err != nil {
 		t.Error("the bootstrap address does not serve:", err)
 	}
+	// Another program could get the port, so it is not advertised.
+	stays := session(t, s.bootstrap)
+	if got := advertisedPorts(t, stays)[0]; got != 1 {
+		t.Errorf("node 0 is advertised at port %d while its port is held, want 1", got)
+	}
 	if got := s.awaitLines(t, 1, "an outgoing connection of this machine holds this port"); len(got) != 1 || !strings.Contains(got[0], "level=WARN") {
 		t.Errorf("warnings: %q", got)
 	}
@@ -79,6 +85,9 @@ func TestPortHeldByConnection(t *testing.T) {
 	fixture.Await(t, "readiness", func() bool { return s.get(t, "/readyz") == "200 ready\n" })
 	if got := s.metric(t, "tiergate_unbound_ports"); got != "0" {
 		t.Errorf("tiergate_unbound_ports is %q, want 0", got)
+	}
+	if got := advertisedPorts(t, stays)[0]; strconv.Itoa(got) != port {
+		t.Errorf("node 0 is advertised at port %d, want %s", got, port)
 	}
 	direct, err := kgo.NewClient(kgo.SeedBrokers(node))
 	if err != nil {

@@ -323,7 +323,6 @@ func TestUnmappedNodesAreServed(t *testing.T) {
 		return fmt.Sprintf("  - {name: %s, bootstrap: %q, nodes: \"127.0.0.1:%d-%d\", advertised_host: %s.test, unmapped_nodes: %s}\n",
 			mode, at(i), first+i+1, first+i+2, mode, mode)
 	}
-	// After each range one port is left free.
 	p := startProcess(t, t.TempDir(), at(11), fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nlisteners:\n%s%s%s", cluster.Addresses()[0],
 		listener("reject", 0), listener("hide", 4), listener("passthrough", 8)))
 	for mode, c := range map[string]struct {
@@ -331,7 +330,7 @@ func TestUnmappedNodesAreServed(t *testing.T) {
 		reachable int
 		hosts     []string
 	}{
-		"reject":      {0, 2, []string{at(0), fmt.Sprintf("reject.test:%d", first+1), fmt.Sprintf("reject.test:%d", first+2), fmt.Sprintf("reject.test:%d", first+3)}},
+		"reject":      {0, 2, []string{at(0), fmt.Sprintf("reject.test:%d", first+1), fmt.Sprintf("reject.test:%d", first+2), "reject.test:1"}},
 		"hide":        {4, 2, []string{at(4), fmt.Sprintf("hide.test:%d", first+5), fmt.Sprintf("hide.test:%d", first+6)}},
 		"passthrough": {8, 3, []string{at(8), fmt.Sprintf("passthrough.test:%d", first+9), fmt.Sprintf("passthrough.test:%d", first+10), cluster.Addresses()[2]}},
 	} {

@@ -26,7 +26,7 @@ func TestPortsForNodes(t *testing.T) {
 		}
 		var got []string
 		for _, id := range nodes {
-			host, port, _ := listeners.Addresses(cfg, cfg.Listeners[0]).Advertised(id)
+			host, port, _ := listeners.Addresses(cfg.Listeners[0]).Advertised(id)
 			got = append(got, fmt.Sprintf("%s:%d", strings.TrimPrefix(host, "127.0.0.1"), port))
 		}
 		if got := fmt.Sprint(got, len(listeners.Ports(cfg))-2); got != want {

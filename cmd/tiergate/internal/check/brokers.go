@@ -101,7 +101,7 @@ func (b Cluster) advertisedAs(nodeID int32) []string {
 		if l.IsDirect() {
 			continue
 		}
-		host, port, mapped := listeners.Addresses(b.cfg, l).Advertised(nodeID)
+		host, port, mapped := listeners.Addresses(l).Advertised(nodeID)
 		switch {
 		case nodeID < 0:
 			list = append(list, "?")

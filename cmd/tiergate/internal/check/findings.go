@@ -99,7 +99,7 @@ func (b Cluster) problems() []string {
 		if l.IsDirect() {
 			continue
 		}
-		advertised := listeners.Addresses(b.cfg, l)
+		advertised := listeners.Addresses(l)
 		list = append(list, loops(l, advertised, b.known())...)
 		if text := unmappedNodes(b.cfg, l, b.known()); text != "" && l.UnmappedNodes == rewrite.UnmappedReject {
 			list = append(list, text)
@@ -126,7 +126,7 @@ func loops(l config.Listener, advertised rewrite.Addresses, nodes []codec.Node) 
 // unmappedNodes names the nodes that a listener has no address for, and the effect on
 // clients. It is empty if there are none.
 func unmappedNodes(cfg *config.Config, l config.Listener, nodes []codec.Node) string {
-	advertised := listeners.Addresses(cfg, l)
+	advertised := listeners.Addresses(l)
 	var names []string
 	var ids []int32
 	for _, n := range nodes {

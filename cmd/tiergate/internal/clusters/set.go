@@ -143,7 +143,7 @@ func (s *Set) Metrics() prometheus.Gatherers {
 func (s *Set) Endpoints(fallbacks *listeners.Fallbacks) []proxy.Endpoint {
 	var all []proxy.Endpoint
 	for _, c := range s.Clusters {
-		all = append(all, listeners.Endpoints(s.Config, c.NamedCluster, c.dialer, s.TLS, fallbacks)...)
+		all = append(all, listeners.Endpoints(c.NamedCluster, c.dialer, s.TLS, fallbacks)...)
 	}
 	for i := range all {
 		if all[i].BrokerTLS == nil {

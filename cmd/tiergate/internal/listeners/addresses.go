@@ -66,7 +66,7 @@ func Ports(c *config.Config) []int32 {
 }
 
 // Addresses returns what a listener advertises for each node.
-func Addresses(c *config.Config, l config.Listener) rewrite.Addresses {
+func Addresses(l config.Listener) rewrite.Addresses {
 	switch l.Kind() {
 	case config.KindAddresses:
 		nodes := make(map[int32]rewrite.Address, len(l.NodeAddresses))
@@ -78,25 +78,11 @@ func Addresses(c *config.Config, l config.Listener) rewrite.Addresses {
 		return nodeNames(l)
 	case config.KindRange, config.KindDirect:
 	}
-	return portRange(c, l)
+	return rewrite.PortRange{Host: string(l.AdvertisedHost), FirstNodeID: l.FirstNodeID, FirstPort: int32(l.Nodes.First), Count: l.Nodes.Count()}
 }
 
 func nodeNames(l config.Listener) rewrite.NodeNames {
 	return rewrite.NodeNames{Before: l.SNI.NodeHost.Before, After: l.SNI.NodeHost.After, Port: l.SNI.AdvertisedPort}
-}
-
-// portRange is the address map of a listener with a port for each node. Ports that other
-// parts of the configuration listen on are not advertised for nodes outside the range.
-func portRange(c *config.Config, l config.Listener) rewrite.PortRange {
-	r := rewrite.PortRange{
-		Host: string(l.AdvertisedHost), FirstNodeID: l.FirstNodeID, FirstPort: int32(l.Nodes.First), Count: l.Nodes.Count(),
-	}
-	for _, p := range Ports(c) {
-		if p < int32(l.Nodes.First) || p > int32(l.Nodes.Last) {
-			r.Taken = append(r.Taken, p)
-		}
-	}
-	return r
 }
 
 // Host is a host that is advertised to clients, and its key in the configuration.

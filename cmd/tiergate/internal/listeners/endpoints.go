@@ -42,13 +42,13 @@ var (
 )
 
 // Endpoints returns every listen address of a cluster, in the order of the configuration.
-func Endpoints(c *config.Config, of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *Fallbacks) []proxy.Endpoint {
+func Endpoints(of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *Fallbacks) []proxy.Endpoint {
 	var all []proxy.Endpoint
 	uploads := to.Uploads(of.EarliestPendingUpload)
 	for _, l := range of.Listeners {
 		rules := &rewrite.Rules{PendingUpload: of.EarliestPendingUpload, ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads}
 		if !l.IsDirect() {
-			rules.Addresses = Addresses(c, l)
+			rules.Addresses = Addresses(l)
 			rules.Unmapped = l.UnmappedNodes
 			rules.Nodes = to
 		}
@@ -68,6 +68,7 @@ func Endpoints(c *config.Config, of config.NamedCluster, to Dialer, tls *certs.S
 				e.Dial = func(ctx context.Context) (net.Conn, error) { return to.DialAddress(ctx, s.broker) }
 			case s.nodeID >= 0:
 				e.Broker = nodeName(s.nodeID)
+				e.NodeID = &s.nodeID
 				e.Dial = func(ctx context.Context) (net.Conn, error) { return to.DialNode(ctx, s.nodeID) }
 			default:
 				e.Broker = "bootstrap"

@@ -76,7 +76,7 @@ func TestEndpoints(t *testing.T) {
 	rewriting := rewrite.Rules{
 		PendingUpload: rewrite.PendingUploadAlways,
 		Addresses: rewrite.PortRange{
-			Host: "2001:db8::7", FirstNodeID: 100, FirstPort: 9200, Count: 3, Taken: []int32{9092, 9192, 9203},
+			Host: "2001:db8::7", FirstNodeID: 100, FirstPort: 9200, Count: 3,
 		},
 		Nodes: to,
 	}
@@ -93,7 +93,7 @@ func TestEndpoints(t *testing.T) {
 		{"sidecar", "10.0.0.2:9092", "kafka-1:19092", "kafka-1:19092", direct},
 	}
 	c := fixture.Config(t, fixture.TwoListeners)
-	got := Endpoints(c, c.All()[0], to, certificates(t, c), nil)
+	got := Endpoints(c.All()[0], to, certificates(t, c), nil)
 	if len(got) != len(want) {
 		t.Fatalf("%d endpoints, want %d: %+v", len(got), len(want), got)
 	}
@@ -114,7 +114,7 @@ func TestEndpointsOfEveryKind(t *testing.T) {
 	one, two := &dialed{}, &dialed{}
 	inRange := rewrite.Rules{
 		Unmapped: rewrite.UnmappedHide, Nodes: one,
-		Addresses: rewrite.PortRange{Host: "h", FirstPort: 9200, Count: 2, Taken: []int32{9092, 9093, 9192, 9193, 9202, 9203, 9205}},
+		Addresses: rewrite.PortRange{Host: "h", FirstPort: 9200, Count: 2},
 	}
 	byAddress := rewrite.Rules{
 		Unmapped: rewrite.UnmappedPassthrough, Nodes: one,
@@ -139,8 +139,8 @@ func TestEndpointsOfEveryKind(t *testing.T) {
 	}
 	all := c.All()
 	var got []proxy.Endpoint
-	got = append(got, Endpoints(c, all[0], one, tls, NewFallbacks(slog.New(slog.DiscardHandler)))...)
-	got = append(got, Endpoints(c, all[1], two, tls, NewFallbacks(slog.New(slog.DiscardHandler)))...)
+	got = append(got, Endpoints(all[0], one, tls, NewFallbacks(slog.New(slog.DiscardHandler)))...)
+	got = append(got, Endpoints(all[1], two, tls, NewFallbacks(slog.New(slog.DiscardHandler)))...)
 	if len(got) != len(want) {
 		t.Fatalf("%d endpoints, want %d: %+v", len(got), len(want), got)
 	}
@@ -174,7 +174,7 @@ func TestDialByName(t *testing.T) {
 	fallbacks := NewFallbacks(slog.New(slog.NewTextHandler(&log, nil)))
 	metrics.MustRegister(fallbacks.Count)
 	to := &dialed{}
-	e := Endpoints(c, c.All()[1], to, tls, fallbacks)[0]
+	e := Endpoints(c.All()[1], to, tls, fallbacks)[0]
 	f := func(name, want string) {
 		t.Helper()
 		if _, err := e.DialName(t.Context(), name); !errors.Is(err, errDialed) || to.last != want {
