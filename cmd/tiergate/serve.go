@@ -92,6 +92,13 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 	if source.File == "-" && opts.From.There() {
 		return bootstrap.ErrStdin
 	}
+	if source.File == "" {
+		kept, err := opts.From.NodePorts(stop.Soon)
+		if err != nil {
+			return err
+		}
+		source.KeptPorts = kept
+	}
 	loaded, err := source.Load(stop.Soon, opts.Build.Software(), opts.Err)
 	if err != nil {
 		return err
@@ -100,6 +107,7 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 		return check.DryRun(opts.Out, loaded.Config, source.File)
 	}
 	opts.Load = loaded.Again
+	opts.NodePorts = loaded.NodePorts
 	opts.Login = loaded.Login
 	opts.Names = loaded.Names
 	// Go kills a process that writes to standard output or standard error after the reader

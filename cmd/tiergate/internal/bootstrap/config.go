@@ -6,7 +6,9 @@ package bootstrap
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/clusters"
@@ -23,6 +25,10 @@ type Ports struct {
 	Port  uint16 `placeholder:"PORT" help:"Port on 127.0.0.1 that clients connect to. The brokers' ports follow it. Default: 9192."`
 	Admin string `placeholder:"HOST:PORT" help:"Address of the admin port (admin.address). Default: 127.0.0.1:9644."`
 }
+
+func (p Ports) bootstrap() int { return int(cmp.Or(p.Port, defaultPort)) }
+
+func (p Ports) admin() string { return cmp.Or(p.Admin, config.Defaults().Admin.Address.String()) }
 
 const (
 	defaultPort = 9192
@@ -121,15 +127,9 @@ func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
 }
 
 func (c *Cluster) text(at Ports, login string) (string, error) {
-	admin := cmp.Or(at.Admin, config.Defaults().Admin.Address.String())
-	_, adminPort, err := parse.Address(admin)
+	ports, err := c.nodePorts(at)
 	if err != nil {
-		return "", &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--admin: %w", err)}
-	}
-	port := int(cmp.Or(at.Port, defaultPort))
-	nodes, last := c.nodePorts(port+1, int(adminPort))
-	if last > math.MaxUint16 {
-		return "", fmt.Errorf("the ports for %s would end above 65535: use a lower --port", program.Count(len(c.nodes), "broker"))
+		return "", err
 	}
 	text := fmt.Sprintf(`# For a cluster of %s. Next: tiergate check FILE, then tiergate serve FILE.
 upstream:
@@ -138,12 +138,13 @@ upstream:
   # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
 %s  - name: clients
     bootstrap: "127.0.0.1:%d"
-%s`, program.Count(len(c.nodes), "broker"), list(c.servers), connectToKeys(c.connectTo)+login, c.listenerComment(), port, nodes)
+%s`, program.Count(len(c.nodes), "broker"), list(c.servers), connectToKeys(c.connectTo)+login, c.listenerComment(),
+		at.bootstrap(), nodeKeys(ports))
 	if c.metadataTopic {
 		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
 	}
 	return text + fmt.Sprintf("admin:\n  address: %s\n# monitor: {} # upload lag as metrics and on the status page\n",
-		strictyaml.Quote(admin)), nil
+		strictyaml.Quote(at.admin())), nil
 }
 
 // listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they
@@ -158,27 +159,75 @@ func (c *Cluster) listenerComment() string {
 	return "  # Without a tls block here, clients need security.protocol=SASL_PLAINTEXT, and their own SASL.\n"
 }
 
-// nodePorts returns the YAML keys that give each node a port, beginning at first, and the last port used. The keys
-// describe a range with room for more nodes. If the node ids are far apart, they list one port for each node instead.
-func (c *Cluster) nodePorts(first, admin int) (keys string, last int) {
+// nodePorts gives each node id a port after the bootstrap port. If the ids are close together, the ports are a range
+// with room for more nodes. Kept ports stay with their nodes, also with those that are down, and new nodes follow them.
+func (c *Cluster) nodePorts(at Ports) (map[int32]int, error) {
+	_, adminPort, err := parse.Address(at.admin())
+	if err != nil {
+		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--admin: %w", err)}
+	}
+
+	ids, last := c.nodes, at.bootstrap()
+	if len(c.keptPorts) == 0 {
+		ids = c.withSpareNodes(last+1, int(adminPort))
+	}
+	ports := map[int32]int{}
+	for id, port := range c.keptPorts {
+		ports[id] = port
+		last = max(last, port)
+	}
+	for _, id := range ids {
+		if _, kept := ports[id]; kept {
+			continue
+		}
+		last++
+		if last == int(adminPort) {
+			last++
+		}
+		ports[id] = last
+	}
+	if last > math.MaxUint16 {
+		return nil, fmt.Errorf("the ports for %s would end above 65535: use a lower --port", program.Count(len(c.nodes), "broker"))
+	}
+	return ports, nil
+}
+
+// withSpareNodes returns consecutive ids that include the nodes, for a range that begins at the port first. It returns
+// only the nodes if they are far apart, or if the range would include the admin port.
+func (c *Cluster) withSpareNodes(first, admin int) []int32 {
 	least, most := int(c.nodes[0]), min(int(c.nodes[len(c.nodes)-1])+spareNodes, math.MaxInt32)
 	if least < spareNodes {
 		least = 0 // a first broker may be down
 	}
-	if last = first + most - least; most-least < 2*len(c.nodes)+2*spareNodes && (admin < first || admin > last) {
-		return fmt.Sprintf(
-			"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
-			first, last, least, most), last
+	farApart := most-least >= 2*len(c.nodes)+2*spareNodes
+	hasAdmin := first <= admin && admin <= first+most-least
+	if farApart || hasAdmin {
+		return c.nodes
 	}
-	keys = "    node_addresses:\n"
-	last = first - 1
-	for _, id := range c.nodes {
-		if last++; last == admin {
-			last++
-		}
-		keys += fmt.Sprintf("      %d: \"127.0.0.1:%d\"\n", id, last)
+
+	var ids []int32
+	for id := least; id <= most; id++ {
+		ids = append(ids, int32(id)) //nolint:gosec // most is an int32
 	}
-	return keys, last
+	return ids
+}
+
+// nodeKeys returns the YAML keys for the ports: a range if both the ids and their ports are consecutive, or else a list.
+func nodeKeys(ports map[int32]int) string {
+	ids := slices.Sorted(maps.Keys(ports))
+	least, most := ids[0], ids[len(ids)-1]
+	isRange := true
+	listed := "    node_addresses:\n"
+	for i, id := range ids {
+		isRange = isRange && int(id-least) == i && ports[id]-ports[least] == i
+		listed += fmt.Sprintf("      %d: \"127.0.0.1:%d\"\n", id, ports[id])
+	}
+	if !isRange {
+		return listed
+	}
+	return fmt.Sprintf(
+		"    nodes: \"127.0.0.1:%d-%d\" # for the node ids %d to %d\n    first_node_id: %[3]d\n    advertised_host: 127.0.0.1\n",
+		ports[least], ports[most], least, most)
 }
 
 func list(texts []string) string {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,32 @@ func TestPortsForNodes(t *testing.T) {
 	f(0, []int32{1, 101, 201}, "[:9193 :9194 :9195] 3")
 	f(0, []int32{math.MaxInt32}, "[:9193] 1")
 	f(9642, []int32{0, 1}, "[:9643 :9645] 2") // around the admin port
+}
+
+// After an upgrade, each node has the port that it had before, whichever nodes are running.
+func TestKeptPorts(t *testing.T) {
+	f := func(before, running []int32, want string) {
+		t.Helper()
+		kept, err := (&Cluster{nodes: before}).nodePorts(Ports{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg, _, err := (&Cluster{servers: []string{"kafka:9092"}, nodes: running, keptPorts: kept}).Config(Ports{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := map[int32]int32{}
+		for _, id := range slices.Concat(before, running) {
+			_, got[id], _ = listeners.Addresses(cfg.Listeners[0]).Advertised(id)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%v, then %v: got %v, want %s", before, running, got, want)
+		}
+	}
+	f([]int32{6, 7}, []int32{7}, "map[6:9193 7:9194]")
+	f([]int32{6, 7}, []int32{6, 12}, "map[6:9193 7:9194 12:9199]")
+	f([]int32{6, 7}, []int32{5, 7, 101}, "map[5:9200 6:9193 7:9194 101:9201]")
+	f([]int32{1, 101, 201}, []int32{2, 201}, "map[1:9193 2:9196 101:9194 201:9195]")
 }
 
 // The secrets of a properties file become variables, and what a configuration cannot say is said.

@@ -51,6 +51,8 @@ type Cluster struct {
 	connectTo config.ConnectTo
 	// nodes are the ids of the brokers, sorted.
 	nodes []int32
+	// keptPorts is that of Source.
+	keptPorts map[int32]int
 	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
 	metadataTopic bool
 	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration

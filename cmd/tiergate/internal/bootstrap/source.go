@@ -25,6 +25,8 @@ type Source struct {
 	Stdin io.Reader
 	Flags
 	Ports
+	// KeptPorts has the port that the previous process gave to each node id, if there is no File.
+	KeptPorts map[int32]int
 }
 
 // NewSource returns the source of a command line, which has a file as flag or as argument, or brokers.
@@ -51,6 +53,8 @@ type Loaded struct {
 	// Again returns the configuration for a reload. It does not discover the cluster again, because ports must not move
 	// to other brokers.
 	Again func() (*config.Config, error)
+	// NodePorts has the port of each node id. It is nil for a file.
+	NodePorts map[int32]int
 	// cluster is nil for a file.
 	cluster *Cluster
 }
@@ -63,8 +67,12 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 		if err != nil {
 			return l, err
 		}
+		cluster.keptPorts = s.KeptPorts
 		l.cluster = cluster
 		l.Names = s.Names()
+		if l.NodePorts, err = cluster.nodePorts(s.Ports); err != nil {
+			return l, err
+		}
 		l.Config, l.Login, err = cluster.Config(s.Ports)
 		l.Again = func() (*config.Config, error) { return cluster.config(s.Ports, l.Login) }
 		return l, err

@@ -229,7 +229,7 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 		known = append(known,
 			handover.Cluster{Name: string(s.Clusters[i].Name), Listed: err == nil, UploadsKnown: s.Clusters[i].Brokers.TieredOffsetsKnown()})
 	}
-	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), known,
+	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), g.opts.NodePorts, known,
 		append([]net.Listener{admin}, g.server.Listeners()...), saveMonitors(s))
 	if err != nil {
 		return g.failed("the upgrade failed: no new process has taken over; this one continues to serve clients", err)

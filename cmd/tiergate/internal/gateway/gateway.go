@@ -44,6 +44,8 @@ type Options struct {
 	Signals <-chan os.Signal
 	// From is the process that this one takes over from.
 	From *handover.Predecessor
+	// NodePorts are for the next process, if the configuration comes from flags.
+	NodePorts handover.NodePorts
 	// Login and Names are those of clusters.Options.
 	Login login.Login
 	Names login.Names

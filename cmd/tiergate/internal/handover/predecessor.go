@@ -33,10 +33,11 @@ import (
 const (
 	// env is the environment variable that describes the handover. It has these fields:
 	//
-	// First come the number of sockets, including the admin port, and admin.address. For each cluster whose broker list
-	// the old process can read, there is listPrefix with the cluster's name. For each cluster whose
-	// __remote_log_metadata it has read, there is uploadsPrefix with the name. Then comes true if it can read the
-	// broker lists of all its clusters, or else false. If there is a State, statePrefix with a descriptor comes last.
+	// First come the number of sockets, including the admin port, and admin.address. With NodePorts, a portField for
+	// each node follows. For each cluster whose broker list the old process can read, there is listPrefix with the
+	// cluster's name. For each cluster whose __remote_log_metadata it has read, there is uploadsPrefix with the name.
+	// Then comes true if it can read the broker lists of all its clusters, or else false. If there is a State,
+	// statePrefix with a descriptor comes last.
 	//
 	// Older versions know no cluster names, and ignore the fields that they do not know.
 	env           = "TIERGATE_HANDOVER"

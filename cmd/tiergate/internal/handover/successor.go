@@ -48,7 +48,7 @@ func (l launch) ends() error {
 // StartSuccessor starts this command again, with the sockets, and waits until it serves. It
 // returns its process id. If there is an error, the successor has ended.
 func StartSuccessor(
-	ctx context.Context, adminAddress string, clusters []Cluster, sockets []net.Listener, state State,
+	ctx context.Context, adminAddress string, ports NodePorts, clusters []Cluster, sockets []net.Listener, state State,
 ) (pid int, err error) {
 	_, noSystemd := os.Stat("/run/systemd/system") // see sd_booted(3)
 	this := launch{
@@ -67,7 +67,7 @@ func StartSuccessor(
 		return 0, err
 	}
 	defer func() { _ = read.Close() }()
-	cmd, err := start(write, adminAddress, clusters, sockets, state)
+	cmd, err := start(write, adminAddress, encodePorts(ports)+encode(clusters), sockets, state)
 	_ = write.Close()
 	if err != nil {
 		return 0, err
@@ -124,8 +124,8 @@ func successorPath() (string, error) {
 	return exec.LookPath(os.Args[0])
 }
 
-// start starts a successor.
-func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net.Listener, state State) (*exec.Cmd, error) {
+// start starts a successor. fields are those of env between the admin address and the state.
+func start(pipe *os.File, adminAddress, fields string, sockets []net.Listener, state State) (*exec.Cmd, error) {
 	path, err := successorPath()
 	if err != nil {
 		return nil, err
@@ -144,7 +144,6 @@ func start(pipe *os.File, adminAddress string, clusters []Cluster, sockets []net
 		defer func() { _ = file.Close() }()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, file)
 	}
-	fields := encode(clusters)
 	if len(state) > 0 {
 		file, err := sendState(state)
 		if err != nil {
