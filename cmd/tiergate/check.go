@@ -52,7 +52,7 @@ Exit codes:
     0   no problem
     1   the configuration is invalid
     2   a broker cannot be reached, has no port, shares its address with another one, or -6 is unsupported there;
-        or bootstrap servers belong to several clusters; or a certificate has expired;
+        or the brokers belong to several clusters; or a certificate has expired;
         or a broker refuses a certificate of client_identity
     64  invalid command line`
 }

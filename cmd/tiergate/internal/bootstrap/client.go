@@ -28,6 +28,7 @@ import (
 	"tiergate/config"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/lockout"
+	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
@@ -133,7 +134,7 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
 	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
-		return nil, fmt.Errorf("%w; %s", err, connectToRemedy(address))
+		return nil, fmt.Errorf("%w; %s", err, c.connectToRemedy(address))
 	}
 	if err != nil {
 		return nil, err
@@ -182,7 +183,11 @@ func (c *Client) Explain(err error) error {
 		Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
 		SASL: c.login.SASL, TLS: clusters.ExplainTLSAs(c.flags.Names()),
 	}
-	all := fmt.Errorf("%s: %w", strings.Join(c.servers, ","), cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err))
+	cause := c.controllerPort(err)
+	if cause == nil {
+		cause = cmp.Or(c.wrongProtocol(err), explainer.Explain(err), err)
+	}
+	all := fmt.Errorf("%s: %w%s", strings.Join(c.servers, ","), cause, c.forwardRemedy(err))
 	for _, server := range c.servers {
 		last, _ := c.refused.Load(server)
 		if refused, ok := last.(error); ok && len(c.servers) > 1 {
@@ -190,6 +195,21 @@ func (c *Client) Explain(err error) error {
 		}
 	}
 	return all
+}
+
+// controllerPort explains a connection that a controller has closed. It returns nil for other errors.
+func (c *Client) controllerPort(err error) error {
+	if !tcp.ClosedByPeer(err) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), probeTime)
+	defer cancel()
+	for i, broker := range c.SeedBrokers() {
+		if err := lookup.NotController(ctx, broker, c.servers[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Versions returns the API versions of a broker.

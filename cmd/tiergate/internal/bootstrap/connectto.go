@@ -4,7 +4,10 @@
 package bootstrap
 
 import (
+	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 
@@ -55,6 +58,32 @@ func connectToKeys(mapping config.ConnectTo) string {
 }
 
 // connectToRemedy is for an advertised address that cannot be dialed.
-func connectToRemedy(address string) string {
+func (c *Client) connectToRemedy(address string) string {
+	if dialed := c.connectTo.Lookup(address); dialed != address {
+		return fmt.Sprintf("--connect-to leads to %s, so check that address and its port forward", dialed)
+	}
 	return fmt.Sprintf("if this machine reaches the broker at another address, add --connect-to %s=HOST:PORT", address)
+}
+
+// forwardRemedy is for a bootstrap server whose certificate is for another host, as it is at the local end of a port
+// forward. The remedy is empty or begins with a semicolon.
+func (c *Client) forwardRemedy(err error) string {
+	wrong, ok := errors.AsType[x509.HostnameError](err)
+	if !ok {
+		return ""
+	}
+	for _, server := range c.servers {
+		if host, _, _ := net.SplitHostPort(server); host != wrong.Host {
+			continue
+		}
+		for from, to := range c.connectTo {
+			if to.String() == server {
+				return fmt.Sprintf("; use -b %v, which --connect-to leads to %v", from, to)
+			}
+		}
+		if isLoopback(server) {
+			return fmt.Sprintf("; if this is a port forward, use the broker's advertised address: -b HOST:PORT --connect-to HOST:PORT=%s", server)
+		}
+	}
+	return ""
 }

@@ -103,7 +103,7 @@ func (c *Client) noteUnreachable(brokers []codec.Node, notes io.Writer) {
 		err, _ := last.(error)
 		if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 			note := fmt.Sprintf("node %d cannot be reached at its advertised address (%v); %s",
-				b.NodeID, failed.Err, connectToRemedy(b.Address()))
+				b.NodeID, failed.Err, c.connectToRemedy(b.Address()))
 			fmt.Fprintln(notes, "note:", program.Printable(note))
 		}
 	}

@@ -147,7 +147,7 @@ func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, w
 func lacking(c upstream.Capability) string {
 	switch b := c.Versions; {
 	case b.ListOffsets.Highest < 0:
-		return "the broker does not support ListOffsets at all (is this a Kafka broker?)"
+		return "the broker does not support ListOffsets at all (is this a Kafka broker, and not the port of a controller?)"
 	case b.ListOffsets.Highest < codec.ListOffsetsLocal:
 		return fmt.Sprintf("the broker's highest ListOffsets version is %d; tiered storage needs Kafka 3.6 or later", b.ListOffsets.Highest)
 	case !b.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup):

@@ -70,7 +70,7 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, 11), rewrite.PendingUploadMetadataTopic, "by broker: the broker supports -6; tiergate passes requests through unchanged")
 	f(broker(1, 7), rewrite.PendingUploadMetadataTopic, "unsupported: the broker's highest ListOffsets version is 7; tiered storage needs Kafka 3.6 or later")
 	f(broker(1, 7), rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 7; tiered storage needs Kafka 3.6 or later")
-	f(broker(1, -1), rewrite.PendingUploadAuto, "unsupported: the broker does not support ListOffsets at all (is this a Kafka broker?)")
+	f(broker(1, -1), rewrite.PendingUploadAuto, "unsupported: the broker does not support ListOffsets at all (is this a Kafka broker, and not the port of a controller?)")
 	f(noEpochs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	f(noTopicIDs, rewrite.PendingUploadMetadataTopic, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
 	// metadata_topic is advised only where it helps.

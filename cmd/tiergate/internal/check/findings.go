@@ -209,7 +209,7 @@ func (b Cluster) notes() []string {
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
 	}
-	list = slices.Concat(list, b.monitor, b.bypasses(), b.identityNotes())
+	list = slices.Concat(list, b.unverified, b.monitor, b.bypasses(), b.identityNotes())
 	if kinds[Native] && kinds[Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")
 	}

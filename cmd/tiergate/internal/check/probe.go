@@ -47,8 +47,12 @@ type Cluster struct {
 	direct map[string]upstream.Capability
 	// listErr is why the broker list could not be requested.
 	listErr error
-	// servers are the bootstrap servers, if there are several.
+	// bare is that of the Report.
+	bare bool
+	// servers are the bootstrap servers, if the broker list is known.
 	servers []upstream.BootstrapServer
+	// unverified names the brokers whose cluster id is not known.
+	unverified []string
 	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
 	tiered []error
 	// denied is true if the service client may not read the configs of all topics.
@@ -91,6 +95,8 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
+		probed.bare = found.bare
+		probed.probeClusterIDs(ctx, current)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
@@ -101,7 +107,7 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 	found := Capabilities(ctx, cfg, of)
 	found.indistinct = probeRouting(ctx, of.Upstream, found.known())
 	found.replicas = probeReplicas(ctx, of, found.direct)
-	if found.listErr == nil && len(of.Upstream.BootstrapServers) > 1 {
+	if found.listErr == nil {
 		found.servers = of.Brokers.BootstrapServers(ctx)
 	}
 	if found.listErr == nil && of.Cluster.Monitor != nil {
