@@ -280,7 +280,7 @@ func TestClusterFaults(t *testing.T) {
 		`f:4:70: clusters[0].upstream.metadata_refresh: invalid value "0s": want `+wantDuration+`; otherwise brokers are queried without a pause`,
 		`f:10:27: clusters[1].tiering.max_topics: invalid value "0": want a positive number of topics; otherwise the remote storage status of topics is not cached`)
 	f(change("    tiering:", "    limits: {max_inflight: 1}\n    tiering:"),
-		`f:10:5: clusters[1].limits: unknown key here: did you mean "limits"?`)
+		`f:10:5: clusters[1].limits: unknown key here: did you mean "limits" at the top level, without indentation?`)
 }
 
 // What is invalid in TLS files and SASL is found in every cluster, and names of files

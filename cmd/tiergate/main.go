@@ -8,11 +8,13 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"slices"
 
+	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/internal/host"
 	"tiergate/cmd/tiergate/output"
@@ -55,7 +57,7 @@ Begin with "tiergate demo", or with a cluster of yours:
 These tools are built on the same offset, and need no proxy. The first rebuilds a broker without copying what is uploaded, or restores lost partitions. ` +
 	`The second finds damaged replicas.
 
-    tiergate prepare server.properties -b kafka-1:9093 --dry-run
+    tiergate prepare server.properties -b kafka-1:9092 --dry-run
     tiergate replicas -b kafka:9092`
 
 func main() {
@@ -78,5 +80,20 @@ func run(args []string, stop program.Stop, stdout, stderr io.Writer) int {
 	}
 	args = withoutEmptyFlags(args)
 	p := program.Program{Name: "tiergate", Description: description, Commands: &cli{}, Streams: streams}
-	return p.Run(args, stop, streams.Out, streams.Err)
+	code := p.Run(args, stop, streams.Out, streams.Err)
+	if hint := usageHint(args); code == program.ExitUsage && hint != "" {
+		fmt.Fprintln(streams.Err, program.Printable(hint))
+	}
+	return code
+}
+
+// usageHint returns the right form of an invalid command line whose intent is clear, or "".
+func usageHint(args []string) string {
+	switch {
+	case len(args) > 0 && args[0] == "restore", len(args) > 1 && args[0] == "help" && args[1] == "restore":
+		return "To restore lost partitions, use: tiergate prepare server.properties -b HOST:PORT --restore"
+	case len(args) > 1 && slices.Contains([]string{"check", "serve", "init", "offsets", "replicas"}, args[0]) && bootstrap.IsBrokers(args[1]):
+		return bootstrap.BrokersHint(args[1])
+	}
+	return ""
 }

@@ -36,7 +36,7 @@ Examples:
 
     tiergate offsets -b 127.0.0.1:9192 --topic 'orders-*'
     tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
-    tiergate offsets --bootstrap-servers kafka.example.com:9093 --command-config client.properties --watch
+    tiergate offsets --bootstrap-servers kafka.example.com:9094 --command-config client.properties --watch
 
 Exit codes:
 

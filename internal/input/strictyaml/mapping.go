@@ -124,6 +124,10 @@ func (d *Decoder) unknown(path string, e Entry, known []string) {
 	case strings.Contains(e.Key, ".") && slices.Contains(elsewhere, strconv.Quote(key)):
 		d.FaultAt(e.At, key, "a key has no dots: want a block for each part, %s: ...%s",
 			strings.ReplaceAll(e.Key, ".", ": {"), strings.Repeat("}", strings.Count(e.Key, ".")))
+	case slices.Contains(elsewhere, strconv.Quote(e.Key)):
+		others := slices.DeleteFunc(elsewhere, func(path string) bool { return path == strconv.Quote(e.Key) })
+		d.FaultAt(e.At, key, "unknown key here: did you mean %s?",
+			strings.Join(append([]string{fmt.Sprintf("%q at the top level, without indentation", e.Key)}, others...), ", or "))
 	case len(elsewhere) > 0:
 		d.FaultAt(e.At, key, "unknown key here: did you mean %s?", strings.Join(elsewhere, " or "))
 	case path == "" && e.Value.Anchor != "":

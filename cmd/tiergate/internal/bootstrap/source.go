@@ -9,10 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
+	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/config"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
@@ -83,7 +87,21 @@ func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l L
 	}
 	l.Again = func() (*config.Config, error) { return config.Load(s.File) }
 	l.Config, err = program.Read(ctx, l.Again)
+	if errors.Is(err, fs.ErrNotExist) && IsBrokers(s.File) {
+		err = fmt.Errorf("%w\n%s", err, BrokersHint(s.File))
+	}
 	return l, err
+}
+
+// IsBrokers reports whether an argument looks like the value of -b.
+func IsBrokers(argument string) bool {
+	_, err := parse.Brokers(argument)
+	return err == nil && strings.Contains(argument, ":") && !strings.HasPrefix(argument, "-")
+}
+
+// BrokersHint is for brokers that were given without their flag.
+func BrokersHint(argument string) string {
+	return "To name brokers, put -b in front of them: -b " + shell.Line(argument)
 }
 
 // LoadForCheck is Load for a command that opens no port. A configuration that is generated from flags then has no
