@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -115,12 +116,19 @@ func (c *cluster) ping(ctx context.Context) error {
 		return err
 	}
 
+	if wrong, ok := errors.AsType[x509.HostnameError](err); ok && isLoopback(wrong.Host) {
+		return fmt.Errorf("%w; if this is a port forward, use the broker's advertised address: --cluster HOST:PORT --connect-to HOST:PORT=%s",
+			err, c.bootstrap[0])
+	}
+
 	names := login.FlagNames()
 	names.SASL += " or --command-config"
 	names.User += " or --command-config"
 	explainer := login.Explainer{Names: names, Plaintext: c.tls == nil, SASL: c.spec.login.SASL}
 	return cmp.Or(explainer.Explain(err), err)
 }
+
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // logIn sets how clients authenticate.
 func (c *cluster) logIn(as login.Login) (err error) {

@@ -90,9 +90,14 @@ func TestConnectToOnBothRoutes(t *testing.T) {
 	testkit.Must(t, err)
 	listens := startForwarded(t, advertised, &tls.Config{Certificates: []tls.Certificate{pair.TLS()}})
 
-	r, err := runForwarded(t, Options{
-		Cluster: advertised, ConnectTo: forward(t, advertised, listens), Login: login.Login{TLS: &login.TLS{CAs: []*x509.Certificate{root}}},
-	})
+	as := login.Login{TLS: &login.TLS{CAs: []*x509.Certificate{root}}}
+
+	advice := "--cluster HOST:PORT --connect-to HOST:PORT=" + listens
+	if _, err := runForwarded(t, Options{Cluster: listens, Login: as}); err == nil || !strings.Contains(err.Error(), advice) {
+		t.Errorf("at the local end of the forward: error %v, want %q", err, advice)
+	}
+
+	r, err := runForwarded(t, Options{Cluster: advertised, ConnectTo: forward(t, advertised, listens), Login: as})
 	testkit.Must(t, err)
 	if r.Result.Outcome != report.Passed || len(r.Targets) != 2 {
 		t.Errorf("%s with %d targets: %v", r.Result.Outcome, len(r.Targets), r.Result.Reasons)
