@@ -35,7 +35,7 @@ Examples:
 
 Exit codes:
 
-    0   the broker may start, after --checked in the printed start order;
+    0   the broker may start, after --checked in the printed order;
         with --plan: the replicas are in sync and verified
     1   it failed; each partition directory is whole or absent
     2   a start could lose a partition, a replica is not checked or verified,

@@ -38,7 +38,7 @@ type groupAhead struct {
 	newestRecord int64
 }
 
-// groupSearch collects the groups that are ahead. It goes on after an error, and keeps the first one.
+// groupSearch collects the groups that are ahead. It goes on after an error.
 type groupSearch struct {
 	*site
 	// topics are the restored partitions, and logs their remote logs.
@@ -55,7 +55,7 @@ func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	s := &groupSearch{site: g.site, logs: map[lookup.Partition]remoteLog{}, types: map[string]string{}, ahead: []groupAhead{}}
-	for _, j := range all.where(func(j *judgment) bool { return j.done && j.Action == recovery.Restore }) {
+	for _, j := range all.where(func(j *judgment) bool { return j.Action == recovery.Restore && !j.isAbandoned() }) {
 		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
 			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
 		}
@@ -63,6 +63,7 @@ func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead
 		topic.Partitions = append(topic.Partitions, j.Index)
 		s.logs[j.Partition] = j.remote
 	}
+	s.checkCoordinators(ctx)
 	s.listGroups(ctx)
 	var committing []string
 	for group, groupType := range s.types {
@@ -79,12 +80,14 @@ func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead
 	return s.ahead, s.err
 }
 
-func (s *groupSearch) fail(err error) { s.err = cmp.Or(s.err, err) }
+// fail keeps the first error, but prefers one that waiting ends.
+func (s *groupSearch) fail(err error) {
+	if s.err == nil || isLoading(err) && !isLoading(s.err) {
+		s.err = err
+	}
+}
 
 func (s *groupSearch) listGroups(ctx context.Context) {
-	if offline := s.metadata.where(func(p *partition) bool { return p.Topic == "__consumer_offsets" && p.leader < 0 }); len(offline) > 0 {
-		s.fail(fmt.Errorf("%s has no leader", offline[0]))
-	}
 	for _, n := range s.metadata.brokers {
 		resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, s.cluster.Client.Broker(int(n.NodeID)))
 		if err != nil {
@@ -165,9 +168,13 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 			}
 		}
 	}
-	if len(read) < len(s.logs) {
-		s.fail(fmt.Errorf("share group %s: %w", group, cmp.Or[error](cause, kerr.CoordinatorNotAvailable)))
+	if len(read) == len(s.logs) {
+		return
 	}
+	if offline := s.metadata.where(func(p *partition) bool { return p.Topic == shareStateTopic && p.leader < 0 }); len(offline) > 0 {
+		cause = cmp.Or(cause, fmt.Errorf("%s has no leader", offline[0]))
+	}
+	s.fail(fmt.Errorf("share group %s: %w", group, cmp.Or[error](cause, kerr.CoordinatorNotAvailable)))
 }
 
 func (s *groupSearch) compare(group string, p lookup.Partition, offset int64, errorCode int16) {

@@ -45,10 +45,14 @@ type judgment struct {
 	unrequested reason
 	// leaderSays is valid if the partition has a leader.
 	leaderSays leaderResponse
-	// done means that the action was carried out. keptIn is where the old directory went.
-	done   bool
+	// done means that the action was carried out, and postponed that it is left to the run that lets the broker start.
+	done, postponed bool
+	// keptIn is where the old directory went.
 	keptIn string
 }
+
+// isAbandoned reports whether the run did not get to the action.
+func (j *judgment) isAbandoned() bool { return j.Action != recovery.None && !j.done && !j.postponed }
 
 // awaitsBroker reports whether the partition may have no leader until the broker starts.
 func (j *judgment) awaitsBroker() bool { return j.leader < 0 && j.facts.AffectsElection() }

@@ -145,7 +145,24 @@ var outputCases = map[string]struct {
 	"restore-dry-run":      {change: func(s *scene) { s.DryRun = true }},
 	"restore-diverged":     {code: 2, change: func(s *scene) { s.hasLog(120) }},
 	"restore-election":     {code: 2, change: (*scene).hasShortReplicaInFront},
+	"restore-longer-log": {code: 2, change: func(s *scene) {
+		s.hasLongerLog()
+		s.Checked = nil
+	}},
+	"restore-not-finished": {code: 2, change: func(s *scene) {
+		s.hasLongerLog()
+		s.isLatched()
+		s.doesNotRestore()
+	}},
+	"restore-groups-open": {change: func(s *scene) {
+		s.replicas = []int32{self}
+		s.logs[lookup.Partition{Topic: offsetsTopic}] = &simLog{leader: -1}
+	}},
 
+	"pod-latched": {code: 2, change: func(s *scene) {
+		s.hasLongerLog()
+		s.isLatched()
+	}},
 	"pod-outage-before-saving": {code: 2, atOnce: true, change: func(s *scene) {
 		s.replicas = []int32{self}
 		justStarted := usualLog()
@@ -277,6 +294,9 @@ func TestEveryHoldHasAWayOutThatCountsOnce(t *testing.T) {
 			s.annotate("accept-loss")
 			expect(0)
 
+			if name == "pod-latched" {
+				s.isLatched()
+			}
 			expect(2) // The annotation is still there.
 			s.isUnreachable()
 			expect(2)

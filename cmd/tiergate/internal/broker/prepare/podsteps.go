@@ -7,7 +7,8 @@ import (
 	"fmt"
 )
 
-// A StatefulSet cannot keep one pod stopped, so the steps for a pod only annotate or delete pods.
+// A StatefulSet cannot keep one pod stopped, so the steps for a pod only annotate or delete pods. They go by the start
+// order, which lets the pods that Kafka cannot elect run first, and so avoids most steps that would stop a leader.
 
 // restartSteps have the init containers of running brokers judge their logs.
 func (r *report) restartSteps() []step {
@@ -27,7 +28,7 @@ func (r *report) permissionSteps() []step {
 		text := fmt.Sprintf("To elect the running broker with the longest log (%s):", nodeNames(nodesOf(longer)))
 		steps = append(steps, step{Do: doAgain, Flags: []string{"--elect"}, Text: othersFirst(longer) + text})
 	}
-	if wanting := r.holding(notRequested); len(wanting) > 0 {
+	if wanting := r.holding(notRequested); len(wanting) > 0 || r.lacksRestoreFlag() {
 		steps = append(steps, step{Do: doAgain, Flags: []string{"--restore"}, Text: othersFirst(wanting) + "To restore:"})
 	}
 	if nodes := nodesOf(r.holding(uncheckedReplica)); len(nodes) > 0 {

@@ -36,13 +36,49 @@ func (r *run) recoverLogs(ctx context.Context) error {
 	}
 	r.judged = true
 
-	if err := r.writer.restore(ctx, all); err != nil {
+	if err := r.carryOut(ctx, all); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(all, func(j *judgment) bool { return j.Action == recovery.Restore }) {
-		r.result.Groups, r.result.groupsErr = r.gatherer.groupsAhead(ctx, r.judgments)
+		r.findGroupsAhead(ctx)
 	}
 	return ctx.Err()
+}
+
+// carryOut changes the logs, unless a later run must do that.
+func (r *run) carryOut(ctx context.Context, all judgments) error {
+	r.postponed = r.mustPostpone()
+	if r.postponed {
+		for _, j := range all {
+			j.postponed = true
+		}
+		return nil
+	}
+	if err := r.latchForWriting(all); err != nil {
+		return err
+	}
+	return r.writer.restore(ctx, all)
+}
+
+// findGroupsAhead waits for coordinators that have just moved, as those of a lost broker have. A run that holds the broker
+// back does not wait, since another run will follow.
+func (r *run) findGroupsAhead(ctx context.Context) {
+	res := r.result
+	deadline := time.Now().Add(r.options.Wait)
+	if r.options.Protect {
+		deadline = r.began.Add(r.options.Wait)
+	}
+	for {
+		res.Groups, res.groupsErr = r.gatherer.groupsAhead(ctx, r.judgments)
+		if !isLoading(res.groupsErr) || r.postponed || !time.Now().Before(deadline) {
+			return
+		}
+		r.display.progress("groups", 0, 1,
+			fmt.Sprintf("Waiting up to %s for the group coordinators to load their offsets.", number.Duration(r.options.Wait)))
+		if r.lookAfter(ctx, lookEvery) != nil {
+			return
+		}
+	}
 }
 
 // judgePatiently judges again while the broker is held back for a reason that can pass by itself. After an error it

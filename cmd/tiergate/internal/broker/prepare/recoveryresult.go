@@ -49,7 +49,7 @@ type lost struct {
 func (res *result) sumJudgments(all judgments) {
 	slices.SortFunc(all, func(a, b *judgment) int { return a.Compare(b.Partition) })
 	for _, j := range all {
-		if j.Action != recovery.None && !j.done {
+		if j.isAbandoned() {
 			j.abandon()
 		}
 		res.Recovery = append(res.Recovery, judgedOf(j))
@@ -62,8 +62,24 @@ func (res *result) sumJudgments(all judgments) {
 			res.Lost = append(res.Lost, lost{nameOf(j.Partition), j.reason(), j.detail(), j.facts.MayLead()})
 		}
 	}
+	res.BeyondRemote = all.beyondRemote()
 	res.GroupsComplete = len(res.Restored) > 0 && res.groupsErr == nil
 }
+
+// beyondRemote counts what only the disk has of the tiered partitions without a leader. It returns nil if that is unknown.
+func (all judgments) beyondRemote() *int64 {
+	var sum int64
+	for _, j := range all.where((*judgment).isTieredAndLeaderless) {
+		records, known := j.facts.BeyondRemote()
+		if !known {
+			return nil
+		}
+		sum += records
+	}
+	return &sum
+}
+
+func (j *judgment) isTieredAndLeaderless() bool { return j.leader < 0 && j.refusal != notTiered }
 
 // abandon changes a judgment whose action the run did not get to.
 func (j *judgment) abandon() {

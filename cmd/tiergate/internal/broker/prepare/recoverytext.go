@@ -29,6 +29,8 @@ func (r *report) holdText() string {
 		}
 		why = fmt.Sprintf("A START %s LOSE %s, or some of the records.\n%s",
 			verb, strings.ToUpper(program.Count(len(held), "partition")), explain(held))
+	case res.Latched:
+		why = "a restore on its disk is not finished.\n"
 	case r.connected || res.Disk != "new":
 	case res.Cluster == clusterExists:
 		why = "its disk is new, but the cluster is not, so Kafka could elect it with empty logs. " +
@@ -37,6 +39,35 @@ func (r *report) holdText() string {
 		why = "its disk is new, and the controllers have no quorum. First start the other controllers.\n"
 	}
 	return fmt.Sprintf("DO NOT START NODE %d YET: %s", res.Node, why)
+}
+
+// latchText says whether Kafka can start on the disk of a restore.
+func (r *report) latchText() string {
+	switch res := r.result; {
+	case res.Latched && res.postponed && len(r.options.DiscardLocal) > 0:
+		return latchedSentence + " Give --discard-local in that run too.\n"
+	case res.Latched:
+		return latchedSentence + "\n"
+	case res.latchErr != nil:
+		return fmt.Sprintf("NOTHING KEEPS KAFKA FROM STARTING, so turn off whatever would start the broker: %s\n",
+			program.Printable(res.latchErr.Error()))
+	}
+	return ""
+}
+
+const latchedSentence = "Kafka refuses to start on this disk until a run with --restore has finished the restore."
+
+// orderText has the start order, for operators whose runbooks go by it. A dry run has no step that names the records.
+func (r *report) orderText() string {
+	res := r.result
+	if len(stoppedOthers(r.toRestore())) == 0 || r.options.inPod() {
+		return ""
+	}
+	text := fmt.Sprintf("In the procedure of tiergate 1.0, this broker has start order %d.\n", res.StartOrder)
+	if res.DryRun && len(r.holding(uncheckedReplica)) == 0 {
+		text = "The broker with most records beyond remote storage goes first. " + r.beyondRemoteText() + "\n" + text
+	}
+	return text
 }
 
 // warningsText names the problems that do not hold the broker back.
@@ -92,11 +123,14 @@ func (r *report) quorumText() string {
 	return ""
 }
 
-func (r *report) releaseText() string {
+func (r *report) releaseText() (text string) {
 	if s := r.result.Release; s != nil {
-		return s.Text + "\n" + r.flagsText(s.Flags)
+		text = s.Text + "\n" + r.flagsText(s.Flags)
 	}
-	return ""
+	if s := r.result.Undo; s != nil && !r.options.inPod() {
+		text += s.Text + "\n" + commandIndent + s.Command + "\n"
+	}
+	return text
 }
 
 // explain groups partitions by their explanation. Of the errors behind one explanation, it shows the first.
@@ -131,6 +165,8 @@ func (res *result) restoredText() string {
 	verb := "Restored"
 	if res.DryRun {
 		verb = "Would restore"
+	} else if res.postponed {
+		verb = "Will restore"
 	}
 	return fmt.Sprintf("%s %s from remote storage:\n%s", verb, program.Count(len(res.Restored), "partition"), tableText(lines)) +
 		"Records after LAST were not uploaded. Unless another replica has them, they are lost, and their offsets are given out again.\n"
@@ -192,6 +228,9 @@ func (r *report) changesText() string {
 	}
 	if len(accepted) > 0 {
 		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", terminal.Listed(accepted))
+	}
+	if r.result.unlatched {
+		out.WriteString("Kafka can start on this disk again.\n")
 	}
 	if err := r.result.groupsErr; err != nil {
 		fmt.Fprintf(&out, "Not all groups could be checked for offsets beyond the new end: %s\n", program.Printable(err.Error()))

@@ -65,23 +65,23 @@ func TestRestore(t *testing.T) {
 		},
 		"another has more": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.down[2] = false },
-			code:   2, text: `"may_have_more":[],"have_more":[2]`, directory: atX,
+			code:   2, text: `"may_have_more":[],"have_more":[2]`,
 		},
 		"a broker was skipped": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{self} },
-			code:   2, text: `"reason":"unchecked_replica"`, directory: atX,
+			code:   2, text: `"reason":"unchecked_replica"`,
 		},
 		"an empty list": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = new([]int32) },
-			code:   2, text: `"reason":"unchecked_replica"`, directory: atX,
+			code:   2, text: `"reason":"unchecked_replica"`,
 		},
 		"none was skipped": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked = &[]int32{2} },
-			code:   0, text: `their newer records.","nodes":[3]`, directory: atX,
+			code:   0, text: `do what it prints.","nodes":[3]`, directory: atX,
 		},
 		"a running one is asked": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.down[2] = &[]int32{self}, false },
-			code:   2, text: `"reason":"longer_replica"`, directory: atX,
+			code:   2, text: `"reason":"longer_replica"`,
 		},
 		"--checked alone": {
 			change: func(s *scene, _ *simLog, _ [][]byte) { s.Checked, s.Restore = &[]int32{2}, false },

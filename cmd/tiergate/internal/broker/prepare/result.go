@@ -58,11 +58,21 @@ type result struct {
 	Release *step        `json:"release"`
 	Disk    string       `json:"disk,omitempty"`
 	Cluster clusterState `json:"cluster,omitempty"`
+	// Latched means that Kafka cannot start on the disk. Undo removes the latches, and is nil without one.
+	Latched bool  `json:"latched"`
+	Undo    *step `json:"undo"`
+	// latches are their paths. latchErr says why one could not be made, and unlatched that the run has removed them.
+	latches   []string
+	latchErr  error
+	unlatched bool
+	// postponed means that the logs of Restored are not written yet.
+	postponed bool
 	// finished means that no error or signal has cut the run short.
 	finished bool
 
 	// These are of partitions without a leader.
 	StartOrder     int          `json:"start_order"`
+	BeyondRemote   *int64       `json:"records_beyond_remote"`
 	Recovery       []judged     `json:"recovery"`
 	Restored       []restored   `json:"restored"`
 	Elected        []name       `json:"elected"`
@@ -161,6 +171,11 @@ func (r *run) finish(end string) {
 	res := r.result
 	plan := r.sum()
 	res.sumJudgments(r.judgments)
+	if !r.options.Restore || !r.judged {
+		res.BeyondRemote = nil // Not every log was compared.
+	}
+	res.postponed = r.postponed
+	r.sumLatch()
 	res.Cluster = r.clusterState()
 	if r.disk.used {
 		res.Disk = "used"
@@ -174,8 +189,9 @@ func (r *run) finish(end string) {
 	res.Excused = r.overridingFlag(exitCodes[res.End], nil) != ""
 
 	report := r.report()
-	res.Next = report.nextSteps()
+	res.Next = report.withQuorumSteps(report.nextSteps())
 	res.Release = report.releaseStep()
+	res.Undo = report.undoStep()
 	r.summary = report.text(plan)
 	r.wayOut = report.wayOutText()
 	if !r.options.JSON {

@@ -34,6 +34,10 @@ type run struct {
 	// judgments are the replicas that could lose records at the broker's start. judged means that none is missing.
 	judgments judgments
 	judged    bool
+	// latched means that the run has found a latch, and lifted that it has removed one, or would have in a dry run.
+	latched, lifted bool
+	// postponed means that the run changes no log, because a restore holds the broker back.
+	postponed bool
 	// result is nil until the broker is open. summary is its text, and wayOut the part that ends a hold.
 	result          *result
 	summary, wayOut string
@@ -47,7 +51,9 @@ func newRun(s *site) *run {
 func (r *run) run(stop program.Stop) (code int, err error) {
 	defer r.close()
 	defer r.markHeldBack()
-	end, err := endOf(stop.Soon, r.work(stop))
+	failure := r.work(stop)
+	unlatchErr := r.unlatch(failure)
+	end, err := endOf(stop.Soon, cmp.Or(failure, unlatchErr))
 	if r.options.Protect && !r.judged {
 		r.protectUnjudged(err)
 	}
@@ -68,6 +74,9 @@ func (r *run) work(stop program.Stop) error {
 		}
 	}
 	if err := r.open(stop.Soon); err != nil {
+		return err
+	}
+	if err := r.findLatch(); err != nil {
 		return err
 	}
 	if err := r.awaitBroker(stop.Soon); err != nil {
@@ -109,6 +118,9 @@ func uncanceled(err error) error {
 // prepareAll decides and writes. Partitions that may be ready soon are looked up again until --wait is over.
 // place may change a candidate before it is decided.
 func (r *run) prepareAll(ctx context.Context, partitions []*partition, place func(*candidate) error) error {
+	if r.postponed {
+		return nil
+	}
 	deadline := time.Now().Add(r.options.Wait)
 	// A shorter copy is not worth a longer outage.
 	if r.options.Protect && slices.ContainsFunc(r.judgments, (*judgment).awaitsBroker) {

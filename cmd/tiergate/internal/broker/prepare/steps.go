@@ -104,13 +104,29 @@ func (r *report) releaseStep() *step {
 	}))
 }
 
+// undoStep returns the command that removes the latches.
+func (r *report) undoStep() *step {
+	if !r.result.Latched {
+		return nil
+	}
+	return &step{
+		Do: doRun, Command: shell.Line(append([]string{"rmdir"}, r.result.latches...)...),
+		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
+	}
+}
+
+// lacksRestoreFlag reports whether a run without --restore has found a restore that is not finished.
+func (r *report) lacksRestoreFlag() bool { return r.result.Latched && !r.options.Restore }
+
 func (r *report) againSteps() []step {
 	wanting := r.holding(notRequested)
 	switch {
 	case len(r.holding(uncheckedReplica)) > 0:
-		return []step{{Do: doAgain, Text: r.startOrderText() + " Just before you start it, run this command here again, " +
-			"and list the nodes on which you have run the command with --checked."}}
-	case len(wanting) == 0:
+		checked := "--checked=" + nodeList(append(stoppedOthers(r.toRestore()), r.result.Node))
+		return []step{{Do: doAgain, Flags: []string{checked}, Text: fmt.Sprintf(
+			"Then take the brokers in turn, and begin with the one that has most records beyond remote storage. %s "+
+				"When it is this broker's turn, run this command again with %s.", r.beyondRemoteText(), checked)}}
+	case len(wanting) == 0 && !r.lacksRestoreFlag():
 		return []step{{Do: doAgain, Text: "Run this command again."}}
 	}
 
@@ -130,13 +146,22 @@ func (r *report) uncheckedSteps() []step {
 	if len(nodes) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("START NO BROKER until this command has also run on %s, whose disks it cannot see from here. "+
-		"If a broker will never return, count it as checked.", nodeNames(nodes))
+	text := fmt.Sprintf("Stop the producers of these partitions. START NO BROKER until this command has also run on %s, "+
+		"whose disks it cannot see from here. If a broker will never return, count it as checked.", nodeNames(nodes))
 	return []step{{Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
 }
 
-func (r *report) startOrderText() string {
-	return fmt.Sprintf("THIS BROKER HAS START ORDER %d. %s", r.result.StartOrder, startOrderSentences[r.result.StartOrder])
+// beyondRemoteText gives the number by which the operator orders the brokers.
+func (r *report) beyondRemoteText() string {
+	if r.result.BeyondRemote == nil {
+		return fmt.Sprintf("NODE %d MAY HAVE MOST, since not all of its logs could be compared.", r.result.Node)
+	}
+	return fmt.Sprintf("NODE %d HAS %d.", r.result.Node, *r.result.BeyondRemote)
+}
+
+// toRestore returns the partitions for which the order of the starts matters.
+func (r *report) toRestore() judgments {
+	return r.where(func(j *judgment) bool { return j.facts.Restore && j.isTieredAndLeaderless() })
 }
 
 // electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
@@ -169,7 +194,7 @@ func (r *report) electionSteps() []step {
 	var steps []step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
 		steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("A stopped broker may have even more. "+
-			"Run this command on %s, unless you have done so. If it gives the start order 1 or 2, start that broker before the election.",
+			"Run this command on %s, unless you have done so. If a log there is longer, give that broker its turn before the election.",
 			nodeNames(stopped))})
 	}
 	for _, key := range slices.Sorted(maps.Keys(elections)) {
@@ -253,24 +278,42 @@ func (r *report) choiceSteps() []step {
 
 func (r *report) stepsToStart() []step {
 	var steps []step
-	restoring := r.where(func(j *judgment) bool { return j.facts.Restore && j.leader < 0 && j.refusal != notTiered })
-	stopped := stoppedOthers(restoring)
-	start := step{Do: doStart, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
-	if len(stopped) > 0 {
-		start.Text = r.startOrderText()
+	if r.result.groupsErr != nil {
+		steps = append(steps, r.openGroupsStep())
 	}
 	if r.formatCommand != "" {
 		steps = append(steps, step{Do: doFormat, Command: r.formatCommand, Text: "A log directory is not formatted. " +
 			"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"})
 	}
 	if !r.options.inPod() {
-		steps = append(steps, start)
+		steps = append(steps, r.startStep())
 	}
 	for _, g := range r.result.Groups {
 		steps = append(steps, step{Do: doAfter, Command: r.resetCommand(g), Text: "These groups have committed offsets beyond the new end, " +
 			"and would miss new records. Stop them now. When the partitions have leaders, reset them:"})
 	}
 	return append(steps, r.checkStep())
+}
+
+func (r *report) startStep() step {
+	start := step{Do: doStart, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
+	if stopped := stoppedOthers(r.toRestore()); len(stopped) > 0 {
+		start.Text = fmt.Sprintf("Start the broker, unless one with more records beyond remote storage has not had its turn yet. %s "+
+			"Then go on with %s: run this command there, and do what it prints.", r.beyondRemoteText(), nodeNames(stopped))
+	}
+	return start
+}
+
+// openGroupsStep says what the run could not check. It cannot hold the broker back, whose start the coordinators may need.
+func (r *report) openGroupsStep() step {
+	text := "STILL OPEN: not all groups could be checked for offsets beyond the new end, where they would miss new records. "
+	if !r.options.inPod() {
+		text += "If the cause that is named above can pass, run this command again before the start. Otherwise keep the producers stopped. "
+	}
+	return step{
+		Do: doAfter, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
+		Text: text + "When the partitions have leaders, reset each group whose CURRENT-OFFSET is above LOG-END-OFFSET in this list:",
+	}
 }
 
 func (r *report) checkStep() step {
@@ -281,16 +324,12 @@ func (r *report) checkStep() step {
 	}
 	if len(r.result.Restored) > 0 {
 		// On a newly formatted disk, Kafka may elect nobody. The broker then never gets in sync.
-		check.Text = "If a partition stays without a leader, the following check prints the election for it. " + check.Text
+		check.Text = "If a partition stays without a leader, the check prints the election for it. " + check.Text
+	}
+	if r.options.Restore {
+		check.Text = "Start the producers only when all brokers run, and you have done what the following check prints. " + check.Text
 	}
 	return check
-}
-
-var startOrderSentences = map[int]string{
-	recovery.StartToBeAsked: "Start it first. It will not lead by itself, but a later step may tell you to elect it.",
-	recovery.StartToLead:    "Start it after the brokers with order 1, if there are any. Its log was kept, and it should lead.",
-	recovery.StartRestored:  "Start it ONLY AFTER any brokers with order 1 or 2. Otherwise it leads, and they drop their newer records.",
-	recovery.StartToFollow:  "Start it last. It has nothing beyond remote storage, and will follow the leader.",
 }
 
 // nodesOf returns the other brokers that the problems are about.

@@ -31,18 +31,16 @@ var doubtSentences = map[string]string{
 // text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
 func (r *report) text(plan []policy.Planned) string {
 	res := r.result
-	problems := r.holdText() + r.warningsText()
+	problems := r.holdText() + r.latchText() + r.warningsText()
 	steps := r.stepsText() + r.releaseText()
-	details := r.quorumText() + res.restoredText() + r.localLogsText() + r.changesText()
+	details := r.quorumText() + r.membershipText() + res.restoredText() + r.localLogsText() + r.changesText()
 	switch {
 	case res.DryRun && len(plan) > 0:
 		details = r.earlierText() + policy.PlanText(res.Node, plan, r.size, sentence) + details
 	case len(plan) > 0 && res.InSync == nil:
 		details = r.earlierText() + res.preparedText() + details
 	}
-	if res.DryRun && r.options.Restore && res.StartOrder > 0 && len(r.holding(uncheckedReplica)) == 0 {
-		details += fmt.Sprintf("This broker would have start order %d.\n", res.StartOrder)
-	}
+	details += r.orderText()
 	if res.DryRun && len(plan) == 0 && problems+details != "" {
 		details += "Nothing was changed.\n"
 	}

@@ -44,7 +44,7 @@ const (
 	UncheckedReplica
 )
 
-// The order in which stopped brokers start.
+// The start orders. Pods go by them. On machines, it is enough to begin with the broker that has most beyond X.
 const (
 	// StartToBeAsked is for a broker that Kafka cannot elect, and that has a log.
 	StartToBeAsked = 1
@@ -87,7 +87,7 @@ func Decide(f Facts) Decision {
 	case f.MayLead() || !hasBetterSource:
 		d.Action = Restore
 	case f.Local.Unused || f.hasOwnRecords():
-		d.Action = SetAside // It will be copied from the longer replica, because of (4).
+		d.Action = SetAside // A copy of the longer replica knows the transactions across X, and a restored log does not.
 	}
 	// Another replica matters if the local log is fine, or if its election is the remedy for the local log.
 	problem, nodes := f.problemOfOthers()
@@ -275,13 +275,14 @@ func (f Facts) wouldLeadBadly(r Replica) bool {
 		// If this broker leaves the eligible leader replicas at its start, the last known leader is elected.
 		return f.Restore && f.Claim == Eligible && r.Claim != NoClaim && r.End < f.Result().End
 	}
+	startElectsIt := f.Claim == Eligible && f.Crashed
 	switch {
 	case f.Unclean:
 		return f.Restore // Kafka's next periodic election takes it, whether or not this broker starts.
 	case f.Claim == InSync:
 		return false
 	}
-	return f.Restore || f.Claim == Eligible && f.Crashed && r.End < f.Remote.End
+	return f.Restore || startElectsIt && r.End < f.Remote.End
 }
 
 // hasRemoteLog reports whether a replica, as leader, would serve the whole remote log.
@@ -355,7 +356,7 @@ func Follow(flags Flags, local Local, leader *Leader) Decision {
 			d.Hold = true
 		}
 	case local.sharedWith(leader.EpochEnd) >= local.End:
-		// A leader that was not restored itself knows the transactions across X. See (4).
+		// A leader that was not restored itself knows the transactions across X.
 		if flags.Restore && local.Unused && (leader.End > local.End || leader.FirstRecord < local.End) {
 			d.State = Complete
 			d.Action = SetAside

@@ -12,7 +12,7 @@ import (
 var orders = [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 
 // operator follows the procedure of docs/restore.md until the partition has a leader. Where the output leaves a choice, the
-// operator chooses the history of remote storage. ties orders brokers with the same start order.
+// operator chooses the history of remote storage. ties orders brokers that the output does not.
 type operator struct {
 	*testing.T
 	cluster
@@ -20,19 +20,31 @@ type operator struct {
 	flags [3]Flags
 }
 
-func (o *operator) restore() {
-	var startOrders [3]int
+// firstRuns are what the first run has printed on each broker.
+type firstRuns struct {
+	startOrders  [3]int
+	beyondRemote [3]int64
+}
+
+func mostRecordsFirst(f firstRuns, a, b int) int { return int(f.beyondRemote[b] - f.beyondRemote[a]) }
+
+func byStartOrder(f firstRuns, a, b int) int {
+	if f.startOrders[a] == StartToLead && f.startOrders[b] == StartToLead {
+		return mostRecordsFirst(f, a, b)
+	}
+	return f.startOrders[a] - f.startOrders[b]
+}
+
+func (o *operator) restore(compare func(f firstRuns, a, b int) int) {
+	var first firstRuns
 	for node := range 3 {
 		o.flags[node].Restore = true
-		startOrders[node] = o.prepare(node, o.flags[node]).StartOrder
+		f := o.facts(node, o.flags[node])
+		first.startOrders[node] = Decide(f).StartOrder
+		first.beyondRemote[node], _ = f.BeyondRemote()
 	}
 	queue := o.ties[:]
-	slices.SortStableFunc(queue, func(a, b int) int {
-		if startOrders[a] == StartToLead && startOrders[b] == StartToLead {
-			return len(o.disks[b].records) - len(o.disks[a].records)
-		}
-		return startOrders[a] - startOrders[b]
-	})
+	slices.SortStableFunc(queue, func(a, b int) int { return compare(first, a, b) })
 	for steps := 0; o.leader < 0; steps++ {
 		if steps > 20 || len(queue) == 0 {
 			o.Fatalf("%v: the procedure does not end", o.cluster)
@@ -64,7 +76,6 @@ func (o *operator) follow(node int, d Decision) (stopped []int) {
 	case BadReplica:
 		for _, other := range d.Nodes {
 			o.running[other] = false
-			o.prepare(int(other), o.flags[other])
 			stopped = append(stopped, int(other))
 		}
 	case NoProblem, NeedsRestore, NoRemoteLog, SilentReplica, LeaderBehind, UncheckedReplica:
@@ -74,12 +85,17 @@ func (o *operator) follow(node int, d Decision) (stopped []int) {
 }
 
 func TestWhoFollowsTheOutputLosesNothing(t *testing.T) {
+	t.Run("most records first", func(t *testing.T) { losesNothing(t, mostRecordsFirst) })
+	t.Run("by start order", func(t *testing.T) { losesNothing(t, byStartOrder) })
+}
+
+func losesNothing(t *testing.T, compare func(f firstRuns, a, b int) int) {
 	cases := 0
 	for c := range clusters {
 		for _, ties := range [][3]int{orders[0], orders[5]} {
 			cases++
 			o := &operator{T: t, cluster: c, ties: ties}
-			o.restore()
+			o.restore(compare)
 			leader := o.disks[o.leader]
 			if !leader.servesRemote() {
 				t.Fatalf("%v: node %d leads with %q", c, o.leader, leader.records)

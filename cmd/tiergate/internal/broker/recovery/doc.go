@@ -32,9 +32,12 @@
 //   - A broker that can be elected is held back while a running replica has more, or does not say what it has. The advice
 //     is to elect that replica, but only if its end was read and it has the whole remote history.
 //   - A broker is held back while Kafka could elect a running replica in its place that has less.
-//   - Nothing is known of a stopped replica. Brokers that have logs but cannot be elected start first, since that is
-//     harmless and lets them be asked. Unclean elections would make it harmful, so a restore requires that they are off.
-//     Restored brokers that cannot be elected start last, when their directories can be checked against the leader.
+//   - Nothing is known of a stopped replica. So the broker with most records beyond X starts first: it either leads, or
+//     can be asked. With unclean elections, whichever broker starts would lead, so a restore requires that they are off.
+//     If partitions disagree on that broker, the rule below holds back the next one, which has more.
+//
+// An action is safe only if the broker may start: a restored log that follows a short leader causes (3). So the caller
+// carries out no action of a restore while any partition holds the broker back.
 //
 // # The rule for a partition with a leader (Follow)
 //

@@ -169,6 +169,15 @@ func (f Facts) State() State {
 	return Longer
 }
 
+// BeyondRemote returns how many records the local log has after the whole remote history.
+func (f Facts) BeyondRemote() (records int64, known bool) {
+	state := f.State()
+	if state == Longer {
+		return f.Local.End - f.Remote.End, true
+	}
+	return 0, state != Unverified
+}
+
 // lacksRemoteStart reports whether the local log, as leader, would delete or hide the oldest remote segment.
 func (f Facts) lacksRemoteStart() bool {
 	local, remote := f.Local, f.Remote

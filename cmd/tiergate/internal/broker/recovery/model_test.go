@@ -187,6 +187,9 @@ func (c *cluster) facts(node int, flags Flags) Facts {
 // prepare is a run of the command on a stopped broker.
 func (c *cluster) prepare(node int, flags Flags) Decision {
 	d := Decide(c.facts(node, flags))
+	if d.Hold {
+		return d
+	}
 	if d.Action == Restore {
 		c.disks[node] = restoredDisk
 	}

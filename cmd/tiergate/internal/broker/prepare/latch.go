@@ -1,0 +1,93 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"fmt"
+	"slices"
+
+	"tiergate/cmd/tiergate/internal/broker/recovery"
+)
+
+// A start in the middle of a restore can lose more than Kafka alone would. So a restore that holds the broker back changes
+// no log, and leaves a latch with which Kafka cannot start. The run that lets the broker start decides anew, writes the
+// logs, and removes the latch.
+
+// findLatch notes the latch of an earlier run.
+func (r *run) findLatch() error {
+	r.latched = len(r.dirs.Latches()) > 0
+	if r.latched && r.dirs.Running {
+		return fmt.Errorf("node %d is being started, but Kafka will exit, because a restore on its disk is not finished. "+
+			"Turn off whatever restarts the broker, and run this command again", r.broker.ID)
+	}
+	return nil
+}
+
+// mustPostpone reports whether the logs must stay as they are, given the present judgments.
+func (r *run) mustPostpone() bool {
+	o := r.options
+	held := slices.ContainsFunc(r.judgments, func(j *judgment) bool { return j.Hold })
+	if r.latched {
+		// Only --restore makes all the comparisons for which the latch was set.
+		return held || !o.Restore && !o.acceptsEveryLoss()
+	}
+	return held && o.Restore && !o.BestEffort // With --best-effort, the broker starts in any case.
+}
+
+// mayLatch is false for a run before every start, whose exit code holds the broker back.
+func (r *run) mayLatch() bool {
+	o := r.options
+	return o.Restore && !o.Protect && !o.BestEffort && !o.DryRun
+}
+
+// latchForWriting keeps Kafka from starting on what a failed or killed run has left of a restore.
+func (r *run) latchForWriting(all judgments) error {
+	writes := slices.ContainsFunc(all, func(j *judgment) bool { return j.Action != recovery.None })
+	if !writes || !r.mayLatch() {
+		return nil
+	}
+	return r.dirs.Latch()
+}
+
+// unlatch ends a restore after a run whose work has ended with failure, or with nil.
+func (r *run) unlatch(failure error) error {
+	o := r.options
+	if r.dirs == nil || r.dirs.Running || len(r.dirs.Latches()) == 0 {
+		return nil
+	}
+	isFinished := failure == nil && r.judged && !r.postponed && (o.Restore || o.acceptsEveryLoss())
+	// With --protect, the flag ends every hold, even if no broker responds.
+	isReleased := o.Protect && o.acceptsEveryLoss()
+	if !isFinished && !isReleased {
+		return nil
+	}
+
+	if !o.DryRun {
+		if err := r.dirs.Unlatch(); err != nil {
+			return err
+		}
+	}
+	r.lifted = true
+	return nil
+}
+
+// sumLatch latches the disk of a restore that is held back, and holds back every broker whose disk stays latched.
+func (r *run) sumLatch() {
+	res := r.result
+	if r.dirs == nil || r.dirs.Running {
+		return
+	}
+	if res.HeldBack && r.mayLatch() {
+		res.latchErr = r.dirs.Latch()
+		r.lifted = false
+	}
+
+	if r.lifted {
+		res.unlatched = r.latched && !r.options.DryRun
+		return
+	}
+	res.latches = r.dirs.Latches()
+	res.Latched = len(res.latches) > 0
+	res.HeldBack = res.HeldBack || res.Latched
+}
