@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"tiergate/internal/testkit/stand"
 )
 
 // finish runs the commands that the output gave for the time when all brokers run.
@@ -24,7 +26,7 @@ func (op *operator) finish() {
 		op.check(line)
 	}
 	// The manual ends with this check also for a broker whose output the operator did not see.
-	checkAll := shellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
+	checkAll := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
 	op.check(checkAll)
 	if op.early != 0 {
 		op.repairEarlyStart()
@@ -38,12 +40,12 @@ var printedCommand = regexp.MustCompile(`(?m)^cat > .*<<'EOF'\n.*\nEOF$|^kafka-[
 
 // check runs `tiergate replicas`, and makes the repairs that it prints.
 func (op *operator) check(line string) {
-	run := op.shell(line)
-	op.t.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout+run.Stderr))
+	run := op.Shell(line)
+	op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout+run.Stderr))
 	if run.ExitCode == 0 {
 		return
 	}
-	op.noteFindings(op.shell(line + " --json").Stdout)
+	op.noteFindings(op.Shell(line + " --json").Stdout)
 	for _, command := range printedCommand.FindAllString(run.Stdout, -1) {
 		if strings.Contains(command, " --verify") {
 			op.awaitReassignment(command)
@@ -60,7 +62,7 @@ func (op *operator) noteFindings(output string) {
 			Replica       int32
 			State, Reason string
 		}
-		op.must(json.Unmarshal([]byte(line), &row))
+		op.Must(json.Unmarshal([]byte(line), &row))
 		if row.State != "intact" {
 			op.note(row.partition, fmt.Sprintf("replicas on node %d: state=%s reason=%s", row.Replica, row.State, row.Reason))
 		}

@@ -4,9 +4,8 @@
 package recovery
 
 import (
-	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -32,9 +31,9 @@ var replicaNodes = [3]int32{2, 3, 4}
 
 // lab is a set of real brokers that can return to the moment after the loss. Its methods fail the test on an error.
 type lab struct {
+	stand.Base
 	*kafka.Cluster
 	t       *testing.T
-	ctx     context.Context
 	version string
 	dir     string
 	client  *kgo.Client
@@ -42,20 +41,29 @@ type lab struct {
 	startTime time.Duration
 }
 
-func launch(t *testing.T, version string) *lab {
+// launch starts the nodes from the survivor to last. properties override those of the table.
+func launch(t *testing.T, version string, last int32, properties map[string]string) *lab {
 	t.Helper()
-	c := &lab{t: t, ctx: t.Context(), version: version, dir: scratchDir(t)}
+	c := &lab{Base: stand.NewBase(t), t: t, version: version, dir: scratchDir(t)}
 	options := kafka.Options{
-		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: javaOptions,
+		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: stand.QuietJava(),
 		Nodes: []kafka.NodeOptions{{NodeID: survivor}},
 	}
-	for id := survivor + 1; id <= spare; id++ {
+	maps.Copy(options.Properties, properties)
+	for id := survivor + 1; id <= last; id++ {
 		options.Nodes = append(options.Nodes, kafka.NodeOptions{NodeID: id, Role: kafka.RoleBroker})
 	}
 	c.Cluster = stand.Brokers(t, options)
+	c.InstallCommands(c.Jars(), filepath.Join(c.dir, "bin"))
 	c.client = c.newClient()
 	t.Cleanup(func() { c.client.Close() })
 	return c
+}
+
+// use makes the lab report to a subtest.
+func (c *lab) use(t *testing.T) {
+	c.T = t
+	c.t = t
 }
 
 // scratchDir prefers memory, because a broker syncs several files for each partition at each election.
@@ -87,22 +95,9 @@ func brokerProperties() map[string]string {
 	return p
 }
 
-// javaOptions save CPU time. The launcher waits for a line of each of the two loggers.
-var javaOptions = []string{
-	"-Xms256m", "-XX:MetaspaceSize=128m", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
-	"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-	"-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",
-	"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager=info",
-}
-
-func (c *lab) must(err error) {
-	c.t.Helper()
-	testkit.Must(c.t, err)
-}
-
 func (c *lab) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := c.Client(append(options, kgo.RequestTimeoutOverhead(time.Minute))...)
-	c.must(err)
+	c.Must(err)
 	return client
 }
 
@@ -111,17 +106,17 @@ func broker(client *kgo.Client, node int32) *kgo.Broker { return client.SeedBrok
 
 // start starts nodes at the same time. It does nothing for a node that runs.
 func (c *lab) start(nodes ...int32) {
-	c.t.Helper()
+	c.T.Helper()
 	errs := make([]error, len(nodes))
 	var started sync.WaitGroup
 	for i, id := range nodes {
 		if !c.Node(id).Running() {
-			started.Go(func() { errs[i] = c.Node(id).Start(c.ctx) })
+			started.Go(func() { errs[i] = c.Node(id).Start(c.Ctx) })
 		}
 	}
 	began := time.Now()
 	started.Wait()
-	c.must(errors.Join(errs...))
+	c.Must(errors.Join(errs...))
 	if took := time.Since(began); took > time.Second {
 		c.startTime = took
 	}
@@ -129,24 +124,12 @@ func (c *lab) start(nodes ...int32) {
 
 // stop shuts nodes down one after the other, and waits until the controller has fenced each.
 func (c *lab) stop(nodes ...int32) {
-	c.t.Helper()
+	c.T.Helper()
 	for _, id := range nodes {
-		c.must(c.Node(id).Stop(c.ctx))
+		c.Must(c.Node(id).Stop(c.Ctx))
 		if id != survivor {
 			c.awaitFenced(id)
 		}
-	}
-}
-
-// await waits for something that must happen.
-func (c *lab) await(what string, condition func() error) {
-	c.t.Helper()
-	deadline := time.Now().Add(kafka.WaitTimeout)
-	for err := condition(); err != nil; err = condition() {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("waited in vain for %s: %v", what, err)
-		}
-		c.pause()
 	}
 }
 
@@ -154,37 +137,18 @@ func (c *lab) await(what string, condition func() error) {
 func (c *lab) pause() {
 	select {
 	case <-time.After(300 * time.Millisecond):
-	case <-c.ctx.Done():
-		c.t.Fatal(c.ctx.Err())
+	case <-c.Ctx.Done():
+		c.T.Fatal(c.Ctx.Err())
 	}
 }
 
-// snapshotPaths maps each directory of the cluster to the place of its copy.
-func (c *lab) snapshotPaths() map[string]string {
-	paths := map[string]string{c.RemoteDir(): filepath.Join(c.dir, "snapshot", "remote")}
-	for _, n := range c.Nodes() {
-		paths[n.DataDir()] = filepath.Join(c.dir, "snapshot", fmt.Sprint(n.NodeID()))
-	}
-	return paths
-}
-
-// takeSnapshot copies remote storage and the log directories. No node may run.
-func (c *lab) takeSnapshot() {
-	for live, saved := range c.snapshotPaths() {
-		c.must(os.CopyFS(saved, os.DirFS(live)))
-	}
-}
+// snapshot is of the moment after the loss.
+func (c *lab) snapshot() stand.Snapshot { return stand.Snapshot(filepath.Join(c.dir, "snapshot")) }
 
 // rewind kills all nodes, and puts the snapshot back.
 func (c *lab) rewind() {
-	for _, n := range c.Nodes() {
-		n.Kill()
-	}
+	c.Rewind(c.Cluster, c.snapshot())
 	// The old client would fail a request on each connection that has ended.
 	c.client.Close()
 	c.client = c.newClient()
-	for live, saved := range c.snapshotPaths() {
-		c.must(os.RemoveAll(live))
-		c.must(os.CopyFS(live, os.DirFS(saved)))
-	}
 }

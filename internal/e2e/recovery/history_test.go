@@ -4,6 +4,7 @@
 package recovery
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -159,12 +160,16 @@ func (c *lab) writeHistory(slots []*slot) donors {
 	return d
 }
 
-func (c *lab) createTopics(slots []*slot) {
+func (c *lab) smallSegments() map[string]string {
 	segmentKey := "segment.bytes"
 	if kafka.AtLeast(c.version, 4, 1) {
 		segmentKey = "internal.segment.bytes"
 	}
-	small := map[string]string{segmentKey: strconv.Itoa(segmentBytes), "segment.index.bytes": "1024", "retention.ms": "-1"}
+	return map[string]string{segmentKey: strconv.Itoa(segmentBytes), "segment.index.bytes": "1024", "retention.ms": "-1"}
+}
+
+func (c *lab) createTopics(slots []*slot) {
+	small := c.smallSegments()
 	assignments := map[topicConfig][][]int32{}
 	for _, s := range slots {
 		assignments[s.config] = append(assignments[s.config], s.replicas)
@@ -186,7 +191,7 @@ func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
 	for _, x := range []crossing{committed, aborted, open} {
 		producers[x] = c.newClient(kgo.TransactionalID(string(x)), kgo.TransactionTimeout(time.Hour))
 		defer producers[x].Close()
-		c.must(producers[x].BeginTransaction())
+		c.Must(producers[x].BeginTransaction())
 	}
 	inTransaction := func(offset int64, crossings ...crossing) {
 		for _, x := range crossings {
@@ -194,7 +199,7 @@ func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
 			for _, p := range partitionsOf(slots, x) {
 				records = append(records, &kgo.Record{Topic: p.Topic, Partition: p.Index, Value: padded(label(originalLabel, offset), recordBytes)})
 			}
-			c.must(producers[x].ProduceSync(c.ctx, records...).FirstErr())
+			c.Must(producers[x].ProduceSync(c.Ctx, records...).FirstErr())
 		}
 	}
 	c.appendRecords(originalLabel, 5, 6, partitionsOf(slots, nothing, open, epochChange))
@@ -208,8 +213,8 @@ func (c *lab) writeAcrossRemoteEnd(slots []*slot) {
 
 	c.appendRecords(originalLabel, 7, 8, partitionsOf(slots, nothing, epochChange))
 	inTransaction(7, open)
-	c.must(producers[committed].EndTransaction(c.ctx, kgo.TryCommit))
-	c.must(producers[aborted].EndTransaction(c.ctx, kgo.TryAbort))
+	c.Must(producers[committed].EndTransaction(c.Ctx, kgo.TryCommit))
+	c.Must(producers[aborted].EndTransaction(c.Ctx, kgo.TryAbort))
 	c.appendRecords(originalLabel, markerOffset+1, markerOffset+2, partitionsOf(slots, committed, aborted))
 	for _, s := range slots {
 		s.copies[s.crossing.end()] = c.copyDirectory(replicaNodes[0], s.partition)
@@ -228,7 +233,7 @@ func (c *lab) appendRecords(history string, first, end int64, partitions []parti
 }
 
 func (c *lab) awaitOffsets(partitions []partition, timestamp, want int64) {
-	c.await(fmt.Sprintf("offset %d at the timestamp %d", want, timestamp), func() error {
+	c.Await(fmt.Sprintf("offset %d at the timestamp %d", want, timestamp), func(context.Context) error {
 		offsets := c.listOffsets(c.view(), partitions, timestamp)
 		for _, p := range partitions {
 			if got, ok := offsets[p]; !ok || got != want {
@@ -249,14 +254,14 @@ func (c *lab) copySlots(slots []*slot, end int64) {
 func (c *lab) copyDirectory(node int32, p partition) files {
 	dir := filepath.Join(c.Node(node).DataDir(), p.String())
 	entries, err := os.ReadDir(dir)
-	c.must(err)
+	c.Must(err)
 	copied := files{}
 	for _, entry := range entries {
 		content, err := os.ReadFile(filepath.Join(dir, entry.Name()))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // The broker has renamed a temporary file.
 		}
-		c.must(err)
+		c.Must(err)
 		copied[entry.Name()] = content
 	}
 	return copied
@@ -273,11 +278,11 @@ func (c *lab) loseReplicas(slots []*slot) {
 			trimmed[s.Topic] = true
 		}
 	}
-	c.must(c.reassign(assignments))
+	c.Must(c.reassign(assignments))
 	for topic := range trimmed {
-		c.must(c.AlterTopicConfigs(c.ctx, topic, map[string]string{"local.retention.bytes": "1"}))
+		c.Must(c.AlterTopicConfigs(c.Ctx, topic, map[string]string{"local.retention.bytes": "1"}))
 	}
-	c.await("the first assignments, without leaders", func() error {
+	c.Await("the first assignments, without leaders", func(context.Context) error {
 		v := c.view()
 		for p, replicas := range assignments {
 			if got := v.partitions[p]; got.Leader >= 0 || !slices.Equal(got.Replicas, replicas) {
@@ -289,12 +294,12 @@ func (c *lab) loseReplicas(slots []*slot) {
 	c.stop(survivor)
 	for _, node := range replicaNodes {
 		entries, err := os.ReadDir(c.Node(node).DataDir())
-		c.must(err)
+		c.Must(err)
 		for _, entry := range entries {
 			if !slices.Contains([]string{"meta.properties", "bootstrap.checkpoint", "__cluster_metadata-0"}, entry.Name()) {
-				c.must(os.RemoveAll(filepath.Join(c.Node(node).DataDir(), entry.Name())))
+				c.Must(os.RemoveAll(filepath.Join(c.Node(node).DataDir(), entry.Name())))
 			}
 		}
 	}
-	c.takeSnapshot()
+	c.Save(c.Cluster, c.snapshot())
 }

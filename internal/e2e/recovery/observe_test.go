@@ -4,6 +4,7 @@
 package recovery
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -81,7 +82,7 @@ func (o *observer) settle(what string, partitions []partition, attempt func(view
 		}
 		o.pause()
 	}
-	o.t.Logf("%d partitions did not get to %s", len(pending), what)
+	o.T.Logf("%d partitions did not get to %s", len(pending), what)
 	for _, p := range pending {
 		o.stuck[p] = true
 	}
@@ -106,11 +107,11 @@ func (o *observer) awaitFullISRs(partitions []partition) {
 
 // abortOpenTransaction does what the application does when it restarts.
 func (o *observer) abortOpenTransaction(partitions []partition) {
-	o.await("the abort of the open transaction", func() error {
+	o.Await("the abort of the open transaction", func(context.Context) error {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID = new(string(open))
 		req.TransactionTimeoutMillis = 60_000
-		resp, err := req.RequestWith(o.ctx, broker(o.client, survivor))
+		resp, err := req.RequestWith(o.Ctx, broker(o.client, survivor))
 		if err != nil || resp.ErrorCode == kerr.ConcurrentTransactions.Code { // The coordinator is writing the markers.
 			return err
 		}
@@ -261,16 +262,16 @@ func (c *lab) fetch(
 	if level == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}
-	return cluster.Fetch(c.ctx, broker(client, v.leader(p)), req)
+	return cluster.Fetch(c.Ctx, broker(client, v.leader(p)), req)
 }
 
 // originalSegments returns the base offsets of the segments of the snapshot that are still in remote storage.
 func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
-	saved := c.snapshotPaths()[c.RemoteDir()]
+	saved := filepath.Join(string(c.snapshot()), "remote")
 	segments := map[partition][]int64{}
 	for _, p := range partitions {
 		paths, err := filepath.Glob(filepath.Join(saved, "*", p.String()+"-*", "*.log"))
-		c.must(err)
+		c.Must(err)
 		// An election during an upload leaves two copies of a segment.
 		uploaded := map[int64]bool{}
 		for _, path := range paths {
@@ -281,7 +282,7 @@ func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
 			}
 		}
 		if len(uploaded) != remoteEnd/2 {
-			c.t.Fatalf("the snapshot of remote storage has these segments of %s: %v", p, paths)
+			c.T.Fatalf("the snapshot of remote storage has these segments of %s: %v", p, paths)
 		}
 	}
 	return segments

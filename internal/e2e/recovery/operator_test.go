@@ -5,15 +5,16 @@ package recovery
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -24,6 +25,10 @@ type result struct {
 	Rows       []recoveryRow `json:"recovery"`
 	Next       []step        `json:"next"`
 	Restored   []restoredRow `json:"restored"`
+	// BeyondRemote is nil if it is unknown.
+	BeyondRemote *int64 `json:"records_beyond_remote"`
+	Latched      bool   `json:"latched"`
+	Undo         *step  `json:"undo"`
 }
 
 type restoredRow struct {
@@ -31,9 +36,16 @@ type restoredRow struct {
 	Start int64 `json:"start"`
 }
 
-func (res result) onlyLacksChecks() bool {
-	return !slices.ContainsFunc(res.Rows, func(r recoveryRow) bool { return r.Hold && r.Reason != "unchecked_replica" })
-}
+// mayHave returns how many records the broker may have beyond remote storage.
+func (res result) mayHave() int64 { return *cmp.Or(res.BeyondRemote, new(int64(math.MaxInt64))) }
+
+// procedure orders two brokers by the results of their first runs.
+type procedure func(a, b result) int
+
+func mostRecordsFirst(a, b result) int { return cmp.Compare(b.mayHave(), a.mayHave()) }
+
+// byStartOrder is the procedure of the release 1.0.0.
+func byStartOrder(a, b result) int { return cmp.Compare(a.StartOrder, b.StartOrder) }
 
 type recoveryRow struct {
 	partition
@@ -72,11 +84,9 @@ const (
 type operator struct {
 	*lab
 	partitions []partition
-	// skipped is a node on which the operator runs nothing, or 0.
-	skipped int32
-	// omitsChecked means that the operator never uses --checked.
-	omitsChecked bool
-	// early is a node that the operator started before tiergate had run anywhere, or 0.
+	// unseen is a node that the operator lists in --checked, although the command has never run there, or 0.
+	unseen int32
+	// early is a node that the operator started before tiergate had run there, or 0.
 	early int32
 	// first and latest are the first and the latest result on each node.
 	first, latest map[int32]result
@@ -86,7 +96,7 @@ type operator struct {
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
 	chosen map[partition]bool
-	// overruled are the partitions that made the exit code 2 when the operator started the broker anyway.
+	// overruled are the partitions that held a broker back when the operator undid the restore, and started it.
 	overruled map[partition]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
@@ -108,24 +118,25 @@ func (op *operator) note(p partition, entry string) {
 
 // noteLeaders notes an event, with the leader that each partition has after it.
 func (op *operator) noteLeaders(event string) {
-	op.t.Log(time.Now().Format(time.TimeOnly), event)
+	op.T.Log(time.Now().Format(time.TimeOnly), event)
 	v := op.view()
 	for _, p := range op.partitions {
 		op.note(p, fmt.Sprintf("%s: leader %d", event, v.leader(p)))
 	}
 }
 
-// overrule notes that the operator does nothing about the partitions that hold a node back.
-func (op *operator) overrule(node int32) {
-	for _, row := range op.latest[node].Rows {
+// undo gives the restore up on a node, with the printed command.
+func (op *operator) undo(node int32) {
+	res := op.latest[node]
+	for _, row := range res.Rows {
 		if row.Hold {
 			op.overruled[row.partition] = true
 		}
 	}
+	op.runCommand(res.Undo.Command)
 }
 
 func (op *operator) startBroker(node int32) {
-	op.overrule(node)
 	op.start(node)
 	op.noteLeaders(fmt.Sprint("started node ", node))
 }
@@ -138,22 +149,29 @@ func (op *operator) stopBroker(node int32) {
 
 func (op *operator) runPrepare(node int32, flags ...string) kafka.Result {
 	words := append([]string{"tiergate", "prepare", op.Node(node).PropertiesPath(), "-b", op.Node(survivor).Address()}, flags...)
-	run := op.shell(shellLine(words...))
+	run := op.Shell(stand.ShellLine(words...))
 	if run.ExitCode != 0 && run.ExitCode != 2 {
-		op.t.Fatalf("%v: %v", words, run)
+		op.T.Fatalf("%v: %v", words, run)
 	}
 	return run
 }
 
 func (op *operator) prepare(node int32, flags ...string) result {
+	before := op.logFiles(node)
 	run := op.runPrepare(node, append(slices.Clone(flags), "--json")...)
-	lines := strings.Split(strings.TrimSpace(run.Stdout), "\n")
 	var res result
-	op.must(json.Unmarshal([]byte(lines[len(lines)-1]), &res))
-	op.t.Logf("prepare on node %d %.60s: exit code %d, start order %d", node, strings.Join(flags, " "), run.ExitCode, res.StartOrder)
+	op.DecodeResult(run.Stdout, &res)
+	op.T.Logf("prepare on node %d %.60s: exit code %d, start order %d, %d records beyond remote storage",
+		node, strings.Join(flags, " "), run.ExitCode, res.StartOrder, res.mayHave())
+	if res.HeldBack && slices.Contains(flags, "--restore") {
+		op.wantLogFiles(node, before)
+		if !res.Latched {
+			op.T.Errorf("node %d is held back without a latch", node)
+		}
+	}
 	holds := slices.ContainsFunc(res.Rows, func(r recoveryRow) bool { return r.Hold })
 	if holds != res.HeldBack || holds && run.ExitCode != 2 {
-		op.t.Errorf("a partition holds the broker back: %t; but held_back is %t, and the exit code is %d", holds, res.HeldBack, run.ExitCode)
+		op.T.Errorf("a partition holds the broker back: %t; but held_back is %t, and the exit code is %d", holds, res.HeldBack, run.ExitCode)
 	}
 	for _, row := range res.Rows {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
@@ -176,17 +194,17 @@ func (op *operator) prepare(node int32, flags ...string) result {
 // restoreOnce runs --restore on the stopped nodes on which that has not been done.
 func (op *operator) restoreOnce(nodes []int32) {
 	for _, node := range nodes {
-		if _, done := op.latest[node]; !done && node != op.skipped && !op.Node(node).Running() {
+		if _, done := op.latest[node]; !done && node != op.unseen && !op.Node(node).Running() {
 			op.prepare(node, "--restore")
 		}
 	}
 }
 
-// followProcedure does what the manual says. Of two brokers with the same start order, the earlier one in nodes starts first.
-func (op *operator) followProcedure(nodes []int32) {
+// followProcedure does what the output says. If that does not order two brokers, the earlier one in nodes starts first.
+func (op *operator) followProcedure(compare procedure, nodes []int32) {
 	op.restoreOnce(nodes)
 	queue := slices.DeleteFunc(slices.Clone(nodes), func(node int32) bool { return op.Node(node).Running() })
-	slices.SortStableFunc(queue, func(a, b int32) int { return cmp.Compare(op.latest[a].StartOrder, op.latest[b].StartOrder) })
+	slices.SortStableFunc(queue, func(a, b int32) int { return compare(op.latest[a], op.latest[b]) })
 	op.startInOrder(queue)
 }
 
@@ -195,11 +213,11 @@ func (op *operator) startInOrder(queue []int32) {
 	queue = slices.Clone(queue)
 	for starts := 0; len(queue) > 0; starts++ {
 		if starts == maxStarts {
-			op.t.Errorf("the procedure has not ended after %d starts", starts)
+			op.T.Fatalf("the procedure has not ended after %d starts", starts)
 		}
 		node := queue[0]
 		queue = queue[1:]
-		if node != op.skipped && starts < maxStarts {
+		if node != op.unseen {
 			queue = append(queue, op.clear(node)...)
 		}
 		op.startBroker(node)
@@ -212,15 +230,11 @@ func (op *operator) clear(node int32) (stopped []int32) {
 	for range maxRunsBeforeStart {
 		allFlags := op.withChecked(node, flags)
 		res := op.prepare(node, allFlags...)
-		// An operator who skips a broker does not put it into --checked, and so starts against exit code 2.
-		if !res.HeldBack || op.skipped != 0 && res.onlyLacksChecks() {
+		if !res.HeldBack {
 			return stopped
 		}
 		op.checkPrinted(node, allFlags, res.Next)
 		for _, s := range res.Next {
-			if s.Do == "stop" && slices.Contains(s.Nodes, op.skipped) {
-				return stopped
-			}
 			switch s.Do {
 			case "run":
 				op.runCommand(s.Command)
@@ -245,22 +259,20 @@ func (op *operator) clear(node int32) (stopped []int32) {
 				op.choose(s.Flags[0], res)
 			case "after":
 			default:
-				op.t.Fatalf("the output on node %d, which is held back, has the step %+v", node, s)
+				op.T.Fatalf("the output on node %d, which is held back, has the step %+v", node, s)
 			}
 		}
 	}
-	if op.skipped == 0 {
-		op.t.Errorf("node %d is still held back after %d runs", node, maxRunsBeforeStart)
-	}
-	return stopped
+	op.T.Fatalf("node %d is still held back after %d runs", node, maxRunsBeforeStart)
+	return nil
 }
 
 // withChecked adds the list of the nodes on which the operator has run tiergate since they stopped.
 func (op *operator) withChecked(node int32, flags []string) []string {
-	if op.omitsChecked {
-		return flags
-	}
 	checked := fmt.Sprint("--checked=", node)
+	if op.unseen != 0 {
+		checked += fmt.Sprint(",", op.unseen)
+	}
 	for _, other := range slices.Sorted(maps.Keys(op.latest)) {
 		checked += fmt.Sprint(",", other)
 	}
@@ -270,10 +282,10 @@ func (op *operator) withChecked(node int32, flags []string) []string {
 // checkPrinted checks that people read the same commands that the JSON has.
 func (op *operator) checkPrinted(node int32, flags []string, steps []step) {
 	text := op.runPrepare(node, flags...).Stdout
-	op.t.Logf("its text:\n%s", abridged(text))
+	op.T.Logf("its text:\n%s", abridged(text))
 	for _, s := range steps {
 		if s.Do == "run" && !strings.Contains(text, s.Command+"\n") {
-			op.t.Errorf("the text lacks the command %s", abridged(s.Command))
+			op.T.Errorf("the text lacks the command %s", abridged(s.Command))
 		}
 	}
 }
@@ -281,9 +293,9 @@ func (op *operator) checkPrinted(node int32, flags []string, steps []step) {
 var toolName = regexp.MustCompile(`kafka-[a-z-]+\.sh`)
 
 func (op *operator) runCommand(line string) kafka.Result {
-	run := op.shell(line)
+	run := op.Shell(line)
 	if run.ExitCode != 0 {
-		op.t.Errorf("%s: %s", abridged(line), abridged(run.String()))
+		op.T.Errorf("%s: %s", abridged(line), abridged(run.String()))
 	}
 	if tool := toolName.FindString(line); tool != "" {
 		op.noteLeaders("ran " + tool)
@@ -311,15 +323,5 @@ func (op *operator) choose(flag string, res result) {
 				op.note(row.partition, "chose "+name)
 			}
 		}
-	}
-}
-
-// ignoreOutput restores every broker, and then starts each whatever its exit code.
-func (op *operator) ignoreOutput(order []int32) {
-	op.restoreOnce(order)
-	for _, node := range order {
-		op.overrule(node)
-		op.prepare(node, "--restore")
-		op.startBroker(node)
 	}
 }

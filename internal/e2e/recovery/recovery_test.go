@@ -17,14 +17,7 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-var (
-	all  = flag.Bool("all", false, "run all versions and scenes")
-	size = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
-)
-
-// maxOverruled is the percentage of a scene's cases that may have the verdict overruled. That is a known limit:
-// if the operator skips the last leader, about a quarter of the cases have that verdict.
-const maxOverruled = 33
+var size = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
 
@@ -38,6 +31,10 @@ type scene struct {
 	// always makes the scene run without -all.
 	always bool
 	play   play
+	// actualOrder is set if Kafka refuses starts, and the brokers therefore come up in another order.
+	actualOrder []int32
+	// ceiling is the percentage of the cases that may have the verdict neverRan. No scene allows any other loss.
+	ceiling int
 }
 
 // play starts all brokers. It returns the partitions for which the operator has followed the output from the beginning.
@@ -52,16 +49,35 @@ var scenes = []scene{
 	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, always: true, play: startTooEarly},
 	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "follows", layout: 1, order: lastLeaderFirst, play: follow},
+	{name: "follows-start-orders", layout: 1, order: lastLeaderFirst, play: followStartOrders},
 	{name: "metadata-offline", layout: 2, order: []int32{4, 3, 2}, always: true, play: followWithMetadataOffline},
-	{name: "skips-3", layout: 3, order: lastLeaderFirst, always: true, play: withoutChecked(skip(3))},
-	{name: "ignores-the-output", layout: 3, order: lastLeaderFirst, play: ignore},
-	{name: "skips-2", layout: 4, order: lastLeaderLast, play: skip(2)},
-	{name: "skips-2-without-checked", layout: 4, order: lastLeaderLast, play: withoutChecked(skip(2))},
+	{name: "supervised", layout: 3, order: lastLeaderFirst, always: true, play: followAfterRefusedStarts},
+	{name: "undoes", layout: 3, order: lastLeaderFirst, play: undoAndStart(2, 3, 4)},
+	{name: "skips-2-and-undoes", layout: 4, order: lastLeaderLast, play: undoAndStart(3, 4)},
+
+	// In these two scenes, the latches leave the skipped broker as the first to come up. So it leads the topics with
+	// unclean elections, which are half of the cases, and its log is often worse than that of the intended broker.
+	{name: "skips-2", layout: 4, order: lastLeaderLast, actualOrder: []int32{2, 3, 4}, ceiling: 25, play: skip(2)},
+	{name: "skips-3", layout: 3, order: lastLeaderFirst, actualOrder: []int32{3, 2, 4}, ceiling: 25, play: skip(3)},
+	// Restored replicas follow a last leader that nobody has looked at. If its log is short, they lose their leader epochs.
+	{name: "lists-2-falsely", layout: 4, order: lastLeaderLast, ceiling: 33, play: listFalsely(2)},
 }
 
 func follow(op *operator, _ []testCase, order []int32) []partition {
-	op.followProcedure(order)
+	op.followProcedure(mostRecordsFirst, order)
 	return op.partitions
+}
+
+func followStartOrders(op *operator, _ []testCase, order []int32) []partition {
+	op.followProcedure(byStartOrder, order)
+	return op.partitions
+}
+
+// followAfterRefusedStarts has a supervisor start all brokers after the first runs.
+func followAfterRefusedStarts(op *operator, cases []testCase, order []int32) []partition {
+	op.restoreOnce(order)
+	op.startInVain(order...)
+	return follow(op, cases, order)
 }
 
 // followWithMetadataOffline also checks that the last leader is held back without --restore if it has no records.
@@ -73,14 +89,14 @@ func followWithMetadataOffline(op *operator, cases []testCase, order []int32) []
 	for _, tc := range cases {
 		held := slices.ContainsFunc(rows, func(r recoveryRow) bool { return r.partition == tc.partition && r.Hold })
 		if tc.states[0].isEmpty() && !held {
-			op.t.Errorf("%s does not hold node 2 back: %s\n%s", tc.partition, tc, strings.Join(op.diary[tc.partition], "\n"))
+			op.T.Errorf("%s does not hold node 2 back: %s\n%s", tc.partition, tc, strings.Join(op.diary[tc.partition], "\n"))
 		}
 	}
 	clear(op.latest)
 	return follow(op, cases, order)
 }
 
-// startTooEarly starts a broker before tiergate has run anywhere. If that gives a partition no leader, nothing is lost yet.
+// startTooEarly starts a broker before tiergate has run there. If that gives a partition no leader, nothing is lost yet.
 func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
 	op.early = order[0]
 	if op.early == replicaNodes[0] {
@@ -94,44 +110,56 @@ func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
 	return leaderless
 }
 
-// skip follows the output on all brokers but one, and does not follow the start order.
-func skip(node int32) play {
+// skip leaves one broker out, and starts all brokers against the output. Only that one comes up, and the operator then does
+// what Kafka's error says.
+func skip(skipped int32) play {
+	return func(op *operator, cases []testCase, order []int32) []partition {
+		others := slices.DeleteFunc(slices.Clone(order), func(node int32) bool { return node == skipped })
+		op.restoreOnce(others)
+		op.startInVain(others...)
+		return startTooEarly(op, cases, append([]int32{skipped}, others...))
+	}
+}
+
+// undoAndStart runs the command on some nodes. When Kafka refuses to start there, the operator removes the latches.
+func undoAndStart(nodes ...int32) play {
 	return func(op *operator, _ []testCase, order []int32) []partition {
-		op.skipped = node
+		op.restoreOnce(nodes)
+		op.startInVain(nodes...)
+		for _, node := range nodes {
+			op.undo(node)
+		}
+		for _, node := range order {
+			op.startBroker(node)
+		}
+		op.after = nil
+		return nil
+	}
+}
+
+// listFalsely follows the output, but lists a broker in --checked without having run the command there.
+func listFalsely(node int32) play {
+	return func(op *operator, _ []testCase, order []int32) []partition {
+		op.unseen = node
 		op.restoreOnce(order)
 		op.startInOrder(order)
 		return nil
 	}
 }
 
-func withoutChecked(inner play) play {
-	return func(op *operator, cases []testCase, order []int32) []partition {
-		op.omitsChecked = true
-		return inner(op, cases, order)
-	}
-}
-
-func ignore(op *operator, _ []testCase, order []int32) []partition {
-	op.ignoreOutput(order)
-	return nil
-}
-
 func TestTable(t *testing.T) {
 	stand.NeedBrokers(t)
-	versions := []string{kafka.Kafka41}
 	perCombination := 0
-	if *all {
-		versions = []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44}
+	if stand.All() {
 		perCombination = *size
 	}
-	for _, version := range versions {
+	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			tb := &table{lab: launch(t, version), slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
-			tb.installCommands()
+			tb := &table{lab: launch(t, version, spare, nil), slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
 			tb.donors = tb.writeHistory(tb.slots)
 			total := tally{}
 			for _, sc := range scenes {
-				if *all || sc.always {
+				if stand.All() || sc.always {
 					t.Run(sc.name, func(t *testing.T) { maps.Copy(total, tb.run(t, sc)) })
 				}
 			}
@@ -150,7 +178,7 @@ type table struct {
 }
 
 func (tb *table) run(t *testing.T, sc scene) tally {
-	tb.t = t
+	tb.use(t)
 	cases := layout(tb.slots, sc.layout)
 	op := newOperator(tb.lab, partitionsOf(tb.slots))
 	tb.begin(cases)
@@ -163,10 +191,14 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 		j := judgment{
 			testCase: tc, outcome: got,
 			followed: followed[tc.partition], chosen: op.chosen[tc.partition], overruled: op.overruled[tc.partition],
-			control: func() *outcome { return tb.control(sc, cases)[tc.partition] },
+			falselyChecked: op.unseen != 0,
+			control:        func() *outcome { return tb.control(sc.layout, sc.order)[tc.partition] },
+		}
+		if sc.actualOrder != nil {
+			j.reordered = func() *outcome { return tb.control(sc.layout, sc.actualOrder)[tc.partition] }
 		}
 		v, why := j.verdict()
-		if v == failed {
+		if v == failed || v == overruled {
 			t.Fail()
 		}
 		if why != "" {
@@ -176,19 +208,19 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 	}
 
 	t.Log(verdicts)
-	if worse := verdicts.count(overruled); 100*worse > maxOverruled*len(cases) {
-		t.Errorf("%d of %d cases are worse than with Kafka alone, want at most %d %%", worse, len(cases), maxOverruled)
+	if worse := verdicts.count(neverRan); 100*worse > sc.ceiling*len(cases) {
+		t.Errorf("%d of %d cases are worse than with Kafka alone, want at most %d %%", worse, len(cases), sc.ceiling)
 	}
 	return verdicts
 }
 
-// control starts the brokers in the order of a scene, without tiergate.
-func (tb *table) control(sc scene, cases []testCase) map[partition]*outcome {
-	key := fmt.Sprint(sc.layout, sc.order)
+// control starts the brokers in order, without tiergate.
+func (tb *table) control(seed uint64, order []int32) map[partition]*outcome {
+	key := fmt.Sprint(seed, order)
 	if tb.controls[key] == nil {
-		tb.t.Log("the control, without tiergate")
-		tb.begin(cases)
-		for _, node := range sc.order {
+		tb.T.Log("the control, without tiergate")
+		tb.begin(layout(tb.slots, seed))
+		for _, node := range order {
 			tb.start(node)
 		}
 		tb.controls[key] = tb.conclude(nil, func() {})
@@ -213,6 +245,6 @@ func (tb *table) conclude(promised map[partition]bool, finish func()) map[partit
 	finish()
 	o.awaitFullISRs(partitions)
 	outcomes := o.observe(partitions)
-	tb.t.Logf("each replica has had its turn, after %s", time.Since(began).Round(time.Second))
+	tb.T.Logf("each replica has had its turn, after %s", time.Since(began).Round(time.Second))
 	return outcomes
 }

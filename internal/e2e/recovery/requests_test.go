@@ -5,6 +5,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -53,8 +54,8 @@ func (v view) byLeader(partitions []partition) map[int32]map[string][]int32 {
 
 func (c *lab) view() view {
 	var resp *kmsg.MetadataResponse
-	c.await("metadata", func() (err error) {
-		resp, err = kmsg.NewPtrMetadataRequest().RequestWith(c.ctx, broker(c.client, survivor))
+	c.Await("metadata", func(context.Context) (err error) {
+		resp, err = kmsg.NewPtrMetadataRequest().RequestWith(c.Ctx, broker(c.client, survivor))
 		return err
 	})
 	v := view{topicIDs: map[string][16]byte{}, partitions: map[partition]kmsg.MetadataResponseTopicPartition{}}
@@ -71,7 +72,7 @@ func (c *lab) view() view {
 }
 
 func (c *lab) awaitFenced(node int32) {
-	c.await(fmt.Sprintf("node %d to be fenced", node), func() error {
+	c.Await(fmt.Sprintf("node %d to be fenced", node), func(context.Context) error {
 		if brokers := c.view().brokers; slices.Contains(brokers, node) {
 			return fmt.Errorf("the brokers are %v", brokers)
 		}
@@ -82,7 +83,7 @@ func (c *lab) awaitFenced(node int32) {
 // createTopic creates a topic with one partition for each assignment.
 func (c *lab) createTopic(name string, configs map[string]string, assignments ...[]int32) {
 	topic := cluster.Topic{Name: name, Replicas: assignments, Configs: configs}
-	c.must(cluster.Create(c.ctx, broker(c.client, survivor), topic))
+	c.Must(cluster.Create(c.Ctx, broker(c.client, survivor), topic))
 }
 
 // reassign requests new lists of replicas.
@@ -95,7 +96,7 @@ func (c *lab) reassign(assignments map[partition][]int32) error {
 	for topic, partitions := range topics {
 		req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic, Partitions: partitions})
 	}
-	resp, err := req.RequestWith(c.ctx, broker(c.client, survivor))
+	resp, err := req.RequestWith(c.Ctx, broker(c.client, survivor))
 	if err != nil {
 		return err
 	}
@@ -104,8 +105,8 @@ func (c *lab) reassign(assignments map[partition][]int32) error {
 
 // move makes a node the only replica of a partition.
 func (c *lab) move(p partition, node int32) {
-	c.must(c.reassign(map[partition][]int32{p: {node}}))
-	c.await(fmt.Sprintf("%s on node %d", p, node), func() error {
+	c.Must(c.reassign(map[partition][]int32{p: {node}}))
+	c.Await(fmt.Sprintf("%s on node %d", p, node), func(context.Context) error {
 		if got := c.view().partitions[p]; len(got.Replicas) != 1 || got.Leader != node {
 			return fmt.Errorf("node %d leads the replicas %v", got.Leader, got.Replicas)
 		}
@@ -119,7 +120,7 @@ func (c *lab) requestElections(how kadm.ElectLeadersHow, partitions []partition)
 	for _, p := range partitions {
 		set.Add(p.Topic, p.Index)
 	}
-	return cluster.Elect(c.ctx, broker(c.client, survivor), how, set)
+	return cluster.Elect(c.Ctx, broker(c.client, survivor), how, set)
 }
 
 // passLeadership makes the next replica of each partition its leader. If that replica is not in the ISR, the one after
@@ -138,8 +139,8 @@ func (c *lab) passLeadership(partitions []partition) {
 			}
 		}
 	}
-	c.must(c.reassign(assignments))
-	c.await("new leaders", func() error {
+	c.Must(c.reassign(assignments))
+	c.Await("new leaders", func(context.Context) error {
 		v = c.view()
 		var waiting []partition
 		for p, replicas := range assignments {
@@ -169,7 +170,7 @@ func (c *lab) listOffsets(v view, partitions []partition, timestamp int64) map[p
 			}
 			req.Topics = append(req.Topics, t)
 		}
-		resp, err := req.RequestWith(c.ctx, broker(c.client, leader))
+		resp, err := req.RequestWith(c.Ctx, broker(c.client, leader))
 		if err != nil {
 			continue
 		}
@@ -201,7 +202,7 @@ func (c *lab) produce(v view, partitions []partition, value []byte) map[partitio
 			req.Topics = append(req.Topics, t)
 			names[t.TopicID] = topic
 		}
-		resp, err := req.RequestWith(c.ctx, broker(c.client, leader))
+		resp, err := req.RequestWith(c.Ctx, broker(c.client, leader))
 		if err != nil {
 			continue
 		}

@@ -80,6 +80,17 @@ func TestVerdict(t *testing.T) {
 		"a greater loss after exit code 2": {
 			judgment: judgment{testCase: oneDisk, outcome: destroyed, overruled: true}, alone: whole, want: overruled,
 		},
+		"a greater loss after a false --checked": {
+			judgment: judgment{testCase: oneDisk, outcome: destroyed, falselyChecked: true}, alone: whole, want: neverRan,
+		},
+		"a loss that the actual order explains": {
+			judgment: judgment{testCase: oneDisk, outcome: uploaded, reordered: func() *outcome { return uploaded }},
+			alone:    whole, want: neverRan,
+		},
+		"a loss that neither order explains": {
+			judgment: judgment{testCase: oneDisk, outcome: destroyed, reordered: func() *outcome { return uploaded }},
+			alone:    whole, want: failed,
+		},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -4,52 +4,16 @@
 package recovery
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 
 	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/kafka"
 )
 
-// installCommands fills a directory with tiergate and with Kafka's scripts, which its jars do not include.
-func (c *lab) installCommands() {
-	c.must(os.Mkdir(c.commandsDir(), 0o755))
-	c.must(stand.WriteKafkaScripts(c.Jars(), c.commandsDir()))
-	c.must(os.Symlink(stand.Binary(), filepath.Join(c.commandsDir(), "tiergate")))
-}
+func (c *lab) must(err error) { c.Must(err) }
 
-func (c *lab) commandsDir() string { return filepath.Join(c.dir, "bin") }
+func (c *lab) commandsDir() string { return c.Commands }
 
-func shellLine(words ...string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-	}
-	return strings.Join(quoted, " ")
-}
-
-// shell runs a line as a person's shell does.
-func (c *lab) shell(line string) kafka.Result {
-	ctx, cancel := context.WithTimeout(c.ctx, kafka.WaitTimeout)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, "sh", "-c", line)
-	cmd.Dir = c.commandsDir()
-	cmd.Env = append(os.Environ(), "PATH="+c.commandsDir()+string(os.PathListSeparator)+os.Getenv("PATH"))
-	cmd.Stdout = &stdout
-	cmd.Stderr = &stderr
-	cmd.WaitDelay = kafka.WaitTimeout
-	err := cmd.Run()
-	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
-		c.must(err)
-	}
-	return kafka.Result{Stdout: stdout.String(), Stderr: stderr.String(), ExitCode: cmd.ProcessState.ExitCode()}
-}
+func shellLine(words ...string) string { return stand.ShellLine(words...) }
 
 // abridged cuts the long lists of partitions out of a text for the log.
 func abridged(text string) string {

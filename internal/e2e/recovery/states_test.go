@@ -196,9 +196,9 @@ func (c *lab) install(cases []testCase, d donors) {
 				continue
 			}
 			dir := filepath.Join(logDir, tc.partition.String()+r.suffix)
-			c.must(os.Mkdir(dir, 0o755))
+			c.Must(os.Mkdir(dir, 0o755))
 			for name, content := range r.files {
-				c.must(os.WriteFile(filepath.Join(dir, name), content, 0o644))
+				c.Must(os.WriteFile(filepath.Join(dir, name), content, 0o644))
 			}
 			recoveryPoint := r.files.activeBase()
 			if r.unflushed {
@@ -212,7 +212,7 @@ func (c *lab) install(cases []testCase, d donors) {
 			}
 		}
 		for name, lines := range checkpoints {
-			c.must(os.WriteFile(filepath.Join(logDir, name), fmt.Appendf(nil, "0\n%d\n%s", len(lines), strings.Join(lines, "")), 0o644))
+			c.Must(os.WriteFile(filepath.Join(logDir, name), fmt.Appendf(nil, "0\n%d\n%s", len(lines), strings.Join(lines, "")), 0o644))
 		}
 	}
 }

@@ -20,9 +20,11 @@ const (
 	// until the operator aborts it, also if it was committed. Kafka alone has that too when such a replica leads.
 	hanging      verdict = "all records, but a transaction without a marker hangs or is aborted"
 	asKafkaAlone verdict = "not followed, and no worse than Kafka alone"
-	// overruled is a loss that Kafka alone does not have. The operator started a broker although this very partition
-	// made the exit code 2. Each scene has a limit for such cases.
-	overruled verdict = "WORSE than Kafka alone, after a start against exit code 2"
+	// neverRan is a loss that Kafka alone does not have, after the start of a broker on which the command never ran.
+	// Each scene has a ceiling for such cases.
+	neverRan verdict = "WORSE than Kafka alone, after the start of a broker on which the command never ran"
+	// overruled is such a loss after the operator started a broker that this very partition held back. It fails the test.
+	overruled verdict = "WORSE than Kafka alone, after a start against DO NOT START"
 	failed    verdict = "FAILED"
 )
 
@@ -40,7 +42,7 @@ func (t tally) count(wanted verdict) (n int) {
 
 func (t tally) String() string {
 	var parts []string
-	for _, v := range []verdict{recovered, recoveredByChoice, hanging, asKafkaAlone, overruled, failed} {
+	for _, v := range []verdict{recovered, recoveredByChoice, hanging, asKafkaAlone, neverRan, overruled, failed} {
 		parts = append(parts, fmt.Sprintf("%d %s", t.count(v), v))
 	}
 	return fmt.Sprintf("%d different cases: %s", len(t), strings.Join(parts, "; "))
@@ -51,9 +53,11 @@ type judgment struct {
 	testCase
 	outcome *outcome
 	// These say what the operator did for the partition.
-	followed, chosen, overruled bool
+	followed, chosen, overruled, falselyChecked bool
 	// control returns the outcome with Kafka alone. Its first call takes a run of the brokers.
 	control func() *outcome
+	// reordered is the control in the order in which the brokers came up. It is nil if Kafka's refusals did not change that.
+	reordered func() *outcome
 }
 
 // verdict applies the rule. It explains a failure, and every outcome that is worse than with Kafka alone.
@@ -76,8 +80,7 @@ func (j judgment) verdict() (verdict, string) {
 		return failed, fmt.Sprintf("The operator followed the output, but: %q\n%s", faults, j.outcome)
 	}
 
-	alone := j.faults(j.control())
-	worse := slices.DeleteFunc(faults, func(f fault) bool { return slices.Contains(alone, f) })
+	worse := j.beyond(faults, j.control())
 	switch {
 	case len(worse) == 0:
 		return asKafkaAlone, ""
@@ -86,10 +89,24 @@ func (j judgment) verdict() (verdict, string) {
 	}
 
 	comparison := fmt.Sprintf("%q\n%sKafka alone:\n%s", worse, j.outcome, j.control())
-	if j.overruled {
-		return overruled, "Worse than Kafka alone, after a start against exit code 2: " + comparison
+	switch {
+	case j.overruled:
+		return overruled, "Worse than Kafka alone, after a start against DO NOT START: " + comparison
+	case j.falselyChecked:
+		return neverRan, "Worse than Kafka alone, after a false --checked: " + comparison
+	case j.reordered == nil:
+		return failed, "Worse than Kafka alone: " + comparison
 	}
-	return failed, "Worse than Kafka alone, without exit code 2: " + comparison
+	if worse = j.beyond(faults, j.reordered()); len(worse) > 0 && !j.onlyHangs(worse) {
+		return failed, fmt.Sprintf("Worse than Kafka alone in either order: %sIn the actual order:\n%s", comparison, j.reordered())
+	}
+	return neverRan, "Worse than Kafka alone only because the skipped broker came up first: " + comparison
+}
+
+// beyond returns the faults that a control does not have.
+func (tc testCase) beyond(faults []fault, control *outcome) []fault {
+	alone := tc.faults(control)
+	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return slices.Contains(alone, f) })
 }
 
 // withoutDoubtfulReplicas leaves out the replicas that tiergate may ask the operator to give up.
