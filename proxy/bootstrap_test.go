@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/dialed"
 	"tiergate/rewrite"
 )
 
@@ -122,9 +123,9 @@ func TestSlowBootstrapServerIsKept(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer cancel()
 			if tc.servesOthers {
-				other.(watchedConn).Heard()
+				other.(dialed.Watched).Responded()
 			}
-			if waiting.(replaceableConn).AwaitFrozen(ctx) != nil {
+			if waiting.(dialed.Replaceable).AwaitFrozen(ctx) != nil {
 				t.Error("the broker was given up")
 			}
 			if got := one.connections.Load(); got > tc.maxProbes {

@@ -11,6 +11,7 @@ import (
 	"net"
 	"time"
 
+	"tiergate/internal/dialed"
 	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
@@ -68,9 +69,9 @@ func (s *session) dialWith(dial Dial, next failover) {
 		}
 
 		s.brokerRefused = refusedOf(link.conn)
-		s.watched, _ = link.conn.(watchedConn)
-		s.node, _ = link.conn.(verifiableConn)
-		if replaceable, ok := link.conn.(replaceableConn); ok && next.left > 0 {
+		s.watched, _ = link.conn.(dialed.Watched)
+		s.node, _ = link.conn.(dialed.Node)
+		if replaceable, ok := link.conn.(dialed.Replaceable); ok && next.left > 0 {
 			next.conn = replaceable
 			next.since = s.loop.server.sys.now()
 			s.failover = &next
@@ -128,12 +129,8 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 	case dialShortage(err):
 		s.end(reasonShortage, err)
 		return
-	case s.atSparePort(err):
-		s.ending.spareErr = err
-		s.endIfClientKnown()
-		return
 	case err != nil:
-		s.end(reasonDial, err)
+		s.dialFailed(err)
 		return
 	}
 	s.broker.Open(s.loop.reactor, socket, s)
@@ -166,8 +163,7 @@ func (e *endpoint) dialBroker(
 	if e.SendProxy != SendProxyOff {
 		if err = sendHeader(ctx, c, e.SendProxy, peer, local); err != nil {
 			_ = c.Close()
-			link.noteClose(err)
-			return link, fmt.Errorf("send PROXY protocol header: %w", err)
+			return link, fmt.Errorf("send PROXY protocol header: %w", link.noteClose(err))
 		}
 	}
 	if e.BrokerTLS == nil {
@@ -181,7 +177,7 @@ func (e *endpoint) dialBroker(
 	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
 	defer cancel()
 	other := make(chan Dial, 1)
-	if replaceable, ok := c.(replaceableConn); ok {
+	if replaceable, ok := c.(dialed.Replaceable); ok {
 		watch := time.AfterFunc(silentHandshake, func() {
 			other <- replaceable.AwaitFrozen(ctx)
 			cancel()
@@ -192,34 +188,35 @@ func (e *endpoint) dialBroker(
 	at := c.RemoteAddr()
 	link.socket, err = e.brokerHandshake(ctx, c, name, certificate)
 	if err == nil {
-		if watched, ok := c.(watchedConn); ok {
-			watched.Heard()
-		}
 		return link, nil
 	}
 
 	if len(other) > 0 {
 		link.other = <-other
 	}
-	noted := link.noteClose(err)
 	// A client that has left says nothing about the broker.
-	if refused := refusedOf(c); refused != nil && !noted && !errors.Is(ctx.Err(), context.Canceled) {
+	left := errors.Is(ctx.Err(), context.Canceled)
+	if refused := refusedOf(c); refused != nil && !left && !link.closedAtOnce(err) {
 		refused()
 	}
-	return link, fmt.Errorf("%v: %w", at, err)
+	return link, fmt.Errorf("%v: %w", at, link.noteClose(err))
 }
 
-// noteClose tells the dialer if err is a forwarder's refusal, and reports whether it did.
-func (l *brokerLink) noteClose(err error) bool {
-	watched, ok := l.conn.(watchedConn)
-	if !ok || !tcp.ClosedByPeer(err) {
-		return false
+// closedAtOnce reports whether err is a forwarder's refusal that the dialer wants to know of.
+func (l *brokerLink) closedAtOnce(err error) bool {
+	_, watched := l.conn.(dialed.Watched)
+	return watched && tcp.ClosedByPeer(err)
+}
+
+// noteClose tells the dialer if err is a forwarder's refusal. It returns err with what the dialer has added.
+func (l *brokerLink) noteClose(err error) error {
+	if !l.closedAtOnce(err) {
+		return err
 	}
-	watched.ClosedAtOnce()
-	if replaceable, ok := l.conn.(replaceableConn); ok {
+	if replaceable, ok := l.conn.(dialed.Replaceable); ok {
 		l.other = replaceable.Redial
 	}
-	return true
+	return l.conn.(dialed.Watched).ClosedAtOnce(err)
 }
 
 // brokerHandshake runs the TLS handshake with a broker, as the client where identities are passed on.

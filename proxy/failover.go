@@ -6,10 +6,10 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
-	"net"
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
 )
 
@@ -28,25 +28,9 @@ const (
 	maxRepeated = 4 << 10
 )
 
-// watchedConn is a dialed connection whose dialer wants to know how the broker behaves. No method blocks.
-type watchedConn interface {
-	// Heard reports that the broker has sent bytes.
-	Heard()
-	// ClosedAtOnce reports that the connection has ended without a response.
-	ClosedAtOnce()
-}
-
-// replaceableConn is a dialed connection for which any broker will do. Both methods block.
-type replaceableConn interface {
-	// Redial opens another connection after ClosedAtOnce.
-	Redial(ctx context.Context) (net.Conn, error)
-	// AwaitFrozen returns the way to another broker once this one is known to be frozen, or nil when ctx ends.
-	AwaitFrozen(ctx context.Context) func(context.Context) (net.Conn, error)
-}
-
 // failover is the state of a session whose broker has not begun a response yet.
 type failover struct {
-	conn        replaceableConn
+	conn        dialed.Replaceable
 	certificate *tls.Certificate
 	// left is how many further brokers may be tried.
 	left int
@@ -99,8 +83,8 @@ func (s *session) reportHeard() bool {
 		return false
 	}
 	s.reported = s.responses.input.bytes
-	if s.watched != nil {
-		s.watched.Heard()
+	if s.watched != nil && s.responses.begun {
+		s.watched.Responded()
 	}
 	return true
 }
@@ -139,12 +123,14 @@ func (s *session) unanswered() bool {
 
 // closedAtOnce treats a forwarder's refusal like a dial that was refused.
 func (s *session) closedAtOnce() {
-	s.watched.ClosedAtOnce()
+	err := s.watched.ClosedAtOnce(tcp.ErrClosedAtOnce)
 	if s.mayFailOver() {
 		s.failOver(s.failover.conn.Redial)
 		return
 	}
-	s.end(reasonDial, tcp.ErrClosedAtOnce)
+	s.broker.Close()
+	s.state = stateDialing
+	s.dialFailed(err)
 }
 
 // mayFailOver reports whether the kept requests are all that has happened in the session.

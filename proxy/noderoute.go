@@ -5,30 +5,17 @@ package proxy
 
 import (
 	"context"
-	"time"
 
 	"tiergate/internal/replica"
 )
-
-// verifiableConn is a dialed connection for one node, which may have reached another broker. The client cannot find
-// that out, since the address that tiergate advertises for a node never changes. Package upstream has the rules.
-type verifiableConn interface {
-	// Doubted reports whether the broker should be asked who it is.
-	Doubted(now time.Time) bool
-	// Verify does so, off the loop. It returns why the session must end, or "".
-	Verify(ctx context.Context, send func(context.Context, []byte) ([]byte, error)) (cause string)
-	// Elsewhere returns nil, or the function that replaces Verify for a broker that does not respond.
-	Elsewhere() func(context.Context) (cause string)
-	// Node returns the node id and the dialed address.
-	Node() (int32, string)
-}
 
 // verifyNode stalls the requests while the broker is asked who it is. It is called only in front of a request that
 // needs a login, because the broker is sure to accept other requests there too.
 func (s *session) verifyNode() {
 	var cause string
+	version := s.conversation.MetadataVersion()
 	s.converse(0, func(ctx context.Context, send replica.RoundTrip) error {
-		cause = s.node.Verify(ctx, send)
+		cause = s.node.Verify(ctx, send, version)
 		return nil
 	}, func() ([]byte, error) {
 		s.endIfMoved(cause)
@@ -41,7 +28,7 @@ func (s *session) seekNode() {
 	if s.node == nil || s.seeking || !s.awaitsResponse() || s.responses.blocked() {
 		return
 	}
-	ask := s.node.Elsewhere()
+	ask := s.node.Moved()
 	if ask == nil {
 		return
 	}

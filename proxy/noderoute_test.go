@@ -5,12 +5,13 @@ package proxy
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/dialed"
 	"tiergate/rewrite"
 	"tiergate/upstream"
 )
@@ -23,10 +24,6 @@ func TestSessionWithAnotherBrokerEnds(t *testing.T) {
 		},
 		"another node has the address": func(_ *testing.T, c *upstream.Cluster, _, one *simulatedNode) {
 			c.ObserveNodes(one.Node)
-		},
-		"the client may not read configs": func(_ *testing.T, c *upstream.Cluster, zero, one *simulatedNode) {
-			one.deniesClients.Store(true)
-			c.ObserveNodes(zero.Node)
 		},
 		"the broker is node 0 of another cluster": func(t *testing.T, c *upstream.Cluster, _, one *simulatedNode) {
 			one.advertise("theirs", one.as(0))
@@ -89,71 +86,54 @@ func TestContradictedSessionStaysWithItsNode(t *testing.T) {
 			c.ObserveNodes(renamed)
 		},
 	} {
-		for _, denied := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s, denied=%v", name, denied), func(t *testing.T) {
-				zero, one := newNodes(t)
-				zero.needsLogin.Store(true)
-				zero.deniesClients.Store(denied)
-				c := upstreamAt(t, zero.Address())
-				c.ObserveNodes(zero.Node)
-				client := loggedIn(t, newServerWithoutTicks(t, toNode(c, 0), rewrite.Rules{}))
-				wantServedBy(t, client, 0)
+		t.Run(name, func(t *testing.T) {
+			zero, one := newNodes(t)
+			zero.needsLogin.Store(true)
+			c := upstreamAt(t, zero.Address())
+			c.ObserveNodes(zero.Node)
+			client := connect(t, newServerWithoutTicks(t, toNode(c, 0), rewrite.Rules{}))
+			wantVersions(t, client)
+			mustWrite(t, client, request(saslAuthenticateKey, 0, 1))
+			mustRead(t, client)
+			wantServedBy(t, client, 0)
 
-				contradict(c, zero, one)
-				for range 3 {
-					wantServedBy(t, client, 0)
-				}
-				if lists, connections := zero.lists.Load(), zero.connections.Load(); lists != 1 || connections != 1 {
-					t.Errorf("%d Metadata requests and %d connections, want 1 and 1", lists, connections)
-				}
-			})
-		}
+			contradict(c, zero, one)
+			for range 3 {
+				wantServedBy(t, client, 0)
+			}
+			if lists, connections := zero.lists.Load(), zero.connections.Load(); lists != 1 || connections != 1 {
+				t.Errorf("%d Metadata requests and %d connections, want 1 and 1", lists, connections)
+			}
+			// A second ApiVersions request would replace the client's software name, and any other one could be denied.
+			if versions, others := zero.versions.Load(), zero.served.Load(); versions != 1 || others != 4 {
+				t.Errorf("%d ApiVersions requests and %d others, want only the client's 1 and 4", versions, others)
+			}
+			if got := zero.listVersion.Load(); got != 9 {
+				t.Errorf("Metadata v%d, want v9, which the broker has offered to the client", got)
+			}
+		})
 	}
 }
 
-// The name of node 0 leads elsewhere after the dial. Only the broker of the session knows whether that matters.
+// A name that leads elsewhere after the dial is no reason to end a session, or to resolve it again.
 func TestNameLeadsElsewhere(t *testing.T) {
-	for _, tc := range []struct {
-		name          string
-		wrong, denied bool
-	}{
-		{name: "it rotates"},
-		{name: "it rotates, and clients may not read configs", denied: true},
-		{name: "it was stale", wrong: true},
-		{name: "it was stale, and clients may not read configs", wrong: true, denied: true},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			reached, later := newNodes(t)
-			if tc.wrong {
-				reached, later = later, reached
-			}
-			named := codec.Node{NodeID: 0, Host: "kafka-0.invalid", Port: 9092}
-			reached.advertise("ours", named)
-			reached.deniesClients.Store(tc.denied)
-			var target atomic.Pointer[simulatedNode]
-			target.Store(reached)
-			c := newUpstream(t, upstream.Options{
-				BootstrapServers: []string{named.Address()},
-				ConnectTo:        func(string) string { return target.Load().Address() },
-			})
-			c.ObserveNodes(named)
-			client := loggedIn(t, newServer(t, toNode(c, 0), rewrite.Rules{}))
+	reached, later := newNodes(t)
+	named := codec.Node{NodeID: 0, Host: "kafka-0.invalid", Port: 9092}
+	var lookups atomic.Int32
+	c := newUpstream(t, upstream.Options{BootstrapServers: []string{named.Address()}, ConnectTo: func(string) string {
+		if lookups.Add(1) == 1 {
+			return reached.Address()
+		}
+		return later.Address()
+	}})
+	c.ObserveNodes(named)
+	s := newServerWithoutTicks(t, toNode(c, 0), rewrite.Rules{})
+	client := loggedIn(t, s)
 
-			target.Store(later)
-			if tc.wrong {
-				await(t, "the session ends", func() bool { return servedBy(t, client) == ended })
-				return
-			}
-			await(t, "the broker has told its node id", func() bool {
-				wantServedBy(t, client, 0)
-				return reached.described.Load() > 0
-			})
-			wantServedBy(t, client, 0)
-			if denials := reached.denials.Load(); denials > 1 || reached.connections.Load() != 1+denials {
-				t.Errorf("%d connections and %d denials, want a second connection only after the one denial",
-					reached.connections.Load(), denials)
-			}
-		})
+	tickAfter(t, s, time.Minute)
+	wantServedBy(t, client, 0)
+	if lookups.Load() != 1 || reached.lists.Load() != 0 {
+		t.Errorf("%d lookups and %d Metadata requests, want only the lookup of the dial", lookups.Load(), reached.lists.Load())
 	}
 }
 
@@ -184,7 +164,7 @@ func TestSilentSessionOutlastsAStaleResponse(t *testing.T) {
 	defer conn.Close()
 
 	c.ObserveNodes(one.as(0))
-	if cause := conn.(verifiableConn).Elsewhere()(context.Background()); cause != "" {
+	if cause := conn.(dialed.Node).Moved()(context.Background()); cause != "" {
 		t.Errorf("the session would end: %s", cause)
 	}
 }

@@ -26,7 +26,9 @@ type responseHandler struct{ *session }
 func (s responseHandler) open(head []byte) (part, error) {
 	if !s.responses.begun {
 		s.disarmFailover()
-		s.reportHeard()
+		if s.watched != nil {
+			s.watched.Responded()
+		}
 	}
 	e := s.exchanges.oldest()
 	if e != nil && e.maybe {

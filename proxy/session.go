@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/dialed"
 	"tiergate/internal/identity"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
@@ -52,10 +53,10 @@ type session struct {
 	brokerRefused func()
 	// watched is set if the dialer wants to know how the broker behaves. reported is the number of the broker's bytes
 	// at the last report.
-	watched  watchedConn
+	watched  dialed.Watched
 	reported uint64
 	// node is set if the broker connection is for one node, and seeking while seekNode works off the loop.
-	node    verifiableConn
+	node    dialed.Node
 	seeking bool
 	// failover is set while another broker may still take the place of this one.
 	failover *failover

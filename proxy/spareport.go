@@ -3,38 +3,44 @@
 
 package proxy
 
-import "errors"
+import (
+	"errors"
 
-// sparePortError is an error of Dial for a port that has no broker. Load balancers check such ports like all others,
-// so only a client that sends a request is worth a warning.
-type sparePortError interface {
-	error
-	SparePort()
-}
+	"tiergate/internal/dialed"
+)
 
 // quietError is not logged.
 type quietError struct{ error }
 
 func (quietError) Reported() bool { return true }
 
-// atSparePort reports whether err is a sparePortError. A server name shows that the client does want that broker.
-func (s *session) atSparePort(err error) bool {
-	_, spare := errors.AsType[sparePortError](err)
-	return spare && s.endpoint.DialName == nil
+// dialFailed ends a session that has no broker. At a spare port, it first waits to see whether the client is only a
+// health check. A server name or a request shows that the client does want that broker.
+func (s *session) dialFailed(err error) {
+	spare, ok := errors.AsType[dialed.SparePortError](err)
+	switch {
+	case !ok:
+	case s.endpoint.DialName != nil, s.requests.input.bytes > 0, len(s.requests.carry) > 0:
+		spare.Requested()
+	default:
+		s.ending.spareErr = err
+		s.endIfClientKnown()
+		return
+	}
+	s.end(reasonDial, err)
 }
 
 // endIfClientKnown ends a session at a spare port once its client has sent bytes, or has closed. Otherwise the next
 // tick does.
 func (s *session) endIfClientKnown() {
-	sent := len(s.requests.carry)
-	var err error
-	if sent == 0 && s.client.CanRead() {
-		sent, err = s.client.Read(s.loop.buf)
+	if !s.client.CanRead() {
+		return
 	}
-
+	sent, err := s.client.Read(s.loop.buf)
 	switch {
 	case sent > 0:
-		s.end(reasonDial, s.ending.spareErr)
+		s.requests.input.bytes += uint64(sent)
+		s.dialFailed(s.ending.spareErr)
 	case err != nil:
 		s.end(reasonClientClosed, nil)
 	}

@@ -69,7 +69,7 @@ func ExplainTLS(with Peer, err error) error {
 		text = fmt.Sprintf("the %s closed the connection during the handshake", with)
 		if with == PeerBroker {
 			// A Kafka port without TLS reads the first bytes as a frame of 369 MB.
-			text += ", as a load balancer or port forward does whose broker is down, or a broker that speaks no TLS on this port"
+			text += "; if the broker is running, it may have no TLS on this port"
 		}
 	case strings.Contains(text, "unsupported public key"), strings.Contains(text, "unsupported type of public key"):
 		text = fmt.Sprintf("the %s's certificate has a key of an unsupported type, such as RSA-PSS; "+

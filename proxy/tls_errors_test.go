@@ -198,6 +198,6 @@ func TestTLSWordsForeign(t *testing.T) {
 	f(PeerClient, "\x16", "the client closed the connection during the handshake")
 	f(PeerClient, "PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n", `PROXY protocol header on a listener without proxy_protocol: the first bytes are "PROX"`)
 	f(PeerClient, "GET / HTTP/1.1\r\n\r\n", "the client does not use TLS: the first bytes are 474554202f")
-	f(PeerBroker, "", "the broker closed the connection during the handshake, as a load balancer or port forward does whose broker is down, or a broker that speaks no TLS on this port")
+	f(PeerBroker, "", "the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port")
 	f(PeerBroker, "HTTP/1.1 400 Bad Request\r\n\r\n", "the broker does not use TLS: the first bytes are 485454502f")
 }

@@ -9,11 +9,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"strconv"
 	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -31,12 +29,14 @@ type simulatedNode struct {
 	codec.Node
 	list atomic.Pointer[kmsg.MetadataResponse]
 	// needsLogin closes connections that send ordinary requests before a SaslAuthenticate.
-	// deniesClients refuses DescribeConfigs after one.
-	needsLogin, deniesClients atomic.Bool
+	needsLogin atomic.Bool
 	// frozen accepts connections, and responds to nothing.
 	frozen atomic.Bool
 
-	connections, lists, described, denials, served atomic.Int32
+	// served counts all requests but for ApiVersions, Metadata and the login.
+	connections, versions, lists, served atomic.Int32
+	// listVersion is that of the last Metadata request.
+	listVersion atomic.Int32
 }
 
 // newNodes starts two brokers, which list each other.
@@ -53,7 +53,7 @@ func newNodes(t *testing.T) (zero, one *simulatedNode) {
 }
 
 func (n *simulatedNode) advertise(clusterID string, nodes ...codec.Node) {
-	list := &kmsg.MetadataResponse{Version: 9, ClusterID: &clusterID}
+	list := &kmsg.MetadataResponse{ClusterID: &clusterID}
 	for _, node := range nodes {
 		list.Brokers = append(list.Brokers, kmsg.MetadataResponseBroker{NodeID: node.NodeID, Host: node.Host, Port: node.Port})
 	}
@@ -82,8 +82,8 @@ func (n *simulatedNode) serve(c *net.TCPConn) {
 			versions := kmsg.ApiVersionsResponse{Version: codec.RequestVersion(frame), ApiKeys: []kmsg.ApiVersionsResponseApiKey{
 				{ApiKey: produceKey, MaxVersion: 9},
 				{ApiKey: codec.KeyMetadata, MaxVersion: 9},
-				{ApiKey: kmsg.DescribeConfigs.Int16(), MaxVersion: 2},
 			}}
+			n.versions.Add(1)
 			body = versions.AppendTo(nil)
 		case key == saslAuthenticateKey:
 			loggedIn = true
@@ -91,35 +91,19 @@ func (n *simulatedNode) serve(c *net.TCPConn) {
 			return
 		case key == codec.KeyMetadata:
 			n.lists.Add(1)
-			body = n.list.Load().AppendTo([]byte{0})
-		case key == kmsg.DescribeConfigs.Int16():
-			body = n.describe(frame, loggedIn && n.deniesClients.Load())
+			list := *n.list.Load()
+			list.Version = codec.RequestVersion(frame)
+			n.listVersion.Store(int32(list.Version))
+			if list.IsFlexible() {
+				body = []byte{0} // The header has no tags.
+			}
+			body = list.AppendTo(body)
 		default:
 			n.served.Add(1)
 			body = []byte{byte(n.NodeID)}
 		}
 		c.Write(response(codec.RequestCorrelationID(frame), body...))
 	}
-}
-
-func (n *simulatedNode) describe(frame []byte, denied bool) []byte {
-	_, off, _ := codec.RequestBody(frame, codec.Classic)
-	req := kmsg.DescribeConfigsRequest{Version: 2}
-	req.ReadFrom(frame[off:])
-
-	r := kmsg.DescribeConfigsResponseResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: req.Resources[0].ResourceName}
-	switch {
-	case denied:
-		n.denials.Add(1)
-		r.ErrorCode = kerr.ClusterAuthorizationFailed.Code
-	case r.ResourceName != strconv.Itoa(int(n.NodeID)):
-		r.ErrorCode = kerr.InvalidRequest.Code
-		r.ErrorMessage = new("Unexpected broker id, expected another one or empty string")
-	default:
-		n.described.Add(1)
-	}
-	resp := kmsg.DescribeConfigsResponse{Version: 2, Resources: []kmsg.DescribeConfigsResponseResource{r}}
-	return resp.AppendTo(nil)
 }
 
 func newUpstream(t *testing.T, opts upstream.Options) *upstream.Cluster {

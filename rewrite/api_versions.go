@@ -142,6 +142,7 @@ func (v *Conversation) learn(rows []versionRow) {
 		offers.Add(r.key, r.min, r.max)
 	}
 	v.broker = brokerVersions{support: v.rules.SupportOf(offers), listOffsets: max(0, offers.ListOffsets.Highest)}
+	v.broker.metadata = max(0, offers.Metadata.Highest)
 	v.broker.guards = fetches && offers.ListOffsets.Has(codec.ListOffsetsTiered) &&
 		offers.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup)
 }

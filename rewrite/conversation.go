@@ -35,6 +35,7 @@ var ErrUnrewritable = errors.New("its response carries broker addresses that can
 type brokerVersions struct {
 	support     Support
 	listOffsets int16
+	metadata    int16
 	// guards is true if the broker supports all the lookups that are needed to serve a replica.
 	guards bool
 }
@@ -66,6 +67,9 @@ func (v *Conversation) Use(scratch *Scratch) { v.scratch = scratch }
 
 // Support returns what is known of the session's broker.
 func (v *Conversation) Support() Support { return v.broker.support }
+
+// MetadataVersion returns the highest version of Metadata that the session's broker has, or 0 if that is unknown.
+func (v *Conversation) MetadataVersion() int16 { return v.broker.metadata }
 
 // Request decides from the API key and version alone how a request and its response are treated. The only error is
 // ErrUnrewritable. The caller must then close the session, as a broker without that version would.

@@ -18,7 +18,7 @@ var errDown = errors.New("down")
 
 func TestFailuresBackOff(t *testing.T) {
 	clock := newClock()
-	f := newFailures(clock.now)
+	f := newHealthTable(clock.now)
 	up := false
 	dials := 0
 	dial := func() (net.Conn, error) {
@@ -66,7 +66,7 @@ func TestFailuresBackOff(t *testing.T) {
 
 func TestFailuresOneProbeForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFailures(time.Now)
+		f := newHealthTable(time.Now)
 		dials := make(chan chan error, 100)
 		dial := func() (net.Conn, error) {
 			resp := make(chan error)
@@ -143,19 +143,19 @@ func TestFailuresOneProbeForAll(t *testing.T) {
 
 func TestFailuresAreBounded(t *testing.T) {
 	clock := newClock()
-	f := newFailures(clock.now)
-	for i := range 1000 {
+	f := newHealthTable(clock.now)
+	for i := range maxRoutes + 100 {
 		clock.pass(time.Second)
 		_, _, _ = f.guard(t.Context(), fmt.Sprintf("a:%d", i), func() (net.Conn, error) { return nil, errDown })
 	}
-	if n := len(f.byAddress); n > manyFailures {
-		t.Fatalf("%d failures remembered, want at most %d: the others are a minute old", n, manyFailures)
+	if n := f.routes.Len(); n > maxRoutes {
+		t.Fatalf("%d failures remembered, want at most %d", n, maxRoutes)
 	}
-	if got := f.recent(2); len(got) != 2 {
+	if got := f.recentFailures(2); len(got) != 2 {
 		t.Fatalf("recent(2) = %v", got)
 	}
 	clock.pass(2 * time.Minute)
-	if got := f.recent(2); len(got) != 0 {
+	if got := f.recentFailures(2); len(got) != 0 {
 		t.Fatalf("recent(2) = %v after two minutes, want none", got)
 	}
 }

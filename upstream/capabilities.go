@@ -187,6 +187,10 @@ func (c *Cluster) fill(ctx context.Context, broker login.Requester, row *Capabil
 		return
 	}
 	row.RemoteStorage, _, row.RemoteStorageErr = brokerRemoteStorage(ctx, broker, row.NodeID)
+	if isUnreached(row.RemoteStorageErr) {
+		// The network threads of a hung broker still respond to ApiVersions, if the listener has SASL.
+		row.Err = c.plain(row.RemoteStorageErr)
+	}
 	if row.RemoteStorageErr != nil {
 		row.RemoteStorageErr = c.plain(row.RemoteStorageErr)
 	}

@@ -4,6 +4,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -21,6 +22,8 @@ type Client struct {
 	cluster *Cluster
 	current atomic.Pointer[kgo.Client]
 	fresh   atomic.Bool // the next Metadata request is for the bootstrap servers
+	// clusterID is that of the bootstrap servers.
+	clusterID atomic.Pointer[string]
 }
 
 // NewClient returns a client that connects as the service client does, over connections of its
@@ -70,13 +73,24 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 		return nil, ctx.Err()
 	}
 	fresh := c.fresh.Load()
-	if fresh {
-		resp, err = c.restart(ctx, req)
-	} else {
+	if !fresh {
 		resp, err = c.send(ctx, req)
 	}
+	// An advertised address may lead to another cluster. Only the bootstrap servers can say that ours has a new id.
+	if fresh || err == nil && c.isForeign(resp) {
+		fresh = true
+		resp, err = c.restart(ctx, req)
+	}
 	c.fresh.Store(err != nil && !fresh)
+	if err == nil {
+		c.clusterID.Store(cmp.Or(resp.(*kmsg.MetadataResponse).ClusterID, c.clusterID.Load()))
+	}
 	return resp, err
+}
+
+func (c *Client) isForeign(resp kmsg.Response) bool {
+	ours, theirs := c.clusterID.Load(), resp.(*kmsg.MetadataResponse).ClusterID
+	return ours != nil && theirs != nil && *ours != *theirs
 }
 
 // send sends a request again if its client was replaced meanwhile.

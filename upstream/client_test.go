@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/tierlog"
@@ -139,5 +140,35 @@ func TestReadingOutlivesAnOutage(t *testing.T) {
 	compared()
 	if lines := log.lines("no broker has described the topic"); len(lines) > 0 {
 		t.Errorf("the reading ended: %q", lines)
+	}
+}
+
+// The only broker advertises an address at which a broker of another cluster listens. That broker is too old
+// to refuse the client by itself (KIP-1242).
+func TestBrokerListIsNotThatOfAnotherCluster(t *testing.T) {
+	theirs := newKafka(t, kfake.NumBrokers(1), kfake.ClusterID("theirs"), kfake.MaxVersions(kversion.V4_1_0()))
+	advertised := nodeAt(t, 7, theirs.ListenAddrs()[0])
+	ours := newKafka(t, kfake.NumBrokers(1))
+	ours.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		ours.KeepControl()
+		resp := req.ResponseKind().(*kmsg.MetadataResponse)
+		resp.ClusterID = new("ours")
+		resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: advertised.NodeID, Host: advertised.Host, Port: advertised.Port}}
+		return resp, nil, true
+	})
+
+	clock := newClock()
+	c := newTestCluster(t, Options{BootstrapServers: ours.ListenAddrs()}, clock.now)
+	for range 4 {
+		clock.pass(minRefresh)
+		if err := c.BrokerList(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Nodes(); len(got) != 1 || got[0] != advertised {
+			t.Fatalf("the nodes are %v, want only %v", got, advertised)
+		}
+	}
+	if theirs.metadataRequests() == 0 {
+		t.Error("the other cluster got no request, so nothing was tested")
 	}
 }

@@ -21,8 +21,8 @@ const (
 	minRefresh = time.Second
 	// recheckEvery replaces minRefresh after a failed dial, because the broker may just have moved.
 	recheckEvery = 100 * time.Millisecond
-	// recheckPatience is how long a dial that has failed waits for such a list.
-	recheckPatience = 2 * time.Second
+	// recheckTimeout is how long a dial that has failed waits for such a list.
+	recheckTimeout = 2 * time.Second
 	// readyRefreshes is the number of refresh intervals for which the cluster stays ready after a broker was
 	// reached.
 	readyRefreshes = 2
@@ -37,6 +37,7 @@ type Cluster struct {
 	warned  warnings
 	client  *Client // the service client; connects when it has a request
 	dialer  *dialer
+	health  *healthTable
 	silent  *silence
 	nodes   cache.Nodes
 	missing missingNodes
@@ -56,7 +57,7 @@ type Cluster struct {
 	id         atomic.Pointer[string]    // the cluster id in the last broker list
 	nextServer atomic.Uint32             // where the next DialBootstrap begins
 	refusedBy  atomic.Pointer[error]     // the last refresh, if it failed
-	lostSince  atomic.Pointer[time.Time] // the first dial of an unknown node since a response last named brokers
+	lostSince  atomic.Pointer[time.Time] // see mayGuess
 	countedAt  time.Time                 // the last list that counts for brokers that are not in it; only loadBrokerList uses it
 
 	startOnce sync.Once
@@ -87,8 +88,9 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	for _, topic := range opts.TieredTopics {
 		c.tiered[topic] = struct{}{}
 	}
-	c.dialer = &dialer{opts: &c.opts, now: now, failed: newFailures(now), prefer: preference{now: now}}
-	c.silent = &silence{cluster: c, addresses: map[string]bool{}}
+	c.health = newHealthTable(now)
+	c.dialer = &dialer{opts: &c.opts, health: c.health}
+	c.silent = &silence{cluster: c}
 	c.routes = newRoutes(c)
 	c.running, c.stop = context.WithCancel(context.Background())
 	if c.client, err = c.NewClient(); err != nil {
@@ -179,7 +181,7 @@ func (c *Cluster) syncNodes(live []codec.Node, counts int) bool {
 // session or to the service client. Otherwise the error says for how long no broker was reached, and why.
 // Ready never blocks.
 func (c *Cluster) Ready() error {
-	at := c.dialer.reachedAt.Load()
+	at := c.health.reachedAt.Load()
 	if at != nil && c.now().Sub(*at) <= c.readyWindow() {
 		return nil
 	}

@@ -81,7 +81,7 @@ func TestReadyForTwoRefreshIntervals(t *testing.T) {
 	conn, err := c.DialAddress(testContext(t), live.Addr().String())
 	connect(t, conn, err)
 	wantText(t, c.Ready(), "no broker was reached yet")
-	conn.(*sessionConn).Heard()
+	conn.(*sessionConn).Responded()
 	clock.pass(time.Minute)
 	if err := c.Ready(); err != nil {
 		t.Fatalf("not ready after two refresh intervals: %v", err)

@@ -21,7 +21,7 @@ const (
 	maxStandIns = 3
 	// maxListed is the largest number of node ids that an error lists.
 	maxListed = 20
-	// guessAfter is how long clients of unknown nodes are refused while tiergate cannot read the broker list. Most
+	// guessAfter is how long clients of unknown nodes are refused while tiergate lacks a login. Most
 	// clients turn to the bootstrap port meanwhile, and their responses fill the node map.
 	guessAfter = 500 * time.Millisecond
 )
@@ -36,20 +36,28 @@ const (
 // connection is a Conn on which nothing was sent, and is the caller's. The error has a DialError
 // in its tree if an address was tried.
 func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
+	conn, err := c.dialAny(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.forBootstrap(conn), nil
+}
+
+func (c *Cluster) dialAny(ctx context.Context) (net.Conn, error) {
 	servers := c.firstBrokers()
 	conn, winner, errs := race(ctx, len(servers), func(ctx context.Context, i int) (net.Conn, error) {
-		return c.dialer.dial(ctx, servers[i], targetBootstrap)
+		return c.dialer.dial(ctx, servers[i].address, targetBootstrap)
 	})
 	if conn == nil {
 		return nil, fmt.Errorf("no bootstrap server can be reached: %w", listed(errs))
 	}
-	c.dialer.prefer.reached(servers, winner)
-	return bootstrapConn{c.forSession(conn)}, nil
+	c.health.tryLast(servers[:winner]...)
+	return conn, nil
 }
 
 // firstBrokers returns the bootstrap servers, followed by a few current brokers of the cluster, because over the
 // years all configured servers may be replaced. Servers that are known to be silent or missing come last.
-func (c *Cluster) firstBrokers() []string {
+func (c *Cluster) firstBrokers() []route {
 	turn := int(c.nextServer.Add(1) - 1)
 	servers := rotate(c.opts.BootstrapServers, turn)
 	configured := len(servers)
@@ -60,16 +68,16 @@ func (c *Cluster) firstBrokers() []string {
 			servers = append(servers, n.Address())
 		}
 	}
-	var responding, doubtful []string
+	var responding, doubtful []route
 	missing := c.missingAddresses()
 	for _, address := range servers {
 		if missing[address] || c.silent.refusal(address) != nil {
-			doubtful = append(doubtful, address)
+			doubtful = append(doubtful, route{address: address})
 		} else {
-			responding = append(responding, address)
+			responding = append(responding, route{address: address})
 		}
 	}
-	return slices.Concat(c.dialer.prefer.order(responding), doubtful)
+	return slices.Concat(c.health.order(responding), doubtful)
 }
 
 // missingAddresses returns the addresses of the brokers that the last broker list did not name. Such
@@ -93,18 +101,10 @@ func (c *Cluster) missingAddresses() map[string]bool {
 // if the node has moved. If the node moves during a dial, DialNode stops waiting for the old address.
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 	node, known := c.nodes.Get(nodeID)
-	if lost := c.lostSince.Load(); !known && lost != nil && c.now().Sub(*lost) >= guessAfter {
-		return c.guessNode(ctx, nodeID)
-	}
 	if !known {
-		began := c.now()
 		err := c.BrokerList(ctx)
 		if node, known = c.nodes.Get(nodeID); !known {
-			if err != nil {
-				c.lostSince.CompareAndSwap(nil, &began)
-			}
-			// No failure is counted, because the node may not exist: load balancers check spare ports too.
-			return nil, unknownNodeError{c.unknownNode(nodeID, err)}
+			return c.dialUnknown(ctx, nodeID, err)
 		}
 	}
 	conn, err := c.dialUntilMoved(ctx, node)
@@ -114,58 +114,88 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 			conn, err = c.dialUntilMoved(ctx, node)
 		}
 	}
-	if last, ok := c.routes.lastReached.Peek(nodeID); err != nil && ok && last != node.Address() {
-		// One stale response may have put an old address into the map.
+	last, ok := c.routes.lastReached.Peek(nodeID)
+	if err != nil && ok && last != node.Address() && c.refusedBy.Load() != nil {
+		// One stale response may have put an old address into the map, and no broker list corrects that.
 		if conn, err := c.dialer.dial(ctx, last, targetNode); err == nil {
-			return c.asGuess(c.forSession(conn), nodeID), nil
+			return c.asGuess(conn, nodeID), nil
 		}
 	}
-	if err != nil && calledOff(ctx) {
+	switch {
+	case err == nil:
+		c.routes.lastReached.Add(nodeID, node.Address())
+		return c.forNode(conn, nodeID), nil
+	case calledOff(ctx):
 		return nil, fmt.Errorf("node %d: %w", nodeID, err)
 	}
-	if err != nil {
-		c.metrics.nodeFailed(nodeID)
-		c.wantRefresh() // the broker may be about to move: the next dial shall know
-		if n := c.nodes.Missed(nodeID); n > 0 {
-			return nil, fmt.Errorf("node %d: %w; it is down or was removed: the cluster's last %s", nodeID, err, without(n))
-		}
-		if errors.As(err, new(*net.DNSError)) && !isShortage(err) {
-			return nil, fmt.Errorf("node %d: %w; if this machine reaches the broker at another address, "+
-				"name that in upstream.connect_to, or with --connect-to %s=HOST:PORT", nodeID, err, node.Address())
-		}
-		return nil, fmt.Errorf("node %d: %w", nodeID, err)
-	}
-	c.routes.lastReached.Add(nodeID, node.Address())
-	return c.forNode(c.forSession(conn), nodeID), nil
+	return nil, c.unreachable(nodeID, fmt.Errorf("node %d: %w%s", nodeID, err, c.hint(node, err)))
 }
 
-func (c *Cluster) forNode(conn *sessionConn, nodeID int32) *nodeConn {
-	conn.refused = func() { c.metrics.nodeFailed(nodeID) }
-	now := time.Now()
-	n := &nodeConn{sessionConn: conn, nodeID: nodeID, opened: now, nextLook: now.Add(minLookInterval)}
-	n.news.Store(true) // The node map may have changed during the dial.
-	return n
+// hint returns what else is known about a failed dial, for the end of its error.
+func (c *Cluster) hint(node codec.Node, err error) string {
+	if n := c.nodes.Missed(node.NodeID); n > 0 {
+		return "; it is down or was removed: the cluster's last " + without(n)
+	}
+	mapped := c.opts.ConnectTo(node.Address()) != node.Address()
+	if errors.As(err, new(*net.DNSError)) && !isShortage(err) && !mapped {
+		return "; if this machine reaches the broker at another address, " +
+			"name that in upstream.connect_to, or with --connect-to " + node.Address() + "=HOST:PORT"
+	}
+	return ""
 }
 
-// guessNode dials any broker in place of a node whose address is unknown. Some clients never return to the bootstrap
-// port, and tiergate may have no login of its own. So the session reads the broker list once its client has logged
-// in, and before it forwards a request: see nodeConn.Verify.
-func (c *Cluster) guessNode(ctx context.Context, nodeID int32) (net.Conn, error) {
-	conn, err := c.DialBootstrap(ctx)
-	if err != nil {
-		if !calledOff(ctx) {
-			c.metrics.nodeFailed(nodeID)
-		}
-		return nil, unknownNodeError{c.unknownNode(nodeID, err)}
+// unreachable counts a failed dial of a node, and returns err. If no current broker list has the node, it may have been
+// removed, so the dial counts only once the client sends a request.
+func (c *Cluster) unreachable(nodeID int32, err error) error {
+	c.wantRefresh() // The broker may be about to move.
+	count := func() { c.metrics.nodeFailed(nodeID) }
+	if c.nodes.Missed(nodeID) > 0 || c.refusedBy.Load() != nil {
+		return sparePortError{err, count}
 	}
-	return c.asGuess(conn.(bootstrapConn).sessionConn, nodeID), nil
+	count()
+	return err
+}
+
+func (c *Cluster) forNode(conn net.Conn, nodeID int32) *nodeConn {
+	return &nodeConn{sessionConn: c.forSession(conn), nodeID: nodeID, opened: time.Now()}
 }
 
 // asGuess is forNode for a connection that gets no request until its broker has confirmed that it is the node.
-func (c *Cluster) asGuess(conn *sessionConn, nodeID int32) *nodeConn {
+func (c *Cluster) asGuess(conn net.Conn, nodeID int32) *nodeConn {
 	n := c.forNode(conn, nodeID)
 	n.guessed = true
 	return n
+}
+
+// dialUnknown is DialNode for a node that the map lacks. refreshed is the error of the broker list.
+//
+// Some clients never return to the bootstrap port. So if tiergate cannot log in, it dials any broker, and the session
+// reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess loses the requests with acks=0
+// that the client has sent by then, so no other failure is a reason to guess.
+func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
+	lacksLogin := errors.As(refreshed, new(loginError))
+	if lacksLogin && c.mayGuess() {
+		conn, err := c.dialAny(ctx)
+		if err == nil {
+			return c.asGuess(conn, nodeID), nil
+		}
+		refreshed = err
+		lacksLogin = false
+	}
+
+	requested := func() {}
+	if refreshed != nil && !lacksLogin && !calledOff(ctx) {
+		requested = func() { c.metrics.nodeFailed(nodeID) }
+	}
+	return nil, sparePortError{c.unknownNode(nodeID, refreshed), requested}
+}
+
+// mayGuess reports whether its first call since a response last named brokers was guessAfter ago.
+func (c *Cluster) mayGuess() bool {
+	now := c.now()
+	c.lostSince.CompareAndSwap(nil, &now)
+	since := c.lostSince.Load()
+	return since != nil && now.Sub(*since) >= guessAfter
 }
 
 // dialUntilMoved dials a node, and gives up as soon as the node map has another address for it. The
@@ -205,7 +235,7 @@ func calledOff(ctx context.Context) bool { return errors.Is(ctx.Err(), context.C
 func (c *Cluster) movedTo(ctx context.Context, was codec.Node) (now codec.Node, moved bool) {
 	now, known := c.nodes.Get(was.NodeID)
 	if known && now.Address() == was.Address() && c.refusedBy.Load() == nil {
-		ctx, cancel := context.WithTimeout(ctx, recheckPatience)
+		ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 		defer cancel()
 		_ = c.brokerList(ctx, listRecheck) // what it found is in the map
 		now, known = c.nodes.Get(was.NodeID)

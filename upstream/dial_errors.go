@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
 )
 
@@ -32,13 +33,16 @@ type ownAddressError struct{}
 
 func (ownAddressError) Error() string { return "tiergate itself listens on this address" }
 
-// unknownNodeError is a dial of a node that the node map lacks.
-type unknownNodeError struct{ error }
+// sparePortError is a failed dial of a node that may not exist.
+type sparePortError struct {
+	error
+	requested func()
+}
 
-func (e unknownNodeError) Unwrap() error { return e.error }
+var _ dialed.SparePortError = sparePortError{}
 
-// SparePort tells package proxy that the client may only be a health check of a port without a broker.
-func (unknownNodeError) SparePort() {}
+func (e sparePortError) Unwrap() error { return e.error }
+func (e sparePortError) Requested()    { e.requested() }
 
 // DialError is in the tree of the error of a failed dial.
 type DialError interface {

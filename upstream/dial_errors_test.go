@@ -126,7 +126,7 @@ func failedDial(errs ...error) error {
 func TestLocalShortageIsNotRemembered(t *testing.T) {
 	f := func(result dialResult, err error) {
 		t.Helper()
-		memory := newFailures(newClock().now)
+		memory := newHealthTable(newClock().now)
 		for range 2 {
 			_, got, _ := memory.guard(t.Context(), "a:1", func() (net.Conn, error) { return nil, err })
 			if got != result {
@@ -193,29 +193,23 @@ func TestSilentBootstrapServerIsTriedLast(t *testing.T) {
 // So does an address of a name that has several.
 func TestPreference(t *testing.T) {
 	clock := newClock()
-	p := preference{now: clock.now}
+	table := newHealthTable(clock.now)
 	f := func(want string, winner int) {
 		t.Helper()
-		got := p.order([]string{"a", "b", "c"})
-		if fmt.Sprint(got) != want {
+		ordered := table.order([]route{{address: "a"}, {address: "b"}, {address: "c"}})
+		if got := ordered[0].address + ordered[1].address + ordered[2].address; got != want {
 			t.Errorf("order %v, want %s", got, want)
 		}
-		p.reached(got, winner)
+		table.tryLast(ordered[:winner]...)
+		table.responded(ordered[winner])
 	}
 
-	f("[a b c]", 2)
-	f("[c a b]", 0)
+	f("abc", 2)
+	f("cab", 0)
 	clock.pass(retryLast)
-	f("[a b c]", 1) // one dial begins with a again
-	f("[b c a]", 0)
+	f("abc", 1) // one dial begins with a again
+	f("bca", 0)
 	clock.pass(retryLast)
-	f("[a b c]", 0) // it responds
-	f("[a b c]", 0)
-	for i := range 10_000 {
-		p.reached([]string{strconv.Itoa(i), "x"}, 1)
-		clock.pass(retryLast)
-	}
-	if n := len(p.last); n > manyFailures {
-		t.Errorf("%d addresses remembered, want at most %d", n, manyFailures)
-	}
+	f("abc", 0) // it responds
+	f("abc", 0)
 }

@@ -82,7 +82,7 @@ func TestDialBootstrapWithoutBootstrapServers(t *testing.T) {
 		connect(t, conn, err)
 	}
 	eventually(t, "three connections", func() bool { return live.count() == 3 })
-	if first := c.firstBrokers()[0]; first != live.Addr().String() {
+	if first := c.firstBrokers()[0].address; first != live.Addr().String() {
 		t.Errorf("%s is dialed first, want the broker that stood in", first)
 	}
 	if n := gone.count(); n != 0 {
@@ -223,8 +223,12 @@ func TestDialNodeThatIsCalledOff(t *testing.T) {
 	}
 	late, cancel := context.WithTimeout(testContext(t), time.Millisecond)
 	defer cancel()
-	if _, err := c.DialNode(late, 4); !errors.Is(err, context.DeadlineExceeded) {
+	_, err := c.DialNode(late, 4)
+	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("dial ended with %v, want that its time was up", err)
+	}
+	if spare, ok := errors.AsType[sparePortError](err); ok {
+		spare.Requested()
 	}
 	wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", map[string]float64{"4": 1})
 }
@@ -281,27 +285,45 @@ func TestDialNodeWithoutACluster(t *testing.T) {
 	wantText(t, err, "node 7 is not known: no broker was seen yet: no broker list: "+down+": connect: connection refused")
 }
 
-// Without a broker list, a health check of a spare port must not raise the alert for an unreachable node.
-func TestUnknownNodeCountsOnlyIfNoBrokerIsReachable(t *testing.T) {
-	for server, want := range map[string]map[string]float64{
-		listen(t, "127.0.0.1:0").Addr().String(): {},
-		refusing(t):                              {"7": 1},
-	} {
-		registry, clock := prometheus.NewRegistry(), newClock()
-		c := newTestCluster(t, Options{BootstrapServers: []string{server}, Registerer: registry}, clock.now)
-		expired, cancel := context.WithTimeout(t.Context(), 0)
-		_, err := c.DialNode(expired, 7)
-		cancel()
-		if !errors.As(err, new(unknownNodeError)) {
-			t.Fatalf("got %v, want an unknown node", err)
-		}
-
-		clock.pass(guessAfter)
-		if conn, err := c.DialNode(testContext(t), 7); err == nil {
-			_ = conn.Close()
-		}
-		wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", want)
+// A health check of a spare port must not raise the alert for an unreachable node.
+func TestUnknownNodeCountsOnlyIfAClientWantsIt(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	c := newTestCluster(t, Options{BootstrapServers: []string{refusing(t)}, Registerer: registry}, newClock().now)
+	_, err := c.DialNode(testContext(t), 7)
+	spare, ok := errors.AsType[sparePortError](err)
+	if !ok {
+		t.Fatalf("got %v, want the error of a spare port", err)
 	}
+	wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", map[string]float64{})
+	spare.Requested()
+	wantCounted(t, registry, "tiergate_upstream_node_dial_failures_total", map[string]float64{"7": 1})
+}
+
+// A wrong guess would lose the client's first requests with acks=0.
+func TestNodeIsNotGuessedAfterAnOutage(t *testing.T) {
+	address, clock := refusing(t), newClock()
+	c := newTestCluster(t, Options{BootstrapServers: []string{address}}, clock.now)
+	for range 3 {
+		if _, err := c.DialNode(testContext(t), 0); err == nil {
+			t.Fatal("a connection without a broker")
+		}
+		clock.pass(guessAfter)
+	}
+
+	_, port, _ := splitAddress(address)
+	newKafka(t, kfake.NumBrokers(1), kfake.Ports(int(port)))
+	eventually(t, "a connection", func() bool {
+		clock.pass(firstPause)
+		conn, err := c.DialNode(testContext(t), 0)
+		if err != nil {
+			return false
+		}
+		defer conn.Close()
+		if conn.(*nodeConn).guessed {
+			t.Error("the broker was guessed, although the broker list can be read")
+		}
+		return true
+	})
 }
 
 func TestDialNodeAtAnObservedAddress(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -30,30 +29,17 @@ const (
 	maxAddresses = 16
 )
 
-// extraConnections is the budget of the whole process for connections that no client has opened itself: probes, and
-// second attempts inside a session. It keeps tiergate from adding much load to brokers that are in trouble.
-var extraConnections = rate.NewLimiter(50, 50)
-
-// parallelCost is what an attempt takes from that budget if an earlier one may still succeed. In a burst of clients,
-// attempts are slow because this machine is busy, and more of them would not help.
-const parallelCost = 10
+// parallelAttempts limits how often the whole process begins an attempt while an earlier one may still succeed. In a
+// burst of clients, attempts are slow because this machine is busy, and more of them would not help.
+var parallelAttempts = rate.NewLimiter(5, 5)
 
 // dialer opens connections to addresses, and remembers which ones fail. It knows nothing of
 // node ids. Safe for concurrent use.
 type dialer struct {
 	opts       *Options
-	now        func() time.Time
 	dials      *prometheus.CounterVec
-	failed     *failures
-	prefer     preference
-	selfDialed noted                     // addresses that Options.Own refused
-	reachedAt  atomic.Pointer[time.Time] // when a broker was last reached
-}
-
-// reached notes that a broker has sent bytes. A port that only accepts connections may be a forwarder.
-func (d *dialer) reached() {
-	now := d.now()
-	d.reachedAt.Store(&now)
+	health     *healthTable
+	selfDialed noted // addresses that Options.Own refused
 }
 
 // dial opens a connection to an address, counts it and remembers a failure.
@@ -61,24 +47,11 @@ func (d *dialer) dial(ctx context.Context, address string, target dialTarget) (n
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, fmt.Errorf("dial %w", err)
 	}
-	conn, result, err := d.failed.guard(ctx, address, func() (net.Conn, error) {
+	conn, result, err := d.health.guard(ctx, address, func() (net.Conn, error) {
 		return d.dialHost(ctx, address, d.opts.Own)
 	})
 	d.dials.WithLabelValues(string(target), string(result)).Inc()
 	return conn, err
-}
-
-// dialRoute opens a connection without resolving the address again.
-func (d *dialer) dialRoute(ctx context.Context, way route) (net.Conn, error) {
-	return d.dialResolved(ctx, way, d.opts.Own)
-}
-
-// dialExtra is dialRoute within the budget of extraConnections.
-func (d *dialer) dialExtra(ctx context.Context, way route) (net.Conn, error) {
-	if err := extraConnections.Wait(ctx); err != nil {
-		return nil, err
-	}
-	return d.dialRoute(ctx, way)
 }
 
 // dialHost resolves an address and tries the results.
@@ -87,28 +60,28 @@ func (d *dialer) dialHost(ctx context.Context, address string, own Own) (net.Con
 	if err != nil {
 		return nil, &dialError{address: address, tried: []attempt{{address, err}}}
 	}
-	addresses := make([]string, len(resolved))
+	ways := make([]route, len(resolved))
 	for i, at := range resolved {
-		addresses[i] = at.String()
+		ways[i] = route{address: address, at: at}
 	}
-	addresses = d.prefer.order(addresses)
-	conn, winner, errs := race(ctx, len(addresses), func(ctx context.Context, i int) (net.Conn, error) {
-		conn, err := d.dialResolved(ctx, route{address: address, at: netip.MustParseAddrPort(addresses[i])}, own)
+	ways = d.health.order(ways)
+	conn, winner, errs := race(ctx, len(ways), func(ctx context.Context, i int) (net.Conn, error) {
+		conn, err := d.dialResolved(ctx, ways[i], own)
 		if errors.As(err, new(ownAddressError)) && d.selfDialed.first(address) {
 			d.opts.Logger.Warn("a broker's address is one that tiergate itself listens on: "+
 				"it is not dialed, since that would lead back to tiergate without end; "+
-				"correct the brokers' advertised.listeners, or upstream.bootstrap_servers", "address", address, "resolved", addresses[i])
+				"correct the brokers' advertised.listeners, or upstream.bootstrap_servers", "address", address, "resolved", ways[i].at.String())
 		}
 		return conn, err
 	})
 	if conn != nil {
-		d.prefer.reached(addresses, winner)
+		d.health.tryLast(ways[:winner]...)
 		return conn, nil
 	}
 	failed := &dialError{address: address}
 	for i, err := range errs {
 		if err != nil { // nil: ctx ended before its turn
-			failed.tried = append(failed.tried, attempt{addresses[i], err})
+			failed.tried = append(failed.tried, attempt{ways[i].at.String(), err})
 		}
 	}
 	return nil, failed
@@ -213,7 +186,7 @@ func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.
 			}
 			errs[o.i] = o.err
 		case <-timer.C:
-			if began < n && !extraConnections.AllowN(time.Now(), parallelCost) {
+			if began < n && !parallelAttempts.Allow() {
 				timer.Reset(fallbackDelay)
 				continue
 			}

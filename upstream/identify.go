@@ -4,56 +4,23 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"strconv"
-	"strings"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
+	"tiergate/internal/dialed"
 )
 
 // verdict is a broker's own word on whether it is a certain node.
-type verdict int32
+type verdict int
 
 const (
 	undecided verdict = iota
 	isNode
 	isOtherNode
-	// notPermitted means that the principal may not ask.
-	notPermitted
 )
-
-// identity is a verdict from a connection of tiergate's own. It says nothing about sessions that began after asked.
-type identity struct {
-	verdict verdict
-	asked   time.Time
-}
-
-// askNodeID finds out whether a broker has a node id. A broker describes only its own configs, and refuses every
-// other id (ConfigHelper.describeConfigs). That needs DESCRIBE_CONFIGS on the cluster.
-func askNodeID(ctx context.Context, broker kmsg.Requestor, nodeID int32) verdict {
-	id := strconv.Itoa(int(nodeID))
-	resources, _ := describeConfigs(ctx, broker, kmsg.ConfigResourceTypeBroker, []string{id}, []string{"node.id"})
-	r, responded := resources[id]
-	unexpected := r.ErrorMessage != nil && strings.Contains(*r.ErrorMessage, "Unexpected broker id")
-
-	switch {
-	case !responded:
-		return undecided
-	case r.ErrorCode == 0:
-		return isNode
-	case r.ErrorCode == kerr.InvalidRequest.Code && unexpected:
-		return isOtherNode
-	case r.ErrorCode == kerr.ClusterAuthorizationFailed.Code:
-		return notPermitted
-	}
-	return undecided
-}
 
 // verdict judges the broker that gave the list, which was reached at address. A broker may be wrong about others,
 // but it knows its own address. If it lists nobody there, it is fenced or has several names. If it lists two nodes
@@ -82,37 +49,22 @@ func (c *Cluster) isForeign(list listedBrokers) bool {
 	return ours != nil && list.clusterID != "" && list.clusterID != *ours
 }
 
-// roundTrip sends a request frame on a session's broker connection, and returns the response frame.
-type roundTrip = func(context.Context, []byte) ([]byte, error)
+// commonMetadata is a version of Metadata that Kafka 1.0 to 4.4 have.
+const commonMetadata = 4
 
-// sessionBroker is a kmsg.Requestor on the connection of a session, and so with the login of its client.
+// sessionBroker is a kmsg.Requestor for Metadata on the connection of a session, and so with the login of its client.
+// A request for no topics needs no permission. It sends no ApiVersions request, because the broker would take the
+// name of the client's software from that.
 type sessionBroker struct {
-	send      roundTrip
+	send      dialed.RoundTrip
 	formatter *kmsg.RequestFormatter
-	versions  *kversion.Versions
-}
-
-// learnVersions must come first, because a broker closes the connection at a version that it lacks.
-func (b *sessionBroker) learnVersions(ctx context.Context) error {
-	resp, err := b.exchange(ctx, kmsg.NewPtrApiVersionsRequest())
-	if err != nil {
-		return err
-	}
-	b.versions = kversion.FromApiVersionsResponse(resp.(*kmsg.ApiVersionsResponse))
-	return nil
+	// version is the highest that the broker has offered to the client, or 0.
+	version int16
 }
 
 // Request implements kmsg.Requestor.
-func (b *sessionBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	highest, offered := b.versions.LookupMaxKeyVersion(req.Key())
-	if !offered {
-		return nil, fmt.Errorf("%s: %w", codec.KeyName(req.Key()), kerr.UnsupportedVersion)
-	}
-	req.SetVersion(min(highest, req.MaxVersion()))
-	return b.exchange(ctx, req)
-}
-
-func (b *sessionBroker) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (b sessionBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	req.SetVersion(min(cmp.Or(b.version, commonMetadata), req.MaxVersion()))
 	frame, err := b.send(ctx, b.formatter.AppendRequest(nil, req, 0))
 	if err != nil {
 		return nil, err

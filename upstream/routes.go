@@ -4,7 +4,6 @@
 package upstream
 
 import (
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,28 +11,13 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
-// maxRoutes bounds each table that has an entry for a broker's address.
-const maxRoutes = 1 << 14
-
-// route is the way by which a connection has reached a broker.
-type route struct {
-	// address is host:port, as configured or as the broker advertises it.
-	address string
-	// at is where that address led at the time of the dial.
-	at netip.AddrPort
-}
-
 // routes is what the sessions of one Kafka cluster share. Sessions outlive a Cluster that a reload replaces, so the
 // new Cluster inherits it.
 type routes struct {
 	// cluster is the one whose node map counts: the oldest of clusters.
 	cluster atomic.Pointer[Cluster]
-	// changes counts the changes of the node map.
+	// changes counts the changes of the node map, from 1.
 	changes atomic.Uint64
-	// clientsDenied is set once a broker has refused to tell a client its node id. No further client is used for
-	// that question, since brokers log each denial.
-	clientsDenied atomic.Bool
-	activities    *lru.Cache[netip.AddrPort, *activity]
 	// lastReached has the address at which each node was last dialed with success.
 	lastReached *lru.Cache[int32, string]
 
@@ -45,8 +29,8 @@ type routes struct {
 
 func newRoutes(c *Cluster) *routes {
 	r := &routes{}
-	r.activities, _ = lru.New[netip.AddrPort, *activity](maxRoutes) // It fails only for a size below 1.
-	r.lastReached, _ = lru.New[int32, string](maxRoutes)
+	r.changes.Store(1)
+	r.lastReached, _ = lru.New[int32, string](maxRoutes) // It fails only for a size below 1.
 	r.share(c)
 	return r
 }
@@ -68,13 +52,4 @@ func (r *routes) unshare(c *Cluster) {
 		r.cluster.Store(r.clusters[0])
 	}
 	r.changes.Add(1)
-}
-
-// activityAt returns what the sessions with one IP address and port have in common.
-func (r *routes) activityAt(at netip.AddrPort) *activity {
-	fresh := new(activity)
-	if known, found, _ := r.activities.PeekOrAdd(at, fresh); found {
-		return known
-	}
-	return fresh
 }

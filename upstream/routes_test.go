@@ -69,7 +69,7 @@ func TestBootstrapAvoidsBrokersThatDoNotRespond(t *testing.T) {
 		"closed to a session": func(t *testing.T, c *Cluster, bad, _ string) {
 			for {
 				if address, conn := dialedBootstrap(t, c); address == bad {
-					conn.ClosedAtOnce()
+					conn.ClosedAtOnce(errDown)
 					return
 				}
 			}
@@ -80,8 +80,8 @@ func TestBootstrapAvoidsBrokersThatDoNotRespond(t *testing.T) {
 			c := newTestCluster(t, Options{BootstrapServers: []string{bad, good}}, newClock().now)
 			learn(t, c, bad, good)
 			for range 4 {
-				if got := c.firstBrokers(); !slices.Equal(got, []string{good, bad}) {
-					t.Fatalf("the servers are tried in the order %q, want %q first", got, good)
+				if got := c.firstBrokers(); !slices.Equal(got, []route{{address: good}, {address: bad}}) {
+					t.Fatalf("the servers are tried in the order %v, want %q first", got, good)
 				}
 			}
 		})

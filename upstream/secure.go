@@ -49,68 +49,76 @@ var _ Conn = (*brokerConn)(nil)
 type brokerConn struct {
 	*net.TCPConn
 	serverName string
-	refused    func()
 	route
 }
 
 func (c *brokerConn) ServerName() string { return c.serverName }
-func (c *brokerConn) Refused() func()    { return c.refused }
+func (*brokerConn) Refused() func()      { return nil }
 
 // secure makes a dialed connection one that the service client can speak Kafka on. It
 // closes conn when it fails.
-func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
+func (d *dialer) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.opts.HandshakeTimeout)
 	defer cancel()
 	broker := conn.(*brokerConn)
-	conn = d.unconfirmed(broker)
+	mistake := fmt.Sprintf("it may require TLS (%s)", d.opts.Names.TLS)
+	if d.opts.TLS != nil {
+		mistake = "it may have no TLS on this port"
+	}
+	conn = d.unconfirmed(conn, broker.route, mistake)
 	if err := sendPreamble(ctx, conn, d.opts.Preamble); err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("%s: %w", address, err)
+		return nil, fmt.Errorf("%s: %w", broker.address, err)
 	}
 	if d.opts.TLS == nil {
 		return conn, nil
 	}
+
 	secured := tls.Client(conn, d.opts.TLS(broker.serverName))
-	// The successful dial has just cleared the failures of this address. So a TLS failure is recorded under a
-	// separate key, where it shows in error messages but blocks no dial.
-	note := address + " TLS"
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
 		if refused, ok := errors.AsType[brokerDialError](err); ok {
 			return nil, refused.Err
 		}
-		err = fmt.Errorf("%s: TLS handshake: %w", address, d.opts.Explain(err))
-		d.failed.remember(note, err)
+		err = fmt.Errorf("%s: TLS handshake: %w", broker.address, d.opts.Explain(err))
+		d.health.unanswered(broker.route, err)
 		return nil, err
 	}
-	d.failed.forget(note)
-	d.reached()
-	return secured, nil
+	// A forwarder that ends TLS finds out only now that its broker is down.
+	return d.unconfirmed(secured, broker.route, ""), nil
 }
 
-// unconfirmed makes a connection that is closed without a response count like one that was refused.
-func (d *dialer) unconfirmed(conn *brokerConn) net.Conn {
-	note := conn.address + " closed" // Like a TLS failure, it blocks no dial.
-	confirmed := func() {
-		d.failed.forget(note)
-		if d.opts.TLS == nil {
-			d.reached()
-		}
-	}
+// unconfirmed reports the frames on a connection, and makes a close without a response count like a refused dial.
+// mistake is the wrong setting that would cause such a close too, if there is one.
+func (d *dialer) unconfirmed(conn net.Conn, way route, mistake string) net.Conn {
 	refused := func(err error) error {
-		err = fmt.Errorf("%s: %w", conn.address, err)
-		switch {
-		case d.reachedAt.Load() != nil: // The settings have worked.
-		case d.opts.TLS == nil:
-			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, d.opts.Names.TLS)
-		default:
-			err = fmt.Errorf("%w; if the broker is running, it may have no TLS on this port", err)
+		err = fmt.Errorf("%s: %w", way.address, d.health.explainClose(way, err))
+		if mistake != "" && d.health.reachedAt.Load() == nil {
+			err = fmt.Errorf("%w; if the broker is running, %s", err, mistake)
 		}
-		d.failed.remember(note, err)
-		d.prefer.avoid(conn.route)
+		d.health.unanswered(way, err)
 		return brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: err}}
 	}
-	return &tcp.Unconfirmed{Conn: conn, Confirmed: confirmed, Refused: refused}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { d.health.responded(way) }, Refused: refused}
+}
+
+// explainClose adds what is known to the error of a connection that was closed without a response.
+func (t *healthTable) explainClose(way route, err error) error {
+	if !t.serving(way) {
+		return err
+	}
+	return fmt.Errorf("%w; the broker has just responded on other connections, so check its max.connections.per.ip", err)
+}
+
+// lacksCertificate reports whether a broker has ended TLS with an alert, and tiergate has no certificate. With client
+// identities it needs none, but its own client can then get no frame. So this alert is the only thing that stands
+// in for a response.
+func (c *Cluster) lacksCertificate(err error) bool {
+	if c.opts.TLS == nil || !isTLSAlert(err) {
+		return false
+	}
+	config := c.opts.TLS("")
+	return config.GetClientCertificate == nil && len(config.Certificates) == 0
 }
 
 // isTLSAlert reports whether the peer has ended TLS with an alert.

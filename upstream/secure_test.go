@@ -233,8 +233,7 @@ func TestServiceClientRefused(t *testing.T) {
 		},
 		{
 			"plaintext to a TLS port", tlsPort,
-			tlsPort + ": the connection was accepted and then closed without a response, as by a load balancer or port forward " +
-				"whose broker is down; if the broker is running, it may require TLS (upstream.tls)",
+			tlsPort + ": the connection was accepted and then closed without a response; if the broker is running, it may require TLS (upstream.tls)",
 			Security{},
 			"",
 		},

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -73,7 +74,7 @@ func (c *Cluster) anonymousOptions(servers ...string) []kgo.Opt {
 func (d *dialer) dialService(ctx context.Context, _, address string) (net.Conn, error) {
 	conn, err := d.dial(ctx, address, targetService)
 	if err == nil {
-		conn, err = d.secure(ctx, conn, address)
+		conn, err = d.secure(ctx, conn)
 	}
 	switch {
 	case err == nil:
@@ -131,7 +132,6 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 	switch {
 	case err == nil:
 		c.metrics.refreshes.WithLabelValues("ok").Inc()
-		c.dialer.reached()
 		// A recheck, or a list that a dial requests long before the next regular one, does not count against a
 		// broker that it lacks. Otherwise a broker that is down would be forgotten within seconds.
 		counts := 0
@@ -144,6 +144,9 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
 		}
 	case c.running.Err() == nil:
+		if c.lacksCertificate(err) {
+			c.health.reachedAt.Store(new(c.now()))
+		}
 		c.metrics.refreshes.WithLabelValues("failed").Inc()
 		if last := c.refusedBy.Swap(&err); last == nil {
 			c.opts.Logger.Warn("no broker list from the cluster; trying again until there is one", "error", err)
@@ -179,7 +182,11 @@ type listedBrokers struct {
 func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
 	resp, err := lookup.Metadata(ctx, from, []string{})
 	if err != nil {
-		return listedBrokers{}, fmt.Errorf("no broker list: %w", c.explain(err))
+		explained := fmt.Errorf("no broker list: %w", c.explain(err))
+		if isTLSAlert(explained) || !isUnreached(err) {
+			explained = loginError{explained}
+		}
+		return listedBrokers{}, explained
 	}
 	if len(resp.Brokers) == 0 {
 		return listedBrokers{}, errors.New("no broker list: the response to a Metadata request names no broker")
@@ -198,11 +205,22 @@ func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedB
 	return list, nil
 }
 
+// loginError is the failure of a request that has reached a broker, which wants a login that tiergate lacks.
+type loginError struct{ error }
+
+func (e loginError) Unwrap() error { return e.error }
+
+// isUnreached reports whether a request has failed because no broker could be dialed, or responded in time.
+func isUnreached(err error) bool {
+	timeout := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errSilent)
+	return timeout || errors.Is(err, context.Canceled) || errors.As(err, new(brokerDialError))
+}
+
 // explain replaces a failed dial or a timeout with the recent failures of all brokers. The service client reports
 // only the last broker that it tried, and after a timeout not even that one.
 func (c *Cluster) explain(err error) error {
 	dial := errors.As(err, new(brokerDialError))
-	if tried := c.dialer.failed.recent(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
+	if tried := c.health.recentFailures(reasonsShown); len(tried) > 0 && (dial || errors.Is(err, context.DeadlineExceeded)) {
 		return listed(tried)
 	}
 	return c.plain(err)

@@ -6,85 +6,68 @@ package upstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
-	"sync/atomic"
 	"time"
+
+	"tiergate/internal/dialed"
 )
 
-const (
-	// servingFor is how long a broker counts as serving after it has sent bytes to any session. Sessions report that
-	// once a second.
-	servingFor = 2 * time.Second
-	// maxAlternatives is how many other brokers are probed for a session whose broker is silent.
-	maxAlternatives = 3
+// maxAlternatives is how many other brokers are probed for a session whose broker is silent.
+const maxAlternatives = 3
+
+var (
+	_ dialed.Watched     = (*sessionConn)(nil)
+	_ dialed.Watched     = (*nodeConn)(nil)
+	_ dialed.Replaceable = bootstrapConn{}
 )
 
-// activity tells a busy broker from a frozen one.
-type activity struct {
-	// heard is when a session last got bytes from the broker.
-	heard atomic.Pointer[time.Time]
-	// waiting counts the sessions whose first response is overdue.
-	waiting atomic.Int32
-}
-
-func (a *activity) heardWithin(d time.Duration) bool {
-	heard := a.heard.Load()
-	return heard != nil && time.Since(*heard) < d
-}
-
-func (a *activity) serving() bool { return a.heardWithin(servingFor) }
-
-// sessionConn is a connection that was dialed for a session. Package proxy finds its methods at run time.
+// sessionConn is a connection that was dialed for a session.
 type sessionConn struct {
 	*brokerConn
-	routes   *routes
-	activity *activity
+	routes *routes
 }
 
 func (c *Cluster) forSession(conn net.Conn) *sessionConn {
-	broker := conn.(*brokerConn)
-	return &sessionConn{brokerConn: broker, routes: c.routes, activity: c.routes.activityAt(broker.at)}
+	return &sessionConn{brokerConn: conn.(*brokerConn), routes: c.routes}
 }
 
-// Heard notes that the broker has sent bytes. It never blocks.
-func (s *sessionConn) Heard() {
-	if !s.activity.heardWithin(recheckEvery) { // Thousands of sessions call at the same tick.
-		s.activity.heard.Store(new(time.Now()))
-		s.routes.cluster.Load().dialer.reached()
-	}
-}
+// Responded implements dialed.Watched.
+func (s *sessionConn) Responded() { s.routes.cluster.Load().health.responded(s.route) }
 
-// ClosedAtOnce notes that the connection has ended without a response. It never blocks. A client can cause that with
-// an invalid request, so it only changes the order of later dials, and refuses none.
-func (s *sessionConn) ClosedAtOnce() {
-	c := s.routes.cluster.Load()
-	c.dialer.prefer.avoid(s.route)
-	if s.refused != nil && !s.activity.serving() {
-		s.refused()
-		c.wantRefresh()
-	}
+// ClosedAtOnce implements dialed.Watched.
+func (s *sessionConn) ClosedAtOnce(err error) error {
+	health := s.routes.cluster.Load().health
+	err = health.explainClose(s.route, err)
+	health.unanswered(s.route, fmt.Errorf("%s: %w", s.address, err))
+	return err
 }
-
-// dialFunc opens a session's broker connection.
-type dialFunc = func(context.Context) (net.Conn, error)
 
 // bootstrapConn is a session's connection for which any broker will do.
 type bootstrapConn struct{ *sessionConn }
 
-// Redial opens another connection after ClosedAtOnce.
-func (b bootstrapConn) Redial(ctx context.Context) (net.Conn, error) {
-	if err := extraConnections.Wait(ctx); err != nil {
-		return nil, err
+// forBootstrap returns a connection that may be replaced, unless its route has failed lately. Such a route is dialed
+// only if there is no better one, so more dials would only add load to brokers that are in trouble.
+func (c *Cluster) forBootstrap(conn net.Conn) net.Conn {
+	s := c.forSession(conn)
+	if c.health.failure(s.route, retryLast) != nil {
+		return s
 	}
+	return bootstrapConn{s}
+}
+
+// Redial implements dialed.Replaceable.
+func (b bootstrapConn) Redial(ctx context.Context) (net.Conn, error) {
 	return b.routes.cluster.Load().DialBootstrap(ctx)
 }
 
-// AwaitFrozen blocks until the broker serves nobody while another broker responds, and returns the way to that
-// other broker. It returns nil when ctx ends. So a client waits for a busy broker, as it would without tiergate.
-func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialFunc {
-	b.activity.waiting.Add(1)
-	defer b.activity.waiting.Add(-1)
+// AwaitFrozen implements dialed.Replaceable. A broker is frozen if it serves nobody while another broker responds.
+// So a client waits for a busy broker, as it would without tiergate.
+func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialed.Func {
+	h := b.routes.cluster.Load().health.of(b.route)
+	h.waiting.Add(1)
+	defer h.waiting.Add(-1)
 
 	for pause := recheckEvery; ; pause = min(2*pause, time.Second) {
 		select {
@@ -92,22 +75,22 @@ func (b bootstrapConn) AwaitFrozen(ctx context.Context) dialFunc {
 			return nil
 		case <-time.After(pause):
 		}
-		if b.activity.serving() {
+		c := b.routes.cluster.Load()
+		if c.health.serving(b.route) {
 			continue
 		}
 
-		c := b.routes.cluster.Load()
 		other, found := c.respondingOtherThan(ctx, b.route)
-		if !found || extraConnections.Wait(ctx) != nil || b.activity.serving() {
+		if !found || c.health.serving(b.route) {
 			continue
 		}
-		c.dialer.prefer.avoid(b.route)
+		c.health.tryLast(b.route, route{address: b.address})
 		return func(ctx context.Context) (net.Conn, error) {
-			conn, err := c.dialer.dialRoute(ctx, other)
+			conn, err := c.dialer.dialResolved(ctx, other, c.opts.Own)
 			if err != nil {
 				return c.DialBootstrap(ctx)
 			}
-			return bootstrapConn{c.forSession(conn)}, nil
+			return c.forBootstrap(conn), nil
 		}
 	}
 }
@@ -122,7 +105,7 @@ func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route,
 	}
 
 	_, winner, _ := race(ctx, len(others), func(ctx context.Context, i int) (net.Conn, error) {
-		if !get(ctx, c.evidence.responding, others[i]) {
+		if !get(ctx, c.evidence.probes, others[i]) {
 			return nil, errNoResponse
 		}
 		return nil, nil // The probe has closed its connection.
@@ -136,13 +119,13 @@ func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route,
 // alternatives leaves out the brokers that let clients wait too, since a probe would only add to their load.
 func (c *Cluster) alternatives(ctx context.Context, silent route) []route {
 	var others []route
-	for _, address := range c.firstBrokers() {
-		for _, at := range get(ctx, c.evidence.names, nameQuery{address: address, ttl: minLookInterval}) {
-			seen := at == silent.at || slices.ContainsFunc(others, func(r route) bool { return r.at == at })
-			if seen || c.routes.activityAt(at).waiting.Load() > 0 {
+	for _, server := range c.firstBrokers() {
+		for _, at := range get(ctx, c.evidence.names, server.address) {
+			way := route{address: server.address, at: at}
+			if way == silent || slices.Contains(others, way) || c.health.of(way).waiting.Load() > 0 {
 				continue
 			}
-			others = append(others, route{address: address, at: at})
+			others = append(others, way)
 			if len(others) == maxAlternatives {
 				return others
 			}

@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -22,7 +23,9 @@ import (
 // DialTimeout and RequestTimeout, because callers may give up before those.
 const silentAfter = 2 * time.Second
 
-// silence remembers the brokers that let a request of tiergate's own time out.
+var errSilent = errors.New("the broker does not respond")
+
+// silence keeps tiergate's own clients away from brokers that have let one of their requests time out.
 //
 // kgo sends requests that any broker can serve to each broker in turn. So a broker that accepts connections but
 // never responds would cost a timeout again and again. Instead, dials and writes to such a broker fail at once, and
@@ -30,16 +33,17 @@ const silentAfter = 2 * time.Second
 type silence struct {
 	cluster *Cluster
 
-	mu sync.Mutex
-	// addresses holds the silent brokers. The value is true while a probe is in progress.
-	addresses map[string]bool
-	probes    sync.WaitGroup
+	// starting keeps a probe from starting while close waits.
+	starting sync.Mutex
+	probes   sync.WaitGroup
 }
 
-// patience is the wait after which a failure counts as silence.
-func (s *silence) patience() time.Duration {
+// threshold is the wait after which a failure counts as silence.
+func (s *silence) threshold() time.Duration {
 	return min(silentAfter, s.cluster.opts.RequestTimeout) * 9 / 10
 }
+
+func (s *silence) of(address string) *health { return s.cluster.health.of(route{address: address}) }
 
 // OnBrokerRead implements kgo.HookBrokerRead. A broker may delay the response to a Fetch.
 func (s *silence) OnBrokerRead(broker kgo.BrokerMetadata, key int16, bytes int, _, waited time.Duration, err error) {
@@ -50,29 +54,22 @@ func (s *silence) OnBrokerRead(broker kgo.BrokerMetadata, key int16, bytes int, 
 
 // failed takes a request or dial that has failed after some time.
 func (s *silence) failed(address string, waited time.Duration) {
-	if waited < s.patience() || !s.hasOther(address) {
+	if waited < s.threshold() || !s.hasOther(address) || s.cluster.running.Err() != nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, known := s.addresses[address]; known || s.cluster.running.Err() != nil {
-		return
+	h := s.of(address)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.silent {
+		h.silent = true
+		s.cluster.opts.Logger.Warn("a broker does not respond; tiergate sends its own requests to the others until it does", "address", address)
+		s.startProbe(h, address)
 	}
-	if len(s.addresses) >= manyFailures { // brokers of the past
-		clear(s.addresses)
-	}
-	s.cluster.opts.Logger.Warn("a broker does not respond; tiergate sends its own requests to the others until it does", "address", address)
-	s.startProbe(address)
 }
 
 // hasOther reports whether a broker at another address is not silent. The last one is always tried.
 func (s *silence) hasOther(address string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	responds := func(other string) bool {
-		_, silent := s.addresses[other]
-		return other != address && !silent
-	}
+	responds := func(other string) bool { return other != address && s.refusal(other) == nil }
 	if nodes := s.cluster.nodes.Snapshot(); len(nodes) > 0 {
 		return slices.ContainsFunc(nodes, func(n codec.Node) bool { return responds(n.Address()) })
 	}
@@ -81,31 +78,32 @@ func (s *silence) hasOther(address string) bool {
 
 // refusal returns an error if address is silent. It starts a probe unless one is in progress.
 func (s *silence) refusal(address string) error {
-	s.mu.Lock()
-	probing, silent := s.addresses[address]
-	if silent && !probing && s.cluster.running.Err() == nil {
-		s.startProbe(address)
-	}
-	s.mu.Unlock()
-	if !silent {
+	h := s.of(address)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.silent {
 		return nil
 	}
-	return fmt.Errorf("%s: the broker does not respond", address)
+	s.startProbe(h, address)
+	return fmt.Errorf("%s: %w", address, errSilent)
 }
 
-// startProbe needs s.mu.
-func (s *silence) startProbe(address string) {
-	s.addresses[address] = true
+// startProbe needs h.mu.
+func (s *silence) startProbe(h *health, address string) {
+	s.starting.Lock()
+	defer s.starting.Unlock()
+	if h.probing || s.cluster.running.Err() != nil {
+		return
+	}
+	h.probing = true
 	s.probes.Go(func() {
 		began := time.Now()
 		err := s.probe(address)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if err != nil && time.Since(began) >= s.patience() {
-			s.addresses[address] = false
-			return
-		}
-		delete(s.addresses, address) // a broker that fails at once delays nobody
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.probing = false
+		// A broker that fails at once delays nobody.
+		h.silent = err != nil && time.Since(began) >= s.threshold()
 		if err == nil {
 			s.cluster.opts.Logger.Info("the broker responds again", "address", address)
 		}
@@ -130,9 +128,8 @@ func (s *silence) probe(address string) error {
 
 // close waits for the probes. Cluster.running has ended, so that none starts after the lock.
 func (s *silence) close() {
-	s.mu.Lock()
-	clear(s.addresses)
-	s.mu.Unlock()
+	s.starting.Lock()
+	s.starting.Unlock() //nolint:staticcheck // SA2001: it waits for a probe that is being started
 	s.probes.Wait()
 }
 

@@ -44,7 +44,7 @@ func TestCheckExplainsReset(t *testing.T) {
 	}
 	var out bytes.Buffer
 	err = (&CheckCmd{Config: file}).Run(within(t), &Streams{Out: &out, Err: queued(t, io.Discard)})
-	want := "whose broker is down; if the broker is running, it may require TLS (upstream.tls)"
+	want := "without a response; if the broker is running, it may require TLS (upstream.tls)"
 	if err == nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v\n%s\nwant %s", err, out.String(), want)
 	}

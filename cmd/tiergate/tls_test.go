@@ -288,8 +288,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 	good, expired := issue(t, ca, loopback("kafka")), authority.Leaf{Name: "kafka", Hosts: []string{"127.0.0.1"}, NotBefore: past, NotAfter: past.AddDate(1, 0, 0)}
 	file := map[string][]byte{"ca.pem": ca.PEM()}
 	const block = "  tls: {ca_file: ca.pem}\n"
-	const closed = "BROKER: the connection was accepted and then closed without a response, " +
-		"as by a load balancer or port forward whose broker is down; if the broker is running, it may "
+	const closed = "BROKER: the connection was accepted and then closed without a response; if the broker is running, it may "
 	const plainFirst = closed + "require TLS (upstream.tls)"
 	for _, c := range []struct {
 		name     string
@@ -316,7 +315,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 		},
 		{
 			"TLS to a plaintext port", nil, block,
-			"the broker closed the connection during the handshake, as a load balancer or port forward does whose broker is down, or a broker that speaks no TLS on this port",
+			"the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port",
 		},
 		{"plaintext to a TLS port", &good, "", plainFirst},
 	} {

@@ -51,8 +51,8 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 	}{
 		{
 			"TLS to a plaintext port", "PLAINTEXT", tlsBlock,
-			service + `BROKER: the connection was accepted and then closed without a response, as by a load balancer or port forward whose broker is down; if the broker is running, it may have no TLS on this port"`,
-			dialing + `BROKER: TLS handshake: the broker closed the connection during the handshake, as a load balancer or port forward does whose broker is down, or a broker that speaks no TLS on this port" suppressed=0`,
+			service + `BROKER: the connection was accepted and then closed without a response; if the broker is running, it may have no TLS on this port"`,
+			dialing + `BROKER: TLS handshake: the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port" suppressed=0`,
 		},
 		{
 			"plaintext to a TLS port", saslTLS, "", service + `the broker speaks TLS on this port, and there is no upstream.tls"`,

@@ -13,9 +13,9 @@ import (
 )
 
 // ErrClosedAtOnce is how a forwarder refuses a connection. Docker's ports, load balancers and service meshes accept
-// first, and find out only then that the broker is down.
-var ErrClosedAtOnce = errors.New("the connection was accepted and then closed without a response, " +
-	"as by a load balancer or port forward whose broker is down")
+// first, and find out only then that the broker is down. A broker at a connection limit does the same, so the text
+// names no cause.
+var ErrClosedAtOnce = errors.New("the connection was accepted and then closed without a response")
 
 // ClosedByPeer reports whether a read or write failed because the peer has closed or reset the connection.
 func ClosedByPeer(err error) bool {
@@ -26,17 +26,21 @@ func ClosedByPeer(err error) bool {
 // reads and writes fail as a refused dial does. kgo then tries another broker, whereas io.EOF would make it give up.
 type Unconfirmed struct {
 	net.Conn
-	// Confirmed is called at the first byte. It may be nil.
+	// Confirmed is called whenever bytes of Kafka frames arrive. It may be nil.
 	Confirmed func()
 	// Refused gets an error that wraps ErrClosedAtOnce, and returns the error of the dial.
 	Refused func(error) error
 
-	confirmed atomic.Bool
+	begun, kafka atomic.Bool
 }
 
 func (c *Unconfirmed) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if n > 0 && !c.confirmed.Swap(true) && c.Confirmed != nil {
+	if n > 0 && !c.begun.Swap(true) {
+		// The first response is small, so its size field begins with 0. Neither TLS nor HTTP does.
+		c.kafka.Store(b[0] == 0)
+	}
+	if n > 0 && c.kafka.Load() && c.Confirmed != nil {
 		c.Confirmed()
 	}
 	return n, c.explain(err)
@@ -48,7 +52,7 @@ func (c *Unconfirmed) Write(b []byte) (int, error) {
 }
 
 func (c *Unconfirmed) explain(err error) error {
-	if c.confirmed.Load() || !ClosedByPeer(err) {
+	if c.begun.Load() || !ClosedByPeer(err) {
 		return err
 	}
 
