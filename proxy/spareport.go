@@ -5,9 +5,13 @@ package proxy
 
 import (
 	"errors"
+	"time"
 
 	"tiergate/internal/dialed"
 )
+
+// spareTimeout is how long a client at a spare port may take to send a request.
+const spareTimeout = 3 * time.Second
 
 // quietError is not logged.
 type quietError struct{ error }
@@ -30,8 +34,8 @@ func (s *session) dialFailed(err error) {
 	s.end(reasonDial, err)
 }
 
-// endIfClientKnown ends a session at a spare port once its client has sent bytes, or has closed. Otherwise the next
-// tick does.
+// endIfClientKnown ends a session at a spare port once its client has sent bytes, or has closed. Otherwise a tick
+// does, after spareTimeout.
 func (s *session) endIfClientKnown() {
 	if !s.client.CanRead() {
 		return

@@ -14,6 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// maxTries is how often a request is given to kgo.
+const maxTries = 3
+
 // Client is a kgo.Client that also finds the cluster after all brokers have got new addresses,
 // for example at another site. kgo tries every broker that it knows before it tries one
 // bootstrap server again, and a silent one takes DialTimeout. The methods are safe for
@@ -93,12 +96,16 @@ func (c *Client) isForeign(resp kmsg.Response) bool {
 	return ours != nil && theirs != nil && *ours != *theirs
 }
 
-// send sends a request again if its client was replaced meanwhile.
+// send sends a request again if its client was replaced meanwhile, or if kgo has given up on a cluster that works. kgo
+// does so if concurrent requests make it choose an unreachable broker twice in a row.
 func (c *Client) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	for {
+	for tries := 1; ; tries++ {
 		client := c.current.Load()
 		resp, err := client.Request(ctx, req)
-		if !errors.Is(err, kgo.ErrClientClosed) || c.current.Load() == client {
+		replaced := errors.Is(err, kgo.ErrClientClosed) && c.current.Load() != client
+		works := c.cluster.id.Load() != nil && c.cluster.refusedBy.Load() == nil
+		unlucky := works && tries < maxTries && errors.As(err, new(brokerDialError))
+		if !replaced && !unlucky {
 			return resp, err
 		}
 	}

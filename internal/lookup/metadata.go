@@ -5,6 +5,7 @@ package lookup
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,4 +48,25 @@ func Brokers(resp *kmsg.MetadataResponse) []codec.Node {
 		nodes = append(nodes, codec.Node{NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}
 	return nodes
+}
+
+// InCluster returns an error unless a broker belongs to the cluster with that id. An empty id matches every cluster.
+func InCluster(ctx context.Context, broker kmsg.Requestor, clusterID string) error {
+	if clusterID == "" {
+		return nil
+	}
+	resp, err := Metadata(ctx, broker, []string{})
+	if err != nil {
+		return err
+	}
+	return FromCluster(resp, clusterID)
+}
+
+// FromCluster is InCluster for a response.
+func FromCluster(resp *kmsg.MetadataResponse, clusterID string) error {
+	if resp.ClusterID == nil || *resp.ClusterID == clusterID {
+		return nil
+	}
+	return fmt.Errorf("an advertised address leads to the cluster %q, but the bootstrap server belongs to %q; "+
+		"if this machine reaches the brokers at other addresses, name those with --connect-to", *resp.ClusterID, clusterID)
 }

@@ -69,6 +69,8 @@ type survey struct {
 	cluster kmsg.Requestor
 	broker  func(id int32) kmsg.Requestor
 	nodes   map[int32]*node
+	// clusterID is that of the last Metadata response, if it had one.
+	clusterID string
 }
 
 func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts Options) *survey {
@@ -88,6 +90,7 @@ func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts O
 
 func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error) {
 	all, err := s.describe(ctx, topics)
+	s.verifyBrokers(ctx, all)
 	s.readOffsets(ctx, all)
 	open := slices.DeleteFunc(slices.Clone(all), func(p *Partition) bool { return !s.needsReading(p, nil) })
 	for n := 1; n < maxReadings && len(open) > 0 && sleep(ctx, s.opts.Pause); n++ {
@@ -156,6 +159,7 @@ func (s *survey) metadata(ctx context.Context, topics []string) (*kmsg.MetadataR
 	if err != nil {
 		return nil, err
 	}
+	s.clusterID = *cmp.Or(resp.ClusterID, new(""))
 	for _, b := range resp.Brokers {
 		if n := s.nodes[b.NodeID]; n == nil || errors.Is(n.err, errDown) {
 			s.nodes[b.NodeID] = &node{opts: &s.opts, to: s.broker(b.NodeID)}

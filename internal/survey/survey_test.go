@@ -140,7 +140,7 @@ func (c *cluster) broker(id int32) kmsg.Requestor {
 
 func (c *cluster) listOffset(id int32, req *kmsg.ListOffsetsRequest) kmsg.ListOffsetsResponseTopicPartition {
 	wanted := req.Topics[0].Partitions[0]
-	if id == c.offline {
+	if id == c.offline || req.ReplicaID == -1 && id != c.leader {
 		return kmsg.ListOffsetsResponseTopicPartition{ErrorCode: kerr.NotLeaderForPartition.Code, Offset: -1}
 	}
 	if wanted.CurrentLeaderEpoch != c.epoch {
@@ -312,7 +312,7 @@ func TestDeletionsNeedNoSecondReading(t *testing.T) {
 				l.DeleteRecords(int64(n) * 100)
 			}
 		}
-		const oneReading = 3 * 3 // timestamps, replicas
+		const oneReading = (1 + 3) * 3 // the check of the node id and three timestamps, for each replica
 		if got, want := c.states(t, t.Context()), "intact, intact, intact"; got != want || c.requests != oneReading {
 			t.Errorf("got %s after %d requests, want %s after %d", got, c.requests, want, oneReading)
 		}

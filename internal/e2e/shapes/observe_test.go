@@ -124,7 +124,7 @@ func (c *cell) wantDirect(want outcome) {
 func await[T comparable](c *cell, what string, want T, get func() T) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), deadline)
 	defer cancel()
-	tick := time.NewTicker(100 * time.Millisecond)
+	tick := time.NewTicker(300 * time.Millisecond)
 	defer tick.Stop()
 	for got := get(); got != want; got = get() {
 		select {

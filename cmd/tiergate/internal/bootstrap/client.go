@@ -52,8 +52,9 @@ type Client struct {
 	// Note says which keys of a properties file are ignored, or is empty.
 	Note string
 
-	// responded is set once any broker has sent a byte.
+	// responded is set once any broker has sent a frame.
 	responded atomic.Bool
+	brokers   brokers
 	refused   sync.Map // the last error of each address that could not be dialed
 	// onlyAsJava records that a broker's certificate has the host name in a form that Java accepts and a configuration
 	// does not.
@@ -73,6 +74,9 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 	c := &Client{flags: flags}
 	if c.servers, err = parse.Brokers(servers...); err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
+	}
+	if len(c.servers) > 1 {
+		c.brokers.silentFor = o.Timeout / 2
 	}
 	if c.connectTo, err = o.Forwards.mapping(); err != nil {
 		return nil, err
@@ -132,6 +136,9 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 
 // dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
 func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
+	if err := c.brokers.refusal(address); err != nil {
+		return nil, err
+	}
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
 	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
 		return nil, fmt.Errorf("%w; %s", err, c.connectToRemedy(address))
@@ -140,19 +147,23 @@ func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn
 		return nil, err
 	}
 
+	return c.unconfirmed(conn), nil
+}
+
+// unconfirmed makes a close without a response count like a refused dial.
+func (c *Client) unconfirmed(conn net.Conn) net.Conn {
 	refused := func(err error) error {
 		if !c.responded.Load() && c.login.TLS == nil { // For the opposite mistake, see wrongProtocol.
 			err = fmt.Errorf("%w; if the broker is running, it may require TLS (%s)", err, c.flags.Names().TLS)
 		}
 		return fmt.Errorf("%w; if this is a port of tiergate, its log has the cause", err)
 	}
-	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}, nil
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { c.responded.Store(true) }, Refused: refused}
 }
 
 // dialTLS checks the broker's name as Java does.
 func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
-	defer cancel()
+	deadline := time.Now().Add(dialTime)
 	conn, err := c.dialTCP(ctx, network, address)
 	if err != nil {
 		return nil, err
@@ -160,6 +171,9 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 
 	host, _, _ := net.SplitHostPort(address)
 	secured := tls.Client(conn, c.login.TLS.ConfigFor(host))
+	// kgo tries another broker after the timeout of a read, but not after that of a context.
+	_ = conn.SetDeadline(deadline) // If it fails, so does the handshake.
+	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
 		return nil, err
@@ -168,12 +182,15 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	if verifiesHost && secured.ConnectionState().PeerCertificates[0].VerifyHostname(host) != nil {
 		c.onlyAsJava.Store(true)
 	}
-	return secured, nil
+	// A forwarder that ends TLS finds out only now that its broker is down.
+	return c.unconfirmed(secured), nil
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
-	c.refused.Store(net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), err)
+	address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
+	c.refused.Store(address, err)
+	c.brokers.noteTimeout(address, err)
 }
 
 // Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so

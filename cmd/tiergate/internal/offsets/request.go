@@ -219,6 +219,10 @@ func mayHaveMoved(resp *kmsg.ListOffsetsResponse) bool {
 
 func (l *leaderVersions) request(ctx context.Context, client *bootstrap.Client, nodeID int32) {
 	versions, err := client.Versions(ctx, nodeID)
+	if err == nil {
+		// The node id needs no check, because only the leader of a partition returns its offsets.
+		err = client.VerifyCluster(ctx, nodeID)
+	}
 	if err != nil {
 		l.err = fmt.Errorf("%s: %w", l.address, err)
 		return
