@@ -9,7 +9,9 @@ export CGO_ENABLED ?= 0
 VERSION   ?= $(shell deploy/package/describe)
 # Releases are built with this Go, which the go command downloads. RELEASE_GO=local takes the installed one.
 RELEASE_GO ?= go1.27.3
-LDFLAGS   := -s -w -X main.version=$(VERSION)
+# An archive may have been unpacked inside another project's repository.
+COMMIT    := $(shell [ ! -e .git ] || git rev-parse HEAD 2>/dev/null)
+LDFLAGS   := -s -w -X main.version=$(VERSION) -X tiergate/internal/program.commit=$(COMMIT)
 FUZZTIME  ?= 30s
 # What the compiler optimises tiergate for; "go build" takes it by its name. Tests do without (-pgo=off),
 # or most packages would be compiled twice for them.
