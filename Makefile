@@ -47,8 +47,8 @@ demo: build ## the main job on a simulated cluster; needs Go only
 test: ## vet, the Go-only tests, and the main job on real brokers; needs a JDK 17+ and Maven
 	@.ci/steps vet $(if $(RACED_ELSEWHERE),unit-unraced,unit) real-main
 
-# Tests in internal/e2e start real brokers, but for its package releases. `make lint` runs internal/repocheck.
-UNIT = $(GO) list ./... | awk '!/\/internal\/(e2e|repocheck)/ || /\/e2e\/releases/'
+# Tests in internal/e2e start real brokers, but for its packages releases and shapes. `make lint` runs internal/repocheck.
+UNIT = $(GO) list ./... | awk '!/\/internal\/(e2e|repocheck)/ || /\/e2e\/(releases|shapes)/'
 
 unit: test-tools ## tests that need Go only
 	@$(GOTEST) $(AS_USER) -timeout 20m $$($(UNIT))
@@ -144,7 +144,7 @@ real-serial: build test-tools
 # The tests of every other package mostly wait for brokers. In reverse order the longest starts first.
 REAL_JOBS ?= 2
 real-paired: build test-tools
-	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $(REST) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/load|/matrix|/releases)?$$' | sort -r)
+	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $(REST) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e(/load|/matrix|/releases|/shapes)?$$' | sort -r)
 
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
 	@$(GOTEST) -timeout 40m ./internal/e2e/matrix

@@ -22,7 +22,7 @@ import (
 
 const (
 	// deadline is how long the test waits for what must happen, on a slow machine too.
-	deadline = 40 * time.Second
+	deadline = 2 * time.Minute
 	// giveUp is the timeout of a client that is expected to wait, or to try again.
 	giveUp = 2 * time.Second
 	// clients is how many clients connect to the port of node 1.
