@@ -298,6 +298,8 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_
 	fixture.Await(t, "a line about node 2", func() bool {
 		if conn, err := net.Dial("tcp", at(3)); err == nil { // otherwise it was reset at once
 			_ = conn.SetDeadline(time.Now().Add(time.Minute))
+			// Without a request, this would be a health check, which is not logged.
+			_, _ = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
 			if n, err := conn.Read(make([]byte, 1)); err == nil {
 				t.Fatalf("%d bytes from a removed broker", n)
 			}

@@ -230,6 +230,9 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 			got := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				l, code := c.find(t.Topic, p.Partition, p.CurrentLeaderEpoch)
+				if code == 0 && node != l.leader && request.(*kmsg.ListOffsetsRequest).ReplicaID == lookup.Consumer {
+					code = kerr.NotLeaderForPartition.Code
+				}
 				offset := l.offset(node, p.Timestamp)
 				got.Partitions = append(got.Partitions, kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition, ErrorCode: code, Offset: offset, LeaderEpoch: l.epochAt(offset)})
 			}
