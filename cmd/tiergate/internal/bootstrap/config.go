@@ -207,7 +207,7 @@ func (c *Cluster) withSpareNodes(first, admin int) []int32 {
 
 	var ids []int32
 	for id := least; id <= most; id++ {
-		ids = append(ids, int32(id)) //nolint:gosec // most is an int32
+		ids = append(ids, int32(id))
 	}
 	return ids
 }
