@@ -228,12 +228,15 @@ func (r *report) stopSteps() []step {
 	if len(short) > 0 {
 		steps = append(steps,
 			step{Do: doStop, Nodes: short, Text: fmt.Sprintf("Stop %s.", nodeNames(short))},
-			step{Do: doPrepare, Nodes: short, Flags: []string{"--restore"}, Text: "Run this command with --restore there, and do what it says."})
+			step{
+				Do: doPrepare, Nodes: short, Flags: []string{"--restore"},
+				Text: "Run this command with --restore there, but start nothing yet. This broker's turn comes first, even if it has fewer records.",
+			})
 	}
 	leading = slices.DeleteFunc(leading, func(node int32) bool { return slices.Contains(short, node) })
 	if nodes := sortedNodes(leading); len(nodes) > 0 {
 		steps = append(steps, step{Do: doStop, Nodes: nodes, Text: fmt.Sprintf("To keep the records, stop %s before producers write, "+
-			"so that this broker can start first. To give the records up instead, add --discard-local with the topics' names.", nodeNames(nodes))})
+			"so that this broker's turn comes first. To give the records up instead, add --discard-local with the topics' names.", nodeNames(nodes))})
 	}
 	return steps
 }
