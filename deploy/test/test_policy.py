@@ -89,12 +89,19 @@ class PolicyTest(ServerTest):
         spec = self.install({"kind": "bitnami", "cluster": "events"}, pod("bitnami"))
         self.assertEqual(names(spec["initContainers"]), ["prepare-config", "tiergate-prepare"])
         tiergate = spec["initContainers"][-1]
-        pods = [f"events-kafka-broker-{i}.events-kafka-broker-headless.kafka.svc.cluster.local:9094" for i in range(3)]
-        servers = f"--bootstrap-servers={','.join(pods)},events-kafka-broker-headless:9094"
+        brokers, controllers = (
+            "".join(f"{name}-{i}.{name}-headless.kafka.svc.cluster.local:9094," for i in range(3)) + f"{name}-headless:9094"
+            for name in ("events-kafka-broker", "events-kafka-controller")
+        )
+        servers = f"--bootstrap-servers={brokers},{controllers}"
         self.assertEqual(tiergate["args"], ["prepare", "--image=bitnami", *COMMON_ARGUMENTS, servers])
         self.assertEqual(tiergate["volumeMounts"], spec["containers"][0]["volumeMounts"])
         self.assertEqual(user(tiergate), (1001, 1001))
         self.assertEqual(tiergate["securityContext"]["seLinuxOptions"], {"level": "s0:c1,c2"})
+        controller = pod("bitnami")
+        controller["metadata"]["labels"]["app.kubernetes.io/component"] = "controller-eligible"
+        controller["spec"]["subdomain"] = "events-kafka-controller-headless"
+        self.assertEqual(self.created(controller)["spec"]["initContainers"][-1]["args"][-1], f"--bootstrap-servers={controllers},{brokers}")
         job = pod("bitnami")
         job["metadata"]["labels"]["app.kubernetes.io/component"] = "kafka-provisioning"
         self.assert_unchanged(job)

@@ -38,12 +38,17 @@ user: 1001
 selector:
   matchLabels: {app.kubernetes.io/instance: {{ quote . }}, app.kubernetes.io/part-of: kafka}
   matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [broker, controller-eligible]}]
-# The subdomain is the headless Service of the pod's StatefulSet. The brokers' certificate has only the names below
-# that Service, so the first three pods are named as they advertise themselves. Without TLS, the Service finds the others.
+# The subdomain is the headless Service of the pod's StatefulSet. The chart has one StatefulSet "broker" and one
+# "controller", and the pods of both can be brokers. The brokers' certificate has only the names below these Services,
+# so the first three pods of each are named as they advertise themselves. Without TLS, a Service finds the others.
 servers: >-
-  (["0", "1", "2"].map(index, object.metadata.name.find("^.*-") + index + "." + object.spec.subdomain
-  + ".{{ $.Release.Namespace }}.svc.cluster.local") + [string(object.spec.subdomain)])
+  [string(object.spec.subdomain), string(object.spec.subdomain).endsWith("-broker-headless")
+  ? string(object.spec.subdomain).replace("-broker-headless", "-controller-headless")
+  : string(object.spec.subdomain).replace("-controller-headless", "-broker-headless")]
+  .map(service, (["0", "1", "2"].map(index, service.find("^.*-") + index + "." + service
+  + ".{{ $.Release.Namespace }}.svc.cluster.local") + [service])
   .map(host, host + ":" + string(variables.broker.ports.filter(p, p.?name.orValue("") == "interbroker")[0].containerPort))
+  .join(","))
   .join(",")
 {{- end }}
 {{- else if eq $prepare.kind "file" }}
