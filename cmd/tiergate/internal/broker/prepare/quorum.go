@@ -6,7 +6,6 @@ package prepare
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -41,6 +40,9 @@ type join struct {
 	// isAutomatic means that Kafka replaces the old voter by itself.
 	isAutomatic            bool
 	dir, listener, address string
+	// others are the addresses of the other voters. needsLogin means that they have TLS or SASL.
+	others     []string
+	needsLogin bool
 }
 
 // checkControllers asks the controllers in every run, so that a refusal shows before a disk is lost.
@@ -79,11 +81,9 @@ func (s *site) checkFormatIsSafe(ctx context.Context) error {
 	if s.quorum == nil || s.quorum.Active {
 		return ctx.Err()
 	}
-	return errors.Join(
-		fmt.Errorf("DO NOT FORMAT %s: the controllers have no leader, and with a new directory id node %d cannot vote for one",
-			s.broker.MetadataDir(), s.broker.ID),
-		errors.New("If a disk is not mounted, mount it. If other controllers are stopped, start them. Then run this again"),
-		errors.New(`If half of the voters have lost their disks, see "A dynamic quorum" in docs/prepare.md`))
+	return fmt.Errorf("DO NOT FORMAT %s: the controllers have no leader, and with a new directory id node %d cannot vote for one\n"+
+		"If a disk is not mounted, mount it. If other controllers are stopped, start them. Then run this again\n"+
+		`If half of the voters have lost their disks, see "A dynamic quorum" in docs/prepare.md`, s.broker.MetadataDir(), s.broker.ID)
 }
 
 func (s *site) membership() membership {
@@ -111,7 +111,9 @@ func (s *site) joinTo(q *placement.Quorum) *join {
 	if isListed && old.DirectoryID == id {
 		return nil
 	}
+	client, err := b.ForControllers()
 	return &join{
+		others: otherVoters(q, b.ID), needsLogin: err != nil || client.Client.TLS != nil || client.Client.SASL != nil,
 		oldID: old.DirectoryID, mayKeepID: id == "", isAutomatic: b.WantsAutoJoin() && q.CanAutoJoin,
 		dir: b.MetadataDir(), listener: b.ControllerListener(), address: cmp.Or(b.AdvertisedController(), old.Address, b.BoundController()),
 	}
@@ -123,16 +125,19 @@ func (s *site) missingServers(q *placement.Quorum) []string {
 	if !s.broker.HasDynamicQuorum() || q.Responding > 0 || q.Refusal != nil {
 		return nil
 	}
-	listed := s.broker.Controllers()
-	var servers []string
-	for _, voter := range q.Voters {
-		if voter.ID == s.broker.ID || voter.Address == "" {
-			continue
-		}
-		if slices.ContainsFunc(listed, func(c brokerfile.Controller) bool { return c.Address == voter.Address }) {
-			return nil
-		}
-		servers = append(servers, voter.Address)
+	others := otherVoters(q, s.broker.ID)
+	if slices.ContainsFunc(s.broker.Controllers(), func(c brokerfile.Controller) bool { return slices.Contains(others, c.Address) }) {
+		return nil
 	}
-	return slices.Sorted(slices.Values(servers))
+	return others
+}
+
+func otherVoters(q *placement.Quorum, self int32) (addresses []string) {
+	for _, voter := range q.Voters {
+		if voter.ID != self && voter.Address != "" {
+			addresses = append(addresses, voter.Address)
+		}
+	}
+	slices.Sort(addresses)
+	return addresses
 }

@@ -13,7 +13,11 @@ import (
 	"tiergate/internal/program"
 )
 
-const quorumTool = "kafka-metadata-quorum.sh"
+const (
+	quorumTool = "kafka-metadata-quorum.sh"
+	// placeholderControllerLogin is placeholderLogin for the controllers' listener.
+	placeholderControllerLogin = "controller-client.properties"
+)
 
 func refusalText(refusal error) string {
 	return fmt.Sprintf("%v. Until that is fixed, --protect cannot hold back a new disk while no broker responds.", refusal)
@@ -25,6 +29,9 @@ func (r *report) membershipText() string {
 	// Elsewhere a note has said it, but a termination message has no notes.
 	if refusal := r.membership.refusal; refusal != nil && r.options.inPod() {
 		text = program.Printable(refusalText(refusal)) + "\n"
+	}
+	if len(r.membership.servers) > 0 {
+		text += "The broker's settings name no other controller that responds, so a new disk does not find the quorum.\n"
 	}
 	switch j := r.membership.join; {
 	case j == nil:
@@ -65,13 +72,12 @@ func (r *report) openSteps() []step {
 		return steps
 	}
 
-	const problem = "The broker's settings name no other controller that responds, so a new disk does not find the quorum. "
 	setting := "controller.quorum.bootstrap.servers=" + strings.Join(m.servers, ",")
 	if m.settingsFile == "" {
-		return append(steps, step{Do: doFix, Text: problem + "Set " + program.Printable(setting) + "."})
+		return append(steps, step{Do: doFix, Text: "Give the broker the setting " + program.Printable(setting) + "."})
 	}
 	return append(steps, step{
-		Do: doRun, Text: problem + "Name the other voters, here and wherever that file comes from:",
+		Do: doRun, Text: "Name the other voters in the broker's settings, here and wherever that file comes from:",
 		Command: shell.Line("printf", `\n%s\n`, setting) + " >> " + shell.Line(m.settingsFile),
 	})
 }
@@ -95,15 +101,20 @@ func (r *report) joinSteps() []step {
 	if r.membership.settingsFile == "" {
 		place = "in the broker's container"
 	}
-	if j.oldID == "" {
-		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. Run this %s:", node, place)
-		return []step{{Do: doAfter, Text: text, Command: r.addVoterCommand(j)}, check}
+	var login string
+	if j.needsLogin {
+		login = fmt.Sprintf("%s stands for a file with your TLS and SASL settings for the listener %s. ",
+			placeholderControllerLogin, program.Printable(j.listener))
 	}
-	text := fmt.Sprintf("When the broker runs, make node %d a voter again. Run both commands %s. If the second times out, repeat it:",
-		node, place)
+	if j.oldID == "" {
+		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. %sRun this %s:", node, login, place)
+		return []step{{Do: doAfter, Text: text, Command: j.addCommand(node)}, check}
+	}
+	text := fmt.Sprintf("When the broker runs, make node %d a voter again. %sRun both commands %s, and repeat one that times out:",
+		node, login, place)
 	return []step{
-		{Do: doAfter, Text: text, Command: j.unlessVoting(r.removeVoterCommand(j))},
-		{Do: doAfter, Text: text, Command: j.unlessVoting(r.addVoterCommand(j))},
+		{Do: doAfter, Text: text, Command: j.unlessVoting(j.removeCommand(node))},
+		{Do: doAfter, Text: text, Command: j.unlessVoting(j.addCommand(node))},
 		check,
 	}
 }
@@ -116,19 +127,27 @@ func (j *join) unlessVoting(line string) string {
 	return shell.Line("grep", "-q", "directory.id="+j.oldID, filepath.Join(j.dir, "meta.properties")) + " || " + line
 }
 
-func (r *report) removeVoterCommand(j *join) string {
-	return r.kafka.Command(quorumTool, "remove-controller",
-		fmt.Sprint("--controller-id=", r.result.Node), "--controller-directory-id="+j.oldID)
+// command calls the tool at the controllers. A broker of Kafka 4.1 passes a change of the voters on to the leader that
+// it knew last, which may be the wiped node, and the change fails with NOT_LEADER_OR_FOLLOWER.
+func (j *join) command(args ...string) string {
+	return shell.Line(append([]string{quorumTool, "--bootstrap-controller", strings.Join(j.others, ",")}, args...)...)
 }
 
-// addVoterCommand writes the tool's file, which must have both the node's settings and the login of a client. The
-// broker's own file has no such login, and lacks what variables and overrides set. Source: MetadataQuorumCommand.
-func (r *report) addVoterCommand(j *join) string {
-	line := shell.Line("printf", `%s\n`, fmt.Sprint("node.id=", r.result.Node), "process.roles=controller", "metadata.log.dir="+j.dir,
-		"controller.listener.names="+j.listener, "listeners="+j.listener+"://"+j.address)
-	if file := r.kafka.CommandConfig; file != "" {
-		line += " | " + shell.Line("cat", "-", file)
+func (j *join) removeCommand(node int32) string {
+	var login []string
+	if j.needsLogin {
+		login = []string{"--command-config", placeholderControllerLogin}
 	}
-	tool := shell.Kafka{Bootstrap: r.kafka.Bootstrap, CommandConfig: "/dev/stdin"}
-	return line + " | " + tool.Command(quorumTool, "add-controller")
+	return j.command(append(login, "remove-controller", fmt.Sprint("--controller-id=", node), "--controller-directory-id="+j.oldID)...)
+}
+
+// addCommand writes the tool's file, which must have both the node's settings and the login of a client. The broker's
+// own file has no such login, and lacks what variables and overrides set. Source: MetadataQuorumCommand.
+func (j *join) addCommand(node int32) string {
+	line := shell.Line("printf", `%s\n`, fmt.Sprint("node.id=", node), "process.roles=controller", "metadata.log.dir="+j.dir,
+		"controller.listener.names="+j.listener, "listeners="+j.listener+"://"+j.address)
+	if j.needsLogin {
+		line += " | " + shell.Line("cat", "-", placeholderControllerLogin)
+	}
+	return line + " | " + j.command("--command-config", "/dev/stdin", "add-controller")
 }

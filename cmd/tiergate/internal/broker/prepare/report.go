@@ -48,7 +48,8 @@ func (r *run) report() *report {
 	if r.broker.Client.TLS != nil || r.broker.Client.SASL != nil {
 		rep.kafka.CommandConfig = cmp.Or(r.options.CommandConfig, placeholderLogin)
 	}
-	if !r.dirs.Formatted() && !r.options.inPod() && !r.broker.StartScriptFormats() {
+	isFormatted := r.dirs.Formatted() && !r.lacksDirectoryID() // metadata.log.dir can be a disk of its own.
+	if !isFormatted && !r.options.inPod() && !r.broker.StartScriptFormats() {
 		rep.formatCommand = r.formatCommand()
 	}
 	rep.membership = r.membership()
