@@ -5,12 +5,9 @@ package protect
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -18,8 +15,8 @@ import (
 
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/cluster"
-	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -47,8 +44,7 @@ const (
 // lab is a set of real brokers that can return to a stopped state. Its methods fail the test on an error.
 type lab struct {
 	*cluster.Cluster
-	t      *testing.T
-	ctx    context.Context
+	stand.Base
 	layout layout
 	dir    string
 	// history has the records that each topic had before any fault.
@@ -59,13 +55,14 @@ type lab struct {
 
 // launch starts the nodes, writes the history, and leaves all nodes stopped. The cluster lasts as long as parent.
 func launch(parent, t *testing.T, version string, l layout) *lab {
-	c := &lab{t: t, ctx: parent.Context(), layout: l, dir: parent.TempDir()}
+	c := &lab{Base: stand.NewBase(parent), layout: l, dir: parent.TempDir()}
+	c.T = t
 	began := time.Now()
-	brokers, err := kafka.Launch(c.ctx, c.options(version))
-	c.must(err)
+	brokers, err := kafka.Launch(c.Ctx, c.options(version))
+	c.Must(err)
 	c.patience = max(30*time.Second, time.Since(began)*2/3)
 	c.Cluster, err = cluster.New(brokers)
-	c.must(err)
+	c.Must(err)
 	parent.Cleanup(c.Close)
 	defer c.killAll()
 
@@ -76,7 +73,7 @@ func launch(parent, t *testing.T, version string, l layout) *lab {
 }
 
 func (c *lab) options(version string) kafka.Options {
-	o := kafka.Options{Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, JVM: javaOptions}
+	o := kafka.Options{Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, JVM: stand.QuietJava()}
 	o.Properties = map[string]string{
 		"inter.broker.listener.name":                               interBroker,
 		"leader.imbalance.check.interval.seconds":                  "3",
@@ -114,31 +111,16 @@ func (c *lab) options(version string) kafka.Options {
 	return o
 }
 
-// javaOptions save CPU time. The launcher waits for a line of each of the two loggers.
-var javaOptions = []string{
-	"-Xms256m", "-XX:MetaspaceSize=128m", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
-	"-XX:-UsePerfData", "-XX:CompileThresholdScaling=5",
-	"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
-	"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.clients.NetworkClient=error",
-	"-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info",
-	"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.server.log.remote.metadata.storage=info",
-}
-
 func (c *lab) tlsProperties() map[string]string {
 	ca, err := authority.New("brokers")
-	c.must(err)
+	c.Must(err)
 	issued, err := ca.Issue(authority.Leaf{Name: "broker", Hosts: []string{"localhost"}})
-	c.must(err)
+	c.Must(err)
 
 	keystore, truststore := filepath.Join(c.dir, "broker.pem"), filepath.Join(c.dir, "ca.pem")
-	c.must(authority.Write(keystore, issued.Keystore()))
-	c.must(authority.Write(truststore, ca.PEM()))
+	c.Must(authority.Write(keystore, issued.Keystore()))
+	c.Must(authority.Write(truststore, ca.PEM()))
 	return security.TLSProperties(interBroker, keystore, truststore, security.ClientCertificatesRequired)
-}
-
-func (c *lab) must(err error) {
-	c.t.Helper()
-	testkit.Must(c.t, err)
 }
 
 // state is a copy of remote storage and of all log directories.
@@ -168,7 +150,7 @@ func (c *lab) saveFirstStates() {
 	c.save(shutDown)
 
 	for _, n := range c.Brokers() {
-		c.must(n.Wipe(c.ctx))
+		c.Must(n.Wipe(c.Ctx))
 	}
 	c.save(formatted)
 }
@@ -183,88 +165,63 @@ func (c *lab) shutDown() {
 		stopping.Wait()
 	case separate:
 		for _, id := range []int32{3, 2, 1, controller} {
-			c.must(c.Node(id).Stop(c.ctx))
+			c.Must(c.Node(id).Stop(c.Ctx))
 		}
 	case pair:
-		c.must(c.Node(1).Stop(c.ctx))
-		c.must(c.Node(2).Stop(c.ctx))
+		c.Must(c.Node(1).Stop(c.Ctx))
+		c.Must(c.Node(2).Stop(c.Ctx))
 	}
 }
 
 // terminate stops a node as Kubernetes does. A node that has lost the quorum cannot finish its shutdown.
 func (c *lab) terminate(n *kafka.Node) {
-	ctx, cancel := context.WithTimeout(c.ctx, gracePeriod)
+	ctx, cancel := context.WithTimeout(c.Ctx, gracePeriod)
 	defer cancel()
 	if n.Stop(ctx) != nil {
-		c.t.Logf("node %d was killed at the end of the grace period", n.NodeID())
+		c.T.Logf("node %d was killed at the end of the grace period", n.NodeID())
 	}
 }
 
 // saveFencedInTurn makes that state, unless an earlier scene has made it.
 func (c *lab) saveFencedInTurn() {
-	if _, err := os.Stat(filepath.Join(c.dir, string(fencedInTurn))); err == nil {
+	if _, err := os.Stat(string(c.snapshot(fencedInTurn))); err == nil {
 		return
 	}
 
 	c.resume()
 	for _, id := range []int32{3, 1} {
 		c.Node(id).Kill()
-		c.must(c.AwaitOutOfISR(c.ctx, id, replicated))
+		c.Must(c.AwaitOutOfISR(c.Ctx, id, replicated))
 	}
 	c.killAll()
 	c.save(fencedInTurn)
 }
 
-func (c *lab) directories() []string {
-	dirs := []string{c.RemoteDir()}
-	for _, n := range c.Nodes() {
-		dirs = append(dirs, n.DataDir())
-	}
-	return dirs
+func (c *lab) snapshot(s state) stand.Snapshot {
+	return stand.Snapshot(filepath.Join(c.dir, string(s)))
 }
 
-// saved returns the place of a directory's copy.
-func (c *lab) saved(s state, dir string) string {
-	return filepath.Join(c.dir, string(s), fmt.Sprint(slices.Index(c.directories(), dir)))
-}
-
-func (c *lab) save(s state) {
-	for _, dir := range c.directories() {
-		c.copyFiles(dir, c.saved(s, dir))
-	}
-}
+func (c *lab) save(s state) { c.Save(c.Kafka(), c.snapshot(s)) }
 
 // rewind kills all nodes, and puts a state back.
 func (c *lab) rewind(s state) {
-	c.killAll()
+	c.Rewind(c.Kafka(), c.snapshot(s))
 	for _, n := range c.Nodes() {
-		c.must(os.Truncate(n.LogPath(), 0))
-	}
-	for _, dir := range c.directories() {
-		c.must(os.RemoveAll(dir))
-		c.copyFiles(c.saved(s, dir), dir)
+		c.Must(os.Truncate(n.LogPath(), 0))
 	}
 }
 
 // resume returns to the running cluster before any fault.
 func (c *lab) resume() {
 	c.rewind(shutDown)
-	c.must(c.StartNodes(c.ctx))
+	c.Must(c.StartNodes(c.Ctx))
 	c.awaitInSync()
-}
-
-// copyFiles uses cp, because os.CopyFS would fill the holes of Kafka's index files.
-func (c *lab) copyFiles(from, to string) {
-	c.must(os.MkdirAll(to, 0o755))
-	if out, err := exec.Command("cp", "-a", from+"/.", to).CombinedOutput(); err != nil {
-		c.t.Fatalf("cp: %v: %s", err, out)
-	}
 }
 
 func (c *lab) replaceVolumes(ids ...int32) {
 	for _, id := range ids {
-		c.must(os.RemoveAll(c.Node(id).DataDir()))
-		c.must(os.Mkdir(c.Node(id).DataDir(), 0o755))
+		c.Must(os.RemoveAll(c.Node(id).DataDir()))
+		c.Must(os.Mkdir(c.Node(id).DataDir(), 0o755))
 	}
 }
 
@@ -272,9 +229,9 @@ func (c *lab) signal(signal syscall.Signal, nodes ...*kafka.Node) {
 	for _, n := range nodes {
 		pid := n.PID()
 		if pid == 0 {
-			c.t.Fatalf("node %d has ended:\n%s", n.NodeID(), n.LogTail())
+			c.T.Fatalf("node %d has ended:\n%s", n.NodeID(), n.LogTail())
 		}
-		c.must(syscall.Kill(pid, signal))
+		c.Must(syscall.Kill(pid, signal))
 	}
 }
 
@@ -286,9 +243,9 @@ func (c *lab) killAll() {
 
 // spawn starts a node without the wait of Node.Start, which would also request elections.
 func (c *lab) spawn(n *kafka.Node) {
-	ended, cancel := context.WithCancel(c.ctx)
+	ended, cancel := context.WithCancel(c.Ctx)
 	cancel()
 	if err := n.Start(ended); !n.Running() {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 }

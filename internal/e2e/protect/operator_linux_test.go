@@ -4,18 +4,13 @@
 package protect
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
-
-	"tiergate/internal/testkit/stand"
-	"tiergate/loadtest/kafka"
 )
 
 // maxRounds ends steps that go in circles.
@@ -35,12 +30,9 @@ done
 // annotations are those that the chart passes to the init container.
 var annotations = []string{"restore", "discard-local", "accept-loss", "checked", "elect"}
 
-func (c *lab) commandsDir() string { return filepath.Join(c.dir, "bin") }
-
 func (c *lab) installCommands() {
-	c.must(os.Mkdir(c.commandsDir(), 0o755))
-	c.must(stand.WriteKafkaScripts(c.Jars(), c.commandsDir()))
-	c.must(os.WriteFile(filepath.Join(c.commandsDir(), "kubectl"), []byte(kubectl), 0o755))
+	c.InstallCommands(c.Jars(), filepath.Join(c.dir, "bin"))
+	c.Must(os.WriteFile(filepath.Join(c.Commands, "kubectl"), []byte(kubectl), 0o755))
 }
 
 // annotationsOf returns the variables that have a pod's annotations.
@@ -75,7 +67,7 @@ func (r *run) operate(held []*pod) bool {
 
 		r.outcome.rounds++
 		if r.outcome.rounds > maxRounds {
-			r.t.Fatalf("%s is still held after %d rounds of steps", p.name(), maxRounds)
+			r.T.Fatalf("%s is still held after %d rounds of steps", p.name(), maxRounds)
 		}
 		return true
 	}
@@ -85,7 +77,7 @@ func (r *run) operate(held []*pod) bool {
 func (r *run) follow(text string, commands []string) {
 	switch deletion := printedDeletion.FindStringSubmatch(text); {
 	case strings.HasPrefix(text, "Stop node"):
-		r.t.Fatalf("a StatefulSet cannot do this step: %s", text)
+		r.T.Fatalf("a StatefulSet cannot do this step: %s", text)
 	case strings.HasPrefix(text, "Choose"):
 		commands = commands[:1]
 	case deletion != nil:
@@ -105,7 +97,7 @@ func (r *run) follow(text string, commands []string) {
 func (r *run) deletePod(p *pod) {
 	r.terminate(p.Node)
 	for _, key := range annotations {
-		r.must(os.RemoveAll(filepath.Join(r.podsDir, p.name()+"."+key)))
+		r.Must(os.RemoveAll(filepath.Join(r.podsDir, p.name()+"."+key)))
 	}
 	*p = pod{Node: p.Node}
 	r.enter(p, initializing, "is deleted and created again")
@@ -118,7 +110,7 @@ var printedRelease = regexp.MustCompile(`(?m)^To start the broker anyway.*\n    
 func (r *run) release(p *pod) {
 	found := printedRelease.FindStringSubmatch(p.hold.output)
 	if found == nil || p.released {
-		r.t.Fatalf("deadlock: no printed command ends the hold of %s", p.name())
+		r.T.Fatalf("deadlock: no printed command ends the hold of %s", p.name())
 	}
 	p.released = true
 	r.outcome.rounds++
@@ -126,17 +118,10 @@ func (r *run) release(p *pod) {
 }
 
 func (r *run) shell(line string) {
-	ctx, cancel := context.WithTimeout(r.ctx, kafka.WaitTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-c", line)
-	cmd.Dir = r.podsDir
-	cmd.Env = append(os.Environ(), "PATH="+r.commandsDir()+":"+os.Getenv("PATH"))
-	cmd.WaitDelay = time.Second
-
-	output, err := cmd.CombinedOutput()
-	r.logf("the operator ran: %s\n%s", line, output)
-	if err != nil {
-		r.t.Errorf("the printed command has failed: %v", err)
+	result := r.ShellIn(r.podsDir, line)
+	r.logf("the operator ran: %s\n%s%s", line, result.Stdout, result.Stderr)
+	if result.ExitCode != 0 {
+		r.T.Errorf("the printed command has failed with the exit code %d", result.ExitCode)
 	}
 	r.changed = time.Now()
 }

@@ -52,7 +52,7 @@ type writes struct {
 
 func (r *run) write(topics []topic) *writes {
 	client := r.producer()
-	ctx, cancel := context.WithCancel(r.ctx)
+	ctx, cancel := context.WithCancel(r.Ctx)
 	w := &writes{topics: topics, stop: sync.OnceFunc(func() {
 		cancel()
 		client.Close()
@@ -108,7 +108,7 @@ func (r *run) settle(pending func() []string) []string {
 
 // observe judges the topics when the preferred replicas lead again, so that the new volumes are read too.
 func (r *run) observe(first *writes) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.limit())
+	ctx, cancel := context.WithTimeout(r.Ctx, r.limit())
 	defer cancel()
 	known, err := r.Admin().ListTopics(ctx)
 	if err != nil || !known.Has(replicated) {
@@ -130,7 +130,7 @@ func (r *run) observe(first *writes) {
 
 	// A read from remote storage needs the metadata topic, whose last leader is the broker that stays down.
 	if r.scene.staysDown != 0 {
-		r.must(r.Node(r.scene.staysDown).Start(r.ctx))
+		r.Must(r.Node(r.scene.staysDown).Start(r.Ctx))
 	}
 	r.readTopics()
 }
@@ -138,7 +138,7 @@ func (r *run) observe(first *writes) {
 func (r *run) unavailable(first, final *writes) (defects []string) {
 	before, _ := first.result()
 	after, _ := final.result()
-	behind := r.notInSync(r.ctx)
+	behind := r.notInSync(r.Ctx)
 	for _, t := range r.judgedTopics() {
 		if slices.Contains(before, t.name) || slices.Contains(after, t.name) {
 			defects = append(defects, t.name+" takes no write")
@@ -151,7 +151,7 @@ func (r *run) unavailable(first, final *writes) (defects []string) {
 }
 
 func (r *run) readTopics() {
-	ctx, cancel := context.WithTimeout(r.ctx, r.limit())
+	ctx, cancel := context.WithTimeout(r.Ctx, r.limit())
 	defer cancel()
 	topics := r.topics()
 	delivered := make([][]cluster.Record, len(topics))
@@ -159,7 +159,7 @@ func (r *run) readTopics() {
 	for i, t := range topics {
 		// After a kill, Kafka can report the log start from before DeleteRecords, and refuse a read from there.
 		if kept := r.acknowledged[t.name]; len(kept) > 0 && kept[0].Offset > 0 {
-			r.must(r.DeleteRecords(r.ctx, t.name, kept[0].Offset))
+			r.Must(r.DeleteRecords(r.Ctx, t.name, kept[0].Offset))
 		}
 		reading.Go(func() {
 			var err error

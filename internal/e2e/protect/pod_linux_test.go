@@ -110,8 +110,8 @@ func (r *run) startTiergate(p *pod) {
 	cmd.Env = append(r.annotationsOf(p), "TIERGATE_POD="+p.name(), "TIERGATE_NAMESPACE=kafka")
 
 	started, err := cluster.StartCommand(cmd, r.podsDir)
-	r.must(err)
-	r.t.Cleanup(started.Kill)
+	r.Must(err)
+	r.T.Cleanup(started.Kill)
 	p.tiergate = started
 	p.began = time.Now()
 }
@@ -132,11 +132,11 @@ func (c *lab) servers() string {
 }
 
 func (r *run) finishTiergate(p *pod) {
-	code, err := p.tiergate.Wait(r.ctx)
-	r.must(err)
+	code, err := p.tiergate.Wait(r.Ctx)
+	r.Must(err)
 	output := p.tiergate.Output()
 	message, err := os.ReadFile(r.terminationLog(p))
-	r.must(err)
+	r.Must(err)
 	p.tiergate = nil
 	p.ended = time.Now()
 
@@ -151,13 +151,13 @@ func (r *run) finishTiergate(p *pod) {
 		r.outcome.holds++
 		p.hold = hold{began: p.began, output: output}
 	default:
-		r.t.Fatalf("%s has the exit code %d, and the message:\n%s", p.name(), code, message)
+		r.T.Fatalf("%s has the exit code %d, and the message:\n%s", p.name(), code, message)
 	}
 }
 
 func (r *run) startBroker(p *pod) {
 	if _, err := os.Stat(filepath.Join(p.DataDir(), "meta.properties")); err != nil {
-		r.copyFiles(r.saved(formatted, p.DataDir()), p.DataDir())
+		r.CopyFiles(r.snapshot(formatted).DataDir(p.NodeID()), p.DataDir())
 	}
 	p.startsBefore = r.startsOf(p)
 	r.spawn(p.Node)
@@ -169,6 +169,6 @@ func (r *run) startBroker(p *pod) {
 
 func (r *run) startsOf(p *pod) int {
 	log, err := os.ReadFile(p.LogPath())
-	r.must(err)
+	r.Must(err)
 	return strings.Count(string(log), "Kafka Server started")
 }

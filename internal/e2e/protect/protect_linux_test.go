@@ -19,7 +19,6 @@ import (
 )
 
 var (
-	all    = flag.Bool("all", false, "run all scenes on three versions, and the table")
 	timed  = flag.Bool("timed", false, "limit the delay of brokers with intact volumes; needs an idle machine")
 	wait   = flag.Duration("wait", 0, "tiergate's --wait, if it is not to be the default")
 	passed = flag.String("passed", "", "a file that gets the results of the passed cases; a later run skips those")
@@ -52,7 +51,7 @@ func playAll(t *testing.T, version string, scenes []scene) {
 func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
 	var c *lab
 	for _, sc := range scenes {
-		if sc.layout != l || !*all && !sc.always {
+		if sc.layout != l || !stand.All() && !sc.always {
 			continue
 		}
 		parent.Run(sc.name, func(t *testing.T) {
@@ -60,7 +59,7 @@ func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
 			if c == nil {
 				c = launch(parent, t, version, l)
 			}
-			c.t = t
+			c.T = t
 			c.judge(sc)
 		})
 	}
@@ -79,17 +78,17 @@ func (c *lab) judge(sc scene) {
 		}
 	}
 	for _, objection := range sc.objections(got, alone) {
-		c.t.Error(objection)
+		c.T.Error(objection)
 	}
 	if *timed && len(sc.newVolumes) == 0 && got.delay > maxDelay {
-		c.t.Errorf("a broker with an intact volume was delayed by %s", got.delay)
+		c.T.Errorf("a broker with an intact volume was delayed by %s", got.delay)
 	}
 
-	if *passed != "" && !c.t.Failed() {
+	if *passed != "" && !c.T.Failed() {
 		file, err := os.OpenFile(*passed, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-		c.must(err)
-		fmt.Fprintf(file, "%s: %s\n", c.t.Name(), result)
-		c.must(file.Close())
+		c.Must(err)
+		fmt.Fprintf(file, "%s: %s\n", c.T.Name(), result)
+		c.Must(file.Close())
 	}
 }
 

@@ -50,7 +50,7 @@ type run struct {
 
 func (c *lab) play(sc scene, m mode) outcome {
 	defer c.killAll()
-	r := &run{lab: c, scene: sc, mode: m, podsDir: c.t.TempDir(), acknowledged: maps.Clone(c.history)}
+	r := &run{lab: c, scene: sc, mode: m, podsDir: c.T.TempDir(), acknowledged: maps.Clone(c.history)}
 	sc.fault(r)
 	c.replaceVolumes(sc.newVolumes...)
 
@@ -68,8 +68,8 @@ func (r *run) topics() []topic {
 }
 
 func (r *run) logf(format string, args ...any) {
-	r.t.Helper()
-	r.t.Logf("%3.0f s: %s", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
+	r.T.Helper()
+	r.T.Logf("%3.0f s: %s", time.Since(r.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // limit is how long the cluster may make no progress. If it must recover in full, only a failing test waits that long.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -73,7 +74,7 @@ var scenes = []scene{
 func TestScenes(t *testing.T) {
 	t.Parallel()
 	versions := []string{kafka.Kafka41}
-	if *all {
+	if stand.All() {
 		versions = append(versions, kafka.Kafka39, kafka.Kafka44)
 	}
 	for _, version := range versions {
@@ -95,7 +96,7 @@ func crash(ids ...int32) func(*run) {
 func cleanStop(r *run) {
 	r.rewind(shutDown)
 	if r.layout == separate {
-		r.must(r.Node(controller).Start(r.ctx))
+		r.Must(r.Node(controller).Start(r.Ctx))
 	}
 }
 
@@ -111,7 +112,7 @@ func powerLoss(r *run) {
 func fenceInTurn(r *run) {
 	r.saveFencedInTurn()
 	r.rewind(fencedInTurn)
-	r.must(r.Node(controller).Start(r.ctx))
+	r.Must(r.Node(controller).Start(r.Ctx))
 }
 
 // fenceWithoutLastReplicas deletes the topics of which node 1 had the last replica.
@@ -122,7 +123,7 @@ func fenceWithoutLastReplicas(r *run) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 5
 	req.TopicNames = r.deleted
-	r.must(cluster.Poll(r.ctx, "the deletion", func(ctx context.Context) error {
+	r.Must(cluster.Poll(r.Ctx, "the deletion", func(ctx context.Context) error {
 		resp, err := req.RequestWith(ctx, cluster.Address(r.Node(controller).ControllerAddress()))
 		if err != nil {
 			return err
@@ -135,18 +136,18 @@ func fenceWithoutLastReplicas(r *run) {
 // deleted the remote segments.
 func deleteRecordsAndCrash(r *run) {
 	const interval = "remote.log.manager.task.interval.ms"
-	r.must(r.Node(1).SetProperty(interval, "3600000"))
+	r.Must(r.Node(1).SetProperty(interval, "3600000"))
 	r.resume()
 	for name, logStart := range map[string]int64{single: remoteEnd + 1, otherSingle: remoteEnd - 2} {
-		r.must(r.DeleteRecords(r.ctx, name, logStart))
+		r.Must(r.DeleteRecords(r.Ctx, name, logStart))
 		r.acknowledged[name] = r.acknowledged[name][logStart:]
 	}
 	r.Node(1).Kill()
-	r.must(r.Node(1).SetProperty(interval, "2000"))
-	r.must(r.AwaitOutOfISR(r.ctx, 1, replicated))
+	r.Must(r.Node(1).SetProperty(interval, "2000"))
+	r.Must(r.AwaitOutOfISR(r.Ctx, 1, replicated))
 
 	if first, _ := filepath.Glob(r.RemoteDir() + "/*/" + single + "-0-*/00000000000000000000-*.log"); len(first) == 0 {
-		r.t.Fatal("the broker has already deleted the first remote segment")
+		r.T.Fatal("the broker has already deleted the first remote segment")
 	}
 }
 
@@ -158,7 +159,7 @@ func restoreAndCrash(r *run) {
 	r.bringUp()
 	r.awaitInSync()
 	if r.mode == protected && r.outcome.rounds == 0 {
-		r.t.Fatal("the pod has started without an annotation")
+		r.T.Fatal("the pod has started without an annotation")
 	}
 	for _, name := range []string{single, otherSingle} {
 		r.acknowledged[name] = r.acknowledged[name][:remoteEnd]
@@ -166,11 +167,11 @@ func restoreAndCrash(r *run) {
 
 	client := r.producer(kgo.RequiredAcks(kgo.LeaderAck()))
 	defer client.Close()
-	r.must(r.fill(client, replicated, 1))
+	r.Must(r.fill(client, replicated, 1))
 	// The follower's pending Fetch can still get the first of these batches.
 	r.signal(syscall.SIGSTOP, r.Node(2))
-	r.must(r.fill(client, replicated, 3))
+	r.Must(r.fill(client, replicated, 3))
 	r.Node(1).Kill()
 	r.signal(syscall.SIGCONT, r.Node(2))
-	r.must(r.AwaitOutOfISR(r.ctx, 1, replicated))
+	r.Must(r.AwaitOutOfISR(r.Ctx, 1, replicated))
 }

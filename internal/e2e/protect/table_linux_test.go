@@ -9,13 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 func TestTable(t *testing.T) {
-	if !*all {
-		t.Skip("the table takes hours; `make protect` runs it")
-	}
+	stand.NeedAll(t)
 	t.Parallel()
 	playAll(t, kafka.Kafka41, pairsFirst(rows()))
 }

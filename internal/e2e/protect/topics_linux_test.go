@@ -87,10 +87,10 @@ func (c *lab) eachTopic(f func(topic) error) error {
 func (c *lab) writeHistory() {
 	client := c.producer()
 	defer client.Close()
-	c.must(c.eachTopic(func(t topic) error {
+	c.Must(c.eachTopic(func(t topic) error {
 		configs := map[string]string{"remote.storage.enable": "true", "segment.bytes": "1048576", "retention.ms": "-1"}
 		maps.Copy(configs, t.configs)
-		if err := c.CreateAssigned(c.ctx, t.name, 1, t.replicas, configs); err != nil {
+		if err := c.CreateAssigned(c.Ctx, t.name, 1, t.replicas, configs); err != nil {
 			return err
 		}
 		return c.fill(client, t.name, t.records)
@@ -109,13 +109,13 @@ func (c *lab) writeHistory() {
 func (c *lab) producer(options ...kgo.Opt) *kgo.Client {
 	backoff := kgo.RetryBackoffFn(func(int) time.Duration { return tick })
 	client, err := c.Client(append(options, backoff, kgo.MetadataMinAge(2*tick), kgo.DisableIdempotentWrite())...)
-	c.must(err)
+	c.Must(err)
 	return client
 }
 
 // fill writes large records, each in a batch of its own.
 func (c *lab) fill(client *kgo.Client, name string, records int) error {
-	ctx, cancel := context.WithTimeout(c.ctx, kafka.WaitTimeout)
+	ctx, cancel := context.WithTimeout(c.Ctx, kafka.WaitTimeout)
 	defer cancel()
 	for i := range records {
 		record := &kgo.Record{Topic: name, Key: fmt.Append(nil, name, i), Value: make([]byte, recordBytes)}
@@ -127,13 +127,13 @@ func (c *lab) fill(client *kgo.Client, name string, records int) error {
 }
 
 func (c *lab) read(name string) []cluster.Record {
-	records, err := c.Read(c.ctx, name, 0, cluster.ReadUncommitted)
-	c.must(err)
+	records, err := c.Read(c.Ctx, name, 0, cluster.ReadUncommitted)
+	c.Must(err)
 	return records
 }
 
 func (c *lab) awaitUpload(name string) {
-	c.must(cluster.Poll(c.ctx, "the upload of "+name, func(ctx context.Context) error {
+	c.Must(cluster.Poll(c.Ctx, "the upload of "+name, func(ctx context.Context) error {
 		found, err := c.ListOffsets(ctx, []string{name}, []int32{0}, codec.LatestTieredTimestamp)
 		if last := found[name][0].Offset; err == nil && last < remoteEnd-1 {
 			return fmt.Errorf("it has reached offset %d", last)
@@ -143,7 +143,7 @@ func (c *lab) awaitUpload(name string) {
 }
 
 func (c *lab) awaitInSync() {
-	c.must(cluster.Poll(c.ctx, "all replicas in sync", func(ctx context.Context) error {
+	c.Must(cluster.Poll(c.Ctx, "all replicas in sync", func(ctx context.Context) error {
 		if behind := c.notInSync(ctx); len(behind) > 0 {
 			<-time.After(tick)
 			return fmt.Errorf("these are not: %v", behind)
