@@ -10,6 +10,8 @@
 // deliver the records and take the writes that it does in the control, which is the same run without tiergate.
 // A scene that must lose nothing needs no control.
 //
+// TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
+//
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
 // volumes and start, and its first rows cover all pairs of their values. By default only two scenes run.
 // `make protect` runs everything, and `make protect-delay` times the rows with intact volumes.
