@@ -8,6 +8,7 @@ package reactor
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	gneterrors "github.com/panjf2000/gnet/v2/pkg/errors"
@@ -19,6 +20,8 @@ import (
 // gnetPoller is gnet's poller, over epoll or kqueue.
 type gnetPoller struct {
 	gnet *netpoll.Poller
+	// fd is the descriptor of gnet's epoll or kqueue, or -1 if it is unknown.
+	fd int
 	// wakeRead and wakeSend are the ends of a pipe. Again writes to it, which causes another round after the events of
 	// the current one. A task that posts itself would starve the sockets, because netpoll runs tasks until none is
 	// left.
@@ -70,12 +73,22 @@ func OpenGnet(o PollerOptions) (Poller, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &gnetPoller{gnet: gnet, wakeRead: -1, wakeSend: -1, runtimePoller: -1}
+	p := &gnetPoller{gnet: gnet, fd: descriptorOf(gnet), wakeRead: -1, wakeSend: -1, runtimePoller: -1}
 	if err := p.open(o); err != nil {
 		p.Close()
 		return nil, err
 	}
 	return p, nil
+}
+
+// descriptorOf reads the private field fd of the struct that poller points to. It returns -1 if a new version of gnet
+// has no such field. Loops then need more CPU time, and TestPausedSocketHasNoEvent fails.
+func descriptorOf(poller any) int {
+	field := reflect.ValueOf(poller).Elem().FieldByName("fd")
+	if !field.CanInt() {
+		return -1
+	}
+	return int(field.Int())
 }
 
 // open opens and registers the poller's own descriptors.

@@ -5,7 +5,6 @@ package reactor
 
 import (
 	"os"
-	"reflect"
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
@@ -28,6 +27,11 @@ func (p *gnetPoller) Remove(fd int) error {
 // It calls epoll_ctl itself, because gnet always asks for reading or writing. A paused socket would have to be
 // registered for writing, and since it has room, every pause would cause a useless event.
 func (p *gnetPoller) Modify(fd int, _, to Interest) error {
+	p.controls++
+	if p.fd < 0 {
+		return p.modifyWithGnet(fd, to)
+	}
+
 	event := unix.EpollEvent{Fd: int32(fd), Events: unix.EPOLLET | unix.EPOLLRDHUP}
 	if to&InterestRead != 0 {
 		event.Events |= netpoll.ReadEvents
@@ -35,15 +39,17 @@ func (p *gnetPoller) Modify(fd int, _, to Interest) error {
 	if to&InterestWrite != 0 {
 		event.Events |= netpoll.WriteEvents
 	}
-
-	p.controls++
-	return os.NewSyscallError("epoll_ctl mod", unix.EpollCtl(p.epoll(), unix.EPOLL_CTL_MOD, fd, &event))
+	return os.NewSyscallError("epoll_ctl mod", unix.EpollCtl(p.fd, unix.EPOLL_CTL_MOD, fd, &event))
 }
 
-// epoll returns the descriptor of gnet's epoll instance, which gnet does not export. If a new version of gnet renames
-// the field, TestPausedSocketHasNoEvent fails.
-func (p *gnetPoller) epoll() int {
-	return int(reflect.ValueOf(p.gnet).Elem().FieldByName("fd").Int())
+// modifyWithGnet is Modify for a version of gnet whose descriptor is unknown. A paused socket still reports new bytes,
+// which costs useless events.
+func (p *gnetPoller) modifyWithGnet(fd int, to Interest) error {
+	socket := &netpoll.PollAttachment{FD: fd}
+	if to&InterestWrite != 0 {
+		return p.gnet.ModReadWrite(socket, true)
+	}
+	return p.gnet.ModRead(socket, true)
 }
 
 // edgesOf reads an epoll event.

@@ -71,37 +71,91 @@ func TestPollerWithoutDescriptors(t *testing.T) {
 	}
 }
 
-// Neither the pause itself nor new bytes cause an event. The bytes are reported as soon as the pause ends.
-func TestPausedSocketHasNoEvent(t *testing.T) {
-	p, err := OpenGnet(PollerOptions{NoYield: true})
+// polledSocket is a socket that is registered with a poller which does not run.
+type polledSocket struct {
+	t               *testing.T
+	poller          *gnetPoller
+	epoll, fd, peer int
+}
+
+func newPolledSocket(t *testing.T) *polledSocket {
+	t.Helper()
+	opened, err := OpenGnet(PollerOptions{NoYield: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer p.Close()
+	t.Cleanup(opened.Close)
+	poller := opened.(*gnetPoller)
+	if poller.fd < 0 {
+		t.Fatal("gnet's Poller has no field fd any more: update descriptorOf")
+	}
 
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	socket, peer := fds[0], fds[1]
-	defer unix.Close(socket)
-	defer unix.Close(peer)
+	t.Cleanup(func() {
+		unix.Close(fds[0])
+		unix.Close(fds[1])
+	})
+	s := &polledSocket{t: t, poller: poller, epoll: poller.fd, fd: fds[0], peer: fds[1]}
+	s.expect("start", poller.Add(s.fd), Edges{})
+	return s
+}
 
-	expect := func(step string, stepErr error, want Edges) {
-		t.Helper()
-		var events [1]unix.EpollEvent
-		_, err := unix.EpollWait(p.(*gnetPoller).epoll(), events[:], 0)
-		err = errors.Join(stepErr, err)
-		if got := edgesOf(events[0].Events, 0); got != want || err != nil {
-			t.Errorf("%s: got %+v and error %v, want %+v", step, got, err, want)
+// expect checks the result of a step, and the event that the step has caused.
+func (s *polledSocket) expect(step string, stepErr error, want Edges) {
+	s.t.Helper()
+	var events [1]unix.EpollEvent
+	_, err := unix.EpollWait(s.epoll, events[:], 0)
+	err = errors.Join(stepErr, err)
+	if got := edgesOf(events[0].Events, 0); got != want || err != nil {
+		s.t.Errorf("%s: got %+v and error %v, want %+v", step, got, err, want)
+	}
+}
+
+func (s *polledSocket) modify(from, to Interest) error { return s.poller.Modify(s.fd, from, to) }
+
+func (s *polledSocket) arrive() error {
+	_, err := unix.Write(s.peer, []byte{1})
+	return err
+}
+
+// Neither the pause itself nor new bytes cause an event. The bytes are reported as soon as the pause ends.
+func TestPausedSocketHasNoEvent(t *testing.T) {
+	s := newPolledSocket(t)
+	s.expect("pause", s.modify(InterestRead, 0), Edges{})
+	s.expect("new bytes", s.arrive(), Edges{})
+	s.expect("resume", s.modify(0, InterestRead), Edges{Readable: true})
+	s.expect("wait for room", s.modify(InterestRead, InterestWrite), Edges{Writable: true})
+	s.expect("pause again", s.modify(InterestWrite, 0), Edges{})
+	s.expect("the peer's close", unix.Shutdown(s.peer, unix.SHUT_WR), Edges{Readable: true, HungUp: true})
+}
+
+// Without gnet's descriptor there are more events, but none is missing.
+func TestInterestWithoutGnetsDescriptor(t *testing.T) {
+	s := newPolledSocket(t)
+	s.poller.fd = -1
+	s.expect("pause", s.modify(InterestRead, 0), Edges{})
+	s.expect("new bytes", s.arrive(), Edges{Readable: true})
+	s.expect("resume", s.modify(0, InterestRead), Edges{Readable: true})
+	s.expect("wait for room", s.modify(InterestRead, InterestWrite), Edges{Readable: true, Writable: true})
+	s.expect("pause again", s.modify(InterestWrite, 0), Edges{Readable: true})
+	s.expect("the peer's close", unix.Shutdown(s.peer, unix.SHUT_WR), Edges{Readable: true, HungUp: true})
+}
+
+func TestDescriptorOfAChangedPoller(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		poller any
+		want   int
+	}{
+		{"unchanged", &struct{ fd int }{7}, 7},
+		{"renamed", &struct{ epfd int }{7}, -1},
+		{"another type", &struct{ fd *os.File }{}, -1},
+	} {
+		if got := descriptorOf(test.poller); got != test.want {
+			t.Errorf("%s: got %d, want %d", test.name, got, test.want)
 		}
 	}
-	expect("start", p.Add(socket), Edges{})
-	expect("pause", p.Modify(socket, InterestRead, 0), Edges{})
-	_, err = unix.Write(peer, []byte{1})
-	expect("new bytes", err, Edges{})
-	expect("resume", p.Modify(socket, 0, InterestRead), Edges{Readable: true})
-	expect("wait for room", p.Modify(socket, InterestRead, InterestWrite), Edges{Writable: true})
-	expect("pause again", p.Modify(socket, InterestWrite, 0), Edges{})
-	expect("the peer's close", unix.Shutdown(peer, unix.SHUT_WR), Edges{Readable: true, HungUp: true})
 }
