@@ -21,19 +21,19 @@ import (
 // Kafka's connections last for days. So sessions move to other loops when the number of loops changes, or when a
 // loop has more than its share of the work.
 const (
-	// balanceEvery is the interval at which the CPU time is sampled. Each sample is called a look.
+	// balanceEvery is the interval at which the CPU time is sampled.
 	balanceEvery = 100 * time.Millisecond
 	// If the processors or loops are busy for more than busyShare of the time, enough are added to bring that down
-	// to easyShare. So their number doubles at each look while they are saturated.
+	// to easyShare. So their number doubles at each sample while they are saturated.
 	busyShare, easyShare = 0.7, 0.5
 	// A single loop has lower thresholds, because all sessions wait while it handles a large frame or waits for a
 	// core.
 	busyAlone, easyAlone = 0.4, 0.3
-	// calmLooks is the number of consecutive looks in which a processor or loop must be unneeded before it is given
-	// up.
-	calmLooks = 50
-	// evenLooks is the number of looks between two attempts to even out the work of the loops.
-	evenLooks = 10
+	// calmSamples is the number of consecutive samples in which a processor or loop must be unneeded before it is
+	// given up.
+	calmSamples = 50
+	// evenSamples is the number of samples between two attempts to even out the work of the loops.
+	evenSamples = 10
 	// A loop times one in every timedWork pieces of work. The number is odd because requests and responses
 	// alternate.
 	timedWork = 7
@@ -42,33 +42,35 @@ const (
 	loopOverhead = 2
 )
 
-// need decides how many processors, or loops, there are.
-type need struct {
+// scaler decides how many processors, or loops, there are.
+type scaler struct {
 	count, most int
 	ofLoops     bool
-	// calm counts the consecutive looks that needed fewer than count. peak is the largest need among those looks.
+	// calm counts the consecutive samples that needed fewer than count. peak is the most that one of them needed.
 	calm, peak int
 }
 
-// observe takes how many cores were kept busy since the last look.
-func (n *need) observe(cores float64) {
+// observe takes how many cores were kept busy since the last sample.
+func (s *scaler) observe(cores float64) {
 	want := max(1, int(math.Ceil(cores/easyShare)))
-	if n.ofLoops && cores > easyAlone {
+	if s.ofLoops && cores > easyAlone {
 		want = max(2, want)
 	}
-	if want >= n.count {
-		n.calm, n.peak = 0, 0
-		if cores > busyShare*float64(n.count) || n.ofLoops && n.count == 1 && cores > busyAlone {
-			n.count = min(want, 2*n.count, n.most)
+	if want >= s.count {
+		s.calm, s.peak = 0, 0
+		busy := cores > busyShare*float64(s.count)
+		onlyLoopBusy := s.ofLoops && s.count == 1 && cores > busyAlone
+		if busy || onlyLoopBusy {
+			s.count = min(want, 2*s.count, s.most)
 		}
 		return
 	}
-	n.calm = n.calm + 1
-	n.peak = max(n.peak, want)
-	if n.calm == calmLooks {
-		n.count = n.peak
-		n.calm = 0
-		n.peak = 0
+	s.calm++
+	s.peak = max(s.peak, want)
+	if s.calm == calmSamples {
+		s.count = s.peak
+		s.calm = 0
+		s.peak = 0
 	}
 }
 
@@ -76,20 +78,23 @@ func (n *need) observe(cores float64) {
 func (s *Server) balance(opts *Options) {
 	ticker := time.NewTicker(balanceEvery)
 	defer ticker.Stop()
-	process, loops := need{count: 1, most: len(s.loops)}, need{count: 1, most: len(s.loops), ofLoops: true}
+	process := scaler{count: 1, most: len(s.loops)}
+	loops := scaler{count: 1, most: len(s.loops), ofLoops: true}
 	at, used, processors := time.Now(), s.sys.cpuTime(), 0
-	for look := 0; ; look++ {
+	for sample := 0; ; sample++ {
 		// Every loop that is awake needs a processor: it keeps one while it waits for events.
 		active := loops.count
 		if opts.CycleLoops {
-			active = 1 + look/evenLooks%len(s.loops)
+			active = 1 + sample/evenSamples%len(s.loops)
 		}
 		leaving := len(awake(s.loops[active:]))
 		if now := max(process.count, active+leaving); now != processors {
 			processors = now
 			opts.SetProcessors(now)
 		}
-		if before := s.active.Swap(int32(active)); int(before) != active || active+leaving > 1 && look%evenLooks == 0 {
+		changed := int(s.active.Swap(int32(active))) != active
+		evenOut := active+leaving > 1 && sample%evenSamples == 0
+		if changed || evenOut {
 			s.rebalance(active)
 		}
 		select {
@@ -175,7 +180,8 @@ func plan(loads [][]load, active int) [][]move {
 		slices.SortFunc(loads[from], func(a, b load) int { return cmp.Compare(b.cost, a.cost) })
 		for _, l := range loads[from] {
 			to := slices.Index(totals, slices.Min(totals[:active]))
-			if from >= active || totals[from] > most && 4*l.cost <= 3*(totals[from]-totals[to]) {
+			helps := totals[from] > most && 4*l.cost <= 3*(totals[from]-totals[to])
+			if from >= active || helps {
 				moves[from] = append(moves[from], move{l.session, to})
 				totals[from] -= l.cost
 				totals[to] += l.cost

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestNeed(t *testing.T) {
-	calm := func(cores float64, looks int) []float64 { return slices.Repeat([]float64{cores}, looks) }
+func TestScaler(t *testing.T) {
+	calm := func(cores float64, samples int) []float64 { return slices.Repeat([]float64{cores}, samples) }
 	for name, c := range map[string]struct {
 		loops, most int
 		cores       []float64
@@ -21,17 +21,17 @@ func TestNeed(t *testing.T) {
 		"a busy loop gets another":              {1, 64, []float64{0.45}, 2},
 		"two loops bear more each":              {2, 64, calm(1.4, 200), 2},
 		"two busy loops get another":            {2, 64, []float64{1.45}, 3},
-		"light traffic returns to one loop":     {2, 64, calm(0.3, calmLooks), 1},
+		"light traffic returns to one loop":     {2, 64, calm(0.3, calmSamples), 1},
 		"saturated loops double":                {1, 64, []float64{1, 2, 4, 8}, 16},
 		"no more than double":                   {1, 64, []float64{30}, 2},
 		"no more than there are":                {2, 3, []float64{2, 3}, 3},
-		"a short pause changes nothing":         {8, 64, calm(0, calmLooks-1), 8},
-		"a long one does":                       {8, 64, calm(0, calmLooks), 1},
-		"the peak of a calm time decides":       {8, 64, append([]float64{1.4}, calm(0, calmLooks-1)...), 3},
-		"a busy moment begins the count anew":   {8, 64, slices.Concat(calm(0, calmLooks-1), []float64{4}, calm(0, calmLooks-1)), 8},
+		"a short pause changes nothing":         {8, 64, calm(0, calmSamples-1), 8},
+		"a long one does":                       {8, 64, calm(0, calmSamples), 1},
+		"the peak of a calm time decides":       {8, 64, append([]float64{1.4}, calm(0, calmSamples-1)...), 3},
+		"a busy moment begins the count anew":   {8, 64, slices.Concat(calm(0, calmSamples-1), []float64{4}, calm(0, calmSamples-1)), 8},
 		"the load that added a loop keeps that": {1, 64, append([]float64{0.41}, calm(0.31, 200)...), 2},
 	} {
-		n := need{count: c.loops, most: c.most, ofLoops: true}
+		n := scaler{count: c.loops, most: c.most, ofLoops: true}
 		for _, cores := range c.cores {
 			n.observe(cores)
 		}
@@ -44,8 +44,8 @@ func TestNeed(t *testing.T) {
 // An idle processor makes light traffic costly, so a scrape now and then neither adds nor keeps one.
 func TestScrapesNeedNoProcessor(t *testing.T) {
 	for count := 1; count <= 2; count++ {
-		n := need{count: count, most: 64}
-		for range calmLooks {
+		n := scaler{count: count, most: 64}
+		for range calmSamples {
 			n.observe(0.45)
 		}
 		if n.count != 1 {

@@ -9,10 +9,10 @@ package proxy
 //
 // Linux can stop autotuning only by locking the buffer, and a locked buffer drops packets when it is full. So
 // autotuning stays on, and the flow takes back what it adds beyond Options.MaxSocketBufferBytes. Autotuning acts only
-// during a read, so the flow looks at the buffer after reading.
+// during a read, so the flow checks the buffer after reading.
 
 const (
-	// bufferCheckBytes is how many bytes a flow receives between two looks at its receive buffer. The window opens
+	// bufferCheckBytes is how many bytes a flow receives between two checks of its receive buffer. The window opens
 	// by twice the bytes that arrive, so it cannot get far beyond the limit meanwhile.
 	bufferCheckBytes = 256 << 10
 	// A socket may hold a share of the limit unsent: 1/32 at first, and half after it has taken twice the limit.
@@ -28,7 +28,7 @@ type socketBuffers struct {
 	limit int
 	// unsent is the limit that the sending socket has.
 	unsent int
-	// unchecked is how many bytes were received since the last look.
+	// unchecked is how many bytes were received since the last check.
 	unchecked int
 }
 

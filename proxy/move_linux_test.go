@@ -102,7 +102,7 @@ func TestCycleLoops(t *testing.T) {
 func TestBusySessionsOfOneLoopPart(t *testing.T) {
 	t.Parallel()
 	s := unstarted(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.Loops, o.SetProcessors = 2, func(int) {} })
-	var spread atomic.Bool // the look that added the second loop is over
+	var spread atomic.Bool // the sample that added the second loop is over
 	began := time.Now()
 	s.sys.cpuTime = func() time.Duration {
 		spread.Store(s.active.Load() == 2)

@@ -19,8 +19,8 @@ import (
 	"tiergate/internal/lab/authority"
 )
 
-// patience bounds every wait of these tests; none depends on how long it takes.
-const patience = time.Minute
+// waitTimeout bounds every wait of these tests; none depends on how long it takes.
+const waitTimeout = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -62,7 +62,7 @@ func (l runningLoop) do(t *testing.T, f func()) {
 	}
 	select {
 	case <-ran:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Fatal("the loop does not run what was posted")
 	}
 }
@@ -78,7 +78,7 @@ func pair(t *testing.T) (ours, peer net.Conn) {
 	if peer, err = net.Dial("tcp", ln.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
-	_ = peer.SetDeadline(time.Now().Add(patience))
+	_ = peer.SetDeadline(time.Now().Add(waitTimeout))
 	t.Cleanup(func() { peer.Close() })
 	if ours, err = ln.Accept(); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ const (
 //
 // The Go runtime polls the sockets of goroutines when a processor has nothing to run, and otherwise every
 // 10 to 18 ms. A loop keeps its processor during short waits. So while all loops have traffic, each step
-// of a new connection would take that long: 28 ms in all, instead of 2.8 ms (docs/gnet.md).
+// of a new connection would take that long.
 type scheduler struct {
 	// fd is an eventfd. Wrapping it in file registers it with the runtime's epoll.
 	fd   int

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// sysmonSlack is how late the kernel may wake sysmon. 3 ms saves only half as much
-	// CPU time (docs/gnet.md).
+	// sysmonSlack is how late the kernel may wake sysmon. A larger slack saves more CPU time, but delays
+	// preemption by as much.
 	sysmonSlack = 8 * time.Millisecond
 	// usualSlack is the kernel's default.
 	usualSlack = 50 * time.Microsecond
