@@ -12,9 +12,10 @@ package proxy
 // during a read, so the flow checks the buffer after reading.
 
 const (
-	// bufferCheckBytes is how many bytes a flow receives between two checks of its receive buffer. The window opens
-	// by twice the bytes that arrive, so it cannot get far beyond the limit meanwhile.
+	// bufferCheckBytes is how many bytes a flow receives at least between two checks of its receive buffer. The window
+	// opens by windowGrowth times the bytes that arrive, so it cannot get far beyond the limit meanwhile.
 	bufferCheckBytes = 256 << 10
+	windowGrowth     = 2
 	// A socket may hold a share of the limit unsent: 1/32 at first, and half after it has taken twice the limit.
 	// The less a new flow reads for a peer that does not read, the less autotuning enlarges its receive buffer.
 	// A peer that keeps up gets the room that saves wake-ups.
@@ -30,12 +31,14 @@ type socketBuffers struct {
 	unsent int
 	// unchecked is how many bytes were received since the last check.
 	unchecked int
+	// harmless is how many bytes can arrive after the last check before the window can outgrow the limit.
+	harmless int
 }
 
 // limitBuffersAfterRead is called after n bytes were received.
 func (f *flow) limitBuffersAfterRead(n int) {
 	f.buffers.unchecked += n
-	if f.buffers.unchecked < bufferCheckBytes {
+	if f.buffers.unchecked < max(bufferCheckBytes, f.buffers.harmless) {
 		return
 	}
 	if f.buffers.limit == 0 {
@@ -57,7 +60,7 @@ func (f *flow) limitBuffers() {
 	if b.limit < 0 {
 		return
 	}
-	f.from.TrimReceiveBuffer(b.limit)
+	b.harmless = f.from.LimitReceiveBuffer(b.limit) / windowGrowth
 	unsent := b.limit / firstUnsentShare
 	if f.to.Taken() >= 2*uint64(b.limit) {
 		unsent = b.limit / laterUnsentShare

@@ -49,19 +49,21 @@ func TestKernelBuffersOfAClientThatPauses(t *testing.T) {
 type bufferCalls struct {
 	system         *fakeSystem
 	client, broker *fakeSocket
-	trims          int
-	unsentLimits   []int
+	// trims counts the calls of LimitReceiveBuffer, and bufferRoom is their result.
+	trims, bufferRoom int
+	unsentLimits      []int
 }
 
 // newBufferCalls opens a session whose client takes room bytes.
 func newBufferCalls(t *testing.T, limit, room int) *bufferCalls {
 	f, s, client, broker := oneSession(t, room, func(o *Options) { o.MaxSocketBufferBytes = limit })
 	calls := &bufferCalls{system: f, client: client, broker: broker}
-	s.sys.TrimReceiveBuffer = func(_, bytes int) {
+	s.sys.LimitReceiveBuffer = func(_, bytes int) int {
 		calls.trims++
 		if bytes != limit {
 			t.Errorf("a buffer was trimmed to %d bytes, want %d", bytes, limit)
 		}
+		return calls.bufferRoom
 	}
 	s.sys.LimitUnsent = func(_, bytes int) { calls.unsentLimits = append(calls.unsentLimits, bytes) }
 	return calls
@@ -99,9 +101,27 @@ func TestBuffersAreLimitedAsBytesPass(t *testing.T) {
 	}
 }
 
+// The window opens by twice the bytes that arrive, so a buffer is checked again after half of its room.
+func TestBufferFarBelowTheLimitIsCheckedLater(t *testing.T) {
+	const limit, room = 8 << 20, 4 << 20
+	calls := newBufferCalls(t, limit, 4<<20)
+	calls.bufferRoom = room
+	for id, step := range []struct{ size, trims int }{
+		{bufferCheckBytes, 1},
+		{room/2 - 1000, 1},
+		{1000, 2},
+	} {
+		calls.fetch(t, int32(id), step.size)
+		if calls.trims != step.trims {
+			t.Errorf("response %d: %d trims in all, want %d", id, calls.trims, step.trims)
+		}
+	}
+}
+
 func TestBufferIsTrimmedBeforeAPause(t *testing.T) {
 	const room = bufferCheckBytes + 4096
 	calls := newBufferCalls(t, 1<<20, room)
+	calls.bufferRoom = 1 << 20 // Any read can enlarge the buffer, however small it was.
 	calls.system.trickle(calls.client, request(1, 11, 1))
 	calls.system.trickle(calls.client, request(1, 11, 2))
 	calls.system.trickle(calls.broker, response(1, make([]byte, bufferCheckBytes)...))

@@ -98,7 +98,7 @@ func (f *fakeSystem) system() system {
 		spawn:      func(_ *sync.WaitGroup, job func()) { f.jobs = append(f.jobs, job) },
 		now:        func() time.Time { return f.now },
 		System: reactor.System{
-			Receive: f.receive, Peek: f.peek, Send: f.send, SendMore: f.sendMore,
+			Receive: f.receive, Peek: f.peek, PeekQueued: f.peekQueued, Send: f.send, SendMore: f.sendMore,
 			Linger: func(fd int, l *unix.Linger) error {
 				f.adopt(fd)
 				f.socket(fd).lingers = l.Onoff != 0
@@ -253,6 +253,22 @@ func (f *fakeSystem) peek(fd int, p []byte) (int, error) {
 	return n, err
 }
 
+func (f *fakeSystem) peekQueued(fd int, p []byte) (n, queued int, err error) {
+	n, err = f.peek(fd, p)
+	if n == 0 || f.once(8) {
+		return n, 0, err
+	}
+	s := f.socket(fd)
+	queued = max(n, f.take(len(s.in)))
+	if queued < len(s.in) {
+		s.woken = true // the rest came a moment later
+	}
+	if queued == len(s.in) && s.ended {
+		queued++ // the kernel counts the FIN
+	}
+	return n, queued, nil
+}
+
 func (f *fakeSystem) send(fd int, p []byte) (int, error) {
 	s := f.socket(fd)
 	switch {
@@ -329,13 +345,11 @@ func (f *fakeSystem) resize(fd, size int) (int, error) {
 
 func (f *fakeSystem) splice(from, to, n int) (int, error) {
 	if p := f.pipes[to]; p != nil {
-		buf := make([]byte, min(n, p.size-len(p.bytes)))
+		// A pipe can run out of slots before it is full. The bytes that stay in the socket cause no event.
+		buf := make([]byte, f.take(min(n, p.size-len(p.bytes))))
 		n, err := f.receive(from, buf)
 		if err == nil {
 			p.bytes = append(p.bytes, buf[:n]...)
-			if s := f.socks[from]; len(s.in) > 0 {
-				s.woken = true
-			}
 		}
 		return n, err
 	}
@@ -344,7 +358,8 @@ func (f *fakeSystem) splice(from, to, n int) (int, error) {
 		f.wrong("descriptor %d is no pipe", from)
 		return 0, unix.EBADF
 	}
-	n, err := f.send(to, p.bytes[:min(n, len(p.bytes))])
+	// A signal can end a splice before the socket is full. The room that is left causes no event.
+	n, err := f.send(to, p.bytes[:f.take(min(n, len(p.bytes)))])
 	p.bytes = p.bytes[n:]
 	return n, err
 }

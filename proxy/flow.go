@@ -254,10 +254,14 @@ func (f *flow) encrypted() bool { return f.from.Encrypted() || f.to.Encrypted() 
 
 // watch tells the reactor to report new bytes, unless the flow cannot use them now.
 func (f *flow) watch() error {
+	blocked := f.blocked()
+	if blocked && f.frame.spliced && f.frame.left > 0 {
+		f.from.AssumeReadable() // The rest of the frame is on its way, and its event would be useless.
+	}
 	if err := f.from.SetLowWater(f.lowWater()); err != nil {
 		return err
 	}
-	if f.blocked() {
+	if blocked {
 		f.limitBuffersForPause()
 		return f.from.Pause()
 	}

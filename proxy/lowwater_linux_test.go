@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tiergate/codec"
+	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
 
@@ -99,6 +100,47 @@ func TestBytesBelowTheMarkArrive(t *testing.T) {
 		}
 		f.round()
 		compare(t, "what the client got after the "+after, client.read(1<<20), sent)
+	}
+}
+
+// markedResponse returns a session in the middle of a response, whose broker has the largest mark, and the rest of
+// that response.
+func markedResponse(t *testing.T) (f *fakeSystem, s *Server, client, broker *fakeSocket, rest []byte) {
+	t.Helper()
+	f, s, client, broker = oneSession(t, 4<<20, func(o *Options) { o.MaxSocketBufferBytes = 2 * firstLowWater })
+	s.loops[0].watch.clock = func() time.Duration { return 1 } // bytes take no time
+	f.trickle(client, request(1, 11, 1))
+	frame := response(1, make([]byte, 2<<20)...)
+	broker.arrive(frame[:2*bufferCheckBytes])
+	fakeRounds(f)
+	client.read(4 << 20)
+	if broker.lowWater != firstLowWater {
+		t.Fatalf("a mark of %d bytes, want %d", broker.lowWater, firstLowWater)
+	}
+	s.loops[0].reactor.TakeCounts()
+	return f, s, client, broker, frame[2*bufferCheckBytes:]
+}
+
+// After a short splice, setting the mark takes the place of a splice that would find nothing.
+func TestCallsForOneMark(t *testing.T) {
+	f, s, _, broker, rest := markedResponse(t)
+	broker.arrive(rest[:firstLowWater+1000])
+	fakeRounds(f)
+	got := s.loops[0].reactor.TakeCounts()
+	got.Bytes, got.Pipes = 0, 0
+	if want := (reactor.Counts{Splices: 2, Controls: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// A splice is also short if its pipe runs out of slots. The bytes that it leaves must not wait for further ones.
+func TestPipeRunsOutOfSlots(t *testing.T) {
+	for _, fits := range []int{firstLowWater / 2, firstLowWater, 3 * firstLowWater} {
+		f, s, client, broker, rest := markedResponse(t)
+		s.sys.Splice = func(from, to, n int) (int, error) { return f.splice(from, to, min(n, fits)) }
+		broker.arrive(rest)
+		fakeRounds(f)
+		compare(t, "what the client got", client.read(4<<20), rest)
 	}
 }
 

@@ -977,11 +977,15 @@ func (w *world) check() {
 	}
 }
 
-// checkMark checks that a flow waits for no more bytes than its frame still has. Ticks would hide that.
+// checkMark checks that a flow waits for no more bytes than its frame still has, and that it does not wait for bytes
+// whose event is over. Ticks and later bytes would hide both.
 func (w *world) checkMark(f *flow) {
 	if socket := w.os.socks[f.from.State().Descriptor]; socket != nil && !f.from.CanRead() && !f.from.Ended() {
 		if left := max(0, f.frame.left-int64(len(f.carry))); int64(socket.lowWater) > left {
 			w.fail("%s waits for %d bytes, its frame has %d more", f.session.peer, socket.lowWater, left)
+		}
+		if len(socket.in) >= max(1, socket.lowWater) && !socket.woken && socket.watched {
+			w.fail("%s: %d bytes from the %s are unread, and no event will come", f.session.peer, len(socket.in), f.sender)
 		}
 	}
 }

@@ -172,9 +172,9 @@ func TestCallsForFramesOfMediumSize(t *testing.T) {
 		want        reactor.Counts
 	}{
 		{name: "one batch is copied", size: 16 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 1, Writes: 1}},
-		{name: "two batches are spliced", size: 32 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 2, Splices: 2}},
-		{name: "a short rest is spliced", size: 64 << 10, piece: 65_000, want: reactor.Counts{Reads: 2, Splices: 5}},
-		{name: "a mark joins segments", size: 32 << 10, piece: 1448, want: reactor.Counts{Reads: 2, Splices: 5, Controls: 2}},
+		{name: "two batches are spliced", size: 32 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 1, Splices: 2}},
+		{name: "a short rest is spliced", size: 64 << 10, piece: 65_000, want: reactor.Counts{Reads: 2, Splices: 4}},
+		{name: "a mark joins segments", size: 32 << 10, piece: 1448, want: reactor.Counts{Reads: 2, Splices: 4, Controls: 2}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f, s, client, broker := oneSession(t, 1<<20)
@@ -199,4 +199,19 @@ func TestCallsForFramesOfMediumSize(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A peek counts the bytes in the socket. A frame that arrives after the peek passes too.
+func TestBytesAfterAPeek(t *testing.T) {
+	f, s, client, broker := oneSession(t, 1<<20)
+	body := make([]byte, 2*bulkMin)
+	first, counted, late := request(30, 1, 1, body...), request(30, 1, 2, body...), request(30, 1, 3)
+	client.arrive(first)
+	fakeRounds(f)
+
+	client.arrive(counted)
+	arriveDuringSplice(s, client, late)
+	fakeRounds(f)
+
+	compare(t, "what the broker got", broker.read(1<<20), slices.Concat(first, counted, late))
 }

@@ -13,7 +13,7 @@ import (
 func (s *System) addBuffers() {
 	s.LimitUnsent = func(fd, bytes int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) }
 	settable := largestSettableBuffer()
-	s.TrimReceiveBuffer = func(fd, limit int) { trimReceiveBuffer(fd, limit, settable) }
+	s.LimitReceiveBuffer = func(fd, limit int) int { return limitReceiveBuffer(fd, limit, settable) }
 	s.addDeprecated()
 }
 
@@ -46,18 +46,28 @@ func setReceiveBuffer(fd, size int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0)
 }
 
-// trimReceiveBuffer is System.TrimReceiveBuffer. settable is the result of largestSettableBuffer. With a limit above
+// limitReceiveBuffer is System.LimitReceiveBuffer. settable is the result of largestSettableBuffer. With a limit above
 // that, it does nothing, and net.ipv4.tcp_rmem limits the buffer.
-func trimReceiveBuffer(fd, limit, settable int) {
+func limitReceiveBuffer(fd, limit, settable int) (room int) {
 	if limit > settable {
-		return
+		return 0
 	}
-	// What the kernel adds after an overflow is small, and would come back.
-	tolerated := limit + limit/8
 	size, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
-	if err != nil || size <= tolerated {
-		return
+	if err != nil {
+		return 0
 	}
+	if size > tolerated(limit) {
+		trimReceiveBuffer(fd, size, limit, settable)
+	}
+	return max(0, tolerated(limit)-size)
+}
+
+// tolerated is the largest buffer that is left alone. What the kernel adds after an overflow is small, and would come
+// back.
+func tolerated(limit int) int { return limit + limit/8 }
+
+// trimReceiveBuffer reduces a buffer of size bytes towards limit.
+func trimReceiveBuffer(fd, size, limit, settable int) {
 	committed, err := committedMemory(fd)
 	if err != nil {
 		return
@@ -70,7 +80,7 @@ func trimReceiveBuffer(fd, limit, settable int) {
 	// If the buffer is still too large, a smaller window lets a later call finish the job. The clamp cannot
 	// replace the trimming: it limits the bytes in flight, but not the queue that they join.
 	window := limit
-	if size > tolerated {
+	if size > tolerated(limit) {
 		window = limit / 2
 	}
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_WINDOW_CLAMP, window)

@@ -56,20 +56,22 @@ func socketOption(t *testing.T, fd, option int) int {
 	return value
 }
 
-func TestTrimReceiveBuffer(t *testing.T) {
+func TestLimitReceiveBuffer(t *testing.T) {
 	const grown = 384 << 10
 	for _, test := range []struct {
-		name                  string
-		limit, settable, want int
+		name                        string
+		limit, settable, want, room int
 	}{
-		{"above the limit", 256 << 10, grown, 256 << 10},
-		{"slightly above the limit", 360 << 10, grown, grown},
-		{"below the limit", 2 * grown, 2 * grown, grown},
-		{"the kernel would set less than the limit", 256 << 10, 128 << 10, grown},
+		{"above the limit", 256 << 10, grown, 256 << 10, 0},
+		{"slightly above the limit", 360 << 10, grown, grown, 21 << 10},
+		{"below the limit", 8 * grown, 8 * grown, grown, 8 * grown},
+		{"the kernel would set less than the limit", 256 << 10, 128 << 10, grown, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			fd, _ := grownSocket(t, grown)
-			trimReceiveBuffer(fd, test.limit, test.settable)
+			if room := limitReceiveBuffer(fd, test.limit, test.settable); room != test.room {
+				t.Errorf("room for %d bytes, want %d", room, test.room)
+			}
 			if size := socketOption(t, fd, unix.SO_RCVBUF); size != test.want {
 				t.Errorf("a buffer of %d bytes, want %d", size, test.want)
 			}
@@ -91,7 +93,7 @@ func TestTrimmingKeepsRoomForWhatWasReceived(t *testing.T) {
 			t.Fatal("the bytes did not arrive")
 		}
 	}
-	trimReceiveBuffer(fd, limit, grown)
+	limitReceiveBuffer(fd, limit, grown)
 	if size := socketOption(t, fd, unix.SO_RCVBUF); size < sent || size >= grown {
 		t.Errorf("a buffer of %d bytes, want less than %d, with room for the %d in it", size, grown, sent)
 	}

@@ -29,8 +29,11 @@ type Conn struct {
 	ended bool
 	// shut is set once the sending direction was shut down or a write has failed. Nothing more can be written.
 	shut bool
-	// lowWater is the mark that the socket has; see SetLowWater.
+	// lowWater is the mark that the socket has, or staleMark; see SetLowWater.
 	lowWater int
+	// queued is how many of the bytes that the last peek counted are still in the socket. It is 0 if that is unknown,
+	// or if an event has come since.
+	queued int
 	// unsent holds the bytes that the socket has not taken yet. With TLS they are still plaintext, and are sent after
 	// tls.sealed.
 	unsent backlog
@@ -41,6 +44,9 @@ type Conn struct {
 	// tls is nil on a plaintext connection.
 	tls *TLS
 }
+
+// staleMark differs from every low-water mark, so the next SetLowWater makes its system call.
+const staleMark = -1
 
 // Owner receives the events of a connection.
 type Owner interface {
@@ -215,12 +221,14 @@ func (c *Conn) SetLowWater(bytes int) error {
 	return os.NewSyscallError(call, err)
 }
 
-// TrimReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet.
-// The next read may let the kernel enlarge the buffer again. It costs a system call.
-func (c *Conn) TrimReceiveBuffer(limit int) {
-	if c.loop.sys.TrimReceiveBuffer != nil && !c.ended {
-		c.loop.sys.TrimReceiveBuffer(c.fd, limit)
+// LimitReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet.
+// The next read may let the kernel enlarge the buffer again. The result is how much it may grow before it must be
+// reduced, or 0 if that is unknown. It costs a system call.
+func (c *Conn) LimitReceiveBuffer(limit int) (room int) {
+	if c.loop.sys.LimitReceiveBuffer == nil || c.ended {
+		return 0
 	}
+	return c.loop.sys.LimitReceiveBuffer(c.fd, limit)
 }
 
 // LimitUnsent bounds how many bytes the socket queues beyond those that are in flight.

@@ -20,9 +20,18 @@ func (c *Conn) RoundTrip() time.Duration {
 
 // FixWindow bounds what the socket receives ahead of its reader.
 //
-// Deprecated: A fixed buffer drops packets when its reader pauses. Use TrimReceiveBuffer.
+// Deprecated: A fixed buffer drops packets when its reader pauses. Use LimitReceiveBuffer.
 func (c *Conn) FixWindow(bytes int) {
 	if fix := c.loop.sys.FixWindow; fix != nil && !c.ended && fix(c.fd, bytes, c.lowWater) != nil {
 		c.lowWater = bytes // SetLowWater tries again, and returns the error
+	}
+}
+
+// TrimReceiveBuffer reduces the socket's receive buffer to about limit bytes, as far as that loses no packet.
+//
+// Deprecated: Use LimitReceiveBuffer, which also says how soon it must be called again.
+func (c *Conn) TrimReceiveBuffer(limit int) {
+	if c.loop.sys.TrimReceiveBuffer != nil && !c.ended {
+		c.loop.sys.TrimReceiveBuffer(c.fd, limit)
 	}
 }

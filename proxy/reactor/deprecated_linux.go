@@ -13,9 +13,11 @@ import (
 // rcvbufLock is SOCK_RCVBUF_LOCK of linux/socket.h.
 const rcvbufLock = 2
 
-// addDeprecated adds the calls behind Conn.RoundTrip and Conn.FixWindow.
+// addDeprecated adds the calls behind Conn.RoundTrip, Conn.FixWindow and Conn.TrimReceiveBuffer.
 func (s *System) addDeprecated() {
 	s.RoundTrip = roundTrip
+	limitBuffer := s.LimitReceiveBuffer
+	s.TrimReceiveBuffer = func(fd, limit int) { limitBuffer(fd, limit) }
 	if s.LowWater != nil {
 		s.FixWindow = fixWindow
 	}

@@ -33,12 +33,33 @@ func (c *Conn) readRaw(p []byte) (int, error) {
 			continue
 		}
 		if n, err = c.received("read", n, err); n > 0 {
-			c.loop.counts.Bytes += uint64(n)
-			if n < len(p) && !c.hungUp {
-				c.readable = false
+			c.consumed(n)
+			if n < len(p) {
+				c.awaitEvent()
 			}
 		}
 		return n, err
+	}
+}
+
+// consumed counts n bytes that have left the socket. Once the bytes that a peek has counted are gone, no further call
+// is needed to find the socket empty: any other bytes arrived after the peek, and so have an event of their own.
+func (c *Conn) consumed(n int) {
+	c.loop.counts.Bytes += uint64(n)
+	if c.queued > 0 && n >= c.queued && c.reportsBytes() {
+		c.awaitEvent()
+	}
+	c.queued = max(0, c.queued-n)
+}
+
+// reportsBytes reports whether new bytes cause an event. If they do not, waiting for one costs more than a read that
+// finds nothing.
+func (c *Conn) reportsBytes() bool { return c.interest&InterestRead != 0 }
+
+// awaitEvent stops reading until the next event, unless the peer's close must still be read.
+func (c *Conn) awaitEvent() {
+	if !c.hungUp {
+		c.readable = false
 	}
 }
 
@@ -47,7 +68,7 @@ func (c *Conn) readRaw(p []byte) (int, error) {
 func (c *Conn) Peek(p []byte) (int, error) {
 	for {
 		c.loop.counts.Reads++
-		n, err := c.loop.sys.Peek(c.fd, p)
+		n, err := c.peekOnce(p)
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -56,6 +77,15 @@ func (c *Conn) Peek(p []byte) (int, error) {
 		c.ended = err != nil
 		return n, err
 	}
+}
+
+// peekOnce makes the system call of Peek, and keeps the number of bytes in the socket.
+func (c *Conn) peekOnce(p []byte) (n int, err error) {
+	if c.loop.sys.PeekQueued == nil {
+		return c.loop.sys.Peek(c.fd, p)
+	}
+	n, c.queued, err = c.loop.sys.PeekQueued(c.fd, p)
+	return n, err
 }
 
 // PeekAhead is like Peek, but leaves the peer's close for a later read to find. If the connection has failed, PeekAhead

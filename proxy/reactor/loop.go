@@ -140,7 +140,10 @@ func (l *Loop) State() LoopState {
 // event is called by the poller for each socket that changed.
 func (l *Loop) event(fd int, e Edges) {
 	if c := l.conns[fd]; c != nil {
-		c.readable = c.readable || e.Readable
+		if e.Readable {
+			c.readable = true
+			c.queued = 0 // The bytes of this event may be beyond the count, and cause no further event.
+		}
 		c.writable = c.writable || e.Writable
 		c.hungUp = c.hungUp || e.HungUp
 		c.owner.Event(c, e)

@@ -10,9 +10,10 @@ import "sync/atomic"
 // CanSplice says whether the system can move bytes between sockets without copying them.
 const CanSplice = false
 
-func (*System) addPipes()    {}
-func (*System) addLowWater() {}
-func (*System) addBuffers()  {}
+func (*System) addPipes()      {}
+func (*System) addLowWater()   {}
+func (*System) addBuffers()    {}
+func (*System) addPeekQueued() {}
 
 type pipe struct{}
 

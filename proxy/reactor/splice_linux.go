@@ -56,7 +56,14 @@ func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 		n, err = c.received("splice", n, err)
 		c.ended = err != nil
 		p.filled += n
-		c.loop.counts.Bytes += uint64(n)
+		c.consumed(n)
+		reachedMark := c.lowWater > 0 && n >= c.lowWater
+		if reachedMark && n < limit && c.reportsBytes() {
+			// A short splice has probably drained the socket, but the pipe may have run out of slots instead. Setting
+			// the next mark tells the two apart, because the poller then reports the bytes that are left.
+			c.awaitEvent()
+			c.lowWater = staleMark
+		}
 		return n, false, err
 	}
 }
@@ -73,6 +80,11 @@ func (c *Conn) flushPipe() {
 			p.filled -= n
 			c.loop.counts.Bytes += uint64(n)
 			c.taken += uint64(n)
+			// A short splice has probably filled the socket, but a signal may have ended it instead. A new interest in
+			// writing tells the two apart, because the poller then reports any room.
+			if p.filled > 0 && c.interest&InterestWrite == 0 {
+				c.writable = false
+			}
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.EAGAIN):
 			c.writable = false

@@ -16,19 +16,23 @@ type System struct {
 	// Receive and Send read from and write to a socket. Peek is like Receive, but leaves the bytes in the socket.
 	// SendMore is like Send, but tells the kernel that more bytes follow.
 	Receive, Peek, Send, SendMore func(fd int, p []byte) (int, error)
+	// PeekQueued is like Peek, and also returns how many bytes the socket has in all, or 0 if that is unknown. It may
+	// be nil.
+	PeekQueued func(fd int, p []byte) (n, queued int, err error)
 	// Linger sets SO_LINGER: whether closing resets the connection.
 	Linger func(fd int, l *unix.Linger) error
 	// LowWater sets SO_RCVLOWAT. If the socket already has that many bytes, the poller must report it. LowWater is nil
 	// on systems that do not guarantee this.
 	LowWater func(fd, bytes int) error
-	// TrimReceiveBuffer takes back what autotuning has added to a socket's receive buffer beyond limit bytes.
-	// It and LimitUnsent are nil on systems without them.
-	TrimReceiveBuffer func(fd, limit int)
+	// LimitReceiveBuffer takes back what autotuning has added to a socket's receive buffer beyond limit bytes, and
+	// returns by how many bytes the buffer may still grow. It and LimitUnsent are nil on systems without them.
+	LimitReceiveBuffer func(fd, limit int) (room int)
 	// LimitUnsent sets TCP_NOTSENT_LOWAT.
 	LimitUnsent func(fd, bytes int)
-	// RoundTrip and FixWindow serve the deprecated methods of Conn with these names, and may be nil.
-	RoundTrip func(fd int) time.Duration
-	FixWindow func(fd, bytes, mark int) error
+	// RoundTrip, FixWindow and TrimReceiveBuffer serve the deprecated methods of Conn with these names, and may be nil.
+	RoundTrip         func(fd int) time.Duration
+	FixWindow         func(fd, bytes, mark int) error
+	TrimReceiveBuffer func(fd, limit int)
 	// Unacknowledged returns how many bytes in a socket's send queue the peer has not acknowledged.
 	// A FIN counts as one. It returns 0 if the system does not say.
 	Unacknowledged func(fd int) int
@@ -54,6 +58,7 @@ func Kernel() System {
 		Linger: setLinger, Unacknowledged: unacknowledged, Shutdown: unix.Shutdown, Close: unix.Close,
 	}
 	s.addPipes()
+	s.addPeekQueued()
 	s.addLowWater()
 	s.addBuffers()
 	return s
