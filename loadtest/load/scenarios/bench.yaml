@@ -88,7 +88,7 @@ phases:
       - {name: stalled-200x50MiB, kind: frames-stalled, frame: 50MiB, clients: 200}
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
-# or more. docs/performance.md has the goals.
+# or more. docs/performance-detail.md has the goals.
 bounds:
   - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.7,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
@@ -112,6 +112,7 @@ bounds:
      workloads: [list-offsets-64x8, metadata-64x8]}
   - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.35,
      workloads: [loops-full, loops-5000]}
+  # This bound only limits the harm. The scenario maximum-and-half requires a gain, with Java's producer.
   - {text: 'CPU per request with scheduler tuning', target: tiergate, figure: cpu_per_million, by: ratio, against: tiergate-untuned, at_most: 1.25,
      workloads: [loops-full, loops-5000]}
   - {text: 'TLS bulk CPU per GB', target: tiergate, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35,
