@@ -198,6 +198,41 @@ func TestClientReachesItsNodeWithoutTiergatesLogin(t *testing.T) {
 	}
 }
 
+// A session that ends would lose its requests with acks=0.
+func TestRightGuessIsKept(t *testing.T) {
+	for name, tc := range map[string]struct {
+		// router leads the names of both nodes to the broker's IP address and port.
+		router bool
+		want   int
+	}{
+		"the bootstrap server has another name": {want: 0},
+		"a router may have chosen any broker":   {router: true, want: ended},
+	} {
+		t.Run(name, func(t *testing.T) {
+			zero, one := newNodes(t)
+			zero.needsLogin.Store(true)
+			zero.advertise("ours", codec.Node{Host: "zero.invalid", Port: 9092}, codec.Node{NodeID: 1, Host: "one.invalid", Port: 9092})
+			c := newUpstream(t, upstream.Options{BootstrapServers: []string{"bootstrap.invalid:9092"}, ConnectTo: func(address string) string {
+				if address == "one.invalid:9092" && !tc.router {
+					return one.Address()
+				}
+				return zero.Address()
+			}})
+			awaitGuess(t, c)
+			wantServedBy(t, loggedIn(t, newServer(t, toNode(c, 0), rewrite.Rules{})), tc.want)
+		})
+	}
+}
+
+// awaitGuess waits until a dial of node 0 succeeds, although tiergate has no broker list.
+func awaitGuess(t *testing.T, c *upstream.Cluster) {
+	t.Helper()
+	await(t, "a connection for node 0", func() bool {
+		conn, err := c.DialNode(t.Context(), 0)
+		return err == nil && conn.Close() == nil
+	})
+}
+
 func TestOnlyRequestsAtASparePortAreLogged(t *testing.T) {
 	zero, _ := newNodes(t)
 	var log journal

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"syscall"
 
@@ -187,7 +188,7 @@ func (c *Cluster) fill(ctx context.Context, broker login.Requester, row *Capabil
 		return
 	}
 	row.RemoteStorage, _, row.RemoteStorageErr = brokerRemoteStorage(ctx, broker, row.NodeID)
-	if isUnreached(row.RemoteStorageErr) {
+	if errors.Is(row.RemoteStorageErr, os.ErrDeadlineExceeded) || errors.Is(row.RemoteStorageErr, context.DeadlineExceeded) {
 		// The network threads of a hung broker still respond to ApiVersions, if the listener has SASL.
 		row.Err = c.plain(row.RemoteStorageErr)
 	}

@@ -102,7 +102,7 @@ func (c *Cluster) missingAddresses() map[string]bool {
 func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) {
 	node, known := c.nodes.Get(nodeID)
 	if !known {
-		err := c.BrokerList(ctx)
+		err := c.listForUnknown(ctx)
 		if node, known = c.nodes.Get(nodeID); !known {
 			return c.dialUnknown(ctx, nodeID, err)
 		}
@@ -167,13 +167,28 @@ func (c *Cluster) asGuess(conn net.Conn, nodeID int32) *nodeConn {
 	return n
 }
 
+// listForUnknown is BrokerList, but does not wait long for a login that has failed before, as at a token endpoint that
+// hangs.
+func (c *Cluster) listForUnknown(ctx context.Context) error {
+	last := c.refusedBy.Load()
+	if last == nil || !isLoginError(*last) {
+		return c.BrokerList(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, guessAfter)
+	defer cancel()
+	if err := c.BrokerList(ctx); ctx.Err() == nil {
+		return err
+	}
+	return *last
+}
+
 // dialUnknown is DialNode for a node that the map lacks. refreshed is the error of the broker list.
 //
 // Some clients never return to the bootstrap port. So if tiergate cannot log in, it dials any broker, and the session
 // reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess loses the requests with acks=0
 // that the client has sent by then, so no other failure is a reason to guess.
 func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
-	lacksLogin := errors.As(refreshed, new(loginError))
+	lacksLogin := isLoginError(refreshed)
 	if lacksLogin && c.mayGuess() {
 		conn, err := c.dialAny(ctx)
 		if err == nil {

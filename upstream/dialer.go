@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,6 +41,8 @@ type dialer struct {
 	dials      *prometheus.CounterVec
 	health     *healthTable
 	selfDialed noted // addresses that Options.Own refused
+	// contacts grows with each response or TLS alert to tiergate's own clients.
+	contacts atomic.Uint64
 }
 
 // dial opens a connection to an address, counts it and remembers a failure.

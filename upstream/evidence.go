@@ -73,7 +73,7 @@ func (c *Cluster) probe(ctx context.Context, way route) bool {
 		_, _ = secured.Write(c.formatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0))
 		_, err = secured.Read(make([]byte, 1))
 	}
-	return err == nil && c.health.serving(way) || c.lacksCertificate(err)
+	return err == nil && c.health.serving(way) || isTLSAlert(err)
 }
 
 func (c *Cluster) formatter() *kmsg.RequestFormatter {

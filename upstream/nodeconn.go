@@ -79,6 +79,9 @@ func (n *nodeConn) Verify(ctx context.Context, send dialed.RoundTrip, metadataVe
 		c.syncNodes(list.nodes, 0)
 		found = list.verdict(n.nodeID, n.address)
 	}
+	if found == undecided && n.guessed && n.isOnlyNodeAtIP(ctx, c, list) {
+		found = isNode
+	}
 
 	switch {
 	case n.guessed && found != isNode:
@@ -89,6 +92,16 @@ func (n *nodeConn) Verify(ctx context.Context, send dialed.RoundTrip, metadataVe
 	n.confirmed = found == isNode
 	n.nextVerify = time.Now().Add(min(max(time.Since(n.opened)/4, minVerifyInterval), maxVerifyInterval))
 	return ""
+}
+
+// isOnlyNodeAtIP reports whether the node's address leads to the connection's IP address and port, and no other node's
+// does. That confirms a bootstrap server whose name differs from the one that it advertises.
+func (n *nodeConn) isOnlyNodeAtIP(ctx context.Context, c *Cluster, list listedBrokers) bool {
+	leadsHere := func(node codec.Node) bool { return slices.Contains(get(ctx, c.evidence.names, node.Address()), n.at) }
+	i := slices.IndexFunc(list.nodes, func(node codec.Node) bool { return node.NodeID == n.nodeID })
+	return i >= 0 && leadsHere(list.nodes[i]) && !slices.ContainsFunc(list.nodes, func(other codec.Node) bool {
+		return other.NodeID != n.nodeID && other.Port == list.nodes[i].Port && leadsHere(other)
+	})
 }
 
 // Moved implements dialed.Node. It helps if the broker's machine is gone, so that nothing ends the connection.

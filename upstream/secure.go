@@ -80,12 +80,21 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 		if refused, ok := errors.AsType[brokerDialError](err); ok {
 			return nil, refused.Err
 		}
+		if isTLSAlert(err) {
+			d.contacts.Add(1)
+		}
 		err = fmt.Errorf("%s: TLS handshake: %w", broker.address, d.opts.Explain(err))
 		d.health.unanswered(broker.route, err)
 		return nil, err
 	}
 	// A forwarder that ends TLS finds out only now that its broker is down.
-	return d.unconfirmed(secured, broker.route, ""), nil
+	return d.unconfirmed(alertedConn{secured, func() { d.responded(broker.route) }}, broker.route, ""), nil
+}
+
+// responded notes a response on a connection of tiergate's own.
+func (d *dialer) responded(way route) {
+	d.contacts.Add(1)
+	d.health.responded(way)
 }
 
 // unconfirmed reports the frames on a connection, and makes a close without a response count like a refused dial.
@@ -99,7 +108,7 @@ func (d *dialer) unconfirmed(conn net.Conn, way route, mistake string) net.Conn 
 		d.health.unanswered(way, err)
 		return brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: err}}
 	}
-	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { d.health.responded(way) }, Refused: refused}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { d.responded(way) }, Refused: refused}
 }
 
 // explainClose adds what is known to the error of a connection that was closed without a response.
@@ -107,18 +116,23 @@ func (t *healthTable) explainClose(way route, err error) error {
 	if !t.serving(way) {
 		return err
 	}
-	return fmt.Errorf("%w; the broker has just responded on other connections, so check its max.connections.per.ip", err)
+	return fmt.Errorf("%w; other connections to this address work, so the broker may be at max.connections.per.ip", err)
 }
 
-// lacksCertificate reports whether a broker has ended TLS with an alert, and tiergate has no certificate. With client
-// identities it needs none, but its own client can then get no frame. So this alert is the only thing that stands
-// in for a response.
-func (c *Cluster) lacksCertificate(err error) bool {
-	if c.opts.TLS == nil || !isTLSAlert(err) {
-		return false
+// alertedConn reports the alert with which a broker refuses a certificate after a handshake of TLS 1.3. With client
+// identities, sessions need no certificate of tiergate's, but its own client can then get no frame. So this alert is the
+// one thing that stands in for a response.
+type alertedConn struct {
+	net.Conn
+	alerted func()
+}
+
+func (c alertedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if isTLSAlert(err) {
+		c.alerted()
 	}
-	config := c.opts.TLS("")
-	return config.GetClientCertificate == nil && len(config.Certificates) == 0
+	return n, err
 }
 
 // isTLSAlert reports whether the peer has ended TLS with an alert.

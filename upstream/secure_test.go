@@ -173,6 +173,13 @@ func TestPreamble(t *testing.T) {
 	}
 }
 
+func acceptEveryMechanism(k *kafka) {
+	k.ControlKey(int16(kmsg.SASLHandshake), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		return req.ResponseKind(), nil, true
+	})
+}
+
 // What is wrong with TLS or with SASL is one sentence of the log, and of `check`.
 func TestServiceClientRefused(t *testing.T) {
 	_, server := brokerCertificate(t, "127.0.0.1")
@@ -204,10 +211,7 @@ func TestServiceClientRefused(t *testing.T) {
 		})
 	}
 	tokens := newKafka(t, kfake.NumBrokers(1))
-	tokens.ControlKey(int16(kmsg.SASLHandshake), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		tokens.KeepControl()
-		return req.ResponseKind(), nil, true
-	})
+	acceptEveryMechanism(tokens)
 	idp := refusing(t)
 	handshake(sasl, kerr.UnsupportedSaslMechanism.Code, "PLAIN")
 	handshake(plain, kerr.IllegalSaslState.Code)

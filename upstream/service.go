@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -144,9 +143,6 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
 		}
 	case c.running.Err() == nil:
-		if c.lacksCertificate(err) {
-			c.health.reachedAt.Store(new(c.now()))
-		}
 		c.metrics.refreshes.WithLabelValues("failed").Inc()
 		if last := c.refusedBy.Swap(&err); last == nil {
 			c.opts.Logger.Warn("no broker list from the cluster; trying again until there is one", "error", err)
@@ -156,7 +152,12 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 }
 
 func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
+	contacts := c.dialer.contacts.Load()
 	list, err := c.listBrokers(ctx, c.client)
+	// The error is only that of the last broker that was tried, so it does not show whether any has responded.
+	if err != nil && c.dialer.contacts.Load() != contacts {
+		err = loginError{err}
+	}
 	if list.clusterID != "" {
 		c.id.Store(&list.clusterID)
 	}
@@ -182,11 +183,7 @@ type listedBrokers struct {
 func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedBrokers, error) {
 	resp, err := lookup.Metadata(ctx, from, []string{})
 	if err != nil {
-		explained := fmt.Errorf("no broker list: %w", c.explain(err))
-		if isTLSAlert(explained) || !isUnreached(err) {
-			explained = loginError{explained}
-		}
-		return listedBrokers{}, explained
+		return listedBrokers{}, fmt.Errorf("no broker list: %w", c.explain(err))
 	}
 	if len(resp.Brokers) == 0 {
 		return listedBrokers{}, errors.New("no broker list: the response to a Metadata request names no broker")
@@ -205,16 +202,13 @@ func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedB
 	return list, nil
 }
 
-// loginError is the failure of a request that has reached a broker, which wants a login that tiergate lacks.
+// loginError is the failure of a request to which a broker has responded without the broker list. Such a broker wants
+// a login that tiergate lacks, or cannot complete.
 type loginError struct{ error }
 
 func (e loginError) Unwrap() error { return e.error }
 
-// isUnreached reports whether a request has failed because no broker could be dialed, or responded in time.
-func isUnreached(err error) bool {
-	timeout := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errSilent)
-	return timeout || errors.Is(err, context.Canceled) || errors.As(err, new(brokerDialError))
-}
+func isLoginError(err error) bool { return errors.As(err, new(loginError)) }
 
 // explain replaces a failed dial or a timeout with the recent failures of all brokers. The service client reports
 // only the last broker that it tried, and after a timeout not even that one.

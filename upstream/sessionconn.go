@@ -47,11 +47,11 @@ func (s *sessionConn) ClosedAtOnce(err error) error {
 // bootstrapConn is a session's connection for which any broker will do.
 type bootstrapConn struct{ *sessionConn }
 
-// forBootstrap returns a connection that may be replaced, unless its route has failed lately. Such a route is dialed
-// only if there is no better one, so more dials would only add load to brokers that are in trouble.
+// forBootstrap returns a connection that may be replaced, unless its route has failed lately and serves nobody. Such a
+// route is dialed only if there is no better one, so more dials would only add load to brokers that are in trouble.
 func (c *Cluster) forBootstrap(conn net.Conn) net.Conn {
 	s := c.forSession(conn)
-	if c.health.failure(s.route, retryLast) != nil {
+	if c.health.failure(s.route, retryLast) != nil && !c.health.serving(s.route) {
 		return s
 	}
 	return bootstrapConn{s}

@@ -5,7 +5,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -22,8 +21,6 @@ import (
 // silentAfter is how long a broker may send nothing before a failure counts as silence. It is below the default
 // DialTimeout and RequestTimeout, because callers may give up before those.
 const silentAfter = 2 * time.Second
-
-var errSilent = errors.New("the broker does not respond")
 
 // silence keeps tiergate's own clients away from brokers that have let one of their requests time out.
 //
@@ -85,7 +82,7 @@ func (s *silence) refusal(address string) error {
 		return nil
 	}
 	s.startProbe(h, address)
-	return fmt.Errorf("%s: %w", address, errSilent)
+	return fmt.Errorf("%s: the broker does not respond", address)
 }
 
 // startProbe needs h.mu.
