@@ -6,6 +6,8 @@ package monitor
 import (
 	"math"
 	"slices"
+
+	"tiergate/internal/overdue"
 )
 
 // maxSamples bounds the samples of a backlog. They are spread evenly, so its age is exact to about 3 %.
@@ -162,6 +164,13 @@ func (l *backlog) hasAge() bool { return l.Closed != 0 && (l.Closed < l.Seen || 
 
 // needsProof reports whether the overdue time is unknown until the leader is probed.
 func (l *backlog) needsProof() bool { return l.Proved == 0 && (l.Follows || l.hasAge()) }
+
+// unprobed reports whether records that were pending before the first round could be overdue without any sign of it,
+// because the leader has never been probed.
+func (l *backlog) unprobed() bool {
+	neverProbed := l.Open == 0 && l.Proved == 0
+	return neverProbed && l.First < l.Unseen && l.Seen.exceeds(l.NotDue, overdue.After.Milliseconds())
+}
 
 // prove records that the leader has confirmed that the segment is closed.
 func (l *backlog) prove() {

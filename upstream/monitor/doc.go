@@ -16,7 +16,8 @@
 //	  Fetch, ListOffsets           which pending segments are closed, and since when (see backlog.go)
 //
 // After each round, the monitor surveys the replicas of some of the topics (replicas.go). Now and then it also
-// searches for topics that the service client is not allowed to describe (hidden.go).
+// searches for topics that the service client is not allowed to describe (hidden.go). summary.go puts the results
+// into words, for the status page and the log.
 //
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
 // pending records is never negative. If a broker does not support -6, the monitor derives it as the proxy does for

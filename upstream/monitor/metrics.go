@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tiergate/internal/overdue"
 	"tiergate/internal/survey"
 	"tiergate/internal/upload"
 )
@@ -24,7 +25,7 @@ type metrics struct {
 
 	pendingUpload, latestTiered, end, pending, age, lagSeconds, lagBytes, partitions, faults *prometheus.Desc
 
-	localStart, stalled, overdue, unknown, copyDisabled, replicas, hidden *prometheus.Desc
+	localStart, stalled, overdue, unknown, copyDisabled, replicas, hidden, states *prometheus.Desc
 
 	localBytes, pendingBytes, kept, topicLocalBytes, topicPendingBytes, topicKept, usableBytes, totalBytes *prometheus.Desc
 
@@ -67,7 +68,9 @@ func newMetrics(m *Monitor) *metrics {
 			"Time for which records were appended while the first pending record stayed the same.", one...),
 		overdue: desc("upload_overdue_seconds",
 			"Time for which the oldest closed segment has been due for upload; 0 if no segment is known to be due.", one...),
-		unknown:      desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
+		unknown: desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
+		states: desc("partition_states", "Monitored partitions, by whether their uploads are on time. "+
+			"A partition is overdue once a closed segment has been due for more than 2 minutes.", "state"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
 		replicas: desc("replicas", "Replicas of the monitored topics, by state. "+
 			"A damaged replica would delete remote data as leader.", "state"),
@@ -112,7 +115,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	}
 	for _, d := range []*prometheus.Desc{
 		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
-		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas, m.hidden,
+		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas, m.hidden, m.states,
 		m.localBytes, m.pendingBytes, m.kept, m.topicLocalBytes, m.topicPendingBytes, m.topicKept, m.usableBytes, m.totalBytes,
 		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
 	} {
@@ -130,7 +133,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	m.of.mu.Unlock()
 	to, now := gauges(out), m.of.opts.Now()
 	faults, unknown, topics := 0, map[upload.Reason]int{}, map[string]*topicSum{}
+	var uploads overdue.Tally
 	for _, p := range partitions {
+		uploads.Add(p.Verdict())
 		if p.faulty() {
 			faults++
 		}
@@ -174,6 +179,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, why := range upload.Reasons() {
 		to.set(m.unknown, float64(unknown[why]), string(why))
+	}
+	for _, state := range overdue.States() {
+		to.setKnown(m.states, value{float64(uploads.Count(state)), len(partitions) > 0}, string(state))
 	}
 	replicas := m.of.ReplicaStates()
 	for _, state := range survey.States() {

@@ -76,7 +76,7 @@ type Options struct {
 	RemoteStorage RemoteStorage
 	// Uploads is nil unless offsets are read from the topic __remote_log_metadata.
 	Uploads Uploads
-	// Logger gets a line when rounds begin to fail and when they succeed again.
+	// Logger gets a line when a trouble begins, such as failing rounds or overdue uploads, and one when it ends.
 	Logger *slog.Logger
 	// Registerer gets the metrics until Close. Default: none are registered.
 	Registerer prometheus.Registerer
@@ -95,6 +95,8 @@ type Monitor struct {
 	topics     []string
 	discovered time.Time
 	absent     error // configured topics that the cluster does not list
+	// unselected are all entries of Options.Topics that select no topic, whether they are absent or unmatched.
+	unselected []string
 	brokers    map[int32]*broker
 	nodes      []int32 // of the last broker list
 	// segments replaces those of the brokers in tests.
@@ -122,6 +124,8 @@ type Monitor struct {
 	configs    map[string]topicConfig   // replaced, never changed
 	replicas   map[string]topicReplicas // the same
 	hidden     *survey.Hidden           // the same
+	findings   findings
+	troubles   troubles
 	// ended is true once a round has ended. withoutUploads is true if the last round began before
 	// __remote_log_metadata was read.
 	ended, withoutUploads bool

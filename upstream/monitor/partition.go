@@ -5,8 +5,10 @@ package monitor
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
+	"tiergate/internal/overdue"
 	"tiergate/internal/upload"
 )
 
@@ -43,6 +45,10 @@ type Partition struct {
 	refused time.Time
 }
 
+func (p *Partition) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+func (p *Partition) identity() identity { return identity{p.Topic, p.topicID, p.Partition} }
+
 func (p *Partition) offsets() upload.Offsets {
 	return upload.Offsets{LogStart: p.logStart, LatestTiered: p.LatestTiered, PendingUpload: p.PendingUpload, End: p.End}
 }
@@ -70,8 +76,15 @@ func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
 }
 
 // Overdue returns for how long the oldest closed segment had been due for upload at the last round.
-func (p *Partition) Overdue() (overdue time.Duration, known bool) {
+func (p *Partition) Overdue() (due time.Duration, known bool) {
 	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
+}
+
+// Verdict says whether the partition's uploads were on time at the last round. It is stricter than Overdue, which
+// returns 0 for as long as nothing suggests a closed segment.
+func (p *Partition) Verdict() overdue.Verdict {
+	due, known := p.Overdue()
+	return overdue.Verdict{Due: due, Known: known && !p.backlog.unprobed(), Disabled: errors.Is(p.Err, upload.CopyDisabled)}
 }
 
 // faulty reports whether the progress is unknown for a reason other than that the operator has disabled copying.

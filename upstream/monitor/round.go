@@ -19,16 +19,15 @@ import (
 // round requests everything once. The error is the first of its faults.
 func (m *Monitor) round(ctx context.Context) error {
 	began := m.opts.Now()
-	var fault error
+	var undiscovered error
 	if m.discovered.IsZero() || began.Sub(m.discovered) >= discoverEvery {
-		fault = m.discover(ctx)
+		undiscovered = m.discover(ctx)
 	}
-	fault = errors.Join(fault, m.absent)
 	all, err := m.locate(ctx)
 	if err != nil {
 		all = m.unlocated(err)
 	}
-	fault = errors.Join(fault, err)
+	fault := errors.Join(undiscovered, m.absent, err)
 	skipped, cutTopic := 0, ""
 	if limit := m.opts.MaxPartitions; len(all) > limit && !m.opts.ByTopic {
 		skipped, cutTopic = len(all)-limit, all[limit].Topic
@@ -45,7 +44,8 @@ func (m *Monitor) round(ctx context.Context) error {
 		last = m.restored
 	}
 	inherit(all, last, m.located)
-	if err == nil && !m.discovered.IsZero() {
+	listed := err == nil && !m.discovered.IsZero()
+	if listed {
 		m.located, m.restored = instantOf(began), nil
 	}
 	dirs := m.fill(ctx, all)
@@ -55,11 +55,21 @@ func (m *Monitor) round(ctx context.Context) error {
 	}
 	for _, p := range all {
 		if p.faulty() {
-			fault = errors.Join(fault, fmt.Errorf("%s-%d: %w", p.Topic, p.Partition, p.Err))
+			fault = errors.Join(fault, fmt.Errorf("%s: %w", p.name(), p.Err))
 			break
 		}
 	}
+	found := findings{
+		at: began, unmatched: m.unselected, overLimit: skipped, readDenied: len(m.unreadable) > 0, sizesDenied: m.withoutSizes,
+	}
+	if len(all) == 0 {
+		found.nothing = m.whyNothing(cmp.Or(undiscovered, err))
+	}
+	if listed {
+		m.logTroubles(all, found)
+	}
 	m.mu.Lock()
+	m.findings = found
 	m.partitions = all
 	m.cutTopic = cutTopic
 	m.dirs = dirs

@@ -18,6 +18,7 @@ func (m *Monitor) Inherit(old *Monitor) {
 	old.mu.Lock()
 	partitions, cutTopic, configs := slices.Clone(old.partitions), old.cutTopic, maps.Clone(old.configs)
 	replicas, dirs := maps.Clone(old.replicas), old.dirs
+	at, logged := old.findings.at, old.troubles
 	old.mu.Unlock()
 	maps.DeleteFunc(replicas, func(topic string, _ topicReplicas) bool { return !m.matches(topic) })
 	partitions = slices.DeleteFunc(partitions, func(p *Partition) bool { return !m.matches(p.Topic) })
@@ -29,6 +30,10 @@ func (m *Monitor) Inherit(old *Monitor) {
 	m.configs = configs
 	m.replicas = replicas
 	m.dirs = dirs
+	m.troubles = logged
+	if len(partitions) > 0 {
+		m.findings.at = at
+	}
 }
 
 // Measured reports whether the monitor can replace another one without a gap in its series: a round

@@ -76,9 +76,14 @@ func (m *Monitor) matches(topic string) bool {
 // noteUnmatched logs the patterns that newly select no topic. Absent names are faults of the round.
 func (m *Monitor) noteUnmatched(monitored []string, listed map[string]bool) {
 	var unmatched []string
+	m.unselected = nil
 	for _, pattern := range m.opts.Topics {
 		selects := func(topic string) bool { return matchesAny([]string{pattern}, topic) }
-		if (listed[pattern] || isPattern(pattern)) && !slices.ContainsFunc(monitored, selects) {
+		if slices.ContainsFunc(monitored, selects) {
+			continue
+		}
+		m.unselected = append(m.unselected, pattern)
+		if listed[pattern] || isPattern(pattern) {
 			unmatched = append(unmatched, pattern)
 		}
 	}

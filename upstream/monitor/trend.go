@@ -20,10 +20,10 @@ type identity struct {
 func inherit(all, last []*Partition, notDue instant) {
 	before := make(map[identity]*Partition, len(last))
 	for _, p := range last {
-		before[identity{p.Topic, p.topicID, p.Partition}] = p
+		before[p.identity()] = p
 	}
 	for _, p := range all {
-		if old := before[identity{p.Topic, p.topicID, p.Partition}]; old != nil {
+		if old := before[p.identity()]; old != nil {
 			p.Trend = old.Trend
 			p.stall = old.stall
 			p.backlog = old.backlog

@@ -1,0 +1,132 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package overdue has the one rule that says whether the uploads of a partition are overdue. The status page, the log,
+// the metrics and `tiergate offsets --watch` all use it, and the alerts have the same threshold.
+package overdue
+
+import (
+	"fmt"
+	"time"
+
+	"tiergate/internal/number"
+	"tiergate/internal/upload"
+)
+
+// After is how long a closed segment may be due for upload before its partition is overdue. A healthy broker looks for
+// closed segments every 30 seconds, and then needs time to copy them.
+const After = 2 * time.Minute
+
+// State says whether a partition's uploads are on time. It serves as a metric label.
+type State string
+
+const (
+	// OnTime: no closed segment has been due for longer than After. An idle partition is on time.
+	OnTime State = "on_time"
+	// Overdue: a closed segment has been due for longer than After.
+	Overdue State = "overdue"
+	// Unknown: the partition may be on time or overdue.
+	Unknown State = "unknown"
+	// CopyDisabled: the operator has disabled uploads, and the leader does not know what is uploaded.
+	CopyDisabled State = "copy_disabled"
+)
+
+// States returns all states.
+func States() []State { return []State{OnTime, Overdue, Unknown, CopyDisabled} }
+
+// Verdict is what is known of a partition's uploads. The zero value is unknown.
+type Verdict struct {
+	// Due is how long the oldest closed segment has been due for upload. It counts only if Known is true.
+	Due   time.Duration
+	Known bool
+	// Disabled is true if nothing is known because the operator has disabled copying.
+	Disabled bool
+}
+
+// State applies the rule.
+func (v Verdict) State() State {
+	switch {
+	case v.Disabled:
+		return CopyDisabled
+	case !v.Known:
+		return Unknown
+	case v.Due > After:
+		return Overdue
+	}
+	return OnTime
+}
+
+// By returns by how much the partition is overdue, or 0 if it is not known to be overdue.
+func (v Verdict) By() time.Duration {
+	if v.State() != Overdue {
+		return 0
+	}
+	return v.Due
+}
+
+// Sample is what a client has read of a partition. A series of samples yields a Verdict.
+type Sample struct {
+	Topic             string
+	TopicID           [16]byte
+	Partition, Leader int32
+	// Offsets is nil if an offset is missing.
+	Offsets       *upload.Offsets
+	Config        upload.Topic
+	LocalLogStart int64
+	// LocalBytes is the size of the leader's log, or nil.
+	LocalBytes *int64
+}
+
+// Tally counts verdicts. The zero value has none.
+type Tally struct {
+	counts map[State]int
+	// Longest is the highest time by which a partition is overdue.
+	Longest time.Duration
+}
+
+// Add counts the verdict of a partition.
+func (t *Tally) Add(v Verdict) {
+	if t.counts == nil {
+		t.counts = map[State]int{}
+	}
+	t.counts[v.State()]++
+	t.Longest = max(t.Longest, v.By())
+}
+
+// Count returns the number of partitions in a state.
+func (t *Tally) Count(s State) int { return t.counts[s] }
+
+// Trouble returns a line such as "7 partitions are overdue, by up to 18 minutes", or "" if none is known to be overdue.
+func (t *Tally) Trouble() string {
+	switch n := t.Count(Overdue); n {
+	case 0:
+		return ""
+	case 1:
+		return "1 partition is overdue, by " + inWords(t.Longest)
+	default:
+		return fmt.Sprintf("%s partitions are overdue, by up to %s", number.Grouped(n), inWords(t.Longest))
+	}
+}
+
+// Doubt returns a line about partitions that may be overdue, or "" if their number is 0.
+func Doubt(partitions int) string {
+	switch partitions {
+	case 0:
+		return ""
+	case 1:
+		return "it is unknown whether 1 partition is overdue"
+	}
+	return fmt.Sprintf("it is unknown whether %s partitions are overdue", number.Grouped(partitions))
+}
+
+// inWords returns a duration of at least After in the largest unit of which it has two or more.
+func inWords(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d minutes", d/time.Minute)
+	case d < 2*day:
+		return fmt.Sprintf("%d hours", d/time.Hour)
+	}
+	return fmt.Sprintf("%d days", d/day)
+}

@@ -1,0 +1,118 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"tiergate/internal/overdue"
+)
+
+// errNoOffsets is a sample without offsets.
+var errNoOffsets = errors.New("an offset is missing")
+
+// Tracker finds overdue partitions as a Monitor does, for a caller that requests the offsets and sizes itself. One
+// goroutine at a time may use it.
+type Tracker struct {
+	// m is never started. It keeps the history, the configs and the brokers.
+	m *Monitor
+}
+
+// NewTracker returns a tracker without a history. It does not close the client.
+func NewTracker(client Client) *Tracker {
+	m := &Monitor{opts: Options{Client: client, Logger: slog.New(slog.DiscardHandler), Now: time.Now}, brokers: map[int32]*broker{}}
+	m.metrics = newMetrics(m)
+	return &Tracker{m}
+}
+
+// Update adds samples to the history, and returns a verdict for each. The samples are sorted by topic and partition,
+// and their offsets were requested between began and ended. What is not found out before ctx ends is unknown. Update
+// needs DESCRIBE_CONFIGS and READ on the topics that have pending records.
+func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
+	all := make([]*Partition, len(samples))
+	byLeader := map[int32][]*Partition{}
+	for i, s := range samples {
+		all[i] = partitionOf(s)
+		if all[i].Err == nil {
+			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
+		}
+	}
+	inherit(all, t.m.partitions, 0)
+	t.m.partitions = all
+	t.refreshConfigs(ctx, all)
+
+	var leaders sync.WaitGroup
+	for id, partitions := range byLeader {
+		b := t.m.broker(id)
+		b.latency = ended.Sub(began)
+		leaders.Go(func() { b.track(ctx, partitions, ended) })
+	}
+	leaders.Wait()
+
+	verdicts := make([]overdue.Verdict, len(all))
+	for i, p := range all {
+		verdicts[i] = p.Verdict()
+	}
+	return verdicts
+}
+
+func partitionOf(s overdue.Sample) *Partition {
+	p := &Partition{
+		Topic: s.Topic, Partition: s.Partition, Leader: s.Leader, LocalLogStart: s.LocalLogStart, topicID: s.TopicID, config: s.Config,
+	}
+	if s.Offsets == nil {
+		p.Err = errNoOffsets
+		return p
+	}
+	p.logStart = s.Offsets.LogStart
+	p.LatestTiered = s.Offsets.LatestTiered
+	p.PendingUpload = s.Offsets.PendingUpload
+	p.End = s.Offsets.End
+	if s.LocalBytes != nil {
+		p.size, p.sized = *s.LocalBytes, true
+	}
+	if why := p.Progress().Unknown(); why != "" {
+		p.Err = why
+	}
+	return p
+}
+
+// refreshConfigs reads the configs of the topics with pending records: every discoverEvery, and when there is a new one.
+func (t *Tracker) refreshConfigs(ctx context.Context, all []*Partition) {
+	m := t.m
+	var topics []string
+	for _, p := range all {
+		if p.Pending() > 0 {
+			topics = append(topics, p.Topic)
+		}
+	}
+	topics = slices.Compact(topics)
+	if len(without(topics, m.topics)) == 0 && time.Since(m.discovered) < discoverEvery {
+		return
+	}
+	m.configs = m.readConfigs(ctx, topics)
+	if ctx.Err() == nil {
+		m.topics, m.discovered = topics, time.Now()
+	}
+}
+
+// track is the part of a round that follows the offsets and the sizes.
+func (b *broker) track(ctx context.Context, partitions []*Partition, now time.Time) {
+	for _, p := range partitions {
+		p.observe(instantOf(now))
+		if p.sized {
+			p.stall.observeSize(p.Leader, p.size)
+		}
+	}
+	b.timestamps(ctx, partitions, now)
+	if len(b.denied) == 0 && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.backlog.unprobed() }) {
+		b.swept = time.Time{} // someone is waiting for the first verdicts
+	}
+	b.overdue(ctx, partitions, now)
+}
