@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -85,7 +86,7 @@ func TestStatusPage(t *testing.T) {
 		page = p.get(t, "/") // leads to /status
 		return strings.Contains(page, "<polyline") && len(tableRows(page, "pending-upload")) > 0 && strings.Contains(page, " Requests: ")
 	})
-	for _, never := range []string{"<script", "\u202e", "\x01", "PRIVATE KEY"} {
+	for _, never := range []string{"<script>", "\u202e", "\x01", "PRIVATE KEY"} {
 		if strings.Contains(page, never) {
 			t.Errorf("%q is in\n%s", never, page)
 		}
@@ -105,7 +106,7 @@ func TestStatusPage(t *testing.T) {
 	if _, first, _ := strings.Cut(page, `<nav aria-label="Sections"><ul><li>`); !strings.HasPrefix(first, `<a href="#uploads">`) {
 		t.Errorf("the uploads are not the first section of\n%s", page)
 	}
-	wantRows(t, page, "uploads", `clicks-0\|0\|400\|\|\d+s\|-\|0\|400\|0s\|[.\d]+ KiB\|[.\d]+ KiB`)
+	wantRows(t, page, "uploads", `clicks-0\|no\|0\|400\|\|\d+s\|-\|0\|400\|[.\d]+ KiB\|[.\d]+ KiB`)
 	wantRows(t, page, "disks", `0\|/mem/kfake\|32.0 GiB\|32.0 GiB`)
 	if !strings.Contains(page, "Pending upload <small>(offset)</small>") {
 		t.Errorf("no unit in\n%s", page)
@@ -147,7 +148,84 @@ func TestStatusOfALeaderThatHasRestarted(t *testing.T) {
 		rows = tableRows(p.get(t, "/status"), "uploads")
 		return len(rows) == 3
 	})
-	if want := regexp.MustCompile(`^orders-0\|\d\|unknown\|.*200\|unknown\|unknown\|[.\d]+ KiB\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
+	if want := regexp.MustCompile(`^orders-0\|unknown\|\d\|unknown\|.*200\|unknown\|[.\d]+ KiB\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
 		t.Errorf("the first row is %q, want %s", rows[0], want)
+	}
+}
+
+// awaitHeadline waits until the page has a tone and a first line, and returns the page.
+func awaitHeadline(t *testing.T, p *process, tone, line string) (page string) {
+	t.Helper()
+	want := regexp.MustCompile(`<section id="problems" class="verdict ` + tone + `".*\n<ul><li>` + line + `</li>`)
+	fixture.Await(t, "headline "+line, func() bool {
+		page = p.get(t, "/status")
+		return want.MatchString(page)
+	})
+	return page
+}
+
+// stuckCluster has two partitions with records of 18 minutes ago. The topic stuck has closed a segment then, and the
+// topic idle has only its active segment.
+func stuckCluster(t *testing.T) *sim.Cluster {
+	t.Helper()
+	var topics []sim.Topic
+	for _, name := range []string{"idle", "stuck"} {
+		l := tierlog.New(0)
+		l.SetRemoteStorage(codec.RemoteStorageEnabled)
+		topics = append(topics, sim.Topic{Name: name, Partitions: []*tierlog.Log{l}, Configs: map[string]string{"segment.ms": "60000"}})
+	}
+	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: topics, SystemRemoteStorage: codec.RemoteStorageEnabled})
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Addresses()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	produce := func(topic string, age time.Duration) {
+		if err := client.ProduceSync(within(t), &kgo.Record{Topic: topic, Timestamp: time.Now().Add(-age)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 5 {
+		produce("idle", 24*time.Hour)
+	}
+	produce("stuck", time.Hour)
+	if err := cluster.Roll("stuck", 0); err != nil {
+		t.Fatal(err)
+	}
+	produce("stuck", 18*time.Minute)
+	return cluster
+}
+
+// Late uploads lead the page and are in the log, but tiergate stays ready.
+func TestStatusOfOverdueUploads(t *testing.T) {
+	t.Parallel()
+	cluster := stuckCluster(t)
+	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {interval: 100ms}`)
+	page := awaitHeadline(t, p, "trouble", `1 partition is overdue, by \d\d minutes`)
+	if !strings.Contains(page, `<tr class="faulty"><th scope="row" data-title="Partition">stuck-0<`) {
+		t.Errorf("the row is not marked in\n%s", page)
+	}
+	if rows := tableRows(page, "uploads"); !strings.HasPrefix(rows[0], "stuck-0|by ") {
+		t.Errorf("the rows are %q, want the overdue one first", rows)
+	}
+	if got := p.get(t, "/readyz"); !strings.HasPrefix(got, "200 ") {
+		t.Errorf("/readyz: %s", got)
+	}
+	p.awaitLines(t, 1, "uploads are overdue")
+
+	if err := cluster.Update("stuck", 0, func(l *tierlog.Log) { l.Upload(0) }); err != nil {
+		t.Fatal(err)
+	}
+	awaitHeadline(t, p, "calm", `No problem found\. The uploads of 2 partitions are on time\.`)
+	p.awaitLines(t, 1, "uploads are no longer overdue")
+}
+
+func TestStatusOfAMonitorThatWatchesNothing(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [ordres], interval: 100ms}`)
+	page := awaitHeadline(t, p, "trouble", `the upload monitor watches nothing: no topic with remote storage matches &#34;ordres&#34; of monitor.topics`)
+	if strings.Contains(page, "needs DESCRIBE") {
+		t.Errorf("the page blames a permission:\n%s", page)
 	}
 }

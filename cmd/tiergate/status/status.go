@@ -1,7 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package status writes the status page: HTML that loads nothing else and needs no script.
+// Package status writes the status page: HTML that begins with what is wrong, and loads nothing else. Its script
+// refreshes the page and says how old the figures are. Without scripts, the browser reloads the page.
 //
 // Clients choose some of the texts, such as their client id. Every text is escaped for its place
 // by html/template and cut at 300 characters. Characters that cannot be seen, or that change the
@@ -20,6 +21,9 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"tiergate/internal/number"
+	"tiergate/internal/program"
 )
 
 // Limits of a page. With them it has at most some MB, and usually less than 100 KB.
@@ -37,9 +41,16 @@ type Page struct {
 	Host, Version string
 	At            time.Time
 	// Fault is why clients cannot be served, or nil.
-	Fault    error
-	Facts    []Fact
+	Fault error
+	Facts []Fact
+	// Problems are what is wrong, the worst first. The first one is the page's headline.
 	Problems []string
+	// Cautions are what is unknown, or will become a problem. They follow the problems.
+	Cautions []string
+	// Calm says what was checked. It is shown only if there is no fault, problem or caution.
+	Calm string
+	// Measured is when the figures of uploads were read, or zero.
+	Measured time.Time
 	Tables   []Table
 }
 
@@ -94,7 +105,8 @@ type Cell struct {
 	Chart []int64
 }
 
-// Mark colours a text. The text must say the same in words.
+// Mark colours a text, and gives Warn and Bad a symbol. A Bad cell also marks its row. The text must say the same in
+// words.
 type Mark uint8
 
 const (
@@ -123,13 +135,41 @@ func Texts(texts ...string) []Cell {
 //go:embed page.html
 var source string
 
-var page = template.Must(template.New("status").Parse(source))
+var page = template.Must(template.New("status").Funcs(template.FuncMap{"faulty": faulty}).Parse(source))
+
+func faulty(row []Cell) bool {
+	return slices.ContainsFunc(row, func(c Cell) bool { return c.Mark == Bad })
+}
 
 // view is what the template gets: a page within the limits.
 type view struct {
 	Page
 	At, State, Nonce string
-	Tables           []tableView
+	// Verdict are the lines at the top, and Tone is their class in the style sheet.
+	Verdict     []string
+	Tone        string
+	MeasuredAge *age
+	Tables      []tableView
+}
+
+// age is a time that the script keeps counting.
+type age struct {
+	Milliseconds int64
+	Text         string
+}
+
+// verdict returns the state for the title, the class of the lines at the top, and these lines.
+func (p Page) verdict() (state, tone string, lines []string) {
+	lines = slices.Concat(p.Problems, p.Cautions)
+	switch {
+	case p.Fault != nil:
+		return "Not ready", "trouble", slices.Insert(lines, 0, p.Fault.Error())
+	case len(p.Problems) > 0:
+		return program.Count(len(p.Problems), "problem"), "trouble", lines
+	case len(p.Cautions) > 0:
+		return program.Count(len(p.Cautions), "caution"), "caution", lines
+	}
+	return "Ready", "calm", []string{strings.TrimSpace("No problem found. " + p.Calm)}
 }
 
 type tableView struct {
@@ -146,15 +186,16 @@ const narrowColumns = 2
 
 // Write responds with the page.
 func Write(w http.ResponseWriter, p Page) error {
-	v := view{Page: p, At: p.At.UTC().Format(time.DateTime) + " UTC", State: "Ready", Nonce: rand.Text()}
-	if p.Fault != nil {
-		v.State = "Not ready"
-		v.Problems = append([]string{p.Fault.Error()}, p.Problems...)
-	}
+	v := view{Page: p, At: p.At.UTC().Format(time.DateTime) + " UTC", Nonce: rand.Text()}
 	v.Host = clip(p.Host)
-	v.Problems = slices.Clone(v.Problems[:min(len(v.Problems), MaxRows)])
-	for i := range v.Problems {
-		v.Problems[i] = clip(v.Problems[i])
+	v.State, v.Tone, v.Verdict = p.verdict()
+	v.Verdict = v.Verdict[:min(len(v.Verdict), MaxRows)]
+	for i := range v.Verdict {
+		v.Verdict[i] = clip(v.Verdict[i])
+	}
+	if !p.Measured.IsZero() {
+		since := p.At.Sub(p.Measured)
+		v.MeasuredAge = &age{since.Milliseconds(), number.Duration(since)}
 	}
 	left := maxTexts
 	for _, t := range p.Tables {
@@ -166,8 +207,8 @@ func Write(w http.ResponseWriter, p Page) error {
 	}
 	header := w.Header()
 	header.Set("Content-Type", "text/html; charset=utf-8")
-	header.Set("Content-Security-Policy",
-		"default-src 'none'; style-src 'nonce-"+v.Nonce+"'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+	header.Set("Content-Security-Policy", fmt.Sprintf("default-src 'none'; style-src 'nonce-%[1]s'; script-src 'nonce-%[1]s'; "+
+		"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'", v.Nonce))
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "no-referrer")
 	header.Set("Cache-Control", "no-store")

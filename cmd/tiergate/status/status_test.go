@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -33,10 +34,13 @@ type element struct {
 	text       string
 }
 
+// ownScript matches the script in the head. It has no text of a page.
+var ownScript = regexp.MustCompile(`(?s)</style>\n<script nonce="\w+">\n"use strict";.*?</script>\n</head>`)
+
 // parse returns the elements of a page in the order of their ends. Every start has its end.
 func parse(t *testing.T, html string) []element {
 	t.Helper()
-	d := xml.NewDecoder(strings.NewReader(html))
+	d := xml.NewDecoder(strings.NewReader(ownScript.ReplaceAllString(html, "</style></head>")))
 	d.Strict, d.AutoClose, d.Entity = false, xml.HTMLAutoClose, xml.HTMLEntity
 	var open, all []element
 	for {
@@ -79,7 +83,7 @@ func hostile() []string {
 func wantHarmless(t *testing.T, html string) {
 	t.Helper()
 	own := []string{
-		"html", "head", "meta", "title", "style", "body", "header", "h1", "h2", "p", "span", "nav", "ul", "li", "a", "main", "dl", "div", "dt", "dd",
+		"html", "head", "meta", "noscript", "title", "style", "body", "header", "h1", "h2", "p", "span", "nav", "ul", "li", "a", "main", "dl", "div", "dt", "dd",
 		"section", "details", "summary", "table", "caption", "thead", "tbody", "tr", "th", "td", "svg", "polygon", "polyline",
 	}
 	for _, e := range parse(t, html) {
@@ -100,13 +104,14 @@ func wantHarmless(t *testing.T, html string) {
 func TestHostileTexts(t *testing.T) {
 	for _, text := range hostile() {
 		w := written(t, Page{
-			Host: text, Version: text, Fault: errors.New(text), Problems: []string{text}, Facts: []Fact{{text, text}},
+			Host: text, Version: text, Fault: errors.New(text), Problems: []string{text}, Cautions: []string{text}, Facts: []Fact{{text, text}},
 			Tables: []Table{{
 				ID: "a", Title: text, Caption: text, Columns: []Column{{Title: text, Sort: "x"}, {Title: "b"}, {Title: "c"}},
 				Rows: [][]Cell{{{Text: text}, {Text: text, Mark: Bad}, {Text: text, Chart: []int64{1, 2}}}},
 			}},
 		})
 		wantHarmless(t, w.Body.String())
+		wantHarmless(t, written(t, Page{Calm: text}).Body.String())
 	}
 }
 
@@ -154,7 +159,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// The page loads nothing, runs nothing, and can be read without colours.
+// The page loads nothing else, runs only its own script, and can be read without colours.
 func TestPage(t *testing.T) {
 	w := written(t, Page{
 		Host: "gate-1", Version: "v1", At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC),
@@ -181,9 +186,13 @@ func TestPage(t *testing.T) {
 			}
 		}
 	}
-	want := "default-src 'none'; style-src 'nonce-" + nonce + "'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	want := "default-src 'none'; style-src 'nonce-" + nonce + "'; script-src 'nonce-" + nonce + "'; connect-src 'self'; " +
+		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 	if got := w.Header().Get("Content-Security-Policy"); got != want || len(nonce) < 20 {
 		t.Errorf("policy %q, want %q", got, want)
+	}
+	if _, body, _ := strings.Cut(html, "\n<body "); !strings.HasPrefix(body, `data-title="Ready: tiergate on gate-1">`) {
+		t.Errorf("the script would take this for the body: %s", body)
 	}
 	for _, want := range []string{
 		"<title>Ready: tiergate on gate-1</title>", "2026-01-02 03:04:05 UTC", `<caption>Client connections.</caption>`,
@@ -194,5 +203,44 @@ func TestPage(t *testing.T) {
 		if !strings.Contains(html, want) {
 			t.Errorf("no %s in\n%s", want, html)
 		}
+	}
+}
+
+// The page begins with the worst line. It is calm only if nothing is wrong and nothing is unknown.
+func TestVerdict(t *testing.T) {
+	f := func(p Page, title, verdict string) {
+		t.Helper()
+		p.Host, p.Calm = "gate", "All is on time."
+		html := written(t, p).Body.String()
+		if !strings.Contains(html, "<title>"+title+": tiergate on gate</title>") {
+			t.Errorf("no title %q in\n%s", title, html)
+		}
+		first := regexp.MustCompile(`<main>\n<section id="problems" class="verdict (\w+)" aria-label="Summary">\n<ul>(.*)</ul>`)
+		if got := first.FindStringSubmatch(html); got == nil || got[1]+" "+got[2] != verdict {
+			t.Errorf("got %q, want %s", got, verdict)
+		}
+	}
+	f(Page{}, "Ready", "calm <li>No problem found. All is on time.</li>")
+	f(Page{Cautions: []string{"c"}}, "1 caution", "caution <li>c</li>")
+	f(Page{Problems: []string{"a", "b"}, Cautions: []string{"c"}}, "2 problems", "trouble <li>a</li><li>b</li><li>c</li>")
+	f(Page{Fault: errors.New("f"), Problems: []string{"a"}}, "Not ready", "trouble <li>f</li><li>a</li>")
+}
+
+func TestOnlyRowsWithAFaultAreMarked(t *testing.T) {
+	rows := [][]Cell{{{Text: "a"}, {Mark: Bad}}, {{Text: "b"}, {Mark: Warn}}, {{Text: "c"}, {Mark: Good}}}
+	html := written(t, Page{Tables: []Table{{Columns: make([]Column, 2), Rows: rows}}}).Body.String()
+	if strings.Count(html, `<tr class="faulty">`) != 1 || !strings.Contains(html, `<tr class="faulty"><th scope="row">a<`) {
+		t.Errorf("want only the row a marked in\n%s", html)
+	}
+}
+
+func TestAgeOfUploads(t *testing.T) {
+	now := time.Now()
+	html := written(t, Page{At: now, Measured: now.Add(-75 * time.Second)}).Body.String()
+	if want := `uploads read <span data-age-ms="75000">1m 15s</span> ago`; !strings.Contains(html, want) {
+		t.Errorf("no %s in\n%s", want, html)
+	}
+	if html := written(t, Page{At: now}).Body.String(); strings.Contains(html, "uploads read") {
+		t.Errorf("an age without a measurement in\n%s", html)
 	}
 }

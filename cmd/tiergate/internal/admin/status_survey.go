@@ -37,10 +37,16 @@ func surveyedOf(all []*clusters.Cluster) surveyed {
 	return s
 }
 
-func (s surveyed) problems() (list []string) {
+// damage returns the problem that can cost records, if there is one.
+func (s surveyed) damage() []string {
 	if n := s.states[survey.Damaged]; n > 0 {
-		list = append(list, program.Count(n, "damaged replica")+" would delete remote data as leader: run tiergate replicas for the repair")
+		return []string{program.Count(n, "damaged replica") + " would delete remote data as leader: run tiergate replicas for the repair"}
 	}
+	return nil
+}
+
+// problems returns the problems other than damage.
+func (s surveyed) problems() (list []string) {
 	if n := s.states[survey.Suspect]; n > 0 {
 		list = append(list, program.Count(n, "suspect replica")+" would raise the log start as leader, which is normal for a minute after a leader change: run tiergate replicas")
 	}

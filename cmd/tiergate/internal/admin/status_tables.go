@@ -4,7 +4,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 	"tiergate/cmd/tiergate/status"
 	"tiergate/config"
 	"tiergate/internal/number"
-	"tiergate/internal/program"
 )
 
 // collect returns the page. sort is the column that sessions are sorted by.
@@ -31,9 +29,13 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 	now, of := time.Now(), s.gateway.Snapshot()
 	found, at := s.brokers(ctx, of.Set)
 	report := check.Report{Clusters: found, Certificates: of.TLS.Lives()}
+	uploads, replicas := monitorsOf(of.Clusters), surveyedOf(of.Clusters)
 	p := status.Page{
 		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,
-		Problems: slices.Concat(report.PausedLogins(), report.Problems()),
+		Problems: slices.Concat(replicas.damage(), uploads.overdue, report.PausedLogins(), report.Problems(), missingBrokers(of.Clusters),
+			uploads.problems, heldBack(of.Replicas), replicas.problems(), ownProblems(of, s.gateway.Process())),
+		Cautions: slices.Concat(uploads.doubts, unprobed(at), expiring(of.TLS.Lives(), now)),
+		Calm:     uploads.calm(), Measured: uploads.oldest,
 		Facts: []status.Fact{
 			{Name: "Sessions", Value: number.Grouped(total)},
 			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
@@ -45,25 +47,10 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
 		},
 	}
-	for _, one := range of.Clusters {
-		for _, m := range one.Brokers.Missing() {
-			p.Problems = append(p.Problems, fmt.Sprintf("node %d (%s) is missing from the broker list since %s: it is down or was removed",
-				m.NodeID, m.Address(), m.Since.UTC().Format(time.DateTime)))
-		}
-	}
-	replicas := surveyedOf(of.Clusters)
-	p.Problems = append(p.Problems, replicas.problems()...)
 	p.Facts = append(p.Facts, replicas.facts()...)
-	if gap := of.LogGap; gap.Lines > 0 {
-		p.Problems = append(p.Problems, fmt.Sprintf("the log lacks %s since %s: %s",
-			program.Count(int(gap.Lines), "line"), gap.Since.UTC().Format(time.DateTime), cmp.Or(errorText(of.LogErr), "its reader is too slow"))) //nolint:gosec // a count
-	}
-	if fault := s.gateway.Process().Error; fault != "" {
-		p.Problems = append(p.Problems, "the last reload or upgrade failed, and the previous state stays in use: "+fault)
-	}
 	p.Tables = heldBackTables(of.Replicas, now)
-	if uploads, on := uploadTable(of.Clusters, now); on {
-		p.Tables = append(p.Tables, uploads, diskTable(of.Clusters))
+	if uploads.on {
+		p.Tables = append(p.Tables, uploadTable(of.Clusters, now), diskTable(of.Clusters, uploads))
 	}
 	p.Tables = append(p.Tables, brokerTable(found, at), pendingUploadTable(of.Totals))
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/cmd/tiergate/certs"
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/internal/gateway"
@@ -75,6 +76,23 @@ func TestStatusOfSilentBrokers(t *testing.T) {
 	if got := (check.Report{Clusters: found}).Problems(); len(got) != 0 {
 		t.Errorf("problems %q", got)
 	}
+}
+
+func TestCertificatesThatExpireSoon(t *testing.T) {
+	const day = 24 * time.Hour
+	now := time.Now()
+	f := func(life, left time.Duration, want string) {
+		t.Helper()
+		l := certs.Life{For: "admin", Key: "cert_file", NotBefore: now.Add(left - life), NotAfter: now.Add(left)}
+		if got := strings.Join(expiring([]certs.Life{l}, now), "\n"); got != want {
+			t.Errorf("%v of %v left: got %q, want %q", left, life, got, want)
+		}
+	}
+	f(90*day, 15*day, "")
+	f(90*day, 13*day, "the certificate in cert_file of admin expires in 13d 0h")
+	f(day, 8*time.Hour, "")
+	f(day, 5*time.Hour, "the certificate in cert_file of admin expires in 5h 0m")
+	f(day, -time.Hour, "") // that is a problem, which check reports
 }
 
 func TestAddressOf(t *testing.T) {

@@ -5,7 +5,6 @@ package admin
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/status"
 	"tiergate/internal/number"
+	"tiergate/internal/overdue"
 	"tiergate/internal/upload"
 	"tiergate/upstream/monitor"
 )
@@ -27,17 +27,17 @@ type monitored struct {
 	cluster string
 }
 
-// uploadTable shows the partitions whose uploads are the furthest behind. on is false without an
-// upload monitor.
-func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool) {
-	t = status.Table{
+// uploadTable shows the partitions whose uploads are the furthest behind.
+func uploadTable(to []*clusters.Cluster, now time.Time) status.Table {
+	t := status.Table{
 		ID: "uploads", Title: "Uploads",
-		Caption: "Partitions that are furthest behind remote storage. " +
-			"Oldest is the age of the first pending record. Overdue is how long a closed segment has been due for upload.",
-		Empty: "The upload monitor has no partitions yet.",
+		Caption: fmt.Sprintf("A partition is overdue once a closed segment has been due for upload for more than %.0f minutes. "+
+			"Oldest is the age of the first pending record, which also grows on an idle partition.", overdue.After.Minutes()),
+		Empty: "The upload monitor has no partitions.",
 		Columns: []status.Column{
 			{Title: "Partition"},
 			{Title: "Cluster"},
+			{Title: "Overdue"},
 			{Title: "Leader", Kind: status.Number},
 			{Title: "Records pending", Unit: "count", Kind: status.Number},
 			{Title: "Trend"},
@@ -45,7 +45,6 @@ func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool
 			{Title: "Latest tiered", Unit: "offset", Kind: status.Number},
 			{Title: "Pending upload", Unit: "offset", Kind: status.Number},
 			{Title: "End", Unit: "offset", Kind: status.Number},
-			{Title: "Overdue", Kind: status.Number},
 			{Title: "Bytes pending", Unit: "estimate", Kind: status.Number},
 			{Title: "Local bytes", Kind: status.Number},
 			{Title: "Fault", Kind: status.Long},
@@ -53,7 +52,6 @@ func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool
 	}
 	var all []monitored
 	for _, one := range to {
-		on = on || one.Monitor != nil
 		for _, p := range one.Monitor.Partitions() {
 			all = append(all, monitored{p, string(one.Name)})
 		}
@@ -66,21 +64,38 @@ func uploadTable(to []*clusters.Cluster, now time.Time) (t status.Table, on bool
 	for _, p := range all[:min(len(all), maxWorst)] {
 		t.Rows = append(t.Rows, p.row(now))
 	}
-	return t, on
+	return t
 }
 
 func orZero(d time.Duration, _ bool) time.Duration { return d }
 
-// rank sorts partitions with faults first. Partitions whose copying is disabled come last, because they would otherwise
-// hide the partitions whose uploads are late.
+// rank sorts partitions in the order of the lines at the top of the page: overdue ones, those with a fault, and other
+// unknown ones. Partitions whose copying is disabled come last.
 func (p monitored) rank() int {
-	switch {
-	case p.Err == nil:
+	switch state := p.Verdict().State(); {
+	case state == overdue.Overdue:
+		return 0
+	case state == overdue.Unknown && p.Err != nil:
 		return 1
-	case errors.Is(p.Err, upload.CopyDisabled):
+	case state == overdue.Unknown:
 		return 2
+	case state == overdue.OnTime:
+		return 3
 	}
-	return 0
+	return 4
+}
+
+func overdueCell(v overdue.Verdict) status.Cell {
+	switch v.State() {
+	case overdue.Overdue:
+		return status.Cell{Text: "by " + number.Duration(v.Due), Mark: status.Bad}
+	case overdue.OnTime:
+		return status.Cell{Text: "no"}
+	case overdue.CopyDisabled:
+		return status.Cell{Text: "-"}
+	case overdue.Unknown:
+	}
+	return status.Cell{Text: "unknown", Mark: status.Warn}
 }
 
 func (p monitored) row(now time.Time) []status.Cell {
@@ -88,7 +103,6 @@ func (p monitored) row(now time.Time) []status.Cell {
 	if p.Leader >= 0 {
 		leader = strconv.Itoa(int(p.Leader))
 	}
-	overdue, hasOverdue := p.Overdue()
 	pendingBytes, hasPendingBytes := p.PendingBytes()
 	localBytes, hasLocalBytes := p.LocalBytes()
 	known := func(text string, known bool) string { return map[bool]string{true: text, false: "unknown"}[known] }
@@ -115,10 +129,10 @@ func (p monitored) row(now time.Time) []status.Cell {
 	case upload.CopyDisabled:
 		pending.Text = "unknown"
 	}
-	partition := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster, leader)
-	backlog := status.Texts(known(number.Duration(overdue), hasOverdue),
-		known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes))
-	return slices.Concat(partition, []status.Cell{pending, trend, oldest}, offsets, backlog, []status.Cell{fault})
+	partition := status.Texts(fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition), p.cluster)
+	state := []status.Cell{overdueCell(p.Verdict()), {Text: leader}, pending, trend, oldest}
+	backlog := status.Texts(known(number.Bytes(pendingBytes), hasPendingBytes), known(number.Bytes(localBytes), hasLocalBytes))
+	return slices.Concat(partition, state, offsets, backlog, []status.Cell{fault})
 }
 
 // offsetText formats an offset. The value -1 means that there is no offset.
@@ -130,10 +144,10 @@ func offsetText(offset int64) string {
 }
 
 // diskTable shows the log directories of the brokers, beginning with the directory that has the least space.
-func diskTable(to []*clusters.Cluster) status.Table {
+func diskTable(to []*clusters.Cluster, of monitors) status.Table {
 	t := status.Table{
 		ID: "disks", Title: "Disks", Caption: "The brokers' log directories, and the space on their file systems.",
-		Empty: "No broker has reported its space. The upload monitor needs DESCRIBE on the cluster for that.",
+		Empty: "No broker has reported its space.",
 		Columns: []status.Column{
 			{Title: "Node", Kind: status.Number},
 			{Title: "Cluster"},
@@ -141,6 +155,11 @@ func diskTable(to []*clusters.Cluster) status.Table {
 			{Title: "Usable", Kind: status.Number},
 			{Title: "Total", Kind: status.Number},
 		},
+	}
+	if of.sizesDenied {
+		t.Empty += " The upload monitor needs DESCRIBE on the cluster for that."
+	} else if of.partitions == 0 {
+		t.Empty = "The upload monitor reads the disks only while it has partitions."
 	}
 	type disk struct {
 		monitor.LogDir
