@@ -56,19 +56,42 @@ func TestWatchOffsets(t *testing.T) {
 	defer cluster.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	out := &tables{most: 3, word: "TOPIC", stop: stop}
+	out := &tables{most: 3, word: "No partition is overdue", stop: stop}
 	args := []string{"offsets", "--bootstrap-servers", cluster.Addresses()[0], "--topic", "payments", "--watch", "--every", "100ms"}
 	if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK {
 		t.Errorf("exit code %d, want 0\n%s", code, out)
 	}
 	want := regexp.MustCompile(`(?m)^[-0-9]+ [:0-9]+, every 100ms, until Ctrl-C
 
-TOPIC     PARTITION  LEADER  LOG START  LOCAL START  LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING  OLDEST PENDING  BYTES PENDING  LOCAL BYTES
-payments          1       \d       1700         1700           1299            1700  2100              400 +(\d+m)?\d+s +[.\d]+ KiB +[.\d]+ KiB
-payments          0       \d          0         2000           1999               -  2000                0               -            0 B +[.\d]+ KiB
+No partition is overdue\.
+
+TOPIC     PARTITION  LEADER  LOG START  LOCAL START  LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING  OLDEST PENDING  BYTES PENDING  LOCAL BYTES  OVERDUE
+payments          1       \d       1700         1700           1299            1700  2100              400 +(\d+m)?\d+s +[.\d]+ KiB +[.\d]+ KiB +no
+payments          0       \d          0         2000           1999               -  2000                0               -            0 B +[.\d]+ KiB +no
 note: the columns from LOG START to END are offsets.*
 `)
 	if n := len(want.FindAllString(out.String(), -1)); n < 2 {
 		t.Errorf("%d tables as wanted, want at least 2:\n%s", n, out)
 	}
+}
+
+// The overdue partition comes first, although the idle one has more and older pending records.
+func TestWatchOverdueUploads(t *testing.T) {
+	t.Parallel()
+	cluster := stuckCluster(t)
+	f := func(word, want string, flags ...string) {
+		t.Helper()
+		ctx, stop := context.WithCancel(within(t))
+		defer stop()
+		out := &tables{most: 1, word: word, stop: stop}
+		args := append([]string{"offsets", "-b", cluster.Addresses()[0], "--watch", "--every", "100ms"}, flags...)
+		if code := run(args, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard); code != program.ExitOK {
+			t.Errorf("exit code %d, want 0", code)
+		}
+		if !regexp.MustCompile(want).Match(out.Bytes()) {
+			t.Errorf("no %s in\n%s", want, out)
+		}
+	}
+	f(" minutes.\n", `\n1 partition is overdue, by \d\d minutes\.\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
+	f(`"overdue":true,"overdue_seconds":1`, `"topic":"stuck".*"overdue":true,"overdue_seconds":1\d\d\d`, "--json")
 }

@@ -57,6 +57,7 @@ func TestUploadsOfRealBrokers(t *testing.T) {
 	t.Run("one broker is silent", f.testSilentBroker)
 	t.Run("backlog", f.testBacklog)
 	t.Run("healthy replicas", f.testHealthyReplicas)
+	t.Run("uploads fail", f.testOutage)
 	t.Run("a leader does not know what is uploaded", f.testUnawareLeader)
 }
 

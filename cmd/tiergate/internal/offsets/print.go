@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/overdue"
 )
 
 // legend explains which columns are offsets and which are counts. The headings of piped output cannot say so, because
@@ -39,11 +40,12 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	}
 	header = append(header, "RECORDS PENDING")
 	if t.watched {
-		header = append(header, "OLDEST PENDING", "BYTES PENDING", "LOCAL BYTES")
+		header = append(header, "OLDEST PENDING", "BYTES PENDING", "LOCAL BYTES", "OVERDUE")
 	}
 	table := terminal.Table{Lines: [][]string{header}, Numbers: 1}
 	for _, r := range rows {
-		table.Lines = append(table.Lines, append(r.line(), r.age(), bytesText(r.pendingBytes()), bytesText(r.localBytes))[:len(header)])
+		line := append(r.line(), r.age(), bytesText(r.pendingBytes()), bytesText(r.localBytes), r.overdueText())
+		table.Lines = append(table.Lines, line[:len(header)])
 	}
 	if text, _ := (terminal.Size{}).Fit(table); size.Fits(text) {
 		return text
@@ -57,7 +59,7 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	table.Lines = append([][]string{upper, lower}, table.Lines[1:]...)
 	table.Spare = []int{offsets + columnLogStart, offsets + columnLocalLogStart, leader, offsets + columnLatestTiered, offsets + columnEnd}
 	if t.watched {
-		table.Spare = append(table.Spare, len(header)-1)
+		table.Spare = append(table.Spare, slices.Index(header, "LOCAL BYTES"), slices.Index(header, "OLDEST PENDING"))
 	}
 	text, omitted := size.Fit(table)
 	var names []string
@@ -136,6 +138,8 @@ type partitionJSON struct {
 	OldestPending  *time.Time        `json:"oldest_pending,omitempty"`
 	BytesPending   *int64            `json:"bytes_pending,omitempty"`
 	LocalBytes     *int64            `json:"local_bytes,omitempty"`
+	Overdue        *bool             `json:"overdue,omitempty"`
+	OverdueSeconds *float64          `json:"overdue_seconds,omitempty"`
 	Errors         map[string]string `json:"errors,omitempty"`
 }
 
@@ -158,6 +162,10 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 		}
 		if !r.oldest.IsZero() {
 			line.OldestPending = &r.oldest
+		}
+		if r.verdict.Known {
+			line.Overdue = new(r.verdict.State() == overdue.Overdue)
+			line.OverdueSeconds = new(r.verdict.Due.Seconds())
 		}
 		if why := r.unknown(); why != "" {
 			line.Errors["records_pending"] = why.Error()

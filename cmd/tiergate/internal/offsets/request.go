@@ -22,6 +22,7 @@ import (
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 	"tiergate/internal/upload"
 )
 
@@ -95,6 +96,8 @@ type partitionRow struct {
 	oldest time.Time
 	// localBytes is the size of the leader's log, which only --watch reads. It is nil if the size is unknown.
 	localBytes *int64
+	// verdict says whether the uploads are overdue, with --watch.
+	verdict overdue.Verdict
 }
 
 // leaderVersions is what one broker supports.
@@ -109,7 +112,7 @@ type leaderVersions struct {
 type offsetTable struct {
 	rows    []*partitionRow
 	leaders map[int32]*leaderVersions
-	// watched is true if the table has the columns for the oldest pending record and for the bytes.
+	// watched is true if the table has the columns for the oldest pending record, the bytes and overdue uploads.
 	watched bool
 }
 

@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	// firstPatience is how long the first table waits for sizes and ages. Those that take longer are in the next table.
-	firstPatience = time.Second
+	// firstWait is how long the first table waits for sizes, ages and overdue times. Those that take longer are in the
+	// next table.
+	firstWait = time.Second
 	// fetchesAtOnce bounds the Fetch requests in flight. Each returns one batch, for the age of one partition.
 	fetchesAtOnce = 16
 )
@@ -39,15 +40,22 @@ type pendingRecord struct {
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	known := recordTimes{}
-	patience := min(firstPatience, c.Timeout)
+	tracker := monitor.NewTracker(client)
+	wait := min(firstWait, c.Timeout)
 	return terminal.Watch(ctx, c.Every, func() error {
+		began := time.Now()
 		table, err := c.request(ctx, client)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err == nil {
-			known = findDetails(ctx, client, table, known, patience)
-			patience = c.Timeout
+			ended := time.Now()
+			details, cancel := context.WithTimeout(ctx, wait)
+			defer cancel()
+			known = findDetails(details, client, table, known)
+			// The tracker times its Fetch requests, so they must not queue behind those for the ages.
+			table.judge(tracker.Update(details, table.samples(), began, ended))
+			wait = c.Timeout
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)
 		switch {
@@ -68,13 +76,8 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 // recordTimes has the timestamps that the next table can reuse.
 type recordTimes map[pendingRecord]time.Time
 
-// findDetails fills in the sizes and the ages that the brokers return within patience.
-func findDetails(
-	ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes, patience time.Duration,
-) recordTimes {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-
+// findDetails fills in the sizes and the ages that the brokers return before ctx ends.
+func findDetails(ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes) recordTimes {
 	t.watched = true
 	var sizes sync.WaitGroup
 	defer sizes.Wait()
@@ -129,8 +132,8 @@ func (r *partitionRow) age() string {
 	return age.Round(time.Second).String()
 }
 
-// screen returns a heading, the table with the largest backlog first, and the notes: as many
-// partitions as fit, and the sum of the others.
+// screen returns a heading, what is overdue, the table and the notes. The table begins with overdue partitions, and
+// then the largest backlog. It has as many partitions as fit, and the sum of the others.
 func (t *offsetTable) screen(head string, size terminal.Size) string {
 	backlog := func(r *partitionRow) float64 {
 		if n, known := r.progress().Pending(); known {
@@ -138,8 +141,11 @@ func (t *offsetTable) screen(head string, size terminal.Size) string {
 		}
 		return 0.5 // sort before the partitions without a backlog
 	}
-	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int { return cmp.Compare(backlog(b), backlog(a)) })
-	notes := legend + t.notes()
+	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int {
+		return cmp.Or(cmp.Compare(b.verdict.By(), a.verdict.By()), cmp.Compare(backlog(b), backlog(a)))
+	})
+	head += size.Wrap(t.headline()) + "\n"
+	notes := legend + t.notes() + t.undecidedNote()
 	if older := t.olderBrokers(); older != "" {
 		notes += "note: " + older + "\n"
 	}

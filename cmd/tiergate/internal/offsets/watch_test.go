@@ -68,12 +68,12 @@ func TestWatchFitsATerminal(t *testing.T) {
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
 	size := terminal.Size{Columns: 80, Rows: 24}
 	got := table.screen("now\n\n", size)
-	want := regexp.MustCompile(`(?s)^now\n\n +PENDING +RECORDS +OLDEST +BYTES\nTOPIC [^\n]*\ncom\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
-		`Too narrow for LOG START, .*\nand 84 more partitions, with 3,486 records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
+	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\ncom\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
+		`Too narrow for LOG START, .*\nand 88 more partitions, with 3,828 records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\nnote: OVERDUE [^\n]*\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
-	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 102 || !strings.Contains(got, "LOG START") {
+	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 105 || !strings.Contains(got, "LOG START") {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }
