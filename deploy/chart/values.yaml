@@ -73,6 +73,21 @@ serviceMonitor:
   # tlsConfig and authorization.
   endpoint: {}
 
+# The alerts of docs/alerts.md, for the Prometheus Operator. They cover every tiergate that Prometheus
+# scrapes, so enable them in one release only.
+prometheusRule:
+  enabled: false
+  labels: {} # those that the ruleSelector of your Prometheus wants
+  # Where your copy of tiergate's repository can be read. Each alert then gets the annotation
+  # runbook_url: BASE/docs/alerts.md#alertname.
+  runbookBaseUrl: ""
+
+# The dashboard, as a ConfigMap for the sidecar of Grafana's chart. Enable it in one release only.
+dashboard:
+  enabled: false
+  labels: {grafana_dashboard: "1"}
+  annotations: {} # e.g. grafana_folder
+
 # All values below are for a gateway only.
 
 # Which pods run config.monitor.

@@ -169,6 +169,25 @@ groups:
         annotations:
           summary: "Leaders of {{ $value }} partitions do not know what is uploaded, according to {{ $labels.instance }}"
           runbook: docs/alerts.md#tiergateuploadsunknown
+      - alert: TiergateMonitorWatchesNothing
+        expr: tiergate_monitor_partitions == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The upload monitor of {{ $labels.instance }} watches no partition"
+          runbook: docs/alerts.md#tiergatemonitorwatchesnothing
+      # The next two alerts cannot fire for a topic without an overdue time. Missing offsets and the limit of
+      # partitions are causes too, but have their own alerts.
+      - alert: TiergateOverdueUnknown
+        expr: >-
+          tiergate_monitor_topic_partitions_unknown == 0
+          unless tiergate_monitor_topic_upload_overdue_seconds
+          unless ignoring (topic) tiergate_monitor_partitions_over_limit > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot tell whether uploads of {{ $labels.topic }} are overdue"
+          runbook: docs/alerts.md#tiergateoverdueunknown
       - alert: TiergateUploadsStuck
         expr: tiergate_monitor_topic_upload_overdue_seconds > 15 * 60
         for: 2m
@@ -176,6 +195,7 @@ groups:
         annotations:
           summary: "A closed segment of {{ $labels.topic }} has been due for upload for {{ $value | humanizeDuration }}"
           runbook: docs/alerts.md#tiergateuploadsstuck
+      # After 2 minutes, the status page, the log and `tiergate offsets --watch` call a partition overdue too.
       - alert: TiergateUploadsBehind
         expr: tiergate_monitor_topic_upload_overdue_seconds > 2 * 60 and deriv(tiergate_monitor_topic_upload_overdue_seconds[30m]) > 0
         for: 10m

@@ -43,21 +43,34 @@ func alerts(t *testing.T) []rulefmt.Rule {
 	return groups.Groups[0].Rules
 }
 
+type panel struct {
+	ID          int
+	Title, Type string
+	GridPos     struct{ X, Y, W, H int }
+	Targets     []struct{ Expr string }
+	FieldConfig struct {
+		Defaults struct {
+			Thresholds struct{ Steps []struct{ Value float64 } }
+		}
+	}
+}
+
+// dashboard returns the rows and panels of dashboard.json.
+func dashboard(t *testing.T) []panel {
+	t.Helper()
+	var board struct{ Panels []panel }
+	if err := json.Unmarshal(read(t, "dashboard.json"), &board); err != nil {
+		t.Fatal(err)
+	}
+	return board.Panels
+}
+
 // panels returns the expressions of dashboard.json by the title of their panel, with Grafana's
 // variables filled in.
 func panels(t *testing.T) map[string][]string {
 	t.Helper()
-	var board struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ Expr string }
-		}
-	}
-	if err := json.Unmarshal(read(t, "dashboard.json"), &board); err != nil {
-		t.Fatal(err)
-	}
 	all := map[string][]string{}
-	for _, p := range board.Panels {
+	for _, p := range dashboard(t) {
 		for _, target := range p.Targets {
 			expr := strings.NewReplacer("$instance", ".*", "$__rate_interval", "5m").Replace(target.Expr)
 			all[p.Title] = append(all[p.Title], expr)
@@ -135,6 +148,7 @@ func TestUploadAlerts(t *testing.T) {
 		overdue = `tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`
 		kept    = `tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`
 		usable  = `tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`
+		unread  = `tiergate_monitor_topic_partitions_unknown{topic="t"}`
 	)
 	for name, c := range map[string]struct{ series, want []string }{
 		"quiet, or a backfill": {series: []string{
@@ -147,7 +161,14 @@ func TestUploadAlerts(t *testing.T) {
 		"and a leader is down": {
 			[]string{without + " 5x60", unknown + `{reason="leader_unaware"} 3x60`}, []string{"TiergateUploadsUnread", "TiergateUploadsUnknown"},
 		},
-		"stuck":                   {[]string{overdue + " 0+60x60"}, []string{"TiergateUploadsStuck", "TiergateUploadsBehind"}},
+		"stuck":           {[]string{overdue + " 0+60x60"}, []string{"TiergateUploadsStuck", "TiergateUploadsBehind"}},
+		"on time":         {series: []string{"tiergate_monitor_partitions 0 3x60", unread + " 0x60", overdue + " _x5 0x55"}},
+		"no tiered topic": {[]string{"tiergate_monitor_partitions 0x60"}, []string{"TiergateMonitorWatchesNothing"}},
+		"no topic config": {[]string{unread + " 0x60", "tiergate_monitor_partitions_over_limit 0x60"}, []string{"TiergateOverdueUnknown"}},
+		"a topic over the limit": {
+			[]string{unread + " 0x60", "tiergate_monitor_partitions_over_limit 2x60"}, []string{"TiergateUploadsOverLimit"},
+		},
+		"a topic without offsets": {[]string{unread + " 1x60", without + " 1x60"}, []string{"TiergateUploadsUnread"}},
 		"a tenth too slow":        {[]string{overdue + " 0+6x60"}, []string{"TiergateUploadsBehind"}},
 		"catching up":             {series: []string{overdue + " 600-10x60"}},
 		"a busy topic":            {series: []string{overdue + strings.Repeat(" 0 30 60", 20), usable + strings.Repeat(" 50e9 49e9 48e9 47e9 46e9", 12)}},
@@ -279,6 +300,8 @@ func TestAlerts(t *testing.T) {
 		"TiergateLogLinesDropped":       {`tiergate_log_lines_dropped_total`, still, growing},
 		"TiergateUploadsUnread":         {`tiergate_monitor_partitions_without_offsets`, still, "0x60 1x60"},
 		"TiergateUploadsUnknown":        {`tiergate_monitor_partitions_unknown{reason="leader_unaware"}`, still, "0x60 1x60"},
+		"TiergateMonitorWatchesNothing": {`tiergate_monitor_partitions`, "3x121", "3x60 0x60"},
+		"TiergateOverdueUnknown":        {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 stale"},
 		"TiergateUploadsStuck":          {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
 		"TiergateUploadsBehind":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, "60x121", "0x60 0+10x60"},
 		"TiergateDiskFilling":           {`tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`, "200x121", "200x60 200-1x60"},
@@ -289,6 +312,7 @@ func TestAlerts(t *testing.T) {
 		"TiergateUploadsOverLimit":      {`tiergate_monitor_partitions_over_limit`, still, "0x60 1x60"},
 	}
 	const others = `  tiergate_sessions_limit 1000x121
+  tiergate_monitor_topic_partitions_unknown{topic="t"} 0x121
   tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="0.1"} 0+100x121
   tiergate_added_latency_seconds_bucket{api="Fetch",direction="responses",le="+Inf"} 0+100x121
   tiergate_loop_lag_seconds_bucket{le="0.5"} 0+100x121

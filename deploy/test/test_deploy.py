@@ -3,7 +3,7 @@
 
 """Checks the chart, the manifests that are rendered from it, the image and the unit.
 
-`make deploytest` runs it with the other tests of its folder, and `make manifests` writes deploy/kubernetes.
+`make deploytest` runs it with the other tests of its folder, and `make manifests` writes deploy/kubernetes and deploy/chart/files.
 IMAGE_ROOT is the root file system of the image, which `make image-root` builds.
 """
 
@@ -246,6 +246,8 @@ if __name__ == "__main__":
         for example_name in EXAMPLES:
             rendered, path = manifest(example_name)
             path.write_text(rendered)
+        for copy in ("alerts.yaml", "dashboard.json"):  # a chart cannot read files outside its directory
+            (DEPLOY / "chart/files" / copy).write_text((DEPLOY / "monitoring" / copy).read_text())
     else:
         sys.dont_write_bytecode = True
         unittest.main(module=None, argv=[sys.argv[0], "discover", "--start-directory", str(DEPLOY / "test"), *sys.argv[1:]])
