@@ -21,7 +21,7 @@ type Options struct {
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table."`
-	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds sizes in bytes, and the age of the first record that is not uploaded yet."`
+	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
 
 	bootstrap.Forwards `embed:""`
