@@ -182,7 +182,9 @@ func (m *Monitor) logTroubles(all []*Partition, found findings) {
 // restart of a leader during an outage does not look like the end of the outage.
 func (m *Monitor) logOverdue(all []*Partition, before map[identity]bool) (late map[identity]bool) {
 	late = map[identity]bool{}
+	stillMonitored := false
 	for _, p := range all {
+		stillMonitored = stillMonitored || before[p.identity()]
 		state := p.Verdict().State()
 		stillLate := state == overdue.Unknown && before[p.identity()]
 		if state == overdue.Overdue || stillLate {
@@ -194,8 +196,10 @@ func (m *Monitor) logOverdue(all []*Partition, before map[identity]bool) (late m
 		worst := slices.MaxFunc(all, func(a, b *Partition) int { return cmp.Compare(a.Verdict().By(), b.Verdict().By()) })
 		m.opts.Logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log",
 			"partitions", len(late), "longest", worst.Verdict().By().Round(time.Second).String(), "first", worst.name(), "leader", worst.Leader)
-	case len(late) == 0 && len(before) > 0:
+	case len(late) == 0 && stillMonitored:
 		m.opts.Logger.Info("uploads are no longer overdue")
+	case len(late) == 0 && len(before) > 0:
+		m.opts.Logger.Info("the partitions that were overdue are no longer monitored")
 	}
 	return late
 }

@@ -105,6 +105,19 @@ func TestOutage(t *testing.T) {
 	b.wantLogged(ended, 1)
 }
 
+// Nobody knows whether the uploads of a topic that is left out have caught up.
+func TestOverdueTopicIsLeftOut(t *testing.T) {
+	b := emptyBed(t, nil)
+	b.segments = func(of *broker) segments { return probed{of, &probeResult{closed: true}} }
+	b.produce(b.clock)
+	b.after(0)
+	b.after(time.Hour)
+	b.replace(func(o *Options) { o.ExcludeTopics = []string{"t"} })
+	b.after(time.Second)
+	b.wantLogged("the partitions that were overdue are no longer monitored", 1)
+	b.wantLogged("no longer overdue", 0)
+}
+
 // A backlog from before the start is not called on time until its leader has been probed.
 func TestUnprobedIsUnknown(t *testing.T) {
 	b := emptyBed(t, nil)
