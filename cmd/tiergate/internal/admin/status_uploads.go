@@ -50,18 +50,24 @@ func uploadTable(to []*clusters.Cluster, now time.Time) status.Table {
 			{Title: "Fault", Kind: status.Long},
 		},
 	}
-	var all []monitored
-	for _, one := range to {
-		for _, p := range one.Monitor.Partitions() {
-			all = append(all, monitored{p, string(one.Name)})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b monitored) int {
+	worseFirst := func(a, b monitored) int {
 		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(orZero(b.Overdue()), orZero(a.Overdue())),
 			cmp.Compare(orZero(b.Age(now)), orZero(a.Age(now))), cmp.Compare(b.Pending(), a.Pending()))
-	})
-	t.Total = len(all)
-	for _, p := range all[:min(len(all), maxWorst)] {
+	}
+	// An open page asks every few seconds, so the partitions of a large cluster are not all sorted.
+	var worst []monitored
+	for _, one := range to {
+		for _, partition := range one.Monitor.Partitions() {
+			t.Total++
+			p, at := monitored{partition, string(one.Name)}, len(worst)
+			for at > 0 && worseFirst(p, worst[at-1]) < 0 {
+				at--
+			}
+			worst = slices.Insert(worst, at, p)
+			worst = worst[:min(len(worst), maxWorst)]
+		}
+	}
+	for _, p := range worst {
 		t.Rows = append(t.Rows, p.row(now))
 	}
 	return t
