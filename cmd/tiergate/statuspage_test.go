@@ -225,7 +225,7 @@ func TestStatusOfAMonitorThatWatchesNothing(t *testing.T) {
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
 	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [ordres], interval: 100ms}`)
 	page := awaitHeadline(t, p, "trouble", `the upload monitor watches nothing: no topic with remote storage matches &#34;ordres&#34; of monitor.topics`)
-	if strings.Contains(page, "needs DESCRIBE") {
-		t.Errorf("the page blames a permission:\n%s", page)
+	if strings.Contains(page, "needs DESCRIBE") || strings.Contains(page, "uploads read") {
+		t.Errorf("the page blames a permission, or claims a measurement:\n%s", page)
 	}
 }

@@ -29,7 +29,7 @@ type monitors struct {
 	overdue, problems, doubts []string
 	partitions, onTime        int
 	sizesDenied               bool
-	// oldest is the earliest time of the monitors' last rounds, or zero.
+	// oldest is the earliest time of the monitors' last rounds, without those that could read nothing. It may be zero.
 	oldest time.Time
 }
 
@@ -48,7 +48,8 @@ func monitorsOf(all []*clusters.Cluster) (m monitors) {
 		m.partitions += len(one.Monitor.Partitions())
 		m.onTime += s.Uploads.Count(overdue.OnTime)
 		m.sizesDenied = m.sizesDenied || s.SizesDenied
-		if !s.At.IsZero() && (m.oldest.IsZero() || s.At.Before(m.oldest)) {
+		measured := s.Uploads.Count(overdue.OnTime)+s.Uploads.Count(overdue.Overdue) > 0
+		if measured && (m.oldest.IsZero() || s.At.Before(m.oldest)) {
 			m.oldest = s.At
 		}
 	}
