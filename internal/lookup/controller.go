@@ -20,6 +20,9 @@ func NotController(ctx context.Context, port kmsg.Requestor, address string) err
 	req.ClientSoftwareVersion = "unknown"
 	resp, err := req.RequestWith(ctx, port)
 	if err != nil {
+		resp, err = req.RequestWith(ctx, port) // The first try can meet the connection that the port has just closed.
+	}
+	if err != nil {
 		return nil //nolint:nilerr // nothing is known about the port
 	}
 	offered := kversion.FromApiVersionsResponse(resp)

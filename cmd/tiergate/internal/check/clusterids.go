@@ -35,6 +35,7 @@ func (b *Cluster) probeClusterIDs(ctx context.Context, current *clusters.Current
 		switch {
 		case at < 0, found[at].ClusterID == known[0].ClusterID:
 		case found[at].Err == nil:
+			b.nodes[i].RemoteStorageErr = nil // It is the other cluster's, and would be a second problem.
 			b.nodes[i].Err = fmt.Errorf("its address leads to a broker of the cluster %s, but bootstrap server %s belongs to the cluster %s; %s",
 				found[at].ClusterID, known[0].Address, known[0].ClusterID, b.connectToRemedy(node.Address()))
 		case node.Err == nil:
