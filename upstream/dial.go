@@ -176,10 +176,11 @@ func (c *Cluster) listForUnknown(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, guessAfter)
 	defer cancel()
-	if err := c.BrokerList(ctx); ctx.Err() == nil {
-		return err
+	err := c.BrokerList(ctx)
+	if ctx.Err() != nil {
+		return *last
 	}
-	return *last
+	return err
 }
 
 // dialUnknown is DialNode for a node that the map lacks. refreshed is the error of the broker list.

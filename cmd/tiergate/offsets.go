@@ -21,14 +21,15 @@ func (c *OffsetsCmd) Help() string {
 		`If the broker returns an error, its name is printed instead of the offset. "unsupported" means that the broker is too old. ` +
 		`Internal topics are listed only if they are named.
 
-A narrow terminal shows fewer columns. --watch shows as many partitions as fit, the largest backlog first. ` +
+A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
+		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes. ` +
 		`Output to a pipe is always complete.
 
 With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
 		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
 		`The object "errors" maps the key of each failed offset to its error. ` +
 		`If the pending records are unknown, records_pending is null, and errors has the reason. ` +
-		`--watch adds oldest_pending, bytes_pending (an estimate) and local_bytes, where they are known.
+		`--watch adds oldest_pending, bytes_pending (an estimate), local_bytes, overdue and overdue_seconds, where they are known.
 
 Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address for these.
 
