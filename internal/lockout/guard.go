@@ -4,6 +4,7 @@
 package lockout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -17,8 +18,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 )
 
-// watchEvery is how often the file of a paused secret is read.
-const watchEvery = time.Second
+const (
+	// watchEvery is how often the file of a paused secret is read.
+	watchEvery = time.Second
+	// renewEvery is the least time between two discards of a metered token.
+	renewEvery = 3 * time.Minute
+)
 
 // Mechanism is a SASL mechanism with what a Guard needs to know about its secret.
 type Mechanism struct {
@@ -27,6 +32,8 @@ type Mechanism struct {
 	Fingerprint func() Fingerprint
 	// Lockable says that brokers may check the secret with a directory that locks accounts.
 	Lockable bool
+	// Metered says that the tokens come from a provider, which may limit and bill them.
+	Metered bool
 }
 
 // failureOf classifies a broker's refusal. If the directory is down, Kafka's PlainSaslServer returns the same error
@@ -61,6 +68,8 @@ type Guard struct {
 	mu sync.Mutex
 	// pauses has the last error of each paused server. While it has one, watch is running.
 	pauses map[string]*Error
+	// shared is the mechanism of all clients, if it is metered.
+	shared *clientMechanism
 }
 
 // NewGuard returns a guard that works until ctx ends. The bootstrap servers identify the cluster:
@@ -81,8 +90,17 @@ func (g *Guard) Dialed(c net.Conn, address string) net.Conn {
 //
 // After a broker's refusal, build is called again. That discards cached tickets and tokens: they may be
 // outdated although the secret is right, and would then cause one pause after the other.
+//
+// All clients share a metered token. After it was discarded once, the next token stays in use for renewEvery, or until
+// the secret changes. A wrong audience, for example, makes the brokers refuse every token.
 func (g *Guard) NewMechanism(build func() (sasl.Mechanism, error)) (sasl.Mechanism, error) {
 	m := &clientMechanism{guard: g, build: build}
+	if g.mechanism.Metered {
+		g.mu.Lock()
+		g.shared = cmp.Or(g.shared, m)
+		m = g.shared
+		g.mu.Unlock()
+	}
 	if _, err := m.current(); err != nil {
 		return nil, err
 	}
@@ -97,6 +115,9 @@ type clientMechanism struct {
 	built sasl.Mechanism
 	// refusals is the guard's count at the time of the build.
 	refusals int64
+	// keepUntil is the time before which refusals do not discard a token of the secret keptFor.
+	keepUntil time.Time
+	keptFor   Fingerprint
 }
 
 func (m *clientMechanism) Name() string { return m.guard.mechanism.Name() }
@@ -108,6 +129,15 @@ func (m *clientMechanism) current() (sasl.Mechanism, error) {
 	if m.built != nil && m.refusals == refusals {
 		return m.built, nil
 	}
+	if m.built != nil && m.guard.mechanism.Metered {
+		secret := m.guard.mechanism.Fingerprint()
+		if secret == m.keptFor && time.Now().Before(m.keepUntil) {
+			return m.built, nil
+		}
+		m.keptFor = secret
+		m.keepUntil = time.Now().Add(renewEvery)
+	}
+
 	built, err := m.build()
 	if err != nil {
 		return nil, err

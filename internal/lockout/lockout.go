@@ -161,7 +161,7 @@ func (e *Error) Broker() string { return e.server }
 // two cases apart, and its success prevents the long pause. That login comes shortly before the next try at this
 // broker, and not at once, so that a directory that is wrong for a moment does not use up the spare strikes.
 func (e *Error) SecondOpinionAt() (at time.Time, ok bool) {
-	return e.Until.Add(-strikePause / 2), e.failure == Counted && e.server != issuer
+	return e.Until.Add(-headStart), e.failure == Counted && e.server != issuer
 }
 
 // stillPaused reports whether a login would be withheld now. It reads the secret's file.

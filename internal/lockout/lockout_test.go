@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 )
 
 // The tests run on the simulated clock of synctest. Those of package upstream have kgo and a simulated cluster.
@@ -168,16 +169,17 @@ func TestPausesOfBrokers(t *testing.T) {
 	}{
 		"one refuses":            {steps: []any{"a"}, want: "[15s 0s 0s]"},
 		"overlapping logins":     {steps: []any{"a", "a", "a"}, want: "[15s 0s 0s]"},
-		"one keeps refusing":     {steps: []any{"a", time.Minute, "a", time.Minute, "a"}, want: "[5m15s 0s 0s]"},
-		"and then another one":   {steps: []any{"a", time.Hour, "a", time.Hour, "a", "b"}, want: "[5m15s 5m15s 5m0s]"},
+		"one keeps refusing":     {steps: []any{"a", time.Minute, "a", time.Minute, "a"}, want: "[5m5s 0s 0s]"},
+		"and then another one":   {steps: []any{"a", time.Hour, "a", time.Hour, "a", "b"}, want: "[5m5s 5m5s 5m0s]"},
 		"it has loaded the user": {steps: []any{"a", time.Minute, "+a"}, want: "[0s 0s 0s]"},
 		"another one accepts":    {steps: []any{"a", time.Minute, "a", time.Minute, "a", "+b"}, want: "[15s 0s 0s]"},
 		"one has two addresses":  {steps: []any{"a", "b"}, want: "[15s 15s 0s]"},
 		"and keeps refusing":     {steps: []any{"a", "b", "+c", time.Minute, "a", "b"}, want: "[15s 15s 0s]"},
-		"three refuse":           {steps: []any{"a", "b", "d"}, want: "[5m15s 5m15s 5m0s]"},
-		"more refuse together":   {steps: []any{"a", "b", "d", "e", "f"}, want: "[5m15s 5m15s 5m0s]"},
-		"a fourth refuses later": {steps: []any{"a", "b", "d", time.Hour, "e"}, want: "[30m15s 30m15s 30m0s]"},
-		"two keep refusing":      {steps: []any{"a", "b", time.Minute, "a"}, want: "[5m15s 5m15s 5m0s]"},
+		"three refuse":           {steps: []any{"a", "b", "d"}, want: "[25s 25s 20s]"},
+		"more refuse together":   {steps: []any{"a", "b", "d", "e", "f"}, want: "[25s 25s 20s]"},
+		"a fourth refuses later": {steps: []any{"a", "b", "d", time.Hour, "e"}, want: "[5m5s 5m5s 5m0s]"},
+		"and then a fifth":       {steps: []any{"a", "b", "d", time.Hour, "e", time.Hour, "f"}, want: "[30m5s 30m5s 30m0s]"},
+		"two keep refusing":      {steps: []any{"a", "b", time.Minute, "a"}, want: "[5m5s 5m5s 5m0s]"},
 		"a rolling restart":      {steps: []any{"a", time.Minute, "+a", "b"}, want: "[0s 15s 0s]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -204,6 +206,71 @@ func TestPausesOfBrokers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Clients try every broker once a second. The time decides when the long pause begins, and not the number of brokers.
+func TestStrikesCountByTime(t *testing.T) {
+	for _, brokers := range []int{1, 2, 3, 50} {
+		for validAfter, longestWait := range map[time.Duration]time.Duration{
+			6 * time.Second: 25 * time.Second, grace: 30 * time.Second, time.Minute: 6 * time.Minute,
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				secret := newSecret()
+				began := time.Now()
+				failures := 0
+				for ; ; <-time.After(time.Second) {
+					for i := range brokers {
+						broker := fmt.Sprint("kafka-", i)
+						switch waited := time.Since(began); {
+						case secret.paused(broker) != nil:
+						case waited < validAfter:
+							secret.refused(broker, errWrong, Counted)
+							failures++
+						default:
+							if waited > longestWait || failures > 4 { // Directories often lock at the fifth failure.
+								t.Errorf("%d brokers, valid after %v: a login after %v and %d failures", brokers, validAfter, waited, failures)
+							}
+							return
+						}
+					}
+				}
+			})
+		}
+	}
+}
+
+// token is a mechanism that gets its token at the first login.
+type token struct{ get func() }
+
+func (token) Name() string { return "OAUTHBEARER" }
+
+func (t token) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
+	t.get()
+	return nil, nil, nil
+}
+
+// The brokers refuse every token for ten minutes, and each login is that of a new client.
+func TestRefusedTokensAreRenewedRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		secret := FingerprintOf("old")
+		guard := NewGuard(t.Context(), Mechanism{Fingerprint: func() Fingerprint { return secret }, Metered: true}, nil, Events{})
+		began := time.Now()
+		var issued []time.Duration
+		build := func() (sasl.Mechanism, error) {
+			return token{sync.OnceFunc(func() { issued = append(issued, time.Since(began)) })}, nil
+		}
+		for ; time.Since(began) < 10*time.Minute; <-time.After(time.Second) {
+			if time.Since(began) == 8*time.Minute {
+				secret = FingerprintOf("new")
+			}
+			mechanism, _ := guard.NewMechanism(build)
+			mechanism.Authenticate(t.Context(), "a")
+			guard.brokerRefusals.Add(1)
+		}
+		if got, want := fmt.Sprint(issued), "[0s 1s 3m1s 6m1s 8m0s]"; got != want {
+			t.Errorf("tokens at %s, want %s", got, want)
+		}
+	})
 }
 
 // sink is a connection to a broker that never responds.

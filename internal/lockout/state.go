@@ -13,11 +13,16 @@ const (
 	// trustedFor is how long after a successful login others with the same secret may overlap. At any other
 	// time they take turns, so that many connections which begin together cost only one failure.
 	trustedFor = 5 * time.Second
-	// spareStrikes is how many counted refusals of brokers begin no long pause. One broker may lack the user, and
+	// spareStrikes is how many counted refusals of brokers pause only those brokers. One broker may lack the user, and
 	// tiergate can know that broker by two addresses: a bootstrap address and the advertised address.
 	spareStrikes = 2
 	// strikePause is a broker's own pause after a counted refusal.
 	strikePause = 15 * time.Second
+	// grace is the time after the first counted refusal in which brokers cause no long pause, however many of them
+	// refuse. A user that is created together with tiergate is often valid only some seconds later.
+	grace = 20 * time.Second
+	// headStart is how much earlier a pause ends for the brokers that have not refused.
+	headStart = 5 * time.Second
 	// maxRefusers bounds the brokers of one secret: their addresses can change without end.
 	maxRefusers = 10_000
 )
@@ -47,6 +52,13 @@ type streak struct {
 	until    time.Time
 }
 
+// strikes are the counted refusals since the last successful login, and the pause that they cause for all servers.
+type strikes struct {
+	streak
+	began      time.Time
+	longPauses int
+}
+
 // state is what servers have responded to one secret.
 type state struct {
 	// turn is full while a login is under way whose outcome the others wait for.
@@ -55,8 +67,8 @@ type state struct {
 	mu sync.Mutex
 	// refusers has the short pause of each server whose last response was a refusal.
 	refusers map[string]streak
-	// strikes has the counted refusals and the long pause. Like a directory's count, it ends with any successful login.
-	strikes      streak
+	// Like a directory's count, strikes end with any successful login.
+	strikes      strikes
 	trustedUntil time.Time
 }
 
@@ -100,7 +112,7 @@ func (s *state) pauseOf(server string) (refusal, time.Time) {
 	case !hasRefused:
 		return s.strikes.last, until
 	case server != issuer:
-		until = until.Add(strikePause) // after a long pause, brokers that have not refused get the first try
+		until = until.Add(headStart)
 	}
 
 	if own.until.After(until) {
@@ -127,7 +139,7 @@ func (s *state) accepted(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.refusers, server)
-	s.strikes = streak{}
+	s.strikes = strikes{}
 	s.trustedUntil = time.Now().Add(trustedFor)
 }
 
@@ -163,14 +175,20 @@ func (s *state) strike(by refusal, now time.Time) {
 	if now.Before(s.strikes.until) {
 		return // logins that were under way together do not prolong the pause
 	}
+	if s.strikes.refusals == 0 {
+		s.strikes.began = now
+	}
 	s.strikes.last = by
 	s.strikes.refusals++
 
-	strikes := s.strikes.refusals
-	if by.server != issuer {
-		strikes -= spareStrikes
-	}
-	if strikes > 0 {
-		s.strikes.until = now.Add(longPauses.after(strikes))
+	isBroker := by.server != issuer
+	endOfGrace := s.strikes.began.Add(grace)
+	switch {
+	case isBroker && s.strikes.refusals <= spareStrikes:
+	case isBroker && now.Before(endOfGrace):
+		s.strikes.until = endOfGrace // Each further try would count towards the directory's limit.
+	default:
+		s.strikes.longPauses++
+		s.strikes.until = now.Add(longPauses.after(s.strikes.longPauses))
 	}
 }

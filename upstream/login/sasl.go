@@ -106,8 +106,11 @@ func (s *SASL) Authenticator() (sasl.Mechanism, error) {
 	if kerberos, ok := mechanism.(gssapi); ok {
 		fingerprint = kerberos.client.Fingerprint
 	}
-	// Kafka itself locks no account, but PLAIN is often checked by a directory that does.
-	return lockout.Mechanism{Mechanism: mechanism, Fingerprint: fingerprint, Lockable: s.Mechanism == Plain}, nil
+	return lockout.Mechanism{
+		Mechanism: mechanism, Fingerprint: fingerprint,
+		Lockable: s.Mechanism == Plain, // Kafka itself locks no account, but PLAIN is often checked by a directory that does.
+		Metered:  s.Mechanism == OAuthBearer && s.TokenFile == "",
+	}, nil
 }
 
 // fingerprint reads the secret. If that fails, the login fails too, and reports why.
