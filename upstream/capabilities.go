@@ -142,13 +142,19 @@ func (c *Cluster) capability(ctx context.Context, node codec.Node) Capability {
 }
 
 // WithMechanisms adds the SASL mechanisms that the brokers offer to an error of BrokerList, if a wrong or missing
-// mechanism may have caused the error. It blocks for at most DialTimeout plus RequestTimeout.
+// mechanism may have caused the error. If the error came from the port of a controller, it says that instead. It
+// blocks for at most twice the sum of DialTimeout and RequestTimeout.
 func (c *Cluster) WithMechanisms(ctx context.Context, err error) error {
 	return c.withMechanisms(ctx, err, c.opts.BootstrapServers...)
 }
 
 func (c *Cluster) withMechanisms(ctx context.Context, err error, servers ...string) error {
 	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	if closed {
+		if controller := c.controllerAmong(ctx, servers); controller != nil {
+			return controller
+		}
+	}
 	if !errors.Is(err, kerr.UnsupportedSaslMechanism) && (!closed || c.opts.SASL != nil) {
 		return err
 	}
@@ -164,6 +170,23 @@ func (c *Cluster) withMechanisms(ctx context.Context, err error, servers ...stri
 		return err
 	}
 	return fmt.Errorf("%w; the SASL mechanisms of this port are %s", err, strings.Join(offered, ", "))
+}
+
+// controllerAmong returns an error if one of the servers is known to be the port of a controller.
+func (c *Cluster) controllerAmong(ctx context.Context, servers []string) error {
+	client, err := c.newServiceClient(servers...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, c.opts.DialTimeout+c.opts.RequestTimeout)
+	defer cancel()
+	for i, port := range client.SeedBrokers() {
+		if err := lookup.NotController(ctx, port, servers[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // fill queries broker and stores the results in row.
