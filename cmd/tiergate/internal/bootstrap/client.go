@@ -75,14 +75,10 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 	if c.servers, err = parse.Brokers(servers...); err != nil {
 		return nil, &program.Exit{Code: program.ExitUsage, Err: fmt.Errorf("--bootstrap-servers: %w", err)}
 	}
-<<<<<<< ours
 	if len(c.servers) > 1 {
 		c.brokers.silentFor = o.Timeout / 2
 	}
-	if c.connectTo, err = o.Forwards.mapping(); err != nil {
-=======
 	if c.connectTo, err = o.Forwards.Mapping(); err != nil {
->>>>>>> theirs
 		return nil, err
 	}
 	reading, cancel := context.WithTimeout(ctx, max(o.Timeout, minReadTime))
