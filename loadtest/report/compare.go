@@ -17,10 +17,10 @@ const falseAlarms = 1 - confidence
 // runs differ by more than their rounds suggest.
 const (
 	// ratioMargin is for ratios to a baseline, in which the state of the machine mostly cancels out.
-	ratioMargin    = 0.05
-	absoluteMargin = 0.10
-	// memoryMargin is larger, because a process keeps its memory from round to round.
-	memoryMargin = 0.25
+	ratioMargin = 0.05
+	otherMargin = 0.10
+	// wideMargin is for memory, which a process keeps from round to round, and for the CPU time of a starved workload.
+	wideMargin = 0.25
 )
 
 // Tendency is how a figure changed from one run to another.
@@ -43,18 +43,21 @@ type Change struct {
 	Target, Workload string
 	Figure           Figure
 	// Beside names the baseline that the figures of both runs are divided by, round by round, to cancel out the state
-	// of the machine. It is empty for absolute figures.
+	// of the machine. For CPU time, it names the clients instead. It is empty for absolute figures.
 	Beside string
 	A, B   Spread
 	// Ratio is the median of B divided by that of A.
 	Ratio    float64
 	Tendency Tendency
-	// Context is set if the target is the baseline of other targets. A change then comes from the brokers or the
-	// machine, and is not a regression.
+	// Context is set if a change comes from the brokers or the machine, and is not a regression. That is so for a
+	// baseline, and for absolute throughput and latency in a phase in which the machine was the limit.
 	Context bool
 
 	// againstWorse and againstBetter count the pairs of rounds that contradict such a change.
 	againstWorse, againstBetter int
+	// starved is set for records at full speed on a machine that was the limit. The size of their batches, and so the
+	// proxy's work for each byte, then depends on what else the machine runs.
+	starved bool
 	// needed is the estimated number of rounds that would decide an Undecided change.
 	needed int
 }
@@ -69,8 +72,8 @@ type Comparison struct {
 }
 
 // Compare compares run b with the earlier run a. A target with a baseline is compared by its
-// ratio to the baseline in the same round. CPU and memory, and targets without a baseline, are
-// compared by absolute figures.
+// ratio to the baseline in the same round, and CPU time by its ratio to that of the clients. Memory, and targets
+// without a baseline, are compared by absolute figures.
 func Compare(a, b *Run) Comparison {
 	c := Comparison{Notes: notes(a, b)}
 	if b.Result.Outcome == Failed {
@@ -119,16 +122,20 @@ func changes(a, b *Run, target, workload string) []Change {
 	if beside != a.Target(target).Baseline {
 		beside = ""
 	}
+	w := b.Target(target).Workload(workload)
+	saturated := slices.Contains(a.saturated(), w.Phase) || slices.Contains(b.saturated(), w.Phase)
 	for _, f := range b.Target(target).compared(workload) {
 		change := Change{Target: target, Workload: workload, Figure: f, Context: context}
+		change.starved = saturated && !w.Paced && w.Operation == OperationRecords
 		first, second := a.Target(target).values(workload, f), b.Target(target).values(workload, f)
-		if beside != "" && !f.used() {
-			firstRatios := a.pairs(target, workload, beside, workload, f, divide)
-			secondRatios := b.pairs(target, workload, beside, workload, f, divide)
-			if len(firstRatios) > 0 && len(secondRatios) > 0 {
-				first, second = firstRatios, secondRatios
-				change.Beside = beside
-			}
+		firstRatios, divisor := a.relative(target, beside, workload, f)
+		secondRatios, _ := b.relative(target, beside, workload, f)
+		switch {
+		case len(firstRatios) > 0 && len(secondRatios) > 0:
+			first, second = firstRatios, secondRatios
+			change.Beside = divisor
+		case saturated && !f.used():
+			change.Context = true
 		}
 		change.measure(first, second)
 		if change.A.Known() && change.B.Known() && (change.A.Median != 0 || change.B.Median != 0) {
@@ -136,6 +143,39 @@ func changes(a, b *Run, target, workload string) []Change {
 		}
 	}
 	return found
+}
+
+// relative returns a figure of each round, divided by one that the state of the machine changes in the same way, and
+// the name of that divisor. It returns no values if there is no such figure.
+func (r *Run) relative(target, baseline, workload string, f Figure) (values []float64, divisor string) {
+	switch {
+	case f == FigureCPUPerGB, f == FigureCPUPerMillion:
+		return r.Target(target).cpuBesideClients(workload), "the clients"
+	case f.used():
+		return nil, ""
+	}
+	return r.pairs(target, workload, baseline, workload, f, divide), baseline
+}
+
+// cpuBesideClients returns the target's CPU time in each turn, divided by that of the load test. The CPU time for the
+// same work can double from one minute to the next, with the batches, caches and neighbours of a busy machine. But the
+// clients handle the same bytes at the same time, so their CPU time changes alike.
+func (t *Target) cpuBesideClients(workload string) []float64 {
+	w := t.Workload(workload)
+	if t.Kind == TargetDirect || strings.HasSuffix(w.Kind, "-perf-test") { // Kafka's tools are processes of their own.
+		return nil
+	}
+	var values []float64
+	for _, turn := range t.Turns {
+		clients := 0.0
+		for _, p := range turn.Process {
+			clients += p.CPUHarness
+		}
+		if turn.Phase == w.Phase && clients > 0 {
+			values = append(values, turn.CPU()/clients)
+		}
+	}
+	return values
 }
 
 // compared returns the figures by which two runs of a workload are compared. Percentiles above p99 are left out,
@@ -161,12 +201,12 @@ func (f Figure) used() bool { return f.shape().kind >= ofUse }
 // margin returns the factor by which the figure must change.
 func (c *Change) margin() float64 {
 	switch {
-	case c.Beside != "":
+	case c.Beside != "" && !c.Figure.used():
 		return 1 + ratioMargin
-	case c.Figure == FigurePeakRSS:
-		return 1 + memoryMargin
+	case c.Figure == FigurePeakRSS, c.Figure.used() && c.starved:
+		return 1 + wideMargin
 	}
-	return 1 + absoluteMargin
+	return 1 + otherMargin
 }
 
 // measure compares the rounds of the two runs.
@@ -214,6 +254,9 @@ func notes(a, b *Run) []string {
 	var found []string
 	if a.Scenario.Text != b.Scenario.Text {
 		found = append(found, "the runs have different scenarios")
+	}
+	if a.Tool != b.Tool {
+		found = append(found, "the runs used different builds of the load test, whose clients are the measure for CPU time")
 	}
 	if a.Environment.CPU != b.Environment.CPU || a.Environment.Cores != b.Environment.Cores {
 		found = append(found, fmt.Sprintf("the runs took place on different machines: %s, then %s", a.Environment.words(), b.Environment.words()))
@@ -264,9 +307,8 @@ func (c Comparison) Text() string {
 		table.Rows = append(table.Rows, change.row())
 	}
 	if len(table.Rows) > 0 {
-		fmt.Fprintf(&b, "\nMedians over rounds (least to most). A change counts if it exceeds %g %% for a ratio, %g %% for memory or %g %% for "+
-			"another figure, and if chance is ruled out for all figures together.\n\n%s",
-			100*ratioMargin, 100*memoryMargin, 100*absoluteMargin, table.Markdown())
+		fmt.Fprintf(&b, "\nMedians over rounds (least to most). A change counts if it exceeds a margin of %g to %g %%, "+
+			"and if chance is ruled out for all figures together.\n\n%s", 100*ratioMargin, 100*wideMargin, table.Markdown())
 	}
 	return b.String()
 }
@@ -281,7 +323,7 @@ func (c Comparison) headline() string {
 	case len(c.Changes) == 0:
 		return "The runs have no figure in common."
 	case len(c.judged()) == 0:
-		return "The runs have only figures of a baseline in common, which show the brokers and the machine."
+		return "The runs have only figures in common that show the brokers and the machine."
 	case len(c.open()) > 0:
 		return "No regression is proven, but the runs have too few rounds to rule one out."
 	}

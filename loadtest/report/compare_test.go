@@ -191,6 +191,45 @@ tiergate lookups rate same 1.000 beside direct`)
 	golden(t, "compare.md", c.Text())
 }
 
+// A slower machine makes the clients dearer too. A dearer proxy does not.
+func TestCompareCPUBesideTheClients(t *testing.T) {
+	run := func(proxy, clients float64) *Run {
+		r := twice(handmade())
+		for _, turn := range r.Target("tiergate").Turns {
+			for i := range turn.Process {
+				turn.Process[i].CPU = proxy
+				turn.Process[i].CPUHarness = clients
+			}
+		}
+		return r
+	}
+	if c := Compare(run(1, 2), run(2, 4)); c.Regressed() {
+		t.Errorf("a slower machine is a regression:\n%s", c.Text())
+	}
+	c := Comparison{Changes: Compare(run(1, 2), run(1.3, 2)).Regressions()}
+	equal(t, "a dearer proxy", tendencies(c), "tiergate produce-1k cpu_per_gb WORSE 1.300 beside the clients")
+
+	busy := run(1.2, 2)
+	setBusy(busy, 0.95)
+	for paced, regressed := range map[bool]bool{true: true, false: false} {
+		busy.Target("tiergate").Workload("produce-1k").Paced = paced
+		if c := Compare(run(1, 2), busy); c.Regressed() != regressed {
+			t.Errorf("20 %% more on a busy machine, paced %v:\n%s", paced, c.Text())
+		}
+	}
+}
+
+func TestCompareOnASaturatedMachine(t *testing.T) {
+	before := single(TargetExternal, 100, 102, 104, 106, 108, 110)
+	after := single(TargetExternal, 70, 72, 74, 76, 78, 80)
+	for busy, regressed := range map[float64]bool{0.5: true, 0.95: false} {
+		after.Targets[0].Turns = []Turn{{Phase: "main", Round: 1, MachineBusy: busy}}
+		if c := Compare(before, after); c.Regressed() != regressed {
+			t.Errorf("the machine was %v busy:\n%s", busy, c.Text())
+		}
+	}
+}
+
 func TestCompareNotes(t *testing.T) {
 	a, b := handmade(), handmade()
 	b.Scenario.Text = "name: other"
