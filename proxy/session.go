@@ -213,7 +213,10 @@ func (s *session) interleave(f *flow) int {
 	if !f.flowing() {
 		return 0
 	}
-	f.from.AssumeReadable()
+	// A broker responds only to a complete request, so reading from it any earlier would find nothing.
+	if f.sender == PeerClient || s.awaitsResponse() {
+		f.from.AssumeReadable()
+	}
 	moved := s.step(f, s.loop.stride)
 	if moved >= s.loop.stride {
 		f.schedule()

@@ -92,3 +92,18 @@ func TestDrainedFlowDoesNotReadAhead(t *testing.T) {
 		t.Errorf("%d useless events, want 0", l.count.useless)
 	}
 }
+
+// While the only request is incomplete, the broker has nothing to send, and is not read.
+func TestBrokerIsNotReadDuringItsOnlyRequest(t *testing.T) {
+	f, s, client, broker := oneSession(t, pumpBudget)
+	s.sys.Receive = func(fd int, p []byte) (int, error) {
+		if f.socks[fd] == broker {
+			t.Error("the broker was read")
+		}
+		return f.receive(fd, p)
+	}
+	half := request(1, 11, 1, make([]byte, pumpBudget)...)[:pumpBudget/2]
+	client.arrive(half)
+	fakeRounds(f)
+	compare(t, "what the broker got", broker.read(pumpBudget), half)
+}
