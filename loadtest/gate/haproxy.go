@@ -16,15 +16,18 @@ import (
 // than copying, and so is splice-auto. Pipes of 1 MiB save no more than pipes of 512 KiB. For producers of large
 // batches, copying the small responses saves a few percent.
 func (r Relay) haproxy() (*exec.Cmd, error) {
+	const bothWays = "option splice-request\n    option splice-response"
 	splice, bufsize, bind := "", 16<<10, ""
 	switch {
+	case r.Work.Spliced:
+		splice, bufsize = bothWays, 64<<10
 	case r.Work.Small:
 	case r.Work.Buffered, r.Work.Certificate != "":
 		bufsize = 256 << 10
 	case r.Work.Requests:
 		splice, bufsize = "option splice-request", 64<<10
 	default:
-		splice = "option splice-request\n    option splice-response"
+		splice = bothWays
 	}
 	if r.Work.Certificate != "" {
 		bind = " ssl crt " + r.Work.Certificate + " ssl-min-ver TLSv1.3 ciphersuites TLS_AES_128_GCM_SHA256"

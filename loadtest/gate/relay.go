@@ -49,6 +49,8 @@ type Work struct {
 	Buffered bool
 	// Requests is set if only the requests are large.
 	Requests bool
+	// Spliced makes HAProxy splice in both directions, with buffers of 64 KiB, whatever the traffic is.
+	Spliced bool
 	// Certificate is a file with certificate and key, if clients use TLS.
 	Certificate string
 }

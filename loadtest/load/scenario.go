@@ -91,6 +91,8 @@ type Target struct {
 	Instances int `yaml:"instances" min:"0" for:"tiergate"`
 	// Threads is how many threads transfer bytes. 0 means one for each core.
 	Threads int `yaml:"threads" min:"0" for:"tiergate haproxy nginx copy"`
+	// Splice makes HAProxy splice in both directions in every phase. Which set-up is cheaper depends on the machine.
+	Splice bool `yaml:"splice" for:"haproxy"`
 	// Metrics is the URL of an external target's Prometheus endpoint.
 	Metrics string `yaml:"metrics" for:"external"`
 }

@@ -78,12 +78,12 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 // phase measures memory, each turn gets a new process.
 func (u *turn) setTarget(ctx context.Context) error {
 	t, frames := u.target, u.target.cluster.server != nil
-	work, fresh := gate.Work{Small: frames, Requests: true}, frames && len(t.pids()) == 0
+	work, fresh := gate.Work{Small: frames, Requests: true, Spliced: t.spec.Splice}, frames && len(t.pids()) == 0
 	for _, w := range u.phase.workloadsOn(t.spec.Name) {
 		fresh = fresh || w.Kind == WorkloadIdle || w.Kind == WorkloadStalled
 		work.Small = work.Small && !w.bulk()
 		work.Requests = work.Requests && w.Kind == WorkloadProduce
-		// With splice, HAProxy halves the throughput of Java's producer and saves no CPU time.
+		// On some machines, splice halves the throughput of Java's producer and saves HAProxy no CPU time.
 		work.Buffered = w.Kind == WorkloadProducerPerfTest || w.Kind.perfTest() && w.TLS
 		if w.TLS {
 			work.Certificate = u.certificate

@@ -19,12 +19,15 @@ topics:
 targets:
   - {name: direct, kind: direct}
   - {name: haproxy, kind: haproxy, baseline: direct}
+  # Which of HAProxy's two set-ups is cheaper for producers depends on the machine.
+  - {name: haproxy-splice, kind: haproxy, splice: true, baseline: haproxy}
   - {name: nginx, kind: nginx, baseline: haproxy}
   - {name: tiergate, kind: tiergate, baseline: haproxy}
+  - {name: tiergate-untuned, kind: tiergate, config: {runtime: {scheduler_tuning: false}}, baseline: tiergate}
 
 phases:
   - name: maximum-produce
-    targets: [direct, haproxy, tiergate]
+    targets: [direct, haproxy, haproxy-splice, tiergate]
     rounds: 15
     counting: 6 # a bound compares these counts, and an interval needs six rounds
     warm_up: 1s
@@ -33,7 +36,7 @@ phases:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
   # The case in which tiergate does worst beside HAProxy.
   - name: one-producer
-    targets: [haproxy, tiergate]
+    targets: [haproxy, haproxy-splice, tiergate]
     rounds: 11
     warm_up: 500ms
     duration: 1500ms
@@ -49,6 +52,7 @@ phases:
   # HAProxy splices here too, which does not suit small requests: their bounds compare with nginx.
   - name: requests
     one_by_one: true
+    targets: [direct, haproxy, nginx, tiergate]
     rounds: 17
     warm_up: 250ms
     duration: 500ms
@@ -79,7 +83,7 @@ phases:
       - {name: produce-light, kind: produce, clients: 2, partitions: 12, rate: 2000}
   # New connections while every event loop has traffic.
   - name: connecting
-    targets: [direct, haproxy, tiergate]
+    targets: [direct, haproxy, tiergate, tiergate-untuned]
     rounds: 6
     warm_up: 500ms
     duration: 2s
@@ -90,22 +94,25 @@ phases:
   # HAProxy splices for java-consume. For the others it has buffers of 256 KiB, which cost it less.
   - name: java
     one_by_one: true
-    targets: [haproxy, tiergate]
+    targets: [haproxy, haproxy-splice, tiergate, tiergate-untuned]
     rounds: 8
     duration: 1m
     workloads:
       - {name: java-produce, kind: producer-perf-test, records: 300000, record_size: 1000, partitions: 6}
-      - {name: java-consume, kind: consumer-perf-test, records: 1200000, record_size: 1000, partitions: 6}
-      - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 160000, record_size: 1000, partitions: 6}
-      - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 500000, record_size: 1000, partitions: 6}
+      - {name: java-consume, kind: consumer-perf-test, records: 1200000, record_size: 1000, partitions: 6, targets: [haproxy, tiergate]}
+      - {name: java-tls-produce, kind: producer-perf-test, tls: true, records: 160000, record_size: 1000, partitions: 6, targets: [haproxy, tiergate]}
+      - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 500000, record_size: 1000, partitions: 6, targets: [haproxy, tiergate]}
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
 # or more. docs/performance-detail.md has the goals.
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 0.75}
-  - {text: 'CPU per GB', target: tiergate, workloads: [produce, produce-one], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.5}
+  - {text: 'CPU per GB', target: tiergate, workloads: [produce, produce-one], figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.5}
   - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35}
-  - {text: 'CPU per GB', target: tiergate, workloads: [java-produce, java-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
+  - {text: 'CPU per GB', target: tiergate, workload: java-produce, figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.25}
+  - {text: 'CPU per GB', target: tiergate, workload: java-consume, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
+  # The tuning relies on internals of Go, so it must save CPU time to be worth keeping.
+  - {text: 'CPU per GB with scheduler tuning', target: tiergate, workload: java-produce, figure: cpu_per_gb, by: ratio, against: tiergate-untuned, at_most: 0.95}
   - {text: 'CPU per GB', target: tiergate, workloads: [java-tls-produce, java-tls-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
   - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.4}
   - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
