@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,30 +37,30 @@ type step struct {
 
 // shell runs a printed command, with Kafka's scripts on the PATH.
 func (l *lab) shell(command string) {
-	l.t.Helper()
-	l.must(stand.WriteKafkaScripts(l.Jars(), l.dir))
-	cmd := exec.CommandContext(l.ctx, "sh", "-c", command)
-	cmd.Dir = l.dir
-	cmd.Env = append(os.Environ(), "PATH="+l.dir+":"+os.Getenv("PATH"))
-	out, err := cmd.CombinedOutput()
-	l.t.Logf("%s\n%s", command, out)
-	l.must(err)
+	l.T.Helper()
+	l.Must(stand.WriteKafkaScripts(l.Jars(), l.dir))
+	l.Commands = l.dir
+	result := l.Shell(command)
+	l.T.Logf("%s\n%s%s", command, result.Stdout, result.Stderr)
+	if result.ExitCode != 0 {
+		l.T.Fatalf("the exit code is %d", result.ExitCode)
+	}
 }
 
 // java runs a tool, and returns its standard output.
 func (l *lab) java(tool kafka.Tool) string {
-	l.t.Helper()
+	l.T.Helper()
 	out, err := l.Jars().Command(tool, l.dir).Output()
-	l.must(err)
+	l.Must(err)
 	return string(out)
 }
 
 // runPrinted runs the commands of a result that contain a text, and wants at least one.
 func (l *lab) runPrinted(res result, text string) {
-	l.t.Helper()
+	l.T.Helper()
 	steps := slices.DeleteFunc(slices.Clone(res.Next), func(s step) bool { return !strings.Contains(s.Command, text) })
 	if len(steps) == 0 {
-		l.t.Fatalf("no command has %q: %+v", text, res)
+		l.T.Fatalf("no command has %q: %+v", text, res)
 	}
 	for _, s := range steps {
 		l.shell(s.Command)
@@ -69,8 +68,8 @@ func (l *lab) runPrinted(res result, text string) {
 }
 
 func (l *lab) awaitFenced(nodes ...int32) {
-	l.t.Helper()
-	l.await("brokers to be fenced", func(ctx context.Context) error {
+	l.T.Helper()
+	l.Await("brokers to be fenced", func(ctx context.Context) error {
 		m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, l.client.Broker(1))
 		if err == nil && slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return slices.Contains(nodes, b.NodeID) }) {
 			err = errors.New("one is still listed")
@@ -80,18 +79,18 @@ func (l *lab) awaitFenced(nodes ...int32) {
 }
 
 func (l *lab) committed(group, topic string) int64 {
-	l.t.Helper()
-	offsets, err := l.Admin().FetchOffsets(l.ctx, group)
-	l.must(err)
+	l.T.Helper()
+	offsets, err := l.Admin().FetchOffsets(l.Ctx, group)
+	l.Must(err)
 	offset, _ := offsets.Lookup(topic, 0)
 	return offset.At
 }
 
 func (l *lab) commit(group, topic string, offset int64) {
-	l.t.Helper()
+	l.T.Helper()
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, 0, offset, -1)
-	l.await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, group, offsets) })
+	l.Await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, group, offsets) })
 }
 
 // metadataEnd returns the high watermark of the metadata topic for the replica id -1, and its log end for -2.
@@ -112,18 +111,18 @@ func loseTwoOfThree(t *testing.T, version string) (*lab, *topic, cluster.Deliver
 	busy := l.topic("busy", 1).write(3).must()
 	want := uploadedPart(lost.read(), 9)
 	l.commit("ahead", lost.name, 10)
-	l.must(l.AlterTopicConfigs(l.ctx, codec.RemoteLogMetadata, map[string]string{"min.insync.replicas": "2"}))
-	l.must(l.Elect(l.ctx, 1, codec.RemoteLogMetadata))
-	l.must(l.settle())
+	l.Must(l.AlterTopicConfigs(l.Ctx, codec.RemoteLogMetadata, map[string]string{"min.insync.replicas": "2"}))
+	l.Must(l.Elect(l.Ctx, 1, codec.RemoteLogMetadata))
+	l.Must(l.settle())
 	l.Node(2).Kill()
 	l.Node(3).Kill()
 	busy.write(1).must()
-	l.must(cmp.Or(l.Node(2).Wipe(l.ctx), l.Node(3).Wipe(l.ctx)))
+	l.Must(cmp.Or(l.Node(2).Wipe(l.Ctx), l.Node(3).Wipe(l.Ctx)))
 	l.awaitFenced(2, 3)
-	watermark, err := l.metadataEnd(l.ctx, -1)
-	l.must(err)
-	end, err := l.metadataEnd(l.ctx, -2)
-	l.must(err)
+	watermark, err := l.metadataEnd(l.Ctx, -1)
+	l.Must(err)
+	end, err := l.metadataEnd(l.Ctx, -2)
+	l.Must(err)
 	t.Logf("the metadata topic has the high watermark %d, and ends at %d", watermark, end)
 	// Before Kafka 4.0, the high watermark moves on below the minimum ISR.
 	if kafka.AtLeast(version, 4, 1) && watermark == end {
@@ -142,9 +141,9 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 		t.Fatalf("got %+v", res)
 	}
 	// An election by hand lets node 3 lead alone, whichever broker was fenced last.
-	l.must(l.Node(3).Start(l.ctx))
+	l.Must(l.Node(3).Start(l.Ctx))
 	lost.electUncleanly(3).must()
-	l.await("the group's coordinator", func(ctx context.Context) error {
+	l.Await("the group's coordinator", func(ctx context.Context) error {
 		_, err := l.Admin().FetchOffsets(ctx, "ahead")
 		return err
 	})
@@ -158,7 +157,7 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 func TestTwoOfThreeBrokersAreLost(t *testing.T) { restoreBelowMinimumISR(t, kafka.Kafka41) }
 
 func TestTwoOfThreeBrokersAreLostVersions(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	for _, version := range []string{kafka.Kafka39, kafka.Kafka44} {
 		t.Run(version, func(t *testing.T) { restoreBelowMinimumISR(t, version) })
 	}
@@ -166,9 +165,9 @@ func TestTwoOfThreeBrokersAreLostVersions(t *testing.T) {
 
 // After a restart, the last broker does not know which records of the metadata topic were acknowledged.
 func TestStalledMetadata(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l, lost, want := loseTwoOfThree(t, kafka.Kafka41)
-	restart := func() { l.must(cmp.Or(l.Node(1).Stop(l.ctx), l.Node(1).Start(l.ctx))) }
+	restart := func() { l.Must(cmp.Or(l.Node(1).Stop(l.Ctx), l.Node(1).Start(l.Ctx))) }
 	restart()
 	var stalled result
 	for _, node := range []int32{2, 3} {
@@ -183,14 +182,14 @@ func TestStalledMetadata(t *testing.T) {
 	restart()
 	l.prepare(2, 0, "--restore", "--checked=2,3")
 	l.prepare(3, 0, "--restore", "--checked=2,3")
-	l.must(l.StartNodes(l.ctx))
+	l.Must(l.StartNodes(l.Ctx))
 	l.delivers(lost, want)
 }
 
 // TestWholeClusterStarts runs prepare before each start, as systemd would. The brokers are the controllers too, so that at
 // first no broker responds.
 func TestWholeClusterStarts(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 3, func(_ *lab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Role = kafka.RoleCombined
@@ -205,11 +204,11 @@ func TestWholeClusterStarts(t *testing.T) {
 			n.Kill()
 		}
 		if wiped {
-			l.must(l.Node(3).Wipe(l.ctx))
+			l.Must(l.Node(3).Wipe(l.Ctx))
 		}
 		l.startProtected()
 		l.delivers(written, want)
-		l.must(l.AwaitISR(l.ctx, 3, written.name))
+		l.Must(l.AwaitISR(l.Ctx, 3, written.name))
 	}
 	l.leadsRight(3, map[string]*topic{"": written})
 }
@@ -225,13 +224,13 @@ func (l *lab) startProtected() {
 	for _, n := range l.Brokers() {
 		p := protect(n.NodeID())
 		starts.Go(func() {
-			code, err := p.Wait(l.ctx)
-			l.t.Logf("node %d: exit code %d: %s", n.NodeID(), code, p.Output())
+			code, err := p.Wait(l.Ctx)
+			l.T.Logf("node %d: exit code %d: %s", n.NodeID(), code, p.Output())
 			if err == nil && code == 0 {
-				err = n.Start(l.ctx)
+				err = n.Start(l.Ctx)
 			}
 			if err != nil {
-				l.t.Error(err)
+				l.T.Error(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -246,7 +245,7 @@ func (l *lab) startProtected() {
 	}
 	// If the wiped broker was fenced last, Kafka waits for it. The output then elects the others.
 	if !slices.Equal(held, []int32{3}) {
-		l.t.Fatalf("the nodes %v are held back", held)
+		l.T.Fatalf("the nodes %v are held back", held)
 	}
 	for range 3 { // The metadata topic comes first.
 		p := protect(3)
@@ -256,12 +255,12 @@ func (l *lab) startProtected() {
 		l.runPrinted(p.result(2), "kafka-leader-election.sh")
 	}
 	protect(3).wait(0)
-	l.must(l.Node(3).Start(l.ctx))
+	l.Must(l.Node(3).Start(l.Ctx))
 }
 
 // TestGroupsAreReset has a share group and a streams group that have read beyond what is uploaded.
 func TestGroupsAreReset(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	for _, version := range []string{kafka.Kafka43, kafka.Kafka44} {
 		t.Run(version, func(t *testing.T) {
 			groupsAreReset(launch(t, version, 2, func(_ *lab, o *kafka.Options) {
@@ -286,7 +285,7 @@ func groupsAreReset(l *lab) {
 	l.shell("kafka-configs.sh --bootstrap-server " + l.Node(1).Address() +
 		" --alter --entity-type groups --entity-name sharing --add-config share.auto.offset.reset=earliest")
 	if got := readShared(11); !strings.Contains(got, "Offset:10") {
-		l.t.Fatalf("the share group has read\n%s", got)
+		l.T.Fatalf("the share group has read\n%s", got)
 	}
 	l.shell("kafka-share-groups.sh --bootstrap-server " + l.Node(1).Address() + " --describe --group sharing")
 	l.joinAndLeaveAsStreams("streaming", p.name)
@@ -299,16 +298,16 @@ func groupsAreReset(l *lab) {
 	}
 	l.startPrepare(2, "--restore").wait(0)
 	if !res.GroupsComplete || len(res.Groups) != 2 || res.Groups[0].Type != "share" || res.Groups[1].Type != "streams" {
-		l.t.Fatalf("the groups are %+v", res.Groups)
+		l.T.Fatalf("the groups are %+v", res.Groups)
 	}
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	p.reaches(codec.LatestTimestamp, 9).write(2).must() // Producers do not wait for the reset.
 	l.runPrinted(res, "-groups.sh")
 	if got := l.committed("streaming", p.name); got != 9 {
-		l.t.Errorf("the streams group was reset to %d, want 9", got)
+		l.T.Errorf("the streams group was reset to %d, want 9", got)
 	}
 	if got := readShared(2); !strings.Contains(got, "Offset:9") || strings.Contains(got, "Offset:8") {
-		l.t.Errorf("after its reset, the share group has read\n%s\nwant the offsets 9 and 10", got)
+		l.T.Errorf("after its reset, the share group has read\n%s\nwant the offsets 9 and 10", got)
 	}
 }
 
@@ -330,7 +329,7 @@ func (l *lab) joinAndLeaveAsStreams(group, topic string) {
 	leave.MemberID = join.MemberID
 	leave.MemberEpoch = -1
 	for _, req := range []*kmsg.StreamsGroupHeartbeatRequest{join, leave} {
-		l.await("a heartbeat", func(ctx context.Context) (err error) {
+		l.Await("a heartbeat", func(ctx context.Context) (err error) {
 			for _, n := range l.Brokers() { // One of them is the coordinator.
 				var resp *kmsg.StreamsGroupHeartbeatResponse
 				if resp, err = req.RequestWith(ctx, l.client.Broker(int(n.NodeID()))); err == nil {
@@ -347,7 +346,7 @@ func (l *lab) joinAndLeaveAsStreams(group, topic string) {
 
 // Kafka opens a directory before it deletes it. The metrics must be those of the new log all the same.
 func TestMetricsAfterReplace(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 2)
 	all := shapes{}
 	for i := range 8 {
@@ -356,19 +355,19 @@ func TestMetricsAfterReplace(t *testing.T) {
 		}
 	}
 	topics := l.build(all, "", 1, 2)
-	l.must(cmp.Or(l.Node(2).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 2, names(topics)...)))
+	l.Must(cmp.Or(l.Node(2).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 2, names(topics)...)))
 	for _, p := range topics {
 		for range 8 {
-			l.must(l.client.ProduceSync(l.ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
+			l.Must(l.client.ProduceSync(l.Ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
 		}
 		p.write(1).uploaded(9).must()
 	}
 	if res := l.prepare(2, 0, "--replace"); len(res.Prepared) != len(topics) {
 		t.Fatalf("got %+v", res)
 	}
-	l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, names(topics)...)))
+	l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, names(topics)...)))
 	source, err := filepath.Abs("testdata/LogEnds.java")
-	l.must(err)
+	l.Must(err)
 	metrics := "\n" + l.java(kafka.Tool{Class: source, Args: []string{fmt.Sprint(l.Node(2).PID())}})
 	for _, p := range topics {
 		if !strings.Contains(metrics, fmt.Sprintf("\n%s %d\n", p.name, p.end)) {
@@ -381,20 +380,20 @@ func TestMetricsAfterReplace(t *testing.T) {
 // kept its disk returns. If Kafka truncated that replica, it would lose the commit marker, and its last stable offset would
 // never move again.
 func TestAReplicaReturnsAfterARestore(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka44, 3)
 	p := logs()["committed"](l.topic("returning", 2, 3)).must()
-	l.must(cmp.Or(l.Node(3).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 3, p.name)))
+	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, p.name)))
 	l.lose(2)
 	l.startPrepare(2, "--protect", "--wait", "20s").wait(2)
 	l.startPrepare(2, "--restore", "--checked=2,3").wait(0)
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	p.reaches(codec.LatestTimestamp, 9).write(4).must()
 	if out := l.startPrepare(3, "--restore").wait(2); !strings.Contains(out, "\n    --discard-local=returning:0\n") {
 		t.Fatal("the output does not offer --discard-local")
 	}
 	l.startPrepare(3, "--restore", "--discard-local=returning:0").wait(0)
-	l.must(l.Node(3).Start(l.ctx))
+	l.Must(l.Node(3).Start(l.Ctx))
 	l.leadsRight(3, map[string]*topic{"": p})
 	if got := p.read(); len(got.Committed) != int(p.end) {
 		t.Errorf("read_committed gets %d of %d records", len(got.Committed), p.end)
@@ -406,12 +405,12 @@ func TestAReplicaReturnsAfterARestore(t *testing.T) {
 
 // A broker that is also a controller of a dynamic quorum gets a format command that works.
 func TestFormatOfAController(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 2)
 	l.topic("formatted", 1, 2).write(10).uploaded(9).must()
-	l.must(l.Node(2).Stop(l.ctx))
+	l.Must(l.Node(2).Stop(l.Ctx))
 	dir := filepath.Join(l.dir, "new-disk")
-	l.must(errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)))
+	l.Must(errors.Join(os.Mkdir(dir, 0o777), os.Chmod(dir, 0o777)))
 	file := l.file("controller.properties", fmt.Appendf(nil, "process.roles=broker,controller\nnode.id=2\nlog.dirs=%s\n"+
 		"controller.quorum.bootstrap.servers=%s\ncontroller.listener.names=CONTROLLER\nremote.log.storage.system.enable=true\n"+
 		"listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n"+
@@ -419,12 +418,12 @@ func TestFormatOfAController(t *testing.T) {
 	res := l.start("prepare", file, "-b", l.Node(1).Address(), "--min-saving", "1", "--json").result(0)
 	l.runPrinted(res, "kafka-storage.sh")
 	_, err := os.Stat(filepath.Join(dir, "meta.properties"))
-	l.must(err)
+	l.Must(err)
 }
 
 // One of a broker's disks is lost. Another one has the only replica of the metadata topic, which no broker can serve.
 func TestMetadataOnTheSameBroker(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka39, 2)
 	p := l.topic("beside", 2).write(10).uploaded(9).must()
 	want := uploadedPart(p.read(), 9)
@@ -432,20 +431,20 @@ func TestMetadataOnTheSameBroker(t *testing.T) {
 	for index := range int32(3) {
 		move.Assign(codec.RemoteLogMetadata, index, []int32{2})
 	}
-	moved, err := l.Admin().AlterPartitionAssignments(l.ctx, move)
-	l.must(cmp.Or(err, moved.Error(), l.AwaitOutOfISR(l.ctx, 1, codec.RemoteLogMetadata)))
-	l.must(cmp.Or(l.Node(2).Stop(l.ctx), os.RemoveAll(l.folders(2, "beside-0")[0])))
+	moved, err := l.Admin().AlterPartitionAssignments(l.Ctx, move)
+	l.Must(cmp.Or(err, moved.Error(), l.AwaitOutOfISR(l.Ctx, 1, codec.RemoteLogMetadata)))
+	l.Must(cmp.Or(l.Node(2).Stop(l.Ctx), os.RemoveAll(l.folders(2, "beside-0")[0])))
 	l.startPrepare(2, "--restore").wait(0)
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	l.delivers(p, want)
 }
 
 // TestTheExampleOfTheManual follows docs/restore.md, whose output is that of this test. An aborted transaction spans the
 // end of the upload, so a replica that followed the long one with its restored directory would deliver aborted records.
 func TestTheExampleOfTheManual(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 4)
-	stop := func(node int32) { l.must(cmp.Or(l.Node(node).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, node, "orders"))) }
+	stop := func(node int32) { l.Must(cmp.Or(l.Node(node).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, node, "orders"))) }
 	p := l.topic("orders", 2, 3, 4).write(4).must()
 	stop(4)
 	want := p.write(3).transaction(3, kgo.TryAbort).uploaded(9).must().read()
@@ -459,13 +458,13 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	l.startPrepare(3, "--restore", "--checked", "3,4").wait(2)
 	beforeStart := []string{"--restore", "--checked", "2,3,4"}
 	l.startPrepare(3, beforeStart...).wait(0)
-	l.must(l.Node(3).Start(l.ctx))
+	l.Must(l.Node(3).Start(l.Ctx))
 	l.startPrepare(2, beforeStart...).wait(2)
 	l.runPrinted(l.prepare(2, 2, beforeStart...), "kafka-leader-election.sh")
 	l.startPrepare(2, beforeStart...).wait(0)
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	l.startPrepare(4, beforeStart...).wait(0)
-	l.must(l.Node(4).Start(l.ctx))
+	l.Must(l.Node(4).Start(l.Ctx))
 	p.start = p.end
 	l.delivers(p, want)
 	for _, node := range []int32{2, 4} {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -29,15 +30,15 @@ var (
 
 // wide creates a topic whose partitions each have one uploaded segment.
 func (l *lab) wide(name string, partitions int32, replicas ...int32) {
-	l.must(l.CreateAssigned(l.ctx, name, partitions, replicas, l.configs()))
+	l.Must(l.CreateAssigned(l.Ctx, name, partitions, replicas, l.configs()))
 	for range 4 {
 		var records []*kgo.Record
 		for i := range partitions {
 			records = append(records, record(name, i))
 		}
-		l.must(l.client.ProduceSync(l.ctx, records...).FirstErr())
+		l.Must(l.client.ProduceSync(l.Ctx, records...).FirstErr())
 	}
-	l.await("the uploads", func(ctx context.Context) error {
+	l.Await("the uploads", func(ctx context.Context) error {
 		all, err := kafka.LookUp(ctx, l.client, name, int(partitions))
 		if i := slices.IndexFunc(all, func(k kafka.Lookups) bool { return k.Tiered.Offset < 2 }); i >= 0 {
 			return fmt.Errorf("partition %d: %v", i, all[i])
@@ -47,13 +48,13 @@ func (l *lab) wide(name string, partitions int32, replicas ...int32) {
 }
 
 func TestKills(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	const partitions = 60
 	l := launch(t, kafka.Kafka41, 2)
 	l.wide("wide", partitions, 1, 2)
 	halfway := 0
 	for range *kills {
-		l.must(l.WipeTopics(l.ctx, 2, "wide"))
+		l.Must(l.WipeTopics(l.Ctx, 2, "wide"))
 		// A moment of the run is a number of folders, since writing them takes a small part of its time.
 		p, after := l.startPrepare(2), 1+rand.IntN(partitions)
 		for len(l.folders(2, "wide-*")) < after && !strings.Contains(p.Output(), "\n    tiergate") && !strings.Contains(p.Output(), "tiergate: ") {
@@ -63,9 +64,9 @@ func TestKills(t *testing.T) {
 		if len(l.folders(2, "wide.tiergate-*-delete")) > 0 {
 			halfway++
 		}
-		l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "wide")))
+		l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, "wide")))
 		l.intact(2, "wide")
-		l.await("Kafka to delete what was half written", func(context.Context) error {
+		l.Await("Kafka to delete what was half written", func(context.Context) error {
 			if left := l.folders(2, "wide.tiergate-*-delete"); len(left) > 0 {
 				return fmt.Errorf("%v", left)
 			}
@@ -78,7 +79,7 @@ func TestKills(t *testing.T) {
 }
 
 func TestFaults(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 4)
 	l.run("a full disk", fullDisk)
 	l.run("elections before the start", elections)
@@ -86,33 +87,33 @@ func TestFaults(t *testing.T) {
 
 func fullDisk(l *lab) {
 	if os.Geteuid() != 0 {
-		l.t.Skip("only root can mount a small disk")
+		l.T.Skip("only root can mount a small disk")
 	}
 	mount := func(args ...string) {
 		if out, err := exec.Command(args[0], append(args[1:], l.Node(2).DataDir())...).CombinedOutput(); err != nil {
-			l.t.Fatalf("%v: %v: %s", args, err, out)
+			l.T.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
 	l.wide("full", 60, 1, 2)
-	l.must(l.Node(2).Stop(l.ctx))
+	l.Must(l.Node(2).Stop(l.Ctx))
 	mount("mount", "-t", "tmpfs", "-o", "size=300k", "tmpfs")
-	l.t.Cleanup(func() {
-		l.must(l.Node(2).Stop(l.ctx))
+	l.T.Cleanup(func() {
+		l.Must(l.Node(2).Stop(l.Ctx))
 		mount("umount", "-l")
-		l.must(cmp.Or(l.Node(2).Wipe(l.ctx), l.Node(2).Start(l.ctx)))
+		l.Must(cmp.Or(l.Node(2).Wipe(l.Ctx), l.Node(2).Start(l.Ctx)))
 	})
 	if out := l.startPrepare(2).wait(1); !strings.Contains(out, "no space left") {
-		l.t.Error("the cause is not named")
+		l.T.Error("the cause is not named")
 	}
 	if n := len(l.folders(2, "full-*")); n == 60 || len(l.folders(2, "*-delete")) > 0 {
-		l.t.Errorf("%d folders, and these half written: %v", n, l.folders(2, "*-delete"))
+		l.T.Errorf("%d folders, and these half written: %v", n, l.folders(2, "*-delete"))
 	}
 	mount("mount", "-o", "remount,size=1g") // Kafka needs room too
 	l.format(2)
-	l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "full")))
+	l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, "full")))
 	l.intact(2, "full")
-	_, err := l.Admin().DeleteTopic(l.ctx, "full")
-	l.must(cmp.Or(err, l.settle()))
+	_, err := l.Admin().DeleteTopic(l.Ctx, "full")
+	l.Must(cmp.Or(err, l.settle()))
 }
 
 // elections: node 2 is prepared, and each topic has a twin that Kafka rebuilds alone.
@@ -125,42 +126,42 @@ func elections(l *lab) {
 		f(alone[name]).must()
 	}
 	both("empty", func(p *topic) *topic { return p.assign(3, 2) })
-	l.must(l.WipeDisk(l.ctx, 2, names(prepared)...))
+	l.Must(l.WipeDisk(l.Ctx, 2, names(prepared)...))
 	if res := l.prepare(2, 0); len(res.Prepared) != len(all) {
-		l.t.Fatalf("got %+v", res)
+		l.T.Fatalf("got %+v", res)
 	}
 	both("clean", func(p *topic) *topic { return p.elect(4).write(5) })
 	both("deleted", (*topic).delete)
-	l.must(l.Node(4).Stop(l.ctx))
+	l.Must(l.Node(4).Stop(l.Ctx))
 	both("unclean", func(p *topic) *topic { return p.write(8).uploaded(15) })
 	both("empty", func(p *topic) *topic { return p.assign(3, 2, 4) }) // node 4 will lead without having copied it
-	l.must(cmp.Or(l.Node(3).Stop(l.ctx), l.Node(4).Start(l.ctx)))
+	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.Node(4).Start(l.Ctx)))
 	for _, name := range []string{"clean", "unclean", "empty"} {
 		both(name, func(p *topic) *topic { return p.electUncleanly(4).write(7) })
 	}
-	l.must(l.StartNodes(l.ctx))
+	l.Must(l.StartNodes(l.Ctx))
 	delete(prepared, "deleted")
 	delete(alone, "deleted")
 	for _, topics := range []map[string]*topic{prepared, alone} {
-		l.must(l.AwaitISR(l.ctx, 2, names(topics)...))
+		l.Must(l.AwaitISR(l.Ctx, 2, names(topics)...))
 		l.intact(2, names(topics)...)
-		l.must(l.Elect(l.ctx, 2, names(topics)...))
+		l.Must(l.Elect(l.Ctx, 2, names(topics)...))
 	}
 	for name, p := range prepared {
 		count := func(p *topic) int { return len(p.reaches(codec.LatestTimestamp, p.end).must().read().Committed) }
 		if got, want := count(p), count(alone[name]); got != want || got != int(p.end) {
-			l.t.Errorf("%s: node 2 delivers %d records, and with Kafka alone %d", name, got, want)
+			l.T.Errorf("%s: node 2 delivers %d records, and with Kafka alone %d", name, got, want)
 		}
 	}
 	if left := l.folders(2, "deleted-0"); len(left) > 0 {
-		l.t.Errorf("the broker has kept %v", left)
+		l.T.Errorf("the broker has kept %v", left)
 	}
 }
 
 // TestRandomHistories draws logs and faults independently. Each topic has a twin that Kafka rebuilds alone. The cluster
 // has the metadata.version of 3.9, and runs 4.1.
 func TestRandomHistories(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka39, 3, func(_ *lab, o *kafka.Options) {
 		for i := range o.Nodes {
 			o.Nodes[i].Version = kafka.Kafka41
@@ -192,9 +193,9 @@ func TestRandomHistories(t *testing.T) {
 		}
 		prepared, alone := l.build(all, "r", 3, 1, 2), l.build(all, "alone-", 3, 1, 2)
 		plain := fmt.Sprint("plain-", round)
-		l.must(l.CreateAssigned(l.ctx, plain, 1, []int32{3, 2}, nil))
-		l.must(l.WipeDisk(l.ctx, 2, names(prepared)...))
-		l.must(cmp.Or(
+		l.Must(l.CreateAssigned(l.Ctx, plain, 1, []int32{3, 2}, nil))
+		l.Must(l.WipeDisk(l.Ctx, 2, names(prepared)...))
+		l.Must(cmp.Or(
 			l.Node(2).SetProperty("replica.fetch.backoff.ms", []string{"0", "1000"}[random.IntN(2)]),
 			l.Node(2).SetProperty("num.replica.fetchers", fmt.Sprint(1+random.IntN(3))),
 			l.Node(2).SetProperty("replica.fetch.max.bytes", []string{"1", "1048576"}[random.IntN(2)]),
@@ -205,7 +206,7 @@ func TestRandomHistories(t *testing.T) {
 			change(prepared[name]).must()
 			change(alone[name]).must()
 		}
-		l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, plain)))
+		l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, plain)))
 		for name, p := range alone {
 			prepared["alone-"+name] = p
 		}
@@ -216,21 +217,21 @@ func TestRandomHistories(t *testing.T) {
 
 // TestThousandPartitions logs the time, and does not judge it.
 func TestThousandPartitions(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 2, func(_ *lab, o *kafka.Options) {
 		o.HeapMiB, o.Properties["remote.log.manager.task.interval.ms"] = 1024, "5000"
 		o.Properties["remote.log.manager.copier.thread.pool.size"] = "64"
 	})
 	l.wide("wide", 1000, 1, 2)
-	l.must(l.WipeDisk(l.ctx, 2, "wide"))
+	l.Must(l.WipeDisk(l.Ctx, 2, "wide"))
 	res := l.prepare(2, 0)
 	if t.Logf("%d partitions were prepared in %.1f s", len(res.Prepared), res.Seconds); len(res.Prepared) != 1000 {
 		t.Errorf("not prepared: %+v", res.NotPrepared)
 	}
-	l.must(cmp.Or(l.Node(2).Start(l.ctx), l.AwaitISR(l.ctx, 2, "wide")))
+	l.Must(cmp.Or(l.Node(2).Start(l.Ctx), l.AwaitISR(l.Ctx, 2, "wide")))
 	l.intact(2, "wide")
 
-	l.must(l.Node(2).Stop(l.ctx))
+	l.Must(l.Node(2).Stop(l.Ctx))
 	res = l.prepare(2, 0, "--protect")
 	t.Logf("a start with nothing to do took %.2f s", res.Seconds)
 	if len(res.Prepared) != 0 || res.HeldBack {

@@ -18,39 +18,40 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // dockerWrapper runs the program with which Apache's image writes server.properties and formats the log directories.
 // It returns the path of that file.
 func (l *lab) dockerWrapper(jars kafka.Jars, mounted string, variables map[string]string) (string, kafka.Result) {
-	l.t.Helper()
-	mountedDir := l.t.TempDir()
-	finalDir := l.t.TempDir()
-	l.must(os.WriteFile(filepath.Join(mountedDir, "server.properties"), []byte(mounted), 0o644))
+	l.T.Helper()
+	mountedDir := l.T.TempDir()
+	finalDir := l.T.TempDir()
+	l.Must(os.WriteFile(filepath.Join(mountedDir, "server.properties"), []byte(mounted), 0o644))
 	tool := kafka.Tool{
 		Class: "kafka.docker.KafkaDockerWrapper",
-		Args:  []string{"setup", "-D", l.t.TempDir(), "-M", mountedDir, "-F", finalDir},
+		Args:  []string{"setup", "-D", l.T.TempDir(), "-M", mountedDir, "-F", finalDir},
 	}
 	for name, value := range variables {
 		tool.Env = append(tool.Env, name+"="+value)
 	}
-	result, err := jars.Run(l.ctx, tool)
-	l.must(err)
+	result, err := jars.Run(l.Ctx, tool)
+	l.Must(err)
 	return filepath.Join(finalDir, "server.properties"), result
 }
 
 // loadProperties returns what Kafka reads from a file.
 func (l *lab) loadProperties(jars kafka.Jars, file string) map[string]string {
-	l.t.Helper()
+	l.T.Helper()
 	source, err := filepath.Abs("testdata/PrintProperties.java")
-	l.must(err)
-	result, err := jars.Run(l.ctx, kafka.Tool{Class: source, Args: []string{file}})
+	l.Must(err)
+	result, err := jars.Run(l.Ctx, kafka.Tool{Class: source, Args: []string{file}})
 	if err != nil || result.ExitCode != 0 {
-		l.t.Fatal(err, result)
+		l.T.Fatal(err, result)
 	}
 	query, err := url.ParseQuery(result.Stdout)
-	l.must(err)
+	l.Must(err)
 	loaded := map[string]string{}
 	for key := range query {
 		loaded[key] = query.Get(key)
@@ -66,10 +67,10 @@ func TestDockerWrapper(t *testing.T) {
 		Variables, Properties map[string]string
 	}
 	content, err := os.ReadFile("../../../cmd/tiergate/internal/broker/brokerfile/testdata/apache.json")
-	l.must(err)
-	l.must(json.Unmarshal(content, &sample))
-	jars, err := kafka.Fetch(l.ctx, kafka.Kafka41, nil)
-	l.must(err)
+	l.Must(err)
+	l.Must(json.Unmarshal(content, &sample))
+	jars, err := kafka.Fetch(l.Ctx, kafka.Kafka41, nil)
+	l.Must(err)
 	sample.Variables["LC_ALL"] = "C.UTF-8" // the image has a UTF-8 locale
 	// Without CLUSTER_ID, the wrapper fails after it has written the file, and formats nothing.
 	file, _ := l.dockerWrapper(jars, sample.Mounted, sample.Variables)
@@ -79,13 +80,13 @@ func TestDockerWrapper(t *testing.T) {
 }
 
 func TestImagesAndCordons(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka43, 2)
 	l.run("variables", configuredByVariables)
-	l.must(l.Node(2).Stop(l.ctx))
+	l.Must(l.Node(2).Stop(l.Ctx))
 	l.twoLogDirs(2)
-	l.must(l.Node(2).Wipe(l.ctx))
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Wipe(l.Ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	l.run("two plans and a cordoned log directory", cordonedPlans)
 }
 
@@ -105,7 +106,7 @@ func configuredByVariables(l *lab) {
 	}
 	for name, value := range variables {
 		if name != "KAFKA_NODE_ID" && name != "KAFKA_BROKER_ID" {
-			l.t.Setenv(name, value)
+			l.T.Setenv(name, value)
 		}
 	}
 	start := func(flags ...string) *process {
@@ -113,25 +114,25 @@ func configuredByVariables(l *lab) {
 	}
 	refused := func(want string, flags ...string) {
 		if out := start(flags...).wait(1); !strings.Contains(out, want) {
-			l.t.Errorf("%v: %q is not in the output", flags, want)
+			l.T.Errorf("%v: %q is not in the output", flags, want)
 		}
 	}
 
-	l.must(n.Stop(l.ctx))
+	l.Must(n.Stop(l.Ctx))
 	refused("inside another", "--node-id=2", "--log-dir", n.DataDir()+"/data")
-	l.must(os.RemoveAll(n.DataDir()))
-	l.must(os.Mkdir(n.DataDir(), 0o755))
+	l.Must(os.RemoveAll(n.DataDir()))
+	l.Must(os.Mkdir(n.DataDir(), 0o755))
 	if os.Geteuid() == 0 {
-		l.must(os.Chown(n.DataDir(), nobody, nobody))
+		l.Must(os.Chown(n.DataDir(), nobody, nobody))
 	}
 	refused("give --node-id")
 	refused("node 0 has no replicas", "--node-id=0", "--override=node.id=2")
 	res := start("--node-id=0", "--node-id-offset=2", "--json").result(0)
 
 	if _, result := l.dockerWrapper(l.Jars(), "", variables); result.ExitCode != 0 {
-		l.t.Fatal(result)
+		l.T.Fatal(result)
 	}
-	l.must(n.Start(l.ctx))
+	l.Must(n.Start(l.Ctx))
 	l.startsAt(2, res, topics)
 	l.leadsRight(2, topics)
 	l.deleteAll(topics)
@@ -158,32 +159,32 @@ func cordonedPlans(l *lab) {
 			continue
 		}
 		tool := kafka.Tool{Class: "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", Args: strings.Fields(args)}
-		if result, err := l.Jars().Run(l.ctx, tool); err != nil || result.ExitCode != 0 {
-			l.t.Fatal(err, result)
+		if result, err := l.Jars().Run(l.Ctx, tool); err != nil || result.ExitCode != 0 {
+			l.T.Fatal(err, result)
 		}
 	}
-	l.must(l.AwaitISR(l.ctx, 2, names(topics)...))
+	l.Must(l.AwaitISR(l.Ctx, 2, names(topics)...))
 	p.wait(0)
 	for _, topic := range topics {
 		dirs := l.folders(2, topic.name+"-0")
 		if start := topic.localStart(2); start != topic.start || len(dirs) != 1 || filepath.Dir(dirs[0]) == cordoned {
-			l.t.Errorf("%s starts at %d in %v; want %d, outside %s", topic.name, start, dirs, topic.start, cordoned)
+			l.T.Errorf("%s starts at %d in %v; want %d, outside %s", topic.name, start, dirs, topic.start, cordoned)
 		}
 	}
 	l.leadsRight(2, topics)
 }
 
 func (l *lab) cordon(node int32, dir string) {
-	l.t.Helper()
+	l.T.Helper()
 	alter := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	alter.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node),
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "cordoned.log.dirs", Value: &dir}},
 	}}
-	resp, err := alter.RequestWith(l.ctx, l.client)
-	l.must(err)
-	l.must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
-	l.await("the cordon", func(ctx context.Context) error {
+	resp, err := alter.RequestWith(l.Ctx, l.client)
+	l.Must(err)
+	l.Must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
+	l.Await("the cordon", func(ctx context.Context) error {
 		described, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, l.client.Broker(int(node)))
 		if err != nil {
 			return err

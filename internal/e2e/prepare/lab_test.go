@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -24,21 +23,11 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
-	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
-var all = flag.Bool("all", false, "run all versions, protocols and faults")
-
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
-
-func long(t *testing.T) {
-	t.Helper()
-	if !*all {
-		t.Skip("make prepare runs it")
-	}
-}
 
 // nobody runs tiergate if the test is root.
 const nobody = 65534
@@ -46,8 +35,7 @@ const nobody = 65534
 // lab is a cluster whose node 1 is the controller, and is never lost. Methods without an error result fail the test.
 type lab struct {
 	*replication.Cluster
-	t      *testing.T
-	ctx    context.Context
+	stand.Base
 	client *kgo.Client
 	// dir has tiergate, and files that it may read.
 	dir string
@@ -57,14 +45,13 @@ type lab struct {
 
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	stand.NeedBrokers(t)
-	l := &lab{t: t, ctx: t.Context(), listener: "PLAINTEXT"}
+	l := &lab{Base: stand.NewBase(t), listener: "PLAINTEXT"}
 	var err error
 	l.dir, err = os.MkdirTemp("", "tiergate-prepare-")
-	l.must(err)
+	l.Must(err)
 	t.Cleanup(func() { os.RemoveAll(l.dir) })
 	binary, err := os.ReadFile(stand.Binary())
-	l.must(errors.Join(err, os.Chmod(l.dir, 0o755), os.WriteFile(filepath.Join(l.dir, "tiergate"), binary, 0o755)))
+	l.Must(errors.Join(err, os.Chmod(l.dir, 0o755), os.WriteFile(filepath.Join(l.dir, "tiergate"), binary, 0o755)))
 	return l
 }
 
@@ -92,61 +79,51 @@ func launch(t *testing.T, version string, brokers int, changes ...func(*lab, *ka
 		change(l, &o)
 	}
 	c, err := replication.Without(stand.Brokers(t, o))
-	l.must(err)
+	l.Must(err)
 	l.use(c)
 	return l
 }
 
 func (l *lab) use(c *replication.Cluster) {
 	l.Cluster, l.remote = c, cmp.Or(l.remote, c.RemoteDir())
-	l.t.Cleanup(c.Close)
-	l.t.Cleanup(func() {
+	l.T.Cleanup(c.Close)
+	l.T.Cleanup(func() {
 		for _, n := range c.Brokers() {
-			if l.t.Failed() {
-				l.t.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
+			if l.T.Failed() {
+				l.T.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
 			}
 		}
 	})
 	for dir := filepath.Dir(c.RemoteDir()); strings.HasPrefix(filepath.Base(dir), "tiergate-"); dir = filepath.Dir(dir) {
-		l.must(os.Chmod(dir, 0o755))
+		l.Must(os.Chmod(dir, 0o755))
 	}
 	var err error
 	l.client, err = c.Client(kgo.ProducerLinger(0))
-	l.must(err)
-	l.t.Cleanup(l.client.Close)
+	l.Must(err)
+	l.T.Cleanup(l.client.Close)
 }
 
 // run runs a subtest on the same brokers, unless an earlier one has left them in an unknown state.
 func (l *lab) run(name string, test func(*lab)) {
-	if !l.t.Run(name, func(t *testing.T) {
+	if !l.T.Run(name, func(t *testing.T) {
 		sub := *l
-		sub.t = t
+		sub.T = t
 		test(&sub)
 	}) {
-		l.t.FailNow()
+		l.T.FailNow()
 	}
-}
-
-func (l *lab) must(err error) {
-	l.t.Helper()
-	testkit.Must(l.t, err)
-}
-
-func (l *lab) await(what string, condition func(context.Context) error) {
-	l.t.Helper()
-	l.must(cluster.Poll(l.ctx, what, condition))
 }
 
 func (l *lab) file(name string, content []byte) string {
 	file := filepath.Join(l.dir, name)
-	l.must(os.WriteFile(file, content, 0o644))
+	l.Must(os.WriteFile(file, content, 0o644))
 	return file
 }
 
 // twoLogDirs gives a stopped node two log folders.
 func (l *lab) twoLogDirs(node int32) {
 	n := l.Node(node)
-	l.must(n.SetProperty("log.dirs", n.DataDir()+"/a,"+n.DataDir()+"/b"))
+	l.Must(n.SetProperty("log.dirs", n.DataDir()+"/a,"+n.DataDir()+"/b"))
 }
 
 // folders returns the folders of a partition on a node.
@@ -164,31 +141,31 @@ type process struct {
 }
 
 func (l *lab) start(args ...string) *process {
-	l.t.Helper()
+	l.T.Helper()
 	words := append([]string{filepath.Join(l.dir, "tiergate")}, args...)
 	if id := strconv.Itoa(nobody); os.Geteuid() == 0 {
 		words = append([]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}, words...)
 	}
-	cmd := exec.CommandContext(l.ctx, words[0], words[1:]...)
+	cmd := exec.CommandContext(l.Ctx, words[0], words[1:]...)
 	cmd.Dir = l.dir
 	started, err := cluster.StartCommand(cmd, l.dir)
-	l.must(err)
+	l.Must(err)
 	return &process{started, l, args}
 }
 
 func (p *process) awaitOutput(text string) {
-	p.l.t.Helper()
-	p.l.must(p.Await(p.l.ctx, text))
+	p.l.T.Helper()
+	p.l.Must(p.Await(p.l.Ctx, text))
 }
 
 // wait returns the output.
 func (p *process) wait(code int) string {
-	p.l.t.Helper()
-	if got, err := p.Wait(p.l.ctx); err != nil || got != code {
-		p.l.t.Fatalf("%v: exit code %d, %v; want %d:\n%s", p.args, got, err, code, p.Output())
+	p.l.T.Helper()
+	if got, err := p.Wait(p.l.Ctx); err != nil || got != code {
+		p.l.T.Fatalf("%v: exit code %d, %v; want %d:\n%s", p.args, got, err, code, p.Output())
 	}
 	if !slices.Contains(p.args, "--json") {
-		p.l.t.Logf("tiergate %s\n%s", p.args[0], p.Output())
+		p.l.T.Logf("tiergate %s\n%s", p.args[0], p.Output())
 	}
 	return p.Output()
 }
@@ -206,7 +183,7 @@ func (l *lab) ownedBy(node int32) string {
 
 // startPrepare starts `tiergate prepare` for a node, as the owner of its log directories.
 func (l *lab) startPrepare(node int32, flags ...string) *process {
-	l.t.Helper()
+	l.T.Helper()
 	return l.start(append([]string{
 		"prepare", l.ownedBy(node), "-b", l.Node(1).ListenerAddress(l.listener), "--min-saving", "1", "--exclude-topic", "alone-*",
 	}, flags...)...)
@@ -240,14 +217,13 @@ type result struct {
 }
 
 func (p *process) result(code int) (res result) {
-	p.l.t.Helper()
-	p.wait(code)
-	p.l.must(p.ReadResult(&res))
+	p.l.T.Helper()
+	p.l.DecodeResult(p.wait(code), &res)
 	return res
 }
 
 func (l *lab) prepare(node int32, code int, flags ...string) result {
-	l.t.Helper()
+	l.T.Helper()
 	return l.startPrepare(node, append(flags, "--json")...).result(code)
 }
 
@@ -261,12 +237,12 @@ func find(rows []row, topic string) row {
 
 // intact runs the command that prepare names for after the start.
 func (l *lab) intact(node int32, topics ...string) {
-	l.t.Helper()
+	l.T.Helper()
 	args := []string{"replicas", "-b", l.Node(1).Address(), "--node", fmt.Sprint(node), "--read"}
 	for _, topic := range topics {
 		args = append(args, "--topic", topic)
 	}
-	l.await("intact replicas", func(context.Context) error { // a broker needs a moment for the metadata of remote segments
+	l.Await("intact replicas", func(context.Context) error { // a broker needs a moment for the metadata of remote segments
 		p := l.start(args...)
 		if err := p.Err(); err != nil {
 			return fmt.Errorf("%w:\n%s", err, p.Output())

@@ -16,6 +16,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -51,18 +52,18 @@ func (p *topic) abortAround(n int) error {
 		return err
 	}
 	defer client.Close()
-	err = cmp.Or(client.BeginTransaction(), p.writeWith(client, 1), p.write(n).err, client.EndTransaction(p.l.ctx, kgo.TryAbort))
+	err = cmp.Or(client.BeginTransaction(), p.writeWith(client, 1), p.write(n).err, client.EndTransaction(p.l.Ctx, kgo.TryAbort))
 	p.end++
 	return cmp.Or(err, p.reaches(codec.LatestTimestamp, p.end).err)
 }
 
 // startsAt checks the result, and what the node has made of it.
 func (l *lab) startsAt(node int32, res result, topics map[string]*topic) {
-	l.t.Helper()
-	l.must(l.AwaitISR(l.ctx, node, names(topics)...))
+	l.T.Helper()
+	l.Must(l.AwaitISR(l.Ctx, node, names(topics)...))
 	for _, p := range topics {
 		if said, got := find(res.Prepared, p.name).Start, p.localStart(node); said != p.start || got != p.start {
-			l.t.Errorf("%s: prepared at %d (%s), and the log starts at %d; want %d", p.name, said, find(res.NotPrepared, p.name).Reason, got, p.start)
+			l.T.Errorf("%s: prepared at %d (%s), and the log starts at %d; want %d", p.name, said, find(res.NotPrepared, p.name).Reason, got, p.start)
 		}
 	}
 }
@@ -74,23 +75,23 @@ func TestPrepare(t *testing.T) {
 
 func TestPlan(t *testing.T) {
 	l := launch(t, kafka.Kafka41, 2)
-	l.must(l.Node(2).Stop(l.ctx))
+	l.Must(l.Node(2).Stop(l.Ctx))
 	l.twoLogDirs(2)
-	l.must(cmp.Or(l.Node(2).Wipe(l.ctx), l.Node(2).Start(l.ctx)))
+	l.Must(cmp.Or(l.Node(2).Wipe(l.Ctx), l.Node(2).Start(l.Ctx)))
 	l.run("executed", planned)
 	l.run("unused", unusedPlan)
 	l.run("replace", replaced)
 }
 
 func TestVersions(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	for _, version := range []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)
 			l.run("a plan", planned)
 			l.run("killed and not formatted", unformatted)
 			l.run("two log folders", func(l *lab) {
-				wiped(l, func() { l.must(l.Node(2).Stop(l.ctx)); l.twoLogDirs(2); l.must(l.Node(2).Wipe(l.ctx)) }, func() {})
+				wiped(l, func() { l.Must(l.Node(2).Stop(l.Ctx)); l.twoLogDirs(2); l.Must(l.Node(2).Wipe(l.Ctx)) }, func() {})
 			})
 			l.run("a plan with two log folders", planned)
 			l.run("an unused plan", unusedPlan)
@@ -108,15 +109,15 @@ func wiped(l *lab, lose, then func()) {
 	lose()
 	l.startPrepare(2, "--dry-run").wait(0)
 	if folders := l.folders(2, "local-0"); len(folders) > 0 {
-		l.t.Fatalf("a dry run has written %v", folders)
+		l.T.Fatalf("a dry run has written %v", folders)
 	}
 	res := l.prepare(2, 0)
 	l.startPrepare(2).wait(0) // it finds the replicas that were left to Kafka
 	then()
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	l.startsAt(2, res, topics)
 	if topics["busy"] = stop(); find(res.Prepared, "busy").Start < 9 {
-		l.t.Errorf("busy is not prepared: %+v", res)
+		l.T.Errorf("busy is not prepared: %+v", res)
 	}
 	l.leadsRight(2, topics)
 	l.deleteAll(topics)
@@ -125,15 +126,15 @@ func wiped(l *lab, lose, then func()) {
 // listsWithoutRecords checks what lets one small Fetch serve all partitions of a leader.
 func (l *lab) listsWithoutRecords(first, aborted *topic) {
 	id := func(name string) [16]byte {
-		t, err := kafka.TopicMetadata(l.ctx, l.client, name)
-		l.must(err)
+		t, err := kafka.TopicMetadata(l.Ctx, l.client, name)
+		l.Must(err)
 		return t.TopicID
 	}
-	got, err := lookup.Fetch(l.ctx, l.client.Broker(1), id, lookup.Rows([]lookup.Partition{{Topic: first.name}, {Topic: aborted.name}}, 9), 0)
-	l.must(err)
+	got, err := lookup.Fetch(l.Ctx, l.client.Broker(1), id, lookup.Rows([]lookup.Partition{{Topic: first.name}, {Topic: aborted.name}}, 9), 0)
+	l.Must(err)
 	// The broker may read the partitions in any order. The first one gets a batch.
 	if min(len(got[0].RecordBatches), len(got[1].RecordBatches)) > 0 || got[0].AbortedTransactions == nil || len(got[1].AbortedTransactions) != 1 {
-		l.t.Errorf("a Fetch of 0 bytes returns %+v", got)
+		l.T.Errorf("a Fetch of 0 bytes returns %+v", got)
 	}
 }
 
@@ -142,14 +143,14 @@ func unformatted(l *lab) {
 	n := l.Node(2)
 	wiped(l, func() {
 		n.Kill()
-		l.must(cmp.Or(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
+		l.Must(cmp.Or(os.RemoveAll(n.DataDir()), os.Mkdir(n.DataDir(), 0o755)))
 	}, func() { l.format(2) })
 }
 
 func (l *lab) format(node int32) {
-	r, err := l.Jars().Run(l.ctx, kafka.Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", l.ClusterID(), "-c", l.Node(node).PropertiesPath()}})
+	r, err := l.Jars().Run(l.Ctx, kafka.Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", l.ClusterID(), "-c", l.Node(node).PropertiesPath()}})
 	if err != nil || r.ExitCode != 0 {
-		l.t.Fatal(err, r)
+		l.T.Fatal(err, r)
 	}
 }
 
@@ -168,7 +169,7 @@ func (l *lab) onNode1(all shapes) map[string]*topic {
 	for _, p := range topics {
 		p.assign(1).must()
 	}
-	l.await("the folders to go", func(context.Context) error {
+	l.Await("the folders to go", func(context.Context) error {
 		if left := l.folders(2, "planned-*-0"); len(left) > 0 {
 			return fmt.Errorf("%v", left)
 		}
@@ -182,16 +183,16 @@ func planned(l *lab) {
 	plan := l.plan(topics)
 	p := l.startPrepare(2, "--plan", plan, "--json")
 	p.awaitOutput(`"event":"ready"`)
-	r, err := l.Jars().Run(l.ctx, kafka.Tool{
+	r, err := l.Jars().Run(l.Ctx, kafka.Tool{
 		Class: "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
 		Args:  []string{"--bootstrap-server", l.Node(1).Address(), "--execute", "--reassignment-json-file", plan},
 	})
 	if err != nil || r.ExitCode != 0 {
-		l.t.Fatal(err, r)
+		l.T.Fatal(err, r)
 	}
 	res := p.result(0)
 	if !res.RemoteRead || len(res.Removed) > 0 {
-		l.t.Errorf("got %+v, want a proof and no folder removed", res)
+		l.T.Errorf("got %+v, want a proof and no folder removed", res)
 	}
 	l.startsAt(2, res, topics)
 	l.leadsRight(2, topics)
@@ -209,14 +210,14 @@ func unusedPlan(l *lab) {
 		return p
 	}
 	have := func(want int) {
-		l.t.Helper()
+		l.T.Helper()
 		if got := l.folders(2, "planned-?-0"); len(got) != want {
-			l.t.Fatalf("node 2 has %v, want %d folders", got, want)
+			l.T.Fatalf("node 2 has %v, want %d folders", got, want)
 		}
 	}
 	p := ready()
 	if out := l.startPrepare(2, "--plan", plan).wait(1); !strings.Contains(out, "another tiergate prepare") {
-		l.t.Error("a second run is not refused")
+		l.T.Error("a second run is not refused")
 	}
 	p.Kill()
 	p.wait(-1)
@@ -226,9 +227,9 @@ func unusedPlan(l *lab) {
 
 	p = ready()
 	topics["a"].assign(1, 2).must()
-	l.must(l.AwaitISR(l.ctx, 2, "planned-a"))
+	l.Must(l.AwaitISR(l.Ctx, 2, "planned-a"))
 	topics["b"].delete().must()
-	l.await("the folder of the deleted topic to go", func(context.Context) error {
+	l.Await("the folder of the deleted topic to go", func(context.Context) error {
 		if left := l.folders(2, "planned-b-0"); len(left) > 0 {
 			return fmt.Errorf("%v", left)
 		}
@@ -249,29 +250,29 @@ func replaced(l *lab) {
 	// With fewer than min.insync.replicas, Kafka may elect the replica that has left the ISR.
 	elr := l.topic("eligible", 1, 2).set("min.insync.replicas", "2").write(2).must()
 	topics := l.build(shapes{"far": short, "kept": short, "near": func(p *topic) *topic { return p.write(8) }}, "", 1, 2)
-	l.must(l.Node(2).Stop(l.ctx))
-	l.must(l.AwaitOutOfISR(l.ctx, 2, names(topics)...))
+	l.Must(l.Node(2).Stop(l.Ctx))
+	l.Must(l.AwaitOutOfISR(l.Ctx, 2, names(topics)...))
 	// tiergate wants a saving of segment.bytes, which is at least 1 MiB from Kafka 4.1 on.
 	for _, p := range []*topic{topics["far"], topics["kept"]} {
 		p.set("segment.bytes", "1048576").set(l.segmentKey(), "1048576").do(l.settle).must()
 		for range 8 {
-			l.must(l.client.ProduceSync(l.ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
+			l.Must(l.client.ProduceSync(l.Ctx, &kgo.Record{Topic: p.name, Value: make([]byte, 600_000)}).FirstErr())
 		}
 		p.write(1).uploaded(9).must()
 	}
 	topics["near"].write(1).must()
 	if res := l.prepare(2, 0); len(res.Prepared) > 0 {
-		l.t.Fatalf("without --replace: %+v", res)
+		l.T.Fatalf("without --replace: %+v", res)
 	}
 	res := l.prepare(2, 0, "--replace", "--exclude-topic", "kept", "--wait", "0s")
 	if len(res.Prepared) != 1 || !find(res.Prepared, "far").Replaced {
-		l.t.Fatalf("got %+v, want only far", res)
+		l.T.Fatalf("got %+v, want only far", res)
 	}
 	// Kafka is asked: it has no such list before 4.1, and clears it when a broker reports a replica's log folder late.
 	if why, may := find(res.NotPrepared, elr.name).Reason, elr.mayElect(2); may != (why == "eligible_leader") {
-		l.t.Errorf("%s: got the reason %q; Kafka may elect it: %t", elr.name, why, may)
+		l.T.Errorf("%s: got the reason %q; Kafka may elect it: %t", elr.name, why, may)
 	}
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	topics["kept"].start, topics["near"].start = 0, 0
 	l.startsAt(2, res, topics)
 	for _, p := range topics {
@@ -288,11 +289,11 @@ func changed(l *lab) {
 	topics := l.build(shapes{"kept": local, "recent": local, "cut": local, "passed": local, "again": local, "moved": local}, "", 1, 2)
 	since := time.Now()
 	topics["recent"].write(6).uploaded(15).must()
-	l.must(l.WipeDisk(l.ctx, 2, names(topics)...))
+	l.Must(l.WipeDisk(l.Ctx, 2, names(topics)...))
 	res := l.prepare(2, 0, "--topic", "kept", "--keep-local", "6000B")
 	res.Prepared = append(res.Prepared, l.prepare(2, 0, "--topic", "recent", "--keep-local", (time.Since(since)+time.Hour).String()).Prepared...)
 	if len(res.Prepared) != 1 {
-		l.t.Fatalf("got %+v, want only kept", res.Prepared)
+		l.T.Fatalf("got %+v, want only kept", res.Prepared)
 	}
 	res.Prepared = append(res.Prepared, l.prepare(2, 0).Prepared...)
 	topics["kept"].start = 5
@@ -300,7 +301,7 @@ func changed(l *lab) {
 	topics["passed"].write(6).deleteLocally(15).must()
 	topics["again"] = topics["again"].delete().must().l.topic("again", 1).write(4).assign(1, 2).must()
 	topics["moved"].assign(1).must()
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	l.startsAt(2, res, map[string]*topic{"kept": topics["kept"], "cut": topics["cut"], "recent": topics["recent"]})
 	topics["moved"].assign(1, 2).must()
 	l.leadsRight(2, topics)

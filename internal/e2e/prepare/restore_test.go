@@ -21,6 +21,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -30,7 +31,7 @@ func TestRestore(t *testing.T) {
 }
 
 func TestRestoreVersions(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	for _, version := range []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 4)
@@ -45,7 +46,7 @@ func TestRestoreVersions(t *testing.T) {
 // lose stops nodes in order, and wipes them.
 func (l *lab) lose(nodes ...int32) {
 	for _, node := range nodes {
-		l.must(l.WipeDisk(l.ctx, node))
+		l.Must(l.WipeDisk(l.Ctx, node))
 	}
 }
 
@@ -56,22 +57,22 @@ func uploadedPart(d cluster.Delivered, end int64) cluster.Delivered {
 }
 
 func (l *lab) delivers(p *topic, want cluster.Delivered) {
-	l.t.Helper()
+	l.T.Helper()
 	if got := p.reaches(codec.LatestTimestamp, p.start).must().read(); len(want.Uncommitted) == 0 || !reflect.DeepEqual(got, want) {
-		l.t.Errorf("%s delivers\n%v\nwant\n%v", p.name, got, want)
+		l.T.Errorf("%s delivers\n%v\nwant\n%v", p.name, got, want)
 	}
 }
 
 // beginCopy simulates a copy that is under way: it writes the record with which a leader begins one.
 func (p *topic) beginCopy() *topic {
 	return p.do(func() error {
-		t, err := kafka.TopicMetadata(p.l.ctx, p.l.client, p.name)
-		epoch, _, epochErr := p.l.LeaderEpoch(p.l.ctx, p.name)
+		t, err := kafka.TopicMetadata(p.l.Ctx, p.l.client, p.name)
+		epoch, _, epochErr := p.l.LeaderEpoch(p.l.Ctx, p.name)
 		segment := tierlog.RemoteSegment{
 			Topic: p.name, TopicID: t.TopicID, ID: [16]byte{1}, Start: p.start, End: p.end - 1, Epochs: []tierlog.EpochStart{{Epoch: epoch, Offset: p.start}},
 		}
 		record := &kgo.Record{Topic: codec.RemoteLogMetadata, Partition: tiered.MetadataPartition(t.TopicID, 0, 3), Value: segment.Record()}
-		return cmp.Or(err, epochErr, p.l.client.ProduceSync(p.l.ctx, record).FirstErr())
+		return cmp.Or(err, epochErr, p.l.client.ProduceSync(p.l.Ctx, record).FirstErr())
 	})
 }
 
@@ -100,7 +101,7 @@ func allLost(l *lab, nodes ...int32) {
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("local", 0, 10, -1)
 	offsets.AddOffset("single", 0, 9, -1)
-	l.await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, "ahead", offsets) })
+	l.Await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, "ahead", offsets) })
 	want := map[string]cluster.Delivered{}
 	for name, p := range topics {
 		want[name] = uploadedPart(p.read(), p.start)
@@ -110,7 +111,7 @@ func allLost(l *lab, nodes ...int32) {
 
 	l.lose(nodes...)
 	if out := l.startPrepare(nodes[0]).wait(2); !strings.Contains(out, "A START WOULD LOSE") || !strings.Contains(out, "--restore") {
-		l.t.Error("no warning")
+		l.T.Error("no warning")
 	}
 	l.startPrepare(nodes[0], "--restore", "--dry-run").wait(2)
 	for _, node := range nodes {
@@ -118,17 +119,21 @@ func allLost(l *lab, nodes ...int32) {
 		for name, p := range topics {
 			got := find(res.Restored, p.name)
 			if slices.Contains(p.replicas, node) && (got.End != p.start || got.Start != want[name].Uncommitted[0].Offset || got.Newest == nil || len(got.Others) != len(p.replicas)-1) {
-				l.t.Errorf("node %d: %s is %+v, %+v", node, name, got, find(res.NotRestored, p.name))
+				l.T.Errorf("node %d: %s is %+v, %+v", node, name, got, find(res.NotRestored, p.name))
 			}
 		}
 		if why := find(res.NotRestored, unsent.name).Reason; node == nodes[0] && why != "no_segment" {
-			l.t.Errorf("%s: got the reason %q", unsent.name, why)
+			l.T.Errorf("%s: got the reason %q", unsent.name, why)
 		}
 		if len(res.Groups) != 1 || res.Groups[0].Group != "ahead" || res.Groups[0].Topic != "local" {
-			l.t.Errorf("groups: %+v", res.Groups)
+			l.T.Errorf("groups: %+v", res.Groups)
 		}
 	}
-	l.must(l.StartNodes(l.ctx))
+	// The runs above have changed no log. Nothing can bring these two topics back.
+	for _, node := range nodes {
+		l.prepare(node, 0, "--restore", "--checked=2,3,4", "--accept-loss="+alone.name+","+unsent.name)
+	}
+	l.Must(l.StartNodes(l.Ctx))
 	for name, p := range topics {
 		l.delivers(p, want[name])
 	}
@@ -136,15 +141,15 @@ func allLost(l *lab, nodes ...int32) {
 	l.goesOn(topics)
 	for name, p := range topics {
 		if got := uploadedPart(p.read(), p.start); name != "expired" && !reflect.DeepEqual(got, want[name]) {
-			l.t.Errorf("after more uploads, %s delivers\n%v\nwant\n%v", name, got, want[name])
+			l.T.Errorf("after more uploads, %s delivers\n%v\nwant\n%v", name, got, want[name])
 		}
 	}
 	for _, node := range nodes {
-		l.must(l.AwaitISR(l.ctx, node, "local"))
+		l.Must(l.AwaitISR(l.Ctx, node, "local"))
 		l.intact(node, names(topics)...)
 	}
 	if got := alone.remoteCount(0).must().read(); len(got.Uncommitted) > 0 {
-		l.t.Errorf("Kafka alone delivers %v", got)
+		l.T.Errorf("Kafka alone delivers %v", got)
 	}
 	topics["alone"], topics["unsent"] = alone, unsent
 	l.deleteAll(topics)
@@ -153,7 +158,7 @@ func allLost(l *lab, nodes ...int32) {
 // remoteCount waits until remote storage has so many segments.
 func (p *topic) remoteCount(want int) *topic {
 	return p.do(func() error {
-		return cluster.Poll(p.l.ctx, "remote segments to be deleted", func(context.Context) error {
+		return cluster.Poll(p.l.Ctx, "remote segments to be deleted", func(context.Context) error {
 			if got := p.remoteSegments(); len(got) != want {
 				return fmt.Errorf("%v", got)
 			}
@@ -167,21 +172,22 @@ func onlyDown(l *lab) {
 	for _, last := range []int32{3, 2} {
 		p := logs()["local"](l.topic(fmt.Sprint("down-", last), 2, 3)).must()
 		want := p.read()
-		l.must(cmp.Or(l.Node(5-last).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 5-last, p.name), l.Node(last).Stop(l.ctx), l.Node(2).Wipe(l.ctx)))
+		l.Must(cmp.Or(l.Node(5-last).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 5-last, p.name), l.Node(last).Stop(l.Ctx), l.Node(2).Wipe(l.Ctx)))
 		got := find(l.prepare(2, 0, "--restore", "--checked=2,3").Restored, p.name)
 		if !slices.Equal(got.MayHaveMore, []int32{3}) || got.MayLead != (last == 2) {
-			l.t.Errorf("got %+v", got)
+			l.T.Errorf("got %+v", got)
 		}
 		if last == 2 { // as the output says
-			l.must(l.Node(3).Start(l.ctx))
+			l.Must(l.Node(3).Start(l.Ctx))
 			if out := l.startPrepare(2, "--restore").wait(2); !strings.Contains(out, "HAVE MORE RECORDS") {
-				l.t.Error("no warning")
+				l.T.Error("no warning")
 			}
 			p.electUncleanly(3).must()
+			l.prepare(2, 0, "--restore") // The run above has latched the disk.
 		} else {
-			l.must(l.Node(2).Start(l.ctx))
+			l.Must(l.Node(2).Start(l.Ctx))
 		}
-		l.must(l.StartNodes(l.ctx))
+		l.Must(l.StartNodes(l.Ctx))
 		p.start = p.end
 		l.delivers(p, want)
 		l.leadsRight(2, map[string]*topic{"": p})
@@ -192,21 +198,21 @@ func onlyDown(l *lab) {
 // twoHistories: an unclean election has lost the offsets 4 to 15, and their segments are still in remote storage.
 func twoHistories(l *lab) {
 	p := l.topic("histories", 2, 3).write(4).must()
-	l.must(cmp.Or(l.Node(3).Stop(l.ctx), l.AwaitOutOfISR(l.ctx, 3, p.name)))
+	l.Must(cmp.Or(l.Node(3).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, 3, p.name)))
 	p.write(12).uploaded(15).must()
-	l.must(cmp.Or(l.Node(2).Stop(l.ctx), l.Node(3).Start(l.ctx)))
+	l.Must(cmp.Or(l.Node(2).Stop(l.Ctx), l.Node(3).Start(l.Ctx)))
 	want := uploadedPart(p.electUncleanly(3).write(6).uploaded(9).remoteCount(7).must().read(), 9)
-	l.must(l.Node(2).Wipe(l.ctx))
+	l.Must(l.Node(2).Wipe(l.Ctx))
 	l.lose(3)
 	for _, node := range []int32{2, 3} {
 		if got := find(l.prepare(node, 0, "--restore", "--checked=2,3").Restored, p.name); got.End != 9 {
-			l.t.Errorf("got %+v", got)
+			l.T.Errorf("got %+v", got)
 		}
 	}
-	l.must(l.StartNodes(l.ctx))
+	l.Must(l.StartNodes(l.Ctx))
 	l.delivers(p, want)
 	l.goesOn(map[string]*topic{"": p})
-	l.must(l.AwaitISR(l.ctx, 2, p.name))
+	l.Must(l.AwaitISR(l.Ctx, 2, p.name))
 	l.intact(2, p.name)
 	p.delete().must()
 }
@@ -215,22 +221,22 @@ func twoHistories(l *lab) {
 func javaClients(l *lab) {
 	p := l.topic("java", 2).must()
 	source, err := filepath.Abs("testdata/Clients.java")
-	l.must(err)
+	l.Must(err)
 	java, err := cluster.StartCommand(l.Jars().Command(kafka.Tool{Class: source, Args: []string{l.Node(1).Address(), p.name}}, l.dir), l.dir)
-	l.must(err)
+	l.Must(err)
 	defer java.Kill()
 	clients := &process{Command: java, l: l}
 	clients.awaitOutput("read 10 ")
 	p.uploaded(9).must()
 	l.lose(2)
 	end, before := find(l.prepare(2, 0, "--restore").Restored, p.name).End, len(clients.Output())
-	l.must(l.Node(2).Start(l.ctx))
+	l.Must(l.Node(2).Start(l.Ctx))
 	p.reaches(codec.LatestTimestamp, end).must()
 	clients.awaitOutput(fmt.Sprintf("read %d ", end+60))
 	for offset, after := end, clients.Output()[before:]; offset < end+50; offset++ {
 		written := regexp.MustCompile(fmt.Sprintf(`(?m)^wrote (%d \d+)$`, offset)).FindStringSubmatch(after)
 		if written == nil || !strings.Contains(after, "read "+written[1]+"\n") || strings.Contains(after, "failed") {
-			l.t.Fatalf("offset %d, after a restore up to %d:\n%s", offset, end, after)
+			l.T.Fatalf("offset %d, after a restore up to %d:\n%s", offset, end, after)
 		}
 	}
 	p.delete().must()

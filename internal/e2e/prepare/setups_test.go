@@ -23,15 +23,15 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-func wipedDisk(l *lab) { wiped(l, func() { l.must(l.WipeDisk(l.ctx, 2)) }, func() {}) }
+func wipedDisk(l *lab) { wiped(l, func() { l.Must(l.WipeDisk(l.Ctx, 2)) }, func() {}) }
 
 // secured gives the brokers an inter-broker listener with TLS and ACLs. tiergate has only the broker's file.
 func secured(protocol string) func(*lab, *kafka.Options) {
 	return func(l *lab, o *kafka.Options) {
 		ca, err := authority.New("brokers")
-		l.must(err)
+		l.Must(err)
 		pair, err := ca.Issue(authority.Leaf{Name: "broker", Hosts: []string{"127.0.0.1"}})
-		l.must(err)
+		l.Must(err)
 		const prefix = "listener.name.inner."
 		l.listener = "INNER"
 		maps.Copy(o.Properties, map[string]string{
@@ -54,12 +54,12 @@ func secured(protocol string) func(*lab, *kafka.Options) {
 }
 
 func TestSecuredListeners(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	t.Run("SSL", func(t *testing.T) { wipedDisk(launch(t, kafka.Kafka41, 2, secured("SSL"))) })
 	t.Run("SASL_SSL", func(t *testing.T) {
 		l := launch(t, kafka.Kafka41, 2, secured("SASL_SSL"))
 		wiped(l, func() {
-			l.must(l.WipeDisk(l.ctx, 2))
+			l.Must(l.WipeDisk(l.Ctx, 2))
 			guest := l.startPrepare(2, "--sasl-mechanism", "PLAIN", "--sasl-username", "guest", "--sasl-password-file", l.file("password", []byte("of the lab")))
 			if out := guest.wait(1); !strings.Contains(out, "lacks DESCRIBE") {
 				t.Error("a principal without rights is not told so")
@@ -69,10 +69,10 @@ func TestSecuredListeners(t *testing.T) {
 }
 
 func TestBehindServe(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := newLab(t)
-	c, err := replication.Launch(l.ctx, replication.Options{Version: kafka.Kafka41, Binary: stand.Binary(), Mode: replication.Always, Properties: properties(2)})
-	l.must(err)
+	c, err := replication.Launch(l.Ctx, replication.Options{Version: kafka.Kafka41, Binary: stand.Binary(), Mode: replication.Always, Properties: properties(2)})
+	l.Must(err)
 	l.listener = replication.Listener
 	l.use(c)
 	wipedDisk(l)
@@ -82,12 +82,12 @@ func TestBehindServe(t *testing.T) {
 func aiven(l *lab, o *kafka.Options) {
 	jars := filepath.Join(l.dir, "aiven")
 	l.remote = filepath.Join(l.dir, "remote")
-	l.must(cmp.Or(os.Mkdir(jars, 0o755), os.Mkdir(l.remote, 0o755)))
+	l.Must(cmp.Or(os.Mkdir(jars, 0o755), os.Mkdir(l.remote, 0o755)))
 	// Its POMs list Kafka and test libraries too.
 	unwanted := regexp.MustCompile(`^(junit|assertj|testcontainers|kafka|slf4j|scala|docker|log4j)`)
 	for _, part := range []string{"core", "storage-filesystem"} {
-		dir, err := kafka.FetchLibrary(l.ctx, "aiven-"+part, "io.aiven", "tiered-storage-for-apache-kafka-"+part, "1.0.0", slog.New(slog.DiscardHandler))
-		l.must(err)
+		dir, err := kafka.FetchLibrary(l.Ctx, "aiven-"+part, "io.aiven", "tiered-storage-for-apache-kafka-"+part, "1.0.0", slog.New(slog.DiscardHandler))
+		l.Must(err)
 		found, _ := filepath.Glob(dir + "/lib/*.jar")
 		for _, jar := range found {
 			if !unwanted.MatchString(filepath.Base(jar)) {
@@ -96,7 +96,7 @@ func aiven(l *lab, o *kafka.Options) {
 		}
 	}
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
-	l.must(err)
+	l.Must(err)
 	private, _ := x509.MarshalPKCS8PrivateKey(key)
 	public, _ := x509.MarshalPKIXPublicKey(key.Public())
 	maps.Copy(o.Properties, map[string]string{
@@ -110,7 +110,7 @@ func aiven(l *lab, o *kafka.Options) {
 }
 
 func TestAiven(t *testing.T) {
-	long(t)
+	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 3, aiven)
 	l.run("wiped", wipedDisk)
 	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })

@@ -66,14 +66,14 @@ func (p *topic) do(f func() error) *topic {
 }
 
 func (p *topic) must() *topic {
-	p.l.t.Helper()
-	p.l.must(p.err)
+	p.l.T.Helper()
+	p.l.Must(p.err)
 	return p
 }
 
 func (l *lab) topic(name string, replicas ...int32) *topic {
 	p := &topic{l: l, name: name, replicas: replicas}
-	return p.do(func() error { return l.CreateAssigned(l.ctx, name, 1, replicas, l.configs()) })
+	return p.do(func() error { return l.CreateAssigned(l.Ctx, name, 1, replicas, l.configs()) })
 }
 
 func record(topic string, partition int32) *kgo.Record {
@@ -84,7 +84,7 @@ func record(topic string, partition int32) *kgo.Record {
 
 func (p *topic) writeWith(client *kgo.Client, n int) error {
 	for range n {
-		written, err := client.ProduceSync(p.l.ctx, record(p.name, 0)).First()
+		written, err := client.ProduceSync(p.l.Ctx, record(p.name, 0)).First()
 		if err != nil {
 			return err
 		}
@@ -112,7 +112,7 @@ func (p *topic) transaction(n int, end kgo.TransactionEndTry) *topic {
 			return err
 		}
 		defer client.Close()
-		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), client.EndTransaction(p.l.ctx, end))
+		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), client.EndTransaction(p.l.Ctx, end))
 		p.end++
 		return cmp.Or(err, p.reaches(codec.LatestTimestamp, p.end).err)
 	})
@@ -125,7 +125,7 @@ func (p *topic) offset(ctx context.Context, timestamp int64) (int64, error) {
 
 func (p *topic) reaches(timestamp, want int64) *topic {
 	return p.do(func() error {
-		return cluster.Poll(p.l.ctx, fmt.Sprintf("offset %d to reach %d", timestamp, want), func(ctx context.Context) error {
+		return cluster.Poll(p.l.Ctx, fmt.Sprintf("offset %d to reach %d", timestamp, want), func(ctx context.Context) error {
 			got, err := p.offset(ctx, timestamp)
 			if errors.Is(err, kerr.LeaderNotAvailable) {
 				// The controller can miss the election of a broker on a new disk. The manual's remedy is a preferred election.
@@ -146,7 +146,7 @@ func (p *topic) uploaded(x int64) *topic {
 }
 
 func (p *topic) set(key, value string) *topic {
-	return p.do(func() error { return p.l.AlterTopicConfigs(p.l.ctx, p.name, map[string]string{key: value}) })
+	return p.do(func() error { return p.l.AlterTopicConfigs(p.l.Ctx, p.name, map[string]string{key: value}) })
 }
 
 // deleteLocally has the leader delete all but its last segment, which begins at x, and keep all later ones.
@@ -159,8 +159,8 @@ func (p *topic) deleteLocally(x int64) *topic {
 func (p *topic) mayElect(node int32) bool {
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: p.name}}
-	resp, err := req.RequestWith(p.l.ctx, p.l.client)
-	p.l.must(err)
+	resp, err := req.RequestWith(p.l.Ctx, p.l.client)
+	p.l.Must(err)
 	return slices.Contains(resp.Topics[0].Partitions[0].EligibleLeaderReplicas, node)
 }
 
@@ -170,10 +170,10 @@ var serial atomic.Int64
 func (l *lab) settle() error {
 	for _, n := range l.Brokers() {
 		if name := fmt.Sprint("alone-barrier-", serial.Add(1)); n.Running() {
-			if err := l.CreateAssigned(l.ctx, name, 1, []int32{n.NodeID()}, nil); err != nil {
+			if err := l.CreateAssigned(l.Ctx, name, 1, []int32{n.NodeID()}, nil); err != nil {
 				return err
 			}
-			if _, err := l.Admin().DeleteTopic(l.ctx, name); err != nil {
+			if _, err := l.Admin().DeleteTopic(l.Ctx, name); err != nil {
 				return err
 			}
 		}
@@ -184,23 +184,23 @@ func (l *lab) settle() error {
 // delete waits for the leader. That applies nothing else until it has deleted the remote segments, and would wait
 // for minutes for a replica of the metadata topic that stops meanwhile.
 func (p *topic) delete() *topic {
-	return p.do(func() error { _, err := p.l.Admin().DeleteTopic(p.l.ctx, p.name); return err }).do(p.l.settle)
+	return p.do(func() error { _, err := p.l.Admin().DeleteTopic(p.l.Ctx, p.name); return err }).do(p.l.settle)
 }
 
 func (p *topic) deleteRecords(before int64) *topic {
-	return p.do(func() error { return p.l.DeleteRecords(p.l.ctx, p.name, before) })
+	return p.do(func() error { return p.l.DeleteRecords(p.l.Ctx, p.name, before) })
 }
 
 // newEpoch lets the second replica lead, and then the first again.
 func (p *topic) newEpoch() *topic { return p.elect(p.replicas[1]).elect(p.replicas[0]) }
 
 func (p *topic) elect(node int32) *topic {
-	return p.do(func() error { return p.l.Elect(p.l.ctx, node, p.name) })
+	return p.do(func() error { return p.l.Elect(p.l.Ctx, node, p.name) })
 }
 
 func (p *topic) electUncleanly(node int32) *topic {
 	return p.do(func() error {
-		return cluster.Poll(p.l.ctx, "an unclean election", func(ctx context.Context) error {
+		return cluster.Poll(p.l.Ctx, "an unclean election", func(ctx context.Context) error {
 			_, _ = p.l.Admin().ElectLeaders(ctx, kadm.ElectLiveReplica, kadm.TopicsSet{p.name: {0: {}}})
 			_, leader, err := p.l.LeaderEpoch(ctx, p.name)
 			if err == nil && leader != node {
@@ -216,14 +216,14 @@ func (p *topic) assign(replicas ...int32) *topic {
 		var req kadm.AlterPartitionAssignmentsReq
 		req.Assign(p.name, 0, replicas)
 		p.replicas = replicas
-		return cluster.Reassign(p.l.ctx, p.l.Admin(), req)
+		return cluster.Reassign(p.l.Ctx, p.l.Admin(), req)
 	})
 }
 
 func (p *topic) read() cluster.Delivered {
-	p.l.t.Helper()
-	d, err := p.l.ReadBoth(p.l.ctx, p.name, 0)
-	p.l.must(err)
+	p.l.T.Helper()
+	d, err := p.l.ReadBoth(p.l.Ctx, p.name, 0)
+	p.l.Must(err)
 	return d
 }
 
@@ -240,14 +240,14 @@ func (p *topic) remoteSegments() (names []string) {
 
 // localStart returns the first offset of the first segment on a node.
 func (p *topic) localStart(node int32) int64 {
-	p.l.t.Helper()
+	p.l.T.Helper()
 	folders := p.l.folders(node, p.name+"-0")
 	if len(folders) != 1 {
-		p.l.t.Fatalf("node %d has these folders of %s: %v", node, p.name, folders)
+		p.l.T.Fatalf("node %d has these folders of %s: %v", node, p.name, folders)
 	}
 	segments, _ := filepath.Glob(folders[0] + "/*.log")
 	start, err := strconv.ParseInt(strings.TrimSuffix(filepath.Base(segments[0]), ".log"), 10, 64)
-	p.l.must(err)
+	p.l.Must(err)
 	return start
 }
 
@@ -255,7 +255,7 @@ func (p *topic) localStart(node int32) int64 {
 type shapes map[string]func(*topic) *topic
 
 func (l *lab) build(all shapes, prefix string, replicas ...int32) map[string]*topic {
-	l.t.Helper()
+	l.T.Helper()
 	topics := map[string]*topic{}
 	var mu sync.Mutex
 	var builders sync.WaitGroup
@@ -282,37 +282,37 @@ func names(topics map[string]*topic) (all []string) {
 }
 
 func (l *lab) deleteAll(topics map[string]*topic) {
-	_, err := l.Admin().DeleteTopics(l.ctx, names(topics)...)
-	l.must(cmp.Or(err, l.settle()))
+	_, err := l.Admin().DeleteTopics(l.Ctx, names(topics)...)
+	l.Must(cmp.Or(err, l.settle()))
 }
 
 // leadsRight lets a node lead. It must deliver what the leader before it did, keep the remote segments, and upload.
 func (l *lab) leadsRight(node int32, topics map[string]*topic) {
-	l.t.Helper()
-	l.must(l.AwaitISR(l.ctx, node, names(topics)...))
+	l.T.Helper()
+	l.Must(l.AwaitISR(l.Ctx, node, names(topics)...))
 	l.intact(node, names(topics)...)
 	before, segments := map[string]cluster.Delivered{}, map[string][]string{}
 	for name, p := range topics {
 		before[name], segments[name] = p.read(), p.remoteSegments()
 	}
-	l.must(l.Elect(l.ctx, node, names(topics)...))
+	l.Must(l.Elect(l.Ctx, node, names(topics)...))
 	for name, p := range topics {
 		if got := p.reaches(codec.LatestTimestamp, p.end).must().read(); !reflect.DeepEqual(got, before[name]) {
-			l.t.Errorf("%s: node %d delivers\n%v\nand the leader before it\n%v", p.name, node, got, before[name])
+			l.T.Errorf("%s: node %d delivers\n%v\nand the leader before it\n%v", p.name, node, got, before[name])
 		}
 	}
 	l.goesOn(topics)
 	for name, p := range topics {
 		now := p.remoteSegments()
 		if lost := slices.DeleteFunc(segments[name], func(s string) bool { return slices.Contains(now, s) }); len(lost) > 0 || len(now) == 0 {
-			l.t.Errorf("%s has %d remote segments, and has lost %v", p.name, len(now), lost)
+			l.T.Errorf("%s has %d remote segments, and has lost %v", p.name, len(now), lost)
 		}
 	}
 }
 
 // goesOn checks that the topics take writes, and upload them.
 func (l *lab) goesOn(topics map[string]*topic) {
-	l.t.Helper()
+	l.T.Helper()
 	var writers sync.WaitGroup
 	for _, p := range topics {
 		writers.Go(func() {
@@ -331,8 +331,8 @@ func (l *lab) goesOn(topics map[string]*topic) {
 func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
 	p := l.topic(name, replicas...).write(10).uploaded(9).must()
 	client, err := l.Client(kgo.ProducerLinger(0))
-	l.must(err)
-	l.t.Cleanup(client.Close)
+	l.Must(err)
+	l.T.Cleanup(client.Close)
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -340,7 +340,7 @@ func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
 			select {
 			case <-done:
 				return
-			case <-l.ctx.Done():
+			case <-l.Ctx.Done():
 				return
 			case <-time.After(200 * time.Millisecond):
 				p.do(func() error { return p.writeWith(client, 1) })
@@ -348,11 +348,11 @@ func (l *lab) traffic(name string, replicas ...int32) (stop func() *topic) {
 		}
 	}()
 	return func() *topic {
-		l.t.Helper()
+		l.T.Helper()
 		close(done)
 		<-ended
 		if got := len(p.must().read().Committed); got != int(p.end) {
-			l.t.Errorf("%s delivers %d of %d records", name, got, p.end)
+			l.T.Errorf("%s delivers %d of %d records", name, got, p.end)
 		}
 		return p
 	}
