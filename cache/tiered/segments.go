@@ -28,8 +28,16 @@ var ErrFull = errors.New("too many remote segments")
 // takes about 150 bytes until its deletion begins. It is not safe for concurrent use.
 type Segments struct {
 	partitions map[partitionID]map[UUID]*remoteSegment
-	room       int
-	rec        record
+	// deleted has an entry for each partition of KeepDeleted.
+	deleted map[partitionID]*deletedSegments
+	room    int
+	rec     record
+}
+
+// deletedSegments are the finished segments whose deletion has begun, and that end at or above from.
+type deletedSegments struct {
+	from     int64
+	segments []*remoteSegment
 }
 
 type remoteSegment struct {
@@ -53,12 +61,45 @@ func (s *remoteSegment) epochAt(offset int64) int32 {
 
 // NewSegments returns a collection for at most limit segments.
 func NewSegments(limit int) *Segments {
-	return &Segments{partitions: map[partitionID]map[UUID]*remoteSegment{}, room: limit}
+	return &Segments{partitions: map[partitionID]map[UUID]*remoteSegment{}, deleted: map[partitionID]*deletedSegments{}, room: limit}
 }
 
 // Choose selects a partition whose segments are collected. It must be called before the first Apply.
 func (x *Segments) Choose(topic UUID, partition int32) {
 	x.partitions[partitionID{topic, partition}] = map[UUID]*remoteSegment{}
+}
+
+// KeepDeleted makes Uploads also return the deleted segments of a chosen partition that end at or above an offset. They count
+// toward the limit. It must be called before the first Apply.
+func (x *Segments) KeepDeleted(topic UUID, partition int32, from int64) {
+	x.deleted[partitionID{topic, partition}] = &deletedSegments{from: from}
+}
+
+// Upload is a segment whose copy has finished.
+type Upload struct {
+	// Epochs have the first offset of each leader epoch, in order. There is at least one. They must not be changed.
+	Epochs []EpochOffset
+	// End is the offset after the last record.
+	End int64
+	// Deleted means that the deletion of the segment has begun.
+	Deleted bool
+}
+
+// Uploads returns the segments of a partition, of all histories, sorted by their first offset.
+func (x *Segments) Uploads(topic UUID, partition int32) (uploads []Upload) {
+	id := partitionID{topic, partition}
+	for _, s := range x.partitions[id] {
+		if s.finished {
+			uploads = append(uploads, Upload{Epochs: s.epochs, End: s.end + 1})
+		}
+	}
+	if deleted := x.deleted[id]; deleted != nil {
+		for _, s := range deleted.segments {
+			uploads = append(uploads, Upload{Epochs: s.epochs, End: s.end + 1, Deleted: true})
+		}
+	}
+	slices.SortFunc(uploads, func(a, b Upload) int { return cmp.Compare(a.Epochs[0].Offset, b.Epochs[0].Offset) })
+	return uploads
 }
 
 // Apply processes the value of the next record. After an error, the results for all partitions are invalid.
@@ -84,8 +125,12 @@ func (x *Segments) Apply(value []byte) error {
 	case r.state == copyFinished:
 		known.finished = true
 	default:
-		x.room++
 		delete(segments, r.segment)
+		if kept := x.deleted[partitionID{r.topic, r.partition}]; kept != nil && known.finished && known.end >= kept.from {
+			kept.segments = append(kept.segments, known)
+		} else {
+			x.room++
+		}
 	}
 	return nil
 }

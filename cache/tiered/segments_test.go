@@ -133,3 +133,33 @@ func TestLogOfRandomHistories(t *testing.T) {
 		}
 	})
 }
+
+func TestUploads(t *testing.T) {
+	topic := UUID{15: 1}
+	x := NewSegments(3)
+	x.Choose(topic, 0)
+	x.KeepDeleted(topic, 0, 19)
+	for n, states := range [][]int8{
+		{tierlog.CopySegmentFinished, tierlog.DeleteSegmentStarted}, // It ends below the offset of KeepDeleted.
+		{tierlog.CopySegmentFinished, tierlog.DeleteSegmentStarted, tierlog.DeleteSegmentFinished},
+		{tierlog.DeleteSegmentStarted},
+		{tierlog.CopySegmentFinished},
+		{},
+	} {
+		start := int64(10 * n)
+		s := segment(1, 0, n, start, start+9, began(0, start))
+		err := x.Apply(s.Record())
+		for _, state := range states {
+			err = cmp.Or(err, x.Apply(s.Update(state)))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := fmt.Sprint(x.Uploads(topic, 0)), "[{[{0 10}] 20 true} {[{0 30}] 40 false}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if err := x.Apply(segment(1, 0, 5, 50, 59, began(0, 50)).Record()); !errors.Is(err, ErrFull) {
+		t.Errorf("got %v, want the deleted segment to count toward the limit", err)
+	}
+}

@@ -21,16 +21,17 @@ func (c *ReplicasCmd) Help() string {
 States:
 
     damaged       as leader it deletes remote data
-    unreadable    its broker fails to read its remote segments, or lacks their metadata (needs --read)
+    unreadable    its broker fails to read its remote segments, or they or their metadata are gone (needs --read)
     inconsistent  as leader it stalls read_committed consumers, or gives them aborted records (needs --read)
-    suspect       its log start is above the leader's; as leader it deletes the records between
+    suspect       its log start is above the leader's, or it counts records as uploaded that are not (needs --read)
     unknown       it could not be checked: its broker is down, it is offline, or a permission is missing
     building      it is empty and not in sync, and has not downloaded the leader epochs yet
-    intact        it has the leader epochs of the whole log
+    intact        it has the leader epochs of the whole log; the output says if the remote log was not checked
 
 With --json, each line is an object with the keys topic, partition, replica, leader, in_sync, log_start, local_log_start, end, lag, ` +
-		`state and damaged. A value that is not known is null, and so is leader if the partition has none. ` +
+		`state, damaged and remote_log_checked. A value that is not known is null, and so is leader if the partition has none. ` +
 		`A replica that is not intact also has reason, and may have error. An inconsistent replica has transaction_offset. ` +
+		`If the oldest remote segments are gone, deleted_below is the offset after them. ` +
 		`With --read, a replica with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
 		`If a replica must be rebuilt and can be, it has repair, with the replica lists of two reassignments: "without" and "restored".
 

@@ -33,7 +33,8 @@ func wantReplicas(t *testing.T, cluster *sim.Cluster, args []string, wantCode in
 func TestReplicas(t *testing.T) {
 	t.Parallel()
 	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
-	wantReplicas(t, cluster, nil, program.ExitOK, "21 replicas: 21 intact; 0 not in sync.\n")
+	wantReplicas(t, cluster, nil, program.ExitOK,
+		"The remote log was not checked. To check it, add --read.\n21 replicas: 21 intact; 0 not in sync.\n")
 	wantReplicas(t, cluster, []string{"-t", "sessions"}, program.ExitOK, "No topic with remote storage was found.\n")
 	wantReplicas(t, cluster, []string{"-t", "order"}, program.ExitFault, `topic "order": UNKNOWN_TOPIC_OR_PARTITION`)
 
@@ -58,7 +59,8 @@ orders          0        1  follower      yes  damaged          0         4200  
 orders          0        0    leader      yes   intact          0         3000  5200               0
 `, "9 replicas: 1 damaged, 8 intact; 0 not in sync.\n")
 	wantReplicas(t, cluster, []string{"--json"}, program.ExitIncomplete,
-		`{"topic":"orders","partition":0,"replica":1,"leader":0,"in_sync":true,"log_start":0,"local_log_start":4200,"end":5100,"lag":100,`+
+		`{"topic":"orders","partition":0,"replica":1,"leader":0,"in_sync":true,"remote_log_checked":false,`+
+			`"log_start":0,"local_log_start":4200,"end":5100,"lag":100,`+
 			`"state":"damaged","damaged":true,"reason":"no_epochs","repair":{"without":[0,2],"restored":[0,2,1]}}`+"\n", `"state":"intact","damaged":false}`)
 
 	if err := cluster.SetOutOfSync("orders", 0, 0, 2); err != nil {
@@ -82,8 +84,8 @@ func TestReplicasReadThroughOneNode(t *testing.T) {
 		}
 	}
 	wantReplicas(t, cluster, []string{"--node", "1", "--read", "--sample", "2"}, program.ExitOK,
-		"READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
-		"7 replicas on node 1: 7 intact; 0 not in sync. Reads of remote storage: 2 ok, 0 failed, 1 skipped.\n")
+		"the cluster has no topic __remote_log_metadata. That is normal", "READ\nclicks ", " ok\norders ", " skipped\norders ", " -\npayments ", " ok\n",
+		"The remote log of 7 partitions was not checked.\n7 replicas on node 1: 7 intact; 0 not in sync. Reads of remote storage: 2 ok, 0 failed, 1 skipped.\n")
 	wantReplicas(t, cluster, []string{"-t", "clicks", "--read"}, program.ExitOK, "Remote storage was not read")
 	wantReplicas(t, cluster, []string{"--node", "7"}, program.ExitFault, "node 7 is not in the broker list")
 	wantReplicas(t, cluster, []string{"--sample", "0"}, program.ExitUsage, "invalid --sample 0")

@@ -25,5 +25,6 @@
 // its followers adopt that log start with their next Fetch, and it then looks like DeleteRecords.
 //
 // Offsets do not show everything. Options.Read finds a broker that cannot read the remote log (remote.go), and
-// Options.Transactions finds replicas that disagree about a transaction (transactions.go). repair.go has the remedies.
+// Options.Transactions finds replicas that disagree about a transaction (transactions.go). Options.RemoteLog finds remote
+// segments that Kafka counts as uploaded although they are gone (uploads.go, gaps.go). repair.go has the remedies.
 package survey

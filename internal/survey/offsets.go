@@ -117,7 +117,7 @@ func (n *node) listOffsets(ctx context.Context, queries []*query) {
 		switch {
 		case err != nil:
 			q.got = lookup.Offset{Err: err}
-		case offsets[i].Err == nil && offsets[i].Offset < 0:
+		case offsets[i].Err == nil && offsets[i].Offset < 0 && q.timestamp != codec.LatestTieredTimestamp:
 			q.got = lookup.Offset{Err: errMissing}
 		default:
 			q.got = offsets[i]

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -50,12 +51,21 @@ type trial struct {
 // the wrong bucket, credentials or key: only a consumer's Fetch makes it download a segment.
 func (s *survey) readRemote(ctx context.Context, partitions []*Partition) {
 	byNode := s.sample(partitions)
+	var delivered atomic.Int64
+	total := 0
+	for _, trials := range byNode {
+		total += len(trials)
+	}
 	for round := 1; len(byNode) > 0; round++ {
 		var brokers sync.WaitGroup
 		for id, trials := range byNode {
 			brokers.Go(func() {
 				for _, t := range trials {
+					s.opts.OnProgress(Progress{ReadingSegments, int(delivered.Load()), total})
 					t.try(ctx, s.nodes[id])
+					if len(t.offsets) == 0 {
+						delivered.Add(1)
+					}
 				}
 			})
 		}
@@ -240,4 +250,10 @@ func (s *survey) explainFailedReads(ctx context.Context, all []*Partition) {
 			}
 		}
 	}
+}
+
+// FailedAtStorage reports whether the replica's broker was asked for remote records, and failed or did not deliver them in time.
+func (r *Replica) FailedAtStorage() bool {
+	slow := errors.Is(r.Err, errNoRecords) || errors.Is(r.Err, kerr.RequestTimedOut)
+	return r.Reason == RemoteReadFails || r.Reason == NotRead && slow
 }

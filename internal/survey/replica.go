@@ -19,12 +19,13 @@ type State string
 const (
 	// Damaged: as leader it deletes remote data.
 	Damaged State = "damaged"
-	// Unreadable: its broker fails to read its remote log. Only Options.Read finds that.
+	// Unreadable: its broker fails to read its remote log, or a part of that log is gone. Options.Read and Options.RemoteLog find that.
 	Unreadable State = "unreadable"
 	// Inconsistent: as leader it gives read_committed consumers too few records, or aborted ones.
 	// Only Options.Transactions finds that.
 	Inconsistent State = "inconsistent"
 	// Suspect: its log start is above the leader's, and the cause is not known. As leader it drops the records between.
+	// Options.RemoteLog also finds StaleRemoteEnd.
 	Suspect State = "suspect"
 	// Unknown: it could not be checked.
 	Unknown State = "unknown"
@@ -69,6 +70,10 @@ const (
 	RemoteReadFails Reason = "read_fails"
 	// NoMetadata: its broker knows of no remote segment for records that the replica does not have locally.
 	NoMetadata Reason = "no_metadata"
+	// SegmentsDeleted: the remote segments at the log start are deleted, and Kafka still counts them as uploaded.
+	SegmentsDeleted Reason = "segments_deleted"
+	// StaleRemoteEnd: it counts offsets as uploaded whose records a truncation has removed, until its broker restarts.
+	StaleRemoteEnd Reason = "stale_remote_end"
 	// MetadataOffline: the read failed, and the partition of __remote_log_metadata that describes the segments has no leader.
 	MetadataOffline Reason = "metadata_offline"
 	// NotRead: the read failed for another cause, such as a missing permission, or returned no records.
@@ -120,6 +125,9 @@ type Replica struct {
 	offline bool
 	// confirmed: two readings in a row had this State.
 	confirmed bool
+	// tiered is its offset for -5. stale means that the offset is from a history that the replica no longer has.
+	tiered lookup.Offset
+	stale  bool
 }
 
 // Partition is a partition with its replicas.
@@ -131,7 +139,15 @@ type Partition struct {
 	// Replicas are in the order of the assignment.
 	Replicas []*Replica
 
+	// RemoteLogChecked means that Options.RemoteLog has a result. RemoteLogErr says why it has none.
+	RemoteLogChecked bool
+	RemoteLogErr     error
+	// Deleted has the offsets of SegmentsDeleted, or is nil.
+	Deleted *Gap
+
 	topicID [16]byte
+	// gaps are those of the leader's remote log, in order.
+	gaps []Gap
 }
 
 func (p *Partition) id() lookup.Partition {

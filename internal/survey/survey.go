@@ -36,6 +36,8 @@ type Options struct {
 	Pause time.Duration
 	// OnRequest is called for each request, from several goroutines. Default: nothing.
 	OnRequest func()
+	// OnProgress is called during the steps that can take long, from several goroutines. Default: nothing.
+	OnProgress func(Progress)
 
 	// Node limits the survey to the partitions that have a replica there, and Read to that broker. The other
 	// replicas of those partitions are returned too. Default: all nodes.
@@ -50,6 +52,25 @@ type Options struct {
 	// Transactions compares what the replicas of a partition tell a read_committed consumer. It needs READ on the
 	// topics, and costs each broker a Fetch without records.
 	Transactions bool
+	// RemoteLog compares what each replica counts as uploaded with __remote_log_metadata. It needs READ on that topic, and
+	// reads the topic from its beginning. It is the last step, so a large topic takes no time from the others.
+	RemoteLog bool
+}
+
+// Step is a part of a survey that can take long.
+type Step uint8
+
+const (
+	// ReadingSegments is Options.Read, and counts replicas.
+	ReadingSegments Step = iota
+	// ReadingMetadata is Options.RemoteLog, and counts the records of the metadata topic.
+	ReadingMetadata
+)
+
+// Progress says how far a step is.
+type Progress struct {
+	Step        Step
+	Done, Total int
 }
 
 // Take returns the partitions of topics, sorted by topic and number. It needs DESCRIBE on them.
@@ -77,6 +98,9 @@ func newSurvey(cluster kmsg.Requestor, broker func(int32) kmsg.Requestor, opts O
 	opts.Timeout, opts.Pause = cmp.Or(opts.Timeout, 5*time.Second), cmp.Or(opts.Pause, time.Second)
 	if opts.OnRequest == nil {
 		opts.OnRequest = func() {}
+	}
+	if opts.OnProgress == nil {
+		opts.OnProgress = func(Progress) {}
 	}
 	if opts.Sample <= 0 {
 		opts.Sample = DefaultSample
@@ -111,6 +135,9 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 	}
 	if s.opts.Transactions {
 		s.checkTransactions(ctx, all)
+	}
+	if s.opts.RemoteLog {
+		s.checkRemoteLogs(ctx, all)
 	}
 	return all, err
 }

@@ -284,8 +284,12 @@ func (c *cluster) statesWith(t *testing.T, ctx context.Context, opts Options) st
 	if err != nil {
 		t.Fatal(err)
 	}
+	return statesOf(all[0])
+}
+
+func statesOf(p *Partition) string {
 	var states []string
-	for _, r := range all[0].Replicas {
+	for _, r := range p.Replicas {
 		states = append(states, strings.Join(strings.Fields(fmt.Sprint(r.State, " ", r.Reason, " ", r.Read)), " "))
 	}
 	return strings.Join(states, ", ")

@@ -39,6 +39,8 @@ type lab struct {
 	remote string
 	// keepsTopics is for tests that stop brokers. A leader that is deleting a topic would wait for the stopped ones.
 	keepsTopics bool
+	// metadataLost means that the remote logs cannot be checked any more.
+	metadataLost bool
 }
 
 func launch(t *testing.T, o replication.Options) *lab {

@@ -67,6 +67,9 @@ func (c *lab) wantPrepared(node int32, p *partition, want string, flags ...strin
 	}
 }
 
+// noSegment is in the warning about a remote log whose metadata is lost.
+const noSegment = "the metadata topic has no segment for the offsets"
+
 // survey runs tiergate replicas --read until it has an exit code and prints a text, and returns its output.
 // A broker that has just started needs a moment for the metadata of the remote segments.
 func (c *lab) survey(topics string, wantCode int, want string) (output string) {
@@ -74,7 +77,11 @@ func (c *lab) survey(topics string, wantCode int, want string) (output string) {
 	c.Await(fmt.Sprintf("exit code %d and %q from tiergate replicas", wantCode, want), func(context.Context) error {
 		var code int
 		output, code = c.tiergate("replicas", "-b", c.Node(1).Address(), "--read", "--sample", "100", "--timeout", "2m", "--topic", topics)
-		if code != wantCode || !strings.Contains(output, want) || strings.Contains(output, "could not be checked") {
+		excused := 0
+		if c.metadataLost {
+			excused = strings.Count(output, noSegment)
+		}
+		if code != wantCode || !strings.Contains(output, want) || strings.Count(output, "could not be checked") > excused {
 			return fmt.Errorf("exit code %d:\n%s", code, output)
 		}
 		return nil

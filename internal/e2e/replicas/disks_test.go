@@ -39,6 +39,7 @@ func TestReplacedDisks(t *testing.T) {
 	c.run("a stuck last stable offset", stuckLastStableOffset)
 	c.run("a hanging transaction", hangingTransaction)
 	c.run("no leader", missedElection)
+	c.run("an early start", earlyStart)
 	c.run("lost metadata", lostMetadata) // last, since it destroys the metadata of all topics
 }
 
@@ -271,7 +272,11 @@ func lostMetadata(c *lab) {
 	}
 	c.wantRecords(wiped, control)
 
+	c.metadataLost = true
 	output := c.survey(earlier.topic, 2, "on node 2 is unreadable: its local log starts at 90, and its broker finds no metadata")
+	if !strings.Contains(output, noSegment+" 0 to 89") || strings.Contains(output, "kafka-delete-records.sh") {
+		c.T.Errorf("want a warning about the remote log, and no deletion:\n%s", output)
+	}
 	c.RunPrinted(output)
 	c.survey(earlier.topic, 0, "2 intact")
 	c.Must(c.Node(3).Stop(c.Ctx))

@@ -13,5 +13,5 @@
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.
 //
 // TestReplacedDisks and TestEveryDiskInTurn replace one disk after another, with tiergate prepare and without. The first
-// also runs each repair that tiergate replicas prints.
+// also runs each repair that tiergate replicas prints, including that of an early start.
 package replicas

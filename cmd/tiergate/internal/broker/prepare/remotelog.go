@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cache/tiered"
@@ -24,16 +23,14 @@ import (
 const (
 	// maxSegments bounds the memory of a restore to about 75 MB. With more, the metadata is read for fewer partitions at a time.
 	maxSegments = 500_000
-	// fetchLimit bounds one response.
-	fetchLimit = 1 << 20
 	// fetchTries is how often in a row a partition of the metadata topic may fail: its leader may be changing.
 	fetchTries = 5
 )
 
 var (
-	errUnreadable      = errors.New("a record cannot be read")
+	errUnreadable      = lookup.ErrUnreadable
 	errNoMetadataTopic = fmt.Errorf("the cluster has no topic %s, or the principal may not describe it", codec.RemoteLogMetadata)
-	errHeadLost        = errors.New("its first records are deleted")
+	errHeadLost        = lookup.ErrHeadLost
 )
 
 // remoteLog is what remote storage has of a partition, or why that is not known.
@@ -129,31 +126,13 @@ func (m *metadataReader) retry(ctx context.Context, source *partition, f func(co
 	}
 }
 
-// committedEnd returns the high watermark. No broker has acted on the records above it, since they were not acknowledged.
-// A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
+// committedEnd returns the offset up to which the records of a source count.
 func committedEnd(ctx context.Context, leader kmsg.Requestor, source *partition) (int64, error) {
 	replicaID := int32(lookup.Consumer)
 	if source.presumed {
 		replicaID = lookup.AnyReplica // This gives a follower's log end, all of which will count once it leads.
 	}
-	offset := func(timestamp int64) (int64, error) {
-		found, err := lookup.ListOffsets(ctx, leader, replicaID, lookup.Rows([]lookup.Partition{source.Partition}, timestamp))
-		if err != nil {
-			return 0, err
-		}
-		if !found[0].Known() {
-			return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
-		}
-		return found[0].Offset, nil
-	}
-	start, err := offset(codec.EarliestTimestamp)
-	if err != nil {
-		return 0, err
-	}
-	if start > 0 {
-		return 0, fmt.Errorf("%w: it begins at offset %d", errHeadLost, start)
-	}
-	return offset(codec.LatestTimestamp)
+	return lookup.RemoteMetadataEnd(ctx, leader, replicaID, source.Partition)
 }
 
 // readFor reads one partition of the metadata topic up to an end, for partitions whose records it has.
@@ -187,7 +166,7 @@ func (m *metadataReader) fetchAll(ctx context.Context, source *partition, end in
 	for next := int64(0); next < end && err == nil; {
 		from := next
 		err = m.retry(ctx, source, func(ctx context.Context, leader kmsg.Requestor) (err error) {
-			next, err = fetchInto(ctx, leader, source, next, segments)
+			next, err = lookup.FetchRemoteMetadata(ctx, leader, source.Partition, source.topicID, next, segments)
 			return err
 		})
 		m.advance(min(next, end) - from)
@@ -199,7 +178,7 @@ func (m *metadataReader) readOwn(ctx context.Context, source *partition, end int
 	var next int64
 	return m.own[source.Partition].partitionDir.ReadBatches(end, func(batch []byte) (err error) {
 		from := next
-		next, err = apply(&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, from, segments)
+		next, err = lookup.ApplyRemoteMetadata(batch, from, segments)
 		m.advance(next - from)
 		return cmp.Or(err, ctx.Err())
 	})
@@ -210,37 +189,4 @@ func (m *metadataReader) advance(records int64) {
 	m.display.slowProgress("reading", m.read, m.total, func() string {
 		return fmt.Sprintf("%s of %s records of %s are read.", number.Grouped(m.read), number.Grouped(m.total), codec.RemoteLogMetadata)
 	})
-}
-
-// fetchInto applies the records of one response, and returns the offset after them.
-func fetchInto(ctx context.Context, leader kmsg.Requestor, source *partition, from int64, segments *tiered.Segments) (int64, error) {
-	rows := lookup.Rows([]lookup.Partition{source.Partition}, from)
-	fetched, err := lookup.Fetch(ctx, leader, func(string) [16]byte { return source.topicID }, rows, fetchLimit)
-	if err == nil {
-		err = fetched[0].Err
-	}
-	if err != nil {
-		return from, err
-	}
-	next, err := apply(&fetched[0].FetchResponseTopicPartition, from, segments)
-	if err == nil && next <= from {
-		err = fmt.Errorf("its leader delivers nothing from offset %d on", from)
-	}
-	return max(next, from), err
-}
-
-// apply applies the records from an offset on, and returns the offset after them.
-func apply(batches *kmsg.FetchResponseTopicPartition, from int64, segments *tiered.Segments) (int64, error) {
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, batches, kgo.DefaultDecompressor(), nil)
-	if got.Err != nil {
-		return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, next, got.Err)
-	}
-	for _, record := range got.Records {
-		if err := segments.Apply(record.Value); errors.Is(err, tiered.ErrFull) {
-			return from, err
-		} else if err != nil {
-			return from, fmt.Errorf("%w at offset %d: %w", errUnreadable, record.Offset, err)
-		}
-	}
-	return next, nil
 }

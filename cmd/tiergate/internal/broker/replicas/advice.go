@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,7 +25,7 @@ const namesListed = 10
 
 // advice returns the problems and what to do about them, or "".
 func (r report) advice(size terminal.Size) string {
-	lines := slices.Concat(r.findings(), r.problemsOfNodes(), r.notices())
+	lines := slices.Concat(r.deletedSegments(), r.findings(), r.problemsOfNodes(), r.notices())
 	if len(lines) == 0 {
 		return ""
 	}
@@ -38,7 +39,7 @@ func (r report) advice(size terminal.Size) string {
 // findings returns a line for each replica that has a problem of its own.
 func (r report) findings() (lines []string) {
 	for _, one := range r.rows {
-		if one.isProblem() && !one.sharesCause() {
+		if one.isProblem() && !one.sharesCause() && one.Reason != survey.SegmentsDeleted {
 			lines = append(lines, fmt.Sprintf("PROBLEM: %s on node %d %s", name(one.of), one.Node, one.finding()))
 		}
 	}
@@ -51,7 +52,20 @@ func (r report) findings() (lines []string) {
 
 // sharesCause reports whether the problem is one of the broker, which its other replicas are likely to have too.
 func (r row) sharesCause() bool {
-	return r.State == survey.Unknown || r.State == survey.Unreadable && !r.lacksMetadata()
+	ofPartition := r.lacksMetadata() || r.Reason == survey.SegmentsDeleted
+	return r.State == survey.Unknown || r.State == survey.Unreadable && !ofPartition
+}
+
+// storageMayBeDown reports whether a read has failed at the storage on every broker that was read. Single reads can succeed
+// during an outage, from a plug-in's cache.
+func (r report) storageMayBeDown() bool {
+	failed := map[int32]bool{}
+	for _, one := range r.rows {
+		if one.Read == survey.ReadOK || one.FailedAtStorage() {
+			failed[one.Node] = failed[one.Node] || one.FailedAtStorage()
+		}
+	}
+	return len(failed) > 0 && !slices.Contains(slices.Collect(maps.Values(failed)), false)
 }
 
 // problemsOfNodes returns a line for each node and cause.
@@ -61,6 +75,11 @@ func (r report) problemsOfNodes() (lines []string) {
 		state survey.State
 		why   string
 	}
+	outage := r.storageMayBeDown()
+	if outage {
+		lines = append(lines, "PROBLEM: remote storage may be down or too slow, since reads have failed through every broker that was tried. "+
+			"Check the object store first. If it works, check the bucket, credentials and keys of the plug-in.")
+	}
 	var groups []group
 	members := map[group][]row{}
 	for _, one := range r.rows {
@@ -68,6 +87,9 @@ func (r report) problemsOfNodes() (lines []string) {
 			continue
 		}
 		g := group{one.Node, one.State, one.why()}
+		if outage && one.Reason == survey.RemoteReadFails {
+			g.why = "The broker's log has the cause."
+		}
 		if members[g] == nil {
 			groups = append(groups, g)
 		}
@@ -141,7 +163,7 @@ func (r report) uncheckedTransactions() []string {
 
 // notices are the problems and warnings that are not about one replica.
 func (r report) notices() []string {
-	lines := slices.Concat(r.leaderless(), r.uncheckedTransactions())
+	lines := slices.Concat(r.leaderless(), r.uncheckedTransactions(), r.uncheckedRemoteLogs())
 	if topics := r.hidden.Topics; len(topics) > 0 {
 		names := strings.Join(topics[:min(len(topics), namesListed)], ", ")
 		if len(topics) > namesListed {
@@ -195,6 +217,8 @@ func (r row) finding() string {
 	switch {
 	case r.lacksMetadata():
 		return r.missingMetadata()
+	case r.isStale():
+		return r.staleRemoteEnd()
 	case r.Reason == survey.StuckTransaction:
 		return r.stuckTransaction()
 	case r.Reason == survey.HangingTransaction:
@@ -254,7 +278,9 @@ func (r row) damage() string {
 	if r.Node == r.of.Leader {
 		harm = "It is the leader, and may have deleted remote data already."
 	}
-	if _, ok := r.of.Repair(); !ok {
+	if r.lacksSegments() {
+		harm += " Its repair is printed once the log start has moved past the lost offsets."
+	} else if _, ok := r.of.Repair(); !ok {
 		harm += " No intact replica is in sync, so do not remove it yet. Copy the partition's objects in remote storage, " +
 			"start or add another replica, and run this command again when that one is in sync."
 	}

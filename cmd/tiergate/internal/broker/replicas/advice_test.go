@@ -33,6 +33,17 @@ func TestAdvice(t *testing.T) {
 	with := func(state survey.State, reason survey.Reason) *survey.Replica {
 		return &survey.Replica{State: state, Reason: reason, InSync: true, LocalStart: 90, End: 100, Err: kerr.OffsetOutOfRange}
 	}
+	deleted := func(localStarts ...int64) report {
+		var replicas []*survey.Replica
+		for _, start := range localStarts {
+			replicas = append(replicas, &survey.Replica{State: survey.Unreadable, Reason: survey.SegmentsDeleted, LocalStart: start, End: 100})
+		}
+		r := reportOf(1, replicas...)
+		r.rows[0].of.Deleted = &survey.Gap{End: 90}
+		return r
+	}
+	fails := func() *survey.Replica { return with(survey.Unreadable, survey.RemoteReadFails) }
+	reads := &survey.Replica{State: survey.Intact, Read: survey.ReadOK}
 	const election, reassignment = "kafka-leader-election.sh", "kafka-reassign-partitions.sh"
 	for name, c := range map[string]struct {
 		report         report
@@ -44,8 +55,15 @@ func TestAdvice(t *testing.T) {
 		"lost metadata and no local copy": {
 			reportOf(1, intact(30, 100), with(survey.Unreadable, survey.NoMetadata)), "copy them to another topic now", reassignment,
 		},
-		"offline metadata":            {reportOf(1, with(survey.Unreadable, survey.MetadataOffline)), "segments has no leader", "credentials"},
-		"stuck and no intact replica": {reportOf(1, with(survey.Inconsistent, survey.StuckTransaction)), "do not remove it yet", reassignment},
+		"offline metadata":                     {reportOf(1, with(survey.Unreadable, survey.MetadataOffline)), "segments has no leader", "credentials"},
+		"stuck and no intact replica":          {reportOf(1, with(survey.Inconsistent, survey.StuckTransaction)), "do not remove it yet", reassignment},
+		"deleted segments":                     {deleted(90, 90), `{"topic":"orders","partition":0,"offset":90}`, "kafka-configs.sh"},
+		"deleted segments that a follower has": {deleted(60, 30), "Node 2 still has them on its disk from offset 30 on", reassignment},
+		"a stale remote end": {
+			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
+		},
+		"no broker reads":  {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
+		"one broker reads": {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
 		"aborted records": {
 			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove",
 		},

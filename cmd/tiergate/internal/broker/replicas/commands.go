@@ -4,9 +4,11 @@
 package replicas
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"tiergate/cmd/tiergate/internal/shell"
+	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
 
@@ -42,4 +44,20 @@ func (t tools) abort(p *survey.Partition, firstOffset int64) string {
 // keepLocal returns the command that stops a topic from deleting the local segments that it believes to be uploaded.
 func (t tools) keepLocal(topic string) string {
 	return t.SetConfig(topic, "local.retention.ms=-2,local.retention.bytes=-2") + "\n"
+}
+
+// deleteRecords returns the commands that raise each log start to the end of the partition's deleted segments.
+func (t tools) deleteRecords(file string, partitions []*survey.Partition) string {
+	type logStart struct {
+		Topic     string `json:"topic"`
+		Partition int32  `json:"partition"`
+		Offset    int64  `json:"offset"`
+	}
+	var starts []logStart
+	for _, p := range partitions {
+		starts = append(starts, logStart{p.Topic, p.Partition, p.Deleted.End})
+	}
+	plan, _ := json.Marshal(map[string]any{"version": 1, "partitions": starts}) // Numbers and strings always have an encoding.
+	return fmt.Sprintf("cat > %s <<'EOF'\n%s\nEOF\n", shell.Line(file), program.Printable(string(plan))) +
+		t.Command("kafka-delete-records.sh", "--offset-json-file", file) + "\n"
 }

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,12 +22,20 @@ func (r report) text(size terminal.Size) string {
 	if len(r.rows) == 0 {
 		return r.advice(size) + size.Wrap(r.summary())
 	}
-	return r.advice(size) + r.table(size) + "\n" + size.Wrap(r.summary())
+	return r.advice(size) + r.table(size) + "\n" + r.footer(size)
+}
+
+// footer ends with the summary.
+func (r report) footer(size terminal.Size) string {
+	if caveat := r.remoteLogCaveat(); caveat != "" {
+		return size.Wrap(caveat) + size.Wrap(r.summary())
+	}
+	return size.Wrap(r.summary())
 }
 
 // screen returns a heading, the summary, and as many replicas as fit.
 func (r report) screen(head string, size terminal.Size) string {
-	head += size.Wrap(r.summary()) + "\n"
+	head += r.footer(size) + "\n"
 	r.rows = r.rows[:min(len(r.rows), max(size.Room(head)-1, 1))]
 	return head + r.table(size)
 }
@@ -114,6 +123,8 @@ func (r report) reads() string {
 	switch {
 	case !r.read:
 		return ""
+	case counts[""] == len(r.rows) && slices.ContainsFunc(r.rows, row.lacksSegments):
+		return ""
 	case counts[""] == len(r.rows):
 		return " Remote storage was not read, since no intact replica depends on it."
 	}
@@ -128,6 +139,7 @@ type replicaJSON struct {
 	Replica     int32         `json:"replica"`
 	Leader      *int64        `json:"leader"`
 	InSync      bool          `json:"in_sync"`
+	Checked     bool          `json:"remote_log_checked"`
 	LogStart    *int64        `json:"log_start"`
 	LocalStart  *int64        `json:"local_log_start"`
 	End         *int64        `json:"end"`
@@ -139,6 +151,7 @@ type replicaJSON struct {
 	Transaction *int64        `json:"transaction_offset,omitempty"`
 	Error       string        `json:"error,omitempty"`
 	Repair      *repairJSON   `json:"repair,omitempty"`
+	DeletedEnd  *int64        `json:"deleted_below,omitempty"`
 }
 
 type repairJSON struct {
@@ -162,10 +175,13 @@ func (r report) printJSON(w, stderr io.Writer) error {
 		line := replicaJSON{
 			Topic: one.of.Topic, Partition: one.of.Partition, Replica: one.Node, Leader: known(int64(one.of.Leader)), InSync: one.InSync,
 			LogStart: known(one.LogStart), LocalStart: known(one.LocalStart), End: known(one.End), Lag: known(one.Lag),
-			State: one.State, Reason: one.Reason, Read: one.Read,
+			State: one.State, Reason: one.Reason, Read: one.Read, Checked: one.of.RemoteLogChecked,
 		}
 		if one.State != survey.Suspect && one.State != survey.Unknown {
-			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata())
+			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata() || one.Reason == survey.SegmentsDeleted)
+		}
+		if one.lacksSegments() {
+			line.DeletedEnd = &one.of.Deleted.End
 		}
 		if repair, ok := one.of.Repair(); ok && one.NeedsRebuild() {
 			line.Repair = new(repairJSON(repair))

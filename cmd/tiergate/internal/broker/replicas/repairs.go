@@ -14,7 +14,8 @@ import (
 
 // repairs returns the steps that repair what was found, or "". Each section ends with an empty line.
 func (r report) repairs(size terminal.Size) string {
-	return r.electionSteps(size) + r.retentionSteps(size) + r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size)
+	return r.electionSteps(size) + r.earlyStartSteps(size) + r.retentionSteps(size) +
+		r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size)
 }
 
 // partitionsWith returns each partition that has such a row, once.

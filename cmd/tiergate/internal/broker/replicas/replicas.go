@@ -30,7 +30,7 @@ type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all with remote storage."`
 	Node             *int32        `placeholder:"ID" help:"List only the replicas on this node."`
-	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, and compare the replicas' transactions. Needs READ on the topics."`
+	Read             bool          `help:"Also read the oldest and the newest batch that is only in remote storage, through each replica's own broker, compare the replicas' transactions, and check the remote log for deleted segments. Needs READ on the topics and on __remote_log_metadata."`
 	Sample           int           `default:"10" placeholder:"N" help:"Maximum number of replicas that --read reads through one broker (${default})."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per replica."`
 	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table. A broker gets a sixth of it for each response."`
@@ -100,7 +100,13 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 	if c.Watch {
 		return c.watch(ctx, client, out, stderr)
 	}
-	found, err := c.request(ctx, client)
+	progress := stderr
+	if c.JSON {
+		progress = io.Discard
+	}
+	update, stop := showProgress(ctx, progress)
+	found, err := c.request(ctx, client, update)
+	stop()
 	switch {
 	case err != nil:
 	case c.JSON:
@@ -115,12 +121,15 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 }
 
 // request returns the report, within Timeout.
-func (c *Options) request(ctx context.Context, client *bootstrap.Client) (report, error) {
+func (c *Options) request(ctx context.Context, client *bootstrap.Client, onProgress func(survey.Progress)) (report, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	kafka := shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig}
 	found := report{node: c.Node, read: c.Read, tools: tools{kafka}}
-	opts := survey.Options{Timeout: c.Timeout / 6, Node: c.Node, Read: c.Read, Sample: c.Sample, Transactions: c.Read}
+	opts := survey.Options{
+		Timeout: c.Timeout / 6, Node: c.Node, OnProgress: onProgress,
+		Read: c.Read, Sample: c.Sample, Transactions: c.Read, RemoteLog: c.Read,
+	}
 	seen, err := offsets.Topics(ctx, client, c.Topic)
 	if err != nil {
 		return report{}, client.Explain(err)
@@ -180,7 +189,7 @@ func requireNode(ctx context.Context, client *bootstrap.Client, id int32) error 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	return terminal.Watch(ctx, c.Every, func() error {
-		found, err := c.request(ctx, client)
+		found, err := c.request(ctx, client, nil)
 		size := terminal.SizeOf(w)
 		switch {
 		case ctx.Err() != nil:

@@ -1,0 +1,85 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tiergate/codec"
+	"tiergate/internal/testkit/stand"
+)
+
+// earlyStart lets a wiped broker lead until it has deleted the remote log, and then elects the replica that has the records.
+func earlyStart(c *lab) {
+	p := c.createTopic("early", 1, smallSegment, 2, 3)[0]
+	c.fill(p, 10, smallBatch, smallRecord)
+	c.wantPending(p, 90)
+	expiring := c.expiringPartition("expiring")
+	c.survey(p.topic, 0, "2 intact")
+
+	c.awaitAllInSync()
+	c.Must(c.Node(3).Stop(c.Ctx))
+	c.awaitISR([]*partition{p}, 2)
+	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
+	c.Must(c.Node(2).Start(c.Ctx))
+	c.Await("the deletion of the remote log", func(context.Context) error {
+		if left := c.remoteSegments(p); len(left) > 0 {
+			return fmt.Errorf("the segments %v are left", left)
+		}
+		return nil
+	})
+	c.Must(c.WipeTopics(c.Ctx, 2, p.topic))
+	c.Must(c.Node(3).Start(c.Ctx))
+	c.awaitElection([]*partition{p}, 3, kadm.ElectLiveReplica)
+	c.Must(c.Node(2).Start(c.Ctx))
+	c.awaitAllInSync()
+
+	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != 0 || !strings.Contains(output, unchecked) {
+		c.T.Errorf("without --read: exit code %d, want 0 and %q:\n%s", code, unchecked, output)
+	}
+	output := c.survey(p.topic+","+expiring.topic, 2, "early-0 has lost the offsets 0 to 89 in remote storage, and Kafka will not upload them again. "+
+		"The leader, node 3, still has them on its disk from offset 0 on.")
+	if commands := strings.Join(stand.PrintedCommands(output), ""); strings.Contains(commands, expiring.topic) {
+		c.T.Errorf("the repair includes a healthy topic:\n%s", commands)
+	}
+	c.wantRecords(p) // They can still be saved.
+	c.RunPrinted(output)
+
+	p.start = 90
+	if output := c.survey(p.topic, 0, "2 intact"); strings.Contains(output, "not checked") {
+		c.T.Errorf("the remote log was not checked:\n%s", output)
+	}
+	c.settle(p)
+	c.deleteLocally([]*partition{p}, 2, 3)
+	c.wantRecords(p)
+	c.lead(2, p)
+	c.wantRecords(p)
+	c.noAlarmDuringRetention(expiring)
+}
+
+const unchecked = "The remote log was not checked. To check it, add --read."
+
+// expiringPartition returns a partition whose retention keeps about two remote segments, and has deleted some.
+func (c *lab) expiringPartition(topic string) *partition {
+	p := c.createTopic(topic, 1, smallSegment, 1)[0]
+	c.configure(topic, "retention.bytes", fmt.Sprint(2*smallSegment))
+	c.fill(p, 12, smallBatch, smallRecord)
+	c.Must(c.reaches(1, p, codec.EarliestTimestamp, 1))
+	return p
+}
+
+// noAlarmDuringRetention checks a partition while its leader uploads and deletes segments.
+func (c *lab) noAlarmDuringRetention(p *partition) {
+	for range 40 {
+		c.fill(p, 3, smallBatch, smallRecord)
+		output, _ := c.tiergate("replicas", "-b", c.Node(1).Address(), "--read", "--topic", p.topic)
+		if strings.Contains(output, "has lost") || strings.Contains(output, "suspect") || strings.Contains(output, "has no segment") {
+			c.T.Fatalf("a false alarm:\n%s", output)
+		}
+	}
+}

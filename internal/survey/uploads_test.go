@@ -1,0 +1,216 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package survey
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/codec"
+	labcluster "tiergate/internal/lab/cluster"
+	"tiergate/internal/lab/tierlog"
+)
+
+// metadataTopic is a simulated __remote_log_metadata with one partition, beside a cluster. A Fetch returns one record.
+type metadataTopic struct {
+	*cluster
+	records [][]byte
+	start   int64
+	// code is the topic's error in Metadata, and fetchCode that in a Fetch.
+	code, fetchCode int16
+	leaderless      bool
+	onFetch         func()
+}
+
+// add records segments such as "0-999 0@0 deleted": offsets, leader epochs with their starts, and a state other than finished.
+func (m *metadataTopic) add(segments string) {
+	for text := range strings.SplitSeq(segments, ",") {
+		s := tierlog.RemoteSegment{Topic: "t"}
+		s.ID[0] = byte(len(m.records) + 1)
+		states := []int8{tierlog.CopySegmentFinished}
+		for _, word := range strings.Fields(text) {
+			var e tierlog.EpochStart
+			switch {
+			case word == "failed":
+				states = []int8{tierlog.DeleteSegmentStarted}
+			case word == "deleted":
+				states = append(states, tierlog.DeleteSegmentStarted)
+			case strings.Contains(word, "@"):
+				fmt.Sscanf(word, "%d@%d", &e.Epoch, &e.Offset)
+				s.Epochs = append(s.Epochs, e)
+			default:
+				fmt.Sscanf(word, "%d-%d", &s.Start, &s.End)
+			}
+		}
+		m.records = append(m.records, s.Record())
+		for _, state := range states {
+			m.records = append(m.records, s.Update(state))
+		}
+	}
+}
+
+func (m *metadataTopic) broker(id int32) kmsg.Requestor {
+	const name = codec.RemoteLogMetadata
+	return requestor(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		switch req := req.(type) {
+		case *kmsg.MetadataRequest:
+			if *req.Topics[0].Topic != name {
+				break
+			}
+			p := kmsg.MetadataResponseTopicPartition{Leader: 1}
+			if m.leaderless {
+				p.Leader = -1
+			}
+			topic := kmsg.MetadataResponseTopic{ErrorCode: m.code, Partitions: []kmsg.MetadataResponseTopicPartition{p}}
+			return &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{topic}}, nil
+		case *kmsg.ListOffsetsRequest:
+			if req.Topics[0].Topic != name {
+				break
+			}
+			p := kmsg.ListOffsetsResponseTopicPartition{Offset: m.start}
+			if req.Topics[0].Partitions[0].Timestamp == codec.LatestTimestamp {
+				p.Offset = int64(len(m.records))
+			}
+			topic := kmsg.ListOffsetsResponseTopic{Topic: name, Partitions: []kmsg.ListOffsetsResponseTopicPartition{p}}
+			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{topic}}, nil
+		case *kmsg.FetchRequest:
+			m.onFetch()
+			header := labcluster.BatchHeader(time.Now())
+			header.FirstOffset = req.Topics[0].Partitions[0].FetchOffset
+			p := fetched{ErrorCode: m.fetchCode, RecordBatches: labcluster.Batch(header, kmsg.Record{Value: m.records[header.FirstOffset]})}
+			return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: name, Partitions: []fetched{p}}}}, nil
+		}
+		return m.cluster.broker(id).Request(ctx, req)
+	})
+}
+
+// setTiered makes some nodes return an offset and its epoch for -5.
+func (m *metadataTopic) setTiered(offset int64, epoch int32, nodes ...int32) {
+	m.edit = func(node int32, req kmsg.Request, resp kmsg.Response) {
+		list, ok := req.(*kmsg.ListOffsetsRequest)
+		if !ok || list.Topics[0].Partitions[0].Timestamp != codec.LatestTieredTimestamp {
+			return
+		}
+		for _, n := range nodes {
+			if got := &resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; n == node {
+				got.Offset, got.LeaderEpoch = offset, epoch
+			}
+		}
+	}
+}
+
+// Each case has three usual replicas, which count the offsets up to 2799 as uploaded.
+func TestRemoteLog(t *testing.T) {
+	const (
+		first, second, third = "0-999 0@0", "1000-2199 1@1000", "2200-2799 2@2200"
+		whole                = first + "," + second + "," + third
+		firstDeleted         = first + " deleted," + second + "," + third
+		allDeleted           = first + " deleted," + second + " deleted," + third + " deleted"
+		intact               = "intact, intact, intact"
+		deleted              = "unreadable segments_deleted, unreadable segments_deleted, unreadable segments_deleted"
+	)
+	for name, c := range map[string]struct {
+		segments string
+		change   func(m *metadataTopic)
+		// result is "checked", the deleted offsets, or a part of the error.
+		states, result string
+	}{
+		"whole":                    {whole, nil, intact, "checked"},
+		"all deleted":              {allDeleted, nil, deleted, "deleted 0 to 2800"},
+		"the first deleted":        {firstDeleted, nil, deleted, "deleted 0 to 1000"},
+		"a copy that has failed":   {first + " failed," + whole, nil, intact, "checked"},
+		"one of two copies":        {first + " deleted," + whole, nil, intact, "checked"},
+		"another history, deleted": {"0-999 7@0 deleted," + whole, nil, intact, "checked"},
+		"only another history":     {"0-999 7@0," + firstDeleted, nil, deleted, "deleted 0 to 1000"},
+		"retention": {firstDeleted, func(m *metadataTopic) {
+			m.logs[1].DeleteRecords(1000)
+		}, intact, "checked"},
+		"retention during the check": {firstDeleted, func(m *metadataTopic) {
+			m.onFetch = func() { m.logs[1].DeleteRecords(1000) }
+		}, intact, "checked"},
+		"an upload during the check": {whole, func(m *metadataTopic) {
+			m.onFetch = func() { m.logs[1].Upload(2899) }
+		}, intact, "checked"},
+		"an election during the check": {allDeleted, func(m *metadataTopic) {
+			m.onFetch = func() { m.epoch = 3 }
+		}, intact, "FENCED_LEADER_EPOCH"},
+		"a leader that has just started": {allDeleted, func(m *metadataTopic) {
+			m.setTiered(-1, -1, 1)
+		}, "unknown changing, unknown changing, unknown changing", "no result"},
+		"a healthy leader that has just started": {whole, func(m *metadataTopic) { m.setTiered(-1, -1, 1) }, intact, "checked"},
+
+		"no record of the first":   {second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
+		"only a failed copy":       {first + " failed," + second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
+		"a deletion of a part":     {first + " deleted," + third, nil, intact, "no segment for the offsets 0 to 2199"},
+		"a gap in the middle":      {first + "," + second + " deleted," + third, nil, intact, "no segment for the offsets 1000 to 2199"},
+		"another manager":          {whole, func(m *metadataTopic) { m.code = kerr.UnknownTopicOrPartition.Code }, intact, "has no topic"},
+		"an unused topic":          {whole, func(m *metadataTopic) { m.records = nil }, intact, "no segment for the offsets 0 to 2799"},
+		"no READ":                  {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, intact, "AUTHORIZATION"},
+		"no leader of the topic":   {allDeleted, func(m *metadataTopic) { m.leaderless = true }, intact, "it has no leader"},
+		"a topic with a lost head": {allDeleted, func(m *metadataTopic) { m.start = 1 }, intact, "first records are deleted"},
+		"a large topic": {allDeleted, func(m *metadataTopic) {
+			m.onFetch = func() { <-time.After(4 * time.Second) }
+		}, intact, "the time was too short"},
+
+		"-5 above the log end": {whole, func(m *metadataTopic) {
+			m.setTiered(3000, -1, 3)
+			m.code = kerr.TopicAuthorizationFailed.Code
+		}, "intact, intact, suspect stale_remote_end", "AUTHORIZATION"},
+		"-5 of another history": {whole + ",2800-2899 1@2800 deleted", func(m *metadataTopic) {
+			m.setTiered(2899, 2, 3)
+		}, "intact, intact, suspect stale_remote_end", "checked"},
+		"no -5 of a follower": {whole, func(m *metadataTopic) {
+			m.edit = func(node int32, req kmsg.Request, resp kmsg.Response) {
+				if list, ok := req.(*kmsg.ListOffsetsRequest); ok && node == 3 && list.Topics[0].Partitions[0].Timestamp == codec.LatestTieredTimestamp {
+					resp.SetVersion(codec.ListOffsetsLocal)
+				}
+			}
+		}, intact, "node 3: brokers before Kafka 3.9"},
+		"-5 of a follower that lags": {whole, func(m *metadataTopic) { m.setTiered(999, 0, 3) }, intact, "checked"},
+		"-5 of another history on the leader": {allDeleted + ",2800-2899 1@2800 deleted", func(m *metadataTopic) {
+			m.setTiered(2899, 2, 1)
+		}, "suspect stale_remote_end, intact, intact", "must be repaired first"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := &metadataTopic{cluster: newCluster(), onFetch: func() {}}
+				m.add(c.segments)
+				if c.change != nil {
+					c.change(m)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				all, err := newSurvey(m.broker(1), m.broker, Options{RemoteLog: true}).take(ctx, []string{"t"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if states, result := statesOf(all[0]), remoteLogOf(all[0]); states != c.states || !strings.Contains(result, c.result) {
+					t.Errorf("got %s; %s\nwant %s; %s", states, result, c.states, c.result)
+				}
+			})
+		})
+	}
+}
+
+func remoteLogOf(p *Partition) string {
+	switch {
+	case p.Deleted != nil:
+		return fmt.Sprintf("deleted %d to %d", p.Deleted.First, p.Deleted.End)
+	case p.RemoteLogChecked:
+		return "checked"
+	case p.RemoteLogErr != nil:
+		return p.RemoteLogErr.Error()
+	}
+	return "no result"
+}
