@@ -4,14 +4,13 @@
 package recovery
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
+	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"tiergate/internal/testkit/stand"
 )
 
 // stallDeletions keeps an empty node 2 at the deletion of the first remote segment, as slow storage would, in the cases
@@ -23,71 +22,70 @@ func (c *lab) stallDeletions(cases []testCase) (resume func()) {
 			continue
 		}
 		paths, err := filepath.Glob(filepath.Join(c.RemoteDir(), "*", tc.partition.String()+"-*", "00000000000000000000-*.timeindex"))
-		c.must(err)
+		c.Must(err)
 		if len(paths) == 0 {
-			c.t.Fatalf("remote storage lacks the first segment of %s", tc.partition)
+			c.T.Fatalf("remote storage lacks the first segment of %s", tc.partition)
 		}
 		for _, path := range paths {
 			indexes[path], err = os.ReadFile(path)
-			c.must(err)
-			c.must(os.Remove(path))
-			c.must(os.Mkdir(path, 0o700))
+			c.Must(err)
+			c.Must(os.Remove(path))
+			c.Must(os.Mkdir(path, 0o700))
 		}
 	}
 	return func() {
 		for path, content := range indexes {
-			c.must(os.Remove(path))
-			c.must(os.WriteFile(path, content, 0o600))
+			c.Must(os.Remove(path))
+			c.Must(os.WriteFile(path, content, 0o600))
 		}
 	}
 }
 
-// repairEarlyStart does the steps that docs/restore.md has for a broker that started too early.
+// maxRepairRounds ends a repair that goes in circles.
+const maxRepairRounds = 5
+
+var printedRestart = regexp.MustCompile(`(?m)^\d+\. Restart the broker of node (\d+),`)
+
+// repairEarlyStart does what `tiergate replicas --read` prints, until the output has no step. The operator saves no records.
 func (op *operator) repairEarlyStart() {
 	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
-	o.awaitFullISRs(op.partitions)
-	for _, node := range replicaNodes {
-		op.stopBroker(node)
-		op.startBroker(node)
+	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
+	for range maxRepairRounds {
+		op.putLocalRetentionBack()
 		o.awaitFullISRs(op.partitions)
-	}
+		run := op.Shell(line)
+		op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout))
+		commands, restarts := stand.PrintedCommands(run.Stdout), printedRestart.FindAllStringSubmatch(run.Stdout, -1)
+		if len(commands) == 0 && len(restarts) == 0 && !strings.Contains(run.Stdout, "Run this command again, with") {
+			return
+		}
 
-	lost := map[partition]int64{}
-	for _, row := range op.first[op.early].Rows {
-		if row.Local == "empty" && row.RemoteEnd == nil {
-			lost[row.partition] = -1
+		op.noteFindings(op.Shell(line + " --json").Stdout)
+		for _, command := range commands {
+			if strings.Contains(command, " --verify") {
+				op.awaitReassignment(command)
+			} else {
+				op.runCommand(command)
+			}
+		}
+		for _, restart := range restarts {
+			node, err := strconv.ParseInt(restart[1], 10, 32)
+			op.Must(err)
+			op.stopBroker(int32(node))
+			op.startBroker(int32(node))
+			o.awaitFullISRs(op.partitions)
 		}
 	}
-	op.deleteRecords(lost)
-	op.deleteRecords(op.unreadableStarts())
+	op.T.Errorf("tiergate replicas still prints steps after %d rounds", maxRepairRounds)
 }
 
-// unreadableStarts returns FIRST of each partition whose log starts below that offset, and cannot be read there.
-func (op *operator) unreadableStarts() map[partition]int64 {
-	shortened := slices.DeleteFunc(slices.Clone(op.partitions), func(p partition) bool { return op.remoteStarts[p] == 0 })
-	starts := map[partition]int64{}
-	for p, r := range op.readAll(op.view(), shortened) {
-		if r.logStart < op.remoteStarts[p] && errors.Is(r.err, kerr.OffsetOutOfRange) {
-			op.t.Logf("%s: FIRST is %d, and a read fails at %v", p, op.remoteStarts[p], r.err)
-			starts[p] = op.remoteStarts[p]
+// putLocalRetentionBack is the printed step that has no command, since only the operator knows the old values.
+func (op *operator) putLocalRetentionBack() {
+	done := map[string]bool{}
+	for _, p := range op.partitions {
+		if strings.HasSuffix(p.Topic, ".trimmed") && !done[p.Topic] {
+			done[p.Topic] = true
+			op.Must(op.AlterTopicConfigs(op.Ctx, p.Topic, map[string]string{"local.retention.bytes": "1"}))
 		}
 	}
-	return starts
-}
-
-// deleteRecords deletes the records below each offset. The offset -1 stands for the high watermark.
-func (op *operator) deleteRecords(offsets map[partition]int64) {
-	var entries []string
-	for p, offset := range offsets {
-		entries = append(entries, fmt.Sprintf(`{"topic":%q,"partition":%d,"offset":%d}`, p.Topic, p.Index, offset))
-		op.note(p, fmt.Sprint("deleted records with the offset ", offset))
-	}
-	if len(entries) == 0 {
-		return
-	}
-
-	plan := filepath.Join(op.commandsDir(), "delete.json")
-	op.must(os.WriteFile(plan, []byte(`{"partitions":[`+strings.Join(entries, ",")+`]}`), 0o600))
-	run := op.runCommand(shellLine("kafka-delete-records.sh", "--bootstrap-server", op.Node(survivor).Address(), "--offset-json-file", plan))
-	op.t.Log(abridged(run.Stdout))
 }
