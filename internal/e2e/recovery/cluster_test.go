@@ -33,7 +33,6 @@ var replicaNodes = [3]int32{2, 3, 4}
 type lab struct {
 	stand.Base
 	*kafka.Cluster
-	t       *testing.T
 	version string
 	dir     string
 	client  *kgo.Client
@@ -44,7 +43,7 @@ type lab struct {
 // launch starts the nodes from the survivor to last. properties override those of the table.
 func launch(t *testing.T, version string, last int32, properties map[string]string) *lab {
 	t.Helper()
-	c := &lab{Base: stand.NewBase(t), t: t, version: version, dir: scratchDir(t)}
+	c := &lab{Base: stand.NewBase(t), version: version, dir: scratchDir(t)}
 	options := kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: stand.QuietJava(),
 		Nodes: []kafka.NodeOptions{{NodeID: survivor}},
@@ -58,12 +57,6 @@ func launch(t *testing.T, version string, last int32, properties map[string]stri
 	c.client = c.newClient()
 	t.Cleanup(func() { c.client.Close() })
 	return c
-}
-
-// use makes the lab report to a subtest.
-func (c *lab) use(t *testing.T) {
-	c.T = t
-	c.t = t
 }
 
 // scratchDir prefers memory, because a broker syncs several files for each partition at each election.

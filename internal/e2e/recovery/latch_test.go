@@ -138,7 +138,7 @@ func TestLatch(t *testing.T) {
 			c.Save(c.Cluster, c.snapshot())
 
 			begin := func(t *testing.T) *operator {
-				c.use(t)
+				c.T = t
 				c.rewind()
 				c.start(survivor)
 				op := newOperator(c, []partition{orders})

@@ -24,16 +24,10 @@ type result struct {
 	StartOrder int           `json:"start_order"`
 	Rows       []recoveryRow `json:"recovery"`
 	Next       []step        `json:"next"`
-	Restored   []restoredRow `json:"restored"`
 	// BeyondRemote is nil if it is unknown.
 	BeyondRemote *int64 `json:"records_beyond_remote"`
 	Latched      bool   `json:"latched"`
 	Undo         *step  `json:"undo"`
-}
-
-type restoredRow struct {
-	partition
-	Start int64 `json:"start"`
 }
 
 // mayHave returns how many records the broker may have beyond remote storage.
@@ -88,10 +82,8 @@ type operator struct {
 	unseen int32
 	// early is a node that the operator started before tiergate had run there, or 0.
 	early int32
-	// first and latest are the first and the latest result on each node.
-	first, latest map[int32]result
-	// remoteStarts has the offset FIRST of each restored partition.
-	remoteStarts map[partition]int64
+	// latest is the latest result on each node.
+	latest map[int32]result
 	// after are the commands to run once all brokers run.
 	after []string
 	// chosen are the partitions for which the operator gave up records with a flag, after exit code 2.
@@ -104,9 +96,8 @@ type operator struct {
 
 func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
-		lab: c, partitions: partitions, first: map[int32]result{}, latest: map[int32]result{},
+		lab: c, partitions: partitions, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
-		remoteStarts: map[partition]int64{},
 	}
 }
 
@@ -176,16 +167,10 @@ func (op *operator) prepare(node int32, flags ...string) result {
 	for _, row := range res.Rows {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
 	}
-	for _, row := range res.Restored {
-		op.remoteStarts[row.partition] = row.Start
-	}
 	for _, s := range res.Next {
 		if s.Do == "after" && !slices.Contains(op.after, s.Command) {
 			op.after = append(op.after, s.Command)
 		}
-	}
-	if _, ran := op.first[node]; !ran {
-		op.first[node] = res
 	}
 	op.latest[node] = res
 	return res

@@ -178,7 +178,7 @@ type table struct {
 }
 
 func (tb *table) run(t *testing.T, sc scene) tally {
-	tb.use(t)
+	tb.T = t
 	cases := layout(tb.slots, sc.layout)
 	op := newOperator(tb.lab, partitionsOf(tb.slots))
 	tb.begin(cases)

@@ -3,17 +3,7 @@
 
 package recovery
 
-import (
-	"strings"
-
-	"tiergate/internal/testkit/stand"
-)
-
-func (c *lab) must(err error) { c.Must(err) }
-
-func (c *lab) commandsDir() string { return c.Commands }
-
-func shellLine(words ...string) string { return stand.ShellLine(words...) }
+import "strings"
 
 // abridged cuts the long lists of partitions out of a text for the log.
 func abridged(text string) string {
