@@ -26,12 +26,12 @@ A partition that cannot be prepared safely is left to Kafka, with its reason. A 
 
 Examples:
 
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --dry-run
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --protect
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9092 --dry-run
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9092
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9092 --protect
     tiergate prepare /etc/kafka/server.properties --plan reassignment.json
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --restore
-    tiergate prepare /etc/kafka/server.properties -b kafka-1:9093 --restore --checked 2,3,4
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9092 --restore
+    tiergate prepare /etc/kafka/server.properties -b kafka-1:9092 --restore --checked 2,3,4
 
 Exit codes:
 
