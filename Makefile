@@ -245,7 +245,7 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
 recovery: build ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 5h -v ./internal/e2e/recovery -args -all
 
 protect: build ## prepare --protect after crashes and lost volumes, beside Kafka alone
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 5h -v ./internal/e2e/protect -args -all

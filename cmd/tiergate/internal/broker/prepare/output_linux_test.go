@@ -252,7 +252,7 @@ func TestOutput(t *testing.T) {
 			if message, err := os.ReadFile(s.TerminationLog); err == nil {
 				got = string(message)
 			}
-			got = strings.NewReplacer(s.BootstrapServers[0], "kafka-1:9093", s.dirs[0], "/var/lib/kafka").Replace(got)
+			got = strings.NewReplacer(s.BootstrapServers[0], "kafka-1:9092", s.dirs[0], "/var/lib/kafka").Replace(got)
 
 			file := filepath.Join("testdata", name+".txt")
 			if *update {
