@@ -47,6 +47,8 @@ type judgment struct {
 	leaderSays leaderResponse
 	// done means that the action was carried out, and postponed that it is left to the run that lets the broker start.
 	done, postponed bool
+	// failed means that the run ended before the action, so the partition is not lost.
+	failed bool
 	// keptIn is where the old directory went.
 	keptIn string
 }

@@ -154,6 +154,10 @@ var outputCases = map[string]struct {
 		s.isLatched()
 		s.doesNotRestore()
 	}},
+	"restore-write-fails": {code: 1, change: func(s *scene) {
+		s.hasShortLog()
+		s.write(s.dirs[0]+"/replication-offset-checkpoint", []byte("damaged\n"))
+	}},
 	"restore-groups-open": {change: func(s *scene) {
 		s.replicas = []int32{self}
 		s.logs[lookup.Partition{Topic: offsetsTopic}] = &simLog{leader: -1}

@@ -87,6 +87,7 @@ func (j *judgment) abandon() {
 	j.Action = recovery.None
 	j.Problem = recovery.NoRemoteLog
 	j.refusal = unfinished
+	j.failed = true
 }
 
 func (j *judgment) isLost() bool {

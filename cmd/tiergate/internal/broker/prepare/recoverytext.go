@@ -55,7 +55,8 @@ func (r *report) latchText() string {
 	return ""
 }
 
-const latchedSentence = "Kafka refuses to start on this disk until a run with --restore has finished the restore."
+const latchedSentence = "Kafka refuses to start on this disk until a run with --restore has finished the restore. " +
+	"TURN OFF WHATEVER RESTARTS THE BROKER: a refused start counts as a crash, so its partitions may then wait for another broker."
 
 // orderText has the start order, for operators whose runbooks go by it. A dry run has no step that names the records.
 func (r *report) orderText() string {
@@ -72,10 +73,12 @@ func (r *report) orderText() string {
 
 // warningsText names the problems that do not hold the broker back.
 func (r *report) warningsText() string {
-	var waiting, gone, doubtful judgments
+	var waiting, gone, doubtful, failed judgments
 	for _, j := range r.judgments {
 		switch {
 		case j.Hold || j.Problem == recovery.NoProblem:
+		case j.failed:
+			failed = append(failed, j)
 		case j.State != recovery.Absent:
 			doubtful = append(doubtful, j)
 		case j.facts.MayLead():
@@ -91,6 +94,7 @@ func (r *report) warningsText() string {
 			fmt.Fprintf(&out, heading+"\n%s", program.Count(len(all), "partition"), explain(all))
 		}
 	}
+	warn(failed, "NOT RESTORED because of an error: %s. Fix the error, and run this command again.")
 	warn(gone, "NOTHING TO RESTORE: %s will start empty. If a disk is not mounted, mount it first.")
 	if r.options.Protect && len(waiting) > 0 {
 		// The broker that Kafka will elect has its own run, which gives the advice.

@@ -82,6 +82,10 @@ func (r *report) stepsWhileHeld() []step {
 		steps = append(steps, step{Do: doFix, Text: text})
 	}
 
+	if len(r.where(func(j *judgment) bool { return j.failed })) > 0 {
+		steps = append(steps, step{Do: doFix, Text: "Fix the error that has ended this run."})
+	}
+
 	if !r.options.inPod() {
 		return slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(),
 			r.choiceSteps(), r.againSteps(), afterwards)
@@ -261,7 +265,7 @@ func (r *report) choiceSteps() []step {
 		})
 	}
 	oneWay := r.where(func(j *judgment) bool {
-		hopeless := j.Problem == recovery.NoRemoteLog && j.facts.Remote.Knowledge != recovery.Unavailable
+		hopeless := j.Problem == recovery.NoRemoteLog && j.facts.Remote.Knowledge != recovery.Unavailable && !j.failed
 		return j.Hold && (hopeless || j.Problem == recovery.ForkedReplica)
 	})
 	// An election can let another pod start, which may have these partitions.
