@@ -11,6 +11,7 @@
 // A scene that must lose nothing needs no control.
 //
 // TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
+// It needs -all.
 //
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
 // volumes and start, and its first rows cover all pairs of their values. By default only two scenes run.

@@ -29,6 +29,7 @@ import (
 const nowhere = "127.0.0.1:1"
 
 func TestDynamicQuorum(t *testing.T) {
+	stand.NeedAll(t)
 	t.Parallel()
 	t.Run("standalone-secured", func(t *testing.T) {
 		q := newQuorum(t, kafka.Kafka41)
@@ -55,7 +56,6 @@ func TestDynamicQuorum(t *testing.T) {
 	// Kafka 4.1 ignores the setting for auto-join, so there the steps must still be printed.
 	for _, version := range []string{kafka.Kafka41, kafka.Kafka44} {
 		t.Run("auto-join-"+version, func(t *testing.T) {
-			stand.NeedAll(t)
 			q := newQuorum(t, version)
 			q.set(map[string]string{"controller.quorum.auto.join.enable": "true"})
 			q.startTogether()
@@ -64,7 +64,6 @@ func TestDynamicQuorum(t *testing.T) {
 	}
 	for _, version := range []string{kafka.Kafka39, kafka.Kafka44} {
 		t.Run("initial-controllers-"+version, func(t *testing.T) {
-			stand.NeedAll(t)
 			q := newQuorum(t, version)
 			q.startTogether()
 			q.keepsAVoterThatKeepsItsID()
@@ -72,7 +71,6 @@ func TestDynamicQuorum(t *testing.T) {
 		})
 	}
 	t.Run("kafka-alone", func(t *testing.T) {
-		stand.NeedAll(t)
 		q := newQuorum(t, kafka.Kafka41)
 		q.startTogether()
 		q.losesAndRegainsTheQuorum()
