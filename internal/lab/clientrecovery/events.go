@@ -20,6 +20,8 @@ const (
 	absence = 20 * time.Second
 	// consumerPause is long enough for TCP's retransmission timer to double several times.
 	consumerPause = 15 * time.Second
+	// hostsCache is how long Go keeps what it has read from /etc/hosts.
+	hostsCache = 5 * time.Second
 	// listers is how often `kcat -L` runs on each route.
 	listers = 10
 )
@@ -152,6 +154,12 @@ func (s *scene) stopAndSwap(ctx context.Context) error {
 func swap(ctx context.Context, s *scene) error {
 	if err := s.stopAndSwap(ctx); err != nil {
 		return err
+	}
+	// No client notices a wrong broker behind a stale name. The direct ones cache no names here, but Go does.
+	if s.event.names {
+		if err := sleep(ctx, hostsCache); err != nil {
+			return err
+		}
 	}
 	return s.cluster.start(ctx, s.cluster.one, s.cluster.two)
 }
