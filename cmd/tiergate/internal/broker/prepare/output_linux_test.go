@@ -256,6 +256,7 @@ func TestOutput(t *testing.T) {
 			if message, err := os.ReadFile(s.TerminationLog); err == nil {
 				got = string(message)
 			}
+			got = regexp.MustCompile(`-stray/\d+T\d+Z`).ReplaceAllString(got, "-stray/TIME")
 			got = strings.NewReplacer(s.BootstrapServers[0], "kafka-1:9092", s.dirs[0], "/var/lib/kafka").Replace(got)
 
 			file := filepath.Join("testdata", name+".txt")
