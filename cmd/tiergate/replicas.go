@@ -32,6 +32,7 @@ With --json, each line is an object with the keys topic, partition, replica, lea
 		`state, damaged and remote_log_checked. A value that is not known is null, and so is leader if the partition has none. ` +
 		`A replica that is not intact also has reason, and may have error. An inconsistent replica has transaction_offset. ` +
 		`If the oldest remote segments are gone, deleted_below is the offset after them. ` +
+		`If the log ends below what an earlier leader has uploaded, lost_below is the offset after those uploads. ` +
 		`With --read, a replica with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
 		`If a replica must be rebuilt and can be, it has repair, with the replica lists of two reassignments: "without" and "restored".
 

@@ -23,6 +23,39 @@ func (g Gap) Error() string {
 	return fmt.Sprintf("the metadata topic has no segment for the offsets %d to %d", g.First, g.End-1)
 }
 
+// Loss is a range of offsets that an earlier leader has uploaded, and that the present leader's log does not reach.
+type Loss struct {
+	// End is the offset after the range.
+	First, End int64
+	// Restorable means that some of the offsets are still in remote storage, and belong to its newest history.
+	Restorable bool
+}
+
+// lossIn returns what the leader lacks of the uploads, or nil. Uploads of the present leader epoch prove nothing, since
+// they can be newer than the reading of the log end.
+func (p *Partition) lossIn(uploads []tiered.Upload) *Loss {
+	lastEpoch := func(u tiered.Upload) int32 { return epochAt(u, u.End-1) }
+	newest := int32(-1)
+	for _, u := range uploads {
+		if !u.Deleted {
+			newest = max(newest, lastEpoch(u))
+		}
+	}
+
+	loss := Loss{First: p.Replica(p.Leader).End}
+	for _, u := range uploads {
+		if u.End > loss.First && lastEpoch(u) < p.LeaderEpoch {
+			isOfNewestHistory := !u.Deleted && lastEpoch(u) == newest
+			loss.End = max(loss.End, u.End)
+			loss.Restorable = loss.Restorable || isOfNewestHistory
+		}
+	}
+	if loss.End == 0 {
+		return nil
+	}
+	return &loss
+}
+
 // compareUploads finds the gaps in the leader's remote log, and the replicas whose -5 is from another history.
 func (p *Partition) compareUploads(uploads []tiered.Upload) {
 	for _, r := range p.Replicas {
@@ -34,6 +67,8 @@ func (p *Partition) compareUploads(uploads []tiered.Upload) {
 		contradicted := slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return contradicts(u, at) })
 		r.stale = r.stale || contradicted && !confirmed
 	}
+
+	p.Lost = p.lossIn(uploads)
 
 	leader := p.Replica(p.Leader)
 	known := []tiered.EpochOffset{

@@ -144,6 +144,8 @@ type Partition struct {
 	RemoteLogErr     error
 	// Deleted has the offsets of SegmentsDeleted, or is nil.
 	Deleted *Gap
+	// Lost has the uploaded offsets beyond the leader's log end, or is nil.
+	Lost *Loss
 
 	topicID [16]byte
 	// gaps are those of the leader's remote log, in order.

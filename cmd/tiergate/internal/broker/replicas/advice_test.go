@@ -76,6 +76,18 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
+func TestLostUploads(t *testing.T) {
+	for _, restorable := range []bool{false, true} {
+		r := reportOf(1, &survey.Replica{State: survey.Intact, InSync: true})
+		r.rows[0].of.Lost = &survey.Loss{End: 1200, Restorable: restorable}
+		text := r.text(terminal.Size{})
+		isNamed := strings.Contains(text, "orders-0 has lost the uploaded offsets 0 to 1199") && strings.Contains(r.summary(), "LOST")
+		if !isNamed || r.isComplete() == restorable || strings.Contains(text, "--restore") != restorable {
+			t.Errorf("restorable: %t, complete: %t, with the text\n%s", restorable, r.isComplete(), text)
+		}
+	}
+}
+
 func TestJSONOfAStuckReplica(t *testing.T) {
 	r := reportOf(1,
 		&survey.Replica{State: survey.Inconsistent, Reason: survey.StuckTransaction, InSync: true, Transaction: 70},

@@ -106,6 +106,9 @@ func (r report) summary() string {
 	if n := len(r.partitionsWith(row.lacksLeader)); n > 0 {
 		text += fmt.Sprintf(" No leader: %s.", program.Count(n, "partition"))
 	}
+	if n := len(r.partitionsWith(row.lacksUploads)); n > 0 {
+		text += fmt.Sprintf(" LOST UPLOADED RECORDS: %s.", program.Count(n, "partition"))
+	}
 	return text + r.reads() + unseen
 }
 
@@ -152,6 +155,7 @@ type replicaJSON struct {
 	Error       string        `json:"error,omitempty"`
 	Repair      *repairJSON   `json:"repair,omitempty"`
 	DeletedEnd  *int64        `json:"deleted_below,omitempty"`
+	LostEnd     *int64        `json:"lost_below,omitempty"`
 }
 
 type repairJSON struct {
@@ -161,7 +165,7 @@ type repairJSON struct {
 
 // printJSON prints the replicas to w, and what is not about one replica to stderr.
 func (r report) printJSON(w, stderr io.Writer) error {
-	for _, line := range r.notices() {
+	for _, line := range slices.Concat(r.lostUploads(), r.notices()) {
 		fmt.Fprintln(stderr, program.Printable(line))
 	}
 	known := func(n int64) *int64 {
@@ -182,6 +186,9 @@ func (r report) printJSON(w, stderr io.Writer) error {
 		}
 		if one.lacksSegments() {
 			line.DeletedEnd = &one.of.Deleted.End
+		}
+		if one.lacksUploads() {
+			line.LostEnd = &one.of.Lost.End
 		}
 		if repair, ok := one.of.Repair(); ok && one.NeedsRebuild() {
 			line.Repair = new(repairJSON(repair))

@@ -72,7 +72,8 @@ type report struct {
 }
 
 func (r report) isComplete() bool {
-	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, row.isProblem) && !slices.ContainsFunc(r.rows, row.lacksLeader)
+	needsAction := func(one row) bool { return one.isProblem() || one.lacksLeader() || one.needsRestore() }
+	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, needsAction)
 }
 
 // Validate implements kong's hook.
