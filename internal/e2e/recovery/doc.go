@@ -13,7 +13,7 @@
 // a loss by a broker on which the command never ran: each scene has a ceiling for those, which is 0 unless a comment gives
 // the reason. A known limit about transactions is counted apart: see the verdicts.
 //
-// TestLatch and TestALoadingCoordinator each have one partition, on a smaller cluster.
+// The other tests each have one partition, on a smaller cluster.
 //
 // By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
 // versions, with 370 partitions each. This runs one piece:

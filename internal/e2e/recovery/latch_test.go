@@ -164,9 +164,59 @@ func TestLatch(t *testing.T) {
 				op.undo(wiped)
 				c.start(wiped)
 				c.wantRecordsOfBoth(orders, shortEnd)
+
+				op.wantCheck(2, fmt.Sprintf("PROBLEM: orders-0 has lost the uploaded offsets %d to %d,", shortEnd, remoteEnd-1))
+				op.stopBroker(rolledBack)
+				op.stopBroker(wiped)
+				op.followProcedure(mostRecordsFirst, []int32{rolledBack, wiped})
+				c.wantRecordsOfBoth(orders, remoteEnd)
+				op.wantCheck(0, "2 intact; 0 not in sync. Reads")
 			})
 		})
 	}
+}
+
+// In TestRefusedStartsAreNoCrash, a follower that has shut down cleanly must stay an eligible leader replica, since the
+// last leader never returns. Kafka alone elects it.
+func TestRefusedStartsAreNoCrash(t *testing.T) {
+	const lastLeader, eligible = 2, 3
+	for _, version := range versions() {
+		if version == kafka.Kafka39 {
+			continue // It has no eligible leader replicas.
+		}
+		t.Run(version, func(t *testing.T) {
+			c := launch(t, version, eligible, smallCluster)
+			orders := c.writeOrders([]int32{lastLeader, eligible}, remoteEnd+1)
+			c.Must(c.AlterTopicConfigs(c.Ctx, orders.Topic, map[string]string{"min.insync.replicas": "2"}))
+			c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, remoteEnd-1)
+			c.stop(eligible, lastLeader)
+
+			op := newOperator(c, []partition{orders})
+			op.restoreOnce([]int32{eligible})
+			c.startInVain(eligible)
+			c.startInVain(eligible)
+			op.undo(eligible)
+			c.start(eligible)
+			c.Await("the election", func(context.Context) error {
+				if leader := c.view().leader(orders); leader != eligible {
+					return fmt.Errorf("the leader is %d", leader)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// wantCheck waits until `tiergate replicas --read` has an exit code, and prints a text.
+func (op *operator) wantCheck(code int, text string) {
+	op.T.Helper()
+	op.Await(text, func(context.Context) error {
+		run := op.Shell(stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read"))
+		if run.ExitCode != code || !strings.Contains(run.Stdout, text) {
+			return fmt.Errorf("got %v", run)
+		}
+		return nil
+	})
 }
 
 // rollBack puts an older copy of a partition on the disk of a stopped node, as if the disk were a snapshot.

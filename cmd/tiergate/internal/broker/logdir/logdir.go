@@ -46,6 +46,8 @@ const (
 // Set is all log directories of a broker.
 type Set struct {
 	Dirs []*Dir
+	// MetadataDir has the log of the cluster's metadata, and need not be among Dirs. The caller sets it.
+	MetadataDir string
 	// Running: a broker has locked them.
 	Running       bool
 	partitionDirs map[lookup.Partition]*PartitionDir

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,7 +17,7 @@ import (
 
 // findLatch notes the latch of an earlier run.
 func (r *run) findLatch() error {
-	r.latched = len(r.dirs.Latches()) > 0
+	r.latched = r.dirs.Latched()
 	if r.latched && r.dirs.Running {
 		return fmt.Errorf("node %d is being started, but Kafka will exit, because a restore on its disk is not finished. "+
 			"Turn off whatever restarts the broker, and run this command again", r.broker.ID)
@@ -47,13 +48,14 @@ func (r *run) latchForWriting(all judgments) error {
 	if !writes || !r.mayLatch() {
 		return nil
 	}
+	_ = r.dirs.LatchMetadata() // The other latches suffice to protect the logs, so a failure must not stop the restore.
 	return r.dirs.Latch()
 }
 
 // unlatch ends a restore after a run whose work has ended with failure, or with nil.
 func (r *run) unlatch(failure error) error {
 	o := r.options
-	if r.dirs == nil || r.dirs.Running || len(r.dirs.Latches()) == 0 {
+	if r.dirs == nil || r.dirs.Running || !r.dirs.Latched() {
 		return nil
 	}
 	isFinished := failure == nil && r.judged && !r.postponed && (o.Restore || o.acceptsEveryLoss())
@@ -79,7 +81,7 @@ func (r *run) sumLatch() {
 		return
 	}
 	if res.HeldBack && r.mayLatch() {
-		res.latchErr = r.dirs.Latch()
+		res.latchErr = cmp.Or(r.dirs.LatchMetadata(), r.dirs.Latch())
 		r.lifted = false
 	}
 
@@ -87,7 +89,8 @@ func (r *run) sumLatch() {
 		res.unlatched = r.latched && !r.options.DryRun
 		return
 	}
-	res.latches = r.dirs.Latches()
-	res.Latched = len(res.latches) > 0
+	res.latchDirs, res.latchFiles = r.dirs.Latches()
+	res.Latched = r.dirs.Latched()
+	res.risksCleanShutdown = len(res.latchFiles) == 0 && !r.dirs.Crashed()
 	res.HeldBack = res.HeldBack || res.Latched
 }

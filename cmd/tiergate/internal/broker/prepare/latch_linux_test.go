@@ -40,7 +40,9 @@ func (s *scene) latches() int {
 	dirs, err := logdir.Open(s.dirs, logdir.Read)
 	testkit.Must(s.tb, err)
 	defer dirs.Close()
-	return len(dirs.Latches())
+	dirs.MetadataDir = s.dirs[0]
+	latchDirs, latchFiles := dirs.Latches()
+	return len(latchDirs) + len(latchFiles)
 }
 
 // files returns all that is in the log directories, except Kafka's lock files.
@@ -69,6 +71,7 @@ func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 	s.dirs = append(s.dirs, filepath.Join(t.TempDir(), "it's a disk"))
 	testkit.Must(t, os.Mkdir(s.dirs[1], 0o755))
 	s.hasShortLog()
+	testkit.Must(t, os.Mkdir(s.dirs[0]+"/__cluster_metadata-0", 0o755))
 	metadata.replicas = []int32{1, 2}
 	metadata.isr = metadata.replicas
 	payments := usualLog()
@@ -79,8 +82,8 @@ func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 
 	s.Checked = nil
 	s.expect(t.Context(), 2, `"latched":true`, "120: 1 50")
-	if s.latches() != 2 {
-		t.Fatalf("%d of 2 log directories are latched", s.latches())
+	if s.latches() != 3 {
+		t.Fatalf("got %d latches, want one in each log directory, and one in the metadata log", s.latches())
 	}
 	if out, err := exec.CommandContext(t.Context(), "sh", "-c", s.lastResult().Undo.Command).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -95,6 +98,23 @@ func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 	if s.latches() != 0 {
 		t.Errorf("%d latches are left", s.latches())
 	}
+}
+
+func TestAMetadataLogThatCannotBeLatched(t *testing.T) {
+	s, _, _ := lostScene(t)
+	elsewhere := t.TempDir()
+	testkit.Must(t, os.Symlink(elsewhere, s.dirs[0]+"/__cluster_metadata-0"))
+	s.write(s.dirs[0]+"/.kafka_cleanshutdown", nil)
+	checked := s.Checked
+	s.Checked = nil
+	s.JSON = false
+	s.expect(t.Context(), 2, "a refused start counts as a crash", "")
+	if entries, _ := os.ReadDir(elsewhere); len(entries) > 0 {
+		t.Errorf("the run has followed a symbolic link, and made %v", entries)
+	}
+
+	s.Checked = checked
+	s.expect(t.Context(), 0, "Start the broker", atX)
 }
 
 func TestWhichRunsSetAndLiftTheLatch(t *testing.T) {

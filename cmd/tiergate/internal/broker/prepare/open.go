@@ -65,6 +65,7 @@ func (s *site) openLogDirs() error {
 	if err != nil {
 		return err
 	}
+	dirs.MetadataDir = s.broker.MetadataDir()
 	s.dirs = dirs
 	s.disk = examine(dirs)
 	o.admitVariables(dirs, s.display.note)

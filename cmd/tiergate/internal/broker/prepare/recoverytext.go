@@ -43,20 +43,28 @@ func (r *report) holdText() string {
 
 // latchText says whether Kafka can start on the disk of a restore.
 func (r *report) latchText() string {
-	switch res := r.result; {
-	case res.Latched && res.postponed && len(r.options.DiscardLocal) > 0:
-		return latchedSentence + " Give --discard-local in that run too.\n"
-	case res.Latched:
-		return latchedSentence + "\n"
-	case res.latchErr != nil:
+	res := r.result
+	if !res.Latched && res.latchErr != nil {
 		return fmt.Sprintf("NOTHING KEEPS KAFKA FROM STARTING, so turn off whatever would start the broker: %s\n",
 			program.Printable(res.latchErr.Error()))
 	}
-	return ""
-}
+	if !res.Latched {
+		return ""
+	}
 
-const latchedSentence = "Kafka refuses to start on this disk until a run with --restore has finished the restore. " +
-	"TURN OFF WHATEVER RESTARTS THE BROKER: a refused start counts as a crash, so its partitions may then wait for another broker."
+	text := "Kafka refuses to start on this disk until a run with --restore has finished the restore."
+	if res.postponed && len(r.options.DiscardLocal) > 0 {
+		text += " Give --discard-local in that run too."
+	}
+	if res.latchErr != nil {
+		text += fmt.Sprintf("\nWARNING: a latch is missing: %s.", program.Printable(res.latchErr.Error()))
+	}
+	if res.risksCleanShutdown {
+		text += "\nTURN OFF WHATEVER RESTARTS THE BROKER. Its metadata log has no latch, so a refused start counts as a crash, " +
+			"and its partitions may then wait for another broker."
+	}
+	return text + "\n"
+}
 
 // orderText has the start order, for operators whose runbooks go by it. A dry run has no step that names the records.
 func (r *report) orderText() string {

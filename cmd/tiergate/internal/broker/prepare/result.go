@@ -61,8 +61,11 @@ type result struct {
 	// Latched means that Kafka cannot start on the disk. Undo removes the latches, and is nil without one.
 	Latched bool  `json:"latched"`
 	Undo    *step `json:"undo"`
-	// latches are their paths. latchErr says why one could not be made, and unlatched that the run has removed them.
-	latches   []string
+	// latchDirs and latchFiles are their paths.
+	latchDirs, latchFiles []string
+	// risksCleanShutdown means that a refused start would delete the proof of a clean shutdown.
+	risksCleanShutdown bool
+	// latchErr says why a latch could not be made, and unlatched that the run has removed them.
 	latchErr  error
 	unlatched bool
 	// postponed means that the logs of Restored are not written yet.

@@ -113,8 +113,15 @@ func (r *report) undoStep() *step {
 	if !r.result.Latched {
 		return nil
 	}
+	var commands []string
+	if dirs := r.result.latchDirs; len(dirs) > 0 {
+		commands = append(commands, "rmdir "+shell.Line(dirs...))
+	}
+	if files := r.result.latchFiles; len(files) > 0 {
+		commands = append(commands, "rm "+shell.Line(files...))
+	}
 	return &step{
-		Do: doRun, Command: shell.Line(append([]string{"rmdir"}, r.result.latches...)...),
+		Do: doRun, Command: strings.Join(commands, " && "),
 		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
 	}
 }
