@@ -29,6 +29,9 @@ type Loss struct {
 	First, End int64
 	// Restorable means that some of the offsets are still in remote storage, and belong to its newest history.
 	Restorable bool
+	// MayBeStale are the nodes that may still count the offsets as uploaded, because a truncation does not lower -5. Kafka
+	// hides a -5 beyond the log end, so no request can tell. Source: Partition.fetchOffsetForTimestamp.
+	MayBeStale []int32
 }
 
 // lossIn returns what the leader lacks of the uploads, or nil. Uploads of the present leader epoch prove nothing, since
@@ -53,6 +56,12 @@ func (p *Partition) lossIn(uploads []tiered.Upload) *Loss {
 	if loss.End == 0 {
 		return nil
 	}
+
+	for _, r := range p.Replicas {
+		if len(p.Replicas) > 1 && !r.tiered.Known() {
+			loss.MayBeStale = append(loss.MayBeStale, r.Node)
+		}
+	}
 	return &loss
 }
 
@@ -65,7 +74,7 @@ func (p *Partition) compareUploads(uploads []tiered.Upload) {
 		at := tiered.EpochOffset{Epoch: r.tiered.Epoch, Offset: r.tiered.Offset}
 		confirmed := slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return epochAt(u, at.Offset) == at.Epoch })
 		contradicted := slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return contradicts(u, at) })
-		r.stale = r.stale || contradicted && !confirmed
+		r.stale = contradicted && !confirmed
 	}
 
 	p.Lost = p.lossIn(uploads)

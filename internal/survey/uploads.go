@@ -89,29 +89,25 @@ func (s *survey) checkRemoteLogs(ctx context.Context, all []*Partition) {
 
 // readTieredEnds requests -5 of the replicas, and returns the partitions that can be compared with the metadata topic.
 func (s *survey) readTieredEnds(ctx context.Context, all []*Partition) (partitions []*Partition) {
-	var tieredEnds, ends []*query
+	var tieredEnds []*query
 	for _, p := range all {
 		for _, r := range p.Replicas {
 			r.tiered = lookup.Offset{Err: errNoLeader}
 			if r.End >= 0 {
 				tieredEnds = append(tieredEnds, &query{partition: p, replica: r, timestamp: codec.LatestTieredTimestamp})
-				ends = append(ends, &query{partition: p, replica: r, timestamp: codec.LatestTimestamp})
 			}
 		}
 	}
 	s.lookUp(ctx, tieredEnds)
-	s.lookUp(ctx, ends) // A log end that is read later is above every upload of that log.
-	for i, q := range tieredEnds {
-		r, end := q.replica, ends[i].got
+	for _, q := range tieredEnds {
+		r := q.replica
 		r.tiered = q.got
 		if errors.Is(q.got.Err, errTooOld) || errors.Is(q.got.Err, kerr.UnsupportedVersion) {
 			r.tiered.Err = errNoTieredEnds
 		}
-		r.stale = q.got.Known() && end.Known() && q.got.Offset >= end.Offset
 	}
 
 	for _, p := range all {
-		p.markStale()
 		switch leader := p.Replica(p.Leader); {
 		case leader == nil:
 			p.RemoteLogErr = errNoLeader

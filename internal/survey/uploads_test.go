@@ -163,10 +163,6 @@ func TestRemoteLog(t *testing.T) {
 			m.onFetch = func() { <-time.After(4 * time.Second) }
 		}, intact, "the time was too short"},
 
-		"-5 above the log end": {whole, func(m *metadataTopic) {
-			m.setTiered(3000, -1, 3)
-			m.code = kerr.TopicAuthorizationFailed.Code
-		}, "intact, intact, suspect stale_remote_end", "AUTHORIZATION"},
 		"-5 of another history": {whole + ",2800-2899 1@2800 deleted", func(m *metadataTopic) {
 			m.setTiered(2899, 2, 3)
 		}, "intact, intact, suspect stale_remote_end", "checked"},

@@ -28,11 +28,7 @@ func (op *operator) finish() {
 	// The manual ends with this check also for a broker whose output the operator did not see.
 	checkAll := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
 	op.check(checkAll)
-	if op.early != 0 {
-		op.repairEarlyStart()
-		// The restarts can undo an election that the first check has printed.
-		op.check(checkAll)
-	}
+	op.repairEarlyStart()
 }
 
 // printedCommand matches a here-document that writes a plan, or a call of one of Kafka's tools.

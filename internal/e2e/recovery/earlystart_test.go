@@ -42,14 +42,19 @@ func (c *lab) stallDeletions(cases []testCase) (resume func()) {
 }
 
 // maxRepairRounds ends a repair that goes in circles.
-const maxRepairRounds = 5
+const maxRepairRounds = 7
 
 var printedRestart = regexp.MustCompile(`(?m)^\d+\. Restart the broker of node (\d+),`)
 
-// repairEarlyStart does what `tiergate replicas --read` prints, until the output has no step. The operator saves no records.
+// printedLastRestarts are due once, after all other repairs.
+var printedLastRestarts = regexp.MustCompile(`restart the brokers with these node ids: ([\d, ]+)\.`)
+
+// repairEarlyStart does what `tiergate replicas --read` prints, until the output has no step. The operator saves no records,
+// and begins no second restore.
 func (op *operator) repairEarlyStart() {
 	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
 	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
+	restarted := false
 	for range maxRepairRounds {
 		op.putLocalRetentionBack()
 		o.awaitFullISRs(op.partitions)
@@ -57,7 +62,16 @@ func (op *operator) repairEarlyStart() {
 		op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout))
 		commands, restarts := stand.PrintedCommands(run.Stdout), printedRestart.FindAllStringSubmatch(run.Stdout, -1)
 		if len(commands) == 0 && len(restarts) == 0 && !strings.Contains(run.Stdout, "Run this command again, with") {
-			return
+			last := printedLastRestarts.FindStringSubmatch(run.Stdout)
+			if last == nil || restarted {
+				return
+			}
+			for node := range strings.SplitSeq(last[1], ", ") {
+				op.restart(node)
+				o.awaitFullISRs(op.partitions)
+			}
+			restarted = true
+			continue
 		}
 
 		op.noteFindings(op.Shell(line + " --json").Stdout)
@@ -69,14 +83,18 @@ func (op *operator) repairEarlyStart() {
 			}
 		}
 		for _, restart := range restarts {
-			node, err := strconv.ParseInt(restart[1], 10, 32)
-			op.Must(err)
-			op.stopBroker(int32(node))
-			op.startBroker(int32(node))
+			op.restart(restart[1])
 			o.awaitFullISRs(op.partitions)
 		}
 	}
 	op.T.Errorf("tiergate replicas still prints steps after %d rounds", maxRepairRounds)
+}
+
+func (op *operator) restart(id string) {
+	node, err := strconv.ParseInt(id, 10, 32)
+	op.Must(err)
+	op.stopBroker(int32(node))
+	op.startBroker(int32(node))
 }
 
 // putLocalRetentionBack is the printed step that has no command, since only the operator knows the old values.

@@ -80,8 +80,6 @@ type operator struct {
 	partitions []partition
 	// unseen is a node that the operator lists in --checked, although the command has never run there, or 0.
 	unseen int32
-	// early is a node that the operator started before tiergate had run there, or 0.
-	early int32
 	// latest is the latest result on each node.
 	latest map[int32]result
 	// after are the commands to run once all brokers run.

@@ -98,12 +98,12 @@ func followWithMetadataOffline(op *operator, cases []testCase, order []int32) []
 
 // startTooEarly starts a broker before tiergate has run there. If that gives a partition no leader, nothing is lost yet.
 func startTooEarly(op *operator, cases []testCase, order []int32) []partition {
-	op.early = order[0]
-	if op.early == replicaNodes[0] {
+	early := order[0]
+	if early == replicaNodes[0] {
 		resume := op.stallDeletions(cases)
 		defer resume()
 	}
-	op.startBroker(op.early)
+	op.startBroker(early)
 	v := op.view()
 	leaderless := slices.DeleteFunc(slices.Clone(op.partitions), func(p partition) bool { return v.leader(p) >= 0 })
 	follow(op, cases, order)

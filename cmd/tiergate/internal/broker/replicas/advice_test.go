@@ -42,6 +42,8 @@ func TestAdvice(t *testing.T) {
 		r.rows[0].of.Deleted = &survey.Gap{End: 90}
 		return r
 	}
+	truncated := reportOf(1, intact(0, 0), intact(0, 0))
+	truncated.rows[0].of.Lost = &survey.Loss{End: 90, MayBeStale: []int32{2, 1}}
 	fails := func() *survey.Replica { return with(survey.Unreadable, survey.RemoteReadFails) }
 	reads := &survey.Replica{State: survey.Intact, Read: survey.ReadOK}
 	const election, reassignment = "kafka-leader-election.sh", "kafka-reassign-partitions.sh"
@@ -62,8 +64,9 @@ func TestAdvice(t *testing.T) {
 		"a stale remote end": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
 		},
-		"no broker reads":  {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
-		"one broker reads": {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
+		"a remote end that may be stale": {truncated, "restart the brokers with these node ids: 1, 2.", "--restore"},
+		"no broker reads":                {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
+		"one broker reads":               {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
 		"aborted records": {
 			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove",
 		},

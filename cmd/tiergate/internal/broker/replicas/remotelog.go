@@ -22,45 +22,6 @@ func (r row) lacksSegments() bool { return r.of.Deleted != nil }
 
 func (r row) isStale() bool { return r.Reason == survey.StaleRemoteEnd }
 
-func (r row) lacksUploads() bool { return r.of.Lost != nil }
-
-func (r row) needsRestore() bool { return r.lacksUploads() && r.of.Lost.Restorable }
-
-// lostUploads returns a line for each partition whose log ends below an earlier leader's uploads. A loss that is final
-// is a warning, because no step would make it go away.
-func (r report) lostUploads() (lines []string) {
-	for _, p := range r.partitionsWith(row.lacksUploads) {
-		text := fmt.Sprintf("%s has lost the uploaded offsets %d to %d, because a replica has led without them. New records get these offsets.",
-			name(p), p.Lost.First, p.Lost.End-1)
-		if !p.Lost.Restorable {
-			lines = append(lines, "WARNING: "+text+" Their remote segments are deleted or replaced, so a restore cannot bring them back.")
-			continue
-		}
-		lines = append(lines, "PROBLEM: "+text+" Remote storage still has segments with the old records.")
-	}
-	return lines
-}
-
-// restoreSteps brings back the remote segments that a short leader hides.
-func (r report) restoreSteps(size terminal.Size) string {
-	var nodes []string
-	for _, p := range r.partitionsWith(row.needsRestore) {
-		for _, replica := range p.Replicas {
-			if node := fmt.Sprint(replica.Node); !slices.Contains(nodes, node) {
-				nodes = append(nodes, node)
-			}
-		}
-	}
-	if len(nodes) == 0 {
-		return ""
-	}
-	return size.Wrap(fmt.Sprintf("To bring the old records back, stop the producers, and then the brokers with these node ids: %s. "+
-		"Run \"tiergate prepare\" with --restore on each, and do what it prints. "+
-		"That needs the controllers' quorum, and a running broker that has %s.\n"+
-		"To give the records up instead, start the producers. The finding ends when the log has passed those offsets.",
-		strings.Join(nodes, ", "), codec.RemoteLogMetadata)) + "\n"
-}
-
 // deletedSegments returns a line for each partition whose oldest remote segments are gone.
 func (r report) deletedSegments() (lines []string) {
 	for _, p := range r.partitionsWith(row.lacksSegments) {
@@ -145,7 +106,7 @@ func (r report) earlyStartSteps(size terminal.Size) string {
 	for _, node := range slices.Compact(nodes) {
 		step(fmt.Sprintf("Restart the broker of node %d, and wait until it is in sync.", node))
 	}
-	step("Run this command again, and keep the producers stopped until it finds no problem.")
+	step("Run this command again, and keep the producers stopped until these problems are gone.")
 	return text.String() + "\n"
 }
 

@@ -15,7 +15,7 @@ import (
 // repairs returns the steps that repair what was found, or "". Each section ends with an empty line.
 func (r report) repairs(size terminal.Size) string {
 	return r.electionSteps(size) + r.restoreSteps(size) + r.earlyStartSteps(size) + r.retentionSteps(size) +
-		r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size)
+		r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size) + r.restartSteps(size)
 }
 
 // partitionsWith returns each partition that has such a row, once.

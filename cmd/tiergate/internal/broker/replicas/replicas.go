@@ -72,7 +72,9 @@ type report struct {
 }
 
 func (r report) isComplete() bool {
-	needsAction := func(one row) bool { return one.isProblem() || one.lacksLeader() || one.needsRestore() }
+	needsAction := func(one row) bool {
+		return one.isProblem() || one.lacksLeader() || one.needsRestore() || one.needsRestarts()
+	}
 	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, needsAction)
 }
 
