@@ -97,7 +97,7 @@ func (s *server) Shutdown(ctx context.Context) error {
 	_ = s.socket.Close()
 	<-s.closed
 	for s.socket.open() > 0 && ctx.Err() == nil {
-		<-time.After(10 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond) //nolint:forbidigo // It polls, as http.Server.Shutdown does.
 	}
 	return ctx.Err()
 }

@@ -222,6 +222,6 @@ func (s *Set) awaitNone(ctx context.Context, limit time.Duration, behind func(*C
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil && s.find(behind) != nil {
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond) //nolint:forbidigo // A cluster does not signal these changes.
 	}
 }

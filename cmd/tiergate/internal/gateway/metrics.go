@@ -40,7 +40,7 @@ func awaitMonitors(ctx context.Context, s *clusters.Set) {
 	defer cancel()
 	behind := func(c *clusters.Cluster) bool { return !c.Monitor.Measured() && c.Brokers.Ready() == nil }
 	for ctx.Err() == nil && slices.ContainsFunc(s.Clusters, behind) {
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond) //nolint:forbidigo // Neither a monitor nor a cluster signals these changes.
 	}
 }
 
