@@ -168,11 +168,14 @@ func TestDialAddressRefusesWhatIsNoAddress(t *testing.T) {
 func TestDialThatIsCalledOffIsNotRemembered(t *testing.T) {
 	live := listen(t, "127.0.0.1:0")
 	looking := make(chan struct{}, 1)
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
 	c := newTestCluster(t, Options{
 		BootstrapServers: []string{"slow.invalid:" + live.port()},
 		LookupHost: func(ctx context.Context, _ string) ([]netip.Addr, error) {
 			select {
 			case looking <- struct{}{}:
+				cancel() // The caller gives up during the first lookup.
 				<-ctx.Done()
 				return nil, ctx.Err()
 			default: // the second time the response is there at once
@@ -180,13 +183,6 @@ func TestDialThatIsCalledOffIsNotRemembered(t *testing.T) {
 			}
 		},
 	}, newClock().now)
-	ctx, cancel := context.WithCancel(testContext(t))
-	go func() {
-		for len(looking) == 0 && ctx.Err() == nil {
-			<-time.After(time.Millisecond)
-		}
-		cancel()
-	}()
 	if _, err := c.DialBootstrap(ctx); !errors.Is(err, context.Canceled) {
 		t.Fatalf("dial ended with %v, want canceled", err)
 	}
