@@ -107,7 +107,9 @@ func wantGet(t *testing.T, c *cache.Loading[string, int], key string, value int,
 }
 
 // pass lets fake time pass in a synctest bubble.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) {
+	time.Sleep(d) //nolint:forbidigo // Its callers run in synctest bubbles.
+}
 
 // inBubble runs test with a cache that loads through a gate, and closes it.
 func inBubble(t *testing.T, opts cache.Options, test func(t *testing.T, c *cache.Loading[string, int], g *gate)) {

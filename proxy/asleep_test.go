@@ -96,7 +96,7 @@ func TestBothSidesAsleep(t *testing.T) {
 		se := only(l)
 		return se != nil && se.client.HasUnsent() && se.broker.HasUnsent() && se.client.State().Readable && se.broker.State().Readable
 	})
-	<-time.After(asleepTime)
+	time.Sleep(asleepTime) //nolint:forbidigo // The memory must stay bounded while time passes.
 	onLoop(t, s.loops[0], func() {
 		if heap, pipes := footprint(only(s.loops[0])); heap > maxFootprint || pipes > 2 {
 			t.Errorf("the session holds %d bytes and %d pipes; %d bytes and two pipes are the bound", heap, pipes, maxFootprint)

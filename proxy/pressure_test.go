@@ -576,7 +576,7 @@ func newStalling(c *net.TCPConn, seed uint64) *stalling {
 
 func pause(rnd *rand.Rand) {
 	if rnd.IntN(16) == 0 {
-		<-time.After(time.Duration(rnd.IntN(3000)) * time.Microsecond)
+		time.Sleep(time.Duration(rnd.IntN(3000)) * time.Microsecond) //nolint:forbidigo // It simulates a peer that stalls.
 	}
 }
 

@@ -29,7 +29,7 @@ func TestMonitorSeriesHaveNoGap(t *testing.T) {
 		Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,
 		OnRequest: func(_ int32, frame []byte) {
 			if kmsg.Key(binary.BigEndian.Uint16(frame[4:])) == kmsg.ListOffsets {
-				<-time.After(30 * time.Millisecond) // a round takes longer than a scrape
+				time.Sleep(30 * time.Millisecond) //nolint:forbidigo // A round must take longer than a scrape.
 			}
 		},
 	})

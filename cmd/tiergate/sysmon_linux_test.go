@@ -74,7 +74,7 @@ func TestSchedulerIsReported(t *testing.T) {
 					if s.metric(t, series) == idle {
 						return true
 					}
-					<-time.After(6 * time.Second) // on a slow machine, scrapes keep a processor for 5 s
+					time.Sleep(6 * time.Second) //nolint:forbidigo // On a slow machine, scrapes keep a processor for 5 s.
 					return false
 				})
 			}

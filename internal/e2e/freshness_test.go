@@ -198,7 +198,7 @@ func (f *freshness) stays(t *testing.T, ctx context.Context, change, topic strin
 	t.Helper()
 	for range 3 {
 		f.await(t, ctx, change, topic, want)
-		<-time.After(time.Second)
+		time.Sleep(time.Second) //nolint:forbidigo // The result must stay the same while time passes.
 	}
 }
 

@@ -165,7 +165,7 @@ func (p producer) send(ctx context.Context, n int, pace time.Duration) ([]time.D
 	for i := 0; i < n && ctx.Err() == nil; i++ {
 		due := began.Add(time.Duration(i) * pace)
 		if wait := time.Until(due); wait > 0 {
-			<-time.After(wait)
+			time.Sleep(wait) //nolint:forbidigo // It paces the records.
 		}
 		pending.Add(1)
 		p.client.Produce(ctx, &kgo.Record{Topic: p.topic, Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {

@@ -88,7 +88,8 @@ func TestTrimmingKeepsRoomForWhatWasReceived(t *testing.T) {
 	if _, err := peer.Write(make([]byte, sent)); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); socketOption(t, fd, unix.SO_MEMINFO) < sent; <-time.After(time.Millisecond) {
+	//nolint:forbidigo // The socket's memory can only be polled.
+	for deadline := time.Now().Add(time.Minute); socketOption(t, fd, unix.SO_MEMINFO) < sent; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the bytes did not arrive")
 		}

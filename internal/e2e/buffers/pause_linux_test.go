@@ -102,7 +102,7 @@ func (c *comparison) connect(t *testing.T, n int) (clients []*client) {
 // sleepUntil returns at the end of a pause. Halfway through a long one, it looks at the senders.
 func (c *comparison) sleepUntil(t *testing.T, end time.Time) {
 	if left := time.Until(end); left > 5*time.Second {
-		<-time.After(left / 2)
+		time.Sleep(left / 2) //nolint:forbidigo // The pause is what is tested.
 		for _, r := range c.routes {
 			if r.pid != 0 {
 				_, retransmitting := r.senders(t)
@@ -110,7 +110,7 @@ func (c *comparison) sleepUntil(t *testing.T, end time.Time) {
 			}
 		}
 	}
-	<-time.After(time.Until(end))
+	time.Sleep(time.Until(end)) //nolint:forbidigo // The pause is what is tested.
 }
 
 // record notes the waits of clients that have resumed.

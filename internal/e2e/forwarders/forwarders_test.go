@@ -82,7 +82,7 @@ func (p proxy) testAlert(t *testing.T) {
 	go func() {
 		for ctx.Err() == nil {
 			p.served(ctx, 1)
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond) //nolint:forbidigo // It paces the client.
 		}
 	}()
 	metric := func(name string, labels ...string) float64 {

@@ -59,7 +59,7 @@ func (r *run) write(topics []topic) *writes {
 	})}
 	for _, t := range topics {
 		go func() {
-			for ; ctx.Err() == nil; <-time.After(tick) {
+			for ; ctx.Err() == nil; time.Sleep(tick) { //nolint:forbidigo // It paces the retries.
 				if client.ProduceSync(ctx, &kgo.Record{Topic: t.name, Value: []byte("new")}).FirstErr() == nil {
 					w.acknowledged.Store(t.name, time.Now())
 					return
@@ -98,7 +98,7 @@ func (r *run) judgedTopics() []topic {
 func (r *run) settle(pending func() []string) []string {
 	fewest, progress := pending(), time.Now()
 	for len(fewest) > 0 && time.Since(progress) < r.limit() {
-		<-time.After(2 * tick)
+		time.Sleep(2 * tick) //nolint:forbidigo // Progress can only be polled.
 		if now := pending(); len(now) < len(fewest) {
 			fewest, progress = now, time.Now()
 		}

@@ -107,7 +107,7 @@ func (r *run) newPods() []*pod {
 func (r *run) bringUp() {
 	r.began = time.Now()
 	r.pods = r.newPods()
-	for ; ; <-time.After(tick) {
+	for ; ; time.Sleep(tick) { //nolint:forbidigo // The pods are polled, as a kubelet does.
 		for i, p := range r.pods {
 			if p.phase == pending && r.isDue(r.pods[:i]) {
 				r.enter(p, initializing, "is created")

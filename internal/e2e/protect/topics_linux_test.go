@@ -145,7 +145,7 @@ func (c *lab) awaitUpload(name string) {
 func (c *lab) awaitInSync() {
 	c.Must(cluster.Poll(c.Ctx, "all replicas in sync", func(ctx context.Context) error {
 		if behind := c.notInSync(ctx); len(behind) > 0 {
-			<-time.After(tick)
+			time.Sleep(tick) //nolint:forbidigo // Faster polling would take CPU time from the brokers.
 			return fmt.Errorf("these are not: %v", behind)
 		}
 		return nil

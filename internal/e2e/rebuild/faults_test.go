@@ -51,7 +51,7 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 	if after <= 0 {
 		l.awaitDrop(pending)
 	}
-	<-time.After(after.Abs())
+	time.Sleep(after.Abs()) //nolint:forbidigo // The delay chooses the moment of the fault.
 	p.Signal(signal)
 	began := time.Now()
 	switch signal { //nolint:exhaustive // the test sends three
@@ -98,7 +98,8 @@ func fault(l *lab, name string, signal syscall.Signal, after time.Duration) {
 
 // awaitDrop returns as soon as a replica begins where the upload ends.
 func (l *lab) awaitDrop(pending map[string][]int64) {
-	for deadline := time.Now().Add(kafka.WaitTimeout); time.Now().Before(deadline); <-time.After(time.Millisecond) {
+	//nolint:forbidigo // kafka.Poll is too slow to catch the moment.
+	for deadline := time.Now().Add(kafka.WaitTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		for topic, offsets := range pending {
 			for p, first := range offsets {
 				if log, _ := l.LocalLog(l.node, topic, int32(p)); log.Start >= first {

@@ -137,7 +137,8 @@ func silentStorage(l *lab, name string, with bool) {
 	stop()
 	l.T.Logf("%d downloads", l.downloads()-before)
 	l.storage(replication.Fault{})
-	<-time.After(silent.Delay) // A download that began during the fault would make tiergate's last read fail, and rightly so.
+	// A download that began during the fault would make tiergate's last read fail, and rightly so.
+	time.Sleep(silent.Delay) //nolint:forbidigo // The delayed downloads must end first.
 	l.skips(l.stepOut(p, 0), 1)
 	l.finish(func() {}, moved)
 }
@@ -163,12 +164,13 @@ func killsAndFreezes(l *lab) {
 		signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP}[i%2]
 		p, nth, logged := l.stepIn(), l.downloads()+1+i/2%6, l.logLength()
 		l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
-		for deadline := time.Now().Add(time.Minute); l.downloads() < nth; <-time.After(time.Millisecond) {
+		//nolint:forbidigo // kafka.Poll is too slow to catch the moment.
+		for deadline := time.Now().Add(time.Minute); l.downloads() < nth; time.Sleep(time.Millisecond) {
 			if time.Now().After(deadline) {
 				l.T.Fatal("not all replicas skip")
 			}
 		}
-		<-time.After(rand.N(delay + 30*time.Millisecond))
+		time.Sleep(rand.N(delay + 30*time.Millisecond)) //nolint:forbidigo // The fault comes at a random moment.
 		p.Signal(signal)
 		stopped := l.awaitSyncOrFailure(logged, moved)
 		p.Kill()
@@ -264,12 +266,12 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 	began, mayStop := time.Now(), false
 	for _, e := range events {
-		<-time.After(time.Until(began.Add(e.after)))
+		time.Sleep(time.Until(began.Add(e.after))) //nolint:forbidigo // The events follow a schedule.
 		l.T.Log(e.after, e.name)
 		e.do(l, p)
 		mayStop = mayStop || slices.Contains([]string{syscall.SIGKILL.String(), syscall.SIGSTOP.String(), "firewall"}, e.name)
 	}
-	<-time.After(time.Until(began.Add(5 * time.Second)))
+	time.Sleep(time.Until(began.Add(5 * time.Second))) //nolint:forbidigo // The storage stays slow for a fixed time.
 	l.storage(replication.Fault{})
 	stopped := l.awaitSyncOrFailure(logged, moved)
 	if len(stopped) > 0 {

@@ -136,7 +136,7 @@ func (r release) expectRecorded(t *testing.T, file string, found []string) {
 func (r release) awaitRecorded(t *testing.T, file string, find func() []string) {
 	t.Helper()
 	if *record != "" {
-		<-time.After(5 * time.Second) // it is not known yet what to wait for
+		time.Sleep(5 * time.Second) //nolint:forbidigo // A recording does not know yet what to wait for.
 	} else {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()

@@ -125,7 +125,7 @@ func startTraffic(t *testing.T, bootstrap string) *traffic {
 		if err != nil {
 			return err
 		}
-		<-time.After(5 * time.Millisecond) // a pace at which local ports last
+		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // A faster pace would use up the local ports.
 		return conn.Close()
 	})
 	return c

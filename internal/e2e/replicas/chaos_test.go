@@ -121,7 +121,9 @@ func historiesWithFaults(f *faulty, topic string, partitions int32, n int) {
 	c.verify()
 }
 
-func (c *chaos) pause(most time.Duration) { <-time.After(time.Duration(c.random.Int64N(int64(most)))) }
+func (c *chaos) pause(most time.Duration) {
+	time.Sleep(time.Duration(c.random.Int64N(int64(most)))) //nolint:forbidigo // Faults come at random moments.
+}
 
 func (c *chaos) write(least int) {
 	each(c.lab, c.histories, func(h *history) error { return h.advance(least) })

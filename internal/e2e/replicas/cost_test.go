@@ -111,7 +111,7 @@ func (c *lab) produce(client *kgo.Client, n int, pace time.Duration) []float64 {
 	for i := range n {
 		due := began.Add(time.Duration(i) * pace)
 		if wait := time.Until(due); wait > 0 {
-			<-time.After(wait)
+			time.Sleep(wait) //nolint:forbidigo // It paces the records.
 		}
 		client.Produce(c.Ctx, &kgo.Record{Topic: "cost", Partition: int32(i % costPartitions), Value: value}, func(_ *kgo.Record, err error) {
 			latencies[i], errs[i] = time.Since(due).Seconds()*1000, err

@@ -75,7 +75,7 @@ func (r *relay) serve(client net.Conn, target string) {
 	}()
 	forward(client, server, func([]byte) {
 		if fetches.Load() {
-			<-time.After(time.Duration(r.lag.Load()))
+			time.Sleep(time.Duration(r.lag.Load())) //nolint:forbidigo // It simulates a lagging follower.
 		}
 		if d := pending.Swap(nil); d != nil {
 			close(d.began)

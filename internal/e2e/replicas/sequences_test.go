@@ -89,7 +89,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	slices.SortStableFunc(steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 	var last time.Duration
 	for _, s := range steps {
-		<-time.After(s.at - last)
+		time.Sleep(s.at - last) //nolint:forbidigo // The steps follow a schedule.
 		c.T.Logf("%v: %s", s.at, s.name)
 		s.take()
 		last = s.at

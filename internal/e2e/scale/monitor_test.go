@@ -51,7 +51,7 @@ monitor: {interval: %v}
 
 			before := metric(b, g, "process_cpu_seconds_total")
 			for b.Loop() {
-				<-time.After(monitorInterval)
+				time.Sleep(monitorInterval) //nolint:forbidigo // The CPU time is measured over this interval.
 			}
 			b.ReportMetric((metric(b, g, "process_cpu_seconds_total")-before)*1e3/float64(b.N), "CPU-ms/op")
 			b.ReportMetric(metric(b, g, "process_resident_memory_bytes")/1e6, "MB")

@@ -102,7 +102,7 @@ func (b *broker) serve(conn net.Conn) {
 		return
 	}
 	if b.busy.Load() {
-		<-time.After(busyDelay)
+		time.Sleep(busyDelay) //nolint:forbidigo // It simulates a busy broker.
 	}
 	if b.cell.shape.tls == atBroker {
 		conn = tls.Server(conn, b.cell.serverTLS)

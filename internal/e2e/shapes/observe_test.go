@@ -147,7 +147,7 @@ func (c *cell) keepWorking(node int) {
 			if _, err := conn.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err != nil {
 				return
 			}
-			<-time.After(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond) //nolint:forbidigo // It paces the client.
 		}
 	}()
 }

@@ -168,7 +168,7 @@ func (b *backlog) testLowered(t *testing.T) {
 		if files, _ := b.files("lowered", 0); len(files) != 1 || got["upload_overdue_seconds"] != 0 {
 			t.Fatalf("%d segments, want 1 that is not overdue: %v", len(files), got)
 		}
-		<-time.After(50 * time.Millisecond)
+		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // The result must stay the same while time passes.
 	}
 	testkit.Await(t, t.Context(), "a known overdue time", func(ctx context.Context) error {
 		got, err := b.values(ctx, "lowered")

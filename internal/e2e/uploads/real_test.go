@@ -139,7 +139,7 @@ func (f *fleet) testSilentBroker(t *testing.T) {
 			must(t, f.pendingUpload(t.Context(), node, fresh, 0))
 		}
 		must(t, f.scrape(t.Context(), 1, 2))
-		<-time.After(250 * time.Millisecond)
+		time.Sleep(250 * time.Millisecond) //nolint:forbidigo // The results must stay right while time passes.
 	}
 	t.Logf("%d responses to -6 and %d scrapes, all right", 4*rounds, rounds)
 	must(t, syscall.Kill(pid, syscall.SIGCONT))

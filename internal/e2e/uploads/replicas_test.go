@@ -68,7 +68,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 				before.AddOffset(topic, written.Partition, written.Offset, -1)
 				_, _ = f.cluster.Admin().DeleteRecords(writing, before) // it fails during a leader change
 			}
-			<-time.After(10 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // It paces the records.
 		}
 	})
 	for i := range int32(*surveys) {
@@ -81,7 +81,7 @@ func (f *fleet) testHealthyReplicas(t *testing.T) {
 			t.Fatalf("%.2000s", out)
 		}
 		t.Log(strings.TrimSpace(summary))
-		<-time.After(500 * time.Millisecond)
+		time.Sleep(500 * time.Millisecond) //nolint:forbidigo // It paces the leader changes.
 	}
 	stop()
 	writer.Wait()

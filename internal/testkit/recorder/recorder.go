@@ -130,7 +130,7 @@ func (r *Recorder) accept() {
 			return
 		}
 		if err != nil {
-			<-time.After(10 * time.Millisecond) // out of descriptors, for example
+			time.Sleep(10 * time.Millisecond) //nolint:forbidigo // Nothing signals the end of a shortage of descriptors.
 			continue
 		}
 		s := &Session{conns: []net.Conn{client}}
