@@ -119,10 +119,14 @@ unit-root: test-tools
 # Cores have no goroutine (internal/repocheck sees to it), nor have the configuration, the log
 # model and the report: the race detector has nothing to find there. The load tests measure, and
 # are too slow under it.
-RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault)
+RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/redirect -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault)
 
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
 	@CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m $(RACE)
+
+# This suite makes its own network namespace, which the user of `make race` may not do.
+race-root: test-tools ## the redirect with the real kernel, under the race detector; needs root, iproute2 and nftables
+	@CGO_ENABLED=1 $(GOTEST) -race ./internal/e2e/redirect
 
 MAIN_JOB := '^(TestKafka4[13]|TestPrepare)$$'
 
