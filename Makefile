@@ -266,8 +266,10 @@ identity: build ## certificates, key stores and Kerberos in all forms, beside a 
 buffers: build ## pauses, socket memory and CPU time with a real broker, beside HAProxy; needs root; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v ./internal/e2e/buffers -args -rounds 10 -baseline '$(BASELINE)'
 
+# Extra rounds would stop as soon as tiergate passes, so the number is fixed. If a client picks the slow broker half
+# of the time, the direct one avoids that broker in all 8 rounds in one run of 256.
 client-recovery: build ## Java's client, librdkafka and franz-go while brokers move, hang and restart, directly and through tiergate
-	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate
+	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate --rounds 8 --extra-rounds 0
 
 podtest-all: node-images ## all tests in real pods, or those of POD_TESTS; needs root
 	@failed=; for module in $(POD_TESTS); do \
