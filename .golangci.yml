@@ -151,7 +151,7 @@ linters:
     forbidigo:
       analyze-types: true
       forbid:
-        - {pattern: '^time\.Sleep$', msg: "wait for a condition; in a synctest bubble for <-time.After"}
+        - {pattern: '^time\.Sleep$', msg: "wait for a condition, or give a reason with nolint; in a synctest bubble, use <-time.After"}
         - {pattern: '^fmt\.Print(f|ln)?$', msg: "log with slog; commands write to the writer they are given"}
         - {pattern: '^log\.', pkg: ^log$, msg: use log/slog}
         - {pattern: '^(print|println)$', msg: use log/slog}
@@ -205,8 +205,8 @@ linters:
       - path: ^(codec|rewrite|proxy|cache/tiered)/
         linters: [gosec]
         text: G115 # wire code converts all the time, after the cursors of codec have checked the bounds
-      - path: ^(loadtest|internal)/
-        linters: [gosec] # starts programs, writes scratch files
+      - path: ^(loadtest|internal/(lab|testkit|e2e|repocheck))/
+        linters: [gosec] # Rigs and test support start programs and write scratch files.
 
 formatters:
   enable:

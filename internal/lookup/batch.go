@@ -22,7 +22,7 @@ func ReadBatchHead(b []byte) (BatchHead, bool) {
 	if len(b) < BatchHeadLen || b[magicAt] != magic {
 		return BatchHead{}, false
 	}
-	first := int64(binary.BigEndian.Uint64(b))
+	first := int64(binary.BigEndian.Uint64(b)) //nolint:gosec // A negative offset is refused below.
 	head := BatchHead{first, first + int64(binary.BigEndian.Uint32(b[lastDeltaAt:])), epochAt + int64(binary.BigEndian.Uint32(b[lengthAt:]))}
 	return head, first >= 0 && head.Size >= BatchHeadLen
 }

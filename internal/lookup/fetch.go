@@ -36,7 +36,7 @@ func Fetch(ctx context.Context, broker kmsg.Requestor, topicID func(topic string
 	req.Version = codec.FetchGuard
 	req.ReplicaID = Consumer
 	req.IsolationLevel = 1
-	req.MaxBytes = limit * int32(len(rows))
+	req.MaxBytes = limit * int32(len(rows)) //nolint:gosec // Callers with a limit above 0 pass a few dozen rows at most.
 	names := map[[16]byte]string{}
 	for _, topic := range byTopic(rows) {
 		t := kmsg.FetchRequestTopic{Topic: topic[0].Topic, TopicID: topicID(topic[0].Topic)}

@@ -83,6 +83,7 @@ func EpochEnds(ctx context.Context, leader kmsg.Requestor, rows []Row) ([]Offset
 		t := kmsg.OffsetForLeaderEpochRequestTopic{Topic: topic[0].Topic}
 		for _, row := range topic {
 			t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{
+				//nolint:gosec // At holds a leader epoch here, which has 32 bits.
 				Partition: row.Index, CurrentLeaderEpoch: row.LeaderEpoch, LeaderEpoch: int32(row.At),
 			})
 		}

@@ -38,7 +38,7 @@ func (t *Table) Probe(ctx context.Context, l *Listener) error {
 			if err := unix.Fstat(fd, &stat); err != nil {
 				return err
 			}
-			inode = uint32(stat.Ino)
+			inode = uint32(stat.Ino) //nolint:gosec // A socket's inode has 32 bits, as in inet_diag_msg.
 			l.probes.Store(inode, arrived)
 			return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, int(t.probe))
 		})

@@ -37,11 +37,11 @@ type row struct {
 	fields []byte
 }
 
-func (r row) index() int32       { return int32(binary.BigEndian.Uint32(r.fields)) }
-func (r row) leaderEpoch() int32 { return int32(binary.BigEndian.Uint32(r.fields[rowLeaderEpoch:])) }
-func (r row) offset() int64      { return int64(binary.BigEndian.Uint64(r.fields[rowOffset:])) }
-func (r row) logStart() int64    { return int64(binary.BigEndian.Uint64(r.fields[rowLogStart:])) }
-func (r row) hasEpochs() bool    { return int32(binary.BigEndian.Uint32(r.fields[rowLastEpoch:])) >= 0 }
+func (r row) index() int32       { return readInt32(r.fields) }
+func (r row) leaderEpoch() int32 { return readInt32(r.fields[rowLeaderEpoch:]) }
+func (r row) offset() int64      { return readInt64(r.fields[rowOffset:]) }
+func (r row) logStart() int64    { return readInt64(r.fields[rowLogStart:]) }
+func (r row) hasEpochs() bool    { return readInt32(r.fields[rowLastEpoch:]) >= 0 }
 
 // hide has the leader respond with UNKNOWN_LEADER_EPOCH. Its fetch session keeps that epoch: see session.
 func (r row) hide()        { binary.BigEndian.PutUint32(r.fields[rowLeaderEpoch:], math.MaxInt32) }
@@ -74,12 +74,13 @@ func headOf(frame []byte) head {
 }
 
 func (h head) sessionEpoch() int32 {
-	return int32(binary.BigEndian.Uint32(h.fields[headSessionEpoch:]))
+	return readInt32(h.fields[headSessionEpoch:])
 }
 func (h head) incremental() bool { return h.sessionEpoch() > 0 }
 
 // endSession has the leader respond with INVALID_FETCH_SESSION_EPOCH, and nothing else.
 func (h head) endSession() {
+	//nolint:gosec // Kafka's integers are signed, and the width stays.
 	binary.BigEndian.PutUint32(h.fields[headSessionEpoch:], uint32(h.sessionEpoch()%math.MaxInt32+1))
 }
 
@@ -137,7 +138,7 @@ func walkFetch(frame []byte, f func(row), forget func(topic []byte, index int32)
 	_ = c.String() // rack
 	c.EachTag(func(t codec.Tag) {
 		if t.Number == 1 && version >= fetchReplicaState && len(t.Content) >= 4 {
-			replicaID = int32(binary.BigEndian.Uint32(t.Content))
+			replicaID = readInt32(t.Content)
 		}
 	})
 	if c.Err() != nil {
@@ -165,11 +166,21 @@ type edit struct {
 func (e *Edits) Topic(topic []byte) { e.topic = string(topic) }
 
 // Partition changes the fixed fields of a partition in place. Any other error of the leader stays.
+//
+//nolint:gosec // Kafka's integers are signed, and each conversion keeps the width.
 func (e *Edits) Partition(fields []byte) {
 	const errorAt, logStartAt = 4, 22
-	to, ok := e.errors[key{e.topic, int32(binary.BigEndian.Uint32(fields))}]
+	to, ok := e.errors[key{e.topic, readInt32(fields)}]
 	if ok && int16(binary.BigEndian.Uint16(fields[errorAt:])) == kerr.UnknownLeaderEpoch.Code {
 		binary.BigEndian.PutUint16(fields[errorAt:], uint16(to.code))
 		binary.BigEndian.PutUint64(fields[logStartAt:], uint64(to.logStart))
 	}
+}
+
+func readInt32(b []byte) int32 {
+	return int32(binary.BigEndian.Uint32(b)) //nolint:gosec // Kafka's integers are signed, and the width stays.
+}
+
+func readInt64(b []byte) int64 {
+	return int64(binary.BigEndian.Uint64(b)) //nolint:gosec // Kafka's integers are signed, and the width stays.
 }

@@ -153,7 +153,7 @@ func (n *node) readBatch(ctx context.Context, p *Partition, offset int64, isolat
 		fetch.IsolationLevel = isolation
 		// Before Kafka 3.8, the wait of the Fetch bounds the download.
 		fetch.MinBytes = 1
-		fetch.MaxWaitMillis = int32(min(n.opts.Timeout.Milliseconds()/2, 60_000))
+		fetch.MaxWaitMillis = int32(min(n.opts.Timeout.Milliseconds()/2, 60_000)) //nolint:gosec // The value is at most 60,000.
 		return n.Request(ctx, fetch)
 	})
 	got, err := lookup.FetchOneBatch(ctx, patient, p.topicID, p.row(offset))

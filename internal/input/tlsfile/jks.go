@@ -6,7 +6,7 @@ package tlsfile
 import (
 	"bytes"
 	"crypto"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // The JKS format prescribes SHA-1.
 	"slices"
 	"unicode"
 
@@ -19,7 +19,7 @@ func openJKS(content []byte, password Password) (s store, err error) {
 	if password.Text == "" && len(content) > sha1.Size {
 		// Without a password, Java does not verify the digest at the end of the store. The library always verifies it.
 		body := content[:len(content)-sha1.Size]
-		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...))
+		digest := sha1.Sum(append([]byte("Mighty Aphrodite"), body...)) //nolint:gosec // The JKS format prescribes SHA-1.
 		content = append(slices.Clone(body), digest[:]...)
 	}
 	file := keystore.New(keystore.WithOrderedAliases())
@@ -55,7 +55,7 @@ func jksPassword(password Password) (latin1 []byte) {
 		if r > unicode.MaxLatin1 {
 			return []byte(password.Text)
 		}
-		latin1 = append(latin1, byte(r))
+		latin1 = append(latin1, byte(r)) //nolint:gosec // The rune is at most MaxLatin1.
 	}
 	return latin1
 }

@@ -6,7 +6,7 @@ package tlsfile
 import (
 	"crypto"
 	"crypto/hmac"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // Older key stores have a MAC with SHA-1.
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/x509/pkix"

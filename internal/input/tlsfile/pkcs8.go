@@ -8,10 +8,10 @@ import (
 	"crypto"
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/des"
-	"crypto/md5"
+	"crypto/des" //nolint:gosec // It only decrypts existing key files.
+	"crypto/md5" //nolint:gosec // It only decrypts existing key files.
 	"crypto/pbkdf2"
-	"crypto/sha1"
+	"crypto/sha1" //nolint:gosec // It only decrypts existing key files.
 	"crypto/sha256"
 	"crypto/sha512"
 	"crypto/subtle"
@@ -148,14 +148,14 @@ func (b *budget) pbes1(scheme pkix.AlgorithmIdentifier, password string, bmp []b
 	key := func(length int) []byte { return pkcs12Key(sha1.New, forKey, p.Salt, bmp, p.Iterations, length) }
 	switch scheme.Algorithm.String() {
 	case "1.2.840.113549.1.12.1.3":
-		block, _ = des.NewTripleDESCipher(key(24))
+		block, _ = des.NewTripleDESCipher(key(24)) //nolint:gosec // It only decrypts existing key files.
 	case "1.2.840.113549.1.12.1.5":
 		block = newRC2(key(16))
 	case "1.2.840.113549.1.12.1.6":
 		block = newRC2(key(5))
 	case "1.2.840.113549.1.5.3": // RFC 8018, section 6.1
 		sum := iterate(md5.New, append([]byte(password), p.Salt...), p.Iterations)
-		block, _ = des.NewCipher(sum[:des.BlockSize])
+		block, _ = des.NewCipher(sum[:des.BlockSize]) //nolint:gosec // It only decrypts existing key files.
 		return block, sum[des.BlockSize:]
 	default:
 		return nil, nil
