@@ -38,13 +38,16 @@ attempt() {
 	return $code
 }
 
+# whole_lines writes each line at once. kcat -u writes a line in pieces, between which another process could write.
+whole_lines() { while IFS= read -r line; do printf '%s\n' "$line"; done; }
+
 # traffic runs a kcat for each number, whose exit code says whether it was acknowledged, and one that
 # consumes, which is started again when it gives up.
 traffic() {
 	while :; do
 		attempt consume kcat "$@" -G "$topic-group" -X auto.offset.reset=earliest -u -q -f '{"call": "consume", "result": "%s"}\n' "$topic"
 		sleep 0.1
-	done &
+	done | whole_lines &
 	sent=0
 	while :; do
 		if echo "$sent" | attempt produce kcat "$@" -P -t "$topic"; then
