@@ -146,7 +146,7 @@ func (c *simCluster) serve(node int32, conn net.Conn) {
 			out = resp.AppendTo(out)
 		})
 		binary.BigEndian.PutUint32(out, uint32(len(out)-4))
-		<-time.After(c.delay)
+		time.Sleep(c.delay) //nolint:forbidigo // It simulates a slow broker.
 		conn.Write(out)
 	}
 }
