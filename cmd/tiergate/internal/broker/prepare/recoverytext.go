@@ -57,11 +57,11 @@ func (r *report) latchText() string {
 		text += " Give --discard-local in that run too."
 	}
 	if res.latchErr != nil {
-		text += fmt.Sprintf("\nWARNING: a latch is missing: %s.", program.Printable(res.latchErr.Error()))
+		text += fmt.Sprintf("\nWARNING: a directory could not be marked: %s.", program.Printable(res.latchErr.Error()))
 	}
 	if res.risksCleanShutdown {
-		text += "\nTURN OFF WHATEVER RESTARTS THE BROKER. Its metadata log has no latch, so a refused start counts as a crash, " +
-			"and its partitions may then wait for another broker."
+		text += "\nTURN OFF WHATEVER RESTARTS THE BROKER. Its metadata log is missing or could not be marked, " +
+			"so a refused start counts as a crash, and its partitions may then wait for another broker."
 	}
 	return text + "\n"
 }

@@ -121,7 +121,7 @@ func (r *report) undoStep() *step {
 		commands = append(commands, "rm "+shell.Line(files...))
 	}
 	return &step{
-		Do: doRun, Command: strings.Join(commands, " && "),
+		Do: doRun, Command: strings.Join(commands, "; "), // A disk may have been replaced since, with its latch.
 		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
 	}
 }

@@ -338,8 +338,10 @@ type Leader struct {
 func Follow(flags Flags, local Local, leader *Leader) Decision {
 	d := Decision{State: Longer, Action: None}
 	protectsRecords := flags.Restore && !flags.AcceptLoss
+	// A log whose records are all below its start, as after DeleteRecords, needs no epochs.
+	lacksEpochs := len(local.Epochs) == 0 && local.hasRecords() && local.LogStart < local.End
 	switch {
-	case flags.Restore && len(local.Epochs) == 0 && local.hasRecords():
+	case flags.Restore && lacksEpochs:
 		// It cannot be compared, and it would delete the remote log as a later leader.
 		d.State = EpochsMissing
 		if flags.DiscardLocal {

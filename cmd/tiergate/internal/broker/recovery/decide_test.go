@@ -356,3 +356,12 @@ func TestFollow(t *testing.T) {
 		}
 	}
 }
+
+func TestAFollowerThatDeleteRecordsHasEmptied(t *testing.T) {
+	for logStart, hold := range map[int64]bool{3499: true, 3500: false} {
+		local := Local{Presence: Found, History: History{End: 3500}, FirstRecord: 3000, LogStart: logStart}
+		if d := Follow(Flags{Restore: true}, local, nil); d.Hold != hold || d.Action != None {
+			t.Errorf("with the log start %d: got %+v, want a hold: %t", logStart, d, hold)
+		}
+	}
+}
