@@ -46,7 +46,7 @@ Exit codes:
 
     0   no problem; replicas may be building or not in sync
     1   no broker can be reached, or a topic or the node does not exist
-    2   a replica is neither intact nor building, a partition has no leader or needs steps after a loss, or this user may not describe all topics
+    2   a replica is neither intact nor building, a partition has no leader or has lost uploads, or this user may not describe all topics
     64  invalid command line`
 }
 

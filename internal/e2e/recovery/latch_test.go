@@ -165,7 +165,7 @@ func TestLatch(t *testing.T) {
 				c.start(wiped)
 				c.wantRecordsOfBoth(orders, shortEnd)
 
-				op.wantCheck(2, fmt.Sprintf("PROBLEM: orders-0 has lost the uploaded offsets %d to %d,", shortEnd, remoteEnd-1))
+				op.wantCheck(2, fmt.Sprintf("PROBLEM: orders-0 has lost at least the uploaded offsets %d to %d,", shortEnd, remoteEnd-1))
 				op.stopBroker(rolledBack)
 				op.stopBroker(wiped)
 				op.followProcedure(mostRecordsFirst, []int32{rolledBack, wiped})

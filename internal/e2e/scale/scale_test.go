@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package scale measures tiergate in front of a large simulated cluster, for docs/scale.md.
+// Package scale measures tiergate in front of a large simulated cluster.
 package scale
 
 import (

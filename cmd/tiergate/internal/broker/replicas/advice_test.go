@@ -67,6 +67,9 @@ func TestAdvice(t *testing.T) {
 		"a remote end that may be stale": {truncated, "restart the brokers with these node ids: 1, 2.", "--restore"},
 		"no broker reads":                {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
 		"one broker reads":               {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
+		"aborted records of a demoted replica": {
+			reportOf(1, intact(0, 100), with(survey.Inconsistent, survey.DeliversAborted)), "other replicas lead already", reassignment,
+		},
 		"aborted records": {
 			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove",
 		},
@@ -84,8 +87,8 @@ func TestLostUploads(t *testing.T) {
 		r := reportOf(1, &survey.Replica{State: survey.Intact, InSync: true})
 		r.rows[0].of.Lost = &survey.Loss{End: 1200, Restorable: restorable}
 		text := r.text(terminal.Size{})
-		isNamed := strings.Contains(text, "orders-0 has lost the uploaded offsets 0 to 1199") && strings.Contains(r.summary(), "LOST")
-		if !isNamed || r.isComplete() == restorable || strings.Contains(text, "--restore") != restorable {
+		isNamed := strings.Contains(text, "orders-0 has lost at least the uploaded offsets 0 to 1199") && strings.Contains(r.summary(), "LOST")
+		if !isNamed || r.isComplete() || strings.Contains(text, "--restore") != restorable {
 			t.Errorf("restorable: %t, complete: %t, with the text\n%s", restorable, r.isComplete(), text)
 		}
 	}

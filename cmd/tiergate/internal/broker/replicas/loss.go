@@ -20,19 +20,15 @@ func (r row) needsRestore() bool { return r.lacksUploads() && r.of.Lost.Restorab
 
 func (r row) needsRestarts() bool { return r.lacksUploads() && len(r.of.Lost.MayBeStale) > 0 }
 
-// lostUploads returns a line for each such partition. A loss that leaves nothing to do is a warning.
+// lostUploads returns a line for each such partition.
 func (r report) lostUploads() (lines []string) {
 	for _, p := range r.partitionsWith(row.lacksUploads) {
-		level := "WARNING"
-		if p.Lost.Restorable || len(p.Lost.MayBeStale) > 0 {
-			level = "PROBLEM"
-		}
 		prospect := "Their remote segments are deleted or replaced, so a restore cannot bring them back."
 		if p.Lost.Restorable {
 			prospect = "Remote storage still has segments with the old records."
 		}
-		lines = append(lines, fmt.Sprintf("%s: %s has lost the uploaded offsets %d to %d, because a replica has led without them. "+
-			"New records get these offsets. %s", level, name(p), p.Lost.First, p.Lost.End-1, prospect))
+		lines = append(lines, fmt.Sprintf("PROBLEM: %s has lost at least the uploaded offsets %d to %d, because a replica has led without them. "+
+			"This finding stays until new records have taken these offsets. %s", name(p), p.Lost.First, p.Lost.End-1, prospect))
 	}
 	return lines
 }
@@ -51,7 +47,8 @@ func (r report) restoreSteps(size terminal.Size) string {
 	return size.Wrap(fmt.Sprintf("To bring the old records back, stop the producers, and then the brokers with these node ids: %s. "+
 		"Run \"tiergate prepare\" with --restore on each, and do what it prints. "+
 		"That needs the controllers' quorum, and a running broker that has %s.\n"+
-		"If you give the records up instead, the finding stays until new records have taken their offsets.",
+		"If you give the records up instead, consumers that read from remote storage can get the rest of one old segment "+
+		"IN PLACE OF THE FIRST NEW RECORDS.",
 		nodeList(nodes), codec.RemoteLogMetadata)) + "\n"
 }
 
@@ -67,6 +64,7 @@ func (r report) restartSteps(size terminal.Size) string {
 	}
 	return size.Wrap(fmt.Sprintf("A replica that had the lost offsets still counts them as uploaded, and can delete new records before their upload. "+
 		"After all other repairs, and before the producers start, restart the brokers with these node ids: %s. "+
+		"That includes a leader that you have just elected. "+
 		"Restart one at a time, wait until it is in sync, and run this command again at the end.\n"+
 		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this advice stays until new records are uploaded.",
 		nodeList(nodes))) + "\n"

@@ -111,11 +111,12 @@ func (r report) earlyStartSteps(size terminal.Size) string {
 }
 
 // uncheckedRemoteLogs returns a warning for each kind of cause for which --read could not check remote logs.
-// A partition without a leader has its own message.
+// A partition without a leader, or one that needs a restore, has its own message.
 func (r report) uncheckedRemoteLogs() (lines []string) {
 	var remedies []string
 	unchecked := map[string][]*survey.Partition{}
-	for _, p := range r.partitionsWith(func(one row) bool { return one.of.RemoteLogErr != nil && !one.lacksLeader() }) {
+	needsWarning := func(one row) bool { return one.of.RemoteLogErr != nil && !one.lacksLeader() && !one.needsRestore() }
+	for _, p := range r.partitionsWith(needsWarning) {
 		remedy := remedyFor(p.RemoteLogErr)
 		if unchecked[remedy] == nil {
 			remedies = append(remedies, remedy)

@@ -109,18 +109,31 @@ func (r report) abortSteps(size terminal.Size) string {
 func (r report) demotionSteps(size terminal.Size) string {
 	var orders []shell.Assignment
 	var partitions []*survey.Partition
+	var text string
 	for _, p := range r.partitionsWith(func(one row) bool { return one.Reason == survey.DeliversAborted }) {
-		if order, ok := p.Demotion(); ok {
+		switch order, ok := p.Demotion(); {
+		case !ok:
+		case isInOrder(p, order):
+			text = size.Wrap("The aborted records are hidden, because other replicas lead already. That need not keep the producers stopped.")
+		default:
 			orders = append(orders, assign(p, order))
 			partitions = append(partitions, p)
 		}
 	}
-	if len(orders) == 0 {
+	if len(orders) > 0 {
+		text = size.Wrap("To keep aborted records hidden, let other replicas lead:") +
+			r.tools.reassign("tiergate-order.json", orders) +
+			r.tools.elect("tiergate-lead.json", partitions)
+	}
+	if text == "" {
 		return ""
 	}
-	return size.Wrap("To keep aborted records hidden, let other replicas lead:") +
-		r.tools.reassign("tiergate-order.json", orders) +
-		r.tools.elect("tiergate-lead.json", partitions) +
+	return text +
 		size.Wrap("The affected replicas are intact again once the new leader has uploaded the segment with the abort, "+
 			"which is usually its next upload. Until then, do not restart that leader or rebuild another replica.") + "\n"
+}
+
+// isInOrder reports whether a reassignment to that order, and a preferred election, would change nothing.
+func isInOrder(p *survey.Partition, order []int32) bool {
+	return p.Leader == order[0] && slices.EqualFunc(p.Replicas, order, func(r *survey.Replica, node int32) bool { return r.Node == node })
 }

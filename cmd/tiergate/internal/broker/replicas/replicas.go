@@ -73,7 +73,7 @@ type report struct {
 
 func (r report) isComplete() bool {
 	needsAction := func(one row) bool {
-		return one.isProblem() || one.lacksLeader() || one.needsRestore() || one.needsRestarts()
+		return one.isProblem() || one.lacksLeader() || one.lacksUploads()
 	}
 	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, needsAction)
 }
