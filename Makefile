@@ -337,6 +337,12 @@ load: build ## maximum and half load on a real broker, beside HAProxy and nginx;
 storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes docs/performance-detail.md
 	bin/tiergate-loadtest run pending-upload-storm --out bin/storm --doc $(DETAIL)
 
+tuning: build ## what each part of the scheduler tuning saves, beside a build without it
+	for part in follow_need slow_sysmon yield; do \
+	  $(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS) -X tiergate/cmd/tiergate/internal/host.without='$$part -o bin/without-$$part ./cmd/tiergate || exit 1; \
+	done
+	bin/tiergate-loadtest run loadtest/tuning.yaml --out bin/tuning
+
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
 

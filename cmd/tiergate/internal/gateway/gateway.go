@@ -87,7 +87,7 @@ func New(cfg *config.Config, opts Options) (_ *Gateway, err error) {
 	first := g.options(g.Current())
 	first.Inherited = opts.From.Listeners
 	first.Loops = cfg.Runtime.EventLoops
-	first.NoYield = g.scheduler.NoTuning != nil
+	first.NoYield = g.scheduler.NoYield
 	first.SetProcessors = g.scheduler.SetProcessors
 	first.CycleLoops = cfg.Runtime.CycleLoops
 	if g.server, err = proxy.New(first); err != nil {

@@ -16,6 +16,9 @@ import (
 // internals of the runtime. Add a version when TestOnlySysmonIsSlow and the tests of proxy/reactor pass with it.
 var testedGo = []string{"go1.26", "go1.27"}
 
+// without names a part of the tuning that this build leaves out. Only `make tuning` sets it, to measure that part.
+var without string
+
 // checkGo returns an error unless a result of runtime.Version is of testedGo.
 func checkGo(running string) error {
 	release, _, _ := strings.Cut(running, " ") // the names of experiments may follow the version
@@ -36,11 +39,11 @@ var sysmon = struct {
 
 // Scheduler says which parts of the tuning of Go's scheduler are off, and why.
 type Scheduler struct {
-	// NoTuning says why no tuning may be used at all, or is nil.
-	NoTuning error
+	// NoYield means that the loops must not yield to goroutines.
+	NoYield bool
 	// NoSlowSysmon says why sysmon has not been slowed down, or is nil.
 	NoSlowSysmon error
-	// SetProcessors changes GOMAXPROCS while the loops run. It is nil with NoTuning.
+	// SetProcessors changes GOMAXPROCS while the loops run. It is nil if their number must not follow the load.
 	SetProcessors func(n int)
 }
 
@@ -60,9 +63,18 @@ func SetScheduler(keys Runtime) Scheduler {
 	runtime.GOMAXPROCS(keys.EventLoops) // 0 changes nothing
 	if noTuning != nil {
 		restoreSysmon(noTuning)
-		return Scheduler{NoTuning: noTuning, NoSlowSysmon: noTuning}
+		return Scheduler{NoYield: true, NoSlowSysmon: noTuning}
 	}
-	return Scheduler{NoSlowSysmon: sysmon.off, SetProcessors: setProcessors}
+
+	if without == "slow_sysmon" {
+		restoreSysmon(errors.New("this build leaves it out"))
+	}
+	s := Scheduler{NoYield: without == "yield", NoSlowSysmon: sysmon.off, SetProcessors: setProcessors}
+	if without == "follow_need" {
+		prepareThreads(runtime.GOMAXPROCS(0))
+		s.SetProcessors = nil
+	}
+	return s
 }
 
 func setProcessors(n int) {
