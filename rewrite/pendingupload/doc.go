@@ -133,8 +133,11 @@
 //
 // One race remains: the log start can pass the result while the lookups run. That requires a DeleteRecords of
 // records that are not yet uploaded. The result may then be an offset that no longer exists, as a native result
-// would be a moment later. But the result never has the epoch of another record. That could happen only in the
-// epoch search, which returns OFFSET_NOT_AVAILABLE instead, and clients retry that error.
+// would be a moment later. The epoch search could then find the epoch of another record, so it returns
+// OFFSET_NOT_AVAILABLE instead, and clients retry that error.
+//
+// The broker has a race of its own. It raises the log start before it truncates its leader epochs, so for a moment -2
+// returns the new log start with the old epoch. Rule 2 passes that on, as a native broker does.
 //
 // # Where the response is not the native one
 //

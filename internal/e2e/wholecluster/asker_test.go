@@ -69,6 +69,7 @@ type asker struct {
 	compared, discarded, faults int
 	passed                      int // answers that the log start passed: OFFSET_NOT_AVAILABLE
 	elected                     int // answers of a leader that was new
+	halfDeleted                 int // answers from the middle of a deletion
 	seen                        map[result]int
 
 	mu    sync.Mutex
@@ -119,8 +120,8 @@ func (s *askers) end(t *testing.T) map[result]int {
 	s.running.Wait()
 	seen := make(map[result]int)
 	for _, a := range s.all {
-		t.Logf("node %d: %d rounds, %d responses compared, %d of them OFFSET_NOT_AVAILABLE since the records were deleted meanwhile, %d of a new leader, %d tries while the broker was away",
-			a.nodeID, a.rounds.Load(), a.compared, a.passed, a.elected, a.discarded)
+		t.Logf("node %d: %d rounds, %d responses compared, %d of them OFFSET_NOT_AVAILABLE since the records were deleted meanwhile, %d of a new leader, %d from the middle of a deletion, %d tries while the broker was away",
+			a.nodeID, a.rounds.Load(), a.compared, a.passed, a.elected, a.halfDeleted, a.discarded)
 		for result, n := range a.seen {
 			seen[result] += n
 		}
@@ -275,6 +276,10 @@ func (a *asker) compare(t *testing.T, got sample, moments []moment) {
 			a.elected++ // a new leader gives the log start until it has read what is uploaded: at times for less than a sample
 			continue
 		}
+		if isHalfDeleted(result, moments[0].pending[p], moments[0].start[p], moments[len(moments)-1].start[p]) {
+			a.halfDeleted++
+			continue
+		}
 		var own []string
 		for _, m := range moments {
 			own = append(own, fmt.Sprintf("%v (start %v)", m.pending[p], m.start[p]))
@@ -282,6 +287,15 @@ func (a *asker) compare(t *testing.T, got sample, moments []moment) {
 		a.fault(t, "%s-%d asked of node %d (native %v): tiergate answers %v, and the node itself in the same time %v",
 			a.topic, p, a.nodeID, a.native, result, slices.Compact(own))
 	}
+}
+
+// isHalfDeleted reports whether got is the new log start with the epoch of the old one, of a log without uploads.
+// Kafka raises the log start before it truncates the leader epochs, and ListOffsets takes no lock. So a native broker
+// returns that too, often for less than a sample. Source: UnifiedLog.maybeIncrementLogStartOffset.
+func isHalfDeleted(got, oldPending, oldStart, newStart result) bool {
+	startWasPending := oldStart.code == 0 && oldPending == oldStart
+	startRose := newStart.code == 0 && newStart.Offset > oldStart.Offset
+	return startWasPending && startRose && got == result{0, kafka.Position{Offset: newStart.Offset, Epoch: oldStart.Epoch}}
 }
 
 // send requests -6 in one request of all partitions.

@@ -173,3 +173,22 @@ func distinctOffsets(seen map[result]int) int {
 	}
 	return n
 }
+
+func TestOnlyTheBrokersOwnRaceIsExcused(t *testing.T) {
+	at := func(offset int64, epoch int32) result { return result{0, kafka.Position{Offset: offset, Epoch: epoch}} }
+	tests := map[string]struct {
+		got, oldPending, oldStart, newStart result
+		want                                bool
+	}{
+		"the new start with the old epoch": {at(7, 1), at(0, 1), at(0, 1), at(7, 5), true},
+		"an epoch in between":              {at(7, 3), at(0, 1), at(0, 1), at(7, 5), false},
+		"another offset":                   {at(6, 1), at(0, 1), at(0, 1), at(7, 5), false},
+		"a log with uploads":               {at(7, 1), at(4, 1), at(0, 1), at(7, 5), false},
+		"no deletion":                      {at(7, 1), at(7, 1), at(7, 1), at(7, 5), false},
+	}
+	for name, test := range tests {
+		if got := isHalfDeleted(test.got, test.oldPending, test.oldStart, test.newStart); got != test.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
