@@ -75,6 +75,7 @@ func (p *Partition) compareUploads(uploads []tiered.Upload) {
 		confirmed := slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return epochAt(u, at.Offset) == at.Epoch })
 		contradicted := slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return contradicts(u, at) })
 		r.stale = contradicted && !confirmed
+		r.superseded = r.stale && slices.ContainsFunc(uploads, func(u tiered.Upload) bool { return epochAt(u, at.Offset) > at.Epoch })
 	}
 
 	p.Lost = p.lossIn(uploads)
@@ -181,9 +182,16 @@ func (p *Partition) mark(state State, reason Reason) {
 	}
 }
 
+// markStale tells apart the replicas that a restart repairs. If the upload has a newer leader epoch than the replica has at
+// that offset, the replica may have kept an older history. It then computes the same -5 after each restart.
+// Source: RemoteLogManager.findHighestRemoteOffset.
 func (p *Partition) markStale() {
 	for _, r := range p.Replicas {
-		if r.stale && r.State == Intact && r.tiered.Offset >= r.LogStart {
+		switch {
+		case !r.stale || r.State != Intact || r.tiered.Offset < r.LogStart:
+		case r.superseded:
+			r.State, r.Reason = Suspect, OlderHistory
+		default:
 			r.State, r.Reason = Suspect, StaleRemoteEnd
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // NeedsRebuild reports whether the replica stays harmful until its broker deletes its log and copies it again.
 func (r *Replica) NeedsRebuild() bool {
-	return r.State == Damaged || r.Reason == NoMetadata || r.Reason == StuckTransaction
+	return r.State == Damaged || r.Reason == NoMetadata || r.Reason == StuckTransaction || r.Reason == OlderHistory
 }
 
 // Repair is two reassignments that rebuild replicas of a partition. A broker deletes its log when it loses

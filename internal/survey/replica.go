@@ -25,7 +25,7 @@ const (
 	// Only Options.Transactions finds that.
 	Inconsistent State = "inconsistent"
 	// Suspect: its log start is above the leader's, and the cause is not known. As leader it drops the records between.
-	// Options.RemoteLog also finds StaleRemoteEnd.
+	// Options.RemoteLog also finds StaleRemoteEnd and OlderHistory.
 	Suspect State = "suspect"
 	// Unknown: it could not be checked.
 	Unknown State = "unknown"
@@ -74,6 +74,8 @@ const (
 	SegmentsDeleted Reason = "segments_deleted"
 	// StaleRemoteEnd: it counts offsets as uploaded whose records a truncation has removed, until its broker restarts.
 	StaleRemoteEnd Reason = "stale_remote_end"
+	// OlderHistory: it counts an offset as uploaded that remote storage has in a newer leader epoch.
+	OlderHistory Reason = "older_history"
 	// MetadataOffline: the read failed, and the partition of __remote_log_metadata that describes the segments has no leader.
 	MetadataOffline Reason = "metadata_offline"
 	// NotRead: the read failed for another cause, such as a missing permission, or returned no records.
@@ -128,6 +130,8 @@ type Replica struct {
 	// tiered is its offset for -5. stale means that the offset is from a history that the replica no longer has.
 	tiered lookup.Offset
 	stale  bool
+	// superseded means that it is stale, and that an upload has a newer leader epoch at that offset.
+	superseded bool
 }
 
 // Partition is a partition with its replicas.

@@ -166,6 +166,9 @@ func TestRemoteLog(t *testing.T) {
 		"-5 of another history": {whole + ",2800-2899 1@2800 deleted", func(m *metadataTopic) {
 			m.setTiered(2899, 2, 3)
 		}, "intact, intact, suspect stale_remote_end", "checked"},
+		"-5 of a history that the remote log has replaced": {whole, func(m *metadataTopic) {
+			m.setTiered(2799, 1, 3)
+		}, "intact, intact, suspect older_history", "checked"},
 		"no -5 of a follower": {whole, func(m *metadataTopic) {
 			m.edit = func(node int32, req kmsg.Request, resp kmsg.Response) {
 				if list, ok := req.(*kmsg.ListOffsetsRequest); ok && node == 3 && list.Topics[0].Partitions[0].Timestamp == codec.LatestTieredTimestamp {

@@ -219,6 +219,8 @@ func (r row) finding() string {
 		return r.missingMetadata()
 	case r.isStale():
 		return r.staleRemoteEnd()
+	case r.Reason == survey.OlderHistory:
+		return r.olderHistory()
 	case r.Reason == survey.StuckTransaction:
 		return r.stuckTransaction()
 	case r.Reason == survey.HangingTransaction:

@@ -64,9 +64,13 @@ func TestAdvice(t *testing.T) {
 		"a stale remote end": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
 		},
-		"a remote end that may be stale": {truncated, "restart the brokers with these node ids: 1, 2.", "--restore"},
-		"no broker reads":                {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
-		"one broker reads":               {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
+		"an older history": {
+			reportOf(1, intact(0, 100), with(survey.Suspect, survey.OlderHistory)), "tiergate-remove", "Restart the broker",
+		},
+		"an older history and no intact replica": {reportOf(1, with(survey.Suspect, survey.OlderHistory)), "do not remove it yet", reassignment},
+		"a remote end that may be stale":         {truncated, "restart the brokers with these node ids: 1, 2.", "--restore"},
+		"no broker reads":                        {reportOf(1, fails(), fails()), "remote storage may be down", "those of the other brokers"},
+		"one broker reads":                       {reportOf(1, reads, fails()), "those of the other brokers", "may be down"},
 		"aborted records of a demoted replica": {
 			reportOf(1, intact(0, 100), with(survey.Inconsistent, survey.DeliversAborted)), "other replicas lead already", reassignment,
 		},

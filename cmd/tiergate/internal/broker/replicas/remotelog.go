@@ -60,6 +60,15 @@ func (r row) staleRemoteEnd() string {
 		"So it can delete new records that were never uploaded.", r.LastTiered())
 }
 
+func (r row) olderHistory() string {
+	text := fmt.Sprintf("is suspect: it counts offset %d as uploaded, but remote storage has a record of a newer leader epoch there. "+
+		"While this replica leads, consumers can get other records or none.", r.LastTiered())
+	if _, ok := r.of.Repair(); !ok {
+		text += " No intact replica is in sync, so do not remove it yet. Run this command again when one is."
+	}
+	return text
+}
+
 // earlyStartSteps repairs what a leader with an empty or short log leaves behind. Saving comes first, because a new leader
 // raises the log start to the first remote segment.
 func (r report) earlyStartSteps(size terminal.Size) string {
