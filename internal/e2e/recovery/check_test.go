@@ -59,6 +59,9 @@ func (op *operator) noteFindings(output string) {
 			State, Reason string
 		}
 		op.Must(json.Unmarshal([]byte(line), &row))
+		if row.Reason == "hanging_transaction" {
+			op.abortPrinted[row.partition] = true
+		}
 		if row.State != "intact" {
 			op.note(row.partition, fmt.Sprintf("replicas on node %d: state=%s reason=%s", row.Replica, row.State, row.Reason))
 		}

@@ -87,7 +87,8 @@ func (op *operator) repairEarlyStart() {
 			o.awaitFullISRs(op.partitions)
 		}
 	}
-	op.T.Errorf("tiergate replicas still prints steps after %d rounds", maxRepairRounds)
+	problems := regexp.MustCompile(`(?m)^PROBLEM: \S+ on node .*$`).FindAllString(op.Shell(line).Stdout, -1)
+	op.T.Errorf("tiergate replicas still prints steps after %d rounds:\n%s", maxRepairRounds, abridged(strings.Join(problems, "\n")))
 }
 
 func (op *operator) restart(id string) {

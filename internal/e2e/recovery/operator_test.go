@@ -88,6 +88,8 @@ type operator struct {
 	chosen map[partition]bool
 	// overruled are the partitions that held a broker back when the operator undid the restore, and started it.
 	overruled map[partition]bool
+	// abortPrinted are the partitions in which `tiergate replicas` has found a hanging transaction.
+	abortPrinted map[partition]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
 }
@@ -95,7 +97,8 @@ type operator struct {
 func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
 		lab: c, partitions: partitions, latest: map[int32]result{},
-		chosen: map[partition]bool{}, overruled: map[partition]bool{}, diary: map[partition][]string{},
+		chosen: map[partition]bool{}, overruled: map[partition]bool{}, abortPrinted: map[partition]bool{},
+		diary: map[partition][]string{},
 	}
 }
 

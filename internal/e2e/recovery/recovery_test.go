@@ -192,6 +192,7 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 			testCase: tc, outcome: got,
 			followed: followed[tc.partition], chosen: op.chosen[tc.partition], overruled: op.overruled[tc.partition],
 			falselyChecked: op.unseen != 0,
+			abortPrinted:   op.abortPrinted[tc.partition],
 			control:        func() *outcome { return tb.control(sc.layout, sc.order)[tc.partition] },
 		}
 		if sc.actualOrder != nil {

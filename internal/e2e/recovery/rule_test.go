@@ -3,7 +3,10 @@
 
 package recovery
 
-import "testing"
+import (
+	"maps"
+	"testing"
+)
 
 // outcomeUpTo returns the outcome in which each replica leads, works, and has the original records below end.
 func outcomeUpTo(end int64) *outcome {
@@ -38,6 +41,15 @@ func TestVerdict(t *testing.T) {
 	stuck := outcomeUpTo(remoteEnd)
 	stuck.turns[0].highWatermark = remoteEnd
 
+	truncatedMarker := testCase{slot: &slot{crossing: committed}, states: [3]state{atRemoteEnd, complete, absent}}
+	alwaysStuck := outcomeUpTo(remoteEnd)
+	hidden := outcomeUpTo(remoteEnd)
+	for i := range replicaNodes {
+		alwaysStuck.turns[i].highWatermark = remoteEnd
+		hidden.turns[i].committed = maps.Clone(hidden.turns[i].committed)
+		delete(hidden.turns[i].committed, 5)
+	}
+
 	tests := map[string]struct {
 		judgment judgment
 		// alone is nil if the verdict must not need the control.
@@ -64,6 +76,18 @@ func TestVerdict(t *testing.T) {
 		},
 		"a missing marker excuses no other loss": {
 			judgment: judgment{testCase: noMarker, outcome: destroyed, followed: true}, want: failed,
+		},
+		"the abort of a transaction that hangs with Kafka alone": {
+			judgment: judgment{testCase: truncatedMarker, outcome: hidden, abortPrinted: true}, alone: alwaysStuck, want: abortedByChoice,
+		},
+		"the abort of a transaction that hangs on one replica only": {
+			judgment: judgment{testCase: truncatedMarker, outcome: hidden, abortPrinted: true}, alone: stuck, want: failed,
+		},
+		"a transaction that is hidden without a printed abort": {
+			judgment: judgment{testCase: truncatedMarker, outcome: hidden}, alone: alwaysStuck, want: failed,
+		},
+		"an abort excuses no other loss": {
+			judgment: judgment{testCase: truncatedMarker, outcome: destroyed, abortPrinted: true}, alone: alwaysStuck, want: failed,
 		},
 		"a smaller loss than with Kafka alone": {
 			judgment: judgment{testCase: oneDisk, outcome: uploaded}, alone: destroyed, want: asKafkaAlone,

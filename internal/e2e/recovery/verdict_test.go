@@ -20,6 +20,9 @@ const (
 	// until the operator aborts it, also if it was committed. Kafka alone has that too when such a replica leads.
 	hanging      verdict = "all records, but a transaction without a marker hangs or is aborted"
 	asKafkaAlone verdict = "not followed, and no worse than Kafka alone"
+	// abortedByChoice is a committed transaction whose marker Kafka has truncated. With Kafka alone it hangs, which stops
+	// read_committed consumers and uploads. The printed abort ends that, and hides the transaction, as the output warns.
+	abortedByChoice verdict = "not followed, and a transaction that hangs with Kafka alone is aborted"
 	// neverRan is a loss that Kafka alone does not have, after the start of a broker on which the command never ran.
 	// Each scene has a ceiling for such cases.
 	neverRan verdict = "WORSE than Kafka alone, after the start of a broker on which the command never ran"
@@ -42,7 +45,7 @@ func (t tally) count(wanted verdict) (n int) {
 
 func (t tally) String() string {
 	var parts []string
-	for _, v := range []verdict{recovered, recoveredByChoice, hanging, asKafkaAlone, neverRan, overruled, failed} {
+	for _, v := range []verdict{recovered, recoveredByChoice, hanging, asKafkaAlone, abortedByChoice, neverRan, overruled, failed} {
 		parts = append(parts, fmt.Sprintf("%d %s", t.count(v), v))
 	}
 	return fmt.Sprintf("%d different cases: %s", len(t), strings.Join(parts, "; "))
@@ -53,7 +56,7 @@ type judgment struct {
 	testCase
 	outcome *outcome
 	// These say what the operator did for the partition.
-	followed, chosen, overruled, falselyChecked bool
+	followed, chosen, overruled, falselyChecked, abortPrinted bool
 	// control returns the outcome with Kafka alone. Its first call takes a run of the brokers.
 	control func() *outcome
 	// reordered is the control in the order in which the brokers came up. It is nil if Kafka's refusals did not change that.
@@ -84,8 +87,10 @@ func (j judgment) verdict() (verdict, string) {
 	switch {
 	case len(worse) == 0:
 		return asKafkaAlone, ""
-	case j.onlyHangs(worse):
+	case remaining.onlyHangs(worse):
 		return hanging, "" // The operator has run the abort that `tiergate replicas` prints with exit code 2.
+	case j.endsHang(worse, j.control()):
+		return abortedByChoice, ""
 	}
 
 	comparison := fmt.Sprintf("%q\n%sKafka alone:\n%s", worse, j.outcome, j.control())
@@ -97,10 +102,17 @@ func (j judgment) verdict() (verdict, string) {
 	case j.reordered == nil:
 		return failed, "Worse than Kafka alone: " + comparison
 	}
-	if worse = j.beyond(faults, j.reordered()); len(worse) > 0 && !j.onlyHangs(worse) {
+	if worse = j.beyond(faults, j.reordered()); len(worse) > 0 && !remaining.onlyHangs(worse) && !j.endsHang(worse, j.reordered()) {
 		return failed, fmt.Sprintf("Worse than Kafka alone in either order: %sIn the actual order:\n%s", comparison, j.reordered())
 	}
 	return neverRan, "Worse than Kafka alone only because the skipped broker came up first: " + comparison
+}
+
+// endsHang reports whether the printed abort explains all faults, and the transaction hangs on every leader of a control.
+func (j judgment) endsHang(faults []fault, control *outcome) bool {
+	hangs := !slices.ContainsFunc(control.turns, func(t turn) bool { return t.lastStable >= t.highWatermark })
+	hasOtherFault := slices.ContainsFunc(faults, func(f fault) bool { return f != notCommitted(5) && f != notCommitted(6) })
+	return j.abortPrinted && j.crossing == committed && hangs && !hasOtherFault
 }
 
 // beyond returns the faults that a control does not have.
