@@ -5,6 +5,7 @@ package survey
 
 import (
 	"cmp"
+	"context"
 	"slices"
 )
 
@@ -74,6 +75,18 @@ func (p *Partition) rank(harmful func(*Replica) bool) (ranked []*Replica, ok boo
 		return nil, false
 	}
 	return ranked, true
+}
+
+// UncleanElections is the topic config that lets Kafka elect a replica that is not in sync.
+const UncleanElections = "unclean.leader.election.enable"
+
+// findUncleanElections sets Partition.MayElectUncleanly.
+func (s *survey) findUncleanElections(ctx context.Context, all []*Partition) {
+	partitions := having(all, func(r *Replica) bool { return !r.InSync })
+	configs := s.configs(ctx, partitions, UncleanElections)
+	for _, p := range partitions {
+		p.MayElectUncleanly = configs[p.Topic].Values[UncleanElections] != "false"
+	}
 }
 
 // Election says what a preferred election would do for a partition without a leader.

@@ -150,6 +150,9 @@ type Partition struct {
 	Deleted *Gap
 	// Lost has the uploaded offsets beyond the leader's log end, or is nil.
 	Lost *Loss
+	// MayElectUncleanly means that a replica is not in sync, and that unclean elections are not known to be off. A stop of
+	// the other brokers can then elect that replica. It is set only with Options.RemoteLog, whose repairs stop brokers.
+	MayElectUncleanly bool
 
 	topicID [16]byte
 	// gaps are those of the leader's remote log, in order.

@@ -137,6 +137,7 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 		s.checkTransactions(ctx, all)
 	}
 	if s.opts.RemoteLog {
+		s.findUncleanElections(ctx, all)
 		s.checkRemoteLogs(ctx, all)
 	}
 	return all, err

@@ -213,3 +213,31 @@ func remoteLogOf(p *Partition) string {
 	}
 	return "no result"
 }
+
+func TestUncleanElections(t *testing.T) {
+	for name, c := range map[string]struct {
+		isr     []int32
+		setting string
+		want    bool
+	}{
+		"on":                  {[]int32{1}, "true", true},
+		"off":                 {[]int32{1}, "false", false},
+		"unknown":             {[]int32{1}, "", true},
+		"on, and all in sync": {[]int32{1, 2, 3}, "true", false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &metadataTopic{cluster: newCluster(), onFetch: func() {}}
+			m.isr = c.isr
+			if c.setting != "" {
+				m.configs[UncleanElections] = c.setting
+			}
+			all, err := newSurvey(m.broker(1), m.broker, Options{RemoteLog: true}).take(t.Context(), []string{"t"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := all[0].MayElectUncleanly; got != c.want {
+				t.Errorf("%s: got %t", name, got)
+			}
+		})
+	}
+}

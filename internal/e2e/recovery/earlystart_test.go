@@ -55,8 +55,9 @@ func (op *operator) repairEarlyStart() {
 	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
 	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
 	restarted := false
+	defer op.putBack(".unclean", "unclean.leader.election.enable", "true")
 	for range maxRepairRounds {
-		op.putLocalRetentionBack()
+		op.putBack(".trimmed", "local.retention.bytes", "1")
 		o.awaitFullISRs(op.partitions)
 		run := op.Shell(line)
 		op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout))
@@ -98,13 +99,13 @@ func (op *operator) restart(id string) {
 	op.startBroker(int32(node))
 }
 
-// putLocalRetentionBack is the printed step that has no command, since only the operator knows the old values.
-func (op *operator) putLocalRetentionBack() {
+// putBack is a printed step that has no command, since only the operator knows the old value. kind is a part of the topics' names.
+func (op *operator) putBack(kind, config, value string) {
 	done := map[string]bool{}
 	for _, p := range op.partitions {
-		if strings.HasSuffix(p.Topic, ".trimmed") && !done[p.Topic] {
+		if strings.Contains(p.Topic, kind) && !done[p.Topic] {
 			done[p.Topic] = true
-			op.Must(op.AlterTopicConfigs(op.Ctx, p.Topic, map[string]string{"local.retention.bytes": "1"}))
+			op.Must(op.AlterTopicConfigs(op.Ctx, p.Topic, map[string]string{config: value}))
 		}
 	}
 }

@@ -44,6 +44,13 @@ func TestAdvice(t *testing.T) {
 	}
 	truncated := reportOf(1, intact(0, 0), intact(0, 0))
 	truncated.rows[0].of.Lost = &survey.Loss{End: 90, MayBeStale: []int32{2, 1}}
+	exposed := func(other *survey.Replica) report {
+		r := reportOf(1, intact(0, 100), other)
+		r.rows[0].of.MayElectUncleanly = true
+		return r
+	}
+	stale := func() *survey.Replica { return with(survey.Suspect, survey.StaleRemoteEnd) }
+	const cleanElections = "--topic orders --add-config unclean.leader.election.enable=false"
 	fails := func() *survey.Replica { return with(survey.Unreadable, survey.RemoteReadFails) }
 	reads := &survey.Replica{State: survey.Intact, Read: survey.ReadOK}
 	const election, reassignment = "kafka-leader-election.sh", "kafka-reassign-partitions.sh"
@@ -63,6 +70,12 @@ func TestAdvice(t *testing.T) {
 		"deleted segments that a follower has": {deleted(60, 30), "Node 2 still has them on its disk from offset 30 on", reassignment},
 		"a stale remote end": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
+		},
+		"a restart with unclean elections":    {exposed(stale()), cleanElections, reassignment},
+		"a restart without unclean elections": {reportOf(1, intact(0, 100), stale()), "Restart the broker", cleanElections},
+		"unclean elections without a restart": {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
+		"a restart beside a damaged replica": {
+			reportOf(1, intact(0, 100), stale(), with(survey.Damaged, survey.NoEpochs)), "damaged replica lead.\n2. Restart", cleanElections,
 		},
 		"an older history": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.OlderHistory)), "tiergate-remove", "Restart the broker",

@@ -73,13 +73,7 @@ func (r row) olderHistory() string {
 // raises the log start to the first remote segment.
 func (r report) earlyStartSteps(size terminal.Size) string {
 	deleted := r.partitionsWith(row.lacksSegments)
-	var topics []string
-	for _, p := range deleted {
-		if longestCopy(p) != nil {
-			topics = append(topics, p.Topic)
-		}
-	}
-	slices.Sort(topics)
+	topics := topicsOf(slices.DeleteFunc(slices.Clone(deleted), func(p *survey.Partition) bool { return longestCopy(p) == nil }))
 	var nodes []int32
 	for _, one := range r.rows {
 		if one.isStale() {
@@ -101,7 +95,7 @@ func (r report) earlyStartSteps(size terminal.Size) string {
 	if len(topics) > 0 {
 		step("If you need the records that are still on a disk, save them before any restart or election. " +
 			"Note the topics' local retention, turn it off, and watch the free disk space:")
-		for _, topic := range slices.Compact(topics) {
+		for _, topic := range topics {
 			text.WriteString(r.tools.keepLocal(topic))
 		}
 		text.WriteString(size.Wrap("Then let the consumers finish, or copy the records to another topic and verify the copy. " +
@@ -111,6 +105,9 @@ func (r report) earlyStartSteps(size terminal.Size) string {
 		step("Move each log start past the lost offsets, so that reads from the log start work. " +
 			"This DELETES THOSE OFFSETS FROM EVERY DISK, and keeps all later ones:")
 		text.WriteString(r.tools.deleteRecords("tiergate-delete.json", deleted))
+	}
+	if len(nodes) > 0 && r.rebuildSteps(size) != "" {
+		step("Run the two reassignments below, because a restart could let a damaged replica lead.")
 	}
 	for _, node := range slices.Compact(nodes) {
 		step(fmt.Sprintf("Restart the broker of node %d, and wait until it is in sync.", node))

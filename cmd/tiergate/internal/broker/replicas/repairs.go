@@ -4,18 +4,20 @@
 package replicas
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
 
 // repairs returns the steps that repair what was found, or "". Each section ends with an empty line.
 func (r report) repairs(size terminal.Size) string {
-	return r.electionSteps(size) + r.restoreSteps(size) + r.earlyStartSteps(size) + r.retentionSteps(size) +
-		r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size) + r.restartSteps(size)
+	return r.electionSteps(size) + r.uncleanElectionSteps(size) + r.restoreSteps(size) + r.earlyStartSteps(size) +
+		r.retentionSteps(size) + r.rebuildSteps(size) + r.demotionSteps(size) + r.abortSteps(size) + r.restartSteps(size)
 }
 
 // partitionsWith returns each partition that has such a row, once.
@@ -43,19 +45,41 @@ func (r report) electionSteps(size terminal.Size) string {
 		r.tools.elect("tiergate-elect.json", partitions) + "\n"
 }
 
-func (r report) retentionSteps(size terminal.Size) string {
+// uncleanElectionSteps keeps the stops that later steps need from harming other partitions.
+func (r report) uncleanElectionSteps(size terminal.Size) string {
+	stopsBroker := func(one row) bool { return one.isStale() || one.needsRestarts() || one.needsRestore() }
+	exposed := r.partitionsWith(func(one row) bool { return one.of.MayElectUncleanly })
+	if len(exposed) == 0 || !slices.ContainsFunc(r.rows, stopsBroker) {
+		return ""
+	}
+	var text strings.Builder
+	text.WriteString(size.Wrap(fmt.Sprintf("The steps below stop brokers. In partitions such as %s, an unclean election could then choose "+
+		"a replica that is not in sync, which would delete records. "+
+		"Note these topics' setting, turn it off first, and put it back after the last restart:", program.Printable(name(exposed[0])))))
+	for _, topic := range topicsOf(exposed) {
+		text.WriteString(r.tools.SetConfig(topic, survey.UncleanElections+"=false") + "\n")
+	}
+	return text.String() + "\n"
+}
+
+// topicsOf returns each topic once, in order.
+func topicsOf(partitions []*survey.Partition) []string {
 	var topics []string
-	for _, p := range r.partitionsWith(row.lacksMetadata) {
+	for _, p := range partitions {
 		topics = append(topics, p.Topic)
 	}
+	return slices.Compact(slices.Sorted(slices.Values(topics)))
+}
+
+func (r report) retentionSteps(size terminal.Size) string {
+	topics := topicsOf(r.partitionsWith(row.lacksMetadata))
 	if len(topics) == 0 {
 		return ""
 	}
-	slices.Sort(topics)
 	var text strings.Builder
 	text.WriteString(size.Wrap("Brokers that still have the lost metadata in memory go on deleting local segments, which may be the last " +
 		"copies that can be read. Stop that first, and watch the free disk space:"))
-	for _, topic := range slices.Compact(topics) {
+	for _, topic := range topics {
 		text.WriteString(r.tools.keepLocal(topic))
 	}
 	return text.String() + "\n"
