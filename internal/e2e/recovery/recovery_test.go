@@ -244,6 +244,7 @@ func (tb *table) conclude(promised map[partition]bool, finish func()) map[partit
 	o.awaitFullISRs(partitions)
 	o.abortOpenTransaction(partitionsOf(tb.slots, open))
 	finish()
+	clear(o.stuck) // A repair may have brought them back.
 	o.awaitFullISRs(partitions)
 	outcomes := o.observe(partitions)
 	tb.T.Logf("each replica has had its turn, after %s", time.Since(began).Round(time.Second))
