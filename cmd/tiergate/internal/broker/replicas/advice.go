@@ -143,7 +143,8 @@ func whyNoLeader(p *survey.Partition) string {
 	case survey.CandidateUnknown:
 	}
 	return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
-		"If its disk is lost, start no broker before tiergate prepare --restore has run on every stopped broker of the partition.", node)
+		"If its disk is lost, start no broker before tiergate prepare --restore has run on every stopped broker of the partition. "+
+		"If the broker will never return, give a new one its node id and an empty disk, and run that command there.", node)
 }
 
 // uncheckedTransactions returns a warning if the transactions of some replicas could not be compared.

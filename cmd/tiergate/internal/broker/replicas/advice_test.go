@@ -58,9 +58,10 @@ func TestAdvice(t *testing.T) {
 		report         report
 		want, unwanted string
 	}{
-		"no leader":                      {reportOf(-1, intact(0, 100)), election, "DO NOT ELECT"},
-		"no leader and an empty replica": {reportOf(-1, intact(0, 0)), "DO NOT ELECT", election},
-		"lost metadata":                  {reportOf(1, intact(0, 100), with(survey.Unreadable, survey.NoMetadata)), reassignment, "credentials"},
+		"no leader":                           {reportOf(-1, intact(0, 100)), election, "DO NOT ELECT"},
+		"no leader and an empty replica":      {reportOf(-1, intact(0, 0)), "DO NOT ELECT", election},
+		"no leader and a broker that is down": {reportOf(-1, &survey.Replica{State: survey.Unknown, End: -1}), "never return", election},
+		"lost metadata":                       {reportOf(1, intact(0, 100), with(survey.Unreadable, survey.NoMetadata)), reassignment, "credentials"},
 		"lost metadata and no local copy": {
 			reportOf(1, intact(30, 100), with(survey.Unreadable, survey.NoMetadata)), "copy them to another topic now", reassignment,
 		},
