@@ -11,12 +11,12 @@
 // An operator who follows the output must get every record that a disk or remote storage had. An operator who does not
 // must be no worse off than in the control, which is the same run without tiergate. The only exception is
 // a loss by a broker on which the command never ran: each scene has a ceiling for those, which is 0 unless a comment gives
-// the reason. A known limit about transactions is counted apart: see the verdicts.
+// the reason. Two known limits about transactions are counted apart: see the verdicts.
 //
 // The other tests each have one partition, on a smaller cluster.
 //
 // By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
-// versions, with 370 partitions each. This runs one piece:
+// versions, with 371 partitions each. This runs one piece:
 //
 //	go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$' -args -all
 package recovery

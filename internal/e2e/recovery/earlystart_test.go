@@ -42,7 +42,7 @@ func (c *lab) stallDeletions(cases []testCase) (resume func()) {
 }
 
 // maxRepairRounds ends a repair that goes in circles.
-const maxRepairRounds = 7
+const maxRepairRounds = 8
 
 var printedRestart = regexp.MustCompile(`(?m)^\d+\. Restart the broker of node (\d+),`)
 
@@ -54,7 +54,7 @@ var printedLastRestarts = regexp.MustCompile(`restart the brokers with these nod
 func (op *operator) repairEarlyStart() {
 	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
 	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
-	restarted := false
+	restarted, repeated := false, false
 	defer op.putBack(".unclean", "unclean.leader.election.enable", "true")
 	for range maxRepairRounds {
 		op.putBack(".trimmed", "local.retention.bytes", "1")
@@ -62,7 +62,10 @@ func (op *operator) repairEarlyStart() {
 		run := op.Shell(line)
 		op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout))
 		commands, restarts := stand.PrintedCommands(run.Stdout), printedRestart.FindAllStringSubmatch(run.Stdout, -1)
-		if len(commands) == 0 && len(restarts) == 0 && !strings.Contains(run.Stdout, "Run this command again, with") {
+		hasSteps := len(commands) > 0 || len(restarts) > 0
+		restartsAreDue := repeated && !restarted && strings.Contains(run.Stdout, "If that changes nothing, do the restarts")
+		repeated = !hasSteps
+		if !hasSteps && (restartsAreDue || !strings.Contains(run.Stdout, "Run this command again, with")) {
 			last := printedLastRestarts.FindStringSubmatch(run.Stdout)
 			if last == nil || restarted {
 				return
@@ -88,7 +91,7 @@ func (op *operator) repairEarlyStart() {
 			o.awaitFullISRs(op.partitions)
 		}
 	}
-	problems := regexp.MustCompile(`(?m)^PROBLEM: \S+ on node .*$`).FindAllString(op.Shell(line).Stdout, -1)
+	problems := regexp.MustCompile(`(?m)^PROBLEM: .* on node .*$`).FindAllString(op.Shell(line).Stdout, -1)
 	op.T.Errorf("tiergate replicas still prints steps after %d rounds:\n%s", maxRepairRounds, abridged(strings.Join(problems, "\n")))
 }
 

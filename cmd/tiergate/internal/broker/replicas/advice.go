@@ -209,6 +209,10 @@ func (r row) why() string {
 		return sentence(r.Err) + ". Check that broker, and run this command again."
 	case r.Reason == survey.NoLeader:
 		return "no leader returned a log start to compare with. Run this command again when the leader responds."
+	case r.needsRestarts():
+		// Kafka hides the -5 of a truncated leader, which then looks like one that has just started.
+		return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary. " +
+			"If that changes nothing, do the restarts below."
 	}
 	return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary."
 }

@@ -44,6 +44,8 @@ func TestAdvice(t *testing.T) {
 	}
 	truncated := reportOf(1, intact(0, 0), intact(0, 0))
 	truncated.rows[0].of.Lost = &survey.Loss{End: 90, MayBeStale: []int32{2, 1}}
+	unconfirmed := reportOf(1, &survey.Replica{State: survey.Unknown, Reason: survey.Changing, InSync: true})
+	unconfirmed.rows[0].of.Lost = truncated.rows[0].of.Lost
 	exposed := func(other *survey.Replica) report {
 		r := reportOf(1, intact(0, 100), other)
 		r.rows[0].of.MayElectUncleanly = true
@@ -72,9 +74,10 @@ func TestAdvice(t *testing.T) {
 		"a stale remote end": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
 		},
-		"a restart with unclean elections":    {exposed(stale()), cleanElections, reassignment},
-		"a restart without unclean elections": {reportOf(1, intact(0, 100), stale()), "Restart the broker", cleanElections},
-		"unclean elections without a restart": {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
+		"a truncated leader that hides its uploads": {unconfirmed, "do the restarts below", reassignment},
+		"a restart with unclean elections":          {exposed(stale()), cleanElections, reassignment},
+		"a restart without unclean elections":       {reportOf(1, intact(0, 100), stale()), "Restart the broker", cleanElections},
+		"unclean elections without a restart":       {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
 		"a restart beside a damaged replica": {
 			reportOf(1, intact(0, 100), stale(), with(survey.Damaged, survey.NoEpochs)), "damaged replica lead.\n2. Restart", cleanElections,
 		},
