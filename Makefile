@@ -248,8 +248,12 @@ seeds: test-tools ## the property tests, and the comparison with a native broker
 prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
-recovery: build ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 5h -v ./internal/e2e/recovery -args -all
+recovery: ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
+	@.ci/steps $(filter recovery-%,$(shell .ci/release long))
+
+# One version of Kafka takes about an hour, so each is a part of its own in the release check.
+recovery-%: build
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all -kafka $*
 
 protect: build ## prepare --protect after crashes and lost volumes, beside Kafka alone
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 5h -v ./internal/e2e/protect -args -all

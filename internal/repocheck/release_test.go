@@ -62,6 +62,7 @@ func TestReleaseCheckResumes(t *testing.T) {
 		fails                   bool
 	}{
 		{before: setup + "; touch proxy/a.go" + commit, arguments: "lint", made: "ci-packages lint"},
+		{arguments: "cross recovery lint", made: `ci-packages cross recovery-3\S+ recovery-4\S+ recovery-4\S+ lint`},
 		{arguments: "status", fails: true},
 		{arguments: "no-such-part", fails: true},
 		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench load storm dist", fails: true},

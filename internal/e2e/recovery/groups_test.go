@@ -22,6 +22,10 @@ import (
 // The lost broker was a group coordinator, and its successor has 60 MB of offsets to load when the restore begins.
 func TestALoadingCoordinator(t *testing.T) {
 	stand.NeedAll(t)
+	if !slices.Contains(versions(), kafka.Kafka41) {
+		t.Skip("runs only on Kafka", kafka.Kafka41)
+	}
+
 	const lost, offsetsBytes = 2, 60_000_000
 	c := launch(t, kafka.Kafka41, lost, map[string]string{"offsets.topic.num.partitions": "1"})
 	orders := c.writeOrders([]int32{lost}, remoteEnd+1)

@@ -242,10 +242,3 @@ func (c *lab) giveTwoNewDisks(node int32) []string {
 	c.Must(n.SetProperty("log.dirs", strings.Join(disks, ",")))
 	return disks
 }
-
-func versions() []string {
-	if stand.All() {
-		return []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44}
-	}
-	return []string{kafka.Kafka41}
-}

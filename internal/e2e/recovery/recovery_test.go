@@ -17,9 +17,22 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-var size = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
+var (
+	size    = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
+	onKafka = flag.String("kafka", "", "run only on this version of Kafka")
+)
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
+
+func versions() []string {
+	switch {
+	case *onKafka != "":
+		return []string{*onKafka}
+	case stand.All():
+		return []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44}
+	}
+	return []string{kafka.Kafka41}
+}
 
 // scene is one way in which an operator brings the brokers back.
 type scene struct {
