@@ -5,9 +5,6 @@
 # was chosen.
 version: "2"
 
-run:
-  timeout: 15m
-
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
