@@ -171,13 +171,18 @@ func Download(ctx context.Context, f func() error) error {
 // Poll calls cond every 50 ms until it returns nil. If ctx ends first, Poll returns an error that includes the last
 // error of cond.
 func Poll(ctx context.Context, what string, cond func(context.Context) error) error {
+	var last error
 	for {
 		err := cond(ctx)
 		if err == nil {
 			return nil
 		}
+		// The error of an attempt that the context has cut short would hide the cause.
+		if last == nil || ctx.Err() == nil {
+			last = err
+		}
 		if ctxErr := pause(ctx, 50*time.Millisecond); ctxErr != nil {
-			return fmt.Errorf("gave up waiting for %s (%w); last error: %w", what, ctxErr, err)
+			return fmt.Errorf("gave up waiting for %s (%w); last error: %w", what, ctxErr, last)
 		}
 	}
 }

@@ -5,11 +5,13 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/lab/cluster"
@@ -151,8 +153,6 @@ func (r *run) unavailable(first, final *writes) (defects []string) {
 }
 
 func (r *run) readTopics() {
-	ctx, cancel := context.WithTimeout(r.Ctx, r.limit())
-	defer cancel()
 	topics := r.topics()
 	delivered := make([][]cluster.Record, len(topics))
 	var reading sync.WaitGroup
@@ -161,18 +161,36 @@ func (r *run) readTopics() {
 		if kept := r.acknowledged[t.name]; len(kept) > 0 && kept[0].Offset > 0 {
 			r.Must(r.DeleteRecords(r.Ctx, t.name, kept[0].Offset))
 		}
-		reading.Go(func() {
-			var err error
-			if delivered[i], err = r.Read(ctx, t.name, 0, cluster.ReadUncommitted); err != nil {
-				r.logf("%v", err)
-			}
-		})
+		reading.Go(func() { delivered[i] = r.readTopic(t) })
 	}
 	reading.Wait()
 
 	for i, t := range topics {
 		r.countRecords(t, delivered[i])
 	}
+}
+
+// metadataRetry is how long a broker waits before it looks at __remote_log_metadata again, if that topic had no leader
+// for a minute. Until then, it refuses remote reads with REPLICA_NOT_AVAILABLE. Kafka has no setting for this time.
+const metadataRetry = 5 * time.Minute
+
+// readTopic returns the records that a consumer gets.
+func (r *run) readTopic(t topic) []cluster.Record {
+	read := func(timeout time.Duration) ([]cluster.Record, error) {
+		ctx, cancel := context.WithTimeout(r.Ctx, timeout)
+		defer cancel()
+		records, err := r.Read(ctx, t.name, 0, cluster.ReadUncommitted)
+		if err != nil {
+			r.logf("%v", err)
+		}
+		return records, err
+	}
+
+	records, err := read(r.limit())
+	if errors.Is(err, kerr.ReplicaNotAvailable) {
+		records, _ = read(metadataRetry + r.limit()) // The caller counts the missing records.
+	}
+	return records
 }
 
 // countRecords looks for the records that an intact volume or remote storage had. Nothing can deliver the others.
