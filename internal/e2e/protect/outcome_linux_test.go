@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -112,7 +113,12 @@ func (r *run) settle(pending func() []string) []string {
 func (r *run) observe(first *writes) {
 	ctx, cancel := context.WithTimeout(r.Ctx, r.limit())
 	defer cancel()
-	known, err := r.Admin().ListTopics(ctx)
+	// The client may ask a broker that stays down.
+	var known kadm.TopicDetails
+	err := cluster.Poll(ctx, "the topics", func(ctx context.Context) (err error) {
+		known, err = r.Admin().ListTopics(ctx)
+		return err
+	})
 	if err != nil || !known.Has(replicated) {
 		r.logf("no broker knows the topics (error: %v)", err)
 		for _, t := range r.judgedTopics() {
