@@ -445,7 +445,8 @@ func TestTheExampleOfTheManual(t *testing.T) {
 	stand.NeedAll(t)
 	l := launch(t, kafka.Kafka41, 4)
 	stop := func(node int32) { l.Must(cmp.Or(l.Node(node).Stop(l.Ctx), l.AwaitOutOfISR(l.Ctx, node, "orders"))) }
-	p := l.topic("orders", 2, 3, 4).write(4).must()
+	// A stop during the upload could leave node 4 with a record of the metadata topic that its next leader lacks.
+	p := l.topic("orders", 2, 3, 4).write(4).uploaded(3).must()
 	stop(4)
 	want := p.write(3).transaction(3, kgo.TryAbort).uploaded(9).must().read()
 	stop(3)
