@@ -26,6 +26,8 @@ import (
 const (
 	stuck, unknown, overLimit = "TiergateUploadsStuck", "TiergateUploadsUnknown", "TiergateUploadsOverLimit"
 	behind, filling, kept     = "TiergateUploadsBehind", "TiergateDiskFilling", "TiergateLocalRetentionOverdue"
+	// noBrokers is right to fire if a restart of the only broker takes half a minute.
+	noBrokers = "TiergateNoBrokers"
 	// silent is longer than the alerts need to fire, and twice that for kept: 20 minutes for the rules.
 	silent = 2 * time.Minute
 )
@@ -65,11 +67,14 @@ func TestUploadAlerts(t *testing.T) {
 		t.Errorf("ages above 90 s: %s; want those of the three harmless topics", age)
 	}
 	step(t, "a restart, and no fault for %v", silent)
+	over := s.expect(noBrokers)
 	must(t, cluster.Restart(ctx))
-	pause(ctx, silent+silent/2)
+	pause(ctx, silent/2)
+	over()
+	pause(ctx, silent)
 
 	step(t, "timestamps in the future, and a copy quota of a fifth of the writes")
-	over := s.expect(kept, behind, stuck, filling)
+	over = s.expect(kept, behind, stuck, filling)
 	endFuture := pour(t, cluster, "future", -50*time.Minute)
 	until(t, "uploads of the future", func() bool {
 		return s.value(ctx, `count(tiergate_monitor_latest_tiered_offset{topic="future"} > 300)`) == "1"
@@ -105,13 +110,13 @@ func TestUploadAlerts(t *testing.T) {
 	over()
 
 	step(t, "the metadata manager cannot start")
-	defer s.expect(unknown, stuck, behind, filling, "TiergateUploadsUnread")()
+	defer s.expect(unknown, stuck, behind, filling, noBrokers, "TiergateUploadsUnread")()
 	stand.RestartUnaware(t, node, func() { s.until(true, unknown) })
 	node.Kill()
 	must(t, node.SetProperty(stand.MetadataServers, node.Address()))
 	must(t, node.Start(ctx))
 	until(t, "known uploads", func() bool { return s.value(ctx, `count(tiergate_monitor_records_pending{topic="moving"})`) == "1" })
-	s.until(false, unknown)
+	s.until(false, unknown, noBrokers)
 }
 
 // startMonitor starts tiergate as an exporter only, and returns its admin address.
