@@ -144,7 +144,8 @@ func elections(l *lab) {
 	delete(alone, "deleted")
 	for _, topics := range []map[string]*topic{prepared, alone} {
 		l.Must(l.AwaitISR(l.Ctx, 2, names(topics)...))
-		l.intact(2, names(topics)...)
+		l.intact(2, topics["clean"].name, topics["unclean"].name)
+		l.intactAfterLoss(2, topics["empty"].name)
 		l.Must(l.Elect(l.Ctx, 2, names(topics)...))
 	}
 	for name, p := range prepared {
@@ -156,6 +157,19 @@ func elections(l *lab) {
 	if left := l.folders(2, "deleted-0"); len(left) > 0 {
 		l.T.Errorf("the broker has kept %v", left)
 	}
+}
+
+// intactAfterLoss is intact for a topic whose leader ends below the last upload, which the check must report too.
+func (l *lab) intactAfterLoss(node int32, topic string) {
+	l.T.Helper()
+	l.Await("an intact replica, and the loss", func(context.Context) error {
+		p := l.start("replicas", "-b", l.Node(1).Address(), "--node", fmt.Sprint(node), "--read", "--topic", topic)
+		code, err := p.Wait(l.Ctx)
+		if err == nil && (code != 2 || !strings.Contains(p.Output(), "1 intact; 0 not in sync. LOST UPLOADED RECORDS: 1 partition.")) {
+			err = fmt.Errorf("exit code %d:\n%s", code, p.Output())
+		}
+		return err
+	})
 }
 
 // TestRandomHistories draws logs and faults independently. Each topic has a twin that Kafka rebuilds alone. The cluster
