@@ -34,6 +34,10 @@ attempt() {
 	code=$?
 	printf '%s\n' "$log" >&2
 	message=$(printf '%s\n' "$log" | sed -n 's/^% //p' | tail -n 1 | tr -d '"\134[:cntrl:]')
+	# This message hides the cause. Only a producer's log is searched for it, since a consumer's can span several faults.
+	case "$what $message" in
+	'produce '*'All broker connections are down'*) message=$(printf '%s\n' "$log" | grep -o -m 1 'Connection refused' || echo "$message") ;;
+	esac
 	printf '{"call": "%s", "error": "%s"}\n' "$what" "${message:-exit code $code}"
 	return $code
 }
