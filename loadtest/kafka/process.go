@@ -169,7 +169,7 @@ func Download(ctx context.Context, f func() error) error {
 }
 
 // Poll calls cond every 50 ms until it returns nil. If ctx ends first, Poll returns an error that includes the last
-// error of cond.
+// error of cond, or the one before if the last only reports that ctx has ended.
 func Poll(ctx context.Context, what string, cond func(context.Context) error) error {
 	var last error
 	for {
@@ -178,7 +178,7 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 			return nil
 		}
 		// The error of an attempt that the context has cut short would hide the cause.
-		if last == nil || ctx.Err() == nil {
+		if last == nil || !errors.Is(err, ctx.Err()) {
 			last = err
 		}
 		if ctxErr := pause(ctx, 50*time.Millisecond); ctxErr != nil {

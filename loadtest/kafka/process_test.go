@@ -10,21 +10,26 @@ import (
 )
 
 func TestPollKeepsTheCauseIfTheContextEndsDuringAnAttempt(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
 	refused := errors.New("refused")
-
-	attempts := 0
-	err := Poll(ctx, "a response", func(context.Context) error {
-		attempts++
-		if attempts == 1 {
-			return refused
-		}
+	fatal := errors.New("the client has ended")
+	for _, c := range []struct{ second, want error }{
+		{second: context.Canceled, want: refused},
+		{second: fatal, want: fatal},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		attempts := 0
+		err := Poll(ctx, "a response", func(context.Context) error {
+			attempts++
+			if attempts == 1 {
+				return refused
+			}
+			cancel()
+			return c.second
+		})
 		cancel()
-		return ctx.Err()
-	})
 
-	if !errors.Is(err, refused) || !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v, want both the refusal and the end of the context", err)
+		if !errors.Is(err, c.want) || !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v, want both %q and the end of the context", err, c.want)
+		}
 	}
 }
