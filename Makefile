@@ -249,9 +249,9 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
 recovery: ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
-	@.ci/steps $(filter recovery-%,$(shell .ci/release long))
+	@.ci/steps $(or $(filter recovery-%,$(shell .ci/release long)),$(error .ci/release names no part of recovery))
 
-# One version of Kafka takes about an hour, so each is a part of its own in the release check.
+# One version of Kafka takes an hour or more, so each is a part of its own in the release check.
 recovery-%: build
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all -kafka $*
 
