@@ -29,7 +29,12 @@ func WriteKafkaScripts(jars kafka.Jars, dir string) error {
 		classes["kafka-configs.sh"] = "org.apache.kafka.tools.ConfigCommand"
 	}
 	for name, class := range classes {
-		words := jars.Command(kafka.Tool{Class: class}, dir).Args
+		tool := kafka.Tool{Class: class}
+		if name == "kafka-consumer-groups.sh" && !kafka.AtLeast(jars.Version, 4, 1) {
+			// This is the default of 4.1. The older one is 5 s, which a busy machine needs to load the client's classes.
+			tool.Args = []string{"--timeout", "30000"}
+		}
+		words := jars.Command(tool, dir).Args
 		script := fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\"\n", strings.Join(words, "' '"))
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(script), 0o755); err != nil {
 			return err
