@@ -65,7 +65,7 @@ func TestReleaseCheckResumes(t *testing.T) {
 		{arguments: "cross recovery lint", made: `ci-packages cross recovery-3\S+ recovery-4\S+ recovery-4\S+ lint`},
 		{arguments: "status", fails: true},
 		{arguments: "no-such-part", fails: true},
-		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench load storm dist", fails: true},
+		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench load storm tuning dist", fails: true},
 		{before: "rm fail-vuln", made: "ci-packages vuln"},
 		{arguments: "status"},
 		{before: "touch proxy/a_test.go proxy/a.md" + commit, made: "ci-packages dist"},
