@@ -134,7 +134,8 @@ func (q *quorum) follow(m *member, output string) {
 		case strings.Contains(text, "When the broker is in sync"):
 			q.awaitInSync()
 			q.Await(text, func(context.Context) error { return succeeded(q.Shell(commands[0])) })
-		case strings.Contains(text, "repeat one that times out"):
+		case strings.Contains(text, "repeat one that times out"), strings.Contains(text, "add it to the quorum"):
+			// For a node that has never voted, only docs/prepare.md says to repeat the command.
 			for _, command := range commands {
 				q.Await(command, func(context.Context) error { return q.runUnlessTimedOut(command) })
 			}
