@@ -85,6 +85,9 @@ func brokerProperties() map[string]string {
 	p["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
 	p["rlmm.config.remote.log.metadata.topic.min.isr"] = "1"
 	p["transaction.state.log.num.partitions"] = "1"
+	// A run can outlast the timeout of the open transaction. Its later scenes would then get abort markers that their
+	// controls did not get.
+	p["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "86400000"
 	return p
 }
 
