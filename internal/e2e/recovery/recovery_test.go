@@ -70,8 +70,9 @@ var scenes = []scene{
 
 	// In these two scenes, the latches leave the skipped broker as the first to come up. So it leads the topics with
 	// unclean elections, which are half of the cases, and its log is often worse than that of the intended broker.
-	{name: "skips-2", layout: 4, order: lastLeaderLast, actualOrder: []int32{2, 3, 4}, ceiling: 12, play: skip(2)},
-	{name: "skips-3", layout: 3, order: lastLeaderFirst, actualOrder: []int32{3, 2, 4}, ceiling: 12, play: skip(3)},
+	// Its deletions of remote segments race with the operator who stops it. The ceilings allow for all of them.
+	{name: "skips-2", layout: 4, order: lastLeaderLast, actualOrder: []int32{2, 3, 4}, ceiling: 13, play: skip(2)},
+	{name: "skips-3", layout: 3, order: lastLeaderFirst, actualOrder: []int32{3, 2, 4}, ceiling: 13, play: skip(3)},
 	// Restored replicas follow a last leader that nobody has looked at. If its log is short, they lose their leader epochs.
 	{name: "lists-2-falsely", layout: 4, order: lastLeaderLast, ceiling: 23, play: listFalsely(2)},
 }
