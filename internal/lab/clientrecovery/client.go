@@ -54,6 +54,7 @@ type Outcome struct {
 	// Records were acknowledged or consumed.
 	Records int
 	// Lost records were acknowledged and are not in the log, or were skipped by a consumer.
+	// A record that failed counts too, once a later one is acknowledged.
 	Lost int
 	// Duplicated records are in the log twice, or were consumed twice.
 	Duplicated int

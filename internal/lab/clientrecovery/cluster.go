@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -52,6 +53,8 @@ type pair struct {
 	lastIP   int
 	// forwardedPorts has the port of each listener behind forwarders. These listeners never move either.
 	forwardedPorts map[string]int
+	// stopping is set while a broker shuts down.
+	stopping atomic.Bool
 }
 
 // launch starts a cluster with the listeners that the events need.
@@ -151,6 +154,8 @@ func (c *pair) start(ctx context.Context, brokers ...*broker) error {
 
 // stop shuts brokers down at the same time.
 func (c *pair) stop(ctx context.Context, brokers ...*broker) error {
+	c.stopping.Store(true)
+	defer c.stopping.Store(false)
 	return together(brokers, func(b *broker) error { return b.Stop(ctx) })
 }
 

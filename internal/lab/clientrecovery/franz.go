@@ -6,10 +6,14 @@ package clientrecovery
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -95,6 +99,7 @@ func (s *scene) startFeeder(ctx context.Context) error {
 		kgo.RequestTimeoutOverhead(s.event.franzTimeout()),
 		kgo.DialTimeout(s.event.franzTimeout()),
 		kgo.ProducerBatchMaxBytes(maxFetch),
+		kgo.AlwaysRetryEOF(),
 	}
 	return s.produce(ctx, s.feeder, s.consumed, options, func(number int) []byte {
 		if int64(number) == s.largeNumber.Load() {
@@ -145,14 +150,31 @@ func (s *scene) dial(ctx context.Context, r route, address string) (net.Conn, er
 	}
 	conn = pausable{conn, s}
 	if r.tls == nil {
-		return conn, nil
+		return retriable{conn, &s.cluster.stopping}, nil
 	}
 	secure := tls.Client(conn, r.tlsConfig(address))
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
-	return secure, nil
+	return retriable{secure, &s.cluster.stopping}, nil
+}
+
+// retriable is a connection that reports EOF as a reset while a broker shuts down.
+//
+// Such a broker also closes connections that have had no response yet, and franz-go then fails its records on any route.
+// kgo.AlwaysRetryEOF would also hide a tiergate that closes connections in this way while the broker is down.
+type retriable struct {
+	net.Conn
+	stopping *atomic.Bool
+}
+
+func (r retriable) Read(b []byte) (int, error) {
+	n, err := r.Conn.Read(b)
+	if errors.Is(err, io.EOF) && r.stopping.Load() {
+		return n, os.NewSyscallError("read", syscall.ECONNRESET)
+	}
+	return n, err
 }
 
 // pausable is a connection that is not read while the clients are paused. It does for this process what SIGSTOP does for the others.
