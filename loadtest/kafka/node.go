@@ -33,6 +33,8 @@ type Node struct {
 	listeners      []Listener
 	running        *Process
 	runLogOff      int64 // where the log of the latest run starts in LogPath
+	// newDisk is set from Wipe until the node is ready.
+	newDisk bool
 }
 
 // NodeID returns node.id.
@@ -177,6 +179,7 @@ func (n *Node) Wipe(ctx context.Context) error {
 	if err := os.RemoveAll(n.DataDir()); err != nil {
 		return fmt.Errorf("wipe node %d: %w", n.options.NodeID, err)
 	}
+	n.newDisk = true
 	return n.format(ctx)
 }
 
@@ -230,7 +233,7 @@ func (n *Node) launch() error {
 }
 
 // waitReady waits until the broker is fully up. It must respond to ApiVersions and appear in its own Metadata. Every
-// partition for which it is in sync must have a leader, and tiered storage must be initialized.
+// partition that it can lead must have a leader, and tiered storage must be initialized.
 func (n *Node) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, WaitTimeout)
 	defer cancel()
@@ -244,6 +247,7 @@ func (n *Node) waitReady(ctx context.Context) error {
 	}()
 	err := Poll(ctx, "a broker that responds", n.ready)
 	if err == nil {
+		n.newDisk = false
 		return nil
 	}
 	if !n.Running() {
@@ -318,8 +322,15 @@ func (n *Node) isListed(m *kmsg.MetadataResponse) bool {
 	return slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == n.options.NodeID })
 }
 
-// missedElection returns a preferred election for the partitions that have no leader although this node runs and is in
-// their ISR, or nil. After a start on a new disk, the controller elects nobody if it unfences the broker before it has
+// canLead reports whether the node is in the ISR, or is the only replica and has a new disk. With eligible leader
+// replicas (KIP-966), even the only replica leaves the ISR when its broker stops.
+func (n *Node) canLead(p kmsg.MetadataResponseTopicPartition) bool {
+	sole := slices.Equal(p.Replicas, []int32{n.options.NodeID})
+	return slices.Contains(p.ISR, n.options.NodeID) || sole && n.newDisk
+}
+
+// missedElection returns a preferred election for the partitions that have no leader although this node runs and can
+// lead them, or nil. After a start on a new disk, the controller elects nobody if it unfences the broker before it has
 // learnt the broker's new directory id.
 func (n *Node) missedElection(m *kmsg.MetadataResponse) *kmsg.ElectLeadersRequest {
 	election := kmsg.NewPtrElectLeadersRequest()
@@ -328,7 +339,7 @@ func (n *Node) missedElection(m *kmsg.MetadataResponse) *kmsg.ElectLeadersReques
 	for _, t := range m.Topics {
 		topic := kmsg.ElectLeadersRequestTopic{Topic: *t.Topic}
 		for _, p := range t.Partitions {
-			if p.Leader < 0 && slices.Contains(p.ISR, n.options.NodeID) {
+			if p.Leader < 0 && n.canLead(p) {
 				topic.Partitions = append(topic.Partitions, p.Partition)
 			}
 		}
@@ -348,7 +359,7 @@ func (n *Node) leads(m *kmsg.MetadataResponse) error {
 	}
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
-			if slices.Contains(p.ISR, n.options.NodeID) && (p.Leader < 0 || p.ErrorCode != 0) {
+			if n.canLead(p) && (p.Leader < 0 || p.ErrorCode != 0) {
 				return fmt.Errorf("%s-%d has no leader (error code %d)", *t.Topic, p.Partition, p.ErrorCode)
 			}
 		}
