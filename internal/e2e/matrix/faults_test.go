@@ -45,6 +45,11 @@ const (
 	connectionEnds    = "a connection ends"
 )
 
+// saramaNotLeader is a broker's NOT_LEADER_OR_FOLLOWER. Sarama uses up its three retries while a leader is down, and
+// reports the last error. Now and then that is this one, also without a proxy.
+const saramaNotLeader = "kafka server: Tried to send a message to a replica that is not the leader for some partition. " +
+	"Your metadata is out of date"
+
 var (
 	ofRefusals = regexp.MustCompile(`[Cc]onnection refused|ECONNREFUSED`)
 	// The Python clients report only the name of a class. Sarama's circuit breaker opens for 10 s when connections
@@ -56,7 +61,7 @@ var (
 // expectedErrors lists the kinds that each fault may cause through tiergate. An upgrade hands the listening sockets
 // over, so it refuses no connection.
 var expectedErrors = map[string][]string{
-	brokerIsKilled:   {connectionRefused, connectionEnds},
+	brokerIsKilled:   {connectionRefused, connectionEnds, saramaNotLeader},
 	tiergateRestarts: {connectionRefused, connectionEnds},
 	tiergateUpgrade:  {connectionEnds},
 }
