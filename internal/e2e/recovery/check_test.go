@@ -51,21 +51,27 @@ func (op *operator) check(line string) {
 	}
 }
 
-func (op *operator) noteFindings(output string) {
+// finding is a line of `tiergate replicas --json`.
+type finding struct {
+	partition
+	Replica       int32
+	State, Reason string
+}
+
+// noteFindings returns the replicas that are not intact.
+func (op *operator) noteFindings(output string) (findings []finding) {
 	for line := range strings.Lines(output) {
-		var row struct {
-			partition
-			Replica       int32
-			State, Reason string
-		}
+		var row finding
 		op.Must(json.Unmarshal([]byte(line), &row))
 		if row.Reason == "hanging_transaction" {
 			op.abortPrinted[row.partition] = true
 		}
 		if row.State != "intact" {
 			op.note(row.partition, fmt.Sprintf("replicas on node %d: state=%s reason=%s", row.Replica, row.State, row.Reason))
+			findings = append(findings, row)
 		}
 	}
+	return findings
 }
 
 // awaitReassignment gives up after a few tries. The outcome then shows which replica could not join.

@@ -4,6 +4,7 @@
 package recovery
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,18 +14,26 @@ import (
 	"tiergate/internal/testkit/stand"
 )
 
-// stallDeletions keeps an empty node 2 at the deletion of the first remote segment, as slow storage would, in the cases
-// where node 3 is complete. LocalTieredStorage deletes no file of a segment while one of them is a directory.
+// stallDeletions keeps an empty node 2 at the deletion of the first remote segment, in the cases where node 3 is complete.
 func (c *lab) stallDeletions(cases []testCase) (resume func()) {
-	indexes := map[string][]byte{}
+	var partitions []partition
 	for _, tc := range cases {
-		if !tc.config.trimmed || !tc.states[0].isEmpty() || tc.states[1] != complete {
-			continue
+		if tc.config.trimmed && tc.states[0].isEmpty() && tc.states[1] == complete {
+			partitions = append(partitions, tc.partition)
 		}
-		paths, err := filepath.Glob(filepath.Join(c.RemoteDir(), "*", tc.partition.String()+"-*", "00000000000000000000-*.timeindex"))
+	}
+	return c.stallDeletion(partitions, 0)
+}
+
+// stallDeletion keeps leaders at the deletion of the remote segment with a base offset, as slow storage would.
+// LocalTieredStorage deletes no file of a segment while one of them is a directory.
+func (c *lab) stallDeletion(partitions []partition, base int64) (resume func()) {
+	indexes := map[string][]byte{}
+	for _, p := range partitions {
+		paths, err := filepath.Glob(filepath.Join(c.RemoteDir(), "*", p.String()+"-*", fmt.Sprintf("%020d-*.timeindex", base)))
 		c.Must(err)
 		if len(paths) == 0 {
-			c.T.Fatalf("remote storage lacks the first segment of %s", tc.partition)
+			c.T.Fatalf("remote storage lacks segment %d of %s", base, p)
 		}
 		for _, path := range paths {
 			indexes[path], err = os.ReadFile(path)
@@ -78,7 +87,10 @@ func (op *operator) repairEarlyStart() {
 			continue
 		}
 
-		op.noteFindings(op.Shell(line + " --json").Stdout)
+		findings := op.noteFindings(op.Shell(line + " --json").Stdout)
+		if restarted && !hasSteps {
+			op.repairLeftoverSegments(findings)
+		}
 		for _, command := range commands {
 			if strings.Contains(command, " --verify") {
 				op.awaitReassignment(command)
