@@ -109,10 +109,10 @@ bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 0.75}
   - {text: 'CPU per GB', target: tiergate, workloads: [produce, produce-one], figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.5}
   - {text: 'CPU per GB', target: tiergate, workloads: [consume, raw-fetch], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.35}
-  - {text: 'CPU per GB', target: tiergate, workload: java-produce, figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.25}
-  - {text: 'CPU per GB', target: tiergate, workload: java-consume, figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
+  - {text: 'CPU per GB', target: tiergate, workloads: [java-produce], figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.25}
+  - {text: 'CPU per GB', target: tiergate, workloads: [java-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
   # The tuning relies on internals of Go, so it must save CPU time to be worth keeping.
-  - {text: 'CPU per GB with scheduler tuning', target: tiergate, workload: java-produce, figure: cpu_per_gb, by: ratio, against: tiergate-untuned, at_most: 0.95}
+  - {text: 'CPU per GB with scheduler tuning', target: tiergate, workloads: [java-produce], figure: cpu_per_gb, by: ratio, against: tiergate-untuned, at_most: 0.95}
   - {text: 'CPU per GB', target: tiergate, workloads: [java-tls-produce, java-tls-consume], figure: cpu_per_gb, by: ratio, against: haproxy, at_most: 1.25}
   - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.4}
   - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
