@@ -173,8 +173,8 @@ func TestCallsForFramesOfMediumSize(t *testing.T) {
 	}{
 		{name: "one batch is copied", size: 16 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 1, Writes: 1}},
 		{name: "two batches are spliced", size: 32 << 10, piece: 1 << 20, want: reactor.Counts{Reads: 1, Splices: 2}},
-		{name: "a short rest is spliced", size: 64 << 10, piece: 65_000, want: reactor.Counts{Reads: 2, Splices: 4}},
-		{name: "a mark joins segments", size: 32 << 10, piece: 1448, want: reactor.Counts{Reads: 2, Splices: 4, Controls: 2}},
+		{name: "a short rest is spliced", size: 64 << 10, piece: 65_000, want: reactor.Counts{Reads: 2, Splices: 5}},
+		{name: "a mark joins segments", size: 32 << 10, piece: 1448, want: reactor.Counts{Reads: 2, Splices: 5, Controls: 2}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f, s, client, broker := oneSession(t, 1<<20)
@@ -214,4 +214,27 @@ func TestBytesAfterAPeek(t *testing.T) {
 	fakeRounds(f)
 
 	compare(t, "what the broker got", broker.read(1<<20), slices.Concat(first, counted, late))
+}
+
+// Bytes that arrive after the peek at an incomplete frame are read before a mark is set. Linux would delay their ACK.
+func TestNoMarkOverUnreadBytes(t *testing.T) {
+	f, s, client, broker := oneSession(t, 4<<20)
+	client.arrive(slices.Concat(request(1, 11, 1), request(1, 11, 2)))
+	f.round()
+	broker.arrive(response(1, make([]byte, 2*bulkMin)...))
+	fakeRounds(f)
+	client.read(4 << 20)
+
+	const counted, sent = 100, firstLowWater / 2
+	frame := response(2, make([]byte, 1<<20)...)
+	broker.arrive(frame[:counted])
+	splice := s.sys.Splice
+	s.sys.Splice = func(from, to, n int) (int, error) {
+		s.sys.Splice = splice
+		defer broker.arrive(frame[counted:sent])
+		return splice(from, to, n)
+	}
+	fakeRounds(f)
+
+	compare(t, "what the client got", client.read(4<<20), frame[:sent])
 }

@@ -105,6 +105,7 @@ func (f *flow) beginPeeked(n int) (bool, error) {
 	switch {
 	case err == nil:
 		f.frame.spliced = f.bulk && f.frame.part == partPass
+		f.from.Expect(f.frame.left)
 	case errors.Is(err, errNeedMore):
 		return false, nil // The caller reads the incomplete head, and carries it over.
 	case errors.Is(err, errStalled):

@@ -52,6 +52,16 @@ func (c *Conn) consumed(n int) {
 	c.queued = max(0, c.queued-n)
 }
 
+// Expect says that the owner needs n bytes from the place of the last peek on. If the peek has counted fewer, the
+// socket stays readable until a call finds it empty. Linux can delay the ACK of new bytes until they are read. A
+// low-water mark that is set after their arrival prevents that read, so a sender with a full buffer would wait 40 ms.
+// Source: __tcp_ack_snd_check.
+func (c *Conn) Expect(n int64) {
+	if int64(c.queued) < n {
+		c.queued = 0
+	}
+}
+
 // reportsBytes reports whether new bytes cause an event. If they do not, waiting for one costs more than a read that
 // finds nothing.
 func (c *Conn) reportsBytes() bool { return c.interest&InterestRead != 0 }

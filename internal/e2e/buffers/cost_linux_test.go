@@ -104,6 +104,11 @@ func TestCPUTimeOfFetches(t *testing.T) {
 				t.Logf("%-20s %.3f s of CPU time per GB, %s times HAProxy's; %.2f GB/s, %s times HAProxy's",
 					r.target.name, median(cpu[r]), ratio(cpu[r], cpu[routes[0]]), median(rate[r]), ratio(rate[r], rate[routes[0]]))
 			}
+			// A stall costs no CPU time, so only the throughput shows it.
+			const leastShare = 0.8
+			if share := median(rate[routes[1]]) / median(rate[routes[0]]); share < leastShare {
+				t.Errorf("tiergate has %.2f times HAProxy's throughput, want at least %.2f", share, leastShare)
+			}
 		})
 	}
 }
