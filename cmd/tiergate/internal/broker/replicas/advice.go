@@ -212,7 +212,7 @@ func (r row) why() string {
 	case r.needsRestarts():
 		// Kafka hides the -5 of a truncated leader, which then looks like one that has just started.
 		return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary. " +
-			"If that changes nothing, do the restarts below."
+			`If that changes nothing, do the restarts below. If they do not help, see "A leftover remote segment" in docs/replicas.md.`
 	}
 	return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary."
 }

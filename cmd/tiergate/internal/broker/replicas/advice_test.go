@@ -75,6 +75,7 @@ func TestAdvice(t *testing.T) {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.StaleRemoteEnd)), "1. Restart the broker of node 2,", "kafka-delete-records.sh",
 		},
 		"a truncated leader that hides its uploads": {unconfirmed, "do the restarts below", reassignment},
+		"a leftover remote segment":                 {unconfirmed, `"A leftover remote segment"`, "kafka-delete-records.sh"},
 		"a restart with unclean elections":          {exposed(stale()), cleanElections, reassignment},
 		"a restart without unclean elections":       {reportOf(1, intact(0, 100), stale()), "Restart the broker", cleanElections},
 		"unclean elections without a restart":       {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
