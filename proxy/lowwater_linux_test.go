@@ -121,14 +121,14 @@ func markedResponse(t *testing.T) (f *fakeSystem, s *Server, client, broker *fak
 	return f, s, client, broker, frame[2*bufferCheckBytes:]
 }
 
-// After a short splice, setting the mark takes the place of a splice that would find nothing.
+// A splice must find the socket empty before the flow waits for its next mark. Linux would delay the ACK of unread bytes.
 func TestCallsForOneMark(t *testing.T) {
 	f, s, _, broker, rest := markedResponse(t)
 	broker.arrive(rest[:firstLowWater+1000])
 	fakeRounds(f)
 	got := s.loops[0].reactor.TakeCounts()
 	got.Bytes, got.Pipes = 0, 0
-	if want := (reactor.Counts{Splices: 2, Controls: 1}); got != want {
+	if want := (reactor.Counts{Splices: 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -29,7 +29,7 @@ type Conn struct {
 	ended bool
 	// shut is set once the sending direction was shut down or a write has failed. Nothing more can be written.
 	shut bool
-	// lowWater is the mark that the socket has, or staleMark; see SetLowWater.
+	// lowWater is the mark that the socket has; see SetLowWater.
 	lowWater int
 	// queued is how many of the bytes that the last peek counted are still in the socket. It is 0 if that is unknown,
 	// or if an event has come since.
@@ -44,9 +44,6 @@ type Conn struct {
 	// tls is nil on a plaintext connection.
 	tls *TLS
 }
-
-// staleMark differs from every low-water mark, so the next SetLowWater makes its system call.
-const staleMark = -1
 
 // Owner receives the events of a connection.
 type Owner interface {

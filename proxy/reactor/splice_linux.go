@@ -57,13 +57,6 @@ func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 		c.ended = err != nil
 		p.filled += n
 		c.consumed(n)
-		reachedMark := c.lowWater > 0 && n >= c.lowWater
-		if reachedMark && n < limit && c.reportsBytes() {
-			// A short splice has probably drained the socket, but the pipe may have run out of slots instead. Setting
-			// the next mark tells the two apart, because the poller then reports the bytes that are left.
-			c.awaitEvent()
-			c.lowWater = staleMark
-		}
 		return n, false, err
 	}
 }
