@@ -18,6 +18,7 @@ import (
 
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/lab/transaction"
 )
 
 // ledger is the topic of these tests, with partitions that are empty at first.
@@ -101,7 +102,7 @@ listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", advertised_
 		if err := transactional.ProduceSync(ctx, inTransaction...).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if err := transactional.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		if err := transaction.End(ctx, transactional, "ledger", kgo.TryCommit); err != nil {
 			t.Fatal(err)
 		}
 		var values []string

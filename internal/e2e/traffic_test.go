@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/transaction"
 	"tiergate/loadtest/kafka"
 )
 
@@ -159,7 +160,7 @@ func franzTraffic(t *testing.T, ctx context.Context, bootstrap, topic string) {
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort} {
 		must(t, transactional.BeginTransaction())
 		produce(transactional, fmt.Sprintf("commit %v", bool(end)))
-		must(t, transactional.EndTransaction(ctx, end))
+		must(t, transaction.End(ctx, transactional, topic, end))
 	}
 	transactional.Close()
 

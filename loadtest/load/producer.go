@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/lab/transaction"
 )
 
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so
@@ -239,8 +241,10 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 			n.of.abort(n.number)
 		}
 	}
-	if err = p.client.Flush(ctx); err == nil {
+	if len(sent) == 0 {
 		err = p.client.EndTransaction(ctx, end)
+	} else if err = p.client.Flush(ctx); err == nil {
+		err = transaction.End(ctx, p.client, p.topic, end)
 	}
 	if err != nil {
 		return open, fmt.Errorf("end a transaction: %w", err)

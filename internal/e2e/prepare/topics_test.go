@@ -27,6 +27,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/cluster"
+	"tiergate/internal/lab/transaction"
 	"tiergate/loadtest/kafka"
 )
 
@@ -112,7 +113,7 @@ func (p *topic) transaction(n int, end kgo.TransactionEndTry) *topic {
 			return err
 		}
 		defer client.Close()
-		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), client.EndTransaction(p.l.Ctx, end))
+		err = cmp.Or(client.BeginTransaction(), p.writeWith(client, n), transaction.End(p.l.Ctx, client, p.name, end))
 		p.end++
 		return cmp.Or(err, p.reaches(codec.LatestTimestamp, p.end).err)
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/transaction"
 	"tiergate/loadtest/kafka"
 )
 
@@ -138,7 +139,7 @@ func (c *franzCalls) produceAndConsume(t *testing.T, ctx context.Context) {
 	for text, end := range map[string]kgo.TransactionEndTry{"committed ": kgo.TryCommit, "aborted ": kgo.TryAbort} {
 		must(t, p.BeginTransaction())
 		c.send(t, ctx, p, c.topic, text, 100)
-		must(t, p.EndTransaction(ctx, end))
+		must(t, transaction.End(ctx, p, c.topic, end))
 	}
 	p.Close()
 

@@ -21,6 +21,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/lab/transaction"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -384,7 +385,7 @@ func TestOpenTransactionHoldsTheStableOffset(t *testing.T) {
 	if got, want := end(0)+" "+end(1), "clicks-0:401/0 clicks-0:400/0"; got != want {
 		t.Errorf("open: %s, want %s", got, want)
 	}
-	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := transaction.End(ctx, cl, "clicks", kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := end(0)+" "+end(1), "clicks-0:402/0 clicks-0:402/0"; got != want { // one more: the commit marker
