@@ -153,7 +153,22 @@ func (q *quorum) runUnlessTimedOut(command string) error {
 	if result.ExitCode != 0 && !strings.Contains(result.Stderr, "TimeoutException") {
 		q.T.Fatalf("the exit code is %d", result.ExitCode)
 	}
+	if result.ExitCode != 0 {
+		q.restartUnregistered()
+	}
 	return succeeded(result)
+}
+
+// restartUnregistered follows docs/prepare.md. Kafka 3.9 and 4.1 do not repeat a controller's registration that takes
+// more than 5 s (KAFKA-20247), and Kafka's tools cannot find a leader that is not registered.
+func (q *quorum) restartUnregistered() {
+	for _, m := range q.nodes {
+		if log, _ := os.ReadFile(m.logFile()); strings.Contains(string(log), "channel manager timed out") {
+			q.T.Logf("node %d restarts, because its registration has timed out", m.id)
+			q.stop(m)
+			q.start(m)
+		}
+	}
 }
 
 func succeeded(result kafka.Result) error {
