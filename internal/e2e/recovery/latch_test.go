@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -101,7 +100,7 @@ func (c *lab) wantRecords(p partition, end int64) {
 		}
 		return nil
 	})
-	if segments := c.originalSegments([]partition{p})[p]; len(slices.Compact(segments)) != remoteEnd/2 {
+	if segments := c.originalSegments([]partition{p})[p]; len(segments) != remoteEnd/2 {
 		c.T.Errorf("remote storage has the segments %v", segments)
 	}
 }

@@ -265,7 +265,7 @@ func (c *lab) fetch(
 	return cluster.Fetch(c.Ctx, broker(client, v.leader(p)), req)
 }
 
-// originalSegments returns the base offsets of the segments of the snapshot that are still in remote storage.
+// originalSegments returns the base offsets of the segments of the snapshot that are still in remote storage, each once.
 func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
 	saved := filepath.Join(string(c.snapshot()), "remote")
 	segments := map[partition][]int64{}
@@ -277,7 +277,7 @@ func (c *lab) originalSegments(partitions []partition) map[partition][]int64 {
 		for _, path := range paths {
 			base := baseOffset(filepath.Base(path))
 			uploaded[base] = true
-			if _, err := os.Stat(c.RemoteDir() + strings.TrimPrefix(path, saved)); err == nil {
+			if _, err := os.Stat(c.RemoteDir() + strings.TrimPrefix(path, saved)); err == nil && !slices.Contains(segments[p], base) {
 				segments[p] = append(segments[p], base)
 			}
 		}
