@@ -373,6 +373,8 @@ func (c *Change) row() []string {
 	}
 	tendency := string(c.Tendency)
 	switch {
+	case c.Tendency == Undecided && c.Context:
+		tendency = "not counted"
 	case c.Tendency == Undecided && c.needed > 0:
 		tendency = "needs " + c.neededWords()
 	case c.Context && (c.Tendency == Worse || c.Tendency == Better):

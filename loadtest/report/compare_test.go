@@ -260,3 +260,12 @@ target nginx is in the second run only`)
 	text := Compare(&Run{}, &Run{}).Text()
 	equal(t, "nothing in common", text, "**The runs have no figure in common.**\n")
 }
+
+// No number of rounds makes a baseline's figure a regression, so its row must not ask for more.
+func TestCompareAsksForRoundsOnlyWhereTheyCount(t *testing.T) {
+	for context, want := range map[bool]string{false: "needs about 18 rounds", true: "not counted"} {
+		change := Change{Figure: FigureP50, Tendency: Undecided, Context: context, needed: 18}
+		row := change.row()
+		equal(t, fmt.Sprint("context ", context), row[len(row)-1], want)
+	}
+}
