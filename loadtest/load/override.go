@@ -115,6 +115,17 @@ func (s *Scenario) onlyPhases(beginnings []string) error {
 	return nil
 }
 
+// unmatched returns a note for each text with which no phase's name begins. These notes stay out of
+// report.Run.Missing, which would change the result of a run that has passed.
+func (s *Scenario) unmatched(beginnings []string) (notes []string) {
+	for _, start := range beginnings {
+		if !slices.ContainsFunc(s.Phases, func(p Phase) bool { return strings.HasPrefix(p.Name, start) }) {
+			notes = append(notes, fmt.Sprintf("--phase %q selects nothing; to list the phases, use --dry-run without --phase", start))
+		}
+	}
+	return notes
+}
+
 // withoutPerfTests removes the phases of Kafka's own tools if Options.Cluster has replaced the real
 // clusters. It returns a note for each.
 func (s *Scenario) withoutPerfTests() (notes []string) {

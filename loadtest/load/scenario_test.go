@@ -201,6 +201,20 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	}
 }
 
+func TestPlanNamesPhaseThatSelectsNothing(t *testing.T) {
+	s, err := Open("bench")
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, err := Plan(Options{Scenario: s, Phases: []string{"ping", "pnig"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(plan, `note: --phase "pnig" selects nothing`) || strings.Contains(plan, `--phase "ping"`) {
+		t.Errorf("want a note on pnig alone:\n%s", plan)
+	}
+}
+
 func TestOverrides(t *testing.T) {
 	s, err := Open("maximum-and-half")
 	if err != nil {
