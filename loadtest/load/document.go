@@ -60,13 +60,17 @@ func (s *Scenario) Time() string {
 		if p.Workloads[0].Kind.perfTest() {
 			p.Duration = Duration(perfTestTime)
 		}
-		turns := 0
-		for _, t := range p.Targets {
-			if s.target(t) != nil && len(p.workloadsOn(t)) > 0 {
-				turns++
-			}
-		}
-		total += time.Duration((p.Rounds+p.Counting)*turns) * time.Duration(p.WarmUp+p.Duration)
+		total += time.Duration((p.Rounds+p.Counting)*s.turns(&p)) * time.Duration(p.WarmUp+p.Duration)
 	}
 	return total.Round(time.Second).String()
+}
+
+// turns returns how many targets have a turn in each round of the phase.
+func (s *Scenario) turns(p *Phase) (n int) {
+	for _, t := range p.Targets {
+		if s.target(t) != nil && len(p.workloadsOn(t)) > 0 {
+			n++
+		}
+	}
+	return n
 }

@@ -115,12 +115,17 @@ func (s *Scenario) onlyPhases(beginnings []string) error {
 	return nil
 }
 
-// unmatched returns a note for each text with which no phase's name begins. These notes stay out of
-// report.Run.Missing, which would change the result of a run that has passed.
-func (s *Scenario) unmatched(beginnings []string) (notes []string) {
+// selectionNotes names each text with which no phase's name begins, and each phase that has no target in this run.
+// The user chose both, so they stay out of report.Run.Missing, which would make the run incomplete.
+func (s *Scenario) selectionNotes(beginnings []string) (notes []string) {
 	for _, start := range beginnings {
 		if !slices.ContainsFunc(s.Phases, func(p Phase) bool { return strings.HasPrefix(p.Name, start) }) {
 			notes = append(notes, fmt.Sprintf("--phase %q selects nothing; to list the phases, use --dry-run without --phase", start))
+		}
+	}
+	for _, p := range s.Phases {
+		if s.turns(&p) == 0 {
+			notes = append(notes, fmt.Sprintf("phase %s is left out: none of its targets is part of this run", p.Name))
 		}
 	}
 	return notes

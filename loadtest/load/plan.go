@@ -27,7 +27,7 @@ func Plan(o Options) (string, error) {
 		fmt.Fprintf(&b, "phase %s: %d × %s", p.Name, p.Rounds+p.Counting, p.Duration)
 		fmt.Fprintf(&b, ", workloads: %d, faults: %d\n", len(p.Workloads), len(p.Faults))
 	}
-	for _, note := range append(s.unmatched(o.Phases), missing...) {
+	for _, note := range append(s.selectionNotes(o.Phases), missing...) {
 		fmt.Fprintf(&b, "note: %s\n", note)
 	}
 	return b.String(), nil

@@ -115,7 +115,7 @@ func Run(ctx context.Context, o Options) (*report.Run, error) {
 		Scenario: report.Scenario{Name: s.Name, Text: s.Text}, Bounds: s.bounds(), Missing: missing,
 		Simulated: slices.ContainsFunc(s.Clusters, func(c Cluster) bool { return c.Kind == ClusterSim }),
 	}
-	for _, m := range append(s.unmatched(o.Phases), missing...) {
+	for _, m := range append(s.selectionNotes(o.Phases), missing...) {
 		o.Progress.Say("%s", m)
 	}
 	for _, p := range s.Phases {

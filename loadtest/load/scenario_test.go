@@ -201,18 +201,24 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 	}
 }
 
-func TestPlanNamesPhaseThatSelectsNothing(t *testing.T) {
-	s, err := Open("bench")
+func TestPlanNamesWhatDoesNotRun(t *testing.T) {
+	s, err := Open("quick")
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := Plan(Options{Scenario: s, Phases: []string{"ping", "pnig"}})
-	if err != nil {
-		t.Fatal(err)
+	f := func(target, phase, want string) {
+		t.Helper()
+		plan, err := Plan(Options{Scenario: s, Targets: []string{target}, Phases: []string{"prod", phase}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, got, _ := strings.Cut(strings.TrimSpace(plan), "note: "); got != want {
+			t.Errorf("%s, %s: notes %q, want %q", target, phase, got, want)
+		}
 	}
-	if !strings.Contains(plan, `note: --phase "pnig" selects nothing`) || strings.Contains(plan, `--phase "ping"`) {
-		t.Errorf("want a note on pnig alone:\n%s", plan)
-	}
+	f("tiergate", "faults", "")
+	f("tiergate", "x", `--phase "x" selects nothing; to list the phases, use --dry-run without --phase`)
+	f("direct", "faults", "phase faults is left out: none of its targets is part of this run")
 }
 
 func TestOverrides(t *testing.T) {

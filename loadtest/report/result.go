@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"tiergate/internal/number"
@@ -130,7 +131,8 @@ func Evaluate(r *Run) Result {
 	if r.Interrupted {
 		open = append([]string{"the run was ended early"}, open...)
 	}
-	if len(r.Targets) == 0 && len(r.Tables) == 0 {
+	measured := slices.ContainsFunc(r.Targets, func(t Target) bool { return len(t.Workloads) > 0 })
+	if !measured && len(r.Tables) == 0 {
 		open = append(open, "nothing was measured")
 	}
 	open = append(open, r.Missing...)

@@ -46,6 +46,7 @@ func TestEvaluate(t *testing.T) {
 	f(func(r *Run, _ *Counts) { *r.Bounds[0].AtLeast = 0.951 }, "failed\nproduce throughput beside direct: 0.95×, want at least 0.95×")
 	f(func(r *Run, _ *Counts) { r.Bounds[0].Against = "haproxy" }, "incomplete\nproduce throughput beside direct: not measured, want at least 0.95×")
 	f(func(r *Run, _ *Counts) { r.Targets, r.Tables, r.Bounds = nil, nil, nil }, "incomplete\nnothing was measured")
+	f(func(r *Run, _ *Counts) { r.Targets, r.Tables, r.Bounds = []Target{{Name: "direct"}}, nil, nil }, "incomplete\nnothing was measured")
 }
 
 func TestBounds(t *testing.T) {
