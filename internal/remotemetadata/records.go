@@ -1,7 +1,7 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-package lookup
+package remotemetadata
 
 import (
 	"cmp"
@@ -14,10 +14,11 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
-// remoteMetadataLimit bounds one response.
-const remoteMetadataLimit = 1 << 20
+// fetchLimit bounds one response.
+const fetchLimit = 1 << 20
 
 // These errors mean that __remote_log_metadata cannot say what remote storage has.
 var (
@@ -25,18 +26,18 @@ var (
 	ErrHeadLost   = errors.New("its first records are deleted")
 )
 
-// RemoteMetadataEnd returns the offset up to which a partition of __remote_log_metadata must be read.
+// requestEnd returns the offset up to which a partition of __remote_log_metadata must be read.
 //
-// For Consumer, that is the high watermark. No broker has acted on the records above it, since they were not acknowledged.
+// For a consumer, that is the high watermark. No broker has acted on the records above it, since they were not acknowledged.
 // A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
-func RemoteMetadataEnd(ctx context.Context, broker kmsg.Requestor, replicaID int32, source Partition) (int64, error) {
+func requestEnd(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition) (int64, error) {
 	offset := func(timestamp int64) (int64, error) {
-		found, err := ListOffsets(ctx, broker, replicaID, Rows([]Partition{source}, timestamp))
+		found, err := lookup.ListOffsets(ctx, broker, replicaID, lookup.Rows([]lookup.Partition{source}, timestamp))
 		if err != nil {
 			return 0, err
 		}
 		if !found[0].Known() {
-			return 0, cmp.Or(found[0].Err, ErrOmitted)
+			return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
 		}
 		return found[0].Offset, nil
 	}
@@ -50,27 +51,27 @@ func RemoteMetadataEnd(ctx context.Context, broker kmsg.Requestor, replicaID int
 	return offset(codec.LatestTimestamp)
 }
 
-// FetchRemoteMetadata applies the records of one response, and returns the offset after them.
-func FetchRemoteMetadata(
-	ctx context.Context, leader kmsg.Requestor, source Partition, topicID [16]byte, from int64, segments *tiered.Segments,
+// fetch applies the records of one response, and returns the offset after them.
+func fetch(
+	ctx context.Context, leader kmsg.Requestor, source lookup.Partition, topicID [16]byte, from int64, segments *tiered.Segments,
 ) (int64, error) {
-	rows := Rows([]Partition{source}, from)
-	fetched, err := Fetch(ctx, leader, func(string) [16]byte { return topicID }, rows, remoteMetadataLimit)
+	rows := lookup.Rows([]lookup.Partition{source}, from)
+	fetched, err := lookup.Fetch(ctx, leader, func(string) [16]byte { return topicID }, rows, fetchLimit)
 	if err == nil {
 		err = fetched[0].Err
 	}
 	if err != nil {
 		return from, err
 	}
-	next, err := ApplyRemoteMetadata(fetched[0].RecordBatches, from, segments)
+	next, err := apply(fetched[0].RecordBatches, from, segments)
 	if err == nil && next <= from {
 		err = fmt.Errorf("its leader delivers nothing from offset %d on", from)
 	}
 	return max(next, from), err
 }
 
-// ApplyRemoteMetadata applies the records of some batches from an offset on, and returns the offset after them.
-func ApplyRemoteMetadata(batches []byte, from int64, segments *tiered.Segments) (int64, error) {
+// apply applies the records of some batches from an offset on, and returns the offset after them.
+func apply(batches []byte, from int64, segments *tiered.Segments) (int64, error) {
 	fetched := &kmsg.FetchResponseTopicPartition{RecordBatches: batches}
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, fetched, kgo.DefaultDecompressor(), nil)
 	if got.Err != nil {
