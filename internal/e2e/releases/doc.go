@@ -4,7 +4,7 @@
 // Package releases tests that today's binaries do what earlier releases did. The brokers are
 // simulated, so the tests need only Go.
 //
-// Each release has a folder in testdata, which does not change afterwards. A line of a .txt file is
+// Each release has a directory in testdata, which does not change afterwards. A line of a .txt file is
 // one fact that users may rely on. These files are written from the release's help and manual:
 //
 //	commands.txt        exit codes of command lines; with --help, the flags are only parsed
@@ -23,7 +23,7 @@
 //	log.txt       fields of log lines; log-stop.txt has those of the last lines
 //	files.txt     what the load test writes
 //
-// To add a release, copy the last folder, add what is new, and run
+// To add a release, copy the directory of the last one, add what is new, and run
 //
 //	.ci/previous record COMMIT
 //
