@@ -19,12 +19,19 @@ contents:
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
   - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
-  - {src: "deploy/prepare/*", dst: /usr/share/doc/tiergate/deploy/prepare/, file_info: {mode: 0644}}
   - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/alerts.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/dashboard.json, file_info: {mode: 0644}}
-  # The alerts link to docs/, and its pages to each other and to these.
+  # The alerts link to docs/, and its pages link to each other and to the files after it.
   - {src: "docs/*", dst: /usr/share/doc/tiergate/docs/, file_info: {mode: 0644}}
   - {src: "*.md", dst: /usr/share/doc/tiergate/, file_info: {mode: 0644}}
+  - {src: "deploy/prepare/*", dst: /usr/share/doc/tiergate/deploy/prepare/, file_info: {mode: 0644}}
+  - {src: "deploy/chart/examples/*", dst: /usr/share/doc/tiergate/deploy/chart/examples/, file_info: {mode: 0644}}
+  - {src: deploy/chart/values.yaml, dst: /usr/share/doc/tiergate/deploy/chart/values.yaml, file_info: {mode: 0644}}
+  - {src: "deploy/kubernetes/*", dst: /usr/share/doc/tiergate/deploy/kubernetes/, file_info: {mode: 0644}}
+  - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/deploy/monitoring/alerts.yaml, file_info: {mode: 0644}}
+  - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/deploy/monitoring/dashboard.json, file_info: {mode: 0644}}
+  - {src: cmd/tiergate/internal/broker/recovery/doc.go, dst: /usr/share/doc/tiergate/cmd/tiergate/internal/broker/recovery/doc.go, file_info: {mode: 0644}}
+  - {src: internal/replica/doc.go, dst: /usr/share/doc/tiergate/internal/replica/doc.go, file_info: {mode: 0644}}
   - {src: dist/LICENSES.txt, dst: /usr/share/doc/tiergate/copyright, file_info: {mode: 0644}}
   - {src: dist/tiergate.1.gz, dst: /usr/share/man/man1/tiergate.1.gz, file_info: {mode: 0644}}
   - {src: dist/tiergate.bash, dst: /usr/share/bash-completion/completions/tiergate, file_info: {mode: 0644}}

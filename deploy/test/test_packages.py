@@ -69,17 +69,18 @@ class VersionTest(unittest.TestCase):
 
 
 class ContentsTest(unittest.TestCase):
-    def test_the_packages_have_the_pages_that_their_alerts_link_to(self) -> None:
+    def test_the_packages_have_all_that_their_alerts_and_pages_link_to(self) -> None:
         files = {}
         for entry in yaml.safe_load((ROOT / "deploy/package/nfpm.yaml").read_text())["contents"]:
             for source in ROOT.glob(entry["src"]):
                 files[entry["dst"] + (source.name if entry["dst"].endswith("/") else "")] = source
         links = {"/usr/share/doc/tiergate/alerts.yaml": r"runbook: ([^#\s]+)"}
-        links |= {name: r"\]\(([\w./-]+\.(?:md|png))[#)]" for name in files if name.endswith(".md")}
+        links |= {name: r"\]\(([\w./-]+)[#)]" for name in files if name.endswith(".md")}
         targets = {
             posixpath.normpath(posixpath.join(posixpath.dirname(name), link))
             for name, pattern in links.items()
             for link in re.findall(pattern, files[name].read_text())
         }
         self.assertIn("/usr/share/doc/tiergate/docs/alerts.md", targets)
-        self.assertEqual(targets - files.keys(), set())
+        directories = {posixpath.dirname(name) for name in files}
+        self.assertEqual(targets - files.keys() - directories, set())
