@@ -180,6 +180,9 @@ func (r *reading) fetchAll(ctx context.Context, from *source, segments *tiered.S
 	for next < from.end && err == nil {
 		before := next
 		err = r.retry(ctx, from, func(leader kmsg.Requestor) (err error) {
+			if from.Presumed {
+				leader = toLogEnd{leader}
+			}
 			next, err = fetch(ctx, leader, from.Partition, r.topicID, next, segments)
 			return err
 		})

@@ -77,6 +77,10 @@ func (b broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 		b.fetches++
 		b.onFetch(offset)
 		p := kmsg.FetchResponseTopicPartition{ErrorCode: b.code, RecordBatches: b.batch(offset)}
+		// A follower's high watermark is one record behind.
+		if b.id != b.leader && req.ReplicaID == lookup.Consumer && offset == int64(len(b.records)-1) {
+			p.RecordBatches = nil
+		}
 		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: name, Partitions: []kmsg.FetchResponseTopicPartition{p}}}}, nil
 	}
 	topic := kmsg.MetadataResponseTopic{Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: b.leader}}}

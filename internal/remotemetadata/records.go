@@ -70,6 +70,20 @@ func fetch(
 	return max(next, from), err
 }
 
+// toLogEnd makes a Fetch go beyond the high watermark. A follower learns of that one Fetch late, so after its leader's
+// death it would withhold the last upload for as long as no controller elects it.
+type toLogEnd struct{ kmsg.Requestor }
+
+func (l toLogEnd) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	// Any replica serves this id up to its log end, and with a consumer's ACLs. Source: FetchIsolation.of, FetchParams.
+	const futureLocalReplica = -3
+	if fetch, isFetch := req.(*kmsg.FetchRequest); isFetch {
+		fetch.ReplicaID = futureLocalReplica
+		fetch.ReplicaState.ID = futureLocalReplica
+	}
+	return l.Requestor.Request(ctx, req)
+}
+
 // apply applies the records of some batches from an offset on, and returns the offset after them.
 func apply(batches []byte, from int64, segments *tiered.Segments) (int64, error) {
 	fetched := &kmsg.FetchResponseTopicPartition{RecordBatches: batches}
