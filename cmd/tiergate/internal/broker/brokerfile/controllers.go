@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -67,6 +68,31 @@ func (b *Broker) AdvertisedController() string { return b.controllerIn("advertis
 
 // BoundController returns the address of that listener in listeners, or "". Kafka advertises it if there is no other.
 func (b *Broker) BoundController() string { return b.controllerIn("listeners") }
+
+// OwnController returns the address at which other nodes reach that listener, or "" if the settings do not tell.
+func (b *Broker) OwnController() string {
+	if advertised := b.AdvertisedController(); advertised != "" {
+		return advertised
+	}
+	for _, listener := range b.ControllerListeners() {
+		name, address, _ := strings.Cut(listener, "://")
+		host, _, _ := net.SplitHostPort(address)
+		isWildcard := host == "" || net.ParseIP(host).IsUnspecified()
+		if strings.EqualFold(name, b.ControllerListener()) && !isWildcard {
+			return b.BoundController()
+		}
+	}
+	return ""
+}
+
+// ControllerListeners returns the entries of listeners that belong to the node's controller.
+func (b *Broker) ControllerListeners() []string {
+	names := parse.List(strings.ToUpper(b.Properties["controller.listener.names"]))
+	return slices.DeleteFunc(parse.List(b.Properties["listeners"]), func(listener string) bool {
+		name, _, _ := strings.Cut(listener, "://")
+		return !slices.Contains(names, strings.ToUpper(name))
+	})
+}
 
 func (b *Broker) controllerIn(key string) string {
 	address := addressIn(b.Properties[key], b.ControllerListener())

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -18,25 +20,46 @@ const (
 	keptDir = "tiergate-kept-0." + stagedMark + "0000000000000000-stray"
 )
 
-// SetAside takes the directory of a stopped broker out of Kafka's sight. If the directory has records, it is kept on the
-// same disk, and its new path is returned. Otherwise Kafka deletes it.
-func (pd *PartitionDir) SetAside() (kept string, err error) {
-	d := pd.Dir
+// SetAside takes the directories of a stopped broker's partition out of Kafka's sight. A directory that has records is kept on
+// the same disk, and the new paths are returned. Otherwise Kafka deletes it.
+func (pd *PartitionDir) SetAside() (kept []string, err error) {
 	if _, recordless := pd.Recordless(); recordless {
-		return "", d.rename(pd.String(), deletedName(pd.Partition, ""))
+		return nil, pd.Dir.rename(pd.String(), deletedName(pd.Partition, ""))
 	}
+
+	// Kafka may adopt a -future directory that is left alone, so those go first.
+	var future, current []entry
+	for _, e := range pd.copies {
+		if strings.HasSuffix(e.name, futureSuffix) {
+			future = append(future, e)
+		} else {
+			current = append(current, e)
+		}
+	}
+	for _, e := range slices.Concat(future, current) {
+		path, err := e.dir.keep(e.name)
+		if err != nil {
+			return kept, err
+		}
+		kept = append(kept, path)
+	}
+	return kept, nil
+}
+
+// keep moves a directory below keptDir, and returns its new path.
+func (d *Dir) keep(name string) (string, error) {
 	// The name of a partition can be as long as a file name, so the time gets a directory of its own.
 	parent := filepath.Join(keptDir, time.Now().UTC().Format("20060102T150405Z"))
-	for _, name := range []string{keptDir, parent} {
-		if err := d.mkdir(name); err != nil && !errors.Is(err, fs.ErrExist) {
+	for _, dir := range []string{keptDir, parent} {
+		if err := d.mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
 			return "", fmt.Errorf("log directory %s: %w", d.Path, err)
 		}
 	}
-	name := filepath.Join(parent, pd.String())
-	if err := d.root.Rename(pd.String(), name); err != nil {
+	kept := filepath.Join(parent, name)
+	if err := d.root.Rename(name, kept); err != nil {
 		return "", fmt.Errorf("log directory %s: %w", d.Path, err)
 	}
-	return filepath.Join(d.Path, name), cmp.Or(d.syncDir(parent), d.syncDir(keptDir))
+	return filepath.Join(d.Path, kept), cmp.Or(d.syncDir(parent), d.syncDir(keptDir), d.self.Sync())
 }
 
 func (d *Dir) syncDir(name string) error {

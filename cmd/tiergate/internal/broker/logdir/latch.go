@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // Kafka exits when it finds either kind of latch, and its error has the latch's name.
@@ -47,6 +48,16 @@ func (s *Set) Latched() bool {
 func (s *Set) hasLatchFile() bool {
 	_, err := os.Lstat(filepath.Join(s.MetadataDir, latchFile))
 	return err == nil
+}
+
+// HasMetadataLog reports whether Kafka has begun its log of the cluster's metadata on this disk. Formatting can create
+// the directory, but no segment.
+func (s *Set) HasMetadataLog() bool {
+	entries, _ := os.ReadDir(filepath.Join(s.MetadataDir, metadataLog)) // A log that cannot be read is of no use.
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		_, isSegment := baseOf(e.Name())
+		return isSegment
+	})
 }
 
 // Latch keeps Kafka from starting until Unlatch. Every log directory gets a latch, because Kafka would load the logs of

@@ -181,8 +181,11 @@ func TestSetAsideKeepsRecords(t *testing.T) {
 	s := killedLog().open(t)
 	before := tree(filepath.Join(s.Dirs[0].Path, "t-0"))
 	kept, err := s.PartitionDir(loaded).SetAside()
-	if err != nil || tree(kept) != before {
-		t.Fatalf("got %v, and in %s:\n%s", err, kept, tree(kept))
+	if err != nil || len(kept) != 1 {
+		t.Fatalf("got %v, %v", kept, err)
+	}
+	if tree(kept[0]) != before {
+		t.Fatalf("got in %s:\n%s", kept[0], tree(kept[0]))
 	}
 	s.Close()
 	for pd := range open(t, s.Dirs[0].Path).PartitionDirs() {

@@ -28,6 +28,8 @@ import (
 const (
 	lockFile = ".lock"
 	metaFile = "meta.properties"
+	// futureSuffix ends the name of a copy that Kafka makes for another log directory.
+	futureSuffix = "-future"
 )
 
 // ErrBusy means that another tiergate has the log directories open.
@@ -77,6 +79,14 @@ type PartitionDir struct {
 	Dir *Dir
 	// Moving: Kafka is copying it to another log directory, or only that copy is left.
 	Moving bool
+	// copies are all directories of the partition that Open has found.
+	copies []entry
+}
+
+// entry is a name in a log directory.
+type entry struct {
+	dir  *Dir
+	name string
 }
 
 // Open reads the names in all log directories. With Write, it creates one that is missing where that is safe.
@@ -187,7 +197,7 @@ func (s *Set) list(d *Dir) error {
 	}
 	for _, e := range entries {
 		name := e.Name()
-		moving := strings.HasSuffix(name, "-future")
+		moving := strings.HasSuffix(name, futureSuffix)
 		if isStaged(name) {
 			d.staged = append(d.staged, name)
 		}
@@ -199,7 +209,11 @@ func (s *Set) list(d *Dir) error {
 			continue
 		}
 		d.partitions++
-		s.partitionDirs[p] = &PartitionDir{Partition: p, Dir: d, Moving: moving || s.partitionDirs[p] != nil}
+		copies := []entry{{d, e.Name()}}
+		if other := s.partitionDirs[p]; other != nil {
+			copies = append(copies, other.copies...)
+		}
+		s.partitionDirs[p] = &PartitionDir{Partition: p, Dir: d, Moving: moving || len(copies) > 1, copies: copies}
 	}
 	return nil
 }

@@ -243,6 +243,9 @@ func (c *simCluster) respond(node int32, request kmsg.Request, response kmsg.Res
 			got := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				l, code := c.find(t.Topic, p.Partition, p.CurrentLeaderEpoch)
+				if code == 0 && node != l.leader {
+					code = kerr.NotLeaderForPartition.Code
+				}
 				row := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: p.Partition, ErrorCode: code}
 				row.LeaderEpoch, row.EndOffset = l.endOfEpoch(node, p.LeaderEpoch)
 				got.Partitions = append(got.Partitions, row)

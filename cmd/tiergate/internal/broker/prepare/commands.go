@@ -5,10 +5,41 @@ package prepare
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/shell"
 )
+
+func metaFile(dir string) string { return filepath.Join(dir, "meta.properties") }
+
+// onNode returns a command that succeeds only where a directory is formatted for the node. Brokers often have the same
+// paths, so a command for one of them would also work in the terminal of another.
+func onNode(node int32, dir string) string {
+	return shell.Line("grep", "-qx", fmt.Sprint("node.id=", node), metaFile(dir))
+}
+
+// guard is onNode for the broker. If its disk is not formatted, it can only exclude the disks of other nodes.
+func (s *site) guard() string {
+	dir := s.broker.MetadataDir()
+	if _, err := os.Stat(metaFile(dir)); err == nil {
+		return onNode(s.broker.ID, dir)
+	}
+	return "! " + shell.Line("grep", "-s", "^node.id=", metaFile(dir)) + " | " + shell.Line("grep", "-qvx", fmt.Sprint("node.id=", s.broker.ID))
+}
+
+// controllerCommand starts the node without its broker. It returns "" if a container's script starts the node.
+func (s *site) controllerCommand() string {
+	listeners := strings.Join(s.broker.ControllerListeners(), ",")
+	if s.options.File == "" || s.broker.StartScriptFormats() || listeners == "" {
+		return ""
+	}
+	// The operator's own overrides are left out, because they may have secrets.
+	return shell.Line("kafka-server-start.sh", s.options.File, "--override", fmt.Sprint("node.id=", s.broker.ID),
+		"--override", "process.roles=controller", "--override", "listeners="+listeners)
+}
 
 func (s *site) formatCommand() string {
 	words := []string{"kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id=" + s.metadata.clusterID, "--config", s.options.File}

@@ -28,7 +28,7 @@ const (
 	routineTimeout = 5 * time.Second
 )
 
-var errMoving = errors.New("it has a second directory, as during a move between log directories: remove the one that is not needed")
+var errMoving = errors.New("it has a second directory, as during a move between log directories")
 
 // judgment is what is known and decided of one replica that could lose records when the broker starts.
 type judgment struct {
@@ -49,8 +49,8 @@ type judgment struct {
 	done, postponed bool
 	// failed means that the run ended before the action, so the partition is not lost.
 	failed bool
-	// keptIn is where the old directory went.
-	keptIn string
+	// keptIn is where the old directories went.
+	keptIn []string
 }
 
 // isAbandoned reports whether the run did not get to the action.
@@ -167,13 +167,12 @@ func unblockMetadata(all judgments) {
 	}
 }
 
-// decide takes a decision. A log that has two directories cannot be replaced in one step, so it counts as unreadable then.
+// decide takes a decision. The second directory of a log is not read, so only --discard-local lets tiergate replace that log.
 func (j *judgment) decide(decision func() recovery.Decision) {
 	j.Decision = decision()
-	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving {
+	if j.Action != recovery.None && j.partitionDir != nil && j.partitionDir.Moving && !j.facts.DiscardLocal {
 		j.loadErr = errMoving
 		j.facts.Local = recovery.Local{Presence: recovery.CannotRead}
-		j.facts.DiscardLocal = false
 		j.Decision = decision()
 	}
 }
@@ -369,7 +368,11 @@ func (g *gatherer) judgeFollowers(ctx context.Context, loader *logdir.Loader, al
 		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })
 		j.Nodes = []int32{j.leader}
 	}
-	return slices.DeleteFunc(all, func(j *judgment) bool { return j.Action == recovery.None && j.Problem == recovery.NoProblem })
+	return slices.DeleteFunc(all, func(j *judgment) bool {
+		// A presumed leader responds only once there is a quorum. It is in sync, so it has all committed records.
+		awaitsQuorum := j.presumed && j.Problem == recovery.SilentReplica
+		return j.Action == recovery.None && (j.Problem == recovery.NoProblem || awaitsQuorum)
+	})
 }
 
 func (j *judgment) row(at int64) lookup.Row {

@@ -20,7 +20,8 @@ func (r *run) findLatch() error {
 	r.latched = r.dirs.Latched()
 	if r.latched && r.dirs.Running {
 		return fmt.Errorf("node %d is being started, but Kafka will exit, because a restore on its disk is not finished. "+
-			"Turn off whatever restarts the broker, and run this command again", r.broker.ID)
+			"Turn off whatever restarts the broker, and run this command again\n"+
+			"If the node runs as a controller only, stop it first", r.broker.ID)
 	}
 	return nil
 }
@@ -37,35 +38,35 @@ func (r *run) mustPostpone() bool {
 }
 
 // mayLatch is false for a run before every start, whose exit code holds the broker back.
-func (r *run) mayLatch() bool {
-	o := r.options
-	return o.Restore && !o.Protect && !o.BestEffort && !o.DryRun
-}
+func (o *Options) mayLatch() bool { return o.Restore && !o.Protect && !o.BestEffort && !o.DryRun }
 
 // latchForWriting keeps Kafka from starting on what a failed or killed run has left of a restore.
 func (r *run) latchForWriting(all judgments) error {
 	writes := slices.ContainsFunc(all, func(j *judgment) bool { return j.Action != recovery.None })
-	if !writes || !r.mayLatch() {
+	if !writes || !r.options.mayLatch() {
 		return nil
 	}
 	_ = r.dirs.LatchMetadata() // The other latches suffice to protect the logs, so a failure must not stop the restore.
 	return r.dirs.Latch()
 }
 
-// unlatch ends a restore after a run whose work has ended with failure, or with nil.
-func (r *run) unlatch(failure error) error {
+// mayLift reports whether the restore is over, after work that has ended in this way.
+func (r *run) mayLift(end string) bool {
 	o := r.options
-	if r.dirs == nil || r.dirs.Running || !r.dirs.Latched() {
-		return nil
+	if !o.acceptsEveryLoss() {
+		return end == endComplete && r.judged && !r.postponed && o.Restore
 	}
-	isFinished := failure == nil && r.judged && !r.postponed && (o.Restore || o.acceptsEveryLoss())
-	// With --protect, the flag ends every hold, even if no broker responds.
-	isReleased := o.Protect && o.acceptsEveryLoss()
-	if !isFinished && !isReleased {
-		return nil
-	}
+	// The flag ends every hold, even if no broker responds. But half a restore is worse than none, so it needs another run.
+	isHalfDone := end == endStopped || slices.ContainsFunc(r.judgments, (*judgment).isAbandoned)
+	return o.Protect || !isHalfDone
+}
 
-	if !o.DryRun {
+// unlatch ends a restore, if that is over.
+func (r *run) unlatch(end string) error {
+	if r.dirs == nil || r.dirs.Running || !r.dirs.Latched() || !r.mayLift(end) {
+		return nil
+	}
+	if !r.options.DryRun {
 		if err := r.dirs.Unlatch(); err != nil {
 			return err
 		}
@@ -80,7 +81,7 @@ func (r *run) sumLatch() {
 	if r.dirs == nil || r.dirs.Running {
 		return
 	}
-	if res.HeldBack && r.mayLatch() {
+	if res.HeldBack && r.options.mayLatch() {
 		res.latchErr = cmp.Or(r.dirs.LatchMetadata(), r.dirs.Latch())
 		r.lifted = false
 	}

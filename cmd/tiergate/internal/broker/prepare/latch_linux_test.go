@@ -100,6 +100,27 @@ func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 	}
 }
 
+func TestTheUndoLeavesTheLatchOfAnotherNode(t *testing.T) {
+	for _, isFormatted := range []bool{true, false} {
+		s, _, _ := lostScene(t)
+		if isFormatted {
+			s.isFormatted()
+		}
+		s.Checked = nil
+		s.run(t.Context())
+		undo := func() error { return exec.CommandContext(t.Context(), "sh", "-c", s.lastResult().Undo.Command).Run() }
+
+		s.write(metaFile(s.dirs[0]), []byte("node.id=31\n"))
+		if err := undo(); err == nil || s.latches() != 1 {
+			t.Errorf("formatted %t: on another node, got %v and %d latches", isFormatted, err, s.latches())
+		}
+		s.isFormatted()
+		if err := undo(); err != nil || s.latches() != 0 {
+			t.Errorf("formatted %t: on the node, got %v and %d latches", isFormatted, err, s.latches())
+		}
+	}
+}
+
 func TestAMetadataLogThatCannotBeLatched(t *testing.T) {
 	s, _, _ := lostScene(t)
 	elsewhere := t.TempDir()
@@ -162,6 +183,10 @@ func TestWhichRunsSetAndLiftTheLatch(t *testing.T) {
 		"--best-effort leaves the latch": {changes{latched, unchecked, bestEffort}, 0, 1, `"latched":true`, ""},
 		"every loss is accepted":         {changes{latched, unchecked, anyLoss}, 0, 0, `"do":"start"`, atX},
 		"the same without a cluster":     {changes{latched, plain, anyLoss, protect, unreachable}, 0, 0, `"held_back":false`, ""},
+		"no broker for the last run":     {changes{latched, unreachable}, 1, 1, `"undo":{"do":"run"`, ""},
+		"the flag without a broker":      {changes{latched, anyLoss, unreachable}, 1, 0, `"held_back":false`, ""},
+		"the flag and a failed write":    {changes{latched, anyLoss, failsHalfway}, 1, 1, "leave out --restore", ""},
+		"the flag alone after that":      {changes{latched, anyLoss, failsHalfway, plain}, 0, 0, `"do":"start"`, "120: 1 50"},
 		"a supervisor starts the broker": {changes{latched, (*scene).runs}, 1, 1, "Turn off whatever restarts the broker", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

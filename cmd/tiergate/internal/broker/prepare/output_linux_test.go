@@ -70,6 +70,7 @@ func (s *scene) hasController(state clusterState, roles string) {
 	}
 	s.properties = fmt.Sprintf("process.roles=%s\ncontroller.quorum.voters=1@%s,9@127.0.0.1:1,%d@127.0.0.1:1\n",
 		roles, controller.addresses[1], third)
+	s.properties += "controller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:2,CONTROLLER://127.0.0.1:3\n"
 
 	change := func(_ int32, _ kmsg.Request, response kmsg.Response) {
 		switch resp := response.(type) {
@@ -162,7 +163,26 @@ var outputCases = map[string]struct {
 		s.replicas = []int32{self}
 		s.logs[lookup.Partition{Topic: offsetsTopic}] = &simLog{leader: -1}
 	}},
+	"restore-no-broker": {code: 1, change: func(s *scene) {
+		s.hasLongerLog()
+		s.isLatchedVoter()
+		s.isUnreachable()
+	}},
+	"restore-no-quorum": {code: 2, change: func(s *scene) {
+		s.hasLongerLog()
+		s.isLatchedVoter()
+		s.down[2] = false
+	}},
+	"restore-no-quorum-new-disk": {code: 2, change: func(s *scene) {
+		s.hasController(clusterNoQuorum, combined)
+		s.down[2] = false
+	}},
+	"restore-last-broker": {code: 2, change: (*scene).hasShortLastBroker},
 
+	"pod-no-quorum-election": {code: 2, change: func(s *scene) {
+		s.hasController(clusterNoQuorum, combined)
+		s.down[2] = false
+	}},
 	"pod-latched": {code: 2, change: func(s *scene) {
 		s.hasLongerLog()
 		s.isLatched()
@@ -257,7 +277,7 @@ func TestOutput(t *testing.T) {
 				got = string(message)
 			}
 			got = regexp.MustCompile(`-stray/\d+T\d+Z`).ReplaceAllString(got, "-stray/TIME")
-			got = strings.NewReplacer(s.BootstrapServers[0], "kafka-1:9092", s.dirs[0], "/var/lib/kafka").Replace(got)
+			got = strings.NewReplacer(s.BootstrapServers[0], "kafka-1:9092", s.dirs[0], "/var/lib/kafka", s.File, "server.properties").Replace(got)
 
 			file := filepath.Join("testdata", name+".txt")
 			if *update {

@@ -35,8 +35,6 @@ type membership struct {
 type join struct {
 	// oldID is the directory id with which the quorum lists the node, or "".
 	oldID string
-	// mayKeepID means that the directory is not formatted yet. --initial-controllers can give it the old id again.
-	mayKeepID bool
 	// isAutomatic means that Kafka replaces the old voter by itself.
 	isAutomatic            bool
 	dir, listener, address string
@@ -82,8 +80,9 @@ func (s *site) checkFormatIsSafe(ctx context.Context) error {
 		return ctx.Err()
 	}
 	return fmt.Errorf("DO NOT FORMAT %s: the controllers have no leader, and with a new directory id node %d cannot vote for one\n"+
-		"If a disk is not mounted, mount it. If other controllers are stopped, start them. Then run this again\n"+
-		`If half of the voters have lost their disks, see "A dynamic quorum" in docs/prepare.md`, s.broker.MetadataDir(), s.broker.ID)
+		"If a disk is not mounted, mount it. If a stopped controller still has its disk, run this command there, "+
+		"and count node %[2]d as checked. Come back here when the controllers have a leader\n"+
+		"If half of the voters have lost their disks, see docs/quorum.md", s.broker.MetadataDir(), s.broker.ID)
 }
 
 func (s *site) membership() membership {
@@ -114,8 +113,8 @@ func (s *site) joinTo(q *placement.Quorum) *join {
 	client, err := b.ForControllers()
 	return &join{
 		others: otherVoters(q, b.ID), needsLogin: err != nil || client.Client.TLS != nil || client.Client.SASL != nil,
-		oldID: old.DirectoryID, mayKeepID: id == "", isAutomatic: b.WantsAutoJoin() && q.CanAutoJoin,
-		dir: b.MetadataDir(), listener: b.ControllerListener(), address: cmp.Or(b.AdvertisedController(), old.Address, b.BoundController()),
+		oldID: old.DirectoryID, isAutomatic: b.WantsAutoJoin() && q.CanAutoJoin,
+		dir: b.MetadataDir(), listener: b.ControllerListener(), address: cmp.Or(b.OwnController(), old.Address, b.BoundController()),
 	}
 }
 

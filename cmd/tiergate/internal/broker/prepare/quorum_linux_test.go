@@ -6,6 +6,9 @@ package prepare
 import (
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,10 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit"
 )
 
 // oldID is the directory id with which the simulated quorum knows the node.
 const oldID = "AwAAAAAAAAAAAAAAAAAAAA"
+
+const combined = "broker,controller"
 
 // simQuorum is a dynamic quorum that node 1 leads. The brokers pass DescribeQuorum on to it.
 type simQuorum struct {
@@ -108,7 +114,6 @@ func (s *scene) isIntact(id string) {
 
 func TestADynamicQuorum(t *testing.T) {
 	const (
-		combined = "broker,controller"
 		remove   = "remove-controller --controller-id=3 --controller-directory-id=" + oldID
 		add      = "--command-config /dev/stdin add-controller"
 		start    = "Start the broker."
@@ -125,7 +130,7 @@ func TestADynamicQuorum(t *testing.T) {
 	}{
 		"a new disk": {
 			combined, 2, func(*scene, *simQuorum) {}, 0,
-			[]string{"--no-initial-controllers", start, "grep -q directory.id=" + oldID, remove, add, "REPLACE NO OTHER DISK"},
+			[]string{"--no-initial-controllers", start, "directory.id=" + oldID, remove, add, "REPLACE NO OTHER DISK"},
 			"printf '\\n",
 		},
 		"only itself as a bootstrap server": {
@@ -147,7 +152,7 @@ func TestADynamicQuorum(t *testing.T) {
 			s.isIntact(oldID)
 			q.delay = time.Hour
 		}, 0, []string{"Nothing to do"}, "note:"},
-		"an intact observer": {combined, 1, func(s *scene, _ *simQuorum) { s.isIntact("new") }, 0, []string{start, remove, add}, "grep"},
+		"an intact observer": {combined, 1, func(s *scene, _ *simQuorum) { s.isIntact("new") }, 0, []string{start, remove, add}, "format"},
 		"a pod":              {combined, 1, func(s *scene, _ *simQuorum) { s.inPod() }, 0, []string{"OK: ", "container", remove, add}, start},
 		"only a broker":      {"broker", 1, func(*scene, *simQuorum) {}, 0, []string{start}, "voter"},
 
@@ -209,5 +214,59 @@ func TestADynamicQuorum(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestTheAddressOfANewVoter(t *testing.T) {
+	for settings, want := range map[string]string{
+		"listeners=C://new:9093":                                  "new:9093",
+		"listeners=C://0.0.0.0:9093":                              "127.0.0.1:",
+		"listeners=C://[::]:9093":                                 "127.0.0.1:",
+		"listeners=C://:9093":                                     "127.0.0.1:",
+		"listeners=C://new:9093\nadvertised.listeners=C://nat:19": "nat:19",
+	} {
+		s := newScene(t)
+		s.hasDynamicQuorum(combined, 1)
+		s.properties += "advertised.listeners=\n" + settings + "\n"
+		if code, out := s.run(t.Context()); code != 0 || !strings.Contains(out, " listeners=C://"+want) {
+			t.Errorf("%s: got exit code %d and\n%s\nwant the address %s", settings, code, out, want)
+		}
+	}
+}
+
+// The script that stands for Kafka's tool only says how it was called.
+func TestVotersChangeOnlyWhereTheDiskHasANewID(t *testing.T) {
+	s := newScene(t)
+	s.hasDynamicQuorum(combined, 1)
+	s.JSON = true
+	s.run(t.Context())
+	tools := t.TempDir()
+	testkit.Must(t, os.WriteFile(filepath.Join(tools, quorumTool), []byte("#!/bin/sh\necho called\n"), 0o755))
+	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	steps := slices.DeleteFunc(s.lastResult().Next, func(s step) bool { return !strings.Contains(s.Command, "-controller ") })
+	if len(steps) != 2 {
+		t.Fatalf("got the steps %+v, want the removal and the addition", steps)
+	}
+
+	for name, c := range map[string]struct {
+		meta             string
+		succeeds, called bool
+	}{
+		"a new id":       {"node.id=3\ndirectory.id=new\n", true, true},
+		"the old id":     {"directory.id=" + oldID + "\nnode.id=3\n", true, false},
+		"another node":   {"node.id=31\ndirectory.id=new\n", false, false},
+		"a damaged file": {"node.id=3\n", false, false},
+		"no file":        {"", false, false},
+	} {
+		testkit.Must(t, os.RemoveAll(metaFile(s.dirs[0])))
+		if c.meta != "" {
+			s.write(metaFile(s.dirs[0]), []byte(c.meta))
+		}
+		for _, step := range steps {
+			out, err := exec.CommandContext(t.Context(), "sh", "-c", step.Command).Output()
+			if (err == nil) != c.succeeds || (len(out) > 0) != c.called {
+				t.Errorf("%s: %s printed %q, and ended with %v", name, step.Command, out, err)
+			}
+		}
 	}
 }

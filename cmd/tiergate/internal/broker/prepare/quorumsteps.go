@@ -5,7 +5,6 @@ package prepare
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -108,23 +107,23 @@ func (r *report) joinSteps() []step {
 	}
 	if j.oldID == "" {
 		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. %sRun this %s:", node, login, place)
-		return []step{{Do: doAfter, Text: text, Command: j.addCommand(node)}, check}
+		return []step{{Do: doAfter, Text: text, Command: onNode(node, j.dir) + " && " + j.addCommand(node)}, check}
 	}
 	text := fmt.Sprintf("When the broker runs, make node %d a voter again. %sRun both commands %s, and repeat one that times out:",
 		node, login, place)
 	return []step{
-		{Do: doAfter, Text: text, Command: j.unlessVoting(j.removeCommand(node))},
-		{Do: doAfter, Text: text, Command: j.unlessVoting(j.addCommand(node))},
+		{Do: doAfter, Text: text, Command: j.unlessVoting(node, j.removeCommand(node))},
+		{Do: doAfter, Text: text, Command: j.unlessVoting(node, j.addCommand(node))},
 		check,
 	}
 }
 
-// unlessVoting keeps a command from running if the format has kept the old id. The removal would then cost a voter.
-func (j *join) unlessVoting(line string) string {
-	if !j.mayKeepID {
-		return line
-	}
-	return shell.Line("grep", "-q", "directory.id="+j.oldID, filepath.Join(j.dir, "meta.properties")) + " || " + line
+// unlessVoting lets a command run only if the node's disk is seen to have another id than the voter. A format with
+// --initial-controllers can keep the old id, and the removal would then cost a voter.
+func (j *join) unlessVoting(node int32, line string) string {
+	readID := shell.Line("grep", "^directory.id=", metaFile(j.dir))
+	isOld := `[ "$id" = ` + shell.Line("directory.id="+j.oldID) + " ]"
+	return fmt.Sprintf("%s && id=$(%s) && { %s || %s; }", onNode(node, j.dir), readID, isOld, line)
 }
 
 // command calls the tool at the controllers. A broker of Kafka 4.1 passes a change of the voters on to the leader that

@@ -124,7 +124,7 @@ func (r *run) electLongest(ctx context.Context, all judgments) (bool, error) {
 	open := all.holding(longerReplica).where(func(j *judgment) bool {
 		return !slices.Contains(r.result.Elected, nameOf(j.Partition))
 	})
-	if !r.options.Elect || r.options.DryRun || len(open) == 0 {
+	if !r.options.Elect || r.options.DryRun || len(open) == 0 || r.lacksLeader(r.quorum) {
 		return false, nil
 	}
 	elected, err := r.writer.elect(ctx, open)

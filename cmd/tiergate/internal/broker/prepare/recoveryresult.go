@@ -98,7 +98,10 @@ func (j *judgment) isLost() bool {
 func judgedOf(j *judgment) judged {
 	row := judged{
 		name: nameOf(j.Partition), Local: j.State, Action: j.Action, Hold: j.Hold, Reason: j.reason(),
-		MayLead: j.facts.MayLead(), StartOrder: j.StartOrder, KeptIn: j.keptIn,
+		MayLead: j.facts.MayLead(), StartOrder: j.StartOrder,
+	}
+	if n := len(j.keptIn); n > 0 {
+		row.KeptIn = j.keptIn[n-1]
 	}
 	if j.facts.Local.Presence == recovery.Found {
 		row.LocalEnd = &j.facts.Local.End

@@ -121,9 +121,17 @@ func (r *report) quorumText() string {
 	const risk = "If the cluster is not new, Kafka can elect this broker with empty logs, and LOSE THOSE PARTITIONS.\n"
 	switch res := r.result; {
 	case res.HeldBack:
+	case r.withoutQuorum && res.Disk == "used":
+		return fmt.Sprintf("The controllers have no quorum, so node %d is needed. Where a running broker is in sync, that broker will lead, "+
+			"and node %[1]d will drop the records that it alone has. Those were not acknowledged with acks=all.\n", res.Node)
 	case r.withoutQuorum:
-		return fmt.Sprintf("The controllers have no quorum, so node %d is needed. "+
+		text := fmt.Sprintf("The controllers have no quorum, so node %d is needed. "+
 			"Kafka will copy its replicas in full from the brokers that run.\n", res.Node)
+		if !r.outage.hasMetadataLog && !r.options.inPod() {
+			text += "IF A STOPPED CONTROLLER STILL HAS ITS DISK, give that node its turn first, and then run this command again. " +
+				"With the vote of a new disk, the quorum can forget its latest changes.\n"
+		}
+		return text
 	case r.connected:
 	case res.Cluster == clusterNew:
 		return "Nothing to do: the controllers say that the cluster is new.\n"
@@ -216,8 +224,8 @@ func (r *report) changesText() string {
 		default:
 			notNeeded = append(notNeeded, j.String())
 		}
-		if j.keptIn != "" {
-			keptIn = append(keptIn, filepath.Dir(j.keptIn))
+		for _, path := range j.keptIn {
+			keptIn = append(keptIn, filepath.Dir(path))
 		}
 		if j.facts.AcceptLoss && j.Action == recovery.None {
 			accepted = append(accepted, j.String())
@@ -240,6 +248,9 @@ func (r *report) changesText() string {
 	}
 	if len(accepted) > 0 {
 		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", terminal.Listed(accepted))
+	}
+	if r.result.unlatched && !r.judged {
+		out.WriteString("The restore is given up because of --accept-loss, and NOTHING WAS CHECKED.\n")
 	}
 	if r.result.unlatched {
 		out.WriteString("Kafka can start on this disk again.\n")

@@ -27,6 +27,11 @@ type report struct {
 	preparedEarlier, lacking int
 
 	kafka shell.Kafka
+	// guard is a command that fails on the machine of another node.
+	guard  string
+	outage outage
+	// running are the brokers that run.
+	running []int32
 	// formatCommand is empty unless the operator must format a log directory.
 	formatCommand string
 	membership    membership
@@ -40,8 +45,16 @@ func (r *run) report() *report {
 		connected: r.metadata != nil, judged: r.judged, withoutQuorum: r.presumesFencing,
 		pod: podOf(r.options), size: r.display.size(),
 	}
+	if r.dirs != nil {
+		rep.guard = r.guard()
+		rep.outage = r.outage()
+	}
 	if !rep.connected {
 		return rep
+	}
+
+	for _, n := range r.metadata.brokers {
+		rep.running = append(rep.running, n.NodeID)
 	}
 
 	rep.kafka = shell.Kafka{Bootstrap: r.bootstrap(), CommandConfig: r.options.CommandConfig}

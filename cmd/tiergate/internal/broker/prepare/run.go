@@ -52,12 +52,19 @@ func (r *run) run(stop program.Stop) (code int, err error) {
 	defer r.close()
 	defer r.markHeldBack()
 	failure := r.work(stop)
-	unlatchErr := r.unlatch(failure)
-	end, err := endOf(stop.Soon, cmp.Or(failure, unlatchErr))
+	end, err := endOf(stop.Soon, failure)
+	if unlatchErr := r.unlatch(end); unlatchErr != nil {
+		end, err = endOf(stop.Soon, errors.Join(failure, unlatchErr))
+	}
 	if r.options.Protect && !r.judged {
 		r.protectUnjudged(err)
 	}
-	hasNews := r.result != nil && (end != endFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
+	// A latch outlasts a failure, so the operator must learn of it, and of the ways out.
+	hasLatch := r.latched && !r.dirs.Running
+	if hasLatch && r.result == nil {
+		r.result = newResult(r.broker.ID)
+	}
+	hasNews := hasLatch || r.result != nil && (end != endFailed || len(r.candidates)+len(r.judgments)+len(r.result.Removed) > 0)
 	if !hasNews && !r.options.Protect {
 		return exitCodes[end], err
 	}
@@ -80,6 +87,9 @@ func (r *run) work(stop program.Stop) error {
 		return err
 	}
 	if err := r.awaitBroker(stop.Soon); err != nil {
+		if r.latched && r.quorum == nil && !r.options.acceptsEveryLoss() {
+			r.askControllers(stop.Soon) // The steps depend on whether the latch keeps the quorum down.
+		}
 		return err
 	}
 

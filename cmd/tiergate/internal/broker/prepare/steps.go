@@ -5,7 +5,6 @@ package prepare
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -13,9 +12,6 @@ import (
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/codec"
 )
-
-// electionsPerCommand keeps a command below the length that a shell accepts as one argument.
-const electionsPerCommand = 300
 
 // step is one thing that the operator does next. The text output and --json have the same steps.
 type step struct {
@@ -43,17 +39,22 @@ const (
 	doFormat  verb = "format"
 	doStart   verb = "start"
 	doAfter   verb = "after"
+	doWait    verb = "wait"
+	// doController has a command that does not return until the step that stops it.
+	doController verb = "controller"
 )
 
 // nextSteps returns what to do after a run for a stopped broker.
 func (r *report) nextSteps() []step {
 	res := r.result
 	switch {
-	case len(r.options.Plan) > 0 || !r.connected:
+	case len(r.options.Plan) > 0:
 		return []step{}
-	case res.HeldBack && (r.judged || len(r.judgments) > 0):
+	case res.HeldBack && !r.connected:
+		return r.stepsWithoutBroker()
+	case res.HeldBack:
 		return r.stepsWhileHeld()
-	case res.HeldBack || res.DryRun || !res.finished:
+	case !r.connected || res.DryRun || !res.finished:
 		return []step{}
 	}
 	return r.stepsToStart()
@@ -77,24 +78,29 @@ func (r *report) stepsWhileHeld() []step {
 	}
 	// If the metadata topic gets its leaders by the elections below, there is nothing to fix.
 	electsMetadata := slices.Contains(topicsOf(r.holding(longerReplica)), codec.RemoteLogMetadata)
-	if len(r.holding(metadataDenied, notChosen)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
+	if len(r.holding(metadataDenied, notChosen, noConfig, unknownReplica)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		const text = "Fix the cause that is named above. If another broker is held back too, its steps may do that."
 		steps = append(steps, step{Do: doFix, Text: text})
 	}
 
-	if len(r.where(func(j *judgment) bool { return j.failed })) > 0 {
+	if r.hasFailedAction() || !r.judged && !r.options.inPod() {
 		steps = append(steps, step{Do: doFix, Text: "Fix the error that has ended this run."})
 	}
 
 	if !r.options.inPod() {
-		return slices.Concat(steps, r.uncheckedSteps(), r.electionSteps(), r.stopSteps(),
-			r.choiceSteps(), r.againSteps(), afterwards)
+		steps = r.withQuorum(slices.Concat(steps, r.uncheckedSteps(), r.electionSteps()))
+		return slices.Concat(steps, r.stopSteps(), r.choiceSteps(), r.againSteps(), afterwards)
 	}
-	steps = slices.Concat(steps, r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
+	steps = slices.Concat(r.withQuorum(steps), r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
 	for i, s := range steps {
 		steps[i] = r.pod.renewed(s)
 	}
 	return steps
+}
+
+// hasFailedAction reports whether the run has ended before it had carried out a decision.
+func (r *report) hasFailedAction() bool {
+	return slices.ContainsFunc(r.judgments, func(j *judgment) bool { return j.failed })
 }
 
 // releaseStep returns the way out of every hold.
@@ -102,13 +108,17 @@ func (r *report) releaseStep() *step {
 	if !r.result.HeldBack {
 		return nil
 	}
+	how := "use:"
+	if r.hasFailedAction() && r.options.mayLatch() {
+		how = "leave out --restore and --checked, and use:" // A restore that fails halfway keeps its latch.
+	}
 	return new(r.pod.renewed(step{
 		Do: doAgain, Flags: []string{"--accept-loss=*"},
-		Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, use:",
+		Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, " + how,
 	}))
 }
 
-// undoStep returns the command that removes the latches.
+// undoStep returns the command that removes the latches, in the order of logdir.Set.Unlatch.
 func (r *report) undoStep() *step {
 	if !r.result.Latched {
 		return nil
@@ -118,10 +128,10 @@ func (r *report) undoStep() *step {
 		commands = append(commands, "rmdir "+shell.Line(dirs...))
 	}
 	if files := r.result.latchFiles; len(files) > 0 {
-		commands = append(commands, "rm "+shell.Line(files...))
+		commands = append(commands, "rm -f "+shell.Line(files...))
 	}
 	return &step{
-		Do: doRun, Command: strings.Join(commands, "; "), // A disk may have been replaced since, with its latch.
+		Do: doRun, Command: r.guarded(commands),
 		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
 	}
 }
@@ -137,6 +147,9 @@ func (r *report) againSteps() []step {
 		return []step{{Do: doAgain, Flags: []string{checked}, Text: fmt.Sprintf(
 			"Then take the brokers in turn, and begin with the one that has most records beyond remote storage. %s "+
 				"When it is this broker's turn, run this command again with %s.", r.beyondRemoteText(), checked)}}
+	case r.electsByFlag():
+		return []step{{Do: doAgain, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
+			"running replica. Do not stop a node for that election, because the controllers may need it for their quorum."}}
 	case len(wanting) == 0 && !r.lacksRestoreFlag():
 		return []step{{Do: doAgain, Text: "Run this command again."}}
 	}
@@ -175,89 +188,13 @@ func (r *report) toRestore() judgments {
 	return r.where(func(j *judgment) bool { return j.facts.Restore && j.isTieredAndLeaderless() })
 }
 
-// electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
-// the assignment, so the running replicas in front of the right one are stopped for it.
-func (r *report) electionSteps() []step {
-	type election struct {
-		inFront    []int32
-		winners    []int32
-		partitions []shell.Assignment
-	}
-	elections := map[string]*election{}
-	longer := r.holding(longerReplica)
-	for _, j := range longer {
-		var inFront []int32
-		for _, other := range j.facts.Others {
-			if other.Node == j.Nodes[0] {
-				break
-			}
-			if other.Running {
-				inFront = append(inFront, other.Node)
-			}
-		}
-		key := nodeList(inFront)
-		if elections[key] == nil {
-			elections[key] = &election{inFront: sortedNodes(inFront)}
-		}
-		elections[key].winners = append(elections[key].winners, j.Nodes[0])
-		elections[key].partitions = append(elections[key].partitions, shell.Assignment{Topic: j.Topic, Partition: j.Index})
-	}
-	var steps []step
-	if stopped := stoppedOthers(longer); len(stopped) > 0 {
-		steps = append(steps, step{Do: doPrepare, Nodes: stopped, Text: fmt.Sprintf("A stopped broker may have even more. "+
-			"Run this command on %s, unless you have done so. If a log there is longer, give that broker its turn before the election.",
-			nodeNames(stopped))})
-	}
-	for _, key := range slices.Sorted(maps.Keys(elections)) {
-		e := elections[key]
-		if len(e.inFront) > 0 {
-			text := fmt.Sprintf("Stop %s, or the next election would take a shorter replica. "+
-				"To elect without a stop, run this command with --elect instead.", nodeNames(e.inFront))
-			steps = append(steps, step{Do: doStop, Nodes: e.inFront, Text: text})
-		}
-		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(sortedNodes(e.winners)))
-		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			line := shell.Plan{Partitions: some}.PipeTo(r.kafka.Elect("unclean", "/dev/stdin"))
-			steps = append(steps, step{Do: doRun, Text: elect, Command: line})
-		}
-		if len(e.inFront) > 0 {
-			steps = append(steps, step{Do: doResume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
-		}
-	}
-	return steps
-}
-
-func (r *report) stopSteps() []step {
-	short := nodesOf(r.holding(shortReplica))
-	var leading []int32
-	for _, j := range r.holding(leaderBehind) {
-		if !j.leaderSays.hasWritten {
-			leading = append(leading, j.isr...) // Any of them would take over.
-		}
-	}
-	var steps []step
-	if len(short) > 0 {
-		steps = append(steps,
-			step{Do: doStop, Nodes: short, Text: fmt.Sprintf("Stop %s.", nodeNames(short))},
-			step{
-				Do: doPrepare, Nodes: short, Flags: []string{"--restore"},
-				Text: "Run this command with --restore there, but start nothing yet. This broker's turn comes first, even if it has fewer records.",
-			})
-	}
-	leading = slices.DeleteFunc(leading, func(node int32) bool { return slices.Contains(short, node) })
-	if nodes := sortedNodes(leading); len(nodes) > 0 {
-		steps = append(steps, step{Do: doStop, Nodes: nodes, Text: fmt.Sprintf("To keep the records, stop %s before producers write, "+
-			"so that this broker's turn comes first. To give the records up instead, add --discard-local with the topics' names.", nodeNames(nodes))})
-	}
-	return steps
-}
-
 // choiceSteps are for partitions that lose some records either way.
 func (r *report) choiceSteps() []step {
 	var steps []step
 	twoWays := r.holding(diverged, epochsMissing, unreadableLog)
+	keepsLeaderStopped := !r.options.inPod() && r.canStop() // Nobody can keep a pod stopped.
 	for _, j := range r.holding(leaderBehind) {
-		if j.leaderSays.hasWritten || r.options.inPod() { // Nobody can keep the leader's pod stopped.
+		if j.leaderSays.hasWritten || !keepsLeaderStopped {
 			twoWays = append(twoWays, j)
 		}
 	}
@@ -296,8 +233,7 @@ func (r *report) stepsToStart() []step {
 		steps = append(steps, r.openGroupsStep())
 	}
 	if r.formatCommand != "" {
-		steps = append(steps, step{Do: doFormat, Command: r.formatCommand, Text: "A log directory is not formatted. " +
-			"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"})
+		steps = append(steps, r.formatStep())
 	}
 	if !r.options.inPod() {
 		steps = append(steps, r.startStep())
@@ -307,6 +243,11 @@ func (r *report) stepsToStart() []step {
 			"and would miss new records. Stop them now. When the partitions have leaders, reset them:"})
 	}
 	return append(steps, r.checkStep())
+}
+
+func (r *report) formatStep() step {
+	return step{Do: doFormat, Command: r.formatCommand, Text: "A log directory is not formatted. " +
+		"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"}
 }
 
 func (r *report) startStep() step {

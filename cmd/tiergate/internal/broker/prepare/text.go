@@ -58,7 +58,7 @@ func (r *report) text(plan []policy.Planned) string {
 	case res.HeldBack && details != "":
 		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) +
 			details + problems + steps
-	case res.finished || res.HeldBack:
+	case res.finished || res.HeldBack || res.unlatched:
 		return details + problems + steps
 	case r.options.Protect && (isIdle || !r.connected):
 		return details // The error says the rest.

@@ -44,6 +44,9 @@
 // If the leader lacks the end of the local log, a log without records is removed, because of (3). During a restore, a log
 // with records holds the broker back, because of (2), and a restored log gives way to a leader that has more, because of (4).
 //
+// Without a quorum, an in-sync follower that will lead cannot be asked yet. It has all committed records, so the caller
+// does not wait for its response.
+//
 // # A healthy cluster always starts
 //
 // When a whole cluster starts, partitions have no leader, and the metadata of remote segments cannot be read yet. Outside

@@ -1,0 +1,217 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/cmd/tiergate/internal/broker/logdir"
+	"tiergate/codec"
+	"tiergate/internal/testkit"
+)
+
+// isVoter makes the node a controller that has its metadata log, and that the quorum lacks.
+func (s *scene) isVoter() {
+	s.hasController(clusterNoQuorum, combined)
+	s.isFormatted()
+	s.hasUsedDisk()
+	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+}
+
+func (s *scene) isLatchedVoter() {
+	s.isVoter()
+	dirs, err := logdir.Open(s.dirs, logdir.Write)
+	testkit.Must(s.tb, err)
+	defer dirs.Close()
+	dirs.MetadataDir = s.dirs[0]
+	testkit.Must(s.tb, dirs.LatchMetadata())
+	testkit.Must(s.tb, dirs.Latch())
+}
+
+// hasShortLastBroker lets Kafka elect node 1, which has too little, and is the only broker that runs.
+func (s *scene) hasShortLastBroker() {
+	s.replicas = []int32{1, self}
+	s.isr = nil
+	s.elr = s.replicas
+	s.followers = map[int32]int64{1: 100}
+}
+
+// followsLeader gives the partition the leader 1, which lacks the last five records of the local log.
+func (s *scene) followsLeader() {
+	s.hasLongerLog()
+	s.epochs = s.epochs[:2]
+	s.end = 405
+	s.leader = 1
+	s.replicas = []int32{1, self}
+	s.isr = []int32{1}
+}
+
+func (s *scene) hasOnlyAFutureLog() {
+	s.write(s.dirs[0]+"/orders-0.0123-future/00000000000000000000.log", []byte("x"))
+}
+
+func failsWith(s *scene, topic string, code int16) {
+	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) {
+		if r.Topics[0].Topic == topic {
+			r.Topics[0].Partitions[0].ErrorCode = code
+		}
+	})
+}
+
+// holds has a scene for each kind of hold, and says whether only a controller can end it.
+var holds = map[reason]struct {
+	change      func(*scene)
+	needsQuorum bool
+}{
+	notRequested:     {change: (*scene).doesNotRestore},
+	notChosen:        {change: func(s *scene) { s.Topic = []string{"other"} }},
+	metadataCut:      {change: func(s *scene) { s.metadataLog().start = 1 }},
+	uncheckedReplica: {change: func(s *scene) { s.Checked = nil }},
+	epochsMissing:    {change: func(s *scene) { s.hasLog(420); s.write(s.dirs[0]+"/orders-0/00000000000000000420.index", nil) }},
+	diverged:         {change: func(s *scene) { s.hasLog(120) }},
+	unreadableLog:    {change: (*scene).hasOnlyAFutureLog},
+	shortReplica:     {change: (*scene).hasShortLastBroker},
+	leaderBehind:     {change: (*scene).followsLeader},
+
+	longerReplica:   {func(s *scene) { s.down[2] = false }, true},
+	uncleanElection: {func(s *scene) { s.configs["unclean.leader.election.enable"] = "true" }, true},
+	unknownReplica:  {func(s *scene) { s.down[2] = false; failsWith(s, "orders", kerr.NotLeaderForPartition.Code) }, true},
+	metadataOffline: {func(s *scene) { s.metadataLog().leader = -1 }, true},
+	metadataDenied:  {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.TopicAuthorizationFailed.Code) }, true},
+	metadataStalled: {func(s *scene) { failsWith(s, codec.RemoteLogMetadata, kerr.OffsetNotAvailable.Code) }, true},
+	noConfig: {func(s *scene) {
+		on(s, func(_ int32, _ kmsg.Request, r *kmsg.DescribeConfigsResponse) {
+			r.Resources[0].ErrorCode = kerr.UnknownServerError.Code
+		})
+	}, true},
+}
+
+func hasStep(steps []step, do verb) bool {
+	return slices.ContainsFunc(steps, func(s step) bool { return s.Do == do })
+}
+
+func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
+	for why, c := range holds {
+		t.Run(string(why), func(t *testing.T) {
+			t.Parallel()
+			s, _, _ := lostScene(t)
+			s.isVoter()
+			c.change(s)
+
+			_, out := s.run(t.Context())
+			res := s.lastResult()
+			if !res.HeldBack || res.Recovery[0].Reason != why {
+				t.Fatalf("the scene has another hold:\n%s", out)
+			}
+			if hasStep(res.Next, doController) != c.needsQuorum {
+				t.Errorf("want a start as a controller only: %t\n%s", c.needsQuorum, out)
+			}
+			if len(res.Next) == 1 && len(res.Next[0].Flags) == 0 {
+				t.Errorf("the only step is to run the command again:\n%s", out)
+			}
+			for _, step := range res.Next {
+				if step.Do == doStop && slices.Contains(step.Nodes, 1) {
+					t.Errorf("a step stops the last broker:\n%s", out)
+				}
+			}
+			if !res.Latched {
+				return
+			}
+
+			s.isUnreachable()
+			_, out = s.run(t.Context())
+			if res = s.lastResult(); !hasStep(res.Next, doController) || res.Undo == nil {
+				t.Errorf("without a broker, the steps do not lead to a quorum:\n%s", out)
+			}
+			s.AcceptLoss = []string{"*"}
+			if _, out = s.run(t.Context()); s.latches() > 0 {
+				t.Errorf("the flag has left the latch:\n%s", out)
+			}
+		})
+	}
+}
+
+func TestEachChoiceEndsItsHold(t *testing.T) {
+	scenes := map[string]func(*scene){
+		"a short log and its future": func(s *scene) { s.hasShortLog(); s.hasOnlyAFutureLog() },
+		"no remote storage":          func(s *scene) { s.configs["remote.storage.enable"] = "false" },
+		"a log on two disks": func(s *scene) {
+			s.hasShortLog()
+			s.dirs = append(s.dirs, s.tb.TempDir())
+			testkit.Must(s.tb, os.CopyFS(s.dirs[1], os.DirFS(s.dirs[0])))
+		},
+		"a follower and its future": func(s *scene) { s.followsLeader(); s.hasOnlyAFutureLog() },
+	}
+	for _, why := range []reason{metadataCut, epochsMissing, diverged, unreadableLog, shortReplica, leaderBehind} {
+		scenes[string(why)] = holds[why].change
+	}
+
+	for name, change := range scenes {
+		for _, flag := range []string{"--discard-local=orders:0", "--accept-loss=orders:0"} {
+			t.Run(name+flag, func(t *testing.T) {
+				t.Parallel()
+				s, _, _ := lostScene(t)
+				change(s)
+				logs, _ := filepath.Glob(s.dirs[0] + "/orders-0*/*.log")
+				_, out := s.run(t.Context())
+				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s step) bool { return slices.Contains(s.Flags, flag) })
+				switch discards := strings.HasPrefix(flag, "--discard"); {
+				case discards && len(logs) == 0:
+					return
+				case !isOffered:
+					t.Fatalf("%s is not offered:\n%s", flag, out)
+				case discards:
+					s.DiscardLocal = []string{"orders:0"}
+				default:
+					s.AcceptLoss = []string{"orders:0"}
+				}
+
+				if code, out := s.run(t.Context()); code != 0 || s.latches() > 0 {
+					t.Fatalf("got exit code %d:\n%s", code, out)
+				}
+				kept, _ := filepath.Glob(s.dirs[0] + "/tiergate-kept-*/*/orders-0*/*.log")
+				future, _ := filepath.Glob(s.dirs[0] + "/*-future")
+				if len(s.DiscardLocal) > 0 && (len(kept) != len(logs) || len(future) > 0) {
+					t.Errorf("of %v, the run has kept %v, and left %v to Kafka", logs, kept, future)
+				}
+			})
+		}
+	}
+}
+
+// The broker has died with the quorum, so node 1 still follows it, and refuses the requests for a leader.
+func TestAnIntactVoterBringsTheQuorumBack(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.isLatchedVoter()
+	s.followsLeader()
+	s.isDeadButListed()
+	s.isr = []int32{self, 1}
+
+	s.expect(t.Context(), 0, `"do":"start"`, "400: 1 50, 4 200")
+	if s.latches() > 0 {
+		t.Error("the latch has stayed")
+	}
+}
+
+func TestAVoterElectsWithoutAStop(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasController(clusterExists, combined)
+	s.hasShortReplicaInFront()
+	s.expect(t.Context(), 2, `"flags":["--elect"]`, "")
+	if next := s.lastResult().Next; hasStep(next, doStop) {
+		t.Errorf("a step may end the quorum: %+v", next)
+	}
+
+	s.Elect = true
+	if code, out := s.run(t.Context()); code != 0 || s.leader != 2 {
+		t.Errorf("got exit code %d and the leader %d:\n%s", code, s.leader, out)
+	}
+}
