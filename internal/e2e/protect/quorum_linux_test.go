@@ -67,6 +67,7 @@ func TestDynamicQuorum(t *testing.T) {
 			q := newQuorum(t, version)
 			q.startTogether()
 			q.keepsAVoterThatKeepsItsID()
+			q.giveAnotherAddress(q.nodes[2])
 			q.replaceAllDisks()
 		})
 	}
@@ -328,15 +329,29 @@ func (q *quorum) keepsAVoterThatKeepsItsID() {
 	if len(guarded) != 2 {
 		q.T.Fatalf("got %d commands that change the voters, want 2", len(guarded))
 	}
+	meta := filepath.Join(m.dataDir(), "meta.properties")
 	for _, command := range guarded {
+		q.Must(os.Rename(meta, meta+".away"))
+		q.run(2, command[1])
+		q.Must(os.Rename(meta+".away", meta))
 		q.run(0, command[1])
 		q.awaitVoters(q.nodes...)
 	}
 	q.awaitInSync()
 }
 
+// giveAnotherAddress lets a node's next start be that of a new machine, whose controller only listeners names.
+func (q *quorum) giveAnotherAddress(m *member) {
+	ports, err := kafka.FreePorts(1)
+	q.Must(err)
+	m.controller = kafka.Loopback(ports[0])
+	m.properties["advertised.listeners"] = fmt.Sprintf("PLAINTEXT://%s,BROKERS://%s", m.clients, m.brokers)
+	m.properties["listeners"] = m.properties["advertised.listeners"] + ",CONTROLLER://" + m.controller
+	q.writeFiles()
+}
+
 // losesAndRegainsTheQuorum only formats and starts the first new disk. The second one then ends the quorum, and the
-// steps of docs/prepare.md bring it back.
+// steps of docs/quorum.md bring it back.
 func (q *quorum) losesAndRegainsTheQuorum() {
 	first, second, intact := q.nodes[0], q.nodes[1], q.nodes[2]
 	q.replaceDisk(first)

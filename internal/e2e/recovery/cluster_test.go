@@ -43,15 +43,21 @@ type lab struct {
 // launch starts the nodes from the survivor to last. properties override those of the table.
 func launch(t *testing.T, version string, last int32, properties map[string]string) *lab {
 	t.Helper()
+	nodes := []kafka.NodeOptions{{NodeID: survivor}}
+	for id := survivor + 1; id <= last; id++ {
+		nodes = append(nodes, kafka.NodeOptions{NodeID: id, Role: kafka.RoleBroker})
+	}
+	return launchNodes(t, version, nodes, properties)
+}
+
+func launchNodes(t *testing.T, version string, nodes []kafka.NodeOptions, properties map[string]string) *lab {
+	t.Helper()
 	c := &lab{Base: stand.NewBase(t), version: version, dir: scratchDir(t)}
 	options := kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: stand.QuietJava(),
-		Nodes: []kafka.NodeOptions{{NodeID: survivor}},
+		Nodes: nodes,
 	}
 	maps.Copy(options.Properties, properties)
-	for id := survivor + 1; id <= last; id++ {
-		options.Nodes = append(options.Nodes, kafka.NodeOptions{NodeID: id, Role: kafka.RoleBroker})
-	}
 	c.Cluster = stand.Brokers(t, options)
 	c.InstallCommands(c.Jars(), filepath.Join(c.dir, "bin"))
 	c.client = c.newClient()

@@ -13,7 +13,8 @@
 // a loss by a broker on which the command never ran: each scene has a ceiling for those, which is 0 unless a comment gives
 // the reason. Two known limits about transactions are counted apart: see the verdicts.
 //
-// The other tests each have one partition, on a smaller cluster.
+// TestCombinedNodes has three nodes that are brokers and controllers, and loses the quorum. The other tests each have one
+// partition, on a smaller cluster.
 //
 // By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
 // versions, with 371 partitions each. This runs one piece:

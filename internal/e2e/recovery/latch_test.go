@@ -206,6 +206,30 @@ func TestRefusedStartsAreNoCrash(t *testing.T) {
 	}
 }
 
+// In TestOnlyAFutureLogIsLeft, the last replica was being moved to another log directory when its disk failed.
+func TestOnlyAFutureLogIsLeft(t *testing.T) {
+	stand.NeedAll(t)
+	const node = 2
+	for _, version := range versions() {
+		t.Run(version, func(t *testing.T) {
+			c := launch(t, version, node, smallCluster)
+			orders := c.writeOrders([]int32{node}, remoteEnd+1)
+			c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, remoteEnd-1)
+			c.stop(node)
+			c.CopyFiles(c.RemoteDir(), filepath.Join(string(c.snapshot()), "remote"))
+			dir := filepath.Join(c.Node(node).DataDir(), orders.String())
+			c.Must(os.Rename(dir, dir+"."+strings.Repeat("0", 32)+"-future"))
+
+			op := newOperator(c, []partition{orders})
+			op.followProcedure(mostRecordsFirst, []int32{node})
+			c.wantRecords(orders, remoteEnd)
+			if kept, _ := filepath.Glob(c.Node(node).DataDir() + "/tiergate-kept-*/*/*-future/*.log"); len(kept) != remoteEnd/2+1 {
+				t.Errorf("these segments are kept: %v", kept)
+			}
+		})
+	}
+}
+
 // wantCheck waits until `tiergate replicas --read` has an exit code, and prints a text.
 func (op *operator) wantCheck(code int, text string) {
 	op.T.Helper()

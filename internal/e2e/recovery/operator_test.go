@@ -92,6 +92,9 @@ type operator struct {
 	abortPrinted map[partition]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
+	// controller is the node that a step has started as a controller only, or nil. controllerStarts counts those steps.
+	controller       *kafka.Process
+	controllerStarts int
 }
 
 func newOperator(c *lab, partitions []partition) *operator {
@@ -224,7 +227,15 @@ func (op *operator) clear(node int32) (stopped []int32) {
 			switch s.Do {
 			case "run":
 				op.runCommand(s.Command)
+			case "controller":
+				op.startController(s.Command)
+			case "wait":
+				op.awaitStoppedAreFenced()
 			case "stop":
+				if slices.Equal(s.Nodes, []int32{node}) {
+					op.stopController()
+					continue
+				}
 				for _, other := range s.Nodes {
 					op.stopBroker(other)
 				}

@@ -20,6 +20,7 @@ func WriteKafkaScripts(jars kafka.Jars, dir string) error {
 		"kafka-delete-records.sh":      "org.apache.kafka.tools.DeleteRecordsCommand",
 		"kafka-leader-election.sh":     "org.apache.kafka.tools.LeaderElectionCommand",
 		"kafka-reassign-partitions.sh": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+		"kafka-server-start.sh":        "kafka.Kafka",
 		"kafka-share-groups.sh":        "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
 		"kafka-storage.sh":             "kafka.tools.StorageTool",
 		"kafka-streams-groups.sh":      "org.apache.kafka.tools.streams.StreamsGroupCommand",
