@@ -26,6 +26,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/program"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
@@ -339,9 +340,9 @@ func (c *cluster) software() report.Software {
 func (c *Cluster) words() string {
 	switch c.Kind {
 	case ClusterReal:
-		return fmt.Sprintf("Apache Kafka %s, %d brokers, heap %s", c.Version, c.Brokers, c.Heap)
+		return fmt.Sprintf("Apache Kafka %s, %s, heap %s", c.Version, program.Count(c.Brokers, "broker"), c.Heap)
 	case ClusterSim:
-		return fmt.Sprintf("simulated (kfake) Kafka %s, %d brokers", c.Version, c.Brokers)
+		return fmt.Sprintf("simulated (kfake) Kafka %s, %s", c.Version, program.Count(c.Brokers, "broker"))
 	case ClusterExisting:
 		text := "existing, at " + strings.Join(c.Bootstrap, ", ")
 		if len(c.connectTo) > 0 {

@@ -97,7 +97,11 @@ func (e Environment) words() string {
 	}
 	parts = append(parts, e.Go)
 	for _, s := range e.Software {
-		parts = append(parts, s.Name+" "+s.Version)
+		version := s.Version
+		if strings.HasPrefix(s.Name, "cluster ") {
+			version = "(" + version + ")" // It is a description, with commas of its own.
+		}
+		parts = append(parts, s.Name+" "+version)
 	}
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
 }
