@@ -41,10 +41,10 @@ build: ## static binaries: bin/tiergate and bin/tiergate-loadtest
 	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate ./cmd/tiergate
 	$(GO) build -pgo $(PROFILE) -ldflags '$(LDFLAGS)' -o bin/tiergate-loadtest ./cmd/tiergate-loadtest
 
-demo: build ## the main job on a simulated cluster; needs Go only
+demo: build ## -6 through the proxy, on a simulated cluster; needs Go only
 	@bin/tiergate-loadtest demo --tiergate bin/tiergate
 
-test: ## vet, the Go-only tests, and the main job on real brokers; needs a JDK 17+ and Maven
+test: ## vet, the Go-only tests, and -6 on real brokers; needs a JDK 17+ and Maven
 	@.ci/steps vet $(if $(RACED_ELSEWHERE),unit-unraced,unit) real-main
 
 # Tests in internal/e2e start real brokers, but for its packages releases and shapes. `make lint` runs internal/repocheck.
@@ -131,7 +131,7 @@ race-root: test-tools ## the redirect with the real kernel, under the race detec
 MAIN_JOB := '^(TestKafka4[13]|TestPrepare)$$'
 
 real-main: GOTESTSUM_FORMAT = testname
-real-main: test-tools ## the main job on an older broker, compared with a native one, and one prepared broker
+real-main: test-tools ## -6 in front of an older broker, compared with a native one, and one prepared broker
 	@$(GOTEST) -timeout 30m -p 1 -run $(MAIN_JOB) ./internal/e2e ./internal/e2e/prepare
 
 real-rest: ## the other tests with real brokers but for clients; needs gcc, Python 3 and root too
@@ -236,7 +236,7 @@ real-followers: build test-tools ## replicas of 3.9, 4.0, 4.3 and 4.4 through ti
 real-load: build test-tools ## the load test on real brokers
 	@$(GOTEST) -timeout 1h -p 1 -run '$(LOAD_TESTS)' ./internal/e2e/load
 
-real-versions: build test-tools ## the main job on 3.9, an isolated controller of 4.3, and the launcher of brokers
+real-versions: build test-tools ## -6 in front of 3.9, an isolated controller of 4.3, and the launcher of brokers
 	@$(GOTEST) -timeout 1h -p 1 -run '$(VERSION_TESTS)' ./internal/e2e ./internal/e2e/wholecluster
 
 PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/pgregory.net\/rapid/ {print $$1}'
@@ -248,7 +248,7 @@ seeds: test-tools ## the property tests, and the comparison with a native broker
 prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
-recovery: ## every state of a lost partition's replicas, restored and with Kafka alone, on three versions
+recovery: ## a sample of the states of a lost partition's replicas, restored and with Kafka alone, on three versions
 	@.ci/steps $(or $(filter recovery-%,$(shell .ci/release long)),$(error .ci/release names no part of recovery))
 
 # One version of Kafka takes an hour or more, so each is a part of its own in the release check.
