@@ -143,6 +143,8 @@ const (
 	fateKept fate = iota
 	// fateReplaced means that an address of the proxy is advertised instead.
 	fateReplaced
+	// fateRefused means that an address is advertised that refuses connections.
+	fateRefused
 	// fateHidden means that the element that names the node must be removed.
 	fateHidden
 )
@@ -151,9 +153,12 @@ const (
 // a.unmapped.
 func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 	host, port, mapped := a.rules.Addresses.Advertised(nodeID)
-	if mapped {
-		a.provisional = a.provisional || port == unmappedPort
+	switch {
+	case mapped && port != unmappedPort:
 		return host, port, fateReplaced
+	case mapped:
+		a.provisional = true
+		return host, port, fateRefused
 	}
 	a.unmapped = append(a.unmapped, nodeID)
 	switch a.rules.Unmapped {
@@ -163,7 +168,7 @@ func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 		return "", 0, fateKept
 	case UnmappedReject:
 	}
-	return host, port, fateReplaced
+	return host, port, fateRefused
 }
 
 // replace adds an edit of the bytes from one offset of the cursor to another.
@@ -186,7 +191,7 @@ func (a *addressEdits) node(c *codec.Cursor) fate {
 		a.named = append(a.named, codec.Node{NodeID: nodeID, Host: a.hostOf(host), Port: port})
 	}
 	newHost, newPort, f := a.of(nodeID)
-	if f == fateReplaced {
+	if f == fateReplaced || f == fateRefused {
 		start := len(a.text)
 		a.text = binary.BigEndian.AppendUint32(codec.AppendString(a.text, c.Encoding(), newHost), uint32(newPort))
 		// If append moves text, earlier edits stay valid, because they keep the old array alive.

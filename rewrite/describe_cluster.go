@@ -10,7 +10,8 @@ const endpointsOfControllers = 2
 
 // describeClusterAddresses walks a DescribeCluster response (key 60). A controller's listener returns controllers
 // instead of brokers. Their addresses stay unchanged, and table.go explains why. Fenced brokers are down or still
-// starting (KIP-1073), so Rules.Nodes is not told of them. Source: DescribeClusterResponse.json.
+// starting (KIP-1073), so Rules.Nodes is not told of them. Nor are they reported as unmapped, because a retired broker stays
+// registered. Source: DescribeClusterResponse.json.
 func describeClusterAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	c.Int32()      // throttle time
 	c.Int16()      // error code
@@ -20,12 +21,14 @@ func describeClusterAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	}
 	_ = c.String() // cluster id
 	a.controller(c)
-	unfenced := 0
+	var named, unmapped int
 	a.nodes(c, 11, func() {
 		_ = c.String() // rack
 		if version >= 2 && c.Int8() != 0 {
-			a.named = a.named[:unfenced]
+			a.named = a.named[:named]
+			a.unmapped = a.unmapped[:unmapped]
 		}
-		unfenced = len(a.named)
+		named = len(a.named)
+		unmapped = len(a.unmapped)
 	})
 }

@@ -25,7 +25,7 @@ func findCoordinatorAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 		if version >= 1 {
 			_ = c.String() // error message
 		}
-		if a.node(c) == fateHidden {
+		if !a.coordinator(c) {
 			a.replace(from, c.Off(), appendNoNode(appendUnavailable(nil, version, c.Encoding()), c.Encoding()))
 		}
 		return
@@ -33,20 +33,34 @@ func findCoordinatorAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	for i, n := 0, c.ArrayLen(14); i < n && c.Err() == nil; i++ {
 		_ = c.String() // key
 		from := c.Off()
-		f := a.node(c)
+		available := a.coordinator(c)
 		c.Int16()      // error code
 		_ = c.String() // error message
-		if f == fateHidden {
+		if !available {
 			a.replace(from, c.Off(), appendUnavailable(appendNoNode(nil, c.Encoding()), version, c.Encoding()))
 		}
 		c.Tags()
 	}
 }
 
+// coordinator is node for a coordinator. If it returns false, the caller must replace the coordinator by an error.
+//
+// A coordinator never gets an address that refuses connections. librdkafka would keep that address for as long as the node id
+// stays the same (rd_kafka_cgrp_coord_update), even after the node has got its port.
+func (a *addressEdits) coordinator(c *codec.Cursor) (available bool) {
+	edits := len(a.edits)
+	f := a.node(c)
+	if f == fateRefused || f == fateHidden {
+		a.edits = a.edits[:edits]
+		return false
+	}
+	return true
+}
+
 // coordinatorNotAvailable is COORDINATOR_NOT_AVAILABLE: clients retry after a pause.
 const coordinatorNotAvailable = 15
 
-// hiddenCoordinator is the error message for a coordinator that is hidden.
+// hiddenCoordinator is the error message for a coordinator that clients cannot reach.
 const hiddenCoordinator = "the coordinator is a broker without an address at this listener of tiergate"
 
 // appendUnavailable appends error code and message, which version 0 does not have.

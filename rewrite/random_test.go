@@ -165,7 +165,7 @@ type fleet struct {
 }
 
 func (f fleet) Advertised(nodeID int32) (host string, port int32, mapped bool) {
-	return f.host, 1 + int32(uint16(nodeID))/2, nodeID%3 != 0
+	return f.host, 2 + int32(uint16(nodeID))/2, nodeID%3 != 0
 }
 
 func (f fleet) Growth() int { return f.growth }
@@ -211,14 +211,17 @@ func (f fleet) advertiseIn(v reflect.Value, nodeID int32, done *rewritten) {
 		host, port := v.FieldByName("Host"), v.FieldByName("Port")
 		if host.IsValid() && port.IsValid() && host.String() != "" {
 			newHost, newPort, mapped := f.Advertised(nodeID)
-			if !mapped {
+			if !mapped && !fenced(v) {
 				done.unmapped = append(done.unmapped, nodeID)
 			}
-			if fenced := v.FieldByName("IsFenced"); !fenced.IsValid() || !fenced.Bool() {
+			if !fenced(v) {
 				done.observed = append(done.observed, fmt.Sprintf("%d at %q %d", nodeID, host.String(), port.Int()))
 			}
 			port.SetInt(int64(newPort))
 			host.SetString(newHost)
+			if !mapped {
+				refuseCoordinator(v)
+			}
 		}
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
@@ -226,6 +229,23 @@ func (f fleet) advertiseIn(v reflect.Value, nodeID int32, done *rewritten) {
 			}
 		}
 	}
+}
+
+// refuseCoordinator replaces a coordinator by an error. It leaves other structures of kmsg alone.
+func refuseCoordinator(v reflect.Value) {
+	text := hiddenCoordinator
+	switch c := v.Addr().Interface().(type) {
+	case *kmsg.FindCoordinatorResponse:
+		c.NodeID, c.Host, c.Port, c.ErrorCode, c.ErrorMessage = -1, "", -1, 15, &text
+	case *kmsg.FindCoordinatorResponseCoordinator:
+		c.NodeID, c.Host, c.Port, c.ErrorCode, c.ErrorMessage = -1, "", -1, 15, &text
+	}
+}
+
+// fenced says that a structure of kmsg names a fenced broker.
+func fenced(v reflect.Value) bool {
+	field := v.FieldByName("IsFenced")
+	return field.IsValid() && field.Bool()
 }
 
 // ofControllers says that a structure of kmsg names controllers, whose addresses stay.

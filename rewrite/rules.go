@@ -52,6 +52,7 @@ type Unmapped uint8
 const (
 	// UnmappedReject advertises the address that Addresses returns for such a node, although nothing listens there.
 	// Responses stay complete, connections to the node are refused, and clients never see the broker's own address.
+	// As a coordinator, the node becomes the error COORDINATOR_NOT_AVAILABLE.
 	UnmappedReject Unmapped = iota
 	// UnmappedHide removes the node from lists of brokers and endpoints. The id of a hidden controller becomes -1,
 	// and a hidden coordinator becomes the error COORDINATOR_NOT_AVAILABLE.

@@ -32,7 +32,6 @@ func (f fleet) hideIn(r kmsg.Response) (unmapped []int32) {
 			*id = -1
 		}
 	}
-	text := hiddenCoordinator
 	switch r := r.(type) {
 	case *kmsg.ProduceResponse:
 		r.Brokers = slices.DeleteFunc(r.Brokers, func(b kmsg.ProduceResponseBroker) bool { return hidden(b.NodeID, b.Host) })
@@ -49,20 +48,16 @@ func (f fleet) hideIn(r kmsg.Response) (unmapped []int32) {
 		if r.EndpointType == endpointsOfControllers {
 			return nil
 		}
-		r.Brokers = slices.DeleteFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return hidden(b.NodeID, b.Host) })
+		r.Brokers = slices.DeleteFunc(r.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool {
+			if b.IsFenced {
+				_, _, mapped := f.Advertised(b.NodeID)
+				return b.Host != "" && !mapped
+			}
+			return hidden(b.NodeID, b.Host)
+		})
 		controller(&r.ControllerID)
 	case *kmsg.FindCoordinatorResponse:
-		if r.Version < findCoordinatorBatch {
-			if hidden(r.NodeID, r.Host) {
-				r.NodeID, r.Host, r.Port, r.ErrorCode, r.ErrorMessage = -1, "", -1, 15, &text
-			}
-			break
-		}
-		for i := range r.Coordinators {
-			if c := &r.Coordinators[i]; hidden(c.NodeID, c.Host) {
-				c.NodeID, c.Host, c.Port, c.ErrorCode, c.ErrorMessage = -1, "", -1, 15, &text
-			}
-		}
+		return f.advertise(r).unmapped
 	default:
 		panic(fmt.Sprintf("say what is hidden in a %T", r))
 	}
@@ -91,11 +86,11 @@ func (f fleet) keepIn(r kmsg.Response) (unmapped []int32) {
 			if host.IsValid() && port.IsValid() && host.String() != "" {
 				newHost, newPort, mapped := f.Advertised(nodeID)
 				switch {
-				case !mapped:
-					unmapped = append(unmapped, nodeID)
-				default:
+				case mapped:
 					host.SetString(newHost)
 					port.SetInt(int64(newPort))
+				case !fenced(v):
+					unmapped = append(unmapped, nodeID)
 				}
 			}
 			for i := range v.NumField() {
@@ -190,9 +185,18 @@ func TestUnmappedNodesStreamed(t *testing.T) {
 	}
 }
 
-// A coordinator that is hidden, in the bytes of each form.
+// A coordinator that clients cannot reach becomes an error, in the bytes of each form. librdkafka would keep its address.
 func TestHiddenCoordinator(t *testing.T) {
-	nodes := NewNodeTable(map[int32]Address{1: {"proxy", 9201}})
+	without := NewNodeTable(map[int32]Address{1: {"proxy", 9201}})
+	unbound := NewNodeTable(map[int32]Address{1: {"proxy", 9201}, 2: {"proxy", unmappedPort}})
+	t.Run("hide", func(t *testing.T) { testHiddenCoordinator(t, &Rules{Addresses: without, Unmapped: UnmappedHide}, 2) })
+	t.Run("reject", func(t *testing.T) { testHiddenCoordinator(t, &Rules{Addresses: without}, 2) })
+	for _, mode := range []Unmapped{UnmappedReject, UnmappedHide, UnmappedPassthrough} {
+		t.Run("not bound, "+mode.String(), func(t *testing.T) { testHiddenCoordinator(t, &Rules{Addresses: unbound, Unmapped: mode}) })
+	}
+}
+
+func testHiddenCoordinator(t *testing.T, rules *Rules, wantUnmapped ...int32) {
 	message := fmt.Sprintf("%x", hiddenCoordinator)
 	for _, c := range []struct {
 		name, body, want string
@@ -212,10 +216,26 @@ func TestHiddenCoordinator(t *testing.T) {
 			codec.PutSize(b)
 			return b
 		}
-		v := NewConversation(&Rules{Addresses: nodes, Unmapped: UnmappedHide})
+		v := NewConversation(rules)
 		got, unmapped, err := v.Response(codec.KeyFindCoordinator, c.version, frame(c.body))
-		if want := frame(c.want); err != nil || !bytes.Equal(got, want) || !slices.Equal(unmapped, []int32{2}) {
+		if want := frame(c.want); err != nil || !bytes.Equal(got, want) || !slices.Equal(unmapped, wantUnmapped) {
 			t.Errorf("%s: %v, unmapped %v\ngot  %x\nwant %x", c.name, err, unmapped, got, want)
+		}
+	}
+}
+
+// A retired broker stays registered, and is fenced. It needs no address, so it must not raise the alert.
+func TestFencedBrokerIsNotUnmapped(t *testing.T) {
+	in := &kmsg.DescribeClusterResponse{Version: 2, EndpointType: 1, Brokers: []kmsg.DescribeClusterResponseBroker{
+		{NodeID: 7, Host: "retired", Port: 9092, IsFenced: true},
+		{NodeID: 8, Host: "running", Port: 9092},
+		{NodeID: 9, Host: "retired", Port: 9092, IsFenced: true},
+	}}
+	for _, mode := range []Unmapped{UnmappedReject, UnmappedHide, UnmappedPassthrough} {
+		v := NewConversation(&Rules{Addresses: PortRange{Host: "proxy", FirstPort: 9200, Count: 3}, Unmapped: mode})
+		_, unmapped, err := v.Response(codec.KeyDescribeCluster, in.Version, frameOf(in, codec.Flexible))
+		if err != nil || !slices.Equal(unmapped, []int32{8}) {
+			t.Errorf("%s: unmapped %v, %v; want only node 8", mode, unmapped, err)
 		}
 	}
 }
