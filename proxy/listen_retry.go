@@ -72,7 +72,7 @@ func (s *Server) listen(e Endpoint) (net.Listener, error) {
 	return late, nil
 }
 
-// refusingPort is the port at which package rewrite advertises a node without an address.
+// refusingPort tells package rewrite that a node has no port yet.
 const refusingPort = 1
 
 // boundAddresses advertises a node's port only once it is bound, because another program may get the port first.

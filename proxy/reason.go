@@ -92,7 +92,10 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 
 // reasonOf returns the close reason for a protocol error.
 func reasonOf(err error) reason {
+	var outdated interface{ Moved() bool }
 	switch {
+	case errors.As(err, &outdated):
+		return reasonMoved
 	case errors.Is(err, codec.ErrTLSBytes), errors.Is(err, codec.ErrHTTPBytes), errors.Is(err, codec.ErrProxyHeader):
 		return reasonForeign
 	case errors.Is(err, codec.ErrFrameTooLarge):

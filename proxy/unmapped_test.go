@@ -6,6 +6,8 @@ package proxy
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
+	"io"
 	"net"
 	"strings"
 	"testing"
@@ -44,7 +46,7 @@ func naming(host string, port int32) []byte {
 func TestUnmappedNode(t *testing.T) {
 	const key, version = 3, 0 // Metadata
 	for mode, want := range map[rewrite.Unmapped][]byte{
-		rewrite.UnmappedReject:      naming("p", 1),
+		rewrite.UnmappedReject:      naming("p", 10),
 		rewrite.UnmappedHide:        make([]byte, 8),
 		rewrite.UnmappedPassthrough: naming("k9", 2),
 	} {
@@ -130,4 +132,64 @@ func TestManyUnmappedNodes(t *testing.T) {
 	name(5000, 9000)
 	s.warnUnmapped(now.Add(time.Hour))
 	want("when a thousand are known", first, second)
+}
+
+// A client that has read metadata while its coordinator had no address must connect again, once. Other clients stay connected.
+func TestCoordinatorGetsAnAddress(t *testing.T) {
+	const metadata, findCoordinator = 3, 10
+	// coordinator is a FindCoordinator response of version 0 with node 9 at an address.
+	coordinator := func(host string, port int32) []byte {
+		node := naming(host, port)
+		return append([]byte{0, 0}, node[4:len(node)-4]...)
+	}
+	b := newBroker(t, func(c *net.TCPConn) {
+		for {
+			frame, err := readFrame(c)
+			if err != nil {
+				return
+			}
+			body := naming("k9", 2)
+			if codec.RequestKey(frame) == findCoordinator {
+				body = coordinator("k9", 2)
+			}
+			if _, err := c.Write(response(codec.RequestCorrelationID(frame), body...)); err != nil {
+				return
+			}
+		}
+	})
+	upTo := func(count int32) *rewrite.Rules {
+		return &rewrite.Rules{Addresses: rewrite.PortRange{Host: "p", FirstPort: 9200, Count: count}}
+	}
+	want := func(c *net.TCPConn, key int16, body []byte) {
+		t.Helper()
+		mustWrite(t, c, request(key, 0, 1))
+		if got := mustRead(t, c); !bytes.Equal(got, response(1, body...)) {
+			t.Fatalf("got %x, want %x", got, response(1, body...))
+		}
+	}
+	j := &journal{}
+	s := newServer(t, b.dial, *upTo(9), loggingTo(j))
+	outdated, refreshed := connect(t, s), connect(t, s)
+	for _, c := range []*net.TCPConn{refreshed, outdated} {
+		want(c, metadata, naming("p", 10))
+		want(c, findCoordinator, []byte{0, 15, 0xff, 0xff, 0xff, 0xff, 0, 0, 0xff, 0xff, 0xff, 0xff})
+	}
+
+	next := endpointAt(s.Addr(0).String(), "broker", b.dial)
+	next.Rules, next.RemoteStorage = upTo(10), s.endpoints[0].RemoteStorage
+	if err := s.Reconfigure(Options{Endpoints: []Endpoint{next}}); err != nil {
+		t.Fatal(err)
+	}
+	mustWrite(t, outdated, request(findCoordinator, 0, 1))
+	if got, err := readFrame(outdated); !errors.Is(err, io.EOF) {
+		t.Fatalf("got %x, %v; want the end of the connection", got, err)
+	}
+	_ = outdated.Close()
+	await(t, "the count", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues("broker_moved")) == 1 })
+	if got := j.with("WARN", "session closed"); len(got) > 0 {
+		t.Errorf("warnings: %q", got)
+	}
+	want(refreshed, metadata, naming("p", 9209))
+	want(refreshed, findCoordinator, coordinator("p", 9209))
+	want(connect(t, s), findCoordinator, coordinator("p", 9209))
 }

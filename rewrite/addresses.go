@@ -9,10 +9,18 @@ import (
 	"strings"
 )
 
-// unmappedPort is advertised for a node that has no port at the proxy. Any other port could belong to another proxy or
-// to a broker, and records would reach the wrong cluster. Port 1 is privileged and unused, so a client that tries it
-// fails at once and keeps using the proxy's other addresses.
+// unmappedPort is what Addresses returns for a node that has no port at the proxy. Clients get refusingPort instead.
 const unmappedPort = 1
+
+// refusingPorts is the number of ports below that of FTP. They are privileged, and their services are obsolete.
+const refusingPorts = 19
+
+// refusingPort returns the port that is advertised for a node that has none at the proxy. A client that tries it fails at once.
+// An ordinary port could belong to another proxy or to a broker, and records would reach the wrong cluster.
+//
+// The port depends on the node, because librdkafka up to 2.8 takes two nodes with the same address for one
+// (rd_kafka_broker_update), and can then abort.
+func refusingPort(nodeID int32) int32 { return 1 + int32(uint32(nodeID)%refusingPorts) }
 
 // PortRange advertises nodes at consecutive ports of one host: node FirstNodeID at
 // FirstPort, the next node id at the next port, Count of them. It is immutable and
@@ -32,7 +40,7 @@ type PortRange struct {
 	Taken []int32
 }
 
-// Advertised implements Addresses. A node outside the range is advertised at port 1.
+// Advertised implements Addresses. A node outside the range has port 1.
 func (r PortRange) Advertised(nodeID int32) (host string, port int32, mapped bool) {
 	// The difference is an int64, because node ids go up to MaxInt32 and it must not overflow.
 	index := int64(nodeID) - int64(r.FirstNodeID)
@@ -80,7 +88,7 @@ func NewNodeTable(nodes map[int32]Address) *NodeTable {
 	return t
 }
 
-// Advertised implements Addresses. A node that is not in the table is advertised at port 1 of
+// Advertised implements Addresses. A node that is not in the table has port 1 of
 // the host of the node with the lowest id.
 func (t *NodeTable) Advertised(nodeID int32) (host string, port int32, mapped bool) {
 	if a, ok := t.nodes[nodeID]; ok {

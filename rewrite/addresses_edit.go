@@ -19,6 +19,11 @@ type addressEdits struct {
 	// unmapped lists the nodes that have no address at the proxy, once for each time that the response named the
 	// node with its address.
 	unmapped []int32
+	// refused lists the nodes that got an address that refuses connections.
+	refused []int32
+	// stale is Conversation.refused. outdated says that one of those nodes is now an available coordinator.
+	stale    []int32
+	outdated bool
 	// named lists the nodes with their original addresses, for Rules.Nodes.
 	named []codec.Node
 	// text holds the encoded addresses that the edits insert, one after the other.
@@ -54,6 +59,7 @@ type brokerList struct {
 	came, went []byte
 	named      []codec.Node
 	unmapped   []int32
+	refused    []int32
 }
 
 // maxBrokerList is the longest list that is remembered, in bytes: about 500 brokers.
@@ -75,6 +81,7 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 	a.replace(codec.ResponseFixedLen, codec.ResponseFixedLen+len(l.came), l.went)
 	a.named = append(a.named, l.named...)
 	a.unmapped = append(a.unmapped, l.unmapped...)
+	a.refused = append(a.refused, l.refused...)
 	return true
 }
 
@@ -89,6 +96,7 @@ func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, o
 	l.went = append(l.went[:0], went...)
 	l.named = append(l.named[:0], a.named...)
 	l.unmapped = append(l.unmapped[:0], a.unmapped...)
+	l.refused = append(l.refused[:0], a.refused...)
 }
 
 // maxScratch is how many nodes a Scratch keeps memory for, about 100 bytes each.
@@ -153,21 +161,25 @@ const (
 // a.unmapped.
 func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 	host, port, mapped := a.rules.Addresses.Advertised(nodeID)
-	switch {
-	case mapped && port != unmappedPort:
+	if mapped && port != unmappedPort {
 		return host, port, fateReplaced
-	case mapped:
+	}
+	if mapped {
 		a.provisional = true
-		return host, port, fateRefused
+	} else {
+		a.unmapped = append(a.unmapped, nodeID)
+		switch a.rules.Unmapped {
+		case UnmappedHide:
+			return "", 0, fateHidden
+		case UnmappedPassthrough:
+			return "", 0, fateKept
+		case UnmappedReject:
+		}
 	}
-	a.unmapped = append(a.unmapped, nodeID)
-	switch a.rules.Unmapped {
-	case UnmappedHide:
-		return "", 0, fateHidden
-	case UnmappedPassthrough:
-		return "", 0, fateKept
-	case UnmappedReject:
+	if port == unmappedPort {
+		port = refusingPort(nodeID)
 	}
+	a.refused = append(a.refused, nodeID)
 	return host, port, fateRefused
 }
 

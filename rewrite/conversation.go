@@ -48,6 +48,8 @@ type Conversation struct {
 	latest *Rules
 	broker brokerVersions
 	plan   pendingupload.Plan
+	// refused lists up to maxScratch nodes that the last Metadata response gave an address that refuses connections.
+	refused []int32
 	// scratch is nil, or shared with other conversations of the goroutine.
 	scratch *Scratch
 }
@@ -197,7 +199,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 //
 // If front ends before the last address does, the error is codec.ErrShort, not wrapped. Each call parses from the
 // start, so call again only when front has doubled or holds the whole frame. Other results and errors are those of
-// Response.
+// Response. FindCoordinator also fails if the client must connect again to learn its coordinator's address.
 //
 // In Metadata the brokers come before the topics, so front stays small however many partitions there are. The other
 // responses with this treatment have addresses at their end or in every element, so front must hold the whole
@@ -206,6 +208,7 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 	b := bearerOf(key)
 	enc := codec.EncodingOf(version, b.firstFlexible)
 	a := v.scratch.begin(v.latest)
+	a.stale = v.refused
 	list := v.scratch.list(key, version)
 	known := list.repeat(a, version, front)
 	c := &a.cursor
@@ -223,6 +226,12 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, c.Err())
 	}
 	a.observe()
+	if a.outdated {
+		return nil, nil, outdatedError{}
+	}
+	if key == codec.KeyMetadata {
+		v.refused = append(v.refused[:0], a.refused[:min(len(a.refused), maxScratch)]...)
+	}
 	if out, err = a.apply(front); err != nil {
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, err)
 	}

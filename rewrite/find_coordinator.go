@@ -5,6 +5,7 @@ package rewrite
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"tiergate/codec"
 )
@@ -49,13 +50,29 @@ func findCoordinatorAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 // stays the same (rd_kafka_cgrp_coord_update), even after the node has got its port.
 func (a *addressEdits) coordinator(c *codec.Cursor) (available bool) {
 	edits := len(a.edits)
+	start := *c
 	f := a.node(c)
 	if f == fateRefused || f == fateHidden {
 		a.edits = a.edits[:edits]
 		return false
 	}
+	if f == fateReplaced && slices.Contains(a.stale, start.Int32()) {
+		a.outdated = true
+	}
 	return true
 }
+
+// outdatedError ends a session whose client knows its coordinator only at an address that refuses connections. librdkafka takes
+// the address of a transaction's coordinator from its last Metadata response, and keeps it (rd_kafka_txn_coord_set).
+// On a new connection, it first requests metadata.
+type outdatedError struct{}
+
+func (outdatedError) Error() string {
+	return "the coordinator has got an address since the client read metadata"
+}
+
+// Moved tells package proxy that the response is not at fault.
+func (outdatedError) Moved() bool { return true }
 
 // coordinatorNotAvailable is COORDINATOR_NOT_AVAILABLE: clients retry after a pause.
 const coordinatorNotAvailable = 15

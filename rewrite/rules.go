@@ -38,7 +38,7 @@ type Addresses interface {
 	// Advertised returns the host and port of a node. mapped is false when the node
 	// has no port of its own; host and port are then an address that refuses connections,
 	// so that no broker address leaks. A mapped node may have port 1 until its own port
-	// is bound. No other result may change.
+	// is bound. No other result may change. In place of port 1, clients get a port from 1 to 19.
 	Advertised(nodeID int32) (host string, port int32, mapped bool)
 	// Growth returns by how many bytes the addresses of one response can grow when they are rewritten. A response
 	// that is too large to be collected is given that much extra room.

@@ -5,7 +5,9 @@ package rewrite
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -220,6 +222,58 @@ func testHiddenCoordinator(t *testing.T, rules *Rules, wantUnmapped ...int32) {
 		got, unmapped, err := v.Response(codec.KeyFindCoordinator, c.version, frame(c.body))
 		if want := frame(c.want); err != nil || !bytes.Equal(got, want) || !slices.Equal(unmapped, wantUnmapped) {
 			t.Errorf("%s: %v, unmapped %v\ngot  %x\nwant %x", c.name, err, unmapped, got, want)
+		}
+	}
+}
+
+// Only the coordinator's own new address ends a session, also if the list of brokers was not parsed again.
+func TestOutdatedCoordinator(t *testing.T) {
+	brokers := &kmsg.MetadataResponse{Version: 9}
+	for id := range int32(3) {
+		brokers.Brokers = append(brokers.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "broker", Port: 9092})
+	}
+	upTo := func(count int32) *Rules {
+		return &Rules{Addresses: PortRange{Host: "proxy", FirstPort: 9200, Count: count}}
+	}
+	before := upTo(1)
+	var scratch Scratch
+	for nodeID, want := range []error{nil, outdatedError{}, nil} {
+		v := NewConversation(before)
+		v.Use(&scratch)
+		if _, _, err := v.Response(codec.KeyMetadata, brokers.Version, frameOf(brokers, codec.Flexible)); err != nil {
+			t.Fatal(err)
+		}
+		v.Advertise(upTo(2))
+		found := &kmsg.FindCoordinatorResponse{Version: 4, Coordinators: []kmsg.FindCoordinatorResponseCoordinator{
+			{NodeID: int32(nodeID), Host: "broker", Port: 9092},
+		}}
+		if _, _, err := v.Response(codec.KeyFindCoordinator, found.Version, frameOf(found, codec.Flexible)); !errors.Is(err, want) {
+			t.Errorf("node %d: got %v, want %v", nodeID, err, want)
+		}
+	}
+}
+
+// Nodes without an address get different ports, all below 20. Old versions of librdkafka abort if two nodes have the same address.
+func TestRefusingPortsDiffer(t *testing.T) {
+	for _, first := range []int32{1, 1001, math.MaxInt32 - 18} {
+		in := &kmsg.MetadataResponse{Version: 9}
+		var want []int32
+		for i := range int32(19) {
+			in.Brokers = append(in.Brokers, kmsg.MetadataResponseBroker{NodeID: first + i, Host: "broker", Port: 9092})
+			want = append(want, 1+i)
+		}
+		v := NewConversation(&Rules{Addresses: PortRange{Host: "proxy", FirstPort: 9200, Count: 1}})
+		out, _, err := v.Response(codec.KeyMetadata, in.Version, frameOf(in, codec.Flexible))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var ports []int32
+		for _, b := range decoded(t, codec.KeyMetadata, in.Version, body(out, codec.KeyMetadata, in.Version)).(*kmsg.MetadataResponse).Brokers {
+			ports = append(ports, b.Port)
+		}
+		slices.Sort(ports)
+		if !slices.Equal(ports, want) {
+			t.Errorf("the nodes from %d on have the ports %v, want %v", first, ports, want)
 		}
 	}
 }

@@ -332,7 +332,7 @@ func TestUnmappedNodesAreServed(t *testing.T) {
 		reachable int
 		hosts     []string
 	}{
-		"reject":      {0, 2, []string{at(0), fmt.Sprintf("reject.test:%d", first+1), fmt.Sprintf("reject.test:%d", first+2), "reject.test:1"}},
+		"reject":      {0, 2, []string{at(0), fmt.Sprintf("reject.test:%d", first+1), fmt.Sprintf("reject.test:%d", first+2), "reject.test:3"}},
 		"hide":        {4, 2, []string{at(4), fmt.Sprintf("hide.test:%d", first+5), fmt.Sprintf("hide.test:%d", first+6)}},
 		"passthrough": {8, 3, []string{at(8), fmt.Sprintf("passthrough.test:%d", first+9), fmt.Sprintf("passthrough.test:%d", first+10), cluster.Addresses()[2]}},
 	} {
