@@ -14,8 +14,24 @@ import (
 type Gap struct {
 	// End is the offset after the gap.
 	First, End int64
-	// deleted means that the metadata topic records the deletion of all these offsets.
-	deleted bool
+	// undeleted are the parts of the gap whose deletion the metadata topic does not record.
+	undeleted []Gap
+}
+
+// from returns the part of the gap from an offset on, which must be below its end.
+func (g Gap) from(offset int64) Gap {
+	rest := Gap{First: max(g.First, offset), End: g.End}
+	for _, part := range g.undeleted {
+		if part.End > offset {
+			rest.undeleted = append(rest.undeleted, part.from(offset))
+		}
+	}
+	return rest
+}
+
+// hasDeletion reports whether the metadata topic records the deletion of at least one of the offsets.
+func (g Gap) hasDeletion() bool {
+	return len(g.undeleted) != 1 || g.undeleted[0].First > g.First || g.undeleted[0].End < g.End
 }
 
 // Error makes a gap without a recorded cause the reason why a remote log is not verified.
@@ -81,15 +97,10 @@ func (p *Partition) compareUploads(uploads []tiered.Upload) {
 	p.Lost = p.lossIn(uploads)
 
 	leader := p.Replica(p.Leader)
-	known := []tiered.EpochOffset{
-		{Epoch: leader.startEpoch, Offset: leader.LogStart},
-		{Epoch: leader.localEpoch, Offset: leader.LocalStart},
-		{Epoch: leader.tiered.Epoch, Offset: leader.tiered.Offset},
-	}
 	var live, deleted []tiered.Upload
 	for _, u := range uploads {
 		switch {
-		case slices.ContainsFunc(known, func(at tiered.EpochOffset) bool { return contradicts(u, at) }):
+		case leader.hasOtherHistoryThan(u):
 		case u.Deleted:
 			deleted = append(deleted, u)
 		default:
@@ -98,14 +109,34 @@ func (p *Partition) compareUploads(uploads []tiered.Upload) {
 	}
 
 	end := max(leader.tiered.Offset+1, leader.LocalStart)
-	if leader.End > leader.LogStart && len(gapsIn(deleted, leader.LogStart, leader.LogStart+1)) == 0 {
+	deletedEnd := leader.End // It is the offset after the deleted segments at the log start.
+	if kept := gapsIn(deleted, leader.LogStart, leader.End); len(kept) > 0 {
+		deletedEnd = kept[0].First
+	}
+	if p.CopyDisabled && !leader.tiered.Known() {
+		// While copying is disabled, a new leader never looks up what was uploaded.
+		end = max(end, deletedEnd)
+	} else {
 		// A leader that has just started counts nothing as uploaded, until it has loaded the metadata.
-		end = max(end, leader.LogStart+1)
+		end = max(end, min(deletedEnd, leader.LogStart+1))
 	}
 	p.gaps = gapsIn(live, leader.LogStart, end)
 	for i, g := range p.gaps {
-		p.gaps[i].deleted = len(gapsIn(deleted, g.First, g.End)) == 0
+		p.gaps[i].undeleted = gapsIn(deleted, g.First, g.End)
 	}
+}
+
+// hasOtherHistoryThan reports whether a segment contradicts the leader epochs that the replica has returned.
+//
+// The epoch of -2 is only a lower bound. Kafka returns the oldest epoch that the replica knows, and a replica that was built
+// from remote storage also knows epochs that retention had passed. Source: UnifiedLog.fetchOffsetByTimestamp.
+func (r *Replica) hasOtherHistoryThan(u tiered.Upload) bool {
+	atStart := epochAt(u, r.LogStart)
+	if atStart >= 0 && r.startEpoch >= 0 && (atStart < r.startEpoch || atStart > max(r.startEpoch, r.localEpoch)) {
+		return true
+	}
+	return contradicts(u, tiered.EpochOffset{Epoch: r.localEpoch, Offset: r.LocalStart}) ||
+		contradicts(u, tiered.EpochOffset{Epoch: r.tiered.Epoch, Offset: r.tiered.Offset})
 }
 
 // epochAt returns the leader epoch of an offset in a segment, or -1 if the segment lacks the offset.
@@ -140,13 +171,18 @@ func gapsIn(uploads []tiered.Upload, first, end int64) (gaps []Gap) {
 
 // concludeRemoteLog sets the states. logStart is the leader's, read after the metadata topic.
 //
-// Only a gap at the log start whose deletion is on record becomes a finding, because its repair deletes records. Any other
-// gap can also mean that the brokers keep their metadata elsewhere.
+// A gap is a finding only if a deletion is on record, since it can also mean that the brokers keep their metadata elsewhere.
+// It is SegmentsDeleted only if moving the log start past it deletes nothing but offsets whose deletion is on record.
 func (p *Partition) concludeRemoteLog(logStart int64) {
 	p.markStale()
 	leader := p.Replica(p.Leader)
-	i := slices.IndexFunc(p.gaps, func(g Gap) bool { return g.End > logStart })
-	if i < 0 {
+	var gaps []Gap
+	for _, g := range p.gaps {
+		if g.End > logStart {
+			gaps = append(gaps, g.from(logStart))
+		}
+	}
+	if len(gaps) == 0 {
 		for _, r := range p.Replicas {
 			if r.State == Intact && r.tiered.Err != nil {
 				p.RemoteLogErr = fmt.Errorf("node %d: %w", r.Node, r.tiered.Err)
@@ -156,19 +192,20 @@ func (p *Partition) concludeRemoteLog(logStart int64) {
 		return
 	}
 
-	gap := p.gaps[i]
-	atLogStart := gap.First <= logStart
-	gap.First = max(gap.First, logStart)
-	switch {
+	switch i := slices.IndexFunc(gaps, Gap.hasDeletion); {
 	case leader.stale || leader.State == Damaged:
 		p.RemoteLogErr = errUnsoundLead
-	case !gap.deleted || !atLogStart:
-		p.RemoteLogErr = gap
-	case leader.tiered.Offset < logStart:
+	case i < 0:
+		p.RemoteLogErr = gaps[0]
+	case gaps[i].First > logStart || len(gaps[i].undeleted) > 0:
+		p.RemoteLogChecked = true
+		p.Gap = &gaps[i]
+		p.mark(Unreadable, RemoteGap)
+	case leader.tiered.Offset < logStart && !p.CopyDisabled:
 		p.mark(Unknown, Changing)
 	default:
 		p.RemoteLogChecked = true
-		p.Deleted = &gap
+		p.Deleted = &gaps[i]
 		p.mark(Unreadable, SegmentsDeleted)
 	}
 }
@@ -195,6 +232,13 @@ func (p *Partition) markStale() {
 			r.State, r.Reason = Suspect, StaleRemoteEnd
 		}
 	}
+}
+
+// DeletedEndIsCertain reports whether the leader confirms Deleted.End. Otherwise that offset is only from the metadata topic,
+// and the last records below it may be of a newer history, which Kafka would upload.
+func (p *Partition) DeletedEndIsCertain() bool {
+	leader := p.Replica(p.Leader)
+	return !p.CopyDisabled || p.Deleted.End <= max(leader.tiered.Offset+1, leader.LocalStart)
 }
 
 // LastTiered returns the highest offset that the replica counts as uploaded. It is set only with Options.RemoteLog.

@@ -18,6 +18,7 @@ import (
 	"tiergate/cache/tiered"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/program"
 )
 
 const (
@@ -86,7 +87,7 @@ func (s *survey) readRemote(ctx context.Context, partitions []*Partition) {
 			}
 		}
 		if len(byNode) > 0 {
-			sleep(ctx, s.opts.Pause)
+			_ = program.Sleep(ctx, s.opts.Pause) // If ctx ends, the next round is the last.
 		}
 	}
 }
@@ -156,7 +157,7 @@ func (n *node) readBatch(ctx context.Context, p *Partition, offset int64, isolat
 		fetch.MaxWaitMillis = int32(min(n.opts.Timeout.Milliseconds()/2, 60_000)) //nolint:gosec // The value is at most 60,000.
 		return n.Request(ctx, fetch)
 	})
-	got, err := lookup.FetchOneBatch(ctx, patient, p.topicID, p.row(offset))
+	got, err := lookup.FetchOneBatch(ctx, patient, p.TopicID, p.row(offset))
 	switch {
 	case errors.Is(err, lookup.ErrOmitted):
 		return got, errNoRecords
@@ -241,7 +242,7 @@ func (s *survey) explainFailedReads(ctx context.Context, all []*Partition) {
 		offline[m.Partition] = m.Leader < 0
 	}
 	for _, p := range partitions {
-		if !offline[tiered.MetadataPartition(p.topicID, p.Partition, len(offline))] {
+		if !offline[tiered.MetadataPartition(p.TopicID, p.Partition, len(offline))] {
 			continue
 		}
 		for _, r := range p.Replicas {

@@ -65,7 +65,7 @@ func (p *Partition) rank(harmful func(*Replica) bool) (ranked []*Replica, ok boo
 			return 3
 		case !r.InSync:
 			return 2
-		case r.State != Intact:
+		case r.State != Intact && r.Reason != RemoteGap && r.Reason != RemoteLogUnread: // These two are about the partition.
 			return 1
 		}
 		return 0
@@ -77,15 +77,21 @@ func (p *Partition) rank(harmful func(*Replica) bool) (ranked []*Replica, ok boo
 	return ranked, true
 }
 
-// UncleanElections is the topic config that lets Kafka elect a replica that is not in sync.
-const UncleanElections = "unclean.leader.election.enable"
+// These are the topic configs that repairs change.
+const (
+	// UncleanElections lets Kafka elect a replica that is not in sync.
+	UncleanElections = "unclean.leader.election.enable"
+	// CopyDisable stops the uploads. A new leader then does not move its log start to the first remote segment either.
+	CopyDisable = "remote.log.copy.disable"
+)
 
-// findUncleanElections sets Partition.MayElectUncleanly.
-func (s *survey) findUncleanElections(ctx context.Context, all []*Partition) {
-	partitions := having(all, func(r *Replica) bool { return !r.InSync })
-	configs := s.configs(ctx, partitions, UncleanElections)
-	for _, p := range partitions {
-		p.MayElectUncleanly = configs[p.Topic].Values[UncleanElections] != "false"
+// readRepairConfigs sets Partition.MayElectUncleanly and Partition.CopyDisabled.
+func (s *survey) readRepairConfigs(ctx context.Context, all []*Partition) {
+	configs := s.configs(ctx, all, UncleanElections, CopyDisable)
+	for _, p := range all {
+		lags := slices.ContainsFunc(p.Replicas, func(r *Replica) bool { return !r.InSync })
+		p.MayElectUncleanly = lags && configs[p.Topic].Values[UncleanElections] != "false"
+		p.CopyDisabled = configs[p.Topic].Values[CopyDisable] == "true"
 	}
 }
 

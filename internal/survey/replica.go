@@ -72,6 +72,10 @@ const (
 	NoMetadata Reason = "no_metadata"
 	// SegmentsDeleted: the remote segments at the log start are deleted, and Kafka still counts them as uploaded.
 	SegmentsDeleted Reason = "segments_deleted"
+	// RemoteGap: other remote segments are deleted, so the remote log has a gap that no move of the log start repairs without a loss.
+	RemoteGap Reason = "remote_gap"
+	// RemoteLogUnread: its offsets are sound, but the comparison with __remote_log_metadata has failed for a cause that can pass.
+	RemoteLogUnread Reason = "remote_log_unread"
 	// StaleRemoteEnd: it counts offsets as uploaded whose records a truncation has removed, until its broker restarts.
 	StaleRemoteEnd Reason = "stale_remote_end"
 	// OlderHistory: it counts an offset as uploaded that remote storage has in a newer leader epoch.
@@ -138,6 +142,7 @@ type Replica struct {
 type Partition struct {
 	Topic     string
 	Partition int32
+	TopicID   [16]byte
 	// Leader is a node id; -1: none.
 	Leader, LeaderEpoch int32
 	// Replicas are in the order of the assignment.
@@ -148,13 +153,16 @@ type Partition struct {
 	RemoteLogErr     error
 	// Deleted has the offsets of SegmentsDeleted, or is nil.
 	Deleted *Gap
+	// Gap has the offsets of RemoteGap, or is nil.
+	Gap *Gap
+	// CopyDisabled means that the topic is known to have remote.log.copy.disable=true. It is set only with Options.RemoteLog.
+	CopyDisabled bool
 	// Lost has the uploaded offsets beyond the leader's log end, or is nil.
 	Lost *Loss
 	// MayElectUncleanly means that a replica is not in sync, and that unclean elections are not known to be off. A stop of
 	// the other brokers can then elect that replica. It is set only with Options.RemoteLog, whose repairs stop brokers.
 	MayElectUncleanly bool
 
-	topicID [16]byte
 	// gaps are those of the leader's remote log, in order.
 	gaps []Gap
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lookup"
+	"tiergate/internal/program"
 )
 
 // maxReadings bounds how often a partition is read: a leader change, a finding, and its confirmation.
@@ -117,7 +118,7 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 	s.verifyBrokers(ctx, all)
 	s.readOffsets(ctx, all)
 	open := slices.DeleteFunc(slices.Clone(all), func(p *Partition) bool { return !s.needsReading(p, nil) })
-	for n := 1; n < maxReadings && len(open) > 0 && sleep(ctx, s.opts.Pause); n++ {
+	for n := 1; n < maxReadings && len(open) > 0 && program.Sleep(ctx, s.opts.Pause) == nil; n++ {
 		open = s.readAgain(ctx, open)
 	}
 	for _, p := range open {
@@ -137,8 +138,9 @@ func (s *survey) take(ctx context.Context, topics []string) ([]*Partition, error
 		s.checkTransactions(ctx, all)
 	}
 	if s.opts.RemoteLog {
-		s.findUncleanElections(ctx, all)
+		s.readRepairConfigs(ctx, all)
 		s.checkRemoteLogs(ctx, all)
+		markUnread(all)
 	}
 	return all, err
 }
@@ -222,7 +224,7 @@ func (s *survey) describe(ctx context.Context, topics []string) ([]*Partition, e
 				continue
 			}
 			p := &Partition{
-				Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, topicID: t.TopicID,
+				Topic: name, Partition: described.Partition, Leader: described.Leader, LeaderEpoch: described.LeaderEpoch, TopicID: t.TopicID,
 			}
 			for _, id := range described.Replicas {
 				offline := listed[id] && slices.Contains(described.OfflineReplicas, id)
@@ -247,14 +249,4 @@ func topicsOf(partitions []*Partition) []string {
 		topics = append(topics, p.Topic)
 	}
 	return slices.Compact(topics)
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lookup"
+	"tiergate/internal/program"
 )
 
 // Each replica derives the state of transactions from the records that it has appended itself. Replicas with the same
@@ -105,7 +106,7 @@ func (n *node) fetchTransactions(ctx context.Context, queries []transactionQuery
 	ids := map[string][16]byte{}
 	for i, q := range queries {
 		rows[i] = q.partition.row(q.offset)
-		ids[q.partition.Topic] = q.partition.topicID
+		ids[q.partition.Topic] = q.partition.TopicID
 	}
 	fetched, err := lookup.Fetch(ctx, n, func(topic string) [16]byte { return ids[topic] }, rows, 0)
 	for i := range queries {
@@ -139,7 +140,7 @@ func (s *survey) findStuck(ctx context.Context, partitions []*Partition, before 
 	if len(mustReach) == 0 {
 		return
 	}
-	sleep(ctx, s.opts.Pause) // if ctx ends, the reading fails and says so
+	_ = program.Sleep(ctx, s.opts.Pause) // If ctx ends, the reading fails and says so.
 	after := s.readTransactions(ctx, having(partitions, func(r *Replica) bool { return mustReach[r] > 0 }))
 	for r, highWatermark := range mustReach {
 		if now, known := after[r]; known && now.lastStable == before[r].lastStable && now.highWatermark >= highWatermark {
@@ -190,7 +191,7 @@ func covers(aborted []abortedTransaction, producer, offset int64) bool {
 func (s *survey) readCommitted(ctx context.Context, p *Partition, r *Replica, offset int64) (lookup.Fetched, error) {
 	for try := 1; ; try++ {
 		got, err := s.nodes[r.Node].readBatch(ctx, p, offset, readCommitted)
-		if err == nil || try == triesPerBatch || !sleep(ctx, s.opts.Pause) {
+		if err == nil || try == triesPerBatch || program.Sleep(ctx, s.opts.Pause) != nil {
 			return got, err
 		}
 	}

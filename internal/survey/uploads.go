@@ -6,6 +6,7 @@ package survey
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -68,6 +69,35 @@ func (s *survey) checkRemoteLogs(ctx context.Context, all []*Partition) {
 	}
 }
 
+// markUnread makes intact replicas Unknown if their remote log could not be checked this time.
+func markUnread(all []*Partition) {
+	for _, p := range all {
+		if p.RemoteLogErr == nil || rulesOutCheck(p.RemoteLogErr) {
+			continue
+		}
+		for _, r := range p.Replicas {
+			if r.State == Intact {
+				r.State = Unknown
+				r.Reason = RemoteLogUnread
+				r.Err = p.RemoteLogErr
+			}
+		}
+	}
+}
+
+// rulesOutCheck reports whether another run would fail in the same way. The cause is then in the cluster's setup, or has a
+// finding of its own. Otherwise a healthy cluster with such a setup could never pass.
+func rulesOutCheck(err error) bool {
+	if _, isGap := errors.AsType[Gap](err); isGap {
+		return true
+	}
+	causes := []error{
+		ErrNoMetadataTopic, kerr.TopicAuthorizationFailed, errNoTieredEnds, remotemetadata.ErrHeadLost, remotemetadata.ErrUnreadable,
+		tiered.ErrFull, errNoLeader, errUnsoundLead,
+	}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
 // readTieredEnds requests -5 of the replicas, and returns the partitions that can be compared with the metadata topic.
 func (s *survey) readTieredEnds(ctx context.Context, all []*Partition) (partitions []*Partition) {
 	var tieredEnds []*query
@@ -126,10 +156,10 @@ func (s *survey) readUploads(ctx context.Context, partitions []*Partition) {
 				fail(p, err)
 				return
 			}
-			p.compareUploads(segments.Uploads(p.topicID, p.Partition))
+			p.compareUploads(segments.Uploads(p.TopicID, p.Partition))
 		}
 		logStart := p.Replica(p.Leader).LogStart
-		wanted = append(wanted, remotemetadata.Wanted{TopicID: p.topicID, Partition: p.Partition, DeletedFrom: &logStart, Done: done})
+		wanted = append(wanted, remotemetadata.Wanted{TopicID: p.TopicID, Partition: p.Partition, DeletedFrom: &logStart, Done: done})
 	}
 	reader := remotemetadata.Reader{
 		Cluster: s.cluster,

@@ -86,6 +86,9 @@ func (m *metadataTopic) broker(id int32) kmsg.Requestor {
 			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{topic}}, nil
 		case *kmsg.FetchRequest:
 			m.onFetch()
+			if err := ctx.Err(); err != nil {
+				return nil, err
+			}
 			header := labcluster.BatchHeader(time.Now())
 			header.FirstOffset = req.Topics[0].Partitions[0].FetchOffset
 			p := fetched{ErrorCode: m.fetchCode, RecordBatches: labcluster.Batch(header, kmsg.Record{Value: m.records[header.FirstOffset]})}
@@ -119,6 +122,8 @@ func TestRemoteLog(t *testing.T) {
 		allDeleted           = first + " deleted," + second + " deleted," + third + " deleted"
 		intact               = "intact, intact, intact"
 		deleted              = "unreadable segments_deleted, unreadable segments_deleted, unreadable segments_deleted"
+		gap                  = "unreadable remote_gap, unreadable remote_gap, unreadable remote_gap"
+		unread               = "unknown remote_log_unread, unknown remote_log_unread, unknown remote_log_unread"
 	)
 	for name, c := range map[string]struct {
 		segments string
@@ -144,24 +149,57 @@ func TestRemoteLog(t *testing.T) {
 		}, intact, "checked"},
 		"an election during the check": {allDeleted, func(m *metadataTopic) {
 			m.onFetch = func() { m.epoch = 3 }
-		}, intact, "FENCED_LEADER_EPOCH"},
+		}, unread, "FENCED_LEADER_EPOCH"},
 		"a leader that has just started": {allDeleted, func(m *metadataTopic) {
 			m.setTiered(-1, -1, 1)
 		}, "unknown changing, unknown changing, unknown changing", "no result"},
 		"a healthy leader that has just started": {whole, func(m *metadataTopic) { m.setTiered(-1, -1, 1) }, intact, "checked"},
 
-		"no record of the first":   {second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
-		"only a failed copy":       {first + " failed," + second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
-		"a deletion of a part":     {first + " deleted," + third, nil, intact, "no segment for the offsets 0 to 2199"},
-		"a gap in the middle":      {first + "," + second + " deleted," + third, nil, intact, "no segment for the offsets 1000 to 2199"},
+		"no record of the first":                   {second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
+		"only a failed copy":                       {first + " failed," + second + "," + third, nil, intact, "no segment for the offsets 0 to 999"},
+		"a deletion of a part":                     {first + " deleted," + third, nil, gap, "gap 0 to 2200"},
+		"a gap in the middle":                      {first + "," + second + " deleted," + third, nil, gap, "gap 1000 to 2200"},
+		"no record of the middle":                  {first + "," + third, nil, intact, "no segment for the offsets 1000 to 2199"},
+		"a deletion behind a gap without a record": {"500-999 0@500," + second + " deleted," + third, nil, gap, "gap 1000 to 2200"},
+		"retention during the check, and no record of the rest": {first + " deleted," + third, func(m *metadataTopic) {
+			m.onFetch = func() { m.logs[1].DeleteRecords(1000) }
+		}, intact, "no segment for the offsets 1000 to 2199"},
 		"another manager":          {whole, func(m *metadataTopic) { m.code = kerr.UnknownTopicOrPartition.Code }, intact, "has no topic"},
 		"an unused topic":          {whole, func(m *metadataTopic) { m.records = nil }, intact, "no segment for the offsets 0 to 2799"},
 		"no READ":                  {allDeleted, func(m *metadataTopic) { m.fetchCode = kerr.TopicAuthorizationFailed.Code }, intact, "AUTHORIZATION"},
-		"no leader of the topic":   {allDeleted, func(m *metadataTopic) { m.leaderless = true }, intact, "it has no leader"},
+		"no leader of the topic":   {allDeleted, func(m *metadataTopic) { m.leaderless = true }, unread, "it has no leader"},
 		"a topic with a lost head": {allDeleted, func(m *metadataTopic) { m.start = 1 }, intact, "first records are deleted"},
 		"a large topic": {allDeleted, func(m *metadataTopic) {
 			m.onFetch = func() { <-time.After(4 * time.Second) }
-		}, intact, "the time was too short"},
+		}, unread, "the time was too short"},
+		"a silent leader of the topic": {allDeleted, func(m *metadataTopic) {
+			m.onFetch = func() { <-time.After(6 * time.Second) }
+		}, unread, "the broker does not respond"},
+
+		"copying is disabled": {firstDeleted, disableCopying, deleted, "deleted 0 to 1000"},
+		"copying is disabled, and the leader has restarted": {allDeleted, func(m *metadataTopic) {
+			disableCopying(m)
+			m.setTiered(-1, -1, 1)
+		}, deleted, "deleted 0 to about 2800"},
+		"copying is disabled on a healthy leader that has restarted": {whole, func(m *metadataTopic) {
+			disableCopying(m)
+			m.setTiered(-1, -1, 1)
+		}, intact, "checked"},
+
+		"a leader that knows an epoch below its log start": {firstDeleted, builtAfterRetention, intact, "checked"},
+		"such a leader, and its first segment is deleted": {first + " deleted," + second + " deleted," + third, builtAfterRetention,
+			deleted, "deleted 1100 to 2200"},
+		"such a leader, and a newer history at its log start": {"1000-1199 2@1000,1200-2199 1@1200," + third, builtAfterRetention,
+			intact, "no segment for the offsets 1100 to 1199"},
+		"an older history at the log start": {"1000-1199 0@1000,1200-2199 1@1200," + third, func(m *metadataTopic) {
+			m.logs[1].DeleteRecords(1100)
+		}, intact, "no segment for the offsets 1100 to 1199"},
+
+		"uploads beyond the log end":            {whole + ",3000-3499 1@3000", nil, intact, "lost 3000 to 3500"},
+		"-5 that one of two histories confirms": {whole + ",2700-2799 1@2700", nil, intact, "checked"},
+		"a leader without epochs": {allDeleted, func(m *metadataTopic) {
+			m.logs[1] = withoutEpochs(200)
+		}, "damaged no_epochs, intact, intact", "must be repaired first"},
 
 		"-5 of another history": {whole + ",2800-2899 1@2800 deleted", func(m *metadataTopic) {
 			m.setTiered(2899, 2, 3)
@@ -202,8 +240,29 @@ func TestRemoteLog(t *testing.T) {
 	}
 }
 
+func disableCopying(m *metadataTopic) { m.configs[CopyDisable] = "true" }
+
+// builtAfterRetention moves the log start into the epoch 1, and makes the leader return the epoch 0 for it. A replica that
+// Kafka has built from remote storage does that.
+func builtAfterRetention(m *metadataTopic) {
+	for _, log := range m.logs {
+		log.DeleteRecords(1100)
+	}
+	m.edit = func(node int32, req kmsg.Request, resp kmsg.Response) {
+		if list, ok := req.(*kmsg.ListOffsetsRequest); ok && node == 1 && list.Topics[0].Partitions[0].Timestamp == codec.EarliestTimestamp {
+			resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].LeaderEpoch = 0
+		}
+	}
+}
+
 func remoteLogOf(p *Partition) string {
 	switch {
+	case p.Lost != nil:
+		return fmt.Sprintf("lost %d to %d", p.Lost.First, p.Lost.End)
+	case p.Gap != nil:
+		return fmt.Sprintf("gap %d to %d", p.Gap.First, p.Gap.End)
+	case p.Deleted != nil && !p.DeletedEndIsCertain():
+		return fmt.Sprintf("deleted %d to about %d", p.Deleted.First, p.Deleted.End)
 	case p.Deleted != nil:
 		return fmt.Sprintf("deleted %d to %d", p.Deleted.First, p.Deleted.End)
 	case p.RemoteLogChecked:
@@ -239,5 +298,18 @@ func TestUncleanElections(t *testing.T) {
 				t.Errorf("%s: got %t", name, got)
 			}
 		})
+	}
+}
+
+// A finding about the remote log concerns all replicas alike, so it must not prevent the repair of one of them.
+func TestRepairBesideARemoteLogFinding(t *testing.T) {
+	for reason, state := range map[Reason]State{RemoteGap: Unreadable, RemoteLogUnread: Unknown} {
+		p := &Partition{Leader: 1, Replicas: []*Replica{
+			{Node: 1, InSync: true, State: state, Reason: reason},
+			{Node: 2, InSync: true, State: Damaged, Reason: NoEpochs},
+		}}
+		if repair, ok := p.Repair(); !ok || fmt.Sprint(repair) != "{[1] [1 2]}" {
+			t.Errorf("%s: got %v, %t", reason, repair, ok)
+		}
 	}
 }
