@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -52,8 +53,8 @@ func TestReplicas(t *testing.T) {
 	}
 	wantReplicas(t, cluster, []string{"-t", "ord*"}, program.ExitIncomplete,
 		"PROBLEM: orders-0 on node 1 is damaged: it lacks the leader epochs from its log start 0 on. As leader it would delete remote data.\n",
-		"\n"+`{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2]}]}`+"\n",
-		"\n"+`{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2,1]}]}`+"\n", `
+		`'{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2]}]}' | kafka-reassign-partitions.sh`,
+		`'{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[0,2,1]}]}' | kafka-reassign-partitions.sh`, `
 TOPIC   PARTITION  REPLICA      ROLE  IN SYNC    STATE  LOG START  LOCAL START   END  RECORDS BEHIND
 orders          0        1  follower      yes  damaged          0         4200  5100             100
 orders          0        0    leader      yes   intact          0         3000  5200               0
@@ -61,7 +62,7 @@ orders          0        0    leader      yes   intact          0         3000  
 	wantReplicas(t, cluster, []string{"--json"}, program.ExitIncomplete,
 		`{"topic":"orders","partition":0,"replica":1,"leader":0,"in_sync":true,"remote_log_checked":false,`+
 			`"log_start":0,"local_log_start":4200,"end":5100,"lag":100,`+
-			`"state":"damaged","damaged":true,"reason":"no_epochs","repair":{"without":[0,2],"restored":[0,2,1]}}`+"\n", `"state":"intact","damaged":false}`)
+			`"state":"damaged","damaged":true,"reason":"no_epochs","repair":{"without":[0,2],"restored":[0,2,1]},"next":[{"do":"run",`, `"state":"intact","damaged":false}`)
 
 	if err := cluster.SetOutOfSync("orders", 0, 0, 2); err != nil {
 		t.Fatal(err)
@@ -112,6 +113,23 @@ func TestReplicasWarnsOfTheMetadataTopic(t *testing.T) {
 	})})
 	wantReplicas(t, cluster, nil, program.ExitOK,
 		"WARNING: __remote_log_metadata has a single replica in 1 of 1 partitions.", "WARNING: __remote_log_metadata has retention.ms=1000.", "7 intact")
+}
+
+func TestReplicasCannotReadTheMetadataTopic(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[*kerr.Error]struct {
+		code         int
+		line, states string
+	}{
+		kerr.RequestTimedOut:          {program.ExitIncomplete, "PROBLEM: the remote log of 1 partition could not be checked", "1 replica: 1 unknown;"},
+		kerr.TopicAuthorizationFailed: {program.ExitOK, "WARNING: the remote log of 1 partition could not be checked", "1 replica: 1 intact;"},
+	} {
+		cluster := startSim(t, sim.Options{Brokers: 1, Topics: append(sim.SampleTopics(), sim.Topic{
+			Name: codec.RemoteLogMetadata, Partitions: []*tierlog.Log{tierlog.New(0)},
+		})})
+		cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ListOffsets}, Topic: codec.RemoteLogMetadata, Err: cause, Count: -1})
+		wantReplicas(t, cluster, []string{"-t", "clicks", "--read"}, want.code, want.line, cause.Message, want.states)
+	}
 }
 
 func TestReplicasOfASilentBroker(t *testing.T) {

@@ -4,11 +4,12 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 
 	"tiergate/internal/testkit/stand"
@@ -51,76 +52,108 @@ func (c *lab) stallDeletion(partitions []partition, base int64) (resume func()) 
 }
 
 // maxRepairRounds ends a repair that goes in circles.
-const maxRepairRounds = 8
+const maxRepairRounds = 10
 
-var printedRestart = regexp.MustCompile(`(?m)^\d+\. Restart the broker of node (\d+),`)
-
-// printedLastRestarts are due once, after all other repairs.
-var printedLastRestarts = regexp.MustCompile(`restart the brokers with these node ids: ([\d, ]+)\.`)
-
-// repairEarlyStart does what `tiergate replicas --read` prints, until the output has no step. The operator saves no records,
-// and begins no second restore.
+// repairEarlyStart takes the steps of `tiergate replicas --read --json`, until none is left that repairs something.
+// The operator saves no records, and begins no second restore.
 func (op *operator) repairEarlyStart() {
 	o := &observer{lab: op.lab, stuck: map[partition]bool{}}
 	line := stand.ShellLine("tiergate", "replicas", "-b", op.Node(survivor).Address(), "--read")
+	var taken []stand.Step
+	defer func() { op.putBack(taken, "unclean.leader.election.enable", ".unclean", "true") }()
+	take := func(steps []stand.Step) {
+		op.takeSteps(steps, o)
+		op.putBack(steps, "local.retention.bytes", ".trimmed", "1")
+		taken = append(taken, steps...)
+	}
 	restarted, repeated := false, false
-	defer op.putBack(".unclean", "unclean.leader.election.enable", "true")
-	for range maxRepairRounds {
-		op.putBack(".trimmed", "local.retention.bytes", "1")
-		o.awaitFullISRs(op.partitions)
-		run := op.Shell(line)
-		op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout))
-		commands, restarts := stand.PrintedCommands(run.Stdout), printedRestart.FindAllStringSubmatch(run.Stdout, -1)
-		hasSteps := len(commands) > 0 || len(restarts) > 0
-		restartsAreDue := repeated && !restarted && strings.Contains(run.Stdout, "If that changes nothing, do the restarts")
-		repeated = !hasSteps
-		if !hasSteps && (restartsAreDue || !strings.Contains(run.Stdout, "Run this command again, with")) {
-			last := printedLastRestarts.FindStringSubmatch(run.Stdout)
-			if last == nil || restarted {
-				return
-			}
-			for node := range strings.SplitSeq(last[1], ", ") {
-				op.restart(node)
-				o.awaitFullISRs(op.partitions)
-			}
-			restarted = true
-			continue
-		}
-
-		findings := op.noteFindings(op.Shell(line + " --json").Stdout)
-		if restarted && !hasSteps {
-			op.repairLeftoverSegments(findings)
-		}
-		for _, command := range commands {
-			if strings.Contains(command, " --verify") {
-				op.awaitReassignment(command)
-			} else {
-				op.runCommand(command)
-			}
-		}
-		for _, restart := range restarts {
-			op.restart(restart[1])
+	for round := range maxRepairRounds {
+		if round > 0 { // The first steps can be elections, without which no ISR fills.
 			o.awaitFullISRs(op.partitions)
 		}
+		run := op.Shell(line + " --json")
+		steps, findings := op.StepsOf(run.Stdout), op.noteFindings(run.Stdout)
+		op.T.Logf("%s --json: exit code %d\n%s", line, run.ExitCode, abridged(run.Stderr+stepLines(steps)))
+		if round == 0 { // No broker is restarted before the others are in sync.
+			steps = slices.DeleteFunc(steps, func(s stand.Step) bool { return s.Do == "restart" })
+		}
+
+		lastRestarts := stepsOfKind("restart_once", steps)
+		restartsAreDue := len(lastRestarts) > 0 && !restarted
+		hasRepair := slices.ContainsFunc(steps, isRepair)
+		switch {
+		case hasRepair:
+			take(steps)
+		case round == 0:
+		case slices.ContainsFunc(findings, finding.mayPass) && (!repeated || !restartsAreDue):
+			if restarted {
+				op.repairLeftoverSegments(findings, o)
+			}
+		case restartsAreDue:
+			take(steps)
+			op.restartInTurn(lastRestarts[0].Nodes, o)
+			restarted = true
+		default:
+			return
+		}
+		repeated = !hasRepair && round > 0
 	}
-	problems := regexp.MustCompile(`(?m)^PROBLEM: .* on node .*$`).FindAllString(op.Shell(line).Stdout, -1)
+	problems := regexp.MustCompile(`(?m)^PROBLEM: .*$`).FindAllString(op.Shell(line).Stdout, -1)
 	op.T.Errorf("tiergate replicas still prints steps after %d rounds:\n%s", maxRepairRounds, abridged(strings.Join(problems, "\n")))
 }
 
-func (op *operator) restart(id string) {
-	node, err := strconv.ParseInt(id, 10, 32)
-	op.Must(err)
-	op.stopBroker(int32(node))
-	op.startBroker(int32(node))
+// mayPass reports whether the output asks for another run.
+func (f finding) mayPass() bool {
+	return f.Reason == "changing" || f.Reason == "not_read" || f.Reason == "remote_log_unread"
 }
 
-// putBack is a printed step that has no command, since only the operator knows the old value. kind is a part of the topics' names.
-func (op *operator) putBack(kind, config, value string) {
-	done := map[string]bool{}
-	for _, p := range op.partitions {
-		if strings.Contains(p.Topic, kind) && !done[p.Topic] {
-			done[p.Topic] = true
-			op.Must(op.AlterTopicConfigs(op.Ctx, p.Topic, map[string]string{config: value}))
+// isRepair reports whether a step ends a finding. Steps that change only settings are printed as long as their finding stays.
+func isRepair(s stand.Step) bool {
+	return s.Do == "run" || s.Do == "restart" || s.Do == "delete" && len(s.Configs) == 0
+}
+
+func stepsOfKind(do string, steps []stand.Step) []stand.Step {
+	return slices.DeleteFunc(slices.Clone(steps), func(s stand.Step) bool { return s.Do != do })
+}
+
+func stepLines(steps []stand.Step) (text string) {
+	for _, s := range steps {
+		text += s.Do + ": " + cmp.Or(s.Command, s.Text) + "\n"
+	}
+	return text
+}
+
+// takeSteps runs the commands, and restarts the brokers that must be restarted at once.
+func (op *operator) takeSteps(steps []stand.Step, o *observer) {
+	for _, s := range steps {
+		switch {
+		case s.Do == "restart":
+			op.restartInTurn(s.Nodes, o)
+		case s.Command == "":
+		case s.Do == "wait":
+			op.awaitReassignment(s.Command)
+		default:
+			op.runCommand(s.Command)
+		}
+	}
+}
+
+func (op *operator) restartInTurn(nodes []int32, o *observer) {
+	for _, node := range nodes {
+		op.stopBroker(node)
+		op.startBroker(node)
+		o.awaitFullISRs(op.partitions)
+	}
+}
+
+// putBack undoes the steps that have changed a config. That has no command, since only the operator knows the old value.
+// The topics that had this value have kind in their names.
+func (op *operator) putBack(steps []stand.Step, config, kind, value string) {
+	for _, s := range stepsOfKind("keep", steps) {
+		for _, topic := range s.Topics {
+			if slices.Contains(s.Configs, config) && strings.Contains(topic, kind) {
+				op.Must(op.AlterTopicConfigs(op.Ctx, topic, map[string]string{config: value}))
+			}
 		}
 	}
 }

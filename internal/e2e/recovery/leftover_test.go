@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tiergate/codec"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -68,7 +69,7 @@ func TestLeftoverSegment(t *testing.T) {
 }
 
 // repairLeftoverSegments takes the step of docs/replicas.md for partitions that stay unconfirmed after the restarts.
-func (op *operator) repairLeftoverSegments(findings []finding) {
+func (op *operator) repairLeftoverSegments(findings []finding, o *observer) {
 	v := op.view()
 	for _, f := range findings {
 		if f.Reason != "changing" || f.Replica != v.leader(f.partition) {
@@ -79,7 +80,11 @@ func (op *operator) repairLeftoverSegments(findings []finding) {
 		if !strings.Contains(string(log), fmt.Sprintf("of partition %s since it is larger than the high watermark", f.partition)) {
 			continue
 		}
-		plan := fmt.Sprintf(`{"version":1,"partitions":[{"topic":%q,"partition":%d,"offset":-1}]}`, f.Topic, f.Index)
+		end, known := o.listOffsets(v, []partition{f.partition}, codec.LatestTimestamp)[f.partition]
+		if !known {
+			continue // The next round tries again.
+		}
+		plan := fmt.Sprintf(`{"version":1,"partitions":[{"topic":%q,"partition":%d,"offset":%d}]}`, f.Topic, f.Index, end)
 		op.runCommand(stand.ShellLine("echo", plan) + " | kafka-delete-records.sh --offset-json-file /dev/stdin --bootstrap-server " +
 			op.Node(survivor).Address())
 	}

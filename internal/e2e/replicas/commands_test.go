@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"tiergate/internal/testkit/stand"
@@ -76,7 +77,7 @@ func (c *lab) survey(topics string, wantCode int, want string) (output string) {
 	c.T.Helper()
 	c.Await(fmt.Sprintf("exit code %d and %q from tiergate replicas", wantCode, want), func(context.Context) error {
 		var code int
-		output, code = c.tiergate("replicas", "-b", c.Node(1).Address(), "--read", "--sample", "100", "--timeout", "2m", "--topic", topics)
+		output, code = c.tiergate(c.surveyArgs(topics)...)
 		excused := 0
 		if c.metadataLost {
 			excused = strings.Count(output, noSegment)
@@ -88,4 +89,20 @@ func (c *lab) survey(topics string, wantCode int, want string) (output string) {
 	})
 	c.T.Logf("tiergate replicas --read --topic %s\n%s", topics, output)
 	return output
+}
+
+func (c *lab) surveyArgs(topics string) []string {
+	return []string{"replicas", "-b", c.Node(1).Address(), "--read", "--sample", "100", "--timeout", "2m", "--topic", topics}
+}
+
+// steps waits for a problem as survey does, and returns the steps of its repair.
+func (c *lab) steps(topics, problem string) []stand.Step {
+	c.T.Helper()
+	c.survey(topics, 2, problem)
+	return c.StepsOf(c.Shell(stand.ShellLine(append([]string{"tiergate"}, append(c.surveyArgs(topics), "--json")...)...)).Stdout)
+}
+
+// only returns the steps of one kind.
+func only(do string, steps []stand.Step) []stand.Step {
+	return slices.DeleteFunc(slices.Clone(steps), func(s stand.Step) bool { return s.Do != do })
 }

@@ -21,7 +21,6 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/replication"
-	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -127,7 +126,7 @@ func nextRebuild(c *lab) {
 	if !slices.Equal(got, harmed.want(readUncommitted)) {
 		c.T.Fatalf("%v delivers %d records, want the aborted ones too: has Kafka fixed this?", harmed, len(got))
 	}
-	c.RunPrinted(c.survey(harmed.topic, 2, "on node 3 is inconsistent: it was built at offset 93, inside a transaction that began at 70"))
+	c.RunSteps(c.steps(harmed.topic, "on node 3 is inconsistent: it was built at offset 93, inside a transaction that began at 70"))
 	harmed.leader = 1
 	c.wantRecords(harmed)
 	c.settle(harmed)
@@ -146,8 +145,8 @@ func stuckLastStableOffset(c *lab) {
 	c.Must(c.Node(2).Start(c.Ctx))
 
 	// Node 3 has more records, so no election is advised.
-	if output := c.survey(p.topic, 2, "Kafka waits for node 3"); len(stand.PrintedCommands(output)) > 0 {
-		c.T.Errorf("an election is advised:\n%s", output)
+	if steps := c.steps(p.topic, "Kafka waits for node 3"); len(steps) > 0 {
+		c.T.Errorf("an election is advised: %+v", steps)
 	}
 	c.awaitElection([]*partition{p}, 2, kadm.ElectLiveReplica)
 	p.records = slices.DeleteFunc(p.records, func(w written) bool { return w.offset >= 93 })
@@ -155,7 +154,7 @@ func stuckLastStableOffset(c *lab) {
 	c.Must(c.Node(3).Start(c.Ctx))
 	c.lead(3, p)
 
-	c.RunPrinted(c.survey(p.topic, 2, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
+	c.RunSteps(c.steps(p.topic, "on node 3 is inconsistent: its last stable offset is stuck at 70"))
 	c.survey(p.topic, 0, "2 intact")
 	c.lead(3, p)
 	c.settle(p)
@@ -173,7 +172,7 @@ func hangingTransaction(c *lab) {
 	w.open = &transaction{first: -1, aborted: true}
 	c.Must(w.write(3, 10))
 
-	c.RunPrinted(c.survey(p.topic, 2, "a transaction is open from offset 4 on, although its coordinator has completed it"))
+	c.RunSteps(c.steps(p.topic, "a transaction is open from offset 4 on, although its coordinator has completed it"))
 	c.settle(p)
 	c.survey(p.topic, 0, "2 intact")
 	c.wantRecords(p)
@@ -193,7 +192,7 @@ func missedElection(c *lab) {
 			return got.Leader < 0 && len(got.OfflineReplicas) == 0
 		})
 	})
-	c.RunPrinted(c.survey(p.topic, 2, "PROBLEM: no leader for 1 partition: leaderless-0. A complete replica is running"))
+	c.RunSteps(c.steps(p.topic, "PROBLEM: no leader for 1 partition: leaderless-0. A complete replica is running"))
 	c.survey(p.topic, 0, "1 intact")
 	c.wantRecords(p)
 }
@@ -273,11 +272,12 @@ func lostMetadata(c *lab) {
 	c.wantRecords(wiped, control)
 
 	c.metadataLost = true
-	output := c.survey(earlier.topic, 2, "on node 2 is unreadable: its local log starts at 90, and its broker finds no metadata")
-	if !strings.Contains(output, noSegment+" 0 to 89") || strings.Contains(output, "kafka-delete-records.sh") {
-		c.T.Errorf("want a warning about the remote log, and no deletion:\n%s", output)
+	steps := c.steps(earlier.topic, "on node 2 is unreadable: its local log starts at 90, and its broker finds no metadata")
+	c.survey(earlier.topic, 2, noSegment+" 0 to 89")
+	if deletions := only("delete", steps); len(deletions) > 0 {
+		c.T.Errorf("a deletion is advised: %+v", deletions)
 	}
-	c.RunPrinted(output)
+	c.RunSteps(steps)
 	c.survey(earlier.topic, 0, "2 intact")
 	c.Must(c.Node(3).Stop(c.Ctx))
 	c.Must(c.Node(3).Start(c.Ctx))

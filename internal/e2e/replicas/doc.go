@@ -13,5 +13,6 @@
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.
 //
 // TestReplacedDisks and TestEveryDiskInTurn replace one disk after another, with tiergate prepare and without. The first
-// also runs each repair that tiergate replicas prints, including that of an early start.
+// also runs each repair that tiergate replicas prints, including that of an early start. TestRemoteLogFaults has a
+// replica that was built after retention, and a topic whose tiering was turned off and on.
 package replicas

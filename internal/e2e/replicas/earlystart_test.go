@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tiergate/codec"
-	"tiergate/internal/testkit/stand"
 )
 
 // earlyStart lets a wiped broker lead until it has deleted the remote log, and then elects the replica that has the records.
@@ -42,13 +41,13 @@ func earlyStart(c *lab) {
 	if output, code := c.tiergate("replicas", "-b", c.Node(1).Address(), "--topic", p.topic); code != 0 || !strings.Contains(output, unchecked) {
 		c.T.Errorf("without --read: exit code %d, want 0 and %q:\n%s", code, unchecked, output)
 	}
-	output := c.survey(p.topic+","+expiring.topic, 2, "early-0 has lost the offsets 0 to 89 in remote storage, and Kafka will not upload them again. "+
+	steps := c.steps(p.topic+","+expiring.topic, "early-0 has lost the offsets 0 to 89 in remote storage, and Kafka will not upload them again. "+
 		"The leader, node 3, still has them on its disk from offset 0 on.")
-	if commands := strings.Join(stand.PrintedCommands(output), ""); strings.Contains(commands, expiring.topic) {
-		c.T.Errorf("the repair includes a healthy topic:\n%s", commands)
+	if all := fmt.Sprintf("%+v", steps); strings.Contains(all, expiring.topic) {
+		c.T.Errorf("the repair includes a healthy topic:\n%s", all)
 	}
 	c.wantRecords(p) // They can still be saved.
-	c.RunPrinted(output)
+	c.RunSteps(steps)
 
 	p.start = 90
 	if output := c.survey(p.topic, 0, "2 intact"); strings.Contains(output, "not checked") {

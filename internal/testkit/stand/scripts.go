@@ -24,6 +24,7 @@ func WriteKafkaScripts(jars kafka.Jars, dir string) error {
 		"kafka-share-groups.sh":        "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
 		"kafka-storage.sh":             "kafka.tools.StorageTool",
 		"kafka-streams-groups.sh":      "org.apache.kafka.tools.streams.StreamsGroupCommand",
+		"kafka-topics.sh":              "org.apache.kafka.tools.TopicCommand",
 		"kafka-transactions.sh":        "org.apache.kafka.tools.TransactionsCommand",
 	}
 	if kafka.AtLeast(jars.Version, 4, 4) {

@@ -5,7 +5,6 @@ package stand
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -61,45 +60,4 @@ func ShellLine(words ...string) string {
 		quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
 	return strings.Join(quoted, " ")
-}
-
-// PrintedCommands returns the commands in the output of `tiergate replicas`: the lines that call one of Kafka's tools,
-// and the here-documents that write their files.
-func PrintedCommands(output string) (commands []string) {
-	inDocument := false
-	for line := range strings.Lines(output) {
-		program, _, _ := strings.Cut(line, " ")
-		switch {
-		case inDocument:
-			commands[len(commands)-1] += line
-			inDocument = line != "EOF\n"
-		case program == "cat", strings.HasPrefix(program, "kafka-") && strings.HasSuffix(program, ".sh"):
-			commands = append(commands, line)
-			inDocument = program == "cat"
-		}
-	}
-	return commands
-}
-
-// RunPrinted runs the PrintedCommands in order. It repeats --verify until no reassignment is in progress.
-func (b *Base) RunPrinted(output string) {
-	b.T.Helper()
-	commands := PrintedCommands(output)
-	if len(commands) == 0 {
-		b.T.Fatalf("no command in the output:\n%s", output)
-	}
-
-	for _, command := range commands {
-		b.Await(command, func(context.Context) error {
-			run := b.Shell(command)
-			if run.ExitCode != 0 {
-				b.T.Fatalf("%s: %v", command, run)
-			}
-			unverified := strings.Contains(command, "--verify") && !strings.Contains(run.Stdout, "is completed")
-			if unverified || strings.Contains(run.Stdout, "still in progress") {
-				return errors.New(run.String())
-			}
-			return nil
-		})
-	}
 }

@@ -33,13 +33,13 @@ func (r report) advice(size terminal.Size) string {
 	for _, line := range lines {
 		text.WriteString(size.Wrap(program.Printable(line)))
 	}
-	return text.String() + "\n" + r.repairs(size)
+	return text.String() + "\n" + stepsText(r.steps(), size)
 }
 
 // findings returns a line for each replica that has a problem of its own.
 func (r report) findings() (lines []string) {
 	for _, one := range r.rows {
-		if one.isProblem() && !one.sharesCause() && one.Reason != survey.SegmentsDeleted {
+		if one.isProblem() && !one.sharesCause() && !one.isAboutRemoteLog() {
 			lines = append(lines, fmt.Sprintf("PROBLEM: %s on node %d %s", name(one.of), one.Node, one.finding()))
 		}
 	}
@@ -50,10 +50,15 @@ func (r report) findings() (lines []string) {
 	return lines
 }
 
+// isAboutRemoteLog reports whether the problem is that of the partition's remote log, which has a line of its own.
+func (r row) isAboutRemoteLog() bool {
+	return r.Reason == survey.SegmentsDeleted || r.Reason == survey.RemoteGap || r.Reason == survey.RemoteLogUnread
+}
+
 // sharesCause reports whether the problem is one of the broker, which its other replicas are likely to have too.
 func (r row) sharesCause() bool {
-	ofPartition := r.lacksMetadata() || r.Reason == survey.SegmentsDeleted
-	return r.State == survey.Unknown || r.State == survey.Unreadable && !ofPartition
+	ofPartition := r.lacksMetadata() || r.isAboutRemoteLog()
+	return (r.State == survey.Unknown || r.State == survey.Unreadable) && !ofPartition
 }
 
 // storageMayBeDown reports whether a read has failed at the storage on every broker that was read. Single reads can succeed
@@ -209,10 +214,9 @@ func (r row) why() string {
 		return sentence(r.Err) + ". Check that broker, and run this command again."
 	case r.Reason == survey.NoLeader:
 		return "no leader returned a log start to compare with. Run this command again when the leader responds."
-	case r.needsRestarts():
-		// Kafka hides the -5 of a truncated leader, which then looks like one that has just started.
+	case r.mayHaveLeftover():
 		return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary. " +
-			`If that changes nothing, do the restarts below. If they do not help, see "A leftover remote segment" in docs/replicas.md.`
+			"If that changes nothing, do the restarts below."
 	}
 	return "a finding could not be confirmed. Run this command again, with a longer --timeout if necessary."
 }

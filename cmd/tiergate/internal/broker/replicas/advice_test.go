@@ -80,10 +80,10 @@ func TestAdvice(t *testing.T) {
 		"a restart without unclean elections":       {reportOf(1, intact(0, 100), stale()), "Restart the broker", cleanElections},
 		"unclean elections without a restart":       {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
 		"a restart beside a damaged replica": {
-			reportOf(1, intact(0, 100), stale(), with(survey.Damaged, survey.NoEpochs)), "damaged replica lead.\n2. Restart", cleanElections,
+			reportOf(1, intact(0, 100), stale(), with(survey.Damaged, survey.NoEpochs)), "5. Restart the broker of node 2,", cleanElections,
 		},
 		"an older history": {
-			reportOf(1, intact(0, 100), with(survey.Suspect, survey.OlderHistory)), "tiergate-remove", "Restart the broker",
+			reportOf(1, intact(0, 100), with(survey.Suspect, survey.OlderHistory)), "Remove the affected replicas", "Restart the broker",
 		},
 		"an older history and no intact replica": {reportOf(1, with(survey.Suspect, survey.OlderHistory)), "do not remove it yet", reassignment},
 		"a remote end that may be stale":         {truncated, "restart the brokers with these node ids: 1, 2.", "--restore"},
@@ -93,7 +93,7 @@ func TestAdvice(t *testing.T) {
 			reportOf(1, intact(0, 100), with(survey.Inconsistent, survey.DeliversAborted)), "other replicas lead already", reassignment,
 		},
 		"aborted records": {
-			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "tiergate-remove",
+			reportOf(1, with(survey.Inconsistent, survey.DeliversAborted), intact(0, 100)), `"replicas":[2,1]`, "Remove the affected replicas",
 		},
 	} {
 		text := c.report.text(terminal.Size{})
@@ -125,17 +125,26 @@ func TestJSONOfAStuckReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `"state":"inconsistent","damaged":false,"reason":"stuck_transaction","transaction_offset":70,` +
-		`"repair":{"without":[2],"restored":[2,1]}}`
+		`"repair":{"without":[2],"restored":[2,1]},"next":[{"do":"run",`
 	if !strings.Contains(out.String(), want) {
 		t.Errorf("got\n%swant %s", &out, want)
 	}
 }
 
-// Topic names come from brokers, and the commands are pasted into a shell.
-func TestCommandsQuoteTheirArguments(t *testing.T) {
-	got := tools{shell.Kafka{Bootstrap: "[::1]:9092", CommandConfig: "my client.properties"}}.keepLocal("a'$(b)")
-	const want = `kafka-configs.sh --bootstrap-server '[::1]:9092' --command-config 'my client.properties' --alter --topic 'a'\''$(b)' `
-	if !strings.HasPrefix(got, want) {
-		t.Errorf("got  %swant %s", got, want)
+func TestFindingsAboutTheRemoteLog(t *testing.T) {
+	unread := reportOf(1, &survey.Replica{State: survey.Unknown, Reason: survey.RemoteLogUnread, Err: survey.ErrOutOfTime, InSync: true})
+	unread.rows[0].of.RemoteLogErr = survey.ErrOutOfTime
+	gap := reportOf(1, &survey.Replica{State: survey.Unreadable, Reason: survey.RemoteGap, InSync: true, LocalStart: 90, End: 100})
+	gap.rows[0].of.Gap = &survey.Gap{First: 30, End: 60}
+	for want, r := range map[string]report{
+		"PROBLEM: the remote log of 1 partition could not be checked, such as orders-0: the time was too short": unread,
+		"PROBLEM: orders-0 has lost the offsets 30 to 59 in remote storage":                                     gap,
+	} {
+		r.read = true
+		text := r.text(terminal.Size{})
+		if r.isComplete() || !strings.HasPrefix(text, want) || strings.Count(text, "PROBLEM") != 1 || strings.Contains(text, "WARNING") ||
+			strings.Contains(text, "intact") || strings.Contains(text, "kafka-delete-records.sh") {
+			t.Errorf("complete: %t, with the text\n%s\nwant only the problem %q, and no deletion", r.isComplete(), text, want)
+		}
 	}
 }

@@ -4,60 +4,124 @@
 package replicas
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"tiergate/cmd/tiergate/internal/shell"
-	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
 
-// tools has the commands of the repairs. They are never wrapped, so that they can be copied.
+const (
+	topicsTool = "kafka-topics.sh"
+	// stdin carries every plan. If a plan were a file that could not be written, the tool would run an older one.
+	stdin = "/dev/stdin"
+	// partitionsPerCommand keeps a command below the length that a shell accepts as one argument.
+	partitionsPerCommand = 150
+)
+
+// tools writes the commands of the repairs. Each is one line, and may be repeated.
 type tools struct{ shell.Kafka }
 
-func assign(p *survey.Partition, replicas []int32) shell.Assignment {
-	return shell.Assignment{Topic: p.Topic, Partition: p.Partition, Replicas: replicas}
+// move is a partition with the replicas that a reassignment gives it.
+type move struct {
+	*survey.Partition
+	to []int32
 }
 
-// reassign returns the commands that start a reassignment, and that show whether it has ended.
-func (t tools) reassign(file string, partitions []shell.Assignment) string {
-	return shell.Plan{Version: 1, Partitions: partitions}.Write(file) +
-		t.Reassign(file, "--execute", "--additional") + "\n" +
-		t.Reassign(file, "--verify", "--preserve-throttles") + "\n"
+func planOf(moves []move) shell.Plan {
+	plan := shell.Plan{Version: 1}
+	for _, m := range moves {
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: m.Topic, Partition: m.Partition.Partition, Replicas: m.to})
+	}
+	return plan
+}
+
+// guarded returns a command that runs only if the partition's topic has the id that the survey saw. On another machine,
+// the same address can lead to another cluster, and a topic can be created again.
+func (t tools) guarded(p *survey.Partition, command string) string {
+	id := "TopicId: " + base64.RawURLEncoding.EncodeToString(p.TopicID[:])
+	return t.Command(topicsTool, "--describe", "--topic", p.Topic) + " | " + shell.Line("grep", "-q", id) + " && " + command
+}
+
+// reassign returns the commands that start a reassignment.
+func (t tools) reassign(moves []move) (commands []string) {
+	for some := range slices.Chunk(moves, partitionsPerCommand) {
+		commands = append(commands, t.guarded(some[0].Partition, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
+	}
+	return commands
+}
+
+// verify returns the commands that show whether a reassignment has ended.
+func (t tools) verify(moves []move) (commands []string) {
+	for some := range slices.Chunk(moves, partitionsPerCommand) {
+		commands = append(commands, planOf(some).PipeTo(t.Reassign(stdin, "--verify", "--preserve-throttles")))
+	}
+	return commands
 }
 
 // elect returns the commands for a preferred election.
-func (t tools) elect(file string, partitions []*survey.Partition) string {
-	var list shell.Plan
-	for _, p := range partitions {
-		list.Partitions = append(list.Partitions, assign(p, nil))
+func (t tools) elect(partitions []*survey.Partition) (commands []string) {
+	for some := range slices.Chunk(partitions, partitionsPerCommand) {
+		var list shell.Plan
+		for _, p := range some {
+			list.Partitions = append(list.Partitions, shell.Assignment{Topic: p.Topic, Partition: p.Partition})
+		}
+		commands = append(commands, list.PipeTo(t.Elect("preferred", stdin)))
 	}
-	return list.Write(file) + t.Elect("preferred", file) + "\n"
+	return commands
 }
 
-// abort returns the command that aborts the transaction which begins at an offset.
+// reorderAndElect returns the commands that change the order of the replicas, and let the first one lead. If the order stayed
+// as it is, the election could choose the very replica that must not lead.
+func (t tools) reorderAndElect(moves []move) (commands []string) {
+	for some := range slices.Chunk(moves, partitionsPerCommand) {
+		var partitions []*survey.Partition
+		for _, m := range some {
+			partitions = append(partitions, m.Partition)
+		}
+		commands = append(commands, t.reassign(some)[0]+" && "+t.elect(partitions)[0])
+	}
+	return commands
+}
+
+// abort returns the command that aborts the transaction which begins at an offset. Kafka's tool fails if none does.
 func (t tools) abort(p *survey.Partition, firstOffset int64) string {
-	return t.Command("kafka-transactions.sh", "abort",
-		"--topic", p.Topic, "--partition", fmt.Sprint(p.Partition), "--start-offset", fmt.Sprint(firstOffset)) + "\n"
+	return t.guarded(p, t.Command("kafka-transactions.sh", "abort",
+		"--topic", p.Topic, "--partition", fmt.Sprint(p.Partition), "--start-offset", fmt.Sprint(firstOffset)))
 }
 
-// keepLocal returns the command that stops a topic from deleting the local segments that it believes to be uploaded.
-func (t tools) keepLocal(topic string) string {
-	return t.SetConfig(topic, "local.retention.ms=-2,local.retention.bytes=-2") + "\n"
-}
-
-// deleteRecords returns the commands that raise each log start to the end of the partition's deleted segments.
-func (t tools) deleteRecords(file string, partitions []*survey.Partition) string {
+// deleteRecords returns the commands that raise each log start to the end of the partition's deleted segments. Each topic has
+// its own commands, so that each id is compared.
+func (t tools) deleteRecords(partitions []*survey.Partition) (commands []string) {
 	type logStart struct {
 		Topic     string `json:"topic"`
 		Partition int32  `json:"partition"`
 		Offset    int64  `json:"offset"`
 	}
-	var starts []logStart
-	for _, p := range partitions {
-		starts = append(starts, logStart{p.Topic, p.Partition, p.Deleted.End})
+	for _, ofTopic := range byTopic(partitions) {
+		for some := range slices.Chunk(ofTopic, partitionsPerCommand) {
+			var starts []logStart
+			for _, p := range some {
+				starts = append(starts, logStart{p.Topic, p.Partition, p.Deleted.End})
+			}
+			plan, _ := json.Marshal(map[string]any{"version": 1, "partitions": starts}) // Numbers and strings always have an encoding.
+			command := shell.Line("echo", string(plan)) + " | " + t.Command("kafka-delete-records.sh", "--offset-json-file", stdin)
+			commands = append(commands, t.guarded(some[0], command))
+		}
 	}
-	plan, _ := json.Marshal(map[string]any{"version": 1, "partitions": starts}) // Numbers and strings always have an encoding.
-	return fmt.Sprintf("cat > %s <<'EOF'\n%s\nEOF\n", shell.Line(file), program.Printable(string(plan))) +
-		t.Command("kafka-delete-records.sh", "--offset-json-file", file) + "\n"
+	return commands
+}
+
+// byTopic returns the partitions of each topic, in the order of the topics' names.
+func byTopic(partitions []*survey.Partition) (groups [][]*survey.Partition) {
+	ofTopic := map[string][]*survey.Partition{}
+	for _, p := range partitions {
+		ofTopic[p.Topic] = append(ofTopic[p.Topic], p)
+	}
+	for _, topic := range topicsOf(partitions) {
+		groups = append(groups, ofTopic[topic])
+	}
+	return groups
 }

@@ -5,11 +5,9 @@ package replicas
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
-	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
+	"tiergate/internal/survey"
 )
 
 // This file is about partitions whose log ends below an earlier leader's uploads. Their replicas can all be intact.
@@ -19,6 +17,10 @@ func (r row) lacksUploads() bool { return r.of.Lost != nil }
 func (r row) needsRestore() bool { return r.lacksUploads() && r.of.Lost.Restorable }
 
 func (r row) needsRestarts() bool { return r.lacksUploads() && len(r.of.Lost.MayBeStale) > 0 }
+
+// mayHaveLeftover reports whether the leader returns no -5. It has just started, Kafka hides the -5 of its truncated log,
+// or a leftover remote segment keeps it from uploading.
+func (r row) mayHaveLeftover() bool { return r.Reason == survey.Changing && r.needsRestarts() }
 
 // lostUploads returns a line for each such partition.
 func (r report) lostUploads() (lines []string) {
@@ -33,8 +35,8 @@ func (r report) lostUploads() (lines []string) {
 	return lines
 }
 
-// restoreSteps brings back the remote segments that a short leader hides.
-func (r report) restoreSteps(size terminal.Size) string {
+// restores bring back the remote segments that a short leader hides.
+func (r report) restores() []step {
 	var nodes []int32
 	for _, p := range r.partitionsWith(row.needsRestore) {
 		for _, replica := range p.Replicas {
@@ -42,38 +44,44 @@ func (r report) restoreSteps(size terminal.Size) string {
 		}
 	}
 	if len(nodes) == 0 {
-		return ""
+		return nil
 	}
-	return size.Wrap(fmt.Sprintf("To bring the old records back, stop the producers, and then the brokers with these node ids: %s. "+
-		"Run \"tiergate prepare\" with --restore on each, and do what it prints. "+
-		"That needs the controllers' quorum, and a running broker that has %s.\n"+
-		"If you give the records up instead, consumers that read from remote storage can get the rest of one old segment "+
-		"IN PLACE OF THE FIRST NEW RECORDS.",
-		nodeList(nodes), codec.RemoteLogMetadata)) + "\n"
+	nodes = sortedNodes(nodes)
+	stop := fmt.Sprintf("To bring the old records back, stop the producers, and then the brokers with these node ids: %s. "+
+		"A restore needs the controllers' quorum, and a running broker that has %s. "+
+		"If you give the records up instead, skip this step and the next. Consumers that read from remote storage can then get "+
+		"the rest of one old segment IN PLACE OF THE FIRST NEW RECORDS.", nodeList(nodes), codec.RemoteLogMetadata)
+	const prepare = `Run "tiergate prepare" with --restore on each of these brokers, and do what it prints.`
+	return []step{{Do: doStop, Nodes: nodes, Text: stop}, {Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: prepare}}
 }
 
-// restartSteps makes truncated replicas forget the old end of the remote log. It must come after the other repairs,
+// lastRestarts make truncated replicas forget the old end of the remote log. They must come after the other repairs,
 // because a restart lets other replicas lead.
-func (r report) restartSteps(size terminal.Size) string {
+func (r report) lastRestarts() []step {
 	var nodes []int32
 	for _, p := range r.partitionsWith(row.needsRestarts) {
 		nodes = append(nodes, p.Lost.MayBeStale...)
 	}
 	if len(nodes) == 0 {
-		return ""
+		return nil
 	}
-	return size.Wrap(fmt.Sprintf("A replica that had the lost offsets still counts them as uploaded, and can delete new records before their upload. "+
+	nodes = sortedNodes(nodes)
+	text := fmt.Sprintf("A replica that had the lost offsets still counts them as uploaded, and can delete new records before their upload. "+
 		"After all other repairs, and before the producers start, restart the brokers with these node ids: %s. "+
 		"That includes a leader that you have just elected. "+
-		"Restart one at a time, wait until it is in sync, and run this command again at the end.\n"+
-		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this advice stays until new records are uploaded.",
-		nodeList(nodes))) + "\n"
+		"Restart one at a time, wait until it is in sync, and run this command again at the end. "+
+		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this step stays until new records are uploaded.", nodeList(nodes))
+	return []step{{Do: doRestartOnce, Nodes: nodes, Text: text}}
 }
 
-func nodeList(nodes []int32) string {
-	var ids []string
-	for _, node := range slices.Compact(slices.Sorted(slices.Values(nodes))) {
-		ids = append(ids, fmt.Sprint(node))
+// leftoverSteps has no command. The repair deletes all records, and only the leader's log tells its case from those that
+// the restarts cure.
+func (r report) leftoverSteps() []step {
+	topics := topicsOf(r.partitionsWith(row.mayHaveLeftover))
+	if len(topics) == 0 {
+		return nil
 	}
-	return strings.Join(ids, ", ")
+	const text = `If replicas stay unknown after these restarts, search their leader's log for "Cannot increment the log start offset", ` +
+		`and see "A leftover remote segment" in docs/replicas.md.`
+	return []step{{Do: doFix, Text: text, Topics: topics}}
 }

@@ -126,7 +126,7 @@ func (r report) reads() string {
 	switch {
 	case !r.read:
 		return ""
-	case counts[""] == len(r.rows) && slices.ContainsFunc(r.rows, row.lacksSegments):
+	case counts[""] == len(r.rows) && slices.ContainsFunc(r.rows, row.isAboutRemoteLog):
 		return ""
 	case counts[""] == len(r.rows):
 		return " Remote storage was not read, since no intact replica depends on it."
@@ -156,6 +156,10 @@ type replicaJSON struct {
 	Repair      *repairJSON   `json:"repair,omitempty"`
 	DeletedEnd  *int64        `json:"deleted_below,omitempty"`
 	LostEnd     *int64        `json:"lost_below,omitempty"`
+	GapStart    *int64        `json:"gap_start,omitempty"`
+	GapEnd      *int64        `json:"gap_end,omitempty"`
+	// Next has all steps, and only the first line has it. A line of their own would be taken for a replica.
+	Next []step `json:"next,omitempty"`
 }
 
 type repairJSON struct {
@@ -175,14 +179,22 @@ func (r report) printJSON(w, stderr io.Writer) error {
 		return &n
 	}
 	out := json.NewEncoder(w)
-	for _, one := range r.rows {
+	out.SetEscapeHTML(false) // Commands have "&&", and people read them here too.
+	for i, one := range r.rows {
 		line := replicaJSON{
 			Topic: one.of.Topic, Partition: one.of.Partition, Replica: one.Node, Leader: known(int64(one.of.Leader)), InSync: one.InSync,
 			LogStart: known(one.LogStart), LocalStart: known(one.LocalStart), End: known(one.End), Lag: known(one.Lag),
 			State: one.State, Reason: one.Reason, Read: one.Read, Checked: one.of.RemoteLogChecked,
 		}
+		if i == 0 {
+			line.Next = r.steps()
+		}
 		if one.State != survey.Suspect && one.State != survey.Unknown {
-			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata() || one.Reason == survey.SegmentsDeleted)
+			line.Damaged = new(one.State == survey.Damaged || one.lacksMetadata() || one.isAboutRemoteLog())
+		}
+		if one.hasGap() {
+			line.GapStart = &one.of.Gap.First
+			line.GapEnd = &one.of.Gap.End
 		}
 		if one.lacksSegments() {
 			line.DeletedEnd = &one.of.Deleted.End

@@ -4,6 +4,8 @@
 package replicas
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,21 +13,30 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cache/tiered"
-	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 	"tiergate/internal/program"
+	"tiergate/internal/remotemetadata"
 	"tiergate/internal/survey"
 )
 
 func (r row) lacksSegments() bool { return r.of.Deleted != nil }
 
+func (r row) hasGap() bool { return r.of.Gap != nil }
+
+// hasLocalCopy reports whether a disk still has some of the offsets that remote storage has lost.
+func (r row) hasLocalCopy() bool {
+	return (r.lacksSegments() || r.hasGap()) && longestCopy(r.of) != nil
+}
+
 func (r row) isStale() bool { return r.Reason == survey.StaleRemoteEnd }
 
-// deletedSegments returns a line for each partition whose oldest remote segments are gone.
+// lostOffsets returns the offsets that remote storage has lost. A partition has at most one of the two findings.
+func lostOffsets(p *survey.Partition) *survey.Gap { return cmp.Or(p.Deleted, p.Gap) }
+
+// deletedSegments returns a line for each partition that has lost remote segments, and one with the known causes.
 func (r report) deletedSegments() (lines []string) {
-	for _, p := range r.partitionsWith(row.lacksSegments) {
-		gap := p.Deleted
+	for _, p := range r.partitionsWith(func(one row) bool { return one.lacksSegments() || one.hasGap() }) {
+		gap := lostOffsets(p)
 		text := fmt.Sprintf("PROBLEM: %s has lost the offsets %d to %d in remote storage, and Kafka will not upload them again. ",
 			name(p), gap.First, gap.End-1)
 		leader, longest := p.Replica(p.Leader), longestCopy(p)
@@ -38,16 +49,24 @@ func (r report) deletedSegments() (lines []string) {
 			text += fmt.Sprintf("Node %d still has them on its disk from offset %d on, but does not lead. Copy the partition's directory there.",
 				longest.Node, max(longest.LocalStart, gap.First))
 		}
+		if longest != nil && p.CopyDisabled {
+			text += " They stay there while copying is disabled."
+		}
 		lines = append(lines, text)
 	}
-	return lines
+	if len(lines) == 0 {
+		return nil
+	}
+	return append(lines, "Kafka deletes such segments if remote storage is turned off with remote.log.delete.on.disable=true, "+
+		"and if a broker leads with an empty or short log, as after a start before its restore.")
 }
 
-// longestCopy returns the replica whose disk has most of the deleted offsets, or nil. It prefers the leader.
+// longestCopy returns the replica whose disk has most of the lost offsets, or nil. It prefers the leader.
 func longestCopy(p *survey.Partition) (longest *survey.Replica) {
+	gap := lostOffsets(p)
 	most := int64(0)
 	for _, r := range p.Replicas {
-		n := min(r.End, p.Deleted.End) - max(r.LocalStart, p.Deleted.First)
+		n := min(r.End, gap.End) - max(r.LocalStart, gap.First)
 		if n > most || n > 0 && n == most && r.Node == p.Leader {
 			longest, most = r, n
 		}
@@ -69,60 +88,69 @@ func (r row) olderHistory() string {
 	return text
 }
 
-// earlyStartSteps repairs what a leader with an empty or short log leaves behind. Saving comes first, because a new leader
-// raises the log start to the first remote segment.
-func (r report) earlyStartSteps(size terminal.Size) string {
-	deleted := r.partitionsWith(row.lacksSegments)
-	topics := topicsOf(slices.DeleteFunc(slices.Clone(deleted), func(p *survey.Partition) bool { return longestCopy(p) == nil }))
+func (r report) saveLostOffsets() []step {
+	topics := topicsOf(r.partitionsWith(row.hasLocalCopy))
+	if len(topics) == 0 {
+		return nil
+	}
+	const text = "If you need the lost offsets that are still on a disk, save them now. Let the consumers finish, or copy the records to " +
+		"another topic and verify the copy. You can also leave copying disabled until retention has passed them, and enable it then."
+	return []step{{Do: doSave, Text: text, Topics: topics}}
+}
+
+// deletions give up the offsets that remote storage has lost.
+func (r report) deletions() []step {
+	certain := r.partitionsWith(func(one row) bool { return one.lacksSegments() && one.of.DeletedEndIsCertain() })
+	const text = "Move each log start past the lost offsets, so that reads from the log start no longer depend on them. " +
+		"This DELETES THOSE OFFSETS FROM EVERY DISK, and keeps all later ones:"
+	return append(step{Do: doDelete, Text: text}.withCommands(r.tools.deleteRecords(certain)), r.enableCopying()...)
+}
+
+// gapSteps has no command, because a higher log start would also delete records that can be read.
+func (r report) gapSteps() []step {
+	topics := topicsOf(r.partitionsWith(row.hasGap))
+	if len(topics) == 0 {
+		return nil
+	}
+	const text = "Where the lost offsets are a gap inside the remote log, move the consumers that reach the gap past it. " +
+		"The finding stays until retention has passed the gap. To end it earlier, delete the records up to the gap's end, " +
+		"which deletes all older records too."
+	return []step{{Do: doFix, Text: text, Topics: topics}}
+}
+
+// staleRestarts make brokers forget an end of the remote log that belongs to a truncated history.
+func (r report) staleRestarts() (steps []step) {
 	var nodes []int32
 	for _, one := range r.rows {
 		if one.isStale() {
 			nodes = append(nodes, one.Node)
 		}
 	}
-	slices.Sort(nodes)
-	if len(deleted) == 0 && len(nodes) == 0 {
-		return ""
+	for _, node := range sortedNodes(nodes) {
+		text := fmt.Sprintf("Restart the broker of node %d, and wait until it is in sync.", node)
+		steps = append(steps, step{Do: doRestart, Nodes: []int32{node}, Text: text})
 	}
-
-	var text strings.Builder
-	steps := 0
-	step := func(sentences string) {
-		steps++
-		text.WriteString(size.Wrap(fmt.Sprintf("%d. %s", steps, sentences)))
-	}
-	text.WriteString(size.Wrap("This happens when a broker leads with an empty or short log, as after a start before its restore. To repair it:"))
-	if len(topics) > 0 {
-		step("If you need the records that are still on a disk, save them before any restart or election. " +
-			"Note the topics' local retention, turn it off, and watch the free disk space:")
-		for _, topic := range topics {
-			text.WriteString(r.tools.keepLocal(topic))
-		}
-		text.WriteString(size.Wrap("Then let the consumers finish, or copy the records to another topic and verify the copy. " +
-			"Put the local retention back after the next step."))
-	}
-	if len(deleted) > 0 {
-		step("Move each log start past the lost offsets, so that reads from the log start work. " +
-			"This DELETES THOSE OFFSETS FROM EVERY DISK, and keeps all later ones:")
-		text.WriteString(r.tools.deleteRecords("tiergate-delete.json", deleted))
-	}
-	if len(nodes) > 0 && r.rebuildSteps(size) != "" {
-		step("Run the two reassignments below, because a restart could let a damaged replica lead.")
-	}
-	for _, node := range slices.Compact(nodes) {
-		step(fmt.Sprintf("Restart the broker of node %d, and wait until it is in sync.", node))
-	}
-	step("Run this command again, and keep the producers stopped until these problems are gone.")
-	return text.String() + "\n"
+	return steps
 }
 
-// uncheckedRemoteLogs returns a warning for each kind of cause for which --read could not check remote logs.
+// uncheckedRemoteLogs returns a line for each kind of cause for which --read could not check remote logs.
 // A partition without a leader, or one that needs a restore, has its own message.
-func (r report) uncheckedRemoteLogs() (lines []string) {
+func (r report) uncheckedRemoteLogs() []string {
+	isUnread := func(one row) bool { return one.Reason == survey.RemoteLogUnread }
+	unread := r.partitionsWith(isUnread)
+	others := r.partitionsWith(func(one row) bool { return one.of.RemoteLogErr != nil && !one.lacksLeader() && !one.needsRestore() })
+	explained := map[*survey.Partition]bool{}
+	for _, p := range unread {
+		explained[p] = true
+	}
+	others = slices.DeleteFunc(others, func(p *survey.Partition) bool { return explained[p] })
+	return slices.Concat(uncheckedLines("PROBLEM", unread), uncheckedLines("WARNING", others))
+}
+
+func uncheckedLines(label string, partitions []*survey.Partition) (lines []string) {
 	var remedies []string
 	unchecked := map[string][]*survey.Partition{}
-	needsWarning := func(one row) bool { return one.of.RemoteLogErr != nil && !one.lacksLeader() && !one.needsRestore() }
-	for _, p := range r.partitionsWith(needsWarning) {
+	for _, p := range partitions {
 		remedy := remedyFor(p.RemoteLogErr)
 		if unchecked[remedy] == nil {
 			remedies = append(remedies, remedy)
@@ -131,11 +159,9 @@ func (r report) uncheckedRemoteLogs() (lines []string) {
 	}
 	for _, remedy := range remedies {
 		first := unchecked[remedy][0]
-		lines = append(lines, fmt.Sprintf("WARNING: the remote log of %s could not be checked, such as %s: %s. %s",
-			program.Count(len(unchecked[remedy]), "partition"), name(first), sentence(first.RemoteLogErr), remedy))
-	}
-	for i, line := range lines {
-		lines[i] = strings.TrimSpace(line)
+		line := fmt.Sprintf("%s: the remote log of %s could not be checked, such as %s: %s. %s",
+			label, program.Count(len(unchecked[remedy]), "partition"), name(first), sentence(first.RemoteLogErr), remedy)
+		lines = append(lines, strings.TrimSpace(line))
 	}
 	return lines
 }
@@ -150,10 +176,12 @@ func remedyFor(err error) string {
 		return "That needs READ on " + codec.RemoteLogMetadata + "."
 	case errors.Is(err, survey.ErrNoMetadataTopic):
 		return "That is normal if the brokers use another metadata manager."
-	case errors.Is(err, survey.ErrOutOfTime):
+	case errors.Is(err, survey.ErrOutOfTime), errors.Is(err, context.DeadlineExceeded):
 		return "Run this command again with a longer --timeout."
-	case errors.Is(err, tiered.ErrFull):
-		return "Choose fewer topics with --topic."
+	case errors.Is(err, remotemetadata.ErrNoLeader):
+		return "Start a broker that still has that partition on its disk."
+	case kerr.IsRetriable(err):
+		return "Run this command again."
 	}
 	return ""
 }
