@@ -117,7 +117,7 @@ func sourcesOf(topic Topic, wanted []Wanted) (sources []*source) {
 		bySource[index] = append(bySource[index], w)
 	}
 	for i, s := range topic.Sources {
-		id := lookup.Partition{Topic: codec.RemoteLogMetadata, Index: int32(i)} //nolint:gosec // A partition's index has 32 bits.
+		id := lookup.Partition{Topic: codec.RemoteLogMetadata, Index: int32(i)}
 		if described := bySource[id.Index]; len(described) > 0 {
 			sources = append(sources, &source{Source: s, Partition: id, wanted: described})
 		}

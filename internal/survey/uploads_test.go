@@ -187,10 +187,14 @@ func TestRemoteLog(t *testing.T) {
 		}, intact, "checked"},
 
 		"a leader that knows an epoch below its log start": {firstDeleted, builtAfterRetention, intact, "checked"},
-		"such a leader, and its first segment is deleted": {first + " deleted," + second + " deleted," + third, builtAfterRetention,
-			deleted, "deleted 1100 to 2200"},
-		"such a leader, and a newer history at its log start": {"1000-1199 2@1000,1200-2199 1@1200," + third, builtAfterRetention,
-			intact, "no segment for the offsets 1100 to 1199"},
+		"such a leader, and its first segment is deleted": {
+			first + " deleted," + second + " deleted," + third, builtAfterRetention,
+			deleted, "deleted 1100 to 2200",
+		},
+		"such a leader, and a newer history at its log start": {
+			"1000-1199 2@1000,1200-2199 1@1200," + third, builtAfterRetention,
+			intact, "no segment for the offsets 1100 to 1199",
+		},
 		"an older history at the log start": {"1000-1199 0@1000,1200-2199 1@1200," + third, func(m *metadataTopic) {
 			m.logs[1].DeleteRecords(1100)
 		}, intact, "no segment for the offsets 1100 to 1199"},
