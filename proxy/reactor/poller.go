@@ -51,6 +51,6 @@ type Edges struct {
 	// HungUp means that the peer has closed its direction. Failed means that the connection is gone.
 	HungUp, Failed bool
 	// Urgent means that the peer has sent TCP urgent data (MSG_OOB). Reads and splices stop at that data as if the
-	// socket were drained. Only Linux reports it.
+	// socket were drained. Only Linux reports it, and never together with Failed.
 	Urgent bool
 }

@@ -61,6 +61,7 @@ func edgesOf(ev netpoll.IOEvent, _ netpoll.IOFlags) Edges {
 		Writable: failed || ev&unix.EPOLLOUT != 0,
 		HungUp:   failed || ev&unix.EPOLLRDHUP != 0,
 		Failed:   failed,
-		Urgent:   ev&unix.EPOLLPRI != 0,
+		// gVisor adds EPOLLPRI to every event of a closed socket.
+		Urgent: !failed && ev&unix.EPOLLPRI != 0,
 	}
 }

@@ -159,3 +159,17 @@ func TestDescriptorOfAChangedPoller(t *testing.T) {
 		}
 	}
 }
+
+// gVisor reports EPOLLPRI for a socket that is closed in both directions, although no urgent data has arrived.
+func TestClosedSocketHasNoUrgentData(t *testing.T) {
+	for events, want := range map[uint32]Edges{
+		unix.EPOLLIN | unix.EPOLLPRI:                   {Readable: true, Urgent: true},
+		unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLRDHUP: {Readable: true, HungUp: true, Urgent: true},
+		unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLHUP:   {Readable: true, Writable: true, HungUp: true, Failed: true},
+		unix.EPOLLIN | unix.EPOLLPRI | unix.EPOLLERR:   {Readable: true, Writable: true, HungUp: true, Failed: true},
+	} {
+		if got := edgesOf(events, 0); got != want {
+			t.Errorf("events %#x: got %+v, want %+v", events, got, want)
+		}
+	}
+}
