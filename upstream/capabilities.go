@@ -251,5 +251,8 @@ func (c *Cluster) plain(err error) error {
 	if explained := c.explainer().Explain(err); explained != nil {
 		return explained
 	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("no response in time: the broker may be frozen or overloaded%.0w", err)
+	}
 	return err
 }

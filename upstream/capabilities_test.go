@@ -4,6 +4,7 @@
 package upstream
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"strconv"
@@ -119,4 +120,13 @@ func TestBootstrapServers(t *testing.T) {
 	if len(got) != 3 || got[0].ClusterID == "" || got[0].ClusterID == "other" || got[1].Err == nil || got[1].ClusterID != "" || got[2].ClusterID != "other" {
 		t.Errorf("%+v", got)
 	}
+}
+
+// The status page and check print this error.
+func TestCapabilityOfAFrozenBroker(t *testing.T) {
+	address := frozen(t)
+	c := newTestCluster(t, Options{BootstrapServers: []string{address}}, time.Now)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	wantText(t, c.CapabilityOf(ctx, address).Err, "no response in time: the broker may be frozen or overloaded")
 }

@@ -45,7 +45,7 @@ func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
 
 func (c *Cluster) dialAny(ctx context.Context) (net.Conn, error) {
 	servers := c.firstBrokers()
-	conn, winner, errs := race(ctx, len(servers), func(ctx context.Context, i int) (net.Conn, error) {
+	conn, winner, errs := race(ctx, servers, c.health.accepting, func(ctx context.Context, i int) (net.Conn, error) {
 		return c.dialer.dial(ctx, servers[i].address, targetBootstrap)
 	})
 	if conn == nil {

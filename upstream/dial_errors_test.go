@@ -201,7 +201,7 @@ func TestPreference(t *testing.T) {
 			t.Errorf("order %v, want %s", got, want)
 		}
 		table.tryLast(ordered[:winner]...)
-		table.responded(ordered[winner])
+		table.responded(&brokerConn{route: ordered[winner]})
 	}
 
 	f("abc", 2)

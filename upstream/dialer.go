@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/time/rate"
 
 	"tiergate/internal/tcp"
 )
@@ -29,10 +28,6 @@ const (
 	// maxAddresses of one name are tried; more in a DNS response are a mistake or a trick.
 	maxAddresses = 16
 )
-
-// parallelAttempts limits how often the whole process begins an attempt while an earlier one may still succeed. In a
-// burst of clients, attempts are slow because this machine is busy, and more of them would not help.
-var parallelAttempts = rate.NewLimiter(5, 5)
 
 // dialer opens connections to addresses, and remembers which ones fail. It knows nothing of
 // node ids. Safe for concurrent use.
@@ -68,7 +63,7 @@ func (d *dialer) dialHost(ctx context.Context, address string, own Own) (net.Con
 		ways[i] = route{address: address, at: at}
 	}
 	ways = d.health.order(ways)
-	conn, winner, errs := race(ctx, len(ways), func(ctx context.Context, i int) (net.Conn, error) {
+	conn, winner, errs := race(ctx, ways, d.health.accepting, func(ctx context.Context, i int) (net.Conn, error) {
 		conn, err := d.dialResolved(ctx, ways[i], own)
 		if errors.As(err, new(ownAddressError)) && d.selfDialed.first(address) {
 			d.opts.Logger.Warn("a broker's address is one that tiergate itself listens on: "+
@@ -109,6 +104,7 @@ func (d *dialer) dialResolved(ctx context.Context, way route, own Own) (net.Conn
 	if err != nil {
 		return nil, err
 	}
+	d.health.update(way, func(h *health, now time.Time) { h.accepted = now })
 	host, _, _ := net.SplitHostPort(way.address) // It has been resolved.
 	return &brokerConn{TCPConn: conn.(*net.TCPConn), serverName: host, route: way}, nil
 }
@@ -148,10 +144,14 @@ func (d *dialer) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 	return found, nil
 }
 
-// race runs attempts 0 to n-1 until one of them, the winner, returns a connection. It then cancels the others. The
-// next attempt begins when an attempt fails, or fallbackDelay after the previous one began. If no attempt succeeds,
-// errs has the error of each, or nil for an attempt that never began because ctx had ended.
-func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.Conn, error)) (conn net.Conn, winner int, errs []error) {
+// race tries the routes in order until one of them, the winner, returns a connection. It then cancels the others. The
+// next attempt begins when an attempt fails, or fallbackDelay after the previous one began, unless that route is
+// only busy. If no attempt succeeds, errs has the error of each, or nil for an attempt that never began because ctx
+// had ended.
+func race(
+	ctx context.Context, ways []route, busy func(route) bool, try func(ctx context.Context, i int) (net.Conn, error),
+) (conn net.Conn, winner int, errs []error) {
+	n := len(ways)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
@@ -189,7 +189,7 @@ func race(ctx context.Context, n int, try func(ctx context.Context, i int) (net.
 			}
 			errs[o.i] = o.err
 		case <-timer.C:
-			if began < n && !parallelAttempts.Allow() {
+			if began < n && busy(ways[began-1]) {
 				timer.Reset(fallbackDelay)
 				continue
 			}

@@ -44,6 +44,8 @@ type health struct {
 	// err is the last failure since then, and failed its time.
 	err    error
 	failed time.Time
+	// accepted is when a dial last got a TCP connection.
+	accepted time.Time
 	// lastUntil is how long other routes are tried first.
 	lastUntil time.Time
 	// waiting counts the bootstrap sessions whose first response is overdue.
@@ -91,16 +93,20 @@ func (t *healthTable) update(way route, change func(h *health, now time.Time)) {
 	}
 }
 
-// responded notes a Kafka frame. It does not end silence, because the network threads of a hung broker still
-// respond to the requests of a login.
-func (t *healthTable) responded(way route) {
+// responded notes a Kafka frame on a connection. It does not end silence, because the network threads of a hung broker
+// still respond to the requests of a login.
+func (t *healthTable) responded(conn *brokerConn) {
+	way := conn.route
+	if !conn.begun.Swap(true) { // Only the first frame shows that new connections work.
+		t.update(way, func(h *health, _ time.Time) { h.lastUntil = time.Time{} })
+	}
+
 	if t.respondedWithin(way, recheckEvery) { // Thousands of sessions call at the same tick.
 		return
 	}
 	t.reachedAt.Store(new(t.now()))
 	t.update(way, func(h *health, now time.Time) {
 		h.responded = now
-		h.lastUntil = time.Time{}
 		if h.pause == 0 { // An open connection says nothing about new ones.
 			h.err = nil
 		}
@@ -116,6 +122,15 @@ func (t *healthTable) respondedWithin(way route, d time.Duration) bool {
 
 // serving tells a busy broker from one that is frozen or gone.
 func (t *healthTable) serving(way route) bool { return t.respondedWithin(way, servingFor) }
+
+// accepting tells a slow dial from one whose packets are dropped. In a burst of clients, dials are slow because this
+// machine is busy, and more of them would only cost CPU time.
+func (t *healthTable) accepting(way route) bool {
+	h := t.of(way)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return t.now().Sub(h.accepted) < fallbackDelay
+}
 
 // unanswered notes a connection that has ended before its first frame. A client can cause that with an invalid
 // request, so it only changes the order of later dials, and refuses none.
@@ -162,7 +177,7 @@ func (t *healthTable) tryLast(ways ...route) {
 }
 
 // order returns alternative routes, with those at the end that are to be tried last. If the first route has served
-// its time there, only this dial tries it first, until its broker responds.
+// its time there, only this dial tries it first, until its broker responds on a new connection.
 func (t *healthTable) order(ways []route) []route {
 	if len(ways) < 2 {
 		return ways

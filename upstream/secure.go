@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"tiergate/internal/tcp"
@@ -50,6 +51,8 @@ type brokerConn struct {
 	*net.TCPConn
 	serverName string
 	route
+	// begun is set once a Kafka frame has arrived.
+	begun atomic.Bool
 }
 
 func (c *brokerConn) ServerName() string { return c.serverName }
@@ -65,7 +68,7 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	if d.opts.TLS != nil {
 		mistake = "it may have no TLS on this port"
 	}
-	conn = d.unconfirmed(conn, broker.route, mistake)
+	conn = d.unconfirmed(conn, broker, mistake)
 	if err := sendPreamble(ctx, conn, d.opts.Preamble); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: %w", broker.address, err)
@@ -88,36 +91,33 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 		return nil, err
 	}
 	// A forwarder that ends TLS finds out only now that its broker is down.
-	return d.unconfirmed(alertedConn{secured, func() { d.responded(broker.route) }}, broker.route, ""), nil
+	return d.unconfirmed(alertedConn{secured, func() { d.responded(broker) }}, broker, ""), nil
 }
 
 // responded notes a response on a connection of tiergate's own.
-func (d *dialer) responded(way route) {
+func (d *dialer) responded(conn *brokerConn) {
 	d.contacts.Add(1)
-	d.health.responded(way)
+	d.health.responded(conn)
 }
 
 // unconfirmed reports the frames on a connection, and makes a close without a response count like a refused dial.
 // mistake is the wrong setting that would cause such a close too, if there is one.
-func (d *dialer) unconfirmed(conn net.Conn, way route, mistake string) net.Conn {
+func (d *dialer) unconfirmed(conn net.Conn, broker *brokerConn, mistake string) net.Conn {
 	refused := func(err error) error {
-		err = fmt.Errorf("%s: %w", way.address, d.health.explainClose(way, err))
+		causes := closeCauses
 		if mistake != "" && d.health.reachedAt.Load() == nil {
-			err = fmt.Errorf("%w; if the broker is running, %s", err, mistake)
+			causes = "if the broker is running, " + mistake
 		}
-		d.health.unanswered(way, err)
+		err = fmt.Errorf("%s: %w; %s", broker.address, err, causes)
+		d.health.unanswered(broker.route, err)
 		return brokerDialError{&net.OpError{Op: "dial", Net: "tcp", Err: err}}
 	}
-	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { d.responded(way) }, Refused: refused}
+	return &tcp.Unconfirmed{Conn: conn, Confirmed: func() { d.responded(broker) }, Refused: refused}
 }
 
-// explainClose adds what is known to the error of a connection that was closed without a response.
-func (t *healthTable) explainClose(way route, err error) error {
-	if !t.serving(way) {
-		return err
-	}
-	return fmt.Errorf("%w; other connections to this address work, so the broker may be at max.connections.per.ip", err)
-}
+// closeCauses is for a connection that was closed without a response. Other connections cannot tell the two causes
+// apart, because they have worked until the moment at which a broker dies.
+const closeCauses = "a load balancer or port forward may have no broker behind it, or the broker may be at max.connections.per.ip"
 
 // alertedConn reports the alert with which a broker refuses a certificate after a handshake of TLS 1.3. With client
 // identities, sessions need no certificate of tiergate's, but its own client can then get no frame. So this alert is the

@@ -34,13 +34,12 @@ func (c *Cluster) forSession(conn net.Conn) *sessionConn {
 }
 
 // Responded implements dialed.Watched.
-func (s *sessionConn) Responded() { s.routes.cluster.Load().health.responded(s.route) }
+func (s *sessionConn) Responded() { s.routes.cluster.Load().health.responded(s.brokerConn) }
 
 // ClosedAtOnce implements dialed.Watched.
 func (s *sessionConn) ClosedAtOnce(err error) error {
-	health := s.routes.cluster.Load().health
-	err = health.explainClose(s.route, err)
-	health.unanswered(s.route, fmt.Errorf("%s: %w", s.address, err))
+	err = fmt.Errorf("%w; %s", err, closeCauses)
+	s.routes.cluster.Load().health.unanswered(s.route, fmt.Errorf("%s: %w", s.address, err))
 	return err
 }
 
@@ -104,7 +103,7 @@ func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route,
 		return route{}, false
 	}
 
-	_, winner, _ := race(ctx, len(others), func(ctx context.Context, i int) (net.Conn, error) {
+	_, winner, _ := race(ctx, others, neverBusy, func(ctx context.Context, i int) (net.Conn, error) {
 		if !get(ctx, c.evidence.probes, others[i]) {
 			return nil, errNoResponse
 		}
@@ -115,6 +114,9 @@ func (c *Cluster) respondingOtherThan(ctx context.Context, silent route) (route,
 	}
 	return others[winner], true
 }
+
+// neverBusy is for a race of probes. A frozen broker accepts connections too, and a shared probe costs little.
+func neverBusy(route) bool { return false }
 
 // alternatives leaves out the brokers that let clients wait too, since a probe would only add to their load.
 func (c *Cluster) alternatives(ctx context.Context, silent route) []route {
