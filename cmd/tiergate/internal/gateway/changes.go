@@ -188,13 +188,19 @@ func (g *Gateway) replace(ctx context.Context) error {
 		return err
 	}
 	old := g.Current().Config
+	if cfg.Admin.Address != old.Admin.Address {
+		if err := needsRestart(cfg.Admin.Address.String(), old.Admin.Address.String()); err != nil {
+			return fmt.Errorf("admin.address: %w", err)
+		}
+	}
 	if keys := fixedKeys(old, cfg); len(keys) > 0 {
 		return fmt.Errorf("a running process cannot change %s: run \"tiergate upgrade\", which starts a new process without an outage",
 			strings.Join(keys, ", "))
 	}
 	err = g.current.Replace(ctx, cfg, func(next *clusters.Set) error {
 		awaitMonitors(ctx, next)
-		return listeners.ExplainListen(g.server.Reconfigure(g.options(next)))
+		held := g.server.Listeners()
+		return explainListen(g.server.Reconfigure(g.options(next)), held)
 	})
 	if err != nil {
 		return err

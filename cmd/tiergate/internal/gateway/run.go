@@ -43,7 +43,7 @@ func (g *Gateway) Run(stop program.Stop, serveAdmin ServeAdmin) error {
 	first, from := g.Current(), g.opts.From
 	socket, err := from.ListenAdmin(first.Config.Admin.Address.String())
 	if err != nil {
-		return listeners.ExplainListen(fmt.Errorf("admin.address: %w", err))
+		return fmt.Errorf("admin.address: %w", explainListen(err, from.Sockets()))
 	}
 	defer socket.Close()
 	notify := host.NewNotifier(g.log)
@@ -104,7 +104,7 @@ func (g *Gateway) listen(stop program.Stop) error {
 		first.AwaitUploads(stop.Soon)
 		awaitMonitors(stop.Soon, first)
 	}
-	return listeners.ExplainListen(g.server.Start())
+	return explainListen(g.server.Start(), g.opts.From.Sockets())
 }
 
 // announce logs the listeners and prints the map. With a JSON log it logs the map instead, because a

@@ -119,6 +119,14 @@ func Inherit() (p Predecessor, err error) {
 // There reports whether there is a predecessor.
 func (p *Predecessor) There() bool { return p.admin != nil }
 
+// Sockets returns all sockets on which the predecessor listens, including that of the admin port.
+func (p *Predecessor) Sockets() []net.Listener {
+	if !p.There() {
+		return nil
+	}
+	return append([]net.Listener{p.admin}, p.Listeners...)
+}
+
 // Cluster returns what the predecessor knows about a cluster. A predecessor of an older version says only whether it
 // can read all broker lists, or says nothing.
 func (p *Predecessor) Cluster(name string) Cluster {
