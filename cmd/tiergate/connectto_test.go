@@ -15,8 +15,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/lab/sim"
 	"tiergate/internal/program"
 )
 
@@ -69,7 +71,7 @@ func TestBrokerBehindAPortForward(t *testing.T) {
 
 // A forwarded broker advertises the address of a local Kafka.
 func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
-	local, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("local"))
+	local, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("local"), kfake.MaxVersions(kversion.V4_1_0()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,12 +84,40 @@ func TestAdvertisedAddressOfAnotherCluster(t *testing.T) {
 	wantCommand(t, program.ExitIncomplete, problem+"add --connect-to "+advertised+"=HOST:PORT", "check", "-b", reached)
 	wantCommand(t, program.ExitOK, "\nOK", "check", "-b", reached, "--connect-to", advertised+"="+reached)
 
+	const astray = `an advertised address leads to the cluster "local", but the bootstrap server belongs to "remote"`
+	wantCommand(t, program.ExitIncomplete, astray, "offsets", "-b", reached)
+	watchUntil(t, "no broker can be reached: "+astray, "-b", reached)
+
 	_, port, _ := net.SplitHostPort(advertised)
 	wantCommand(t, program.ExitIncomplete, problem+"correct --connect-to", "check", "-b", reached, "--connect-to", advertised+"=localhost:"+port)
 
 	file := filepath.Join(t.TempDir(), "tiergate.yaml")
 	saveAs(t, file, fmt.Sprintf("upstream: {bootstrap_servers: [%q]}\nmonitor: {}\n", reached))
 	wantCommand(t, program.ExitIncomplete, problem+"add upstream.connect_to", "check", file)
+}
+
+func TestTwoForwardsLeadToOneBroker(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Brokers: 2, Topics: sim.SampleTopics()})
+	if err := cluster.MoveLeader("sessions", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	at := cluster.Addresses()
+	forward := func(from, to int) string {
+		return fmt.Sprintf("--connect-to=%s=%s", at[from], strings.Replace(at[to], "127.0.0.1", "localhost", 1))
+	}
+
+	if text := wantCommand(t, program.ExitOK, "", "serve", "--dry-run", "-b", at[0], forward(0, 0), forward(1, 1)); strings.Contains(text, "another node") {
+		t.Errorf("a false alarm:\n%s", text)
+	}
+	wantCommand(t, program.ExitOK, "note: the address of node 1 ("+at[1]+") leads to another node; --connect-to leads to localhost:",
+		"serve", "--dry-run", "-b", at[0], forward(0, 0), forward(1, 0))
+
+	text := wantCommand(t, program.ExitIncomplete, at[1]+": the broker says that it is not the leader; if that lasts, this address leads to another node than 1",
+		"offsets", "-b", at[0], forward(1, 0), "-t", "sessions", "--timeout", "8s")
+	if strings.Contains(text, "unreachable") {
+		t.Errorf("want the broker's error in place of all offsets:\n%s", text)
+	}
 }
 
 // named is an address with a host name.

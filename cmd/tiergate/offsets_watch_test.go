@@ -8,7 +8,10 @@ import (
 	"context"
 	"io"
 	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
@@ -29,6 +32,20 @@ func (w *tables) Write(b []byte) (int, error) {
 		w.stop()
 	}
 	return n, err
+}
+
+// watchUntil runs offsets --watch until it prints a text, and returns its output. Unlike a single table, it also sends
+// Metadata requests to the advertised addresses.
+func watchUntil(t *testing.T, text string, flags ...string) string {
+	t.Helper()
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	out := &tables{most: 1, word: text, stop: stop}
+	run(append([]string{"offsets", "--watch", "--every", "100ms"}, flags...), program.Stop{Soon: ctx, Now: ctx}, out, io.Discard)
+	if !strings.Contains(out.String(), text) {
+		t.Errorf("no %q in\n%s", text, out)
+	}
+	return out.String()
 }
 
 // A failed request does not end --watch, with --json either.
@@ -94,4 +111,41 @@ func TestWatchOverdueUploads(t *testing.T) {
 	}
 	f(" minutes.\n", `\n1 partition is overdue, by \d\d minutes\.\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
 	f(`"overdue":true,"overdue_seconds":1`, `"topic":"stuck".*"overdue":true,"overdue_seconds":1\d\d\d`, "--json")
+}
+
+// writerFunc is an io.Writer.
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
+func TestWatchFollowsAClusterThatIsCreatedAgain(t *testing.T) {
+	port, at := reservePorts(t, 1)
+	create := func(id string) *sim.Cluster {
+		return startSim(t, sim.Options{
+			Version: sim.Kafka43, Brokers: 1, Ports: []int{port}, Topics: sim.SampleTopics(), Kfake: []kfake.Opt{kfake.ClusterID(id)},
+		})
+	}
+	first := create("first")
+	ctx, stop := context.WithCancel(within(t))
+	defer stop()
+	var last string
+	out := writerFunc(func(b []byte) (int, error) {
+		last = string(b)
+		switch {
+		case strings.Contains(last, "--connect-to"):
+			stop()
+		case !strings.Contains(last, "payments"):
+		case first == nil:
+			stop()
+		default:
+			first.Close()
+			first = nil
+			create("second")
+		}
+		return len(b), nil
+	})
+	run([]string{"offsets", "-b", at(0), "--watch", "--every", "100ms"}, program.Stop{Soon: ctx, Now: ctx}, out, io.Discard)
+	if !strings.Contains(last, `note: the cluster id has changed from "first" to "second" at `) || !strings.Contains(last, "payments") {
+		t.Errorf("want a table with a note on the cluster id:\n%s", last)
+	}
 }

@@ -26,7 +26,7 @@ import (
 type ServeCmd struct {
 	File            string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
 	Config          string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
-	DryRun          bool   `help:"Check the file and print the map of addresses; open no port and no connection."`
+	DryRun          bool   `help:"Check the configuration and print the map of addresses, without opening a port. It connects to the brokers only with --bootstrap-servers."`
 	Trace           string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
 	bootstrap.Ports `embed:"" group:"Listening, with --bootstrap-servers"`
 	bootstrap.Flags `embed:""`

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -136,9 +137,11 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 
 // dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
 func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := c.brokers.refusal(address); err != nil {
+	if err := c.brokers.refusal(ctx, address); err != nil {
 		return nil, err
 	}
+	// If packets are dropped, a request can end before its dial does.
+	c.refused.Store(address, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded})
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, network, c.connectTo.Lookup(address))
 	if errors.As(err, new(*net.DNSError)) && !slices.Contains(c.servers, address) {
 		return nil, fmt.Errorf("%w; %s", err, c.connectToRemedy(address))
@@ -147,6 +150,7 @@ func (c *Client) dialTCP(ctx context.Context, network, address string) (net.Conn
 		return nil, err
 	}
 
+	c.refused.Delete(address)
 	return c.unconfirmed(conn), nil
 }
 
@@ -194,7 +198,7 @@ func (c *Client) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ n
 }
 
 // Explain puts the error of a request into plain words. The Kafka client returns only the error of its last attempt, so
-// Explain adds the errors of the other bootstrap servers.
+// Explain adds the errors of the other bootstrap servers, and of an advertised address that cannot be dialed.
 func (c *Client) Explain(err error) error {
 	explainer := login.Explainer{
 		Names: c.flags.Names(), Plaintext: c.login.TLS == nil,
@@ -210,6 +214,9 @@ func (c *Client) Explain(err error) error {
 		if refused, ok := last.(error); ok && len(c.servers) > 1 {
 			all = fmt.Errorf("%w\n%s: %w", all, server, cmp.Or(explainer.Explain(refused), refused))
 		}
+	}
+	if advertised := c.anyUnreachable(); advertised != nil && (isDial(err) || errors.Is(err, context.DeadlineExceeded)) {
+		all = fmt.Errorf("%w\n%w", all, advertised)
 	}
 	return all
 }

@@ -8,12 +8,42 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"tiergate/internal/loginconfig"
 )
 
 // Forwards is the flag for upstream.connect_to.
 type Forwards = loginconfig.Forwards
+
+// dialFailure returns why the last dial of an address has failed, or nil.
+func (c *Client) dialFailure(address string) error {
+	last, _ := c.refused.Load(address)
+	err, _ := last.(error)
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		return failed.Err
+	}
+	return nil
+}
+
+// Unreachable returns an error with the remedy if the last dial of an advertised address has failed, and otherwise nil.
+func (c *Client) Unreachable(address string) error {
+	err := c.dialFailure(address)
+	if err == nil || slices.Contains(c.servers, address) {
+		return nil
+	}
+	return fmt.Errorf("%s: this advertised address cannot be reached (%w); %s", address, err, c.connectToRemedy(address))
+}
+
+// anyUnreachable is Unreachable for any address. One example is enough, and a cluster may have thousands.
+func (c *Client) anyUnreachable() error {
+	for address := range c.refused.Range {
+		if err := c.Unreachable(address.(string)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // connectToRemedy is for an advertised address that cannot be dialed.
 func (c *Client) connectToRemedy(address string) string {

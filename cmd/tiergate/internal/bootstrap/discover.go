@@ -8,13 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
@@ -29,6 +30,8 @@ const (
 	// listTime bounds the request for the broker list, and versionsTime those for the brokers' versions.
 	listTime     = 20 * time.Second
 	versionsTime = 10 * time.Second
+	// identifyTime bounds the requests that show where --connect-to leads. Their connections are open by then.
+	identifyTime = 3 * time.Second
 	// maxProbes bounds the brokers that are asked at once.
 	maxProbes = 32
 )
@@ -92,6 +95,7 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
+	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
 	return c, nil
 }
 
@@ -99,11 +103,38 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 // only the bootstrap address works, and clients would see nothing but resets.
 func (c *Client) noteUnreachable(brokers []codec.Node, notes io.Writer) {
 	for _, b := range brokers {
-		last, _ := c.refused.Load(b.Address())
-		err, _ := last.(error)
-		if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
+		if err := c.dialFailure(b.Address()); err != nil {
 			note := fmt.Sprintf("node %d cannot be reached at its advertised address (%v); %s",
-				b.NodeID, failed.Err, c.connectToRemedy(b.Address()))
+				b.NodeID, err, c.connectToRemedy(b.Address()))
+			fmt.Fprintln(notes, "note:", program.Printable(note))
+		}
+	}
+}
+
+// noteMisdirected names the nodes for which --connect-to leads to another broker. A broker refuses to describe the
+// configs of any node id but its own. If tiergate may not read them, nothing is known.
+func (c *Client) noteMisdirected(ctx context.Context, brokers []codec.Node, notes io.Writer) {
+	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	defer cancel()
+	misdirected := make([]bool, len(brokers))
+	var requests errgroup.Group
+	requests.SetLimit(maxProbes)
+	for i, b := range brokers {
+		if c.connectTo.Lookup(b.Address()) == b.Address() || c.dialFailure(b.Address()) != nil {
+			continue
+		}
+		requests.Go(func() error {
+			req := lookup.ConfigsRequest(kmsg.ConfigResourceTypeBroker, []string{strconv.Itoa(int(b.NodeID))}, "node.id")
+			resp, err := req.RequestWith(ctx, c.Broker(int(b.NodeID)))
+			misdirected[i] = err == nil && len(resp.Resources) == 1 && resp.Resources[0].ErrorCode == kerr.InvalidRequest.Code
+			return nil
+		})
+	}
+	_ = requests.Wait()
+
+	for i, b := range brokers {
+		if misdirected[i] {
+			note := fmt.Sprintf("the address of node %d (%s) leads to another node; %s", b.NodeID, b.Address(), c.connectToRemedy(b.Address()))
 			fmt.Fprintln(notes, "note:", program.Printable(note))
 		}
 	}

@@ -6,11 +6,14 @@ package offsets
 import (
 	"bytes"
 	"errors"
+	"net/netip"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
@@ -172,5 +175,29 @@ func TestAdviceForBrokersWithoutTieredStorage(t *testing.T) {
 func TestNoAgeOfARecordFromTheFuture(t *testing.T) {
 	if got := (&partitionRow{oldest: time.Now().Add(50 * time.Minute)}).age(); got != "-" {
 		t.Errorf("age %q, want none", got)
+	}
+}
+
+// The client has noted a timeout, as after a pause of the leader. That must not keep it from the leader's partitions.
+func TestLeaderThatHasPaused(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(2), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Close()
+	client, err := bootstrap.Open(t.Context(), cluster.ListenAddrs(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	leader := netip.MustParseAddrPort(cluster.ListenAddrs()[cluster.LeaderFor("orders", 0)])
+	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, 0, nil, os.ErrDeadlineExceeded)
+
+	table, err := requestOffsets(t.Context(), client, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if end := table.rows[0].cells[columnEnd]; end.state != cellReturned {
+		t.Errorf("the end offset is missing: %v", end.err)
 	}
 }

@@ -29,7 +29,7 @@ func Topics(ctx context.Context, client kmsg.Requestor, selected []string) ([]st
 func listTopics(ctx context.Context, client kmsg.Requestor) (names []string, err error) {
 	resp, err := lookup.MetadataRequest(nil).RequestWith(ctx, client)
 	if err != nil {
-		return nil, fmt.Errorf("no broker can be reached: %w", err)
+		return nil, fmt.Errorf("no broker can be reached: %w", inWords(err))
 	}
 	for _, t := range resp.Topics {
 		if t.Topic != nil && !t.IsInternal && !codec.NeverTiered(*t.Topic) {

@@ -134,7 +134,7 @@ func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []stri
 	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
 	var leaders sync.WaitGroup
 	for id, rows := range byLeader {
-		leaders.Go(func() { t.leaders[id].requestRows(ctx, client, id, rows) })
+		leaders.Go(func() { t.leaders[id].requestRows(bootstrap.Patient(ctx), client, id, rows) })
 	}
 	leaders.Wait()
 	return t, nil
@@ -145,10 +145,10 @@ func (t *offsetTable) requestPartitions(ctx context.Context, client *bootstrap.C
 	req := lookup.MetadataRequest(slices.Compact(slices.Sorted(slices.Values(topics))))
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return fmt.Errorf("no broker can be reached: %w", err)
+		return fmt.Errorf("no broker can be reached: %w", inWords(err))
 	}
 	for _, b := range resp.Brokers {
-		t.leaders[b.NodeID] = &leaderVersions{address: fmt.Sprintf("%s:%d", b.Host, b.Port), listOffsets: -1}
+		t.leaders[b.NodeID] = &leaderVersions{address: codec.Node{Host: b.Host, Port: b.Port}.Address(), listOffsets: -1}
 	}
 	var errs []error
 	for _, topic := range resp.Topics {
@@ -200,16 +200,33 @@ func (l *leaderVersions) requestRows(ctx context.Context, client *bootstrap.Clie
 			continue
 		}
 		resp, err := req.RequestWith(ctx, broker)
-		shards := []kgo.ResponseShard{{Req: req, Resp: resp, Err: err}}
+		takeShard(kgo.ResponseShard{Req: req, Resp: resp, Err: err}, i, byID)
 		if ctx.Err() == nil && (err != nil || mayHaveMoved(resp)) {
 			// The client finds the current leaders and retries. That involves other brokers.
-			shards = client.RequestSharded(ctx, req)
+			for _, shard := range client.RequestSharded(ctx, req) {
+				if !errors.Is(shard.Err, context.DeadlineExceeded) { // The first result says more than a timeout.
+					takeShard(shard, i, byID)
+				}
+			}
 		}
-		for _, shard := range shards {
-			takeShard(shard, i, byID)
+		for _, r := range rows {
+			if r.cells[i].notLeader() { // The retries for the next columns would only use up the time.
+				r.fail(r.cells[i].err)
+			}
 		}
 	}
 	requestConfigs(ctx, broker, rows)
+}
+
+// notLeader reports whether the broker at the leader's address has denied that it is the leader.
+func (c cell) notLeader() bool { return errors.Is(c.err, kerr.NotLeaderForPartition) }
+
+// inWords replaces the text of an expired context, which names no cause.
+func inWords(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("no response within --timeout%.0w", err)
+	}
+	return err
 }
 
 func mayHaveMoved(resp *kmsg.ListOffsetsResponse) bool {
@@ -227,7 +244,7 @@ func (l *leaderVersions) request(ctx context.Context, client *bootstrap.Client, 
 		err = client.VerifyCluster(ctx, nodeID)
 	}
 	if err != nil {
-		l.err = fmt.Errorf("%s: %w", l.address, err)
+		l.err = cmp.Or(client.Unreachable(l.address), fmt.Errorf("%s: %w", l.address, inWords(err)))
 		return
 	}
 	l.release = versions.VersionGuess()
@@ -266,7 +283,7 @@ func takeShard(shard kgo.ResponseShard, i int, byID map[partitionID]*partitionRo
 	if shard.Err != nil {
 		for _, topic := range shard.Req.(*kmsg.ListOffsetsRequest).Topics {
 			for _, p := range topic.Partitions {
-				byID[partitionID{topic.Topic, p.Partition}].cells[i] = cell{state: cellFailed, err: shard.Err}
+				byID[partitionID{topic.Topic, p.Partition}].cells[i] = cell{state: cellFailed, err: inWords(shard.Err)}
 			}
 		}
 		return
@@ -300,7 +317,7 @@ func (t *offsetTable) reasons() error {
 	return nil
 }
 
-// unreachable returns the errors of the cells with "unreachable", without duplicates.
+// unreachable returns why leaders were not reached, without duplicates.
 func (t *offsetTable) unreachable() []string {
 	reasons := map[string]bool{}
 	var code *kerr.Error
@@ -308,6 +325,10 @@ func (t *offsetTable) unreachable() []string {
 		for _, c := range r.cells {
 			if c.state == cellFailed && !errors.As(c.err, &code) {
 				reasons[c.err.Error()] = true
+			}
+			if l := t.leaders[r.leader]; l != nil && c.notLeader() {
+				reasons[fmt.Sprintf("%s: the broker says that it is not the leader; if that lasts, this address leads to another node than %d: "+
+					"check advertised.listeners, any port forward, and --connect-to, also that of a tiergate in between", l.address, r.leader)] = true
 			}
 		}
 	}

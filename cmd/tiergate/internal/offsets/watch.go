@@ -42,12 +42,21 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 	known := recordTimes{}
 	tracker := monitor.NewTracker(client)
 	wait := min(firstWait, c.Timeout)
+	var clusterID, recreated string
 	return terminal.Watch(ctx, c.Every, func() error {
 		began := time.Now()
 		table, err := c.request(ctx, client)
 		if ctx.Err() != nil {
 			return nil
 		}
+		if id := client.ClusterID(); clusterID != "" && id != clusterID {
+			tracker = monitor.NewTracker(client)
+			recreated = fmt.Sprintf("note: the cluster id has changed from %q to %q at %s\n", clusterID, id, began.Format(time.DateTime))
+			if c.JSON {
+				fmt.Fprint(stderr, recreated)
+			}
+		}
+		clusterID = client.ClusterID()
 		if err == nil {
 			ended := time.Now()
 			details, cancel := context.WithTimeout(ctx, wait)
@@ -57,7 +66,7 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			table.judge(tracker.Update(details, table.samples(), began, ended))
 			wait = c.Timeout
 		}
-		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)
+		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)+recreated
 		switch {
 		case c.JSON && err != nil:
 			_, err = fmt.Fprintln(stderr, err)

@@ -1,0 +1,68 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package bootstrap
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"tiergate/internal/lookup"
+	"tiergate/upstream/login"
+)
+
+func startCluster(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
+	t.Helper()
+	cluster, err := kfake.NewCluster(opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Close)
+	return cluster
+}
+
+func openClient(t *testing.T, servers ...string) *Client {
+	t.Helper()
+	c, err := Open(t.Context(), servers, login.Flags{}, Options{Software: "1", Timeout: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// A broker that has timed out is passed over where another one will do, but its own partitions need it.
+func TestLeaderIsDialedAfterATimeout(t *testing.T) {
+	servers := startCluster(t, kfake.NumBrokers(2)).ListenAddrs()
+	c := openClient(t, servers...)
+	c.brokers.noteTimeout(servers[0], os.ErrDeadlineExceeded)
+	for range 3 { // kgo takes the brokers in turn.
+		if _, err := lookup.Metadata(t.Context(), c, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.dialFailure(servers[0]); err == nil || !strings.Contains(err.Error(), "the broker does not respond") {
+		t.Errorf("the dial for a Metadata request has the error %v, want it refused", err)
+	}
+	if _, err := c.Versions(Patient(t.Context()), 0); err != nil {
+		t.Errorf("the request for node 0 has failed: %v", err)
+	}
+}
+
+// Another cluster id is accepted only if the bootstrap servers agree on it.
+func TestServersOfTwoClusters(t *testing.T) {
+	one := startCluster(t, kfake.NumBrokers(1), kfake.ClusterID("one")).ListenAddrs()[0]
+	two := startCluster(t, kfake.NumBrokers(1), kfake.ClusterID("two")).ListenAddrs()[0]
+	for _, test := range []struct {
+		servers []string
+		want    bool
+	}{{[]string{two}, true}, {[]string{one}, false}, {[]string{two, one}, false}} {
+		if got := openClient(t, test.servers...).serversBelongTo(t.Context(), "two"); got != test.want {
+			t.Errorf("servers %v: got %t, want %t", test.servers, got, test.want)
+		}
+	}
+}
