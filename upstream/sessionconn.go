@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"tiergate/internal/dialed"
+	"tiergate/internal/tcp"
 )
 
 // maxAlternatives is how many other brokers are probed for a session whose broker is silent.
@@ -38,8 +39,12 @@ func (s *sessionConn) Responded() { s.routes.cluster.Load().health.responded(s.b
 
 // ClosedAtOnce implements dialed.Watched.
 func (s *sessionConn) ClosedAtOnce(err error) error {
-	err = fmt.Errorf("%w; %s", err, closeCauses)
-	s.routes.cluster.Load().health.unanswered(s.route, fmt.Errorf("%s: %w", s.address, err))
+	health := s.routes.cluster.Load().health
+	// Until a broker has responded, the error of a TLS handshake already names the most likely cause.
+	if errors.Is(err, tcp.ErrClosedAtOnce) || health.reachedAt.Load() != nil {
+		err = fmt.Errorf("%w; %s", err, closeCauses)
+	}
+	health.unanswered(s.route, fmt.Errorf("%s: %w", s.address, err))
 	return err
 }
 
