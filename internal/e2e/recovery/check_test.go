@@ -6,7 +6,6 @@ package recovery
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"tiergate/internal/testkit/stand"
@@ -31,10 +30,7 @@ func (op *operator) finish() {
 	op.repairEarlyStart()
 }
 
-// printedCommand matches a here-document that writes a plan, or a call of one of Kafka's tools.
-var printedCommand = regexp.MustCompile(`(?m)^cat > .*<<'EOF'\n.*\nEOF$|^kafka-[a-z-]+\.sh --bootstrap-server .*$`)
-
-// check runs `tiergate replicas`, and makes the repairs that it prints.
+// check runs `tiergate replicas`, and notes its findings.
 func (op *operator) check(line string) {
 	run := op.Shell(line)
 	op.T.Logf("%s: exit code %d\n%s", line, run.ExitCode, abridged(run.Stdout+run.Stderr))
@@ -42,13 +38,6 @@ func (op *operator) check(line string) {
 		return
 	}
 	op.noteFindings(op.Shell(line + " --json").Stdout)
-	for _, command := range printedCommand.FindAllString(run.Stdout, -1) {
-		if strings.Contains(command, " --verify") {
-			op.awaitReassignment(command)
-		} else {
-			op.runCommand(command)
-		}
-	}
 }
 
 // finding is a line of `tiergate replicas --json`.

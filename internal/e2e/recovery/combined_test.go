@@ -76,7 +76,8 @@ func TestCombinedNodes(t *testing.T) {
 			c := launchNodes(t, version, []kafka.NodeOptions{
 				// The long wait delays this follower's high watermarks.
 				{NodeID: survivor, Properties: map[string]string{"replica.fetch.wait.max.ms": "3000"}},
-				{NodeID: intactVoter}, {NodeID: wipedVoter},
+				{NodeID: intactVoter},
+				{NodeID: wipedVoter},
 			}, map[string]string{
 				"broker.session.timeout.ms":                                "15000",
 				"controller.quorum.fetch.timeout.ms":                       "8000",
