@@ -34,7 +34,9 @@ With --json, each line is an object with the keys topic, partition, replica, lea
 		`If the oldest remote segments are gone, deleted_below is the offset after them. ` +
 		`If the log ends below what an earlier leader has uploaded, lost_below is the offset after those uploads. ` +
 		`With --read, a replica with records that are only remote has read: ok, failed, or skipped if it is not in the sample. ` +
-		`If a replica must be rebuilt and can be, it has repair, with the replica lists of two reassignments: "without" and "restored".
+		`If a replica must be rebuilt and can be, it has repair, with the replica lists of two reassignments: "without" and "restored". ` +
+		`If the remote log has a gap, gap_start and gap_end are its first offset and the offset after it. ` +
+		`If there is something to repair, the first line has next, with the steps for all replicas.
 
 Examples:
 
