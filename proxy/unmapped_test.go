@@ -134,7 +134,7 @@ func TestManyUnmappedNodes(t *testing.T) {
 	want("when a thousand are known", first, second)
 }
 
-// A client that has read metadata while its coordinator had no address must connect again, once. Other clients stay connected.
+// A client that has not read metadata since its coordinator got an address must connect again, once. Other clients stay connected.
 func TestCoordinatorGetsAnAddress(t *testing.T) {
 	const metadata, findCoordinator = 3, 10
 	// coordinator is a FindCoordinator response of version 0 with node 9 at an address.
@@ -170,8 +170,8 @@ func TestCoordinatorGetsAnAddress(t *testing.T) {
 	j := &journal{}
 	s := newServer(t, b.dial, *upTo(9), loggingTo(j))
 	outdated, refreshed := connect(t, s), connect(t, s)
+	want(refreshed, metadata, naming("p", 10))
 	for _, c := range []*net.TCPConn{refreshed, outdated} {
-		want(c, metadata, naming("p", 10))
 		want(c, findCoordinator, []byte{0, 15, 0xff, 0xff, 0xff, 0xff, 0, 0, 0xff, 0xff, 0xff, 0xff})
 	}
 

@@ -6,6 +6,7 @@ package rewrite
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"tiergate/codec"
 	"tiergate/rewrite/pendingupload"
@@ -48,7 +49,8 @@ type Conversation struct {
 	latest *Rules
 	broker brokerVersions
 	plan   pendingupload.Plan
-	// refused lists up to maxScratch nodes that the last Metadata response gave an address that refuses connections.
+	// refused lists up to maxScratch nodes that had an address that refuses connections, in the last Metadata response or since.
+	// The later responses count because a client may read its metadata on another connection.
 	refused []int32
 	// scratch is nil, or shared with other conversations of the goroutine.
 	scratch *Scratch
@@ -230,7 +232,12 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 		return nil, nil, outdatedError{}
 	}
 	if key == codec.KeyMetadata {
-		v.refused = append(v.refused[:0], a.refused[:min(len(a.refused), maxScratch)]...)
+		v.refused = v.refused[:0]
+	}
+	for _, nodeID := range a.refused {
+		if len(v.refused) < maxScratch && !slices.Contains(v.refused, nodeID) {
+			v.refused = append(v.refused, nodeID)
+		}
 	}
 	if out, err = a.apply(front); err != nil {
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, err)
