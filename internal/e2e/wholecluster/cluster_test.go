@@ -6,6 +6,7 @@ package wholecluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -37,6 +38,7 @@ func brokerName(nodeID int32) string { return fmt.Sprintf("broker-%d.kafka.inval
 type whole struct {
 	cluster   *kafka.Cluster
 	admin     *kadm.Client // of the brokers' own listeners
+	keys      keys
 	gate      *stand.Gate
 	bootstrap string           // of tiergate
 	nodeAddrs map[int32]string // of tiergate, by node id
@@ -48,20 +50,25 @@ func startWhole(t *testing.T, ctx context.Context) *whole {
 	t.Helper()
 	var options []kafka.NodeOptions
 	for id := range int32(nodes) {
-		options = append(options, kafka.NodeOptions{NodeID: id + 1, Listeners: []kafka.Listener{{Name: clients, AdvertisedHost: brokerName(id + 1)}}})
+		options = append(options, kafka.NodeOptions{NodeID: id + 1, Listeners: []kafka.Listener{
+			{Name: clients, AdvertisedHost: brokerName(id + 1)},
+			{Name: withSASL, Protocol: "SASL_SSL"},
+			{Name: withCertificates, Protocol: "SSL"},
+		}})
 	}
-	w := &whole{}
+	w := &whole{keys: newKeys(t)}
+	properties := w.keys.properties()
+	maps.Copy(properties, map[string]string{
+		// One node or another is down at times, and everything goes on.
+		"min.insync.replicas": "2",
+		"rlmm.config.remote.log.metadata.topic.replication.factor": "3",
+		// Segments are rolled by the test, not by whoever leads a partition of these.
+		"offsets.topic.segment.bytes": "104857600",
+		// Nor do coordinators move by themselves, some minutes after a node is back.
+		"auto.leader.rebalance.enable": "false",
+	})
 	w.cluster = stand.Brokers(t, kafka.Options{
-		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Logger: progress(), Nodes: options,
-		Properties: map[string]string{
-			// One node or another is down at times, and everything goes on.
-			"min.insync.replicas": "2",
-			"rlmm.config.remote.log.metadata.topic.replication.factor": "3",
-			// Segments are rolled by the test, not by whoever leads a partition of these.
-			"offsets.topic.segment.bytes": "104857600",
-			// Nor do coordinators move by themselves, some minutes after a node is back.
-			"auto.leader.rebalance.enable": "false",
-		},
+		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, Logger: progress(), Nodes: options, Properties: properties,
 	})
 	t.Cleanup(func() { w.showBrokerErrors(t) })
 	w.admin = w.cluster.Admin()
@@ -162,6 +169,7 @@ func (w *whole) checkTargets(t *testing.T, what string, seen targets) {
 const (
 	javaClient = "kafka-clients"
 	librdkafka = "confluent-kafka"
+	kcat       = "kcat"
 )
 
 // java returns the command of the Java client.

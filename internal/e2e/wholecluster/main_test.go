@@ -72,7 +72,7 @@ func buildWatch(ctx context.Context, dir string) error {
 
 // installClients installs those of other languages, once.
 func installClients(ctx context.Context, _ string) error {
-	for _, name := range []string{javaClient, librdkafka} {
+	for _, name := range []string{javaClient, librdkafka, kcat} {
 		c, err := programs.One(name)
 		if err == nil {
 			_, err = c.Command(ctx, programs.Environment{})

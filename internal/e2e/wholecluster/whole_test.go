@@ -20,6 +20,7 @@ func TestWholeCluster(t *testing.T) {
 	t.Run("4.1.1", func(t *testing.T) {
 		t.Run("calls", func(t *testing.T) { testCalls(t, ctx, w, "old") })
 		t.Run("leak", func(t *testing.T) { testLeakIsSeen(t, ctx, w) })
+		t.Run("coordinator", func(t *testing.T) { testCoordinator(t, ctx, w) })
 		t.Run("tools", func(t *testing.T) { testTools(t, ctx, w) })
 		t.Run("disturbed", func(t *testing.T) { testDisturbed(t, ctx, w, "disturbed-old", 2) })
 		t.Run("fetch", func(t *testing.T) { testFetch(t, ctx, w) })

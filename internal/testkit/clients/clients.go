@@ -50,6 +50,8 @@ type Environment struct {
 	SecurityProtocol string
 	// CAFile is the PEM file of the authority to trust.
 	CAFile string
+	// KeystoreFile is a PEM file with the client's key and certificate. Only the clients with the mode "once" use it.
+	KeystoreFile string
 	// Username and Password are valid for SASL/PLAIN and SCRAM-SHA-256.
 	Username, Password string
 	// TieredTopic has one partition, of which a part is uploaded. Clients look up its offsets.
@@ -72,6 +74,7 @@ func (e Environment) variables() []string {
 	add("GROUP_PROTOCOLS", strings.Join(e.GroupProtocols, ","))
 	add("SECURITY_PROTOCOL", e.SecurityProtocol)
 	add("CA_FILE", e.CAFile)
+	add("KEYSTORE_FILE", e.KeystoreFile)
 	add("SASL_USERNAME", e.Username)
 	add("SASL_PASSWORD", e.Password)
 	add("TIERED_TOPIC", e.TieredTopic)

@@ -21,4 +21,15 @@
 // client's own retries, and consumes them in a group from the start. It prints a line for each
 // number that was acknowledged (call "produce"), for each that came back (call "consume"), and for
 // each error that the application sees; after one it goes on with the same client.
+//
+// The mode "once" is for kafka-clients, confluent-kafka and kcat. It takes further arguments of the form ROLE=NAME, and starts one client
+// with default settings for each of them. A client that has a group or a transactional id uses NAME for it. These are the roles:
+//
+//   - "classic" and "consumer" consume the three records of TOPIC, in a group of that protocol. kcat has only "classic".
+//   - "assigned" consumes them without a group. Only kcat has this role.
+//   - "producer" sends 70 kB to each of the three partitions of TOPIC-out, and "transactional" does so in a transaction.
+//   - "offset" requests -6 of partition 0 of the topic NAME, and expects the offset 0. Only kafka-clients has this role.
+//
+// The call is named ROLE=NAME. It prints the result "started", and then "done" or an error. A client is never replaced: it repeats
+// what has failed, until its library reports that it cannot continue.
 package clients

@@ -5,8 +5,11 @@
 # kcat: kcat.sh MODE BOOTSTRAP TOPIC. See doc.go of the package. It creates no topics: the
 # broker does.
 mode=$1 bootstrap=$2 topic=$3 failed=0
+shift 3
+roles=$*
 set -- -b "$bootstrap" -X "security.protocol=${SECURITY_PROTOCOL:-PLAINTEXT}"
 [ -z "$CA_FILE" ] || set -- "$@" -X "ssl.ca.location=$CA_FILE"
+[ -z "$KEYSTORE_FILE" ] || set -- "$@" -X "ssl.certificate.location=$KEYSTORE_FILE" -X "ssl.key.location=$KEYSTORE_FILE"
 # librdkafka before 2.6.1 sends a SCRAM nonce that Kafka 4 refuses (its pull request 4895).
 [ -z "$SASL_USERNAME" ] ||
 	set -- "$@" -X sasl.mechanism=PLAIN -X "sasl.username=$SASL_USERNAME" -X "sasl.password=$SASL_PASSWORD"
@@ -62,6 +65,35 @@ traffic() {
 	done
 }
 
+# keyed prints a record for each of three partitions, which librdkafka chooses by the CRC-32 of the key.
+keyed() { printf '%s:%70000d\n' a 0 g 1 b 2; }
+
+# play runs the client of $role. With -E, kcat keeps running while all brokers are down.
+play() {
+	set -- "$@" -E -m 600
+	case $role in
+	classic=*) kcat "$@" -G "${role#*=}" -X auto.offset.reset=earliest -c 3 "$topic" ;;
+	assigned=*) kcat "$@" -C -t "$topic" -o beginning -c 3 ;;
+	producer=*) keyed | kcat "$@" -P -K : -t "$topic-out" ;;
+	transactional=*) keyed | kcat "$@" -P -K : -t "$topic-out" -X "transactional.id=${role#*=}" ;;
+	*) return 2 ;;
+	esac >/dev/null
+}
+
+once() {
+	for role in $roles; do
+		printf '{"call": "%s", "result": "started"}\n' "$role"
+		if play "$@"; then
+			printf '{"call": "%s", "result": "done"}\n' "$role"
+		else
+			printf '{"call": "%s", "error": "exit code %s"}\n' "$role" $?
+		fi &
+	done
+	wait
+	exit
+}
+
+[ "$mode" != once ] || once "$@"
 [ "$mode" = calls ] || traffic "$@"
 set -- "$@" -m 180 # by default metadata must be there within 5 s
 call nodes nodes "$@"

@@ -27,6 +27,7 @@ public class Calls {
         switch (args[0]) {
             case "calls" -> calls(bootstrap, topic);
             case "numbered" -> numbered(bootstrap, topic);
+            case "once" -> Once.run(bootstrap, topic, Arrays.copyOfRange(args, 3, args.length));
             case "pending" -> pending(bootstrap, topic, Integer.parseInt(args[3]));
             case "touch" -> touch(bootstrap, topic);
             case "traffic" -> traffic(bootstrap, topic, topic);
@@ -54,6 +55,8 @@ public class Calls {
         c.put("security.protocol", protocol);
         if (protocol.endsWith("SSL"))
             c.putAll(Map.of("ssl.truststore.type", "PEM", "ssl.truststore.location", env("CA_FILE", "")));
+        if (System.getenv("KEYSTORE_FILE") != null)
+            c.putAll(Map.of("ssl.keystore.type", "PEM", "ssl.keystore.location", env("KEYSTORE_FILE", "")));
         if (protocol.startsWith("SASL"))
             c.putAll(Map.of("sasl.mechanism", "SCRAM-SHA-256", "sasl.jaas.config", String.format(
                 "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";",

@@ -5,7 +5,9 @@
 
 import collections
 import contextlib
+import functools
 import logging
+import os
 import re
 import select
 import sys
@@ -20,6 +22,8 @@ from calls import CA_FILE, GROUP_PROTOCOLS, NODES, PASSWORD, PATIENCE, PROTOCOL,
 SECURITY = {"security.protocol": PROTOCOL}
 if PROTOCOL.endswith("SSL"):
     SECURITY["ssl.ca.location"] = CA_FILE
+if keystore := os.environ.get("KEYSTORE_FILE"):
+    SECURITY.update({"ssl.certificate.location": keystore, "ssl.key.location": keystore})
 if PROTOCOL.startswith("SASL"):
     SECURITY.update({"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": USERNAME, "sasl.password": PASSWORD})
 
@@ -305,4 +309,48 @@ def touch(bootstrap, topic):
     p.flush()
 
 
-{"calls": calls, "numbered": numbered, "touch": touch, "traffic": traffic}[sys.argv[1]](sys.argv[2], sys.argv[3])
+def repeat(f):
+    """Calls f until it succeeds, or fails with an error that is not retriable."""
+    while True:
+        try:
+            return f()
+        except ck.KafkaException as e:
+            if not e.args[0].retriable():
+                raise
+            print(e, file=sys.stderr)
+
+
+def play(bootstrap, topic, what):
+    role, name = what.split("=")
+    if role in ("classic", "consumer"):
+        c = consumer(bootstrap, name, group_protocol=role)
+        c.subscribe([topic])
+        report(what, "started")
+        partitions = set()
+        while len(partitions) < 3:
+            for m in c.consume(3, 0.5):
+                if m.error():
+                    print(m.error(), file=sys.stderr)
+                else:
+                    partitions.add(m.partition())
+        c.close()
+    elif role == "producer":
+        p = ck.Producer({**SECURITY, "bootstrap.servers": bootstrap})
+        report(what, "started")
+        send(p, topic + "-out", "x" * 70_000, 3)
+    else:
+        p = ck.Producer({**SECURITY, "bootstrap.servers": bootstrap, "transactional.id": name})
+        report(what, "started")
+        repeat(p.init_transactions)
+        p.begin_transaction()
+        send(p, topic + "-out", "x" * 70_000, 3)
+        repeat(p.commit_transaction)
+    report(what, "done")
+
+
+def once(bootstrap, topic, *roles):
+    for what in roles:
+        threading.Thread(target=call, args=(what, functools.partial(play, bootstrap, topic, what))).start()
+
+
+{"calls": calls, "numbered": numbered, "once": once, "touch": touch, "traffic": traffic}[sys.argv[1]](*sys.argv[2:])
