@@ -231,14 +231,7 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 	if a.outdated {
 		return nil, nil, outdatedError{}
 	}
-	if key == codec.KeyMetadata {
-		v.refused = v.refused[:0]
-	}
-	for _, nodeID := range a.refused {
-		if len(v.refused) < maxScratch && !slices.Contains(v.refused, nodeID) {
-			v.refused = append(v.refused, nodeID)
-		}
-	}
+	v.noteRefused(key, a.refused)
 	if out, err = a.apply(front); err != nil {
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, err)
 	}
@@ -246,4 +239,17 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 		list.keep(a, version, front, c.Off(), out)
 	}
 	return out, a.unmapped, nil
+}
+
+// noteRefused updates Conversation.refused. A broker list has each node once and may be long, so it is not searched.
+func (v *Conversation) noteRefused(key int16, nodes []int32) {
+	if key == codec.KeyMetadata {
+		v.refused = append(v.refused[:0], nodes[:min(len(nodes), maxScratch)]...)
+		return
+	}
+	for _, nodeID := range nodes {
+		if len(v.refused) < maxScratch && !slices.Contains(v.refused, nodeID) {
+			v.refused = append(v.refused, nodeID)
+		}
+	}
 }
