@@ -275,6 +275,9 @@ buffers: build ## pauses, socket memory and CPU time with a real broker, beside 
 client-recovery: build ## Java's client, librdkafka and franz-go while brokers move, hang and restart, directly and through tiergate
 	bin/tiergate-loadtest client-recovery --tiergate bin/tiergate --rounds 8 --extra-rounds 0
 
+client-resume: build ## Java's clients and librdkafka start while tiergate refuses them, and must resume afterwards
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestClientsResume ./internal/e2e/wholecluster -args -all
+
 podtest-all: node-images ## all tests in real pods, or those of POD_TESTS; needs root
 	@failed=; for module in $(POD_TESTS); do \
 	  $(ON_NODE) $(DEPLOY_PYTHON) -m unittest -v $$module || failed="$$failed $$module"; \
