@@ -118,7 +118,7 @@ func (s *Scratch) begin(rules *Rules) *addressEdits {
 	if a.out == nil {
 		a.out = make([]byte, 0, SharedResult)
 	}
-	*a = addressEdits{rules: rules, edits: a.edits[:0], named: a.named[:0], text: a.text[:0], out: a.out}
+	*a = addressEdits{rules: rules, edits: a.edits[:0], named: a.named[:0], refused: a.refused[:0], text: a.text[:0], out: a.out}
 	return a
 }
 

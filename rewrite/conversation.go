@@ -51,7 +51,8 @@ type Conversation struct {
 	plan   pendingupload.Plan
 	// refused lists up to maxScratch nodes that had an address that refuses connections, in the last Metadata response or since.
 	// The later responses count because a client may read its metadata on another connection.
-	refused []int32
+	// It is nil until there is such a node. A slice would make Conversation incomparable.
+	refused *[]int32
 	// scratch is nil, or shared with other conversations of the goroutine.
 	scratch *Scratch
 }
@@ -210,7 +211,9 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 	b := bearerOf(key)
 	enc := codec.EncodingOf(version, b.firstFlexible)
 	a := v.scratch.begin(v.latest)
-	a.stale = v.refused
+	if v.refused != nil {
+		a.stale = *v.refused
+	}
 	list := v.scratch.list(key, version)
 	known := list.repeat(a, version, front)
 	c := &a.cursor
@@ -243,13 +246,20 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 
 // noteRefused updates Conversation.refused. A broker list has each node once and may be long, so it is not searched.
 func (v *Conversation) noteRefused(key int16, nodes []int32) {
+	if v.refused == nil {
+		if len(nodes) == 0 {
+			return
+		}
+		v.refused = new([]int32)
+	}
+	known := v.refused
 	if key == codec.KeyMetadata {
-		v.refused = append(v.refused[:0], nodes[:min(len(nodes), maxScratch)]...)
+		*known = append((*known)[:0], nodes[:min(len(nodes), maxScratch)]...)
 		return
 	}
 	for _, nodeID := range nodes {
-		if len(v.refused) < maxScratch && !slices.Contains(v.refused, nodeID) {
-			v.refused = append(v.refused, nodeID)
+		if len(*known) < maxScratch && !slices.Contains(*known, nodeID) {
+			*known = append(*known, nodeID)
 		}
 	}
 }
