@@ -120,7 +120,7 @@ func TestReconfigureAddresses(t *testing.T) {
 	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 10})
 	wantPort(stays, 9209)
 	reload("broker", rewrite.PortRange{Host: "p", FirstPort: 9200, Count: 9})
-	wantPort(stays, 1)
+	wantPort(stays, 10) // Node 9 is beyond the range, and gets its refusing port.
 
 	reload("another", table(9309))
 	wantPort(fresh, 9209)
