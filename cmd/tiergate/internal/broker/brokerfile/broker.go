@@ -105,7 +105,8 @@ func (b *Broker) take(s settings) error {
 		return err
 	}
 	if roles := s.get("process.roles"); roles != "" && !slices.Contains(parse.List(roles), "broker") {
-		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas", roles)
+		return fmt.Errorf("process.roles is %q: this node is not a broker, and has no replicas\n"+
+			"If it has been started as a controller only for a repair, stop it first", roles)
 	}
 	if !strings.EqualFold(s.get(tiering), "true") {
 		if b.reader.Image != "" {

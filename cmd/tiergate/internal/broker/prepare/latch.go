@@ -87,7 +87,7 @@ func (r *run) sumLatch() {
 	}
 
 	if r.lifted {
-		res.unlatched = r.latched && !r.options.DryRun
+		res.unlatched = r.latched
 		return
 	}
 	res.latchDirs, res.latchFiles = r.dirs.Latches()

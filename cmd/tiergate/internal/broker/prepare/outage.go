@@ -21,8 +21,8 @@ import (
 type outage struct {
 	// noLeader means that the controllers were asked, and seem to have no leader.
 	noLeader bool
-	// isController means that the node has both roles, and canVote that its disk is known to let it vote.
-	isController, canVote bool
+	// isController means that the node has both roles. A new disk in a dynamic quorum may vote only once it is formatted.
+	isController, mayVote, isDynamic bool
 	// hasMetadataLog means that the node has not lost its copy of the cluster's metadata.
 	hasMetadataLog bool
 	// command starts the node as a controller only. It is empty if a container's script starts the node.
@@ -32,7 +32,7 @@ type outage struct {
 func (s *site) outage() outage {
 	return outage{
 		noLeader: s.lacksLeader(cmp.Or(s.checkedQuorum, s.quorum)), isController: s.broker.IsController(),
-		canVote:        s.broker.IsController() && (s.dirs.HasMetadataLog() || !s.broker.HasDynamicQuorum()),
+		mayVote: s.broker.IsController() && !s.lacksDirectoryID(), isDynamic: s.broker.HasDynamicQuorum(),
 		hasMetadataLog: s.dirs.HasMetadataLog(), command: s.controllerCommand(),
 	}
 }
@@ -60,9 +60,9 @@ func (r *report) withQuorum(steps []step) []step {
 			"If all are held back, use the last command for only one pod, if possible one that has its volume."}}, steps)
 	case r.options.inPod():
 		return slices.Concat([]step{{Do: doFix, Text: lead + "Let the controllers' pods start."}}, steps)
-	case !o.canVote, !o.hasMetadataLog && !r.connected:
+	case !o.mayVote, !o.hasMetadataLog && !r.connected:
 		return slices.Concat([]step{{Do: doFix, Text: lead + "Start the stopped controllers that still have their disks. " +
-			"If one of them is a broker too, run tiergate prepare there, and do what it prints."}}, steps)
+			"If one of them is a broker too, run tiergate prepare there, and do what it prints. If none has its disk, see docs/quorum.md."}}, steps)
 	}
 
 	before := []step{r.controllerStep(lead)}
@@ -80,6 +80,9 @@ func (r *report) withQuorum(steps []step) []step {
 func (r *report) newControllerSteps(lead string) []step {
 	steps := []step{{Do: doFix, Text: lead + "IF A STOPPED CONTROLLER STILL HAS ITS DISK, run tiergate prepare there, and follow its steps instead. " +
 		"This node's disk is new, so with its vote the quorum can forget its latest changes. Never start two controllers with new disks."}}
+	if r.outage.isDynamic {
+		steps[0].Text += " This node can vote only if its format has kept the voter's directory id: see docs/quorum.md."
+	}
 	if r.formatCommand != "" {
 		steps = append(steps, r.formatStep())
 	}

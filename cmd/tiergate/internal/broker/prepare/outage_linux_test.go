@@ -215,3 +215,14 @@ func TestAVoterElectsWithoutAStop(t *testing.T) {
 		t.Errorf("got exit code %d and the leader %d:\n%s", code, s.leader, out)
 	}
 }
+
+// Two of three disks are lost, and the operator has formatted this one with the voter's directory id.
+func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
+	s, _, _ := lostScene(t)
+	q := s.hasDynamicQuorum(combined, 1)
+	q.update(func() { q.leader = -1 })
+	s.properties += "listeners=C://127.0.0.1:3\n"
+	s.hasDirectoryID(oldID)
+	holds[uncleanElection].change(s)
+	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
+}

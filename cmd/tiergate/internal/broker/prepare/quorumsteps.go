@@ -109,7 +109,8 @@ func (r *report) joinSteps() []step {
 		text := fmt.Sprintf("If node %d is to vote, add it to the quorum when the broker runs. %sRun this %s:", node, login, place)
 		return []step{{Do: doAfter, Text: text, Command: onNode(node, j.dir) + " && " + j.addCommand(node)}, check}
 	}
-	text := fmt.Sprintf("When the broker runs, make node %d a voter again. %sRun both commands %s, and repeat one that times out:",
+	text := fmt.Sprintf("When the broker runs, make node %d a voter again. %sRun both commands %s, and repeat one that times out. "+
+		"VoterNotFoundException and DuplicateVoterException mean that a command has worked already:",
 		node, login, place)
 	return []step{
 		{Do: doAfter, Text: text, Command: j.unlessVoting(node, j.removeCommand(node))},

@@ -66,6 +66,19 @@ func (r *report) latchText() string {
 	return text + "\n"
 }
 
+func (r *report) unlatchedText() string {
+	switch res := r.result; {
+	case !res.unlatched:
+		return ""
+	case res.DryRun:
+		return "A real run would let Kafka start on this disk again.\n"
+	case !r.judged:
+		return "The restore is given up because of --accept-loss, and NOTHING WAS CHECKED. Kafka can start on this disk again, " +
+			"in spite of the error.\n"
+	}
+	return "Kafka can start on this disk again.\n"
+}
+
 // orderText has the start order, for operators whose runbooks go by it. A dry run has no step that names the records.
 func (r *report) orderText() string {
 	res := r.result
@@ -249,12 +262,7 @@ func (r *report) changesText() string {
 	if len(accepted) > 0 {
 		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", terminal.Listed(accepted))
 	}
-	if r.result.unlatched && !r.judged {
-		out.WriteString("The restore is given up because of --accept-loss, and NOTHING WAS CHECKED.\n")
-	}
-	if r.result.unlatched {
-		out.WriteString("Kafka can start on this disk again.\n")
-	}
+	out.WriteString(r.unlatchedText())
 	if err := r.result.groupsErr; err != nil {
 		fmt.Fprintf(&out, "Not all groups could be checked for offsets beyond the new end: %s\n", program.Printable(err.Error()))
 	}

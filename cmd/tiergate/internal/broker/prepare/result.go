@@ -65,7 +65,7 @@ type result struct {
 	latchDirs, latchFiles []string
 	// risksCleanShutdown means that a refused start would delete the proof of a clean shutdown.
 	risksCleanShutdown bool
-	// latchErr says why a latch could not be made, and unlatched that the run has removed them.
+	// latchErr says why a latch could not be made, and unlatched that the run has removed them, or would have.
 	latchErr  error
 	unlatched bool
 	// postponed means that the logs of Restored are not written yet.

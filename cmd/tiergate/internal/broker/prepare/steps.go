@@ -279,7 +279,8 @@ func (r *report) checkStep() step {
 	}
 	if len(r.result.Restored) > 0 {
 		// On a newly formatted disk, Kafka may elect nobody. The broker then never gets in sync.
-		check.Text = "If a partition stays without a leader, the check prints the next step for it. " + check.Text
+		check.Text = "If a tiered partition stays without a leader, the check prints the next step for it. " +
+			"If another partition does, such as one of __consumer_offsets, restart this broker once. " + check.Text
 	}
 	if r.options.Restore {
 		check.Text = "Start the producers only when all brokers run, and you have done what the following check prints. " + check.Text

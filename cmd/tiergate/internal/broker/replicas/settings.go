@@ -88,6 +88,10 @@ func (r report) enableCopying() (steps []step) {
 		text = "First check the topics' other partitions, by running this command without --node. " + text
 	}
 	disabled := r.partitionsWith(func(one row) bool { return one.hasLocalCopy() || one.lacksSegments() && !one.of.DeletedEndIsCertain() })
+	if slices.ContainsFunc(disabled, func(p *survey.Partition) bool { return p.Deleted != nil && !p.DeletedEndIsCertain() }) {
+		text = "A new leader does not say where the lost offsets end while copying is disabled. " +
+			"So only a run after this step can print the command that moves its log start. " + text
+	}
 	for _, ofTopic := range byTopic(disabled) {
 		p := ofTopic[0]
 		command := r.tools.guarded(p, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
