@@ -1,8 +1,8 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package overdue has the one rule that says whether the uploads of a partition are overdue. The status page, the log,
-// the metrics and `tiergate offsets --watch` all use it, and the alerts have the same threshold.
+// Package overdue has the one rule that says whether the uploads of a partition are overdue, and the words for it. The
+// status page, the log, the metrics and `tiergate offsets` all use it, and the alerts have the same threshold.
 package overdue
 
 import (
@@ -25,22 +25,32 @@ const (
 	OnTime State = "on_time"
 	// Overdue: a closed segment has been due for longer than After.
 	Overdue State = "overdue"
+	// CatchingUp: closed segments wait, but copies finish, and the backlog falls.
+	CatchingUp State = "catching_up"
+	// Delayed: the topic delays uploads with remote.copy.lag.ms or remote.copy.lag.bytes. Nothing suggests that the delay
+	// of its oldest closed segment is over, but that is not verified.
+	Delayed State = "delayed"
 	// Unknown: the partition may be on time or overdue.
 	Unknown State = "unknown"
-	// CopyDisabled: the operator has disabled uploads, and the leader does not know what is uploaded.
+	// CopyDisabled: the operator has disabled uploads.
 	CopyDisabled State = "copy_disabled"
 )
 
 // States returns all states.
-func States() []State { return []State{OnTime, Overdue, Unknown, CopyDisabled} }
+func States() []State { return []State{OnTime, Overdue, CatchingUp, Delayed, Unknown, CopyDisabled} }
 
 // Verdict is what is known of a partition's uploads. The zero value is unknown.
 type Verdict struct {
-	// Due is how long the oldest closed segment has been due for upload. It counts only if Known is true.
-	Due   time.Duration
+	// Due is the time for which the oldest closed segment has certainly been due for upload. It may have been longer.
+	Due time.Duration
+	// Known is true if Due is above After, or if the true time is certainly not.
 	Known bool
-	// Disabled is true if nothing is known because the operator has disabled copying.
-	Disabled bool
+	// Disabled, CatchingUp and Delayed stand for the states of those names.
+	Disabled, CatchingUp, Delayed bool
+	// Gap is what is missing if the state is unknown.
+	Gap Gap
+	// Evidence has the cause. A partition can have one before it is known for how long a segment has waited.
+	Evidence
 }
 
 // State applies the rule.
@@ -48,6 +58,10 @@ func (v Verdict) State() State {
 	switch {
 	case v.Disabled:
 		return CopyDisabled
+	case v.CatchingUp:
+		return CatchingUp
+	case v.Delayed:
+		return Delayed
 	case !v.Known:
 		return Unknown
 	case v.Due > After:
@@ -69,6 +83,8 @@ type Sample struct {
 	Topic             string
 	TopicID           [16]byte
 	Partition, Leader int32
+	// LeaderEpoch, and the numbers of replicas and of in-sync replicas, are those of a Metadata response.
+	LeaderEpoch, Replicas, InSync int32
 	// Offsets is nil if an offset is missing.
 	Offsets       *upload.Offsets
 	Config        upload.Topic
@@ -119,10 +135,12 @@ func Doubt(partitions int) string {
 	return fmt.Sprintf("it is unknown whether %s partitions are overdue", number.Grouped(partitions))
 }
 
-// inWords returns a duration of at least After in the largest unit of which it has two or more.
+// inWords returns a duration in the largest unit of which it has two or more.
 func inWords(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", d/time.Second)
 	case d < 2*time.Hour:
 		return fmt.Sprintf("%d minutes", d/time.Minute)
 	case d < 2*day:

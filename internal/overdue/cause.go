@@ -1,0 +1,148 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package overdue
+
+import (
+	"fmt"
+	"time"
+
+	"tiergate/internal/number"
+)
+
+// Cause says why a closed segment is not uploaded. It serves as a metric label and as a JSON value. It is empty if it is
+// not known.
+type Cause string
+
+const (
+	// CopiesFail: the leader starts to copy the segment again and again.
+	CopiesFail Cause = "copies_fail"
+	// CopyHangs: the leader has started one copy, which neither finishes nor fails.
+	CopyHangs Cause = "copy_hangs"
+	// OpenTransaction: brokers upload only below the last stable offset, which is in the segment.
+	OpenTransaction Cause = "open_transaction"
+	// BelowMinISR: the high watermark is in the segment, and stands still because too few replicas are in sync.
+	BelowMinISR Cause = "below_min_isr"
+	// TooSlow: copies finish, but the backlog grows.
+	TooSlow Cause = "too_slow"
+)
+
+// Causes returns all known causes.
+func Causes() []Cause { return []Cause{CopiesFail, CopyHangs, OpenTransaction, BelowMinISR, TooSlow} }
+
+// NextStep says what to do about the cause, also about an unknown one. The alerts have the same sentences.
+func (c Cause) NextStep() string {
+	switch c {
+	case CopiesFail:
+		return `Search the leader's log for "Error occurred while copying log segments", and repair the access to remote storage.`
+	case CopyHangs:
+		return "Move the partition's leader to another replica. If it has no other replica, restart the leader."
+	case OpenTransaction:
+		return "Make the producer end the transaction. If the producer is gone, abort the transaction with kafka-transactions.sh."
+	case BelowMinISR:
+		return "Bring the missing replicas back into the ISR."
+	case TooSlow:
+		return "Raise remote.log.manager.copy.max.bytes.per.second on the leader. If it has no such quota, remote storage is too slow."
+	}
+	return "Look for errors of RemoteLogManager in the leader's log. With READ on __remote_log_metadata, tiergate can name more causes."
+}
+
+// Evidence is a cause, and what was seen of it. Only the fields of that cause are set.
+type Evidence struct {
+	Cause Cause
+	// Failed counts the failed copies that were seen. There may have been more.
+	Failed int32
+	// InSync is the size of the ISR, and MinInSync is min.insync.replicas.
+	InSync, MinInSync int32
+	// For is how long the copy has been running, or how long the transaction has been open. It is 0 if that is not known.
+	For time.Duration
+	// Offset is where the transaction begins, or where the high watermark stands.
+	Offset int64
+	// TransactionalID is empty if no coordinator has shown the transaction. It is untrusted text.
+	TransactionalID string
+}
+
+// Gap is what is missing for a verdict.
+type Gap uint8
+
+const (
+	// NoOffsets: the leader has not said what is uploaded.
+	NoOffsets Gap = iota
+	// NoConfig: the topic's config could not be read.
+	NoConfig
+	// NoRead: the leader denies a Fetch, which is the only way to find closed segments.
+	NoRead
+	// NotProbed: the leader has not been asked for closed segments recently.
+	NotProbed
+	// NoAge: a closed segment waits, but it is not known since when. That ends within After.
+	NoAge
+	// NoEndOfDelay: the configured delay of a closed segment may be over.
+	NoEndOfDelay
+)
+
+// Closes reports whether further looks can close the gap, without a change of the cluster.
+func (g Gap) Closes() bool { return g != NoConfig && g != NoRead }
+
+// Finding says what was seen of a partition, such as "one copy has been running for 18 minutes". It is empty if the
+// partition is on time.
+func (v Verdict) Finding() string {
+	if v.Cause != "" {
+		return v.ofCause()
+	}
+	switch v.State() {
+	case Overdue:
+		return "a closed segment has waited for at least " + inWords(v.Due)
+	case CatchingUp:
+		return "copies finish, and the backlog falls"
+	case Delayed:
+		return "the topic's config delays the upload of its closed segments"
+	case CopyDisabled:
+		return "remote.log.copy.disable is set"
+	case Unknown:
+		return v.ofGap()
+	case OnTime:
+	}
+	return ""
+}
+
+func (e Evidence) ofCause() string {
+	switch e.Cause {
+	case CopiesFail:
+		if e.Failed == 1 {
+			return "the last copy has failed"
+		}
+		return fmt.Sprintf("at least %s copies in a row have failed", number.Grouped(int(e.Failed)))
+	case CopyHangs:
+		return "one copy has been running for " + inWords(e.For)
+	case OpenTransaction:
+		if e.For == 0 {
+			return fmt.Sprintf("a transaction has been open since offset %d", e.Offset)
+		}
+		return fmt.Sprintf("a transaction has been open for %s, since offset %d", inWords(e.For), e.Offset)
+	case BelowMinISR:
+		return fmt.Sprintf("the ISR has %d of the %d replicas that min.insync.replicas requires, so the high watermark stands at offset %d",
+			e.InSync, e.MinInSync, e.Offset)
+	case TooSlow:
+	}
+	return "copies finish, but the backlog grows"
+}
+
+func (v Verdict) ofGap() string {
+	switch v.Gap {
+	case NoConfig:
+		return "the topic's config could not be read, which needs DESCRIBE_CONFIGS"
+	case NoRead:
+		return "closed segments cannot be found without READ on the topic"
+	case NotProbed:
+		return "the leader's segments have not been probed yet"
+	case NoAge:
+		if v.Due < 2*time.Second {
+			return "a closed segment waits, and it is not known yet for how long"
+		}
+		return "a closed segment has waited for at least " + inWords(v.Due)
+	case NoEndOfDelay:
+		return "the configured delay of a closed segment may be over"
+	case NoOffsets:
+	}
+	return "it is not known what is uploaded"
+}
