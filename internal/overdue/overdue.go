@@ -89,8 +89,12 @@ type Sample struct {
 	Offsets       *upload.Offsets
 	Config        upload.Topic
 	LocalLogStart int64
-	// LocalBytes is the size of the leader's log, or nil.
-	LocalBytes *int64
+
+	// The tracker fills in the other fields. LocalBytes is the size of the leader's log, and PendingBytes an estimate of
+	// the part that is not uploaded yet. Each is nil if it is not known.
+	LocalBytes, PendingBytes *int64
+	// Oldest is the timestamp of the first pending record, or zero.
+	Oldest time.Time
 }
 
 // Tally counts verdicts. The zero value has none.

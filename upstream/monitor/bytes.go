@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 )
 
 // sizesTime bounds one DescribeLogDirs, so that a silent broker without leaders does not hold up a round.
@@ -50,6 +51,18 @@ func (p *Partition) PendingBytes() (bytes int64, known bool) {
 	return p.Progress().PendingBytes(p.size, p.LocalLogStart), true
 }
 
+// complete adds the sizes and the age to a sample of the partition.
+func (p *Partition) complete(s *overdue.Sample) {
+	s.Oldest = p.Oldest
+	if !p.sized {
+		return
+	}
+	s.LocalBytes = new(p.size)
+	if bytes, known := p.PendingBytes(); known {
+		s.PendingBytes = &bytes
+	}
+}
+
 // recordBytes returns the mean size of a local record, or 0.
 func (p *Partition) recordBytes() float64 {
 	if p.End <= p.LocalLogStart {
@@ -64,13 +77,13 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 	if now.Before(b.sizesAfter) {
 		return
 	}
-	ids, wanted := make([]lookup.Partition, len(partitions)), make(map[topicPartition]*Partition, len(partitions))
-	for i, p := range partitions {
-		ids[i], wanted[topicPartition{p.Topic, p.Partition}] = lookup.Partition{Topic: p.Topic, Index: p.Partition}, p
+	wanted := make(map[topicPartition]*Partition, len(partitions))
+	for _, p := range partitions {
+		wanted[topicPartition{p.Topic, p.Partition}] = p
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesTime)
 	defer cancel()
-	dirs, err := lookup.LogDirs(ctx, counted{b.node, b.requests}, ids)
+	dirs, err := lookup.LogDirs(ctx, counted{b.node, b.requests}, idsOf(partitions))
 	denied := errors.Is(err, kerr.ClusterAuthorizationFailed)
 	if err != nil && !denied {
 		return

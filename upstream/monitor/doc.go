@@ -20,10 +20,7 @@
 // into words, for the status page and the log.
 //
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
-// pending records is never negative. If a broker does not support -6, the monitor derives it as the proxy does for
-// clients: a rewrite.Conversation decides what the broker lacks, and a pendingupload.Machine builds the response
-// from lookups. Only the transport differs: the monitor uses a Kafka client that waits for each response (see
-// broker.go).
+// pending records is never negative. If a broker does not support -6, internal/tieredoffsets computes it.
 //
 // # The age
 //

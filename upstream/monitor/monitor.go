@@ -18,7 +18,6 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/survey"
-	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
 
@@ -88,7 +87,6 @@ type Options struct {
 // a cluster without a monitor.
 type Monitor struct {
 	opts    Options
-	rules   rewrite.Rules
 	metrics *metrics
 
 	// Only the goroutine of Start uses these.
@@ -142,9 +140,6 @@ func New(opts Options) (*Monitor, error) {
 		opts.Now = time.Now
 	}
 	m := &Monitor{opts: opts, brokers: map[int32]*broker{}}
-	if opts.Uploads != nil {
-		m.rules.Uploads = opts.Uploads
-	}
 	m.running, m.stop = context.WithCancel(context.Background())
 	m.metrics = newMetrics(m)
 	if opts.Registerer != nil {

@@ -5,13 +5,12 @@ package monitor
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/upload"
 )
 
@@ -61,28 +60,24 @@ func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error
 
 // offset requests one timestamp of partitions. The error of a partition is set in it.
 func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp int64, into func(p *Partition) *int64) error {
-	resp, err := b.listOffsets(ctx, requestOf(partitions, timestamp))
+	offsets, err := b.reader.Read(ctx, idsOf(partitions), timestamp)
 	if err != nil {
 		return err
 	}
-	found := make(map[topicPartition]*kmsg.ListOffsetsResponseTopicPartition, len(partitions))
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			p := &resp.Topics[i].Partitions[j]
-			found[topicPartition{resp.Topics[i].Topic, p.Partition}] = p
-		}
-	}
-	for _, p := range partitions {
-		got := found[topicPartition{p.Topic, p.Partition}]
-		switch {
-		case p.Err != nil:
-		case got == nil:
-			p.Err = fmt.Errorf("the response to ListOffsets (%d) does not have the partition", timestamp)
-		default:
-			*into(p), p.Err = got.Offset, kerr.ErrorForCode(got.ErrorCode)
+	for i, p := range partitions {
+		if p.Err == nil {
+			*into(p), p.Err = offsets[i].Offset, offsets[i].Err
 		}
 	}
 	return nil
+}
+
+func idsOf(partitions []*Partition) []lookup.Partition {
+	ids := make([]lookup.Partition, len(partitions))
+	for i, p := range partitions {
+		ids[i] = lookup.Partition{Topic: p.Topic, Index: p.Partition}
+	}
+	return ids
 }
 
 type topicPartition struct {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"tiergate/rewrite"
+	"tiergate/internal/tieredoffsets"
 )
 
 // round requests everything once. The error is the first of its faults.
@@ -137,9 +137,8 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
-		b = &broker{
-			id: id, talk: rewrite.NewConversation(&m.rules), storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests,
-		}
+		b = &broker{id: id, storage: m.opts.RemoteStorage, requests: m.metrics.requests}
+		b.reader = tieredoffsets.New(b, m.opts.RemoteStorage, m.opts.Uploads)
 		b.segments = b
 		if m.segments != nil {
 			b.segments = m.segments(b)
@@ -166,7 +165,6 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 		for _, p := range partitions {
 			p.Err = fmt.Errorf("node %d: %w", b.id, err)
 		}
-		b.talk = rewrite.NewConversation(&m.rules)
 		return now
 	}
 	for _, p := range partitions {

@@ -17,7 +17,7 @@ import (
 // errNoOffsets is a sample without offsets.
 var errNoOffsets = errors.New("an offset is missing")
 
-// Tracker finds overdue partitions as a Monitor does, for a caller that requests the offsets and sizes itself. One
+// Tracker finds overdue partitions as a Monitor does, for a caller that requests the offsets itself. One
 // goroutine at a time may use it.
 type Tracker struct {
 	// m is never started. It keeps the history, the configs and the brokers.
@@ -33,13 +33,13 @@ func NewTracker(client Client) *Tracker {
 
 // Update adds samples to the history, and returns a verdict for each. The samples are sorted by topic and partition,
 // and their offsets were requested between began and ended. What is not found out before ctx ends is unknown. Update
-// needs DESCRIBE_CONFIGS and READ on the topics that have pending records.
+// needs DESCRIBE_CONFIGS and READ on the topics that have pending records. It completes the samples with sizes and ages.
 func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
 	all := make([]*Partition, len(samples))
 	byLeader := map[int32][]*Partition{}
 	for i, s := range samples {
 		all[i] = partitionOf(s)
-		if all[i].Err == nil {
+		if s.Offsets != nil {
 			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
 		}
 	}
@@ -58,6 +58,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 	verdicts := make([]overdue.Verdict, len(all))
 	for i, p := range all {
 		verdicts[i] = p.Verdict()
+		p.complete(&samples[i])
 	}
 	return verdicts
 }
@@ -74,9 +75,6 @@ func partitionOf(s overdue.Sample) *Partition {
 	p.LatestTiered = s.Offsets.LatestTiered
 	p.PendingUpload = s.Offsets.PendingUpload
 	p.End = s.Offsets.End
-	if s.LocalBytes != nil {
-		p.size, p.sized = *s.LocalBytes, true
-	}
 	if why := p.Progress().Unknown(); why != "" {
 		p.Err = why
 	}
@@ -102,14 +100,14 @@ func (t *Tracker) refreshConfigs(ctx context.Context, all []*Partition) {
 	}
 }
 
-// track is the part of a round that follows the offsets and the sizes.
+// track is the part of a round that follows the offsets.
 func (b *broker) track(ctx context.Context, partitions []*Partition, now time.Time) {
 	for _, p := range partitions {
-		p.observe(instantOf(now))
-		if p.sized {
-			p.stall.observeSize(p.Leader, p.size)
+		if p.Err == nil {
+			p.observe(instantOf(now))
 		}
 	}
+	b.sizes(ctx, partitions, now)
 	b.timestamps(ctx, partitions, now)
 	if len(b.denied) == 0 && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.backlog.unprobed() }) {
 		b.swept = time.Time{} // someone is waiting for the first verdicts

@@ -21,16 +21,19 @@ func (t *offsetTable) samples() []overdue.Sample {
 			samples[i].Offsets = &offsets
 		}
 		if start := r.cells[columnLocalLogStart].nullable(); start != nil {
-			samples[i].LocalLogStart, samples[i].LocalBytes = *start, r.localBytes
+			samples[i].LocalLogStart = *start
 		}
 	}
 	return samples
 }
 
 // judge gives each row its verdict.
-func (t *offsetTable) judge(verdicts []overdue.Verdict) {
+func (t *offsetTable) judge(samples []overdue.Sample, verdicts []overdue.Verdict) {
 	for i, r := range t.rows {
 		r.verdict = verdicts[i]
+		r.oldest = samples[i].Oldest
+		r.localBytes = samples[i].LocalBytes
+		r.pendingBytes = samples[i].PendingBytes
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/number"
 	"tiergate/internal/overdue"
 )
 
@@ -44,7 +45,7 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	}
 	table := terminal.Table{Lines: [][]string{header}, Numbers: 1}
 	for _, r := range rows {
-		line := append(r.line(), r.age(), bytesText(r.pendingBytes()), bytesText(r.localBytes), r.overdueText())
+		line := append(r.line(), r.age(), bytesText(r.pendingBytes), bytesText(r.localBytes), r.overdueText())
 		table.Lines = append(table.Lines, line[:len(header)])
 	}
 	if text, _ := (terminal.Size{}).Fit(table); size.Fits(text) {
@@ -84,6 +85,13 @@ func (r *partitionRow) line() []string {
 		pending = "unknown"
 	}
 	return append(line, pending)
+}
+
+func bytesText(bytes *int64) string {
+	if bytes == nil {
+		return "unknown"
+	}
+	return number.Bytes(*bytes)
 }
 
 func dashBelowZero(n int64) string {
@@ -154,7 +162,7 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 			LatestTiered:  r.cells[columnLatestTiered].nullable(),
 			PendingUpload: r.cells[columnPendingUpload].nullable(),
 			End:           r.cells[columnEnd].nullable(),
-			BytesPending:  r.pendingBytes(), LocalBytes: r.localBytes,
+			BytesPending:  r.pendingBytes, LocalBytes: r.localBytes,
 			Errors: map[string]string{},
 		}
 		if n, known := r.progress().Pending(); known {

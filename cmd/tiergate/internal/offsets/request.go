@@ -95,7 +95,7 @@ type partitionRow struct {
 	// oldest is the timestamp of the first record that is not uploaded yet, with --watch.
 	oldest time.Time
 	// localBytes is the size of the leader's log, which only --watch reads. It is nil if the size is unknown.
-	localBytes *int64
+	localBytes, pendingBytes *int64
 	// verdict says whether the uploads are overdue, with --watch.
 	verdict overdue.Verdict
 }

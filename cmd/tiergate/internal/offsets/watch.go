@@ -10,10 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/terminal"
@@ -22,24 +19,11 @@ import (
 	"tiergate/upstream/monitor"
 )
 
-const (
-	// firstWait is how long the first table waits for sizes, ages and overdue times. Those that take longer are in the
-	// next table.
-	firstWait = time.Second
-	// fetchesAtOnce bounds the Fetch requests in flight. Each returns one batch, for the age of one partition.
-	fetchesAtOnce = 16
-)
-
-// pendingRecord is the first record of a partition that is not uploaded yet.
-type pendingRecord struct {
-	topicID   [16]byte
-	partition int32
-	offset    int64
-}
+// firstWait is how long the first table waits for sizes, ages and verdicts. Those that take longer are in the next table.
+const firstWait = time.Second
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	known := recordTimes{}
 	tracker := monitor.NewTracker(client)
 	wait := min(firstWait, c.Timeout)
 	var clusterID, recreated string
@@ -61,9 +45,9 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			ended := time.Now()
 			details, cancel := context.WithTimeout(ctx, wait)
 			defer cancel()
-			known = findDetails(details, client, table, known)
-			// The tracker times its Fetch requests, so they must not queue behind those for the ages.
-			table.judge(tracker.Update(details, table.samples(), began, ended))
+			table.watched = true
+			samples := table.samples()
+			table.judge(samples, tracker.Update(details, samples, began, ended))
 			wait = c.Timeout
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)+recreated
@@ -80,53 +64,6 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		}
 		return err
 	})
-}
-
-// recordTimes has the timestamps that the next table can reuse.
-type recordTimes map[pendingRecord]time.Time
-
-// findDetails fills in the sizes and the ages that the brokers return before ctx ends.
-func findDetails(ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes) recordTimes {
-	t.watched = true
-	var sizes sync.WaitGroup
-	defer sizes.Wait()
-	sizes.Go(func() { findSizes(ctx, client, t) })
-	return findOldest(ctx, client, t, known)
-}
-
-// findOldest fills in the timestamp of each row's oldest pending record.
-func findOldest(ctx context.Context, client *bootstrap.Client, t *offsetTable, known recordTimes) recordTimes {
-	var mu sync.Mutex
-	next := recordTimes{}
-	found := func(r *partitionRow, first pendingRecord, at time.Time) {
-		mu.Lock()
-		defer mu.Unlock()
-		next[first] = at
-		r.oldest = at
-	}
-
-	var fetches errgroup.Group
-	fetches.SetLimit(fetchesAtOnce)
-	for _, r := range t.rows {
-		offset, ok := r.progress().First()
-		if !ok {
-			continue
-		}
-		first := pendingRecord{r.topicID, r.partition, offset}
-		if at, ok := known[first]; ok {
-			found(r, first, at)
-			continue
-		}
-		fetches.Go(func() error {
-			at, err := monitor.TimeOfRecord(ctx, client.Broker(int(r.leader)), r.topic, r.topicID, r.partition, offset)
-			if err == nil {
-				found(r, first, at)
-			}
-			return err
-		})
-	}
-	_ = fetches.Wait() // such a row has no age, as without READ on the topic
-	return next
 }
 
 // age returns the text in the table.
