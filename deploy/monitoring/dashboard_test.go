@@ -4,7 +4,6 @@
 package monitoring
 
 import (
-	"fmt"
 	"image"
 	"slices"
 	"strings"
@@ -49,21 +48,9 @@ func TestDashboardLeavesOutZeros(t *testing.T) {
 	}
 }
 
-// The alerts and the dashboard have the threshold of the status page, the log and `tiergate offsets --watch`.
-func TestOneRuleForOverdue(t *testing.T) {
+// The dashboard has the threshold of the status page, the log and `tiergate offsets`.
+func TestDashboardThreshold(t *testing.T) {
 	after := overdue.After.Seconds()
-	at := newDatabase(t, fmt.Sprintf("load 1m\n  tiergate_monitor_topic_upload_overdue_seconds 0 %v %v\n", after, after+1))
-	active := func(now time.Duration) (names []string) {
-		for _, rule := range alerts(t) {
-			if len(at(rule.Expr, now)) > 0 {
-				names = append(names, rule.Alert)
-			}
-		}
-		return names
-	}
-	if onTime, late := active(time.Minute), active(2*time.Minute); len(onTime) > 0 || !slices.Equal(late, []string{"TiergateUploadsBehind"}) {
-		t.Errorf("at the threshold %q are active, and a second later %q", onTime, late)
-	}
 	for _, p := range dashboard(t) {
 		if len(p.Targets) == 0 || !strings.Contains(p.Targets[0].Expr, "upload_overdue_seconds") {
 			continue

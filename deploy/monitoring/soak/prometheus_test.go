@@ -30,7 +30,7 @@ import (
 	"github.com/prometheus/prometheus/util/teststorage"
 )
 
-// pace is how many times faster the soak is than the rules are meant for: their ranges and their
+// pace is how many times faster the soak is than the rules are meant for: their ranges, offsets and
 // `for` are divided by it. Scrapes every 2 s stand for scrapes every 20 s.
 const pace = 10
 
@@ -91,8 +91,11 @@ func fasterAlerts(t *testing.T) []*rules.AlertingRule {
 		expr, err := promQL.ParseExpr(strings.ReplaceAll(r.Expr, " * 60", fmt.Sprint(" * 60 / ", pace))) // minutes in a threshold
 		must(t, err)
 		parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
-			if matrix, ok := n.(*parser.MatrixSelector); ok {
-				matrix.Range /= pace
+			switch n := n.(type) {
+			case *parser.MatrixSelector:
+				n.Range /= pace
+			case *parser.VectorSelector:
+				n.OriginalOffset /= pace
 			}
 			return nil
 		})

@@ -28,6 +28,8 @@ const (
 	behind, filling, kept     = "TiergateUploadsBehind", "TiergateDiskFilling", "TiergateLocalRetentionOverdue"
 	// noBrokers is right to fire if a restart of the only broker takes half a minute.
 	noBrokers = "TiergateNoBrokers"
+	// nearlyFull is right to fire if the other alerts take so long that a tenth of the disk is left.
+	nearlyFull = "TiergateDiskNearlyFull"
 	// silent is longer than the alerts need to fire, and twice that for kept: 20 minutes for the rules.
 	silent = 2 * time.Minute
 )
@@ -74,7 +76,7 @@ func TestUploadAlerts(t *testing.T) {
 	pause(ctx, silent)
 
 	step(t, "timestamps in the future, and a copy quota of a fifth of the writes")
-	over = s.expect(kept, behind, stuck, filling)
+	over = s.expect(kept, behind, stuck, filling, nearlyFull)
 	endFuture := pour(t, cluster, "future", -50*time.Minute)
 	until(t, "uploads of the future", func() bool {
 		return s.value(ctx, `count(tiergate_monitor_latest_tiered_offset{topic="future"} > 300)`) == "1"
@@ -88,7 +90,7 @@ func TestUploadAlerts(t *testing.T) {
 	_, err = cluster.Admin().AlterBrokerConfigs(ctx, []kadm.AlterConfig{quota})
 	must(t, err)
 	must(t, cluster.AlterTopicConfigs(ctx, "future", map[string]string{"local.retention.bytes": "1"}))
-	s.until(false, behind, stuck, filling, kept)
+	s.until(false, behind, stuck, filling, nearlyFull, kept)
 	over()
 
 	step(t, "the remote storage refuses one topic, and a topic is over the limit")
@@ -110,7 +112,7 @@ func TestUploadAlerts(t *testing.T) {
 	over()
 
 	step(t, "the metadata manager cannot start")
-	defer s.expect(unknown, stuck, behind, filling, noBrokers, "TiergateUploadsUnread")()
+	defer s.expect(unknown, stuck, behind, filling, nearlyFull, noBrokers, "TiergateUploadsUnread")()
 	stand.RestartUnaware(t, node, func() { s.until(true, unknown) })
 	node.Kill()
 	must(t, node.SetProperty(stand.MetadataServers, node.Address()))
