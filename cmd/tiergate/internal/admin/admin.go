@@ -121,6 +121,7 @@ func (s *server) routes(cfg *config.Admin) http.Handler {
 		guarded.HandleFunc("GET /debug/pprof/profile", notFromOtherSites(cfg, lasting(pprof.Profile)))
 		guarded.HandleFunc("GET /debug/pprof/trace", notFromOtherSites(cfg, lasting(pprof.Trace)))
 	}
+	guarded.HandleFunc("GET /alerts.yaml", alerts)
 	guarded.Handle("GET /status", s.status)
 	guarded.Handle("GET /{$}", http.RedirectHandler("status", http.StatusFound))
 
