@@ -90,7 +90,7 @@ func TestLoginWithoutAConfiguration(t *testing.T) {
 			}
 		})
 		p.start(t)
-		f(`"earliest_pending_upload":4200`, append([]string{"offsets", "--json", "-b", "127.0.0.1:" + strconv.Itoa(first+1)}, sasl...)...)
+		wantServed(t, f(`"earliest_pending_upload":4200`, append([]string{"offsets", "--json", "-b", "127.0.0.1:" + strconv.Itoa(first+1)}, sasl...)...))
 	}
 	if text, code := runCommand(t, "check", "-b", cluster.Addresses()[0]); code != program.ExitIncomplete || !strings.Contains(text, "--tls") {
 		t.Errorf("without TLS: exit code %d, want the flag:\n%s", code, text)

@@ -59,7 +59,7 @@ func TestBrokerBehindAPortForward(t *testing.T) {
 	wantCommand(t, program.ExitOK, fmt.Sprintf("add --connect-to %v=HOST:PORT", advertised), "init", "-b", reached)
 
 	flag := fmt.Sprintf("--connect-to=%v=%s", advertised, reached)
-	wantCommand(t, 2, "ListOffsets up to 10", "offsets", "-b", reached, flag)
+	wantCommand(t, program.ExitOK, "tiergate has computed", "offsets", "-b", reached, flag)
 	wantCommand(t, program.ExitOK, "by tiergate", "check", "-b", reached, flag)
 	file := filepath.Join(t.TempDir(), "tiergate.yaml")
 	saveAs(t, file, wantCommand(t, program.ExitOK, "connect_to:", "init", "-b", reached, flag))

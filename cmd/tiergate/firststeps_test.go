@@ -93,7 +93,7 @@ func TestFirstStepsWithSASLAndTLS(t *testing.T) {
 	if stat, err := os.Stat(local); err != nil || stat.Mode() != 0o600 {
 		t.Errorf("the copy with the password: %v, %v; want mode 0600", stat, err)
 	}
-	wantCommand(t, program.ExitOK, `"earliest_pending_upload":4200`, "offsets", "--json", "-b", address, "--command-config", local)
+	wantServed(t, wantCommand(t, program.ExitOK, `"earliest_pending_upload":4200`, "offsets", "--json", "-b", address, "--command-config", local))
 	wantCommand(t, program.ExitOK, "note: before you use the configuration, set the environment variable TIERGATE_PASSWORD to the password",
 		"init", "-b", broker, "--command-config", properties)
 

@@ -21,29 +21,38 @@ func (c *OffsetsCmd) Help() string {
 		`If the broker returns an error, its name is printed instead of the offset. "unsupported" means that the broker is too old. ` +
 		`Internal topics are listed only if they are named.
 
-A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
+Brokers of Kafka 3.9 to 4.1 do not serve -6, so the command computes it, and says so in a note. ` +
+		`For Kafka 3.6 to 3.8, use tiergate's bootstrap address.
+
+In a terminal, the verdict follows the table: which partitions are overdue, why, and the commands that help. ` +
 		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes. ` +
+		`--check prints only the verdict, and waits until there is one. The command changes nothing in the cluster.
+
+A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
 		`Output to a pipe is always complete.
 
 With --json, each line is an object with the keys topic, partition, leader, log_start, local_log_start, latest_tiered, ` +
 		`earliest_pending_upload, end and records_pending. An offset is null if the table has "-" or an error. ` +
 		`The object "errors" maps the key of each failed offset to its error. ` +
 		`If the pending records are unknown, records_pending is null, and errors has the reason. ` +
-		`--watch adds oldest_pending, bytes_pending (an estimate), local_bytes, overdue and overdue_seconds, where they are known.
-
-Brokers older than Kafka 4.2 do not support -6. Use tiergate's bootstrap address for these.
+		`"computed" is true if the leader does not serve -6. ` +
+		`--watch and --check add state, cause, finding, next_step, oldest_pending, bytes_pending (an estimate), local_bytes, ` +
+		`overdue and overdue_seconds, where they are known.
 
 Examples:
 
-    tiergate offsets -b 127.0.0.1:9192 --topic 'orders-*'
+    tiergate offsets -b 127.0.0.1:9092 --topic 'orders-*'
+    tiergate offsets -b 127.0.0.1:9092 --check
     tiergate offsets --bootstrap-servers 127.0.0.1:9192 --topic orders --json | jq .records_pending
     tiergate offsets --bootstrap-servers kafka.example.com:9094 --command-config client.properties --watch
 
 Exit codes:
 
-    0   every offset was returned
+    0   every offset was returned; with --check, no partition is overdue
     1   no broker can be reached, or a topic does not exist
     2   some offsets are missing because of errors, or because a broker is too old
+    4   with --check: a partition is overdue
+    5   with --check: it cannot tell whether a partition is overdue, or finds no tiered partition
     64  invalid command line`
 }
 

@@ -21,6 +21,14 @@ func runOffsets(t *testing.T, args ...string) (code int, stdout, stderr string) 
 	return code, out.String(), errs.String()
 }
 
+// wantServed fails if the output of offsets shows that the proxy has not served -6.
+func wantServed(t *testing.T, output string) {
+	t.Helper()
+	if strings.Contains(output, "computed") {
+		t.Errorf("the proxy does not serve -6:\n%s", output)
+	}
+}
+
 // A leader that has restarted returns no offset for -6, as if nothing were pending.
 func TestOffsetsThatAreUnknown(t *testing.T) {
 	cluster := startSim(t, sim.Options{Version: sim.Kafka43, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})

@@ -80,7 +80,7 @@ func TestWatchOffsets(t *testing.T) {
 	}
 	want := regexp.MustCompile(`(?m)^[-0-9]+ [:0-9]+, every 100ms, until Ctrl-C
 
-No partition is overdue\.
+No partition is overdue\. 2 of 2 partitions are on time\. .*
 
 TOPIC     PARTITION  LEADER  LOG START  LOCAL START  LATEST TIERED  PENDING UPLOAD   END  RECORDS PENDING  OLDEST PENDING  BYTES PENDING  LOCAL BYTES  OVERDUE
 payments          1       \d       1700         1700           1299            1700  2100              400 +(\d+m)?\d+s +[.\d]+ KiB +[.\d]+ KiB +no
@@ -109,7 +109,7 @@ func TestWatchOverdueUploads(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, out)
 		}
 	}
-	f(" minutes.\n", `\n1 partition is overdue, by \d\d minutes\.\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
+	f(" minutes.", `\n1 of 2 partitions is overdue, by \d\d minutes\.(?s:.*)\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
 	f(`"overdue":true,"overdue_seconds":1`, `"topic":"stuck".*"overdue":true,"overdue_seconds":1\d\d\d`, "--json")
 }
 

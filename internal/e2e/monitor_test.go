@@ -92,10 +92,14 @@ func pendingByCommand(t *testing.T, ctx context.Context, g *guard, login ...stri
 	pending := map[string]int64{}
 	for line := range strings.Lines(output(t, ctx, stand.Binary(), append([]string{"offsets", "--bootstrap-servers", g.bootstrap, "--json"}, login...)...)) {
 		var row struct {
-			Topic   string `json:"topic"`
-			Pending int64  `json:"records_pending"`
+			Topic    string `json:"topic"`
+			Pending  int64  `json:"records_pending"`
+			Computed bool   `json:"computed"`
 		}
 		must(t, json.Unmarshal([]byte(line), &row))
+		if row.Computed {
+			t.Errorf("the proxy does not serve -6: %s", line)
+		}
 		pending[row.Topic] = row.Pending
 	}
 	return pending

@@ -138,4 +138,7 @@ func wantCommand(t *testing.T, code int, text string, args ...string) {
 	if got := cmd.ProcessState.ExitCode(); got != code || !strings.Contains(strings.Join(strings.Fields(string(output)), " "), text) {
 		t.Errorf("tiergate %s: exit code %d, want %d and %q\n%s", strings.Join(args, " "), got, code, text, output)
 	}
+	if args[0] == "offsets" && strings.Contains(string(output), "computed") {
+		t.Errorf("the proxy does not serve -6:\n%s", output)
+	}
 }

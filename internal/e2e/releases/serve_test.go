@@ -44,7 +44,11 @@ func TestServe(t *testing.T) {
 		s := newScene(t, r)
 		g := s.serve(t, filepath.Join(binaries, "tiergate"))
 
-		keys := lineKeys(t, "offsets", s.output(t, "tiergate offsets --bootstrap-servers @BOOTSTRAP@ --json"))
+		offsets := s.output(t, "tiergate offsets --bootstrap-servers @BOOTSTRAP@ --json")
+		if bytes.Contains(offsets, []byte(`"computed"`)) {
+			t.Errorf("the proxy does not serve -6:\n%s", offsets)
+		}
+		keys := lineKeys(t, "offsets", offsets)
 		if process, err := g.Get(t.Context(), "/process"); err == nil { // not in every release; its keys would be missed
 			keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
 		}

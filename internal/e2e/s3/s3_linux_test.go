@@ -63,11 +63,12 @@ func (l *lab) wantPending(topic string, from, records int64) {
 	l.T.Helper()
 	run := l.tiergate("offsets", "-b", l.proxy, "--topic", topic, "--json")
 	var got struct {
-		From    int64 `json:"earliest_pending_upload"`
-		Records int64 `json:"records_pending"`
+		From     int64 `json:"earliest_pending_upload"`
+		Records  int64 `json:"records_pending"`
+		Computed bool  `json:"computed"`
 	}
-	if err := json.Unmarshal([]byte(run.Stdout), &got); err != nil || run.ExitCode != 0 || got.From != from || got.Records != records {
-		l.T.Errorf("tiergate offsets: %v\nwant %d pending records from offset %d on", run, records, from)
+	if err := json.Unmarshal([]byte(run.Stdout), &got); err != nil || run.ExitCode != 0 || got.From != from || got.Records != records || got.Computed {
+		l.T.Errorf("tiergate offsets: %v\nwant %d pending records from offset %d on, served by the proxy", run, records, from)
 	}
 }
 

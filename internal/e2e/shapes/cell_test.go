@@ -183,6 +183,9 @@ func (c *cell) startGate() {
 // run runs a command of tiergate, and returns its exit code and output.
 func (c *cell) run(args ...string) (int, string) {
 	output, err := exec.CommandContext(c.t.Context(), stand.Binary(), args...).CombinedOutput()
+	if args[0] == "offsets" && strings.Contains(string(output), "computed") {
+		c.t.Errorf("the proxy does not serve -6:\n%s", output)
+	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode(), string(output)
 	}

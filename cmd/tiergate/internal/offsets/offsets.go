@@ -1,18 +1,31 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package offsets lists the tiered storage offsets of partitions, as any Kafka client could.
+// Package offsets lists the tiered storage offsets of partitions, and says whether their uploads are late, where, and why.
+// It works as any Kafka client could, and changes nothing in the cluster.
 package offsets
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/shell"
+	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
+)
+
+const (
+	defaultTimeout = 30 * time.Second
+	// checkTimeout is long enough to watch a closed segment until it is overdue.
+	checkTimeout = 3 * time.Minute
+	// glanceTime is how long a terminal waits for the verdict below the table.
+	glanceTime = 8 * time.Second
 )
 
 // Options are the flags of `tiergate offsets`.
@@ -20,18 +33,52 @@ type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
-	Timeout          time.Duration `default:"30s" help:"Timeout of the whole command (${default}); with --watch, of each table."`
+	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits until there is a verdict."`
+	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is 3m."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
-	Every            time.Duration `default:"5s" help:"Time between two tables with --watch (${default})."`
+	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two looks with --check (${default})."`
 
 	bootstrap.Forwards `embed:""`
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
 }
 
+// Validate implements kong's hook.
+func (c *Options) Validate() error {
+	if c.Check && c.Watch {
+		return errors.New("--check ends with a verdict, and --watch never ends: use one of them")
+	}
+	return nil
+}
+
+func (c *Options) timeout() time.Duration {
+	switch {
+	case c.Timeout != 0:
+		return c.Timeout
+	case c.Check:
+		return checkTimeout
+	}
+	return defaultTimeout
+}
+
+// lookTime bounds the requests for one table. A check must have time for several.
+func (c *Options) lookTime() time.Duration {
+	if c.Check {
+		return min(c.timeout(), defaultTimeout)
+	}
+	return c.timeout()
+}
+
+func (c *Options) tools() tools {
+	return tools{
+		Kafka:      shell.Kafka{Bootstrap: strings.Join(c.BootstrapServers, ","), CommandConfig: c.CommandConfig},
+		lacksLogin: c.CommandConfig == "" && c.Flags != login.Flags{},
+	}
+}
+
 // List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
 	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
-		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.Timeout, Forwards: c.Forwards})
+		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.lookTime(), Forwards: c.Forwards})
 	if err != nil {
 		return err
 	}
@@ -39,37 +86,58 @@ func (c *Options) List(ctx context.Context, software string, out, stderr io.Writ
 		fmt.Fprintln(stderr, "note:", program.Printable(client.Note))
 	}
 	defer client.Close()
-	if c.Watch {
+	switch {
+	case c.Check:
+		return c.check(ctx, client, out, stderr)
+	case c.Watch:
 		return c.watch(ctx, client, out, stderr)
 	}
-	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.Timeout) })
-	table, err := c.request(ctx, client)
+	return c.once(ctx, client, terminal.SizeOf(out), out, stderr)
+}
+
+// once prints one table. A terminal also gets the verdict, which has no effect on the exit code.
+func (c *Options) once(ctx context.Context, client *bootstrap.Client, size terminal.Size, out, stderr io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+	defer cancel()
+	done := program.Waiting(stderr, func() string { return fmt.Sprintf("the brokers, for up to %v (--timeout)", c.timeout()) })
+	table, err := c.request(ctx, client, c.timeout()/2)
 	done()
 	if err != nil {
 		return err
 	}
-	write := table.print
 	if c.JSON {
-		write = table.printJSON
+		err = table.printJSON(out)
+	} else {
+		_, err = io.WriteString(out, table.text(table.rows, size))
 	}
-	if err := write(out); err != nil {
+	if err != nil {
 		return err
 	}
 	if !c.JSON && len(table.rows) > 0 {
 		fmt.Fprint(stderr, legend)
 	}
 	fmt.Fprint(stderr, table.notes())
+	if !c.JSON && size != (terminal.Size{}) {
+		l := newJudge(client, c.Topic).look(ctx, table, glanceTime)
+		text := "\n" + l.report(size, c.tools(), withCommands)
+		if l.waitsFor() != "" {
+			text += "\n" + size.Wrap("To wait for a verdict on every partition, add --check.")
+		}
+		if _, err := io.WriteString(out, text); err != nil {
+			return err
+		}
+	}
 	if !table.incomplete() {
 		return nil
 	}
 	return &program.Exit{Code: program.ExitIncomplete, Err: table.reasons()}
 }
 
-// request returns the table, within Timeout.
-func (c *Options) request(ctx context.Context, client *bootstrap.Client) (*offsetTable, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+// request returns the table, within lookTime.
+func (c *Options) request(ctx context.Context, client *bootstrap.Client, retryFor time.Duration) (*offsetTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.lookTime())
 	defer cancel()
-	table, err := requestOffsets(ctx, client, c.Topic)
+	table, err := requestOffsets(ctx, client, c.Topic, retryFor)
 	if err != nil {
 		return nil, client.Explain(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,12 +18,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
 )
 
 // row returns a line with the offsets in the order of the columns.
 func row(topic string, partition, leader int32, offsets ...int64) *partitionRow {
-	r := &partitionRow{partitionID: partitionID{topic, partition}, leader: leader}
+	r := &partitionRow{Partition: lookup.Partition{Topic: topic, Index: partition}, leader: leader, server: &server{}}
 	for i, o := range offsets {
 		r.cells[i] = cell{offset: o, state: cellReturned}
 	}
@@ -32,6 +35,7 @@ func row(topic string, partition, leader int32, offsets ...int64) *partitionRow 
 func TestPrintOffsets(t *testing.T) {
 	moved := row("orders", 12, 2, 0, 0, 5, 6, 100)
 	moved.cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
+	moved.server.address = "kafka-2:9092"
 	lost := row("orders", 3, -1)
 	lost.fail(kerr.LeaderNotAvailable)
 	gone := row("z", 0, 1)
@@ -40,18 +44,14 @@ func TestPrintOffsets(t *testing.T) {
 	old.cells[columnLatestTiered].state = cellUnsupported
 	old.cells[columnPendingUpload].state = cellUnsupported
 	old.cells[columnEnd] = cell{offset: 9, state: cellReturned}
+	old.server = &server{address: "kafka-0:9092", listOffsets: 8, release: "v3.8"}
 	silent := row("x", 0, 0, 1, 2, 3, 4)
 	table := &offsetTable{
 		rows: []*partitionRow{row("a", 0, 0, 0, 0, -1, -1, 0), row("orders", 2, 10, 7, 20, 5000000000, 5000000001, 5000000123), lost, moved, silent, old, gone},
-		leaders: map[int32]*leaderVersions{
-			0: {address: "kafka-0:9092", listOffsets: 8, release: "v3.8"}, 1: {address: "kafka-1:9092"},
-		},
 	}
 
 	var out bytes.Buffer
-	if err := table.print(&out); err != nil {
-		t.Fatal(err)
-	}
+	out.WriteString(table.text(table.rows, terminal.Size{}))
 	want := `TOPIC   PARTITION  LEADER             LOG START           LOCAL START         LATEST TIERED            PENDING UPLOAD                   END  RECORDS PENDING
 a               0       0                     0                     0                     -                         -                     0                0
 orders          2      10                     7                    20            5000000000                5000000001            5000000123              122
@@ -84,7 +84,8 @@ z               0       1           unreachable           unreachable           
 	if !table.incomplete() || (&offsetTable{rows: table.rows[:2]}).incomplete() {
 		t.Error("incomplete: want true for all rows and false for the first two")
 	}
-	if got := table.unreachable(); len(got) != 1 || got[0] != "kafka-1:9092: connection refused" {
+	if got := table.unreachable(); len(got) != 2 || got[0] != "kafka-1:9092: connection refused" ||
+		!strings.HasPrefix(got[1], "kafka-2:9092: the broker says that it is not the leader") {
 		t.Errorf("unreachable: got %q", got)
 	}
 	wantOld := "older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version 11: node 0 at kafka-0:9092 (Kafka 3.8, ListOffsets up to 8).\n" +
@@ -134,7 +135,7 @@ func TestRequestOffsets(t *testing.T) {
 	}
 	defer client.Close()
 
-	table, err := requestOffsets(t.Context(), client, nil)
+	table, err := requestOffsets(t.Context(), client, nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,20 +143,20 @@ func TestRequestOffsets(t *testing.T) {
 		t.Fatalf("%d rows, want the 12 of orders", len(table.rows))
 	}
 	for i, r := range table.rows {
-		wantEnd := "40"
-		if i == 11 {
-			wantEnd = "TOPIC_AUTHORIZATION_FAILED"
+		wantPending, wantEnd := "-", "40"
+		if i == 11 { // -6 is computed from the end
+			wantPending, wantEnd = "TOPIC_AUTHORIZATION_FAILED", "TOPIC_AUTHORIZATION_FAILED"
 		}
-		if r.topic != "orders" || r.partition != int32(i) || r.cells[columnLogStart].String() != "0" || r.cells[columnEnd].String() != wantEnd ||
-			r.cells[columnPendingUpload].String() != "unsupported" {
+		if r.Topic != "orders" || r.Index != int32(i) || r.cells[columnLogStart].String() != "0" || r.cells[columnEnd].String() != wantEnd ||
+			r.cells[columnPendingUpload].String() != wantPending || !r.computed {
 			t.Errorf("row %d: %q, want orders %d from 0 to %s", i, r.line(), i, wantEnd)
 		}
 	}
-	table, err = requestOffsets(t.Context(), client, []string{"__consumer_offsets"})
+	table, err = requestOffsets(t.Context(), client, []string{"__consumer_offsets"}, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(table.rows) != 1 || table.rows[0].topic != "__consumer_offsets" || table.rows[0].cells[columnEnd].String() != "40" {
+	if len(table.rows) != 1 || table.rows[0].Topic != "__consumer_offsets" || table.rows[0].cells[columnEnd].String() != "40" {
 		t.Errorf("got %d rows, first %q; want one of __consumer_offsets", len(table.rows), table.rows[0].line())
 	}
 }
@@ -163,7 +164,8 @@ func TestRequestOffsets(t *testing.T) {
 func TestAdviceForBrokersWithoutTieredStorage(t *testing.T) {
 	r := row("orders", 0, 0)
 	r.cells[columnPendingUpload].state = cellUnsupported
-	table := &offsetTable{rows: []*partitionRow{r}, leaders: map[int32]*leaderVersions{0: {address: "kafka-0:9092", listOffsets: 7}}}
+	r.server = &server{address: "kafka-0:9092", listOffsets: 7}
+	table := &offsetTable{rows: []*partitionRow{r}}
 	const want = "brokers without ListOffsets version 8 have no offsets of Kafka's tiered storage, and tiergate cannot add them: " +
 		"node 0 at kafka-0:9092 (Kafka before 3.6, ListOffsets up to 7).\n" +
 		"Upgrade Apache Kafka to 3.6 or later. For another Kafka-compatible server, use its own tools"
@@ -193,7 +195,7 @@ func TestLeaderThatHasPaused(t *testing.T) {
 	leader := netip.MustParseAddrPort(cluster.ListenAddrs()[cluster.LeaderFor("orders", 0)])
 	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, 0, nil, os.ErrDeadlineExceeded)
 
-	table, err := requestOffsets(t.Context(), client, nil)
+	table, err := requestOffsets(t.Context(), client, nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

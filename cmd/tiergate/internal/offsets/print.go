@@ -23,12 +23,6 @@ import (
 // scripts read them.
 const legend = "note: the columns from LOG START to END are offsets; RECORDS PENDING is a count.\n"
 
-// print writes the table, without the columns that are too much for a terminal.
-func (t *offsetTable) print(w io.Writer) error {
-	_, err := io.WriteString(w, t.text(t.rows, terminal.SizeOf(w)))
-	return err
-}
-
 // text returns the table of some rows. A narrow terminal gets headings of two lines, and then fewer columns.
 func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 	header := []string{"TOPIC", "PARTITION", "LEADER"}
@@ -74,7 +68,7 @@ func (t *offsetTable) text(rows []*partitionRow, size terminal.Size) string {
 }
 
 func (r *partitionRow) line() []string {
-	line := []string{r.topic, strconv.Itoa(int(r.partition)), dashBelowZero(int64(r.leader))}
+	line := []string{r.Topic, strconv.Itoa(int(r.Index)), dashBelowZero(int64(r.leader))}
 	for _, c := range r.cells {
 		line = append(line, c.String())
 	}
@@ -85,6 +79,35 @@ func (r *partitionRow) line() []string {
 		pending = "unknown"
 	}
 	return append(line, pending)
+}
+
+// age returns the text in the table.
+func (r *partitionRow) age() string {
+	if _, pending := r.progress().First(); !pending {
+		return "-"
+	}
+	age := time.Since(r.oldest)
+	if r.oldest.IsZero() || age < 0 { // the producer's clock is ahead
+		return "unknown"
+	}
+	return age.Round(time.Second).String()
+}
+
+// overdueText returns the text in the table.
+func (r *partitionRow) overdueText() string {
+	if r.untiered() {
+		return "-"
+	}
+	switch r.verdict.State() {
+	case overdue.Overdue:
+		return r.verdict.Due.Round(time.Second).String()
+	case overdue.OnTime:
+		return "no"
+	case overdue.CopyDisabled:
+		return "-"
+	case overdue.CatchingUp, overdue.Delayed, overdue.Unknown:
+	}
+	return string(r.verdict.State())
 }
 
 func bytesText(bytes *int64) string {
@@ -108,6 +131,8 @@ func (c cell) String() string {
 		return dashBelowZero(c.offset)
 	case cellUnsupported:
 		return "unsupported"
+	case cellUnknown:
+		return "unknown"
 	case cellFailed:
 		var code *kerr.Error
 		if errors.As(c.err, &code) {
@@ -143,11 +168,16 @@ type partitionJSON struct {
 	PendingUpload  *int64            `json:"earliest_pending_upload"`
 	End            *int64            `json:"end"`
 	RecordsPending *int64            `json:"records_pending"`
+	Computed       bool              `json:"computed,omitempty"`
 	OldestPending  *time.Time        `json:"oldest_pending,omitempty"`
 	BytesPending   *int64            `json:"bytes_pending,omitempty"`
 	LocalBytes     *int64            `json:"local_bytes,omitempty"`
 	Overdue        *bool             `json:"overdue,omitempty"`
 	OverdueSeconds *float64          `json:"overdue_seconds,omitempty"`
+	State          overdue.State     `json:"state,omitempty"`
+	Cause          overdue.Cause     `json:"cause,omitempty"`
+	Finding        string            `json:"finding,omitempty"`
+	NextStep       string            `json:"next_step,omitempty"`
 	Errors         map[string]string `json:"errors,omitempty"`
 }
 
@@ -156,13 +186,13 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 	out := json.NewEncoder(w)
 	for _, r := range t.rows {
 		line := partitionJSON{
-			Topic: r.topic, Partition: r.partition, Leader: nullBelowZero(int64(r.leader)),
+			Topic: r.Topic, Partition: r.Index, Leader: nullBelowZero(int64(r.leader)),
 			LogStart:      r.cells[columnLogStart].nullable(),
 			LocalLogStart: r.cells[columnLocalLogStart].nullable(),
 			LatestTiered:  r.cells[columnLatestTiered].nullable(),
 			PendingUpload: r.cells[columnPendingUpload].nullable(),
 			End:           r.cells[columnEnd].nullable(),
-			BytesPending:  r.pendingBytes, LocalBytes: r.localBytes,
+			Computed:      r.computed, BytesPending: r.pendingBytes, LocalBytes: r.localBytes,
 			Errors: map[string]string{},
 		}
 		if n, known := r.progress().Pending(); known {
@@ -171,9 +201,8 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 		if !r.oldest.IsZero() {
 			line.OldestPending = &r.oldest
 		}
-		if r.verdict.Known {
-			line.Overdue = new(r.verdict.State() == overdue.Overdue)
-			line.OverdueSeconds = new(r.verdict.Due.Seconds())
+		if t.watched {
+			line.addVerdict(r)
 		}
 		if why := r.unknown(); why != "" {
 			line.Errors["records_pending"] = why.Error()
@@ -188,6 +217,25 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+func (line *partitionJSON) addVerdict(r *partitionRow) {
+	state := r.verdict.State()
+	switch {
+	case state == overdue.CatchingUp, state == overdue.Delayed:
+		line.Overdue, line.OverdueSeconds = new(false), new(0.0)
+	case r.verdict.Known:
+		line.Overdue, line.OverdueSeconds = new(state == overdue.Overdue), new(r.verdict.Due.Seconds())
+	}
+	if r.untiered() {
+		return
+	}
+	line.State = state
+	line.Cause = r.verdict.Cause
+	line.Finding = r.finding()
+	if r.needsAction() {
+		line.NextStep = r.verdict.Cause.NextStep()
+	}
 }
 
 // nullable returns the offset, or nil if there is none.

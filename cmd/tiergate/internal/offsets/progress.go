@@ -4,15 +4,10 @@
 package offsets
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"tiergate/codec"
-	"tiergate/internal/lookup"
 	"tiergate/internal/upload"
 )
 
@@ -22,7 +17,7 @@ func (r *partitionRow) offsets() (o upload.Offsets, ok bool) {
 	tiered := r.cells[columnLatestTiered]
 	from := r.cells[columnPendingUpload]
 	end := r.cells[columnEnd]
-	ok = from.state == cellReturned && end.state == cellReturned &&
+	ok = (from.state == cellReturned || from.state == cellUnknown) && end.state == cellReturned &&
 		(from.offset >= 0 || start.state == cellReturned && tiered.state == cellReturned)
 	return upload.Offsets{LogStart: start.offset, LatestTiered: tiered.offset, PendingUpload: from.offset, End: end.offset}, ok
 }
@@ -42,42 +37,18 @@ func (r *partitionRow) unknown() upload.Reason {
 	return ""
 }
 
-// requestConfigs reads the configs of the topics whose offsets do not show whether they are tiered.
-func requestConfigs(ctx context.Context, broker *kgo.Broker, rows []*partitionRow) {
-	const tiered, copyDisabled = "remote.storage.enable", "remote.log.copy.disable"
-	var names []string
-	for _, r := range rows {
-		if codec.NeverTiered(r.topic) {
-			r.config.RemoteStorage = codec.RemoteStorageDisabled
-			continue
-		}
-		if o, ok := r.offsets(); ok && o.NeedsTopic() {
-			names = append(names, r.topic)
-		}
-	}
-	configs, _ := lookup.TopicConfigs(ctx, broker, slices.Compact(names), tiered, copyDisabled)
-	topics := map[string]upload.Topic{}
-	for name, config := range configs {
-		switch {
-		case config.Err != nil: // the rows have the reason upload.NoConfig
-		case config.Values[tiered] == "true":
-			topics[name] = upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: config.Values[copyDisabled] == "true"}
-		default:
-			topics[name] = upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
-		}
-	}
-	for _, r := range rows {
-		if config, ok := topics[r.topic]; ok {
-			r.config = config
-		}
-	}
-}
+// computedNote is for a table whose -6 does not come from the brokers.
+const computedNote = "note: tiergate has computed the earliest pending upload offset (-6) from other offsets, " +
+	"because a leader does not serve it.\n"
 
-// notes has a line for each reason why a row has "unknown".
+// notes says whether -6 is computed, and has a line for each reason why a row has "unknown".
 func (t *offsetTable) notes() string {
 	var text strings.Builder
+	if slices.ContainsFunc(t.rows, func(r *partitionRow) bool { return r.computed }) {
+		text.WriteString(computedNote)
+	}
 	for _, why := range upload.Reasons() {
-		rows := slices.DeleteFunc(slices.Clone(t.rows), func(r *partitionRow) bool { return r.unknown() != why })
+		rows := rowsWith(t.rows, func(r *partitionRow) bool { return r.unknown() == why })
 		if len(rows) == 0 {
 			continue
 		}
@@ -85,7 +56,7 @@ func (t *offsetTable) notes() string {
 		if len(rows) > 1 {
 			more = fmt.Sprintf(" and %d more", len(rows)-1)
 		}
-		fmt.Fprintf(&text, "note: the pending records of %s-%d%s are unknown: %v\n", rows[0].topic, rows[0].partition, more, why)
+		fmt.Fprintf(&text, "note: the pending records of %s%s are unknown: %v\n", rows[0].Partition, more, why)
 	}
 	return text.String()
 }

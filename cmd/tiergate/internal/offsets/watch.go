@@ -11,12 +11,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
-	"tiergate/upstream/monitor"
 )
 
 // firstWait is how long the first table waits for sizes, ages and verdicts. Those that take longer are in the next table.
@@ -24,31 +24,26 @@ const firstWait = time.Second
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	tracker := monitor.NewTracker(client)
-	wait := min(firstWait, c.Timeout)
+	verdicts := newJudge(client, c.Topic)
+	wait := min(firstWait, c.lookTime())
 	var clusterID, recreated string
 	return terminal.Watch(ctx, c.Every, func() error {
-		began := time.Now()
-		table, err := c.request(ctx, client)
+		table, err := c.request(ctx, client, c.lookTime()/2)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if id := client.ClusterID(); clusterID != "" && id != clusterID {
-			tracker = monitor.NewTracker(client)
-			recreated = fmt.Sprintf("note: the cluster id has changed from %q to %q at %s\n", clusterID, id, began.Format(time.DateTime))
+			recreated = fmt.Sprintf("note: the cluster id has changed from %q to %q at %s\n", clusterID, id, time.Now().Format(time.DateTime))
 			if c.JSON {
 				fmt.Fprint(stderr, recreated)
 			}
 		}
 		clusterID = client.ClusterID()
+		var l *look
 		if err == nil {
-			ended := time.Now()
-			details, cancel := context.WithTimeout(ctx, wait)
-			defer cancel()
 			table.watched = true
-			samples := table.samples()
-			table.judge(samples, tracker.Update(details, samples, began, ended))
-			wait = c.Timeout
+			l = verdicts.look(ctx, table, wait)
+			wait = c.lookTime()
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)+recreated
 		switch {
@@ -60,48 +55,56 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 		case err != nil:
 			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(head+err.Error()))
 		default:
-			_, err = fmt.Fprint(w, size.Clear()+table.screen(size.Wrap(head), size))
+			_, err = fmt.Fprint(w, size.Clear()+l.screen(size.Wrap(head), size, c.tools()))
 		}
 		return err
 	})
 }
 
-// age returns the text in the table.
-func (r *partitionRow) age() string {
-	if _, pending := r.progress().First(); !pending {
-		return "-"
-	}
-	age := time.Since(r.oldest)
-	if r.oldest.IsZero() || age < 0 { // the producer's clock is ahead
-		return "unknown"
-	}
-	return age.Round(time.Second).String()
-}
-
-// screen returns a heading, what is overdue, the table and the notes. The table begins with overdue partitions, and
-// then the largest backlog. It has as many partitions as fit, and the sum of the others.
-func (t *offsetTable) screen(head string, size terminal.Size) string {
+// screen returns a heading, the verdict, the table and the notes. The verdict has as much detail as leaves room for one
+// partition. The table begins with overdue partitions, and then the largest backlog. It has as many partitions as fit, and
+// the sum of the others.
+func (l *look) screen(head string, size terminal.Size, kafka tools) string {
 	backlog := func(r *partitionRow) float64 {
 		if n, known := r.progress().Pending(); known {
 			return float64(n)
 		}
 		return 0.5 // sort before the partitions without a backlog
 	}
-	rows := slices.SortedStableFunc(slices.Values(t.rows), func(a, b *partitionRow) int {
+	rows := slices.SortedStableFunc(slices.Values(l.rows), func(a, b *partitionRow) int {
 		return cmp.Or(cmp.Compare(b.verdict.By(), a.verdict.By()), cmp.Compare(backlog(b), backlog(a)))
 	})
-	head += size.Wrap(t.headline()) + "\n"
-	notes := legend + t.notes() + t.undecidedNote()
-	if older := t.olderBrokers(); older != "" {
+	notes := legend + l.notes()
+	if older := l.olderBrokers(); older != "" {
 		notes += "note: " + older + "\n"
 	}
-	notes = size.Wrap(notes)
-	for shown := min(len(rows), max(size.Room(head), 1)); ; shown-- {
-		text := head + t.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + notes
-		if shown <= 1 || size.Room(text) >= 0 {
-			return text
+	below := func(shown int) string {
+		return "\n" + l.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + size.Wrap(notes)
+	}
+	least := min(len(rows), 1)
+	for _, shown := range []detail{withCommands, withoutCommands, oneLineEach} {
+		above := head + l.report(size, kafka, shown)
+		for n := min(len(rows), room(size, above)); n >= least; n-- {
+			if text := above + below(n); room(size, text) >= 0 {
+				return text
+			}
 		}
 	}
+	// The verdict matters more than the table.
+	lines := slices.Collect(strings.Lines(head + l.report(size, kafka, oneLineEach) + below(least)))
+	return strings.Join(lines[:min(len(lines), max(size.Rows-1, 1))], "")
+}
+
+// room is Size.Room for a text with commands, which the terminal wraps itself.
+func room(size terminal.Size, text string) int {
+	left := size.Room(text)
+	if size.Columns == 0 {
+		return left
+	}
+	for line := range strings.Lines(text) {
+		left -= max(utf8.RuneCountInString(strings.TrimSuffix(line, "\n"))-1, 0) / size.Columns
+	}
+	return left
 }
 
 // rest summarises the partitions that are not shown.

@@ -67,22 +67,24 @@ func TestWatchFitsATerminal(t *testing.T) {
 	}
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
 	size := terminal.Size{Columns: 80, Rows: 24}
-	got := table.screen("now\n\n", size)
-	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\ncom\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
-		`Too narrow for LOG START, .*\nand 88 more partitions, with 3,828 records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\nnote: OVERDUE [^\n]*\n$`)
+	got := (&look{offsetTable: table}).screen("now\n\n", size, tools{})
+	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n.*\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\n` +
+		`com\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
+		`Too narrow for LOG START, .*\nand \d\d more partitions, with [,\d]+ records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
-	if got := table.screen("", terminal.Size{}); strings.Count(got, "\n") != 105 || !strings.Contains(got, "LOG START") {
+	if got := (&look{offsetTable: table}).screen("", terminal.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }
 
 // A watch does not end, so the remedy for an older broker is on its screen.
 func TestWatchNamesOlderBrokers(t *testing.T) {
-	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}, leaders: map[int32]*leaderVersions{1: {listOffsets: 10}}}
+	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
+	table.rows[0].server.listOffsets = 8
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellUnsupported}
-	if got := table.screen("", terminal.Size{}); !strings.Contains(got, "Run tiergate in front of them") {
+	if got := (&look{offsetTable: table}).screen("", terminal.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
 		t.Errorf("got\n%s", got)
 	}
 }

@@ -1,0 +1,224 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/shell"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
+	"tiergate/internal/program"
+	"tiergate/internal/survey"
+)
+
+const (
+	// maxMoves is how many leaders one command moves, which keeps the command short enough to read.
+	maxMoves = 20
+	// copyQuota is a dynamic broker config. Its default is the highest int64. Source: RemoteLogManagerConfig.
+	copyQuota = "remote.log.manager.copy.max.bytes.per.second"
+	stdin     = "/dev/stdin"
+)
+
+// step is a sentence, and the commands that do what it says.
+type step struct {
+	text     string
+	commands []string
+}
+
+// stepsText gives each command a line of its own. Only commands are indented by four spaces, and they are never
+// wrapped, so that they can be copied.
+func stepsText(steps []step, size terminal.Size) string {
+	var text strings.Builder
+	for _, s := range steps {
+		text.WriteString(size.Wrap(program.Printable(s.text)))
+		for _, command := range s.commands {
+			text.WriteString("    " + command + "\n")
+		}
+	}
+	return text.String()
+}
+
+// tools writes the commands of the remedies. tiergate runs none of them.
+type tools struct {
+	shell.Kafka
+	// lacksLogin is true if tiergate has logged in with flags that Kafka's tools do not have.
+	lacksLogin bool
+}
+
+// remedy returns the steps for rows with the same cause. They cover the first rows.
+func (t tools) remedy(rows []*partitionRow) (steps []step) {
+	switch rows[0].verdict.Cause {
+	case overdue.CopyHangs:
+		steps = t.moveLeaders(rows)
+	case overdue.OpenTransaction:
+		steps = t.endTransactions(rows)
+	case overdue.BelowMinISR:
+		steps = t.showReplicas(rows)
+	case overdue.TooSlow:
+		steps = t.raiseQuota(rows)
+	case overdue.CopiesFail: // Only the leader's log says why.
+	}
+	if t.lacksLogin && slices.ContainsFunc(steps, func(s step) bool { return len(s.commands) > 0 }) {
+		steps = append(steps, step{text: "Kafka's tools need a properties file for TLS and SASL. " +
+			"If you give one to tiergate with --command-config, these commands have it too."})
+	}
+	return steps
+}
+
+// guarded returns a command that runs only if the row's topic still has its id. On another machine, the same address can
+// lead to another cluster.
+func (t tools) guarded(r *partitionRow, command string) string {
+	id := "TopicId: " + base64.RawURLEncoding.EncodeToString(r.topicID[:])
+	return t.Command("kafka-topics.sh", "--describe", "--topic", r.Topic) + " | " + shell.Line("grep", "-q", id) + " && " + command
+}
+
+// findSuccessors chooses the next leader of each row. Being in sync is not enough, since a damaged replica would delete
+// remote data as leader.
+func findSuccessors(ctx context.Context, client *bootstrap.Client, rows []*partitionRow) {
+	rows = rowsWith(rows, func(r *partitionRow) bool { return len(r.inSync) > 1 })
+	if len(rows) == 0 {
+		return
+	}
+	wanted := map[lookup.Partition]*partitionRow{}
+	for _, r := range rows {
+		wanted[r.Partition] = r
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*sideTime)
+	defer cancel()
+	// After an error, rows have no successor, and the remedy says so.
+	partitions, _ := survey.Take(ctx, client, topicsOf(rows), survey.Options{
+		Timeout: sideTime,
+		Only: func(topic string, index int32) bool {
+			return wanted[lookup.Partition{Topic: topic, Index: index}] != nil
+		},
+	})
+	for _, p := range partitions {
+		r := wanted[lookup.Partition{Topic: p.Topic, Index: p.Partition}]
+		i := slices.IndexFunc(p.Replicas, func(one *survey.Replica) bool {
+			return one.Node != r.leader && one.InSync && one.State == survey.Intact && slices.Contains(r.replicas, one.Node)
+		})
+		if i >= 0 {
+			r.successor = &p.Replicas[i].Node
+		}
+	}
+}
+
+func (t tools) moveLeaders(rows []*partitionRow) (steps []step) {
+	if movable := rowsWith(rows, func(r *partitionRow) bool { return r.successor != nil }); len(movable) > 0 {
+		some := movable[:min(len(movable), maxMoves)]
+		what := "these leaders to replicas that are"
+		if len(movable) == 1 {
+			what = fmt.Sprintf("the leader of %v to node %d, whose replica is", some[0].Partition, *some[0].successor)
+		}
+		successorFirst := func(r *partitionRow) []int32 {
+			others := slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return id == *r.successor })
+			return slices.Insert(others, 0, *r.successor)
+		}
+		steps = slices.Concat([]step{
+			{"This moves " + what + " in sync and intact. It copies no data:", []string{t.elect(some, successorFirst)}},
+			{
+				"After the uploads have resumed, this restores the order of the replicas, and lets the first one lead:",
+				[]string{t.elect(some, func(r *partitionRow) []int32 { return r.replicas })},
+			},
+		}, leftOut(len(some), len(movable)))
+	}
+	var stuck []string
+	for _, r := range rows {
+		if r.successor == nil && len(r.replicas) > 1 {
+			stuck = append(stuck, r.Partition.String())
+		}
+	}
+	if len(stuck) > 0 {
+		steps = append(steps, step{text: "No other replica of " + terminal.Listed(stuck) + " is known to be in sync and intact. " +
+			"Run tiergate replicas before you move or restart the leader."})
+	}
+	return steps
+}
+
+// elect returns a command that puts the replicas in an order, and lets the first one lead. It has no --additional, so it
+// fails during a reassignment, whose target it would otherwise replace.
+func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) string {
+	plan, list := shell.Plan{Version: 1}, shell.Plan{}
+	for _, r := range rows {
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r)})
+		list.Partitions = append(list.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index})
+	}
+	return t.guarded(rows[0], plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
+}
+
+// leftOut says if commands cover only some of the partitions.
+func leftOut(covered, all int) []step {
+	if covered == all {
+		return nil
+	}
+	return []step{{text: fmt.Sprintf("These commands cover %d of the partitions. Afterwards, run tiergate again for the others.", covered)}}
+}
+
+func (t tools) endTransactions(rows []*partitionRow) []step {
+	const tool = "kafka-transactions.sh"
+	find := step{text: "This shows the producer of the transaction:"}
+	abort := step{text: "Abort the transaction only if its producer is gone. Its records in this partition are then lost to " +
+		"read_committed consumers, even if the rest of the transaction is committed:"}
+	some := rows[:min(len(rows), maxExamples)]
+	for _, r := range some {
+		partition := []string{"--topic", r.Topic, "--partition", strconv.Itoa(int(r.Index))}
+		find.commands = append(find.commands, t.Command(tool, slices.Concat([]string{"describe-producers"}, partition)...))
+		if id := r.verdict.TransactionalID; id != "" {
+			// With "=", an id that begins with a dash is not taken for a flag.
+			if describe := t.Command(tool, "describe", "--transactional-id="+id); !slices.Contains(find.commands, describe) {
+				find.commands = append(find.commands, describe)
+			}
+		}
+		start := []string{"--start-offset", strconv.FormatInt(r.verdict.Offset, 10)}
+		abort.commands = append(abort.commands, t.guarded(r, t.Command(tool, slices.Concat([]string{"abort"}, partition, start)...)))
+	}
+	return append([]step{find, abort}, leftOut(len(some), len(rows))...)
+}
+
+func (t tools) showReplicas(rows []*partitionRow) []step {
+	var missing []int32
+	for _, r := range rows {
+		missing = append(missing, slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return slices.Contains(r.inSync, id) })...)
+	}
+	text := "This shows the replicas and the ISR of each such partition:"
+	if len(missing) > 0 {
+		text = "The replicas that are out of sync are on " + nodeList(missing) + ". " + text
+	}
+	return []step{{text, []string{t.Command("kafka-topics.sh", "--describe", "--under-min-isr-partitions")}}}
+}
+
+func (t tools) raiseQuota(rows []*partitionRow) []step {
+	var leaders []int32
+	for _, r := range rows {
+		if !slices.Contains(leaders, r.leader) {
+			leaders = append(leaders, r.leader)
+		}
+	}
+	none := strconv.FormatInt(math.MaxInt64, 10)
+	show := step{text: "This shows the leader's quota. " + none + " means that it has none:"}
+	raise := step{text: "This lifts the quota, so uploads compete with clients for the network. " +
+		"To set a limit, or to put the old one back, use another number:"}
+	for _, id := range leaders[:min(len(leaders), maxExamples)] {
+		configs := func(args ...string) string {
+			return t.Command("kafka-configs.sh", append([]string{"--entity-type", "brokers", "--entity-name", strconv.Itoa(int(id))}, args...)...)
+		}
+		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.leader == id })]
+		show.commands = append(show.commands, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
+		raise.commands = append(raise.commands, t.guarded(r, configs("--alter", "--add-config", copyQuota+"="+none)))
+	}
+	steps := []step{show, raise}
+	if len(leaders) > maxExamples {
+		steps = append(steps, step{text: "Do the same for " + nodeList(leaders[maxExamples:]) + "."})
+	}
+	return steps
+}

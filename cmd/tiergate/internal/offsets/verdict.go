@@ -1,0 +1,166 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/codec"
+	"tiergate/internal/overdue"
+	"tiergate/internal/survey"
+	"tiergate/internal/upload"
+	"tiergate/upstream/monitor"
+)
+
+const (
+	// sideTime bounds each request that only adds to a verdict, so that a silent broker does not hold up a look.
+	sideTime = 3 * time.Second
+	// hiddenEvery is the time between two searches for hidden topics. Each search makes every broker list all its logs.
+	hiddenEvery = 10 * time.Minute
+)
+
+// look is a table with its verdicts.
+type look struct {
+	*offsetTable
+	disks disks
+	// hidden are the selected topics that the table lacks because of ACLs.
+	hidden survey.Hidden
+}
+
+// judge gives successive tables of one cluster their verdicts.
+type judge struct {
+	client   *bootstrap.Client
+	patterns []string
+	tracker  *monitor.Tracker
+	// clusterID is the cluster of the tracker's history.
+	clusterID string
+	// hidden is the result of the last search, and searched the time of the last one that has succeeded.
+	hidden   survey.Hidden
+	searched time.Time
+}
+
+func newJudge(client *bootstrap.Client, patterns []string) *judge {
+	return &judge{client: client, patterns: patterns}
+}
+
+// look adds the verdicts to a table. What takes longer than wait stays unknown.
+func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *look {
+	if id := j.client.ClusterID(); j.tracker == nil || id != j.clusterID {
+		*j = judge{client: j.client, patterns: j.patterns, tracker: monitor.NewTracker(j.client), clusterID: id}
+	}
+	limited, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	l := &look{offsetTable: t}
+	var others sync.WaitGroup
+	others.Go(func() { l.disks = readDisks(limited, j.client, t.nodes) })
+	others.Go(func() { j.findHidden(limited, topicsOf(t.rows)) })
+
+	// An empty topic without remote storage must not count as on time. The configs come from a broker that has just responded.
+	if i := slices.IndexFunc(t.rows, func(r *partitionRow) bool { return r.cells[columnEnd].state == cellReturned }); i >= 0 {
+		newConfigs(j.client.Broker(int(t.rows[i].leader))).fill(limited, t.rows)
+	}
+	samples := make([]overdue.Sample, len(t.rows))
+	for i, r := range t.rows {
+		samples[i] = r.sample()
+	}
+	for i, verdict := range j.tracker.Update(limited, samples, t.began, t.ended) {
+		r := t.rows[i]
+		r.verdict = verdict
+		r.oldest = samples[i].Oldest
+		r.localBytes = samples[i].LocalBytes
+		r.pendingBytes = samples[i].PendingBytes
+	}
+	findSuccessors(ctx, j.client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
+	others.Wait()
+	l.hidden = j.hidden
+	return l
+}
+
+func (j *judge) findHidden(ctx context.Context, seen []string) {
+	if time.Since(j.searched) < hiddenEvery {
+		return
+	}
+	found, err := survey.FindHidden(ctx, j.client, j.patterns, seen, survey.Options{Timeout: sideTime})
+	switch err = cmp.Or(err, ctx.Err()); {
+	case err == nil:
+		j.hidden, j.searched = found, time.Now()
+	case j.searched.IsZero():
+		j.hidden = survey.Hidden{Unlisted: errNotSearched}
+	}
+}
+
+var errNotSearched = errors.New("the search for them has not finished")
+
+// sample returns what the tracker needs of a row.
+func (r *partitionRow) sample() overdue.Sample {
+	s := overdue.Sample{
+		Topic: r.Topic, TopicID: r.topicID, Partition: r.Index, Leader: r.leader, LeaderEpoch: r.leaderEpoch, Config: r.config,
+		Replicas: int32(len(r.replicas)), InSync: int32(len(r.inSync)), //nolint:gosec // counts
+	}
+	start := r.cells[columnLocalLogStart]
+	if offsets, ok := r.offsets(); ok && start.state == cellReturned {
+		s.Offsets, s.LocalLogStart = &offsets, start.offset
+	}
+	return s
+}
+
+func (r *partitionRow) untiered() bool { return r.config.RemoteStorage == codec.RemoteStorageDisabled }
+
+// tiered reports whether the partition is known to have remote storage. Without the config, only offsets can show that.
+func (r *partitionRow) tiered() bool {
+	hasOffset := r.cells[columnLatestTiered].nullable() != nil || r.cells[columnPendingUpload].nullable() != nil
+	return r.config.RemoteStorage == codec.RemoteStorageEnabled || hasOffset && !r.untiered()
+}
+
+// is reports whether a partition that may be tiered is in a state.
+func (r *partitionRow) is(state overdue.State) bool {
+	return !r.untiered() && r.verdict.State() == state
+}
+
+// needsAction reports whether the partition is overdue, or has the cause for that already.
+func (r *partitionRow) needsAction() bool { return r.is(overdue.Overdue) || r.verdict.Cause != "" }
+
+// awaitsVerdict reports whether a later look can give the partition the verdict that it lacks.
+func (r *partitionRow) awaitsVerdict() bool {
+	return r.is(overdue.Unknown) && r.verdict.Gap.Closes() && !r.lacksConfig() && !slices.ContainsFunc(r.cells[:], cell.hopeless)
+}
+
+// lacksConfig reports whether the pending records stay unknown because the topic's config may not be read.
+func (r *partitionRow) lacksConfig() bool {
+	return r.unknown() == upload.NoConfig && r.config.RemoteStorage == codec.RemoteStorageUnknown
+}
+
+// finding is that of the verdict, with the reason for missing offsets.
+func (r *partitionRow) finding() string {
+	text := r.verdict.Finding()
+	if !r.is(overdue.Unknown) || r.verdict.Cause != "" || r.verdict.Gap != overdue.NoOffsets {
+		return text
+	}
+	if why := r.unknown(); why != "" {
+		return why.Error()
+	}
+	for _, c := range r.cells {
+		if problem := c.problem(); problem != "" {
+			return text + " (" + problem + ")"
+		}
+	}
+	return text
+}
+
+// tally counts the verdicts of the partitions that may be tiered, and returns their number too.
+func (t *offsetTable) tally() (uploads overdue.Tally, partitions int) {
+	for _, r := range t.rows {
+		if !r.untiered() {
+			uploads.Add(r.verdict)
+			partitions++
+		}
+	}
+	return uploads, partitions
+}
