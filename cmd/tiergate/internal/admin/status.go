@@ -12,7 +12,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/cmd/tiergate/internal/clusters"
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 )
 
 // Limits of the status page, besides those of package status.

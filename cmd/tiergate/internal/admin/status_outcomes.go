@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 	"tiergate/internal/number"
 	"tiergate/internal/replica"
 	"tiergate/proxy"

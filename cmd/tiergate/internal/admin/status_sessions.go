@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 	"tiergate/internal/number"
 	"tiergate/proxy"
 )

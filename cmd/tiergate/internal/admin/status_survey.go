@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/clusters"
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"

@@ -15,7 +15,7 @@ import (
 	"tiergate/cmd/tiergate/internal/check"
 	"tiergate/cmd/tiergate/internal/gateway"
 	"tiergate/cmd/tiergate/internal/listeners"
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 	"tiergate/config"
 	"tiergate/internal/number"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/internal/clusters"
-	"tiergate/cmd/tiergate/status"
+	"tiergate/cmd/tiergate/internal/status"
 	"tiergate/internal/number"
 	"tiergate/internal/overdue"
 	"tiergate/internal/upload"
