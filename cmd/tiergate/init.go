@@ -14,13 +14,15 @@ import (
 
 // InitCmd is `tiergate init`.
 type InitCmd struct {
-	bootstrap.Ports `embed:""`
-	bootstrap.Flags `embed:""`
+	bootstrap.Ports      `embed:""`
+	bootstrap.Monitoring `embed:""`
+	bootstrap.Flags      `embed:""`
 }
 
 // Help returns the text for --help.
 func (c *InitCmd) Help() string {
 	return `Reads the broker list, and prints a configuration with a port of 127.0.0.1 for each broker. ` +
+		`The upload monitor is on in it, unless you add --no-monitor. ` +
 		`The configuration refers to secrets by file or environment variable, and never contains one. ` +
 		`Notes on standard error say which variables to set.
 
@@ -45,7 +47,7 @@ func (c *InitCmd) Validate() error {
 
 // Run prints the configuration.
 func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
-	cluster, err := c.Discover(ctx, build().Software(), streams.Err)
+	cluster, err := c.Discover(ctx, c.Monitoring, build().Software(), streams.Err)
 	if err != nil {
 		return err
 	}

@@ -10,3 +10,6 @@ listeners:
     bootstrap: "0.0.0.0:9192"             # the bootstrap.servers of clients
     nodes: "0.0.0.0:9200-9209"            # node id 0 at 9200 ... node id 9 at 9209
     advertised_host: tiergate.example.com # this machine, as clients resolve it
+# Reports late uploads on the status page, in the log and in metrics.
+# With more than 2,000 tiered partitions, write monitor: {series: topic}.
+monitor: {}

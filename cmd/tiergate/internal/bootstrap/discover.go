@@ -58,13 +58,15 @@ type Cluster struct {
 	keptPorts map[int32]int
 	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
 	metadataTopic bool
+	// monitorKey is the line of the configuration for the upload monitor.
+	monitorKey string
 	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration
 	// does not.
 	onlyAsJava bool
 }
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
-func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
+func (f Flags) Discover(ctx context.Context, monitoring Monitoring, software string, notes io.Writer) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
@@ -96,6 +98,7 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
+	c.monitorKey = monitoring.monitorKey(ctx, client)
 	return c, nil
 }
 

@@ -29,13 +29,14 @@ type Source struct {
 	Stdin io.Reader
 	Flags
 	Ports
+	Monitoring
 	// KeptPorts has the port that the previous process gave to each node id, if there is no File.
 	KeptPorts map[int32]int
 }
 
 // NewSource returns the source of a command line, which has a file as flag or as argument, or brokers.
-func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
-	s := Source{File: cmp.Or(flag, argument), Stdin: os.Stdin, Flags: cluster, Ports: at}
+func NewSource(flag, argument string, cluster Flags, at Ports, monitoring Monitoring) (Source, error) {
+	s := Source{File: cmp.Or(flag, argument), Stdin: os.Stdin, Flags: cluster, Ports: at, Monitoring: monitoring}
 	switch {
 	case flag != "" && argument != "":
 		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
@@ -43,6 +44,8 @@ func NewSource(flag, argument string, cluster Flags, at Ports) (Source, error) {
 		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-server HOST:PORT)")
 	case s.File != "" && (len(s.BootstrapServers) > 0 || len(s.ConnectTo) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
+	case s.File != "" && s.NoMonitor:
+		return s, errors.New("--no-monitor works only with --bootstrap-server: in a configuration file, remove the key monitor")
 	}
 	return s, nil
 }
@@ -67,7 +70,7 @@ type Loaded struct {
 func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
 	switch s.File {
 	case "":
-		cluster, err := s.Discover(ctx, software, notes)
+		cluster, err := s.Discover(ctx, s.Monitoring, software, notes)
 		if err != nil {
 			return l, err
 		}
@@ -105,12 +108,12 @@ func BrokersHint(argument string) string {
 }
 
 // LoadForCheck is Load for a command that opens no port. A configuration that is generated from flags then has no
-// ports, so the brokers may be at any address, for example that of another tiergate.
+// monitor and no ports, so the brokers may be at any address, for example that of another tiergate.
 func (s Source) LoadForCheck(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
 	if s.File != "" {
 		return s.Load(ctx, software, notes)
 	}
-	cluster, err := s.Discover(ctx, software, notes)
+	cluster, err := s.Discover(ctx, Monitoring{NoMonitor: true}, software, notes)
 	if err != nil {
 		return l, err
 	}
