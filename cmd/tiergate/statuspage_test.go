@@ -6,6 +6,7 @@ package main
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,7 @@ func tableRows(page, id string) []string {
 	_, section, _ := strings.Cut(page, `aria-labelledby="`+id+`"><h2`)
 	section, _, _ = strings.Cut(section, "</section>")
 	_, body, _ := strings.Cut(section, "<tbody>")
+	body, _, _ = strings.Cut(body, "</tbody>")
 	var rows []string
 	for row := range strings.SplitSeq(body, "</tr>") {
 		if text := strings.TrimSpace(tagged.ReplaceAllString(strings.NewReplacer("</td>", "|", "</th>", "|").Replace(row), "")); text != "" {
@@ -103,11 +105,13 @@ func TestStatusPage(t *testing.T) {
 		t.Errorf("no figures of -6 requests in\n%s", page)
 	}
 	wantRows(t, page, "pending-upload", `offset\|1\|The client got the first offset .*`)
-	if _, first, _ := strings.Cut(page, `<nav aria-label="Sections"><ul><li>`); !strings.HasPrefix(first, `<a href="#uploads">`) {
+	if _, first, _ := strings.Cut(page, `<nav aria-label="Sections"><ul><li>`); !strings.HasPrefix(first, `<a href="#uploads-by-broker">`) {
 		t.Errorf("the uploads are not the first section of\n%s", page)
 	}
-	wantRows(t, page, "uploads", `clicks-0\|no\|0\|400\|\|\d+s\|-\|0\|400\|[.\d]+ KiB\|[.\d]+ KiB`)
-	wantRows(t, page, "disks", `0\|/mem/kfake\|32.0 GiB\|32.0 GiB`)
+	wantRows(t, page, "uploads", `clicks-0\|on time\|0\|400\|\|\d+s\|-\|0\|400\|[.\d]+ KiB\|[.\d]+ KiB`)
+	wantRows(t, page, "uploads-by-topic", `clicks\|1\|1\|[.\d]+ KiB`)
+	wantRows(t, p.get(t, "/status?leader=1"), "uploads")
+	wantRows(t, page, "disks", `0\|/mem/kfake\|0 %\|32.0 GiB\|32.0 GiB`)
 	if !strings.Contains(page, "Pending upload <small>(offset)</small>") {
 		t.Errorf("no unit in\n%s", page)
 	}
@@ -148,7 +152,7 @@ func TestStatusOfALeaderThatHasRestarted(t *testing.T) {
 		rows = tableRows(p.get(t, "/status"), "uploads")
 		return len(rows) == 3
 	})
-	if want := regexp.MustCompile(`^orders-0\|unknown\|\d\|unknown\|.*200\|unknown\|[.\d]+ KiB\|the leader does not know what is uploaded\|$`); !want.MatchString(rows[0]) {
+	if want := regexp.MustCompile(`^orders-0\|unknown the leader does not know what is uploaded\|\d\|unknown\|.*200\|unknown\|[.\d]+ KiB\|$`); !want.MatchString(rows[0]) {
 		t.Errorf("the first row is %q, want %s", rows[0], want)
 	}
 }
@@ -202,10 +206,10 @@ func TestStatusOfOverdueUploads(t *testing.T) {
 	cluster := stuckCluster(t)
 	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {interval: 100ms}`)
 	page := awaitHeadline(t, p, "trouble", `1 partition is overdue, by \d\d minutes`)
-	if !strings.Contains(page, `<tr class="faulty"><th scope="row" data-title="Partition">stuck-0<`) {
+	if !strings.Contains(page, `<tr class="faulty"><th scope="row" class="name" data-title="Partition">stuck-0<`) {
 		t.Errorf("the row is not marked in\n%s", page)
 	}
-	if rows := tableRows(page, "uploads"); !strings.HasPrefix(rows[0], "stuck-0|by ") {
+	if rows := tableRows(page, "uploads"); !strings.HasPrefix(rows[0], "stuck-0|overdue by ") {
 		t.Errorf("the rows are %q, want the overdue one first", rows)
 	}
 	if got := p.get(t, "/readyz"); !strings.HasPrefix(got, "200 ") {
@@ -228,4 +232,41 @@ func TestStatusOfAMonitorThatWatchesNothing(t *testing.T) {
 	if strings.Contains(page, "needs DESCRIBE") || strings.Contains(page, "uploads read") {
 		t.Errorf("the page blames a permission, or claims a measurement:\n%s", page)
 	}
+}
+
+// serveBrokers runs `serve -b` in front of a cluster.
+func serveBrokers(t *testing.T, cluster *sim.Cluster, flags ...string) *process {
+	t.Helper()
+	first, at := reservePorts(t, 10)
+	p := newProcess(t, t.TempDir(), at(0), "")
+	p.cmd.Args = append([]string{"tiergate", "serve", "-b", cluster.Addresses()[0], "--admin", at(0), "--port", strconv.Itoa(first + 1)}, flags...)
+	p.start(t)
+	return p
+}
+
+// `serve -b` checks uploads. With --no-monitor, its page does not claim that it does.
+func TestStatusWithoutAFile(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	off := serveBrokers(t, cluster, "--no-monitor")
+	awaitHeadline(t, off, "neutral", "uploads are not checked, because the upload monitor is off")
+	on := serveBrokers(t, cluster)
+	awaitHeadline(t, on, "calm", `No problem found\. The uploads of 7 partitions are on time\.`)
+	if log := on.log.String(); strings.Contains(log, "level=WARN") {
+		t.Errorf("a healthy cluster has warnings:\n%s", log)
+	}
+}
+
+// `serve -b` has no flag for monitor.max_partitions, so it must not run into that limit.
+func TestLargeClusterWithoutAFile(t *testing.T) {
+	t.Parallel()
+	large := sim.Topic{Name: "large", Records: sim.NoRecords}
+	for range 2001 {
+		l := tierlog.New(0)
+		l.SetRemoteStorage(codec.RemoteStorageEnabled)
+		large.Partitions = append(large.Partitions, l)
+	}
+	p := serveBrokers(t, startSim(t, sim.Options{Topics: []sim.Topic{large}, SystemRemoteStorage: codec.RemoteStorageEnabled}))
+	awaitHeadline(t, p, "calm", `No problem found\. The uploads of 2,001 partitions are on time\.`)
+	wantRows(t, p.get(t, "/status?page=81"), "uploads", `large-2000\|on time\|.*`)
 }

@@ -81,7 +81,7 @@ func (s *statusPage) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "another status page is being served: try again", http.StatusServiceUnavailable)
 		return
 	}
-	page, err := s.collect(ctx, r.URL.Query().Get("sort"))
+	page, err := s.collect(ctx, queryOf(r.URL.Query()))
 	if err != nil {
 		http.Error(w, "no status page: "+err.Error(), http.StatusServiceUnavailable)
 		return

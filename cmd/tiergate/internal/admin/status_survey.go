@@ -4,6 +4,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -72,11 +73,12 @@ func (s surveyed) facts() []status.Fact {
 			parts = append(parts, number.Grouped(n)+" "+string(state))
 		}
 	}
-	if s.limited {
-		parts = append(parts, "some topics may be hidden")
-	}
-	if len(parts) == 0 {
+	if len(parts) == 0 && !s.limited {
 		return nil
 	}
-	return []status.Fact{{Name: "Monitored replicas", Value: strings.Join(parts, ", ")}}
+	f := status.Fact{Name: "Monitored replicas", Value: cmp.Or(strings.Join(parts, ", "), "none")}
+	if s.limited {
+		f.Note = "Some topics may be hidden from the upload monitor."
+	}
+	return []status.Fact{f}
 }

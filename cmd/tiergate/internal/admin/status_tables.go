@@ -20,9 +20,9 @@ import (
 	"tiergate/internal/number"
 )
 
-// collect returns the page. sort is the column that sessions are sorted by.
-func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, error) {
-	sessions, total, err := sessionTable(ctx, s.gateway, sort)
+// collect returns the view of the page that q chooses.
+func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) {
+	sessions, total, err := sessionTable(ctx, s.gateway, q[bySort])
 	if err != nil {
 		return status.Page{}, err
 	}
@@ -35,23 +35,18 @@ func (s *statusPage) collect(ctx context.Context, sort string) (status.Page, err
 		Problems: slices.Concat(replicas.damage(), uploads.overdue, report.PausedLogins(), report.Problems(), missingBrokers(of.Clusters),
 			uploads.problems, heldBack(of.Replicas), replicas.problems(), ownProblems(of, s.gateway.Process())),
 		Cautions: slices.Concat(uploads.doubts, unprobed(at), expiring(of.TLS.Lives(), now)),
-		Calm:     uploads.calm(), Measured: uploads.oldest,
-		Facts: []status.Fact{
-			{Name: "Sessions", Value: number.Grouped(total)},
-			{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
-			{
-				Name:  "Memory of sessions",
-				Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes),
-			},
-			{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
-			{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
-		},
+		Notes:    uploads.notes, Calm: uploads.calm(), Measured: uploads.oldest,
 	}
-	p.Facts = append(p.Facts, replicas.facts()...)
-	p.Tables = heldBackTables(of.Replicas, now)
-	if uploads.on {
-		p.Tables = append(p.Tables, uploadTable(of.Clusters, now), diskTable(of.Clusters, uploads))
-	}
+	facts, tables := uploadSections(roundsOf(of.Clusters), q, uploads.noDisks(), now)
+	p.Facts = append(facts, replicas.facts()...)
+	p.Tables = append(heldBackTables(of.Replicas, now), tables...)
+	p.Tables = append(p.Tables, status.Table{ID: "proxy", Title: "Proxy", Facts: []status.Fact{
+		{Name: "Sessions", Value: number.Grouped(total)},
+		{Name: "Running for", Value: number.Duration(now.Sub(s.began))},
+		{Name: "Memory of sessions", Value: number.Bytes(of.Totals.BufferedBytes) + " of " + number.Bytes(of.Config.Limits.MaxBufferedBytes)},
+		{Name: "Received from clients", Value: number.Bytes(of.Totals.RequestBytes)},
+		{Name: "Received from brokers", Value: number.Bytes(of.Totals.ResponseBytes)},
+	}})
 	p.Tables = append(p.Tables, brokerTable(found, at), pendingUploadTable(of.Totals))
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
 	p.Tables = append(p.Tables, sessions, warningTable(of.Warnings), addressTable(of.Map()), certificateTable(of.TLS.Lives(), now))

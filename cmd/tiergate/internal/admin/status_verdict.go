@@ -24,11 +24,11 @@ const expiresWithin = 14 * 24 * time.Hour
 
 // monitors is what the upload monitors of all clusters say. Each line begins with its cluster's name, if it has one.
 type monitors struct {
-	// on is true if any cluster has a monitor.
-	on                        bool
 	overdue, problems, doubts []string
-	partitions, onTime        int
-	sizesDenied               bool
+	// notes are about uploads that are neither in trouble nor verified to be on time.
+	notes       []string
+	onTime      int
+	sizesDenied bool
 	// oldest is the earliest time of the monitors' last rounds, without those that could read nothing. It may be zero.
 	oldest time.Time
 }
@@ -36,24 +36,37 @@ type monitors struct {
 func monitorsOf(all []*clusters.Cluster) (m monitors) {
 	for _, one := range all {
 		if one.Monitor == nil {
+			m.notes = append(m.notes, ofCluster(one, "uploads are not checked, because the upload monitor is off")...)
 			continue
 		}
 		s := one.Monitor.Summary()
-		m.on = true
 		if line := s.Uploads.Trouble(); line != "" {
 			m.overdue = append(m.overdue, ofCluster(one, line)...)
 		}
 		m.problems = append(m.problems, ofCluster(one, s.Problems...)...)
 		m.doubts = append(m.doubts, ofCluster(one, s.Doubts...)...)
-		m.partitions += len(one.Monitor.Partitions())
+		m.notes = append(m.notes, ofCluster(one, unverified(&s.Uploads)...)...)
 		m.onTime += s.Uploads.Count(overdue.OnTime)
 		m.sizesDenied = m.sizesDenied || s.SizesDenied
-		measured := s.Uploads.Count(overdue.OnTime)+s.Uploads.Count(overdue.Overdue) > 0
+		measured := slices.ContainsFunc(overdue.States(), func(state overdue.State) bool {
+			return state != overdue.Unknown && s.Uploads.Count(state) > 0
+		})
 		if measured && (m.oldest.IsZero() || s.At.Before(m.oldest)) {
 			m.oldest = s.At
 		}
 	}
 	return m
+}
+
+// unverified returns a line for each state that is no trouble, but is not on time either.
+func unverified(of *overdue.Tally) (lines []string) {
+	if n := of.Count(overdue.CatchingUp); n > 0 {
+		lines = append(lines, fmt.Sprintf("the uploads of %s are catching up: %s", partitionsText(n), overdue.Verdict{CatchingUp: true}.Finding()))
+	}
+	if n := of.Count(overdue.Delayed); n > 0 {
+		lines = append(lines, fmt.Sprintf("the uploads of %s are delayed by remote.copy.lag.ms or remote.copy.lag.bytes", partitionsText(n)))
+	}
+	return lines
 }
 
 func ofCluster(of *clusters.Cluster, lines ...string) []string {
@@ -70,14 +83,20 @@ func ofCluster(of *clusters.Cluster, lines ...string) []string {
 // calm says what a page without problems has checked of the uploads.
 func (m monitors) calm() string {
 	switch {
-	case !m.on:
-		return "Uploads are not checked, because the upload monitor is off."
-	case m.onTime == 0:
-		return "Uploads are disabled for all monitored partitions."
-	case m.onTime == 1:
-		return "The uploads of 1 partition are on time."
+	case m.onTime > 0:
+		return fmt.Sprintf("The uploads of %s are on time.", partitionsText(m.onTime))
+	case len(m.notes) > 0:
+		return ""
 	}
-	return fmt.Sprintf("The uploads of %s partitions are on time.", number.Grouped(m.onTime))
+	return "Uploads are disabled for all monitored partitions."
+}
+
+// noDisks says why no disk is known.
+func (m monitors) noDisks() string {
+	if m.sizesDenied {
+		return "The upload monitor needs DESCRIBE on the cluster to read the disks."
+	}
+	return "No broker has reported its space."
 }
 
 func missingBrokers(all []*clusters.Cluster) (list []string) {

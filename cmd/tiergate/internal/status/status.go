@@ -5,7 +5,7 @@
 // refreshes the page and says how old the figures are. Without scripts, the browser reloads the page.
 //
 // Clients choose some of the texts, such as their client id. Every text is escaped for its place
-// by html/template and cut at 300 characters. Characters that cannot be seen, or that change the
+// by html/template and cut at 300 characters, or at 1,000 in the lines at the top. Characters that cannot be seen, or that change the
 // direction of the text, are written as escapes.
 package status
 
@@ -32,8 +32,10 @@ const (
 	MaxRows = 500
 	// maxText bounds a text, in characters.
 	maxText = 300
+	// maxLine bounds a line at the top, which may have a topic's name of 249 characters and an error.
+	maxLine = 1000
 	// maxTexts bounds the texts of all tables together, in bytes.
-	maxTexts = 512 << 10
+	maxTexts = 768 << 10
 )
 
 // Page is what the status page shows.
@@ -42,11 +44,14 @@ type Page struct {
 	At            time.Time
 	// Fault is why clients cannot be served, or nil.
 	Fault error
+	// Facts are the figures that the page leads with.
 	Facts []Fact
 	// Problems are what is wrong, the worst first. The first one is the page's headline.
 	Problems []string
 	// Cautions are what is unknown, or will become a problem. They follow the problems.
 	Cautions []string
+	// Notes are what is not checked although nothing is wrong. A page with a note has no green tick.
+	Notes []string
 	// Calm says what was checked. It is shown only if there is no fault, problem or caution.
 	Calm string
 	// Measured is when the figures of uploads were read, or zero.
@@ -54,8 +59,20 @@ type Page struct {
 	Tables   []Table
 }
 
-// Fact is a figure at the top of the page.
-type Fact struct{ Name, Value string }
+// Fact is a figure with a name.
+type Fact struct {
+	Name, Value string
+	// Note is shown below the value.
+	Note string
+	Mark Mark
+}
+
+// Link leads to another view of the page. Without To, it is only a text.
+type Link struct {
+	Text, To string
+	// Current is true for the view that is shown.
+	Current bool
+}
 
 // Table is a section of the page. A cell of its first column is the heading of its row.
 type Table struct {
@@ -67,6 +84,10 @@ type Table struct {
 	Rows           [][]Cell
 	// Total is the full number of rows, if Rows holds only the first of them.
 	Total int
+	// Filters are shown above the rows, and Pages below them.
+	Filters, Pages []Link
+	// Facts are shown in place of Empty.
+	Facts []Fact
 	// Folded tables are opened by the reader.
 	Folded bool
 }
@@ -93,16 +114,26 @@ const (
 	Long
 	// Number is aligned to the right.
 	Number
+	// Name is for names of any length. They are wrapped only if the table would not fit otherwise.
+	Name
+	// Percent shows a bar for the field Percent of a cell.
+	Percent
 )
 
 // Class is the class in the style sheet.
-func (k Kind) Class() string { return [...]string{"", "long", "number"}[k] }
+func (k Kind) Class() string { return [...]string{"", "long", "number", "name", "percent"}[k] }
 
 // Cell is a text, or a chart that the text describes.
 type Cell struct {
 	Text  string
 	Mark  Mark
 	Chart []int64
+	// Note is shown below the text.
+	Note string
+	// Link is the URL that the text leads to, or empty.
+	Link string
+	// Percent is from 0 to 100.
+	Percent int
 }
 
 // Mark colours a text, and gives Warn and Bad a symbol. A Bad cell also marks its row. The text must say the same in
@@ -160,7 +191,7 @@ type age struct {
 
 // verdict returns the state for the title, the class of the lines at the top, and these lines.
 func (p Page) verdict() (state, tone string, lines []string) {
-	lines = slices.Concat(p.Problems, p.Cautions)
+	lines = slices.Concat(p.Problems, p.Cautions, p.Notes)
 	switch {
 	case p.Fault != nil:
 		return "Not ready", "trouble", slices.Insert(lines, 0, p.Fault.Error())
@@ -168,6 +199,8 @@ func (p Page) verdict() (state, tone string, lines []string) {
 		return program.Count(len(p.Problems), "problem"), "trouble", lines
 	case len(p.Cautions) > 0:
 		return program.Count(len(p.Cautions), "caution"), "caution", lines
+	case len(p.Notes) > 0:
+		return "Ready, " + program.Count(len(p.Notes), "note"), "neutral", append(lines, strings.TrimSpace("No problem found in what is checked. "+p.Calm))
 	}
 	return "Ready", "calm", []string{strings.TrimSpace("No problem found. " + p.Calm)}
 }
@@ -187,11 +220,11 @@ const narrowColumns = 2
 // Write responds with the page.
 func Write(w http.ResponseWriter, p Page) error {
 	v := view{Page: p, At: p.At.UTC().Format(time.DateTime) + " UTC", Nonce: rand.Text()}
-	v.Host = clip(p.Host)
+	v.Host = clip(p.Host, maxText)
 	v.State, v.Tone, v.Verdict = p.verdict()
 	v.Verdict = v.Verdict[:min(len(v.Verdict), MaxRows)]
 	for i := range v.Verdict {
-		v.Verdict[i] = clip(v.Verdict[i])
+		v.Verdict[i] = clip(v.Verdict[i], maxLine)
 	}
 	if !p.Measured.IsZero() {
 		since := p.At.Sub(p.Measured)
@@ -223,8 +256,9 @@ func (t Table) within(left *int) tableView {
 	for _, row := range t.Rows[:min(len(t.Rows), MaxRows)] {
 		row = slices.Clone(row)
 		for i := range row {
-			row[i].Text = clip(row[i].Text)
-			*left -= len(row[i].Text)
+			row[i].Text = clip(row[i].Text, maxText)
+			row[i].Note = clip(row[i].Note, maxText)
+			*left -= len(row[i].Text) + len(row[i].Note) + len(row[i].Link)
 		}
 		if *left < 0 {
 			break
@@ -239,11 +273,11 @@ func (t Table) within(left *int) tableView {
 	return v
 }
 
-// clip returns the beginning of a text.
-func clip(text string) string {
+// clip returns the first limit characters of a text.
+func clip(text string, limit int) string {
 	n := 0
 	for i := range text {
-		if n++; n > maxText {
+		if n++; n > limit {
 			return text[:i] + "…"
 		}
 	}

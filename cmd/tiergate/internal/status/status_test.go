@@ -84,14 +84,14 @@ func wantHarmless(t *testing.T, html string) {
 	t.Helper()
 	own := []string{
 		"html", "head", "meta", "noscript", "title", "style", "body", "header", "h1", "h2", "p", "span", "nav", "ul", "li", "a", "main", "dl", "div", "dt", "dd",
-		"section", "details", "summary", "table", "caption", "thead", "tbody", "tr", "th", "td", "svg", "polygon", "polyline",
+		"section", "details", "summary", "table", "caption", "thead", "tbody", "tr", "th", "td", "svg", "polygon", "polyline", "rect", "small",
 	}
 	for _, e := range parse(t, html) {
 		if !slices.Contains(own, e.name) {
 			t.Errorf("element %s", e.name)
 		}
 		for name, value := range e.attributes {
-			if strings.HasPrefix(name, "on") || name == "style" || name == "src" || name == "href" && !strings.HasPrefix(value, "#") && !strings.HasPrefix(value, "?sort=") && value != "metrics" {
+			if strings.HasPrefix(name, "on") || name == "style" || name == "src" || name == "href" && !strings.HasPrefix(value, "#") && !strings.HasPrefix(value, "?") && value != "metrics" {
 				t.Errorf("%s has %s=%q", e.name, name, value)
 			}
 		}
@@ -104,10 +104,12 @@ func wantHarmless(t *testing.T, html string) {
 func TestHostileTexts(t *testing.T) {
 	for _, text := range hostile() {
 		w := written(t, Page{
-			Host: text, Version: text, Fault: errors.New(text), Problems: []string{text}, Cautions: []string{text}, Facts: []Fact{{text, text}},
+			Host: text, Version: text, Fault: errors.New(text), Problems: []string{text}, Cautions: []string{text}, Notes: []string{text},
+			Facts: []Fact{{text, text, text, Bad}},
 			Tables: []Table{{
 				ID: "a", Title: text, Caption: text, Columns: []Column{{Title: text, Sort: "x"}, {Title: "b"}, {Title: "c"}},
-				Rows: [][]Cell{{{Text: text}, {Text: text, Mark: Bad}, {Text: text, Chart: []int64{1, 2}}}},
+				Rows:    [][]Cell{{{Text: text, Link: "?topic=" + text}, {Text: text, Note: text, Mark: Bad}, {Text: text, Chart: []int64{1, 2}}}},
+				Filters: []Link{{Text: text, To: "?topic=" + text}}, Pages: []Link{{Text: text}},
 			}},
 		})
 		wantHarmless(t, w.Body.String())
@@ -221,8 +223,9 @@ func TestVerdict(t *testing.T) {
 		}
 	}
 	f(Page{}, "Ready", "calm <li>No problem found. All is on time.</li>")
+	f(Page{Notes: []string{"n"}}, "Ready, 1 note", "neutral <li>n</li><li>No problem found in what is checked. All is on time.</li>")
 	f(Page{Cautions: []string{"c"}}, "1 caution", "caution <li>c</li>")
-	f(Page{Problems: []string{"a", "b"}, Cautions: []string{"c"}}, "2 problems", "trouble <li>a</li><li>b</li><li>c</li>")
+	f(Page{Problems: []string{"a", "b"}, Cautions: []string{"c"}, Notes: []string{"n"}}, "2 problems", "trouble <li>a</li><li>b</li><li>c</li><li>n</li>")
 	f(Page{Fault: errors.New("f"), Problems: []string{"a"}}, "Not ready", "trouble <li>f</li><li>a</li>")
 }
 
