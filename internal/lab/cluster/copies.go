@@ -66,6 +66,8 @@ func (c *Copies) Properties() map[string]string {
 		"rsm.config.faults.dir":                      c.dir,
 		"remote.log.manager.thread.pool.size":        "10",
 		"remote.log.manager.copier.thread.pool.size": "10",
+		// Kafka 4.4 refuses every dynamic config if this one is left to follow remote.log.manager.thread.pool.size.
+		"remote.log.manager.follower.thread.pool.size": "10",
 	}
 }
 
