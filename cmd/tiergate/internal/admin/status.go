@@ -39,6 +39,7 @@ type statusPage struct {
 	// last is the latest probe that has ended, and next is the probe in progress. Each is nil if there is no such
 	// probe.
 	last, next *probe
+	uploads    sectionCache
 
 	running context.Context
 	stop    context.CancelFunc

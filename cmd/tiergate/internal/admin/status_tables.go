@@ -37,8 +37,8 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 		Cautions: slices.Concat(uploads.doubts, unprobed(at), expiring(of.TLS.Lives(), now)),
 		Notes:    uploads.notes, Calm: uploads.calm(), Measured: uploads.oldest,
 	}
-	facts, tables := uploadSections(roundsOf(of.Clusters), q, uploads.noDisks(), now)
-	p.Facts = append(facts, replicas.facts()...)
+	facts, tables := s.uploads.sections(roundsOf(of.Clusters), q, uploads.noDisks(), now)
+	p.Facts = slices.Concat(facts, replicas.facts())
 	p.Tables = append(heldBackTables(of.Replicas, now), tables...)
 	p.Tables = append(p.Tables, status.Table{ID: "proxy", Title: "Proxy", Facts: []status.Fact{
 		{Name: "Sessions", Value: number.Grouped(total)},
@@ -51,14 +51,18 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 	p.Tables = append(p.Tables, replicaTables(of.Totals.Replicas)...)
 	p.Tables = append(p.Tables, sessions, warningTable(of.Warnings), addressTable(of.Map()), certificateTable(of.TLS.Lives(), now))
 	p.Tables = append(p.Tables, settingTables(of.Config.Settings())...)
-	for i := range p.Tables {
-		dropEmpty(&p.Tables[i])
-	}
+	dropEmpty(p.Tables)
 	return p, nil
 }
 
 // dropEmpty removes columns without any text, such as the cluster if there is only one.
-func dropEmpty(t *status.Table) {
+func dropEmpty(tables []status.Table) {
+	for i := range tables {
+		dropEmptyColumns(&tables[i])
+	}
+}
+
+func dropEmptyColumns(t *status.Table) {
 	for i := len(t.Columns) - 1; i > 0; i-- {
 		if t.Columns[i].Sort != "" || slices.ContainsFunc(t.Rows, func(row []status.Cell) bool { return row[i].Text != "" }) {
 			continue

@@ -137,8 +137,7 @@ func worseGroupFirst(a, b *group) int {
 		cmp.Compare(a.cluster, b.cluster), cmp.Compare(a.name, b.name))
 }
 
-// uploads sums up the rounds of all clusters. It is made in one pass for each request, so that an idle page keeps no
-// memory.
+// uploads sums up the rounds of all clusters.
 type uploads struct {
 	total           sum
 	topics, brokers []*group
@@ -211,6 +210,7 @@ func uploadSections(rounds []round, q query, noDisks string, now time.Time) ([]s
 		tables = append(tables, u.causeTable())
 	}
 	tables = append(tables, u.brokerTable(q), u.topicTable(q), partitionTable(rounds, q, now), diskTable(u.disks, q, noDisks))
+	dropEmpty(tables)
 	return []status.Fact{u.backlogFact(), diskFact(u.disks, noDisks), u.statesFact()}, tables
 }
 

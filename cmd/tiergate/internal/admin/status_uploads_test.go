@@ -96,7 +96,6 @@ func view(t *testing.T, link string, rounds ...round) ([]status.Fact, map[string
 	facts, list := uploadSections(rounds, queryOf(u.Query()), "No disk.", time.Now())
 	tables := map[string]status.Table{}
 	for _, table := range list {
-		dropEmpty(&table)
 		tables[table.ID] = table
 	}
 	return facts, tables
@@ -253,14 +252,39 @@ func TestEveryStateIsShown(t *testing.T) {
 		"the uploads of 1 partition are delayed by remote.copy.lag.ms or remote.copy.lag.bytes")
 }
 
+// An open page reads the partitions once in a round, and again for another view.
+func TestSectionsAreKeptForARound(t *testing.T) {
+	f := newFleet("")
+	f.add("orders", 3, 1, onTime)
+	reads, read := 0, f.read
+	f.read = func(p *monitor.Partition) reading {
+		reads++
+		return read(p)
+	}
+	var cache sectionCache
+	want := func(q query, backlog string, isRead bool) {
+		t.Helper()
+		reads = 0
+		facts, _ := cache.sections([]round{f.round}, q, "", time.Now())
+		if facts[0].Value != backlog || reads > 0 != isRead {
+			t.Errorf("%v: a backlog of %s after %d reads, want %s", q, facts[0].Value, reads, backlog)
+		}
+	}
+	want(nil, "3.0 GiB", true)
+	want(nil, "3.0 GiB", false)
+	want(query{byState: "overdue"}, "3.0 GiB", true)
+	f.partitions = slices.Clone(f.partitions[:2])
+	want(query{byState: "overdue"}, "2.0 GiB", true)
+	if facts, tables := cache.sections(nil, query{byState: "overdue"}, "", time.Now()); facts != nil || tables != nil {
+		t.Errorf("sections without a monitor: %v %v", facts, tables)
+	}
+}
+
 // pageHandler serves the sections on uploads.
 func pageHandler(of round, problems ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		p := status.Page{Host: "gate-1", Version: "v1", At: time.Now(), Problems: problems}
 		p.Facts, p.Tables = uploadSections([]round{of}, queryOf(r.URL.Query()), "No disk.", p.At)
-		for i := range p.Tables {
-			dropEmpty(&p.Tables[i])
-		}
 		status.Write(w, p)
 	}
 }
