@@ -89,8 +89,8 @@ linters:
           list-mode: lax
           files:
             - "!$test"
-            - "${config-path}/{codec,rewrite,cache/tiered,internal/upload,cmd/tiergate/internal/broker/recovery}/**"
-          allow: [tiergate/codec, tiergate/rewrite/pendingupload, github.com/twmb/franz-go/pkg/kmsg]
+            - "${config-path}/{codec,rewrite,cache/tiered,internal/remoterecord,internal/upload,cmd/tiergate/internal/broker/recovery}/**"
+          allow: [tiergate/codec, tiergate/rewrite/pendingupload, tiergate/internal/remoterecord, github.com/twmb/franz-go/pkg/kmsg]
           deny:
             - pkg: context
             - pkg: log

@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"tiergate/internal/remoterecord"
 )
 
 // Limits bound the memory of an Index. Zero values mean the defaults.
@@ -140,19 +142,19 @@ func (x *Index) Apply(source int32, offset int64, value []byte) error {
 		x.Fail(source, fmt.Errorf("offset %d: %w", offset, err))
 		return err
 	}
-	if r.key == keyPartitionDelete {
+	if r.Key == remoterecord.KeyPartitionDelete {
 		return nil // No version of Kafka writes this record, and nobody looks up the id of a deleted topic.
 	}
-	astray := MetadataPartition(r.topic, r.partition, len(x.sources)) != source
-	p := x.partitions[partitionID{r.topic, r.partition}]
-	if p == nil && (astray || r.key == keySegment) {
-		p = x.add(partitionID{r.topic, r.partition})
+	astray := MetadataPartition(r.Topic, r.Partition, len(x.sources)) != source
+	p := x.partitions[partitionID{r.Topic, r.Partition}]
+	if p == nil && (astray || r.Key == remoterecord.KeySegment) {
+		p = x.add(partitionID{r.Topic, r.Partition})
 	}
 	switch {
 	case p == nil: // no room, or an update of a segment that is not in flight
 	case astray:
 		p.lost = true // Records in different metadata partitions have no known order.
-	case r.key == keySegment:
+	case r.Key == remoterecord.KeySegment:
 		x.begin(p, r)
 	default:
 		x.update(p, r)
@@ -180,8 +182,8 @@ func (x *Index) begin(p *partition, r *record) {
 	if p.flights == nil {
 		p.flights = &flights{}
 	}
-	x.take(p, r.segment) // The same record may have been sent twice.
-	p.flights.segments = append(p.flights.segments, flight{r.segment, slices.Clone(r.highest)})
+	x.take(p, r.Segment) // The same record may have been sent twice.
+	p.flights.segments = append(p.flights.segments, flight{r.Segment, slices.Clone(r.highest)})
 	x.counts.InFlight++
 	if n := len(p.flights.segments); n > x.limits.InFlight || n > 1 && x.counts.InFlight > x.limits.AllInFlight {
 		x.evict(p)
@@ -208,8 +210,8 @@ func (x *Index) update(p *partition, r *record) {
 	if p.flights == nil {
 		return
 	}
-	f, ok := x.take(p, r.segment)
-	if r.state == copyFinished {
+	f, ok := x.take(p, r.Segment)
+	if r.State == remoterecord.CopyFinished {
 		if ok {
 			x.finish(p, f)
 		} else {

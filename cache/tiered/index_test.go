@@ -312,7 +312,7 @@ func TestRecordsCutAtEachByte(t *testing.T) {
 	s.Custom, s.TxnIdxEmpty = []byte("where it is"), true
 	for _, whole := range [][]byte{s.Record(), s.Update(1), s.Update(3)} {
 		var r record
-		if err := parse(whole, &r); err != nil || r.partition != 7 || r.topic != s.TopicID || r.segment != s.ID {
+		if err := parse(whole, &r); err != nil || r.Partition != 7 || r.Topic != s.TopicID || r.Segment != s.ID {
 			t.Fatalf("%x: %+v, %v", whole, r, err)
 		}
 		for n := range whole {
@@ -398,6 +398,7 @@ func FuzzApply(f *testing.F) {
 		for i, value := range [][]byte{first, second} {
 			err := x.Apply(0, int64(i), value)
 			failed = failed || err != nil
+			const minEpochLen = 4 + 8 + 1
 			if cap(x.rec.highest)*minEpochLen > 2*(len(first)+len(second))+64 {
 				t.Fatalf("memory for %d epochs from %d bytes", cap(x.rec.highest), len(value))
 			}

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"tiergate/internal/remoterecord"
 )
 
 // Segments.Log returns these errors if the segments of a partition form no log.
@@ -108,25 +110,25 @@ func (x *Segments) Apply(value []byte) error {
 	if err := parse(value, r); err != nil {
 		return err
 	}
-	segments := x.partitions[partitionID{r.topic, r.partition}]
-	switch known := segments[r.segment]; {
+	segments := x.partitions[partitionID{r.Topic, r.Partition}]
+	switch known := segments[r.Segment]; {
 	case segments == nil:
-	case r.key == keyPartitionDelete:
+	case r.Key == remoterecord.KeyPartitionDelete:
 		x.room += len(segments)
 		clear(segments)
-	case r.key == keySegment && known == nil:
+	case r.Key == remoterecord.KeySegment && known == nil:
 		if x.room--; x.room < 0 {
 			return ErrFull
 		}
 		epochs, err := r.epochs()
-		segments[r.segment] = &remoteSegment{epochs: epochs, start: r.start, end: r.end, maxTimestamp: r.maxTimestamp}
+		segments[r.Segment] = &remoteSegment{epochs: epochs, start: r.Start, end: r.End, maxTimestamp: r.MaxTimestamp}
 		return err
-	case r.key == keySegment || known == nil: // The record was sent twice, or its segment is already deleted.
-	case r.state == copyFinished:
+	case r.Key == remoterecord.KeySegment || known == nil: // The record was sent twice, or its segment is already deleted.
+	case r.State == remoterecord.CopyFinished:
 		known.finished = true
 	default:
-		delete(segments, r.segment)
-		if kept := x.deleted[partitionID{r.topic, r.partition}]; kept != nil && known.finished && known.end >= kept.from {
+		delete(segments, r.Segment)
+		if kept := x.deleted[partitionID{r.Topic, r.Partition}]; kept != nil && known.finished && known.end >= kept.from {
 			kept.segments = append(kept.segments, known)
 		} else {
 			x.room++
@@ -140,19 +142,19 @@ func (r *record) epochs() ([]EpochOffset, error) {
 	slices.SortFunc(r.starts, func(a, b EpochOffset) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	var epochs []EpochOffset
 	for i, e := range r.starts {
-		next := EpochOffset{math.MaxInt32, r.end + 1}
+		next := EpochOffset{math.MaxInt32, r.End + 1}
 		if i+1 < len(r.starts) {
 			next = r.starts[i+1]
 		}
-		if e.Epoch < 0 || e.Offset < r.start || e.Offset > next.Offset || e.Epoch == next.Epoch {
-			return nil, fmt.Errorf("remote log metadata record: leader epoch %d at offset %d in the segment from %d to %d", e.Epoch, e.Offset, r.start, r.end)
+		if e.Epoch < 0 || e.Offset < r.Start || e.Offset > next.Offset || e.Epoch == next.Epoch {
+			return nil, fmt.Errorf("remote log metadata record: leader epoch %d at offset %d in the segment from %d to %d", e.Epoch, e.Offset, r.Start, r.End)
 		}
 		if e.Offset < next.Offset {
 			epochs = append(epochs, e)
 		}
 	}
 	if len(epochs) == 0 {
-		return nil, fmt.Errorf("remote log metadata record: no leader epoch in the segment from %d to %d", r.start, r.end)
+		return nil, fmt.Errorf("remote log metadata record: no leader epoch in the segment from %d to %d", r.Start, r.End)
 	}
 	return epochs, nil
 }
