@@ -1,10 +1,11 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package remotemetadata reads __remote_log_metadata once, to find the remote segments of some partitions.
+// Package remotemetadata reads __remote_log_metadata. A Reader finds the remote segments of some partitions, and a Tail
+// finds their latest copies.
 //
-// It reads only the partitions of that topic which have their records, so the others may be offline. The proxy's reader
-// cannot be used for this, because it follows all of them.
+// Both read only the partitions of that topic which have their records, so the others may be offline. The proxy's
+// reader cannot be used for this, because it follows all of them.
 package remotemetadata
 
 import (

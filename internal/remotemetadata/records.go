@@ -31,29 +31,33 @@ var (
 // For a consumer, that is the high watermark. No broker has acted on the records above it, since they were not acknowledged.
 // A new leader's high watermark can be lower than that, but the leader then returns OFFSET_NOT_AVAILABLE to consumers.
 func requestEnd(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition) (int64, error) {
-	offset := func(timestamp int64) (int64, error) {
-		found, err := lookup.ListOffsets(ctx, broker, replicaID, lookup.Rows([]lookup.Partition{source}, timestamp))
-		if err != nil {
-			return 0, err
-		}
-		if !found[0].Known() {
-			return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
-		}
-		return found[0].Offset, nil
-	}
-	start, err := offset(codec.EarliestTimestamp)
+	start, err := requestOffset(ctx, broker, replicaID, source, codec.EarliestTimestamp)
 	if err != nil {
 		return 0, err
 	}
 	if start > 0 {
 		return 0, fmt.Errorf("%w: it begins at offset %d", ErrHeadLost, start)
 	}
-	return offset(codec.LatestTimestamp)
+	return requestOffset(ctx, broker, replicaID, source, codec.LatestTimestamp)
 }
+
+func requestOffset(ctx context.Context, broker kmsg.Requestor, replicaID int32, source lookup.Partition, timestamp int64) (int64, error) {
+	found, err := lookup.ListOffsets(ctx, broker, replicaID, lookup.Rows([]lookup.Partition{source}, timestamp))
+	if err != nil {
+		return 0, err
+	}
+	if !found[0].Known() {
+		return 0, cmp.Or(found[0].Err, lookup.ErrOmitted)
+	}
+	return found[0].Offset, nil
+}
+
+// applier takes the values of records, in order.
+type applier interface{ Apply(value []byte) error }
 
 // fetch applies the records of one response, and returns the offset after them.
 func fetch(
-	ctx context.Context, leader kmsg.Requestor, source lookup.Partition, topicID [16]byte, from int64, segments *tiered.Segments,
+	ctx context.Context, leader kmsg.Requestor, source lookup.Partition, topicID [16]byte, from int64, to applier,
 ) (int64, error) {
 	rows := lookup.Rows([]lookup.Partition{source}, from)
 	fetched, err := lookup.Fetch(ctx, leader, func(string) [16]byte { return topicID }, rows, fetchLimit)
@@ -63,7 +67,7 @@ func fetch(
 	if err != nil {
 		return from, err
 	}
-	next, err := apply(fetched[0].RecordBatches, from, segments)
+	next, err := apply(fetched[0].RecordBatches, from, to)
 	if err == nil && next <= from {
 		err = fmt.Errorf("its leader delivers nothing from offset %d on", from)
 	}
@@ -85,14 +89,14 @@ func (l toLogEnd) Request(ctx context.Context, req kmsg.Request) (kmsg.Response,
 }
 
 // apply applies the records of some batches from an offset on, and returns the offset after them.
-func apply(batches []byte, from int64, segments *tiered.Segments) (int64, error) {
+func apply(batches []byte, from int64, to applier) (int64, error) {
 	fetched := &kmsg.FetchResponseTopicPartition{RecordBatches: batches}
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: from}, fetched, kgo.DefaultDecompressor(), nil)
 	if got.Err != nil {
 		return from, fmt.Errorf("%w at offset %d: %w", ErrUnreadable, next, got.Err)
 	}
 	for _, record := range got.Records {
-		switch err := segments.Apply(record.Value); {
+		switch err := to.Apply(record.Value); {
 		case errors.Is(err, tiered.ErrFull):
 			return from, err
 		case err != nil:
