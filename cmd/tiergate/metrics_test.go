@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,12 +37,16 @@ const (
 func scrapeAll(t *testing.T) string {
 	t.Helper()
 	cluster := startSim(t, sim.Options{Version: sim.Kafka41, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	if err := cluster.StartCopy("clicks", 0, time.Hour); err != nil {
+		t.Fatal(err)
+	}
 	p, at := startTwoListeners(t, cluster, "names.test", `earliest_pending_upload: metadata_topic
 monitor: {interval: 1s}`)
 	page := ""
 	fixture.Await(t, "offsets of the monitor", func() bool {
 		page = p.get(t, "/metrics")
-		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{") && strings.Contains(page, "\ntiergate_monitor_topics_hidden ")
+		return strings.Contains(page, "\ntiergate_monitor_oldest_pending_age_seconds{") && strings.Contains(page, `cause="copy_hangs"`) &&
+			strings.Contains(page, "\ntiergate_monitor_topics_hidden ")
 	})
 	holdBack(t, cluster, at(0))
 	fixture.Await(t, "a replica that is held back", func() bool {

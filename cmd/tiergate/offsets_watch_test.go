@@ -109,7 +109,7 @@ func TestWatchOverdueUploads(t *testing.T) {
 			t.Errorf("no %s in\n%s", want, out)
 		}
 	}
-	f(" minutes.", `\n1 of 2 partitions is overdue, by \d\d minutes\.(?s:.*)\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
+	f(" no\n", `\n1 of 2 partitions is overdue, by \d\d minutes\.(?s:.*)\n\nTOPIC .* OVERDUE\nstuck .* \d\dm\d+s\nidle .* 24h\S+ .* no\n`)
 	f(`"overdue":true,"overdue_seconds":1`, `"topic":"stuck".*"overdue":true,"overdue_seconds":1\d\d\d`, "--json")
 }
 

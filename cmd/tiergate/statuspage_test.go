@@ -168,7 +168,7 @@ func awaitHeadline(t *testing.T, p *process, tone, line string) (page string) {
 	return page
 }
 
-// stuckCluster has two partitions with records of 18 minutes ago. The topic stuck has closed a segment then, and the
+// stuckCluster has two partitions with records of 18 minutes ago. The topic stuck has started a copy then, and the
 // topic idle has only its active segment.
 func stuckCluster(t *testing.T) *sim.Cluster {
 	t.Helper()
@@ -193,7 +193,7 @@ func stuckCluster(t *testing.T) *sim.Cluster {
 		produce("idle", 24*time.Hour)
 	}
 	produce("stuck", time.Hour)
-	if err := cluster.Roll("stuck", 0); err != nil {
+	if err := cluster.StartCopy("stuck", 0, 18*time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	produce("stuck", 18*time.Minute)
@@ -216,6 +216,7 @@ func TestStatusOfOverdueUploads(t *testing.T) {
 		t.Errorf("/readyz: %s", got)
 	}
 	p.awaitLines(t, 1, "uploads are overdue")
+	p.awaitLines(t, 1, "copy_hangs")
 
 	if err := cluster.Update("stuck", 0, func(l *tierlog.Log) { l.Upload(0) }); err != nil {
 		t.Fatal(err)

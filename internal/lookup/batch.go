@@ -26,3 +26,12 @@ func ReadBatchHead(b []byte) (BatchHead, bool) {
 	head := BatchHead{first, first + int64(binary.BigEndian.Uint32(b[lastDeltaAt:])), epochAt + int64(binary.BigEndian.Uint32(b[lengthAt:]))}
 	return head, first >= 0 && head.Size >= BatchHeadLen
 }
+
+// ReadMaxTimestamp returns the highest timestamp of the batch that b begins with. It returns false if b is too short.
+func ReadMaxTimestamp(b []byte) (int64, bool) {
+	const at = 35
+	if len(b) < at+8 {
+		return 0, false
+	}
+	return int64(binary.BigEndian.Uint64(b[at:])), true //nolint:gosec // Timestamps are signed.
+}

@@ -40,3 +40,33 @@ func Producers(ctx context.Context, broker kmsg.Requestor, partitions []Partitio
 	}
 	return inOrder(rows, found, ProducerState{Err: ErrOmitted})
 }
+
+// OpenTransactions returns the ongoing transactions of some producers, as far as their coordinators respond and the
+// principal may describe their transactional ids. cluster must send each request to the brokers that it concerns.
+func OpenTransactions(ctx context.Context, cluster kmsg.Requestor, producerIDs []int64) (open []kmsg.DescribeTransactionsResponseTransactionState) {
+	const ongoing = "Ongoing"
+	if len(producerIDs) == 0 {
+		return nil // An empty filter would list all transactions.
+	}
+	list := kmsg.NewPtrListTransactionsRequest()
+	list.ProducerIDFilters = producerIDs
+	list.StateFilters = []string{ongoing}
+	listed, _ := list.RequestWith(ctx, cluster) // It has the other brokers' part if one fails.
+	if listed == nil || len(listed.TransactionStates) == 0 {
+		return nil
+	}
+	describe := kmsg.NewPtrDescribeTransactionsRequest()
+	for _, t := range listed.TransactionStates {
+		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
+	}
+	described, _ := describe.RequestWith(ctx, cluster)
+	if described == nil {
+		return nil
+	}
+	for _, t := range described.TransactionStates {
+		if t.ErrorCode == 0 && t.State == ongoing && t.StartTimestamp > 0 {
+			open = append(open, t)
+		}
+	}
+	return open
+}

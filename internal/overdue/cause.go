@@ -76,6 +76,8 @@ const (
 	NotProbed
 	// NoAge: a closed segment waits, but it is not known since when. That ends within After.
 	NoAge
+	// BehindTransaction is NoAge while the last stable offset is in the segment. The transaction may be a short one.
+	BehindTransaction
 	// NoEndOfDelay: the configured delay of a closed segment may be over.
 	NoEndOfDelay
 )
@@ -140,6 +142,8 @@ func (v Verdict) ofGap() string {
 			return "a closed segment waits, and it is not known yet for how long"
 		}
 		return "a closed segment has waited for at least " + inWords(v.Due)
+	case BehindTransaction:
+		return "a closed segment waits for the end of a transaction, and it is not known yet for how long"
 	case NoEndOfDelay:
 		return "the configured delay of a closed segment may be over"
 	case NoOffsets:

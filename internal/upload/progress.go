@@ -80,6 +80,14 @@ func Of(o Offsets, t Topic) Progress {
 // NeedsTopic reports whether the result of Of depends on the topic.
 func (o Offsets) NeedsTopic() bool { return !Of(o, Topic{}).known }
 
+// UpTo counts the records up to an end beyond the high watermark as pending.
+func (p Progress) UpTo(logEnd int64) Progress {
+	if p.known {
+		p.pending = max(p.pending, logEnd-p.first)
+	}
+	return p
+}
+
 // Pending returns the number of records that are not uploaded yet.
 func (p Progress) Pending() (records int64, known bool) { return p.pending, p.known }
 

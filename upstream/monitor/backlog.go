@@ -4,73 +4,96 @@
 package monitor
 
 import (
-	"math"
 	"slices"
 
 	"tiergate/internal/overdue"
 )
 
-// maxSamples bounds the samples of a backlog. They are spread evenly, so its age is exact to about 3 %.
-const maxSamples = 64
-
-// sample says that the records below End had arrived by At.
-type sample struct {
-	End int64
-	At  instant
-}
-
-// backlog finds out since when the segment of the first pending record has been closed.
-//
-// Only the leader can say whether the segment is closed (see probe.go), because a config may have changed since the
-// segment began. A segment closes when the first record arrives that does not fit in it. The configs show which
-// record that is, and the samples show when it arrived. This is the life of one segment over five rounds:
-//
-//	round     1         2        3                4                 5
-//	log       First     appends  a record does    nothing           the segment
-//	          arrives            not fit          changes           is uploaded
-//	leader              active                    closed
-//	fields    Arrived   Open     Closed, Grew     Proved, Dated,    First moves on; Follows is set,
-//	                                              Due               and the rest begins again
-//
-// Seen is the time of the current round. If the segment closed (round 3) before the monitor started, its records
-// are below Unseen and have no samples. Stamped, the producer's timestamp, then replaces Closed, unless Clock says
-// that the producer's clock is behind. A new leader has different segments, so a leader change resets Proved and
-// Dated.
-type backlog struct {
-	// First is the first pending offset, or End. Its record had arrived by Arrived.
-	First, End int64
-	Arrived    instant
-	// Seen is the time of the latest round. The latest appends happened after GrewAfter, and were seen at Grew.
-	Seen, Grew, GrewAfter instant
-	// Samples are kept only while a segment may be closed. Rounds share them: they are never changed.
-	Samples []sample
-	// The records below Unseen arrived before the first round.
-	Unseen int64
-	// Open is when the first pending segment was last seen active, and NotDue when it was last not due.
-	Open, NotDue instant
-
-	// Closed is when the segment was probably closed, and Proved is when the leader first confirmed that. Each is 0
-	// until then.
-	Closed, Proved instant
-	// Stamped is the timestamp of the record that closed it, if that is below Unseen.
-	Stamped instant
-	// Due is when the segment's upload became due, or 0 if it is not due.
-	Due    instant
-	Leader int32
-	// Dated is true once the record that closed the segment was searched for. Follows is true if the previous
-	// segment was proved closed.
-	Dated, Follows bool
-	Clock          producerClock
-}
-
-// producerClock says whether timestamps of records show when they arrived.
-type producerClock uint8
-
 const (
-	clockUnchecked producerClock = iota
-	clockRight
-	clockBehind
+	// after is overdue.After as a difference of instants.
+	after = instant(overdue.After / 1e6)
+	// maxClosed bounds the samples of closed segments. They are spread evenly, so an age is exact to about 3 %.
+	maxClosed = 64
+	// sampleEvery is the least time between two samples that are kept for about overdue.After.
+	sampleEvery = instant(10_000)
 )
+
+// sample is an offset at a time.
+type sample struct {
+	Offset int64
+	At     instant
+}
+
+// backlog has what is proved about the segment of the first pending record. It keeps two bounds of the time at which that
+// segment became due for upload:
+//
+//	          NotDue                  Wait.Due            Seen
+//	────────────┼───── it became due ─────┼─────────────────┼──► time
+//	            └─ on time, if this is at most After ───────┘
+//	                                      └─ overdue, if ───┘
+//	                                         this is more
+//
+// The bounds come from probes (probe.go), from the arrival of records, and from copies that a leader has started. Configs
+// and producers' timestamps cannot replace those: a config may have changed since the segment began, and records may be
+// older than their arrival.
+type backlog struct {
+	// First is the first pending offset, or End. LogEnd is the highest offset that is known to be in the leader's log. It
+	// is above End, the high watermark, while records wait for their replicas.
+	First, End, LogEnd int64
+	// Seen is the time of the latest round, and Growth is how far LogEnd has moved in it.
+	Seen   instant
+	Growth int64
+	// NotDue is the last time at which the segment was certainly not due, or 0.
+	NotDue instant
+	// Elected is a time shortly before Leader began to lead, or 0 if it did so before the first round.
+	Leader, LeaderEpoch int32
+	Elected             instant
+	// Wait is nil unless a closed segment was found since the segment of First was last active.
+	Wait *wait
+}
+
+// wait is what is known of the closed segments of a partition.
+type wait struct {
+	segment
+	// Closed says that the offsets below each sample were in closed segments by then. Open says that the offsets from each
+	// sample on were not. They date the following segments. Rounds share the slices, so they are never changed.
+	Closed, Open []sample
+	// Mark is an offset that was in the active segment, or had just arrived, at the time Marked. Probing it shows the next roll.
+	Mark   int64
+	Marked instant
+	Pace   pace
+	// Delays is true if the topic delayed uploads in the last round. A segment that is not known to be due is not due before
+	// Released, the last round with a delay or the first one without.
+	Delays   bool
+	Released instant
+}
+
+// segment is what is known of the segment of the first pending record. It begins again with each upload.
+type segment struct {
+	// Proved is true once the current leader has shown that the segment is closed. Each replica has its own segments.
+	Proved bool
+	// ClosedBy is the first time at which it was certainly closed, and Due the first at which it was certainly due. Each is
+	// 0 until then.
+	ClosedBy, Due instant
+	Delay         delay
+	Hold          hold
+	// Attempts are those of the metadata topic, as of the time Read.
+	Attempts attempts
+	Read     instant
+}
+
+// held reports whether something other than the speed of copies has kept the segment waiting.
+func (s *segment) held() bool {
+	return s.Hold.By != logEnd || s.Delay.Applied || s.Attempts.Failed > 0
+}
+
+// inherited returns a copy that the next round may change, while others read the last round.
+func (l backlog) inherited() backlog {
+	if l.Wait != nil {
+		l.Wait = new(*l.Wait)
+	}
+	return l
+}
 
 // observe adds the offsets of a round.
 func (l *backlog) observe(p *Partition, now instant) {
@@ -78,75 +101,140 @@ func (l *backlog) observe(p *Partition, now instant) {
 	if !pending {
 		first = p.End
 	}
-	if p.LatestTiered < 0 { // a leader that has just started does not know its uploads, and names the log start
+	if p.LatestTiered < 0 { // A leader that has just started does not know its uploads, and names the log start.
 		first = min(max(first, l.First), p.End)
 	}
 	if l.Seen == 0 || p.End < l.End || first < l.First {
-		*l = backlog{First: first, End: p.End, Arrived: now, Grew: now, Unseen: p.End, NotDue: l.NotDue, Leader: p.Leader}
+		*l = backlog{First: first, End: p.End, LogEnd: p.End, Seen: now, Leader: p.Leader, LeaderEpoch: p.leaderEpoch}
+		return
 	}
-	if first > l.First || l.First == l.End {
-		l.First, l.Follows = first, first < p.End && (l.Proved != 0 || l.Follows)
-		l.Arrived = l.firstSample(func(s sample) bool { return s.End > first }, now)
-		l.Closed = 0
-		l.Proved = 0
-		l.Stamped = 0
-		l.Dated = false
-		for len(l.Samples) > 0 && l.Samples[0].End <= first {
-			l.Samples = l.Samples[1:]
+
+	// One step of the epoch can be a change of the replicas. It takes two to lose the leadership and to get it back.
+	if p.Leader != l.Leader || p.leaderEpoch > l.LeaderEpoch+1 {
+		l.elect(p)
+	}
+	l.LeaderEpoch = p.leaderEpoch
+	if l.Wait != nil {
+		l.Wait.noteOpen(sample{l.LogEnd, l.Seen})
+	}
+	moved := first > l.First
+	held := l.Wait != nil && l.Wait.held()
+	if moved {
+		l.advance(first)
+	}
+	l.End = p.End
+	l.Seen = now
+	l.Growth = 0
+	l.extend(p.End)
+	if moved && l.Wait != nil && first == p.LatestTiered+1 { // DeleteRecords moves First too.
+		l.Wait.Pace.move(sample{l.LogEnd - first, now}, l.Growth, held)
+	}
+}
+
+// elect keeps the times of the last leader, since the records have been waiting all the same.
+func (l *backlog) elect(p *Partition) {
+	l.Leader = p.Leader
+	l.Elected = l.Seen
+	l.LogEnd = min(l.LogEnd, p.End) // The new leader may lack the records above the high watermark.
+	if l.Wait != nil {
+		l.Wait.segment = segment{ClosedBy: l.Wait.ClosedBy, Due: l.Wait.Due}
+		l.Wait.Mark = min(l.Wait.Mark, p.End-1)
+	}
+}
+
+// advance moves on to the segment of another offset. NotDue stays valid, since a later segment is never due earlier.
+func (l *backlog) advance(first int64) {
+	l.First = first
+	if first >= l.LogEnd {
+		l.NotDue = max(l.NotDue, l.Seen)
+	}
+	w := l.Wait
+	if w == nil {
+		return
+	}
+	for _, s := range w.Open {
+		if s.Offset <= first {
+			l.NotDue = max(l.NotDue, s.At)
 		}
 	}
-	if p.Leader != l.Leader { // each replica has its own segments
-		l.Leader = p.Leader
-		l.Follows = l.Proved != 0 || l.Follows
-		l.Proved = 0
-		l.Dated = false
+	for len(w.Closed) > 0 && w.Closed[0].Offset <= first {
+		w.Closed = w.Closed[1:]
 	}
-	if p.End > l.End {
-		l.End = p.End
-		l.Grew = now
-		l.GrewAfter = l.Seen
+	w.segment = segment{}
+	if len(w.Closed) > 0 {
+		w.ClosedBy = w.Closed[0].At
+		w.Proved = w.Closed[len(w.Closed)-1].At > l.Elected
 	}
-	l.Seen = now
 }
 
-// firstSample returns the time of the first sample that matches, the last round's included.
-func (l *backlog) firstSample(match func(sample) bool, otherwise instant) instant {
-	if i := slices.IndexFunc(l.Samples, match); i >= 0 {
-		return l.Samples[i].At
+// extend adds an end of the leader's log.
+func (l *backlog) extend(logEnd int64) {
+	if logEnd > l.LogEnd {
+		l.Growth += logEnd - l.LogEnd
+		l.LogEnd = logEnd
 	}
-	if match(sample{l.End, l.Grew}) {
-		return l.Grew
-	}
-	return otherwise
 }
 
-// beyond returns the first offset that is more than some bytes after First. recordBytes 0: unknown.
-func (l *backlog) beyond(bytes int64, recordBytes float64) int64 {
-	if bytes <= 0 || float64(bytes) >= float64(l.End-l.First)*recordBytes {
-		return math.MaxInt64
+// proved reports whether the current leader has shown that the segment is closed.
+func (l *backlog) proved() bool { return l.Wait != nil && l.Wait.Proved }
+
+// onTime reports whether the segment has certainly not been due for longer than overdue.After.
+func (l *backlog) onTime() bool { return l.NotDue != 0 && l.Seen-l.NotDue <= after }
+
+// prove records that the segment was closed by a time.
+func (l *backlog) prove(at instant) {
+	if l.Wait == nil {
+		l.Wait = &wait{Mark: l.LogEnd - 1, Marked: l.Seen, Pace: pace{Backlogs: []sample{{l.LogEnd - l.First, l.Seen}}}}
 	}
-	return l.First + max(int64(float64(bytes)/recordBytes), 1)
+	l.Wait.Proved = true
+	if l.Wait.ClosedBy == 0 || at < l.Wait.ClosedBy {
+		l.Wait.ClosedBy = at
+	}
 }
 
-// estimate sets Closed if the configs suggest it, and keeps the sample of this round if it may be needed.
-func (l *backlog) estimate(c topicConfig, recordBytes float64) {
-	if l.Closed == 0 && l.First < l.End {
-		next := l.beyond(c.segmentBytes, recordBytes)
-		l.Closed = l.firstSample(func(s sample) bool {
-			return s.At > l.Open && (s.End > next || s.At.exceeds(l.Arrived, c.segmentMs))
-		}, 0)
+// refute records that no segment waits at a time.
+func (l *backlog) refute(at instant) {
+	l.NotDue = max(l.NotDue, at)
+	l.Wait = nil
+}
+
+// needsMark reports whether a probe of the mark can show something new. It first moves a mark that has become useless.
+func (l *backlog) needsMark() bool {
+	w, known := l.Wait, l.First+1
+	if n := len(w.Closed); n > 0 {
+		known = w.Closed[n-1].Offset
 	}
-	switch n := len(l.Samples); {
-	case l.Closed == 0 && !l.Follows:
-		l.Samples = nil
-	case n == 0 || l.Samples[n-1].End < l.End:
-		l.Samples = thin(slices.Concat(l.Samples, []sample{{l.End, l.Grew}}))
+	if w.Mark < known {
+		w.Mark = l.LogEnd - 1
+	}
+	return w.Mark >= known && l.Seen-w.Marked >= probeEvery
+}
+
+// probedMark records whether the segment of the mark was closed at a time, and moves the mark to the newest record.
+func (l *backlog) probedMark(closed bool, at instant) {
+	w := l.Wait
+	if closed {
+		w.Closed = thin(slices.Concat(w.Closed, []sample{{w.Mark + 1, at}}))
+	} else {
+		w.noteOpen(sample{w.Mark, at})
+	}
+	w.Mark = l.LogEnd - 1
+	w.Marked = l.Seen
+}
+
+// noteOpen adds a sample, and drops those that are too old to prove anything.
+func (w *wait) noteOpen(s sample) {
+	for len(w.Open) > 0 && s.At-w.Open[0].At > after {
+		w.Open = w.Open[1:]
+	}
+	if n := len(w.Open); n == 0 || s.At-w.Open[n-1].At >= sampleEvery || s.Offset < w.Open[n-1].Offset {
+		w.Open = slices.Concat(w.Open, []sample{s})
 	}
 }
 
 // thin removes the sample whose neighbours are closest, if there are too many.
 func thin(samples []sample) []sample {
-	if len(samples) <= maxSamples {
+	if len(samples) <= maxClosed {
 		return samples
 	}
 	gap := func(i int) instant { return samples[i+1].At - samples[i-1].At }
@@ -157,77 +245,4 @@ func thin(samples []sample) []sample {
 		}
 	}
 	return slices.Delete(samples, closest, closest+1)
-}
-
-// hasAge reports whether the segment would be overdue, should it be closed.
-func (l *backlog) hasAge() bool { return l.Closed != 0 && (l.Closed < l.Seen || l.First < l.Unseen) }
-
-// needsProof reports whether the overdue time is unknown until the leader is probed.
-func (l *backlog) needsProof() bool { return l.Proved == 0 && (l.Follows || l.hasAge()) }
-
-// unprobed reports whether records that were pending before the first round could be overdue without any sign of it,
-// because the leader has never been probed.
-func (l *backlog) unprobed() bool {
-	neverProbed := l.Open == 0 && l.Proved == 0
-	return neverProbed && l.First < l.Unseen && l.Seen.exceeds(l.NotDue, overdue.After.Milliseconds())
-}
-
-// prove records that the leader has confirmed that the segment is closed.
-func (l *backlog) prove() {
-	l.Proved = l.Seen
-	if l.Closed == 0 {
-		l.Closed = l.Seen
-		l.Samples = thin(slices.Concat(l.Samples, []sample{{l.End, l.Grew}}))
-	}
-}
-
-// refute notes that the segment is active.
-func (l *backlog) refute() {
-	l.Open = l.Seen
-	l.Closed = 0
-	l.Stamped = 0
-	l.Dated = false
-	l.Follows = false
-	l.Samples = nil
-}
-
-// date notes the offset of the record that closed the segment.
-func (l *backlog) date(next int64) {
-	l.Closed = min(l.Proved, l.firstSample(func(s sample) bool { return s.End > next && s.At > l.Open }, l.Proved))
-}
-
-// decide sets Due, after all that a round has observed.
-func (l *backlog) decide(c topicConfig, recordBytes float64) {
-	l.Due = 0
-	if c.copyDisabled {
-		l.NotDue = l.Seen
-	}
-	if l.Proved == 0 || c.copyDisabled {
-		return
-	}
-	due := l.Closed
-	if l.Stamped != 0 && l.Clock != clockBehind {
-		due = min(due, l.Stamped)
-	}
-	if c.canDelay && c.lag != (lag{}) {
-		due = l.delayed(due, c, recordBytes)
-	}
-	if due > l.Seen {
-		l.NotDue = l.Seen // so a delay that is lowered later is not over earlier than now
-		return
-	}
-	l.Due = max(due, l.NotDue)
-}
-
-// delayed returns when the first of the configured delays of a closed segment is over.
-func (l *backlog) delayed(closed instant, c topicConfig, recordBytes float64) instant {
-	due := instant(math.MaxInt64)
-	if l.Seen.exceeds(closed, c.lag.milliseconds) {
-		due = closed + instant(c.lag.milliseconds)
-	}
-	if c.lag.bytes > 0 {
-		next := l.beyond(c.segmentBytes+c.lag.bytes, recordBytes)
-		due = min(due, l.firstSample(func(s sample) bool { return s.End > next }, due))
-	}
-	return max(due, closed)
 }

@@ -39,9 +39,6 @@ type broker struct {
 	dirs []LogDir
 	// latency is how long the offsets took in the last round.
 	latency time.Duration
-	// swept is when the last sweep began, and sweptBelow where the next one begins.
-	swept      time.Time
-	sweptBelow topicPartition
 	// failed is true if the last round got no offsets from the broker.
 	failed bool
 }

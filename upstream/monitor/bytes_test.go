@@ -19,8 +19,8 @@ import (
 // instantly is a leader with only active segments, whose probes take no time.
 type instantly struct{ *broker }
 
-func (instantly) anyClosed(context.Context, []*Partition, int) (bool, []*Partition, error) {
-	return false, nil, nil
+func (instantly) probe(context.Context, []question, horizon, time.Duration) (timing, map[*Partition]error, error) {
+	return punctual, nil, nil
 }
 
 // The probe of closed segments, over the wire.
@@ -40,12 +40,11 @@ func TestProbe(t *testing.T) {
 		if round == 100 {
 			t.Fatal("the closed segment is not found")
 		}
-		b.clock = b.clock.Add(sweepEvery)
+		b.clock = b.clock.Add(30 * time.Second)
 		b.rounds(1)
 	}
-	beyond := *b.Partitions()[0]
-	beyond.backlog.First = 1000
-	if _, failed, err := b.brokers[0].anyClosed(t.Context(), []*Partition{&beyond}, 1); err != nil || len(failed) != 1 {
+	beyond := []question{{Partition: b.Partitions()[0], offset: 1000}}
+	if _, failed, err := b.brokers[0].probe(t.Context(), beyond, logEnd, searchWait); err != nil || len(failed) != 1 {
 		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(failed), err)
 	}
 }
@@ -64,24 +63,9 @@ func TestThrottledProbeProvesNothing(t *testing.T) {
 		resp.ThrottleMillis = 1
 		return resp, nil, true
 	})
-	const waits = 100 // so that the response is early on any machine
-	if closed, _, err := b.brokers[0].anyClosed(t.Context(), b.Partitions(), waits); closed || !errors.Is(err, errInconclusive) {
-		t.Errorf("closed: %t, %v; want %v", closed, err, errInconclusive)
-	}
-}
-
-func TestProofEndsWithItsLeader(t *testing.T) {
-	var l backlog
-	p := &Partition{Leader: 1, LatestTiered: 99, PendingUpload: 100, End: 300}
-	l.observe(p, 1000)
-	l.prove()
-	for _, leader := range []int32{1, 2} {
-		p.Leader = leader
-		l.observe(p, l.Seen+1000)
-		l.decide(topicConfig{}, 0)
-		if same := leader == 1; (l.Due != 0) != same || l.needsProof() == same {
-			t.Errorf("leader %d: due since %d, needs proof: %t", leader, l.Due, l.needsProof())
-		}
+	const wait = time.Minute // so that the response is early on any machine
+	if got, _, err := b.brokers[0].probe(t.Context(), []question{{Partition: b.Partitions()[0]}}, logEnd, wait); got == early || !errors.Is(err, errInconclusive) {
+		t.Errorf("timing %d, %v; want %v", got, err, errInconclusive)
 	}
 }
 

@@ -67,13 +67,10 @@ func BenchmarkByTopic(b *testing.B) {
 			}
 			before := heap()
 			of.segments = nil
-			round := func() { // with a sweep and a survey, as at the default interval
+			round := func() { // as at the default interval
+				of.clock = of.clock.Add(30 * time.Second)
 				of.rounds(1)
 				of.surveyReplicas(b.Context())
-				of.surveyed = time.Time{}
-				for _, leader := range of.brokers {
-					leader.swept = time.Time{}
-				}
 			}
 			round()
 			for b.Loop() {

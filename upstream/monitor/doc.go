@@ -13,7 +13,12 @@
 //	  ListOffsets -2               where -6 has no offset although -5 is not at the end
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
 //	  Fetch                        one batch, for each partition whose -6 has changed
-//	  Fetch, ListOffsets           which pending segments are closed, and since when (see backlog.go)
+//	  ListOffsets                  the log end, where records may hide above the high watermark
+//	  Fetch                        which pending segments are closed (evidence.go, inquiry.go, probe.go)
+//	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, hold.go)
+//	__remote_log_metadata  its recent part, only while a partition may be late (attempts.go)
+//
+// backlog.go keeps what is proved, and verdict.go turns that into a state and a cause.
 //
 // After each round, the monitor surveys the replicas of some of the topics (replicas.go). Now and then it also
 // searches for topics that the service client is not allowed to describe (hidden.go). summary.go puts the results

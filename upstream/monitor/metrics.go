@@ -30,6 +30,8 @@ type metrics struct {
 	localBytes, pendingBytes, kept, topicLocalBytes, topicPendingBytes, topicKept, usableBytes, totalBytes *prometheus.Desc
 
 	topicPartitions, topicUnknown, topicPending, topicAge, topicStalled, topicOverdue *prometheus.Desc
+
+	lateInfo, lateByTopic, lateByLeader *prometheus.Desc
 }
 
 func newMetrics(m *Monitor) *metrics {
@@ -67,7 +69,8 @@ func newMetrics(m *Monitor) *metrics {
 		stalled: desc("upload_stalled_seconds",
 			"Time for which records were appended while the first pending record stayed the same.", one...),
 		overdue: desc("upload_overdue_seconds",
-			"Time for which the oldest closed segment has been due for upload; 0 if no segment is known to be due.", one...),
+			"Time for which the oldest closed segment has certainly been due for upload; "+
+				"0 if no segment is known to be due, or if the backlog falls.", one...),
 		unknown: desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		states: desc("partition_states", "Monitored partitions, by whether their uploads are on time. "+
 			"A partition is overdue once a closed segment has been due for more than 2 minutes.", "state"),
@@ -97,6 +100,11 @@ func newMetrics(m *Monitor) *metrics {
 		topicAge:     desc("topic_oldest_pending_age_seconds", "Highest known oldest_pending_age_seconds of the topic's partitions.", "topic"),
 		topicStalled: desc("topic_upload_stalled_seconds", "Highest known upload_stalled_seconds of the topic's partitions.", "topic"),
 		topicOverdue: desc("topic_upload_overdue_seconds", "Highest known upload_overdue_seconds of the topic's partitions.", "topic"),
+
+		lateInfo: desc("overdue_partition_info",
+			"1 for each overdue partition. The cause is empty if it is not known.", "topic", "partition", "leader", "cause"),
+		lateByTopic:  desc("topic_partitions_overdue", "Overdue partitions of the topic, by cause. Absent if there is none.", "topic", "cause"),
+		lateByLeader: desc("leader_partitions_overdue", "Overdue partitions of the leader, by cause. Absent if there is none.", "leader", "cause"),
 	}
 	for _, result := range []string{"ok", "failed"} {
 		all.rounds.WithLabelValues(result)
@@ -118,6 +126,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas, m.hidden, m.states,
 		m.localBytes, m.pendingBytes, m.kept, m.topicLocalBytes, m.topicPendingBytes, m.topicKept, m.usableBytes, m.totalBytes,
 		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
+		m.lateInfo, m.lateByTopic, m.lateByLeader,
 	} {
 		out <- d
 	}
@@ -163,6 +172,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		to.setKnown(m.topicPendingBytes, sum.pendingBytes, topic)
 		to.setKnown(m.topicKept, sum.kept, topic)
 	}
+	m.collectCauses(to, partitions)
 	for _, dir := range m.of.LogDirs() {
 		node := strconv.Itoa(int(dir.Node))
 		to.set(m.usableBytes, float64(dir.UsableBytes), node, dir.Path)
@@ -212,6 +222,29 @@ func (m *metrics) collectPartition(to gauges, p *Partition, of measures) {
 	to.setKnown(m.localBytes, of.localBytes, labels...)
 	to.setKnown(m.pendingBytes, of.pendingBytes, labels...)
 	to.setKnown(m.kept, of.kept, labels...)
+}
+
+// collectCauses exports where uploads are overdue, and why. A healthy cluster has none of these series.
+func (m *metrics) collectCauses(to gauges, partitions []*Partition) {
+	type group struct{ name, cause string }
+	byTopic, byLeader := map[group]int{}, map[group]int{}
+	for _, p := range partitions {
+		if p.verdict.State() != overdue.Overdue {
+			continue
+		}
+		leader, cause := strconv.Itoa(int(p.Leader)), string(p.verdict.Cause)
+		byTopic[group{p.Topic, cause}]++
+		byLeader[group{leader, cause}]++
+		if !m.of.opts.ByTopic {
+			to.set(m.lateInfo, 1, p.Topic, strconv.Itoa(int(p.Partition)), leader, cause)
+		}
+	}
+	for g, n := range byTopic {
+		to.set(m.lateByTopic, float64(n), g.name, g.cause)
+	}
+	for g, n := range byLeader {
+		to.set(m.lateByLeader, float64(n), g.name, g.cause)
+	}
 }
 
 type gauges chan<- prometheus.Metric

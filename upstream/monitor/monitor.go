@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/remotemetadata"
 	"tiergate/internal/survey"
 	"tiergate/rewrite/pendingupload"
 )
@@ -101,10 +102,11 @@ type Monitor struct {
 	segments func(*broker) segments
 	// restored is the history of another process, until a round has partitions.
 	restored []*Partition
-	// located is the last round that listed all partitions.
-	located instant
-	failing bool
-	cut     bool // the limit was logged
+	// tail follows __remote_log_metadata while uploads may be late. After a denial, it is not read before attemptsAfter.
+	tail          remotemetadata.Tail
+	attemptsAfter time.Time
+	failing       bool
+	cut           bool // the limit was logged
 	// What was logged, and is not logged again while it lasts.
 	unmatched, unreadable []string
 	withoutSizes          bool

@@ -31,6 +31,10 @@ type Partition struct {
 
 	topicID  [16]byte
 	replicas int32
+	// inSync is the size of the ISR.
+	inSync, leaderEpoch int32
+	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
+	hasLogEnd, belowMinISR, readDenied bool
 	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64
@@ -41,6 +45,7 @@ type Partition struct {
 	backlog  backlog
 	kept     kept
 	overdue  value
+	verdict  overdue.Verdict
 	// refused is when describing the topic began to fail. It is zero while the topic can be described.
 	refused time.Time
 }
@@ -58,7 +63,11 @@ func (p *Partition) Progress() upload.Progress {
 	if _, hasOffsets := errors.AsType[upload.Reason](p.Err); p.Err != nil && !hasOffsets {
 		return upload.Progress{}
 	}
-	return upload.Of(p.offsets(), p.config)
+	progress := upload.Of(p.offsets(), p.config)
+	if p.belowMinISR { // The records above the high watermark are no longer just a moment's worth.
+		return progress.UpTo(p.backlog.LogEnd)
+	}
+	return progress
 }
 
 // Pending returns the number of records that are not uploaded yet. It means nothing if Err is set.
@@ -75,17 +84,15 @@ func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
 	return now.Sub(p.Oldest), true
 }
 
-// Overdue returns for how long the oldest closed segment had been due for upload at the last round.
+// Overdue returns for how long the oldest closed segment had certainly been due for upload at the last round. It is 0 while
+// the partition is catching up.
 func (p *Partition) Overdue() (due time.Duration, known bool) {
 	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
 }
 
 // Verdict says whether the partition's uploads were on time at the last round. It is stricter than Overdue, which
 // returns 0 for as long as nothing suggests a closed segment.
-func (p *Partition) Verdict() overdue.Verdict {
-	due, known := p.Overdue()
-	return overdue.Verdict{Due: due, Known: known && !p.backlog.unprobed(), Disabled: errors.Is(p.Err, upload.CopyDisabled)}
-}
+func (p *Partition) Verdict() overdue.Verdict { return p.verdict }
 
 // faulty reports whether the progress is unknown for a reason other than that the operator has disabled copying.
 func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }

@@ -43,12 +43,13 @@ func (m *Monitor) round(ctx context.Context) error {
 	if len(last) == 0 {
 		last = m.restored
 	}
-	inherit(all, last, m.located)
+	inherit(all, last)
 	listed := err == nil && !m.discovered.IsZero()
 	if listed {
-		m.located, m.restored = instantOf(began), nil
+		m.restored = nil
 	}
 	dirs := m.fill(ctx, all)
+	m.judge(m.running, all) // A silent leader may have used up ctx.
 	m.noteRights()
 	if !m.opts.ByTopic {
 		extendTrends(all)
@@ -60,13 +61,13 @@ func (m *Monitor) round(ctx context.Context) error {
 		}
 	}
 	found := findings{
-		at: began, unmatched: m.unselected, overLimit: skipped, readDenied: len(m.unreadable) > 0, sizesDenied: m.withoutSizes,
+		at: began, unmatched: m.unselected, overLimit: skipped, sizesDenied: m.withoutSizes,
 	}
 	if len(all) == 0 {
 		found.nothing = m.whyNothing(cmp.Or(undiscovered, err))
 	}
 	if listed {
-		m.logTroubles(all, found)
+		m.logTroubles(all, dirs, found)
 	}
 	m.mu.Lock()
 	m.findings = found
@@ -116,12 +117,12 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 			if limited {
 				slots <- struct{}{}
 			}
-			now := m.read(ctx, b, partitions)
+			m.read(ctx, b, partitions)
 			if limited {
 				<-slots
 			}
 			if !b.failed {
-				b.overdue(ctx, partitions, now)
+				b.gather(ctx, partitions, m.opts.Now)
 			}
 		})
 	}
@@ -151,8 +152,8 @@ func (m *Monitor) broker(id int32) *broker {
 	return b
 }
 
-// read requests the offsets, sizes and ages of a broker's partitions, and returns the time of the offsets.
-func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) time.Time {
+// read requests the offsets, sizes and ages of a broker's partitions.
+func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) {
 	var err error
 	began := time.Now()
 	if len(partitions) > 0 {
@@ -165,7 +166,7 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 		for _, p := range partitions {
 			p.Err = fmt.Errorf("node %d: %w", b.id, err)
 		}
-		return now
+		return
 	}
 	for _, p := range partitions {
 		if p.Err == nil {
@@ -174,7 +175,6 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 	}
 	b.sizes(ctx, partitions, now)
 	b.timestamps(ctx, partitions, now)
-	return now
 }
 
 // noteRights logs the permissions that leaders have newly denied.

@@ -13,6 +13,11 @@ func instantOf(t time.Time) instant { return instant(t.UnixMilli()) }
 // since returns the seconds from earlier to i, or 0.
 func (i instant) since(earlier instant) float64 { return float64(max(i-earlier, 0)) / 1000 }
 
+// sub returns the time from earlier to i, or 0.
+func (i instant) sub(earlier instant) time.Duration {
+	return time.Duration(max(i-earlier, 0)) * time.Millisecond
+}
+
 // exceeds reports whether i is more than a config in milliseconds after earlier. The config may be
 // too large to add, or negative for none.
 func (i instant) exceeds(earlier instant, milliseconds int64) bool {
@@ -25,9 +30,9 @@ type stall struct {
 	// pending.
 	First int64
 	Since instant
-	// End is that of the last round; Grew is the last round in which it had moved.
-	End  int64
-	Grew instant
+	// End is that of the last round, which was at the time Seen. It last moved between the rounds at GrewAfter and Grew.
+	End                   int64
+	Seen, Grew, GrewAfter instant
 	// Size is that of the local log on the node SizeOn, or 0; Appended is the sum of its increases.
 	Size, Appended int64
 	SizeOn         int32
@@ -45,8 +50,11 @@ func (s *stall) observe(p *Partition, now instant) {
 	case s.Since == 0 || s.First != first || p.End < s.End:
 		*s = stall{First: first, Since: now, End: p.End, Grew: now}
 	case p.End > s.End:
-		s.End, s.Grew = p.End, now
+		s.End = p.End
+		s.Grew = now
+		s.GrewAfter = s.Seen
 	}
+	s.Seen = now
 }
 
 // observeSize adds the size of the local log. Deletions can hide appends, but never add any.

@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"encoding/gob"
 	"fmt"
+	"math"
 )
 
 // saved is the history of a partition, as one process passes it to the next. gob matches fields by
@@ -16,15 +17,39 @@ type saved struct {
 	TopicID   [16]byte
 	Partition int32
 	Stall     stall
-	Backlog   backlog
-	Kept      kept
+	Bounds    backlog
+	// Segment is that of Bounds.Wait, where gob leaves it out because it is embedded.
+	Segment segment
+	Kept    kept
+	// Backlog is only read.
+	Backlog estimates
+}
+
+// estimates is the history of tiergate 1.1 and earlier, as far as it rests on probes.
+type estimates struct {
+	First, End   int64
+	Seen, Proved instant
+	Leader       int32
+}
+
+// bounds sets the highest leader epoch, because any other would make the next round look like an election.
+func (e estimates) bounds() backlog {
+	l := backlog{First: e.First, End: e.End, LogEnd: e.End, Seen: e.Seen, Leader: e.Leader, LeaderEpoch: math.MaxInt32 - 1}
+	if e.Proved != 0 {
+		l.prove(e.Proved)
+	}
+	return l
 }
 
 // Save returns the history of the partitions, for Restore in another process.
 func (m *Monitor) Save() []byte {
 	var all []saved
 	for _, p := range m.Partitions() {
-		all = append(all, saved{p.Topic, p.topicID, p.Partition, p.stall, p.backlog, p.kept})
+		s := saved{Topic: p.Topic, TopicID: p.topicID, Partition: p.Partition, Stall: p.stall, Bounds: p.backlog, Kept: p.kept}
+		if w := p.backlog.Wait; w != nil {
+			s.Segment = w.segment
+		}
+		all = append(all, s)
 	}
 	if len(all) == 0 {
 		return nil
@@ -45,8 +70,14 @@ func (m *Monitor) Restore(state []byte) error {
 		return fmt.Errorf("monitor: invalid history: %w", err)
 	}
 	for _, s := range all {
+		if w := s.Bounds.Wait; w != nil {
+			w.segment = s.Segment
+		}
+		if s.Backlog.Seen != 0 {
+			s.Bounds = s.Backlog.bounds()
+		}
 		m.restored = append(m.restored, &Partition{
-			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Backlog, kept: s.Kept,
+			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Bounds, kept: s.Kept,
 		})
 	}
 	return nil

@@ -39,7 +39,6 @@ type findings struct {
 	// unmatched are the entries of monitor.topics that select no topic.
 	unmatched   []string
 	overLimit   int
-	readDenied  bool
 	sizesDenied bool
 }
 
@@ -49,7 +48,7 @@ func (m *Monitor) Summary() Summary {
 		return Summary{}
 	}
 	m.mu.Lock()
-	partitions, configs, found := m.partitions, m.configs, m.findings
+	partitions, configs, found, dirs := m.partitions, m.configs, m.findings, m.dirs
 	m.mu.Unlock()
 
 	s := Summary{At: found.at, SizesDenied: found.sizesDenied}
@@ -70,15 +69,20 @@ func (m *Monitor) Summary() Summary {
 	if len(unread) > 0 {
 		s.Problems = append(s.Problems, fmt.Sprintf("%s: %s: %v", overdue.Doubt(len(unread)), unread[0].name(), unread[0].Err))
 	}
+	if full := nearlyFull(dirs); len(full) > 0 {
+		s.Problems = append(s.Problems, fullDisks(full))
+	}
 	s.Problems = append(s.Problems, found.problems()...)
 	if len(kept) > 0 {
 		s.Problems = append(s.Problems, fmt.Sprintf("uploaded segments of %s stay on the disk beyond local.retention.ms: "+
 			"look for timestamps in the future", some(kept)))
 	}
 	if len(undecided) > 0 {
-		s.Doubts = append(s.Doubts, overdue.Doubt(len(undecided))+": "+found.whyUndecided(configs[undecided[0].Topic]))
+		// A partition with a cause says most.
+		first := undecided[max(slices.IndexFunc(undecided, func(p *Partition) bool { return p.verdict.Cause != "" }), 0)]
+		s.Doubts = append(s.Doubts, fmt.Sprintf("%s: %s: %s", overdue.Doubt(len(undecided)), first.name(), first.verdict.Finding()))
 	}
-	longestRound := max(m.opts.Interval, minRoundTime) + surveyTime
+	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + surveyTime
 	age := m.opts.Now().Sub(s.At)
 	if s.At.IsZero() {
 		s.Doubts = append(s.Doubts, "the upload monitor has not finished its first round")
@@ -110,15 +114,22 @@ func (f findings) problems() (list []string) {
 	return list
 }
 
-// whyUndecided explains a partition that has offsets, but no verdict. config is that of its topic.
-func (f findings) whyUndecided(config topicConfig) string {
-	switch {
-	case config.segmentMs == 0:
-		return "a topic's config could not be read, which needs DESCRIBE_CONFIGS"
-	case f.readDenied:
-		return "grant READ on the topics to the service client"
+// nearlyFull returns the log directories that are nearly full, the fullest first.
+func nearlyFull(dirs []LogDir) []LogDir {
+	full := slices.DeleteFunc(slices.Clone(dirs), func(d LogDir) bool { return !overdue.NearlyFull(d.UsableBytes, d.TotalBytes) })
+	slices.SortStableFunc(full, func(a, b LogDir) int { return cmp.Compare(b.percentUsed(), a.percentUsed()) })
+	return full
+}
+
+// percentUsed needs a TotalBytes above 0.
+func (d LogDir) percentUsed() int { return int(100 - 100*float64(d.UsableBytes)/float64(d.TotalBytes)) }
+
+func fullDisks(full []LogDir) string {
+	text := fmt.Sprintf("a disk of node %d is %d %% full, with %s left", full[0].Node, full[0].percentUsed(), number.Bytes(full[0].UsableBytes))
+	if len(full) > 1 {
+		text += fmt.Sprintf("; %d log directories are nearly full", len(full))
 	}
-	return "the monitor has not probed all leaders' segments yet"
+	return text
 }
 
 func selectsNothing(entries []string) error {
@@ -142,82 +153,4 @@ func (m *Monitor) whyNothing(fault error) error {
 		return errors.New("it sees no topic with remote.storage.enable=true besides those of monitor.exclude_topics")
 	}
 	return errors.New("it sees no topic with remote.storage.enable=true")
-}
-
-// troubles are the troubles whose beginning is in the log, and whose end is not. Their values are replaced, never
-// changed, because the monitor of the next configuration inherits them.
-type troubles struct {
-	// late are the partitions that were overdue when their state was last known.
-	late map[identity]bool
-	// nothing is true while the monitor has no partition.
-	nothing bool
-	// undecidedSince is the first of the successive rounds in which a partition had offsets but no overdue time.
-	// undecided is true once that has lasted for overdue.After.
-	undecidedSince time.Time
-	undecided      bool
-}
-
-// logTroubles logs one line when a trouble begins, and one when it ends. It is called after a round that has listed
-// the partitions: without that list, nothing is known to have begun or ended.
-func (m *Monitor) logTroubles(all []*Partition, found findings) {
-	t := m.troubles // only this goroutine writes it
-	t.late = m.logOverdue(all, t.late)
-
-	nothing := found.nothing != nil
-	switch {
-	case nothing && !t.nothing:
-		m.opts.Logger.Warn("the upload monitor watches nothing", "error", found.nothing)
-	case !nothing && t.nothing:
-		m.opts.Logger.Info("the upload monitor watches partitions now", "partitions", len(all))
-	}
-	t.nothing = nothing
-
-	m.logUndecided(all, found, &t)
-	m.mu.Lock()
-	m.troubles = t
-	m.mu.Unlock()
-}
-
-// logOverdue returns the partitions that are late now. A late partition stays late while its state is unknown, so the
-// restart of a leader during an outage does not look like the end of the outage.
-func (m *Monitor) logOverdue(all []*Partition, before map[identity]bool) (late map[identity]bool) {
-	late = map[identity]bool{}
-	stillMonitored := false
-	for _, p := range all {
-		stillMonitored = stillMonitored || before[p.identity()]
-		state := p.Verdict().State()
-		stillLate := state == overdue.Unknown && before[p.identity()]
-		if state == overdue.Overdue || stillLate {
-			late[p.identity()] = true
-		}
-	}
-	switch {
-	case len(late) > 0 && len(before) == 0:
-		worst := slices.MaxFunc(all, func(a, b *Partition) int { return cmp.Compare(a.Verdict().By(), b.Verdict().By()) })
-		m.opts.Logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log",
-			"partitions", len(late), "longest", worst.Verdict().By().Round(time.Second).String(), "first", worst.name(), "leader", worst.Leader)
-	case len(late) == 0 && stillMonitored:
-		m.opts.Logger.Info("uploads are no longer overdue")
-	case len(late) == 0 && len(before) > 0:
-		m.opts.Logger.Info("the partitions that were overdue are no longer monitored")
-	}
-	return late
-}
-
-// logUndecided logs partitions for which the alerts on overdue uploads cannot fire although they have offsets.
-func (m *Monitor) logUndecided(all []*Partition, found findings, t *troubles) {
-	first := slices.IndexFunc(all, func(p *Partition) bool { return p.Err == nil && !p.overdue.known })
-	switch {
-	case first >= 0 && t.undecidedSince.IsZero():
-		t.undecidedSince = found.at
-	case first >= 0 && !t.undecided && found.at.Sub(t.undecidedSince) > overdue.After:
-		t.undecided = true
-		m.opts.Logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
-			"first", all[first].name(), "cause", found.whyUndecided(m.configs[all[first].Topic]))
-	case first < 0 && !t.undecided:
-		t.undecidedSince = time.Time{}
-	case first < 0 && !slices.ContainsFunc(all, (*Partition).faulty):
-		t.undecidedSince, t.undecided = time.Time{}, false
-		m.opts.Logger.Info("the upload monitor can tell again whether partitions are overdue")
-	}
 }

@@ -28,8 +28,11 @@ type probeResult struct {
 	err    error
 }
 
-func (p probed) anyClosed(context.Context, []*Partition, int) (bool, []*Partition, error) {
-	return p.result.closed, nil, p.result.err
+func (p probed) probe(context.Context, []question, horizon, time.Duration) (timing, map[*Partition]error, error) {
+	if p.result.closed {
+		return early, nil, p.result.err
+	}
+	return punctual, nil, p.result.err
 }
 
 // after runs a round when some time has passed. The round may fail.
@@ -76,16 +79,22 @@ func TestOutage(t *testing.T) {
 	b.wantSummary() // the partition is idle
 
 	probe.closed = true
-	b.after(sweepEvery)
-	b.after(overdue.After)
+	b.after(30 * time.Second)
+	b.after(90 * time.Second)
 	b.wantSummary()
-	b.wantSeries(map[string]float64{"partition_states on_time": 1, "partition_states overdue": 0, "upload_overdue_seconds 0 t": 120})
+	b.wantSeries(map[string]float64{"partition_states on_time": 1, "partition_states overdue": 0, "upload_overdue_seconds 0 t": 90})
+	b.after(30 * time.Second) // The segment has closed between two probes.
+	b.wantSummary("it is unknown whether 1 partition is overdue: t-0: a closed segment has waited for at least 2 minutes")
+	b.wantSeries(map[string]float64{"partition_states unknown": 1, "upload_overdue_seconds 0 t": absent})
 	b.wantLogged("level=", 0)
 
 	b.after(time.Second)
 	b.after(16 * time.Minute)
 	b.wantSummary("1 partition is overdue, by 18 minutes")
-	b.wantSeries(map[string]float64{"partition_states on_time": 0, "partition_states overdue": 1})
+	b.wantSeries(map[string]float64{
+		"partition_states on_time": 0, "partition_states overdue": 1,
+		"overdue_partition_info  0 0 t": 1, "topic_partitions_overdue  t": 1, "leader_partitions_overdue  0": 1,
+	})
 	b.wantLogged("partitions=1 longest=2m1s first=t-0 leader=0", 1)
 
 	b.replace(func(*Options) {})
@@ -125,9 +134,9 @@ func TestUnprobedIsUnknown(t *testing.T) {
 	b.segments = func(of *broker) segments { return probed{of, probe} }
 	b.produce(b.clock)
 	b.after(0)
-	b.wantSummary("it is unknown whether 1 partition is overdue: the monitor has not probed all leaders' segments yet")
+	b.wantSummary("it is unknown whether 1 partition is overdue: t-0: the leader's segments have not been probed yet")
 	probe.err = nil
-	b.after(sweepEvery)
+	b.after(30 * time.Second)
 	b.wantSummary()
 }
 

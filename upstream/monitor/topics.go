@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strconv"
@@ -41,6 +42,7 @@ const (
 	copyDisable         = "remote.log.copy.disable"
 	segmentTime         = "segment.ms"
 	segmentBytes        = "segment.bytes"
+	minInSyncReplicas   = "min.insync.replicas"
 )
 
 // lag is the configured delay of a topic's uploads. A field is -1 if there is no delay by that measure, or if the
@@ -50,8 +52,9 @@ type lag struct{ milliseconds, bytes int64 }
 // topicConfig is what decides when a broker uploads. The zero value is a config that was not read.
 type topicConfig struct {
 	segmentMs, segmentBytes int64
-	// since is when those two were first read with these values.
-	since instant
+	// since is when those two were first read with these values, and read is when the config was last read.
+	since, read instant
+	minInSync   int32
 	// localRetentionMs is -1 without a limit.
 	localRetentionMs int64
 	copyDisabled     bool
@@ -59,6 +62,10 @@ type topicConfig struct {
 	canDelay bool
 	lag      lag
 }
+
+func (c topicConfig) known() bool { return c.segmentMs != 0 }
+
+func (c topicConfig) delays() bool { return c.canDelay && c.lag != lag{} }
 
 func matchesAny(patterns []string, topic string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -162,8 +169,9 @@ func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.Metadata
 // readConfigs returns the configs of topics, except where DESCRIBE_CONFIGS is denied. If a request
 // fails, the last ones stay: alerts must not end because of that.
 func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]topicConfig {
-	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics,
-		copyLagTime, copyLagBytes, localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes)
+	began := instantOf(m.opts.Now())
+	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics, copyLagTime, copyLagBytes,
+		localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes, minInSyncReplicas)
 	if err != nil {
 		m.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
 	}
@@ -172,6 +180,7 @@ func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]t
 		switch last, known := m.configs[topic]; {
 		case read.Err == nil:
 			config := configOf(read.Values)
+			config.read = began
 			config.since = last.since
 			if config.segmentMs != last.segmentMs || config.segmentBytes != last.segmentBytes {
 				config.since = instantOf(m.opts.Now())
@@ -194,6 +203,7 @@ func configOf(values map[string]string) (config topicConfig) {
 	config.copyDisabled = values[copyDisable] == "true"
 	config.segmentMs = numbers[segmentTime]
 	config.segmentBytes = numbers[segmentBytes]
+	config.minInSync = int32(min(numbers[minInSyncReplicas], math.MaxInt32)) //nolint:gosec // Brokers accept no value below 1.
 	config.localRetentionMs = localRetention(numbers, localRetentionTime, retentionTime)
 	_, config.canDelay = numbers[copyLagTime]
 	config.lag = lag{
@@ -260,8 +270,8 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 		}
 		for _, p := range t.Partitions {
 			one := &Partition{
-				Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID,
-				replicas: int32(len(p.Replicas)), //nolint:gosec // a count
+				Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, topicID: t.TopicID, leaderEpoch: p.LeaderEpoch,
+				replicas: int32(len(p.Replicas)), inSync: int32(len(p.ISR)), //nolint:gosec // counts
 			}
 			if p.Leader < 0 {
 				one.Err = errNoLeader

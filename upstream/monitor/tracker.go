@@ -33,7 +33,7 @@ func NewTracker(client Client) *Tracker {
 
 // Update adds samples to the history, and returns a verdict for each. The samples are sorted by topic and partition,
 // and their offsets were requested between began and ended. What is not found out before ctx ends is unknown. Update
-// needs DESCRIBE_CONFIGS and READ on the topics that have pending records. It completes the samples with sizes and ages.
+// needs DESCRIBE_CONFIGS and READ on the tiered topics. It completes the samples with sizes and ages.
 func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
 	all := make([]*Partition, len(samples))
 	byLeader := map[int32][]*Partition{}
@@ -43,7 +43,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
 		}
 	}
-	inherit(all, t.m.partitions, 0)
+	inherit(all, t.m.partitions)
 	t.m.partitions = all
 	t.refreshConfigs(ctx, all)
 
@@ -54,6 +54,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 		leaders.Go(func() { b.track(ctx, partitions, ended) })
 	}
 	leaders.Wait()
+	t.m.judge(ctx, all)
 
 	verdicts := make([]overdue.Verdict, len(all))
 	for i, p := range all {
@@ -66,6 +67,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 func partitionOf(s overdue.Sample) *Partition {
 	p := &Partition{
 		Topic: s.Topic, Partition: s.Partition, Leader: s.Leader, LocalLogStart: s.LocalLogStart, topicID: s.TopicID, config: s.Config,
+		leaderEpoch: s.LeaderEpoch, replicas: s.Replicas, inSync: s.InSync,
 	}
 	if s.Offsets == nil {
 		p.Err = errNoOffsets
@@ -81,12 +83,12 @@ func partitionOf(s overdue.Sample) *Partition {
 	return p
 }
 
-// refreshConfigs reads the configs of the topics with pending records: every discoverEvery, and when there is a new one.
+// refreshConfigs reads the configs of the topics that may be tiered: every discoverEvery, and when there is a new one.
 func (t *Tracker) refreshConfigs(ctx context.Context, all []*Partition) {
 	m := t.m
 	var topics []string
 	for _, p := range all {
-		if p.Pending() > 0 {
+		if !p.untiered() {
 			topics = append(topics, p.Topic)
 		}
 	}
@@ -109,8 +111,5 @@ func (b *broker) track(ctx context.Context, partitions []*Partition, now time.Ti
 	}
 	b.sizes(ctx, partitions, now)
 	b.timestamps(ctx, partitions, now)
-	if len(b.denied) == 0 && slices.ContainsFunc(partitions, func(p *Partition) bool { return p.backlog.unprobed() }) {
-		b.swept = time.Time{} // someone is waiting for the first verdicts
-	}
-	b.overdue(ctx, partitions, now)
+	b.gather(ctx, partitions, time.Now)
 }

@@ -15,9 +15,8 @@ type identity struct {
 	partition int32
 }
 
-// inherit gives partitions their history from the last round, so that a round without offsets loses nothing. A
-// partition without a history did not exist at the time notDue, or had no remote storage then.
-func inherit(all, last []*Partition, notDue instant) {
+// inherit gives partitions their history from the last round, so that a round without offsets loses nothing.
+func inherit(all, last []*Partition) {
 	before := make(map[identity]*Partition, len(last))
 	for _, p := range last {
 		before[p.identity()] = p
@@ -26,10 +25,8 @@ func inherit(all, last []*Partition, notDue instant) {
 		if old := before[p.identity()]; old != nil {
 			p.Trend = old.Trend
 			p.stall = old.stall
-			p.backlog = old.backlog
+			p.backlog = old.backlog.inherited()
 			p.kept = old.kept
-		} else {
-			p.backlog.NotDue = notDue
 		}
 	}
 }

@@ -35,16 +35,25 @@ type RemoteSegment struct {
 	Epochs      []EpochStart
 	Custom      []byte // CustomMetadata; nil is null
 	TxnIdxEmpty bool   // the tagged field 0 that Kafka 4.1 adds
+	// Author is that of the next record. Without it, records are by node 1, and decades old.
+	Author *Author
+}
+
+// Author is the broker that writes a record, and its clock in Unix milliseconds.
+type Author struct {
+	Broker int32
+	Time   int64
 }
 
 // Record returns the value of the record that begins the segment.
 func (s RemoteSegment) Record() []byte {
+	by := cmp.Or(s.Author, &Author{Broker: 1, Time: 1_700_000_001})
 	b := s.head(0)
 	b = binary.BigEndian.AppendUint64(b, uint64(s.Start))
 	b = binary.BigEndian.AppendUint64(b, uint64(s.End))
-	b = binary.BigEndian.AppendUint32(b, 1)             // BrokerId
-	b = binary.BigEndian.AppendUint64(b, 1_700_000_000) // MaxTimestampMs
-	b = binary.BigEndian.AppendUint64(b, 1_700_000_001) // EventTimestampMs
+	b = binary.BigEndian.AppendUint32(b, uint32(by.Broker))
+	b = binary.BigEndian.AppendUint64(b, uint64(by.Time-1)) // MaxTimestampMs
+	b = binary.BigEndian.AppendUint64(b, uint64(by.Time))   // EventTimestampMs
 	b = binary.AppendUvarint(b, uint64(len(s.Epochs))+1)
 	for _, e := range s.Epochs {
 		b = binary.BigEndian.AppendUint32(b, uint32(e.Epoch))
@@ -62,9 +71,10 @@ func (s RemoteSegment) Record() []byte {
 
 // Update returns the value of a record that says what became of the segment.
 func (s RemoteSegment) Update(state int8) []byte {
+	by := cmp.Or(s.Author, &Author{Broker: 1, Time: 1_700_000_002})
 	b := s.head(1)
-	b = binary.BigEndian.AppendUint32(b, 1)             // BrokerId
-	b = binary.BigEndian.AppendUint64(b, 1_700_000_002) // EventTimestampMs
+	b = binary.BigEndian.AppendUint32(b, uint32(by.Broker))
+	b = binary.BigEndian.AppendUint64(b, uint64(by.Time)) // EventTimestampMs
 	b = s.appendCustom(b)
 	return append(b, byte(state), 0)
 }

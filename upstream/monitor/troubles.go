@@ -1,0 +1,149 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"tiergate/internal/number"
+	"tiergate/internal/overdue"
+)
+
+// troubles are the troubles whose beginning is in the log, and whose end is not. Their values are replaced, never
+// changed, because the monitor of the next configuration inherits them.
+type troubles struct {
+	// late are the partitions that were overdue when their state was last known.
+	late map[identity]bool
+	// causes are those that were logged since a partition became late.
+	causes map[overdue.Cause]bool
+	// full are the log directories that were nearly full when their space was last known.
+	full map[dirID]bool
+	// nothing is true while the monitor has no partition.
+	nothing bool
+	// undecidedSince is the first of the successive rounds in which a partition had offsets but no verdict.
+	// undecided is true once that has lasted for overdue.After.
+	undecidedSince time.Time
+	undecided      bool
+}
+
+type dirID struct {
+	node int32
+	path string
+}
+
+// logTroubles logs one line when a trouble begins, and one when it ends. It is called after a round that has listed
+// the partitions: without that list, nothing is known to have begun or ended.
+func (m *Monitor) logTroubles(all []*Partition, dirs []LogDir, found findings) {
+	t := m.troubles // only this goroutine writes it
+	m.logOverdue(all, &t)
+	m.logDisks(dirs, &t)
+
+	nothing := found.nothing != nil
+	switch {
+	case nothing && !t.nothing:
+		m.opts.Logger.Warn("the upload monitor watches nothing", "error", found.nothing)
+	case !nothing && t.nothing:
+		m.opts.Logger.Info("the upload monitor watches partitions now", "partitions", len(all))
+	}
+	t.nothing = nothing
+
+	m.logUndecided(all, found, &t)
+	m.mu.Lock()
+	m.troubles = t
+	m.mu.Unlock()
+}
+
+// logOverdue logs the first and the last late partition, and each cause once. A late partition stays late while its state
+// is unknown, so the restart of a leader during an outage does not look like the end of the outage.
+func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
+	before := t.late
+	t.late = map[identity]bool{}
+	var late []*Partition
+	stillMonitored, catchingUp := false, 0
+	for _, p := range all {
+		was := before[p.identity()]
+		stillMonitored = stillMonitored || was
+		switch state := p.verdict.State(); {
+		case state == overdue.Overdue:
+			late = append(late, p)
+			t.late[p.identity()] = true
+		case state == overdue.Unknown && was && p.verdict.Gap != overdue.NoRead:
+			t.late[p.identity()] = true
+		case state == overdue.CatchingUp:
+			catchingUp++
+		}
+	}
+	slices.SortStableFunc(late, func(a, b *Partition) int { return cmp.Compare(b.verdict.Due, a.verdict.Due) })
+
+	t.causes = maps.Clone(t.causes)
+	switch {
+	case len(late) > 0 && len(before) == 0:
+		m.opts.Logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log", lateFields(late)...)
+		t.causes = map[overdue.Cause]bool{late[0].verdict.Cause: true}
+	case len(t.late) == 0 && stillMonitored:
+		m.opts.Logger.Info("uploads are no longer overdue", "catching_up", catchingUp)
+	case len(t.late) == 0 && len(before) > 0:
+		m.opts.Logger.Info("the partitions that were overdue are no longer monitored")
+	}
+	for _, cause := range overdue.Causes() {
+		if with := where(late, func(p *Partition) bool { return p.verdict.Cause == cause }); len(with) > 0 && !t.causes[cause] {
+			m.opts.Logger.Warn("overdue uploads have a cause", lateFields(with)...)
+			t.causes[cause] = true
+		}
+	}
+}
+
+// lateFields describes overdue partitions by the first one.
+func lateFields(late []*Partition) []any {
+	first, v := late[0], late[0].verdict
+	fields := []any{"partitions", len(late), "longest", v.Due.Round(time.Second).String(), "first", first.name(), "leader", first.Leader}
+	if v.Cause != "" {
+		fields = append(fields, "cause", string(v.Cause))
+	}
+	return append(fields, "finding", v.Finding(), "next_step", v.Cause.NextStep())
+}
+
+// logDisks logs each log directory that becomes nearly full. It takes some more free space to end that, or each rolled and
+// deleted segment would be logged.
+func (m *Monitor) logDisks(dirs []LogDir, t *troubles) {
+	full := map[dirID]bool{}
+	maps.Copy(full, t.full)
+	for _, d := range dirs {
+		id := dirID{d.Node, d.Path}
+		switch {
+		case !full[id] && overdue.NearlyFull(d.UsableBytes, d.TotalBytes):
+			m.opts.Logger.Warn("a broker's disk is nearly full", "node", d.Node, "dir", d.Path, "percent", d.percentUsed(), "left", number.Bytes(d.UsableBytes))
+			full[id] = true
+		case full[id] && !overdue.NearlyFull(d.UsableBytes/5*4, d.TotalBytes):
+			m.opts.Logger.Info("a broker's disk is no longer nearly full", "node", d.Node, "dir", d.Path)
+			delete(full, id)
+		}
+	}
+	t.full = full
+}
+
+// logUndecided logs partitions for which the alerts on overdue uploads cannot fire although they have offsets.
+func (m *Monitor) logUndecided(all []*Partition, found findings, t *troubles) {
+	first := slices.IndexFunc(all, func(p *Partition) bool {
+		// Some partition of a large cluster always waits for its next upload, and that doubt ends by itself.
+		gap := p.verdict.Gap
+		return p.Err == nil && p.verdict.State() == overdue.Unknown && gap != overdue.NoAge && gap != overdue.BehindTransaction
+	})
+	switch {
+	case first >= 0 && t.undecidedSince.IsZero():
+		t.undecidedSince = found.at
+	case first >= 0 && !t.undecided && found.at.Sub(t.undecidedSince) > overdue.After:
+		t.undecided = true
+		m.opts.Logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
+			"first", all[first].name(), "cause", all[first].verdict.Finding())
+	case first < 0 && !t.undecided:
+		t.undecidedSince = time.Time{}
+	case first < 0 && !slices.ContainsFunc(all, (*Partition).faulty):
+		t.undecidedSince, t.undecided = time.Time{}, false
+		m.opts.Logger.Info("the upload monitor can tell again whether partitions are overdue")
+	}
+}

@@ -1,0 +1,319 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package monitor
+
+import (
+	"bytes"
+	"encoding/gob"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"tiergate/internal/overdue"
+)
+
+// outcome is the state, and the cause if there is one.
+func outcome(v overdue.Verdict) string {
+	if v.Cause == "" {
+		return string(v.State())
+	}
+	return fmt.Sprint(v.State(), " ", v.Cause)
+}
+
+// A segment takes 20 records. Each scene is judged by a monitor that ran all the time, and by a first look with and without
+// the metadata topic. Afterwards the fault ends, and the partition must be on time again.
+func TestVerdicts(t *testing.T) {
+	delayed := func(l *leader, of lag) { l.config.canDelay, l.config.lag = true, of }
+	for name, c := range map[string]struct {
+		scene                      func(l *leader)
+		running, look, lookUnaided string
+	}{
+		"healthy": {func(l *leader) { l.run(12, 1, 0) }, "on_time", "on_time", "on_time"},
+		"a backfill": {func(l *leader) {
+			l.run(10, 30, 30*day)
+			l.run(1, 0, 0)
+		}, "on_time", "on_time", "on_time"},
+		"copies fail": {func(l *leader) {
+			l.storage = fails
+			l.run(10, 10, 0)
+		}, "overdue copies_fail", "overdue copies_fail", "unknown"},
+		"copies fail on Kafka 3.9": {func(l *leader) {
+			l.storage, l.silent = fails, true
+			l.run(10, 10, 0)
+		}, "overdue copies_fail", "overdue copies_fail", "unknown"},
+		"a copy hangs": {func(l *leader) {
+			l.storage = hangs
+			l.run(10, 10, 0)
+		}, "overdue copy_hangs", "overdue copy_hangs", "unknown"},
+		"the last leader's copy has hung": {func(l *leader) {
+			l.storage = hangs
+			l.run(10, 10, 0)
+			l.elect(false)
+			l.nextTask = l.now + 2*minute
+			l.run(1, 0, 0)
+		}, "overdue", "overdue", "unknown"},
+		"an open transaction": {func(l *leader) {
+			l.run(1, 2, 0)
+			l.open = 3
+			l.run(10, 10, 0)
+		}, "overdue open_transaction", "unknown", "unknown"},
+		"below min.insync.replicas": {func(l *leader) {
+			l.run(1, 2, 0)
+			l.frozen = 4
+			l.run(10, 10, 0)
+		}, "overdue below_min_isr", "unknown below_min_isr", "unknown below_min_isr"},
+		"the same from the first record on": {func(l *leader) {
+			l.frozen = 0
+			l.run(10, 10, 0)
+		}, "overdue below_min_isr", "unknown below_min_isr", "unknown below_min_isr"},
+		"failing copies below a frozen high watermark": {func(l *leader) {
+			l.storage = fails
+			l.run(5, 10, 0)
+			l.frozen, l.open = 100, 90
+			l.run(5, 10, 0)
+		}, "overdue copies_fail", "overdue copies_fail", "unknown"},
+		"too slow": {func(l *leader) {
+			l.copyTime = minute
+			l.run(15, 25, 0)
+		}, "overdue too_slow", "unknown", "unknown"},
+		"too slow, with copies of five minutes": {func(l *leader) {
+			l.copyTime = 5 * minute
+			l.run(39, 8, 0)
+		}, "overdue too_slow", "overdue", "unknown"},
+		"a year of records under a quota": {func(l *leader) {
+			l.config.copyDisabled, l.copyTime = true, 20*second
+			l.run(1, 800, 365*day)
+			l.config.copyDisabled = false
+			l.run(15, 5, 0)
+		}, "catching_up", "unknown", "unknown"},
+		"a copy hangs while the backlog falls": {func(l *leader) {
+			l.copyTime = 20 * second
+			l.run(1, 800, 0)
+			l.run(5, 0, 0)
+			l.storage = hangs
+			l.run(3, 0, 0)
+		}, "overdue copy_hangs", "overdue copy_hangs", "unknown"},
+		"a quiet segment that retention has closed": {func(l *leader) {
+			l.storage = hangs
+			l.run(1, 2, 0)
+			l.roll()
+			l.run(4, 0, 0)
+		}, "overdue copy_hangs", "overdue copy_hangs", "unknown"},
+		"all is uploaded and local, and the leader restarts": {func(l *leader) {
+			l.run(10, 11, 5*day)
+			l.run(1, 0, 0)
+			l.elect(true)
+		}, "on_time", "unknown", "unknown"},
+		"copying is disabled": {func(l *leader) {
+			l.config.copyDisabled = true
+			l.run(10, 20, 0)
+		}, "copy_disabled", "copy_disabled", "copy_disabled"},
+		"a delay, old records and an outage": {func(l *leader) {
+			delayed(l, lag{int64(day), -1})
+			l.storage = fails
+			l.run(10, 10, 3*day)
+		}, "overdue copies_fail", "overdue copies_fail", "unknown"},
+		"a delay that lasts for the end of a segment of small records": {func(l *leader) {
+			delayed(l, lag{int64(day), -1})
+			for i := range instant(25) {
+				l.write(80, l.now-day-200*minute+i*10*minute)
+			}
+			l.run(10, 30, 0)
+		}, "on_time", "on_time", "on_time"},
+		"a delay by size": {func(l *leader) {
+			delayed(l, lag{-1, 1_000_000})
+			l.run(10, 30, 0)
+		}, "on_time", "on_time", "on_time"},
+		"a delay by size, and an outage": {func(l *leader) {
+			delayed(l, lag{-1, 4000})
+			l.storage = hangs
+			l.run(10, 30, 0)
+		}, "overdue copy_hangs", "overdue copy_hangs", "unknown"},
+		"a delay of large segments": {func(l *leader) {
+			delayed(l, lag{int64(day), -1})
+			l.config.segmentBytes = 1 << 30
+			l.write(100, l.now-2*day)
+			l.write(100, l.now)
+			l.roll()
+			l.run(10, 1, 0)
+		}, "delayed", "delayed", "delayed"},
+		"no READ on the topic": {func(l *leader) {
+			l.noRead, l.noMetadata, l.storage = true, true, fails
+			l.run(10, 10, 0)
+		}, "overdue", "overdue copies_fail", "unknown"},
+	} {
+		l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
+		c.scene(l)
+		firstLook := func(noMetadata bool) string {
+			fresh := *l
+			fresh.noMetadata = noMetadata
+			fresh.restartMonitor()
+			return outcome(fresh.round().Verdict())
+		}
+		got := [...]string{outcome(l.round().Verdict()), firstLook(false), firstLook(true)}
+		if want := [...]string{c.running, c.look, c.lookUnaided}; got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+
+		l.storage, l.copyTime, l.frozen, l.open, l.noRead = works, 0, -1, -1, false
+		l.config.copyDisabled, l.config.canDelay = false, false
+		l.run(3, 1, 0)
+		if got := outcome(l.last.Verdict()); got != "on_time" {
+			t.Errorf("%s: %s after the fault, want on_time", name, got)
+		}
+	}
+}
+
+// history changes a leader at random, and knows what the monitor may say about it.
+type history struct {
+	*leader
+	r *rand.Rand
+	// writes is the most records in a round, and age that of their timestamps.
+	writes int
+	age    instant
+	// changed is the time of the last event, and configured that of the last change of what is due.
+	changed, configured instant
+	// causes has the last time at which each cause was true, and uploaded is the time of the last upload.
+	causes   map[overdue.Cause]instant
+	uploaded instant
+}
+
+func (h *history) event(t *testing.T) {
+	r := h.r
+	switch r.IntN(16) {
+	case 0:
+		h.restartMonitor()
+	case 1:
+		h.upgradeMonitor(t)
+	case 2:
+		h.config.segmentBytes = 500 << r.IntN(7)
+		h.config.segmentMs = []int64{45_000, 200_000, 900_000, math.MaxInt64}[r.IntN(4)]
+	case 3:
+		h.roll() // for local retention, or a full index
+	case 4:
+		h.local = h.pending
+	case 5:
+		h.elect(r.IntN(2) == 0)
+	case 6:
+		h.storage = storage(r.IntN(3))
+	case 7:
+		h.copyTime = []instant{0, 20 * second, minute}[r.IntN(3)]
+	case 8:
+		h.frozen = max(h.frozen, h.end(highWatermark))
+	case 9:
+		h.open = h.end(lastStable)
+	case 10:
+		h.writes = []int{0, 1, 7, 40}[r.IntN(4)]
+		h.age = []instant{0, 0, 3 * day, -50 * minute}[r.IntN(4)]
+	case 11:
+		h.config.canDelay = !h.silent
+		h.config.lag = []lag{{}, {600_000, -1}, {-1, 20_000}}[r.IntN(3)]
+		h.config.copyDisabled = r.IntN(4) == 0
+		h.configured = h.now
+	default:
+		h.storage, h.copyTime, h.frozen, h.open = works, 0, -1, -1
+	}
+	h.changed = h.now
+}
+
+// fault says what is wrong with a verdict, or "".
+func (h *history) fault(v overdue.Verdict) string {
+	// The monitor reads configs once a minute, so it can also miss a short break in the time for which a segment is due.
+	if h.now-h.configured <= minute+roundMs {
+		return ""
+	}
+	truth, cause, settled := h.truth(), h.cause(), h.now-h.changed > 6*minute
+	stuck := cause != "" && cause != overdue.TooSlow && truth > 6*time.Minute && h.now-h.uploaded > 6*minute
+	named := !h.noMetadata || cause == overdue.OpenTransaction || cause == overdue.BelowMinISR
+	switch state := v.State(); {
+	case state == overdue.Overdue && truth <= overdue.After && h.now-h.configured > 2*after && (h.copying == 0 || h.now-h.copying <= after):
+		return "a false alarm"
+	case state == overdue.OnTime && truth > overdue.After:
+		return "a false all-clear"
+	case state == overdue.CatchingUp && h.now-h.uploaded > 5*minute:
+		return "nothing is uploaded"
+	case v.Cause != "" && h.now-h.causes[v.Cause] > 3*minute:
+		return "a wrong cause"
+	case settled && stuck && !h.config.delays() && state != overdue.Overdue:
+		return "an outage is not found"
+	case settled && stuck && named && state == overdue.Overdue && v.Cause != cause:
+		return "its cause is not found"
+	}
+	return ""
+}
+
+func TestRandomHistories(t *testing.T) {
+	seen, healthy, healthyUnknown := map[string]int{}, 0, 0
+	for seed := range uint64(400) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		h := &history{leader: newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64}), r: r, writes: 7, causes: map[overdue.Cause]instant{}}
+		h.silent, h.noMetadata = r.IntN(2) == 0, r.IntN(3) == 0
+		var lateAt instant
+		for round := range 300 {
+			if r.IntN(8) == 0 {
+				h.event(t)
+			}
+			pending := h.pending
+			h.pass(r.IntN(h.writes+1), func() int64 { return 61 + r.Int64N(400) }, h.age)
+			if h.pending != pending {
+				h.uploaded = h.now
+			}
+			h.causes[h.cause()] = h.now
+			v := h.round().Verdict()
+			if fault := h.fault(v); fault != "" {
+				t.Errorf("seed %d, round %d: %s: %+v\nthe truth is %v, %s; now %d\n%+v\n%+v\n%+v", seed, round, fault, v, h.truth(), h.cause(), h.now, h.config, h.last.backlog, h.last.backlog.Wait)
+				break
+			}
+			seen[outcome(v)]++
+			if h.truth() > time.Minute {
+				lateAt = h.now
+			}
+			if h.now-lateAt > 3*minute {
+				healthy++
+				if v.State() == overdue.Unknown {
+					healthyUnknown++
+				}
+			}
+		}
+	}
+	t.Log(seen, healthy, healthyUnknown)
+	for _, cause := range overdue.Causes() {
+		if n := seen["overdue "+string(cause)]; n < 100 {
+			t.Errorf("only %d rounds had the cause %s", n, cause)
+		}
+	}
+	if seen["catching_up"] < 200 || healthyUnknown > healthy/50 {
+		t.Errorf("%d rounds were catching up, and %d of %d healthy rounds were unknown", seen["catching_up"], healthyUnknown, healthy)
+	}
+}
+
+// An upgrade from 1.1.0 keeps what its probes have proved, and drops its estimates.
+func TestHistoryOfRelease(t *testing.T) {
+	l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
+	l.storage, l.noMetadata, l.epoch = fails, true, 7
+	l.run(20, 10, 0)
+	type released struct {
+		First, End                int64
+		Seen, Closed, Proved, Due instant
+		Dated                     bool
+	}
+	var state bytes.Buffer
+	if err := gob.NewEncoder(&state).Encode([]struct {
+		Topic   string
+		Backlog released
+	}{{"t", released{End: 400, Seen: l.now, Closed: l.now - day, Proved: l.now - 10*minute, Due: l.now - day, Dated: true}}}); err != nil {
+		t.Fatal(err)
+	}
+	next := &Monitor{}
+	if err := next.Restore(state.Bytes()); err != nil {
+		t.Fatal(err)
+	}
+	l.restartMonitor()
+	l.last = next.restored[0]
+	if got := l.round().Verdict().By(); got != 10*time.Minute {
+		t.Errorf("overdue by %v, want 10m", got)
+	}
+}
