@@ -439,7 +439,7 @@ func TestMetadataOnTheSameBroker(t *testing.T) {
 	l.delivers(p, want)
 }
 
-// TestTheExampleOfTheManual follows docs/restore.md, whose output is that of this test. An aborted transaction spans the
+// TestTheExampleOfTheManual follows the steps of docs/restore.md, with the same three disks. An aborted transaction spans the
 // end of the upload, so a replica that followed the long one with its restored directory would deliver aborted records.
 func TestTheExampleOfTheManual(t *testing.T) {
 	stand.NeedAll(t)

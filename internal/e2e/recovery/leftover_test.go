@@ -68,7 +68,7 @@ func TestLeftoverSegment(t *testing.T) {
 	}
 }
 
-// repairLeftoverSegments takes the step of docs/replicas.md for partitions that stay unconfirmed after the restarts.
+// repairLeftoverSegments takes the step of docs/early-start.md for partitions that stay unconfirmed after the restarts.
 func (op *operator) repairLeftoverSegments(findings []finding, o *observer) {
 	v := op.view()
 	for _, f := range findings {

@@ -253,7 +253,7 @@ func (r *report) changesText() string {
 	}
 	if len(contradicted) > 0 {
 		fmt.Fprintf(&out, "The leader lacks the end of these logs, so they are copied from it anew: %s. "+
-			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/restore.md.\n", terminal.Listed(contradicted))
+			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/early-start.md.\n", terminal.Listed(contradicted))
 	}
 	if len(keptIn) > 0 {
 		fmt.Fprintf(&out, "The old directories are kept in %s. Delete them when you have checked the partitions.\n",

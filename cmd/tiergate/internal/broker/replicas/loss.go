@@ -82,6 +82,6 @@ func (r report) leftoverSteps() []step {
 		return nil
 	}
 	const text = `If replicas stay unknown after these restarts, search their leader's log for "Cannot increment the log start offset", ` +
-		`and see "A leftover remote segment" in docs/replicas.md.`
+		`and see "A leftover remote segment" in docs/early-start.md.`
 	return []step{{Do: doFix, Text: text, Topics: topics}}
 }
