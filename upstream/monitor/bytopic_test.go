@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
@@ -41,47 +43,80 @@ func TestTopicThatIsPartlyOverTheLimit(t *testing.T) {
 	b.wantSeries(map[string]float64{"topic_records_pending clicks": 400, "topic_partitions orders": 1, "topic_records_pending orders": absent})
 }
 
-// BenchmarkByTopic is one round over 2,000 topics of 100 partitions on 30 brokers. The time
-// includes that of the simulated brokers; the memory is what stays in use after a round.
+// BenchmarkByTopic is one round over 2,000 topics of 100 partitions on 30 brokers. The time includes that of the simulated
+// brokers; the memory is what stays in use after a round. In the outage, every partition has a closed segment.
 func BenchmarkByTopic(b *testing.B) {
-	for _, v := range []sim.Version{sim.Kafka41, sim.Kafka43} {
-		b.Run(v.String(), func(b *testing.B) {
-			var topics []sim.Topic
-			for i := range 2000 {
-				topic := sim.Topic{Name: fmt.Sprintf("topic-%04d", i), Records: sim.NoRecords}
-				for range 100 {
-					l := tierlog.New(0)
-					l.SetRemoteStorage(codec.RemoteStorageEnabled)
-					l.Append(10)
-					l.Upload(4)
-					topic.Partitions = append(topic.Partitions, l)
-				}
-				topics = append(topics, topic)
-			}
-			of := newBed(b, sim.Options{Version: v, Brokers: 30, Topics: topics}, Options{ByTopic: true})
-			heap := func() float64 {
-				runtime.GC()
-				var stats runtime.MemStats
-				runtime.ReadMemStats(&stats)
-				return float64(stats.HeapAlloc) / 1e6
-			}
-			before := heap()
-			of.segments = nil
-			round := func() { // as at the default interval
-				of.clock = of.clock.Add(30 * time.Second)
-				of.rounds(1)
-				of.surveyReplicas(b.Context())
-			}
-			round()
-			for b.Loop() {
-				round()
-			}
-			b.ReportMetric(heap()-before, "heap-MB")
-			page := httptest.NewRecorder()
-			promhttp.HandlerFor(of.metrics, promhttp.HandlerOpts{}).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
-			b.ReportMetric(float64(page.Body.Len())/1e6, "page-MB")
-			b.ReportMetric(float64(len(of.series())), "series")
-			of.wantSeries(map[string]float64{"partitions": 200_000, "topic_records_pending topic-1999": 500})
-		})
+	b.Run(sim.Kafka41.String(), func(b *testing.B) { benchmarkRound(b, sim.Kafka41, false) })
+	b.Run(sim.Kafka43.String(), func(b *testing.B) { benchmarkRound(b, sim.Kafka43, false) })
+	b.Run("outage", func(b *testing.B) { benchmarkRound(b, sim.Kafka41, true) })
+}
+
+func benchmarkRound(b *testing.B, v sim.Version, outage bool) {
+	of := largeBed(b, v, outage)
+	heap := func() float64 {
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc) / 1e6
 	}
+	before := heap()
+	round := func() { // as at the default interval
+		of.clock = of.clock.Add(30 * time.Second)
+		of.rounds(1)
+		of.surveyReplicas(b.Context())
+	}
+	round()
+	requests := testutil.ToFloat64(of.Monitor.metrics.requests)
+	for b.Loop() {
+		round()
+	}
+	b.ReportMetric(heap()-before, "heap-MB")
+	b.ReportMetric((testutil.ToFloat64(of.Monitor.metrics.requests)-requests)/float64(b.N), "requests/op")
+	page := httptest.NewRecorder()
+	promhttp.HandlerFor(of.metrics, promhttp.HandlerOpts{}).ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+	b.ReportMetric(float64(page.Body.Len())/1e6, "page-MB")
+	series := of.series()
+	b.ReportMetric(float64(len(series)), "series")
+	b.ReportMetric(series["partition_states overdue"], "overdue")
+	onTime := 200_000.0
+	if outage {
+		onTime = 0
+	}
+	of.wantSeries(map[string]float64{"partitions": 200_000, "topic_records_pending topic-1999": 500, "partition_states on_time": onTime})
+}
+
+func largeBed(b *testing.B, v sim.Version, outage bool) *bed {
+	var topics []sim.Topic
+	for i := range 2000 {
+		topic := sim.Topic{Name: fmt.Sprintf("topic-%04d", i), Records: sim.NoRecords}
+		for range 100 {
+			l := tierlog.New(0)
+			l.SetRemoteStorage(codec.RemoteStorageEnabled)
+			l.Append(10)
+			l.Upload(4)
+			topic.Partitions = append(topic.Partitions, l)
+		}
+		topics = append(topics, topic)
+	}
+	of := newBed(b, sim.Options{Version: v, Brokers: 30, Topics: topics}, Options{ByTopic: true})
+	of.segments = nil
+	for i := 0; outage && i < 200_000; i++ {
+		if err := of.cluster.Roll(topics[i/100].Name, int32(i%100)); err != nil {
+			b.Fatal(err)
+		}
+	}
+	// kfake has no records, so it would call every offset out of range.
+	of.cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		of.cluster.Kfake().KeepControl()
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		for _, t := range req.(*kmsg.FetchRequest).Topics {
+			read := kmsg.FetchResponseTopic{Topic: t.Topic, TopicID: t.TopicID}
+			for _, p := range t.Partitions {
+				read.Partitions = append(read.Partitions, kmsg.FetchResponseTopicPartition{Partition: p.Partition, PreferredReadReplica: -1})
+			}
+			resp.Topics = append(resp.Topics, read)
+		}
+		return resp, nil, true
+	})
+	return of
 }
