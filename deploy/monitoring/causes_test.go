@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 
 	"tiergate/internal/overdue"
@@ -75,4 +77,18 @@ func TestCauses(t *testing.T) {
 	t.Run("an earlier release of tiergate", func(t *testing.T) {
 		advises(t, map[int]advice{20: {"unknown", "unknown", unknown.NextStep()}}, target{})
 	})
+}
+
+// The annotations find the series of a real page of /metrics, in which one copy hangs.
+func TestCauseOfRealSeries(t *testing.T) {
+	var series []string
+	for _, s := range scraped(t) {
+		if strings.Contains(s, `cause="`) {
+			series = append(series, strings.NewReplacer(`topic="clicks"`, `topic="t"`, `,job="tiergate"`, "").Replace(s)+" 1x30")
+		}
+	}
+	a := play(t, only(alerts(t), stuck), 5, target{series: append(series, due+"1000x5")})[0].annotations[4]
+	if _, err := strconv.Atoi(a.Get("leader")); err != nil || a.Get("cause") != string(overdue.CopyHangs) {
+		t.Errorf("the annotations are %s, want the cause %s and one leader", a, overdue.CopyHangs)
+	}
 }

@@ -4,6 +4,7 @@
 package monitoring
 
 import (
+	"fmt"
 	"image"
 	"slices"
 	"strings"
@@ -57,6 +58,36 @@ func TestDashboardThreshold(t *testing.T) {
 		}
 		if steps := p.FieldConfig.Defaults.Thresholds.Steps; len(steps) != 2 || steps[1].Value != after {
 			t.Errorf("%s has the thresholds %v, want %v", p.Title, steps, after)
+		}
+	}
+}
+
+// Two pods that monitor the same cluster do not double the counts, and an unknown cause has a name.
+func TestDashboardCountsOverduePartitions(t *testing.T) {
+	load := "load 1m\n"
+	for _, instance := range []string{"a", "b"} {
+		series := slices.Concat(late("t", 0, 1, overdue.CopyHangs, "1"), late("u", 0, 2, overdue.CopyHangs, "1"), late("v", 0, 2, "", "1"), []string{
+			`tiergate_monitor_partition_states{state="on_time"} 9`,
+			`tiergate_monitor_partition_states{state="catching_up"} 2`,
+			`tiergate_monitor_partition_states{state="delayed"} 4`,
+		})
+		for _, s := range series {
+			load += "  " + strings.Replace(s, "{", `{instance="`+instance+`",`, 1) + "\n"
+		}
+	}
+	at, exprs := newDatabase(t, load), panels(t)
+	for title, want := range map[string]string{
+		"Overdue partitions, by cause":                        `{cause="copy_hangs"} 2, {cause="unknown"} 1`,
+		"Overdue partitions, by leader":                       `{leader="1"} 1, {leader="2"} 2`,
+		"Number of partitions, by the state of their uploads": `{state="catching_up"} 2, {state="delayed"} 4`,
+	} {
+		var lines []string
+		for _, sample := range at(exprs[title][0], 0) {
+			lines = append(lines, fmt.Sprint(sample.Metric, " ", sample.F))
+		}
+		slices.Sort(lines)
+		if got := strings.Join(lines, ", "); got != want {
+			t.Errorf("%s shows %s, want %s", title, got, want)
 		}
 	}
 }
