@@ -271,3 +271,10 @@ func TestLargeClusterWithoutAFile(t *testing.T) {
 	awaitHeadline(t, p, "calm", `No problem found\. The uploads of 2,001 partitions are on time\.`)
 	wantRows(t, p.get(t, "/status?page=81"), "uploads", `large-2000\|on time\|.*`)
 }
+
+// With Kafka 3.8, nothing is known until __remote_log_metadata is read. The simulated cluster lacks that topic.
+func TestStatusWithoutTheMetadataTopic(t *testing.T) {
+	t.Parallel()
+	p := serveBrokers(t, startSim(t, sim.Options{Version: sim.Kafka38, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}))
+	awaitHeadline(t, p, "caution", `it is unknown whether 7 partitions are overdue: clicks-0: __remote_log_metadata has not been read yet; .*?`)
+}

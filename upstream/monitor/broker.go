@@ -25,6 +25,7 @@ type broker struct {
 	segments segments
 	reader   *tieredoffsets.Reader
 	storage  RemoteStorage
+	uploads  Uploads
 	requests prometheus.Counter
 	// lastFetched is the partition whose age was requested last. The next round begins after it.
 	lastFetched topicPartition

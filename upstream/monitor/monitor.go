@@ -238,7 +238,7 @@ func (m *Monitor) note(err error) {
 	} else {
 		m.metrics.rounds.WithLabelValues("ok").Inc()
 	}
-	if m.awaitsUploads() && errors.Is(err, kerr.OffsetNotAvailable) {
+	if errors.Is(err, errUploadsNotRead) || m.awaitsUploads() && errors.Is(err, kerr.OffsetNotAvailable) {
 		return // __remote_log_metadata is still being read; if that fails, its reader logs it
 	}
 	switch {

@@ -5,8 +5,10 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -29,7 +31,39 @@ func (b *broker) offsets(ctx context.Context, partitions []*Partition) error {
 			return err
 		}
 	}
+	b.explainUnavailable(ctx, partitions)
 	return b.explainNone(ctx, partitions)
+}
+
+var (
+	errNoConfig       = errors.New("it is not known whether the topic is tiered: grant DESCRIBE_CONFIGS on it to the service client")
+	errUploadsNotRead = errors.New("__remote_log_metadata has not been read yet; if that lasts, the log says why")
+)
+
+// explainUnavailable replaces the OFFSET_NOT_AVAILABLE of a computed -6, because Kafka's text for it blames an election.
+func (b *broker) explainUnavailable(ctx context.Context, partitions []*Partition) {
+	open := where(partitions, func(p *Partition) bool { return errors.Is(p.Err, kerr.OffsetNotAvailable) })
+	if len(open) == 0 || !b.reader.Computes() {
+		return
+	}
+	storage := b.storageOf(ctx, open)
+	for _, p := range open {
+		switch {
+		case storage[p.Topic] == codec.RemoteStorageUnknown:
+			p.Err = errNoConfig
+		case b.uploads != nil && !b.uploads.UploadsReady():
+			p.Err = errUploadsNotRead
+		}
+	}
+}
+
+// storageOf returns the remote storage status of the partitions' topics.
+func (b *broker) storageOf(ctx context.Context, partitions []*Partition) map[string]codec.RemoteStorage {
+	var topics []string
+	for _, p := range partitions {
+		topics = append(topics, p.Topic)
+	}
+	return b.storage.ResolveRemoteStorage(ctx, slices.Compact(topics))
 }
 
 // explainNone finds out why partitions have no offset for -6 although -5 is not at their end.
@@ -44,11 +78,7 @@ func (b *broker) explainNone(ctx context.Context, partitions []*Partition) error
 		return err
 	}
 	open = slices.DeleteFunc(open, func(p *Partition) bool { return p.Err != nil || !p.offsets().NeedsTopic() })
-	var topics []string
-	for _, p := range open {
-		topics = append(topics, p.Topic)
-	}
-	storage := b.storage.ResolveRemoteStorage(ctx, slices.Compact(topics))
+	storage := b.storageOf(ctx, open)
 	for _, p := range open {
 		p.config = upload.Topic{RemoteStorage: storage[p.Topic], CopyDisabled: b.configs[p.Topic].copyDisabled}
 		if why := p.Progress().Unknown(); why != "" {

@@ -138,7 +138,7 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
-		b = &broker{id: id, storage: m.opts.RemoteStorage, requests: m.metrics.requests}
+		b = &broker{id: id, storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
 		b.reader = tieredoffsets.New(b, m.opts.RemoteStorage, m.opts.Uploads)
 		b.segments = b
 		if m.segments != nil {

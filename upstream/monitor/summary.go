@@ -13,6 +13,7 @@ import (
 
 	"tiergate/internal/number"
 	"tiergate/internal/overdue"
+	"tiergate/internal/upload"
 )
 
 // keptAfter is how long uploaded segments may outlive the local retention, as in the alert
@@ -52,11 +53,13 @@ func (m *Monitor) Summary() Summary {
 	m.mu.Unlock()
 
 	s := Summary{At: found.at, SizesDenied: found.sizesDenied}
-	var unread, undecided, kept []*Partition
+	var unread, uninformed, undecided, kept []*Partition
 	for _, p := range partitions {
 		verdict := p.Verdict()
 		s.Uploads.Add(verdict)
 		switch {
+		case errors.Is(p.Err, errNoConfig), errors.Is(p.Err, upload.NoConfig), errors.Is(p.Err, errUploadsNotRead):
+			uninformed = append(uninformed, p) // tiergate lacks something, and the cluster may be healthy.
 		case p.faulty():
 			unread = append(unread, p)
 		case verdict.State() == overdue.Unknown:
@@ -67,7 +70,13 @@ func (m *Monitor) Summary() Summary {
 		}
 	}
 	if len(unread) > 0 {
-		s.Problems = append(s.Problems, fmt.Sprintf("%s: %s: %v", overdue.Doubt(len(unread)), unread[0].name(), unread[0].Err))
+		s.Problems = append(s.Problems, withoutProgress(unread))
+	}
+	if len(uninformed) > 0 {
+		s.Doubts = append(s.Doubts, withoutProgress(uninformed))
+	}
+	if errors.Is(found.nothing, errNoTieredTopic) {
+		s.Doubts = append(s.Doubts, watchesNothing+": "+found.nothing.Error())
 	}
 	if full := nearlyFull(dirs); len(full) > 0 {
 		s.Problems = append(s.Problems, fullDisks(full))
@@ -92,6 +101,11 @@ func (m *Monitor) Summary() Summary {
 	return s
 }
 
+// withoutProgress explains partitions by the error of the first one.
+func withoutProgress(partitions []*Partition) string {
+	return fmt.Sprintf("%s: %s: %v", overdue.Doubt(len(partitions)), partitions[0].name(), partitions[0].Err)
+}
+
 // some names the first of the partitions, and counts the others.
 func some(partitions []*Partition) string {
 	if len(partitions) == 1 {
@@ -102,8 +116,8 @@ func some(partitions []*Partition) string {
 
 func (f findings) problems() (list []string) {
 	switch {
-	case f.nothing != nil:
-		list = append(list, "the upload monitor watches nothing: "+f.nothing.Error())
+	case f.nothing != nil && !errors.Is(f.nothing, errNoTieredTopic):
+		list = append(list, watchesNothing+": "+f.nothing.Error())
 	case len(f.unmatched) > 0:
 		list = append(list, selectsNothing(f.unmatched).Error())
 	}
@@ -140,6 +154,11 @@ func selectsNothing(entries []string) error {
 	return fmt.Errorf("no topic with remote storage matches %s of monitor.topics", strings.Join(quoted, ", "))
 }
 
+const watchesNothing = "the upload monitor watches nothing"
+
+// errNoTieredTopic is no fault: a cluster need not have tiered topics, and the monitor may be on by default.
+var errNoTieredTopic = errors.New("it sees no topic with remote.storage.enable=true; either there is none, or the service client lacks DESCRIBE on them")
+
 // whyNothing explains a round without partitions. fault is why the round could not list them, or nil.
 func (m *Monitor) whyNothing(fault error) error {
 	switch {
@@ -152,5 +171,5 @@ func (m *Monitor) whyNothing(fault error) error {
 	case len(m.opts.ExcludeTopics) > 0:
 		return errors.New("it sees no topic with remote.storage.enable=true besides those of monitor.exclude_topics")
 	}
-	return errors.New("it sees no topic with remote.storage.enable=true")
+	return errNoTieredTopic
 }

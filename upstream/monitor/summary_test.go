@@ -54,6 +54,13 @@ func (b *bed) wantSummary(want ...string) {
 	}
 }
 
+func (b *bed) wantNoProblem() {
+	b.t.Helper()
+	if got := b.Summary().Problems; len(got) > 0 {
+		b.t.Errorf("problems %q", got)
+	}
+}
+
 func (b *bed) wantLogged(text string, times int) {
 	b.t.Helper()
 	if got := strings.Count(b.log.String(), text); got != times {
@@ -178,12 +185,33 @@ func TestWatchingNothing(t *testing.T) {
 	b := emptyBed(t, nil)
 	b.update("t", func(l *tierlog.Log) { l.SetRemoteStorage(codec.RemoteStorageDisabled) })
 	b.after(0)
-	b.wantSummary(nothing + ": it sees no topic with remote.storage.enable=true")
+	b.wantSummary(nothing + ": " + errNoTieredTopic.Error())
+	b.wantNoProblem()
+	b.wantLogged(`level=INFO msg="`+nothing, 1)
+	b.wantLogged("level=WARN", 0)
 	b.wantSeries(map[string]float64{"partitions": 0, "partition_states overdue": absent})
 	b.update("t", func(l *tierlog.Log) { l.SetRemoteStorage(codec.RemoteStorageEnabled) })
 	b.after(discoverEvery)
 	b.wantSummary()
 	b.wantLogged("the upload monitor watches partitions now", 1)
+	b.update("t", func(l *tierlog.Log) { l.SetRemoteStorage(codec.RemoteStorageDisabled) })
+	b.after(discoverEvery)
+	b.wantLogged(`level=WARN msg="`+nothing, 1)
+}
+
+// A missing DESCRIBE_CONFIGS is named, whether the broker or tiergate computes -6. It is no fault of the cluster.
+func TestSummaryWithoutConfigs(t *testing.T) {
+	for _, version := range []sim.Version{sim.Kafka41, sim.Kafka43} {
+		b := newBed(t, sim.Options{
+			Version: version, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled,
+		}, Options{Topics: []string{"sessions"}})
+		b.opts.RemoteStorage = unreadable{b}
+		b.after(0)
+		b.wantNoProblem()
+		if got := b.Summary().Doubts; len(got) != 1 || !strings.Contains(got[0], "DESCRIBE_CONFIGS") {
+			t.Errorf("Kafka %v: doubts %q", version, got)
+		}
+	}
 }
 
 func TestOldRoundIsNoAllClear(t *testing.T) {

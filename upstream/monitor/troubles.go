@@ -5,6 +5,7 @@ package monitor
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -44,8 +45,11 @@ func (m *Monitor) logTroubles(all []*Partition, dirs []LogDir, found findings) {
 
 	nothing := found.nothing != nil
 	switch {
+	case errors.Is(found.nothing, errNoTieredTopic) && !t.nothing && len(m.Partitions()) == 0:
+		// If the last round had partitions, their loss is worth a warning.
+		m.opts.Logger.Info(watchesNothing, "error", found.nothing)
 	case nothing && !t.nothing:
-		m.opts.Logger.Warn("the upload monitor watches nothing", "error", found.nothing)
+		m.opts.Logger.Warn(watchesNothing, "error", found.nothing)
 	case !nothing && t.nothing:
 		m.opts.Logger.Info("the upload monitor watches partitions now", "partitions", len(all))
 	}

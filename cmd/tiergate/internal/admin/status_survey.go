@@ -56,6 +56,11 @@ func (s surveyed) problems() (list []string) {
 			program.Count(s.offline, "offline replica")+" on a running broker: a log directory has failed; "+
 				"tiergate replicas names the broker")
 	}
+	return list
+}
+
+// doubts returns the caution on topics that the monitor may not describe, if there are any.
+func (s surveyed) doubts() (list []string) {
 	if len(s.hidden) > 0 {
 		list = append(list,
 			fmt.Sprintf("the monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",

@@ -34,7 +34,7 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,
 		Problems: slices.Concat(replicas.damage(), uploads.overdue, report.PausedLogins(), report.Problems(), missingBrokers(of.Clusters),
 			uploads.problems, heldBack(of.Replicas), replicas.problems(), ownProblems(of, s.gateway.Process())),
-		Cautions: slices.Concat(uploads.doubts, unprobed(at), expiring(of.TLS.Lives(), now)),
+		Cautions: slices.Concat(uploads.doubts, replicas.doubts(), unprobed(at), expiring(of.TLS.Lives(), now)),
 		Notes:    uploads.notes, Calm: uploads.calm(), Measured: uploads.oldest,
 	}
 	facts, tables := s.uploads.sections(roundsOf(of.Clusters), q, uploads.noDisks(), now)
