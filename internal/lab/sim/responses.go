@@ -83,8 +83,12 @@ func (c *Cluster) fillSASLHandshake(response *kmsg.SASLHandshakeResponse) {
 	}
 }
 
-// fillDescribeLogDirs adds the free space to the size of a disk, for which kfake sends the used bytes.
+// fillDescribeLogDirs adds the free space to the size of a disk, for which kfake sends the used bytes. Like a broker, it also
+// lists a log directory that has none of the requested partitions.
 func fillDescribeLogDirs(response *kmsg.DescribeLogDirsResponse) {
+	if response.ErrorCode == 0 && len(response.Dirs) == 0 {
+		response.Dirs = []kmsg.DescribeLogDirsResponseDir{{Dir: "/mem/kfake", UsableBytes: 32 << 30}} // as in kfake
+	}
 	for i := range response.Dirs {
 		if dir := &response.Dirs[i]; dir.TotalBytes >= 0 && dir.TotalBytes < dir.UsableBytes {
 			dir.TotalBytes += dir.UsableBytes
