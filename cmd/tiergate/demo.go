@@ -19,6 +19,7 @@ type DemoCmd struct {
 // Help returns the text for `tiergate help demo`. The load test prints that for --help.
 func (c *DemoCmd) Help() string {
 	return `Simulates a Kafka 4.1 cluster with tiered storage, runs tiergate in front of it, and requests -6 from both. ` +
+		`Then it finds a stuck upload with tiergate offsets. ` +
 		`It needs the program tiergate-loadtest, in the same directory or in PATH.
 
 Examples:

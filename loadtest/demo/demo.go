@@ -3,7 +3,7 @@
 
 // Package demo shows the main job of tiergate on a simulated cluster: it requests the
 // earliest pending upload offset of each partition, directly and through a tiergate process,
-// and compares the response with that of a Kafka 4.2+ broker.
+// and compares the response with that of a Kafka 4.2+ broker. Then it lets tiergate find a stuck upload.
 package demo
 
 import (
@@ -39,7 +39,7 @@ type Options struct {
 	Out io.Writer
 }
 
-// timeout bounds everything up to the table. It takes about a second.
+// timeout bounds each of the two parts. Each takes about a second.
 const timeout = 2 * time.Minute
 
 // Run shows the demo. A response that differs from a Kafka 4.2+ broker's is ErrDiffers.
@@ -51,12 +51,18 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer cluster.Close()
 	d := &demo{cluster: cluster, topics: topics, out: o.Out, monitor: o.Pace > 0}
+	if err := d.hangCopy(); err != nil {
+		return err
+	}
 	stop, err := d.startProxy(ctx, o.Binary, o.Port)
 	if err != nil {
 		return err
 	}
 	defer stop()
 	if err := d.show(ctx); err != nil {
+		return err
+	}
+	if err := d.showStuck(ctx, o.Binary); err != nil {
 		return err
 	}
 	if o.Pace > 0 {
@@ -167,14 +173,15 @@ const (
 )
 
 // move lets one step happen everywhere: records come in, and on some partitions a
-// segment is uploaded.
+// segment is uploaded. The stuck partition stays stuck.
 func (d *demo) move(step int) error {
 	n := 0
 	for _, t := range d.topics {
 		p := int32(0)
 		for range t.Partitions {
 			n++
-			records, upload := int64(10+(7*n)%30), (step+n)%uploadEvery == 0
+			records := int64(10 + (7*n)%30)
+			upload := (step+n)%uploadEvery == 0 && (t.Name != stuckTopic || p != stuckPartition)
 			err := d.cluster.Update(t.Name, p, func(log *tierlog.Log) {
 				log.Append(records)
 				if upload {

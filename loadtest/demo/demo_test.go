@@ -25,9 +25,6 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// terminalWidth is what a terminal must have for the demo.
-const terminalWidth = 80
-
 // binary is the tiergate that TestMain has built.
 var binary string
 
@@ -147,8 +144,8 @@ func TestDemoLogsMove(t *testing.T) {
 			t.Fatalf("after %d steps: %v\n%s", step, err, out)
 		}
 		for line := range strings.Lines(out.String()) {
-			if n := len(strings.TrimSuffix(line, "\n")); n > terminalWidth {
-				t.Errorf("%d columns, want at most %d: %s", n, terminalWidth, line)
+			if n := len(strings.TrimSuffix(line, "\n")); n > width {
+				t.Errorf("%d columns, want at most %d: %s", n, width, line)
 			}
 			if strings.HasPrefix(line, "sensors") {
 				ends = append(ends, strings.Join(strings.Fields(line)[1:], " "))
@@ -178,6 +175,14 @@ func TestDemoLogsMove(t *testing.T) {
 	}
 }
 
+// The demo shows only what tiergate has found.
+func TestDemoNeedsAStuckPartition(t *testing.T) {
+	d, _, out := newDemo(t, sim.Kafka41, sim.Kafka41)
+	if err := d.showStuck(t.Context(), binary); err == nil || !strings.Contains(err.Error(), "No partition is overdue.") || out.Len() > 0 {
+		t.Errorf("got %v\n%s", err, out)
+	}
+}
+
 // keepDemo runs the demo with Pace until it has said where to ask. end stops it.
 func keepDemo(t *testing.T, pace time.Duration) (bootstrap, status string, end func() error) {
 	t.Helper()
@@ -203,8 +208,8 @@ func keepDemo(t *testing.T, pace time.Duration) (bootstrap, status string, end f
 		}
 	}
 	for line := range strings.Lines(out.String() + next) {
-		if len(line) > terminalWidth+1 {
-			t.Errorf("more than %d columns: %s", terminalWidth, line)
+		if len(line) > width+1 {
+			t.Errorf("more than %d columns: %s", width, line)
 		}
 	}
 	_, rest, _ := strings.Cut(out.String(), "tiergate listens on ")

@@ -320,9 +320,10 @@ func columns(lines [][]string) string {
 
 // next is the way from the demo to real use.
 const next = `
-Next: run tiergate in front of your brokers (Kafka 3.6 to 4.1).
+Next: try tiergate with your own brokers.
 
-  tiergate check -b your-broker:9092   checks each of your brokers
-  tiergate serve -b your-broker:9092   serves clients at 127.0.0.1:9192
-  tiergate demo --keep                 keeps this demo running, for your clients
+  tiergate offsets -b your-broker:9092  says whether uploads are late
+  tiergate check -b your-broker:9092    checks each of your brokers
+  tiergate serve -b your-broker:9092    serves clients at 127.0.0.1:9192
+  tiergate demo --keep                  keeps this demo running for your clients
 `
