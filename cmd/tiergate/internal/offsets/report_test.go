@@ -1,0 +1,165 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package offsets
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/shell"
+	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/codec"
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/overdue"
+	"tiergate/internal/testkit"
+	"tiergate/upstream/login"
+)
+
+var kafka = tools{Kafka: shell.Kafka{Bootstrap: "kafka-1:9092", CommandConfig: "my client.properties"}}
+
+func judged(topic string, partition, leader int32, v overdue.Verdict) *partitionRow {
+	r := row(topic, partition, leader, 0, 0, 99, 100, 500)
+	r.replicas, r.inSync = []int32{1, 2, 3}, []int32{1, 2, 3}
+	r.verdict, r.pendingBytes = v, new(int64(1<<30))
+	if v.Cause == overdue.CopyHangs {
+		r.successor = new(leader%3 + 1)
+	}
+	return r
+}
+
+func late(e overdue.Evidence) overdue.Verdict {
+	return overdue.Verdict{Known: true, Due: 18 * time.Minute, Evidence: e}
+}
+
+func lookOf(rows ...*partitionRow) *look { return &look{offsetTable: &offsetTable{rows: rows}} }
+
+func TestReportOfEveryCauseAndState(t *testing.T) {
+	frozen := judged("ledger", 0, 1, overdue.Verdict{
+		Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.BelowMinISR, InSync: 1, MinInSync: 2, Offset: 500},
+	})
+	frozen.inSync = []int32{1}
+	l := lookOf(frozen,
+		judged("audit", 0, 1, late(overdue.Evidence{Cause: overdue.CopiesFail, Failed: 36})),
+		judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: 18 * time.Minute})),
+		judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120, TransactionalID: "-a'; rm \x1b[2J"})),
+		judged("clicks", 0, 3, late(overdue.Evidence{Cause: overdue.TooSlow})),
+		judged("other", 0, 3, late(overdue.Evidence{})),
+		judged("fresh", 0, 3, overdue.Verdict{Gap: overdue.NoAge}),
+		judged("history", 0, 3, overdue.Verdict{CatchingUp: true}),
+		judged("lazy", 0, 3, overdue.Verdict{Delayed: true}),
+		judged("off", 0, 3, overdue.Verdict{Disabled: true}),
+		judged("good", 0, 3, overdue.Verdict{Known: true}))
+	l.disks = disks{known: []disk{{4, "/data\n    rm", 1 << 30, 100 << 30}, {2, "/data", 19 << 30, 100 << 30}}, unknown: []int32{3}}
+	got := l.report(terminal.Size{}, kafka, withCommands)
+	want, err := os.ReadFile("testdata/report.txt")
+	testkit.Must(t, err)
+	if got != string(want) {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+// What is not late is never counted as on time, and a disk does not decide.
+func TestExitCodes(t *testing.T) {
+	good := judged("good", 0, 1, overdue.Verdict{Known: true})
+	for _, c := range []struct {
+		verdict overdue.Verdict
+		code    int
+		waits   bool
+	}{
+		{overdue.Verdict{CatchingUp: true}, 0, false},
+		{overdue.Verdict{Delayed: true}, 0, false},
+		{overdue.Verdict{Disabled: true}, 0, false},
+		{overdue.Verdict{Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction}}, 5, true},
+		{overdue.Verdict{Gap: overdue.NotProbed}, 5, true},
+		{overdue.Verdict{Gap: overdue.NoRead}, 5, false},
+		{late(overdue.Evidence{}), 4, false},
+	} {
+		l := lookOf(good, judged("other", 0, 1, c.verdict))
+		l.disks.known = []disk{{1, "/data", 1, 100}}
+		text := l.report(terminal.Size{}, kafka, withCommands)
+		if l.exitCode() != c.code || (l.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
+			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {
+			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, l.exitCode(), c.code, l.waitsFor(), text)
+		}
+	}
+}
+
+// outage has 200 late partitions of 40 topics. The only one with another cause and another leader has waited least.
+func outage(cause overdue.Cause) *look {
+	l := lookOf()
+	for i := range int32(200) {
+		topic := fmt.Sprintf("com.example.orders.payments.settled.v%d", i/5)
+		l.rows = append(l.rows, judged(topic, i%5, 1+i%2, late(overdue.Evidence{Cause: cause, For: time.Hour, Failed: 3})))
+	}
+	l.rows[199].leader = 3
+	l.rows = append(l.rows, judged("rare", 0, 1, overdue.Verdict{Known: true, Due: 3 * time.Minute}))
+	return l
+}
+
+func TestReportOfAnOutageIsShortAndHidesNothing(t *testing.T) {
+	for _, cause := range overdue.Causes() {
+		l := outage(cause)
+		text := l.report(terminal.Size{}, kafka, withCommands)
+		wanted := []string{"201 of 201 partitions", "Cause " + string(cause) + ", 200", "node 1 (100), node 2 (99), node 3 (1)", "rare-0 on node 1"}
+		for _, r := range l.rows[:200] {
+			wanted = append(wanted, r.Topic+" (5)")
+		}
+		for _, want := range wanted {
+			if !strings.Contains(text, want) {
+				t.Fatalf("no %q in\n%s", want, text)
+			}
+		}
+		if strings.Count(text, "\n") > 30 || len(text) > 12<<10 {
+			t.Errorf("the report has %d bytes:\n%s", len(text), text)
+		}
+	}
+}
+
+func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
+	one := lookOf(judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: time.Hour})))
+	for _, c := range []struct {
+		l    *look
+		size terminal.Size
+		want string
+	}{
+		{one, terminal.Size{Columns: 200, Rows: 50}, `\n    kafka-topics\.sh .*\norders +17`},
+		{one, terminal.Size{Columns: 80, Rows: 24}, `running for 60 minutes\.\nMove .*with --check\.\n.*\norders +17`},
+		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
+		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
+	} {
+		c.l.watched = true
+		got := c.l.screen("now\n\n", c.size, kafka)
+		if room(c.size, got) < 0 || !regexp.MustCompile("(?s)"+c.want).MatchString(got) {
+			t.Errorf("%v: want %s within the screen, got\n%s", c.size, c.want, got)
+		}
+	}
+}
+
+func TestOnlyATerminalGetsTheVerdict(t *testing.T) {
+	cluster, err := sim.New(sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	testkit.Must(t, err)
+	defer cluster.Close()
+	testkit.Must(t, cluster.StartCopy("orders", 1, 18*time.Minute))
+	client, err := bootstrap.Open(t.Context(), cluster.Addresses(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
+	testkit.Must(t, err)
+	defer client.Close()
+	options := Options{Timeout: time.Minute}
+
+	var out strings.Builder
+	testkit.Must(t, options.once(t.Context(), client, terminal.Size{}, &out, io.Discard))
+	if strings.Count(out.String(), "\n") != 10 {
+		t.Errorf("a pipe gets more than the table:\n%s", &out)
+	}
+	out.Reset()
+	testkit.Must(t, options.once(t.Context(), client, terminal.Size{Columns: 120, Rows: 24}, &out, io.Discard))
+	if !regexp.MustCompile(`(?s)^TOPIC .*\n\n1 of 7 partitions is overdue.*\n  orders-1 on node \d: one copy has`).MatchString(out.String()) {
+		t.Errorf("a terminal gets\n%s", &out)
+	}
+}
