@@ -26,7 +26,11 @@ const exitLate, exitCannotTell = 4, 5
 
 func sampleCluster(t *testing.T, version sim.Version) *sim.Cluster {
 	t.Helper()
-	return startSim(t, sim.Options{Version: version, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	cluster := startSim(t, sim.Options{Version: version, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	for node := range int32(3) {
+		cluster.SetDisk(node, sim.Disk{UsableBytes: 10 << 30, TotalBytes: 100 << 30})
+	}
+	return cluster
 }
 
 // wantCheck runs offsets --check. Its timeout is longer than the test's, so the command must end by itself.
@@ -45,7 +49,7 @@ func wantCheck(t *testing.T, cluster *sim.Cluster, code int, pattern string, fla
 func TestCheckOfAHungCopy(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
-	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB wait\. The fullest disk is node 0's, at 0 %\.\n$`
+	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB wait\. The fullest disk is node 0's, at 90 %\.\n$`
 	wantCheck(t, cluster, program.ExitOK, healthy)
 
 	testkit.Must(t, cluster.MoveLeader("orders", 0, 0))
@@ -78,6 +82,14 @@ func TestCheckOfAHungCopy(t *testing.T) {
 
 	testkit.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Upload(l.LogEnd() - 1) }))
 	wantCheck(t, cluster, program.ExitOK, healthy)
+}
+
+func TestCheckNamesTheFullDiskOfAFollower(t *testing.T) {
+	t.Parallel()
+	cluster := sampleCluster(t, sim.Kafka43)
+	testkit.Must(t, cluster.MoveLeader("clicks", 0, 0))
+	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
+	wantCheck(t, cluster, program.ExitOK, `node 2's, at 99 %\.\nA disk of node 2 is nearly full: /mem/kfake has 1\.0 GiB free, of 100 GiB\.\n$`, "-t", "clicks")
 }
 
 // A damaged replica is in sync, but would delete remote data as leader.

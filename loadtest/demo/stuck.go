@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"tiergate/internal/lab/sim"
 )
 
 // The upload of one partition has been stuck for a while.
@@ -27,8 +29,11 @@ const (
 	width = 80
 )
 
-// hangCopy gives the cluster its stuck partition.
+// hangCopy gives the cluster its stuck partition, whose leader has the fullest disk.
 func (d *demo) hangCopy() error {
+	for node := range int32(len(d.cluster.Addresses())) {
+		d.cluster.SetDisk(node, sim.Disk{UsableBytes: int64(19+7*node) << 30, TotalBytes: 100 << 30})
+	}
 	if err := d.cluster.MoveLeader(stuckTopic, stuckPartition, 0); err != nil {
 		return err
 	}

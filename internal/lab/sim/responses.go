@@ -33,7 +33,7 @@ func (c *Cluster) fill(nodeID int32, request kmsg.Request, response kmsg.Respons
 		c.fillSASLHandshake(response)
 		return nil
 	case *kmsg.DescribeLogDirsResponse:
-		fillDescribeLogDirs(response)
+		c.fillDescribeLogDirs(nodeID, response)
 		return nil
 	}
 	c.mu.Lock()
@@ -80,19 +80,6 @@ func fillDescribeTopicPartitions(response *kmsg.DescribeTopicPartitionsResponse)
 func (c *Cluster) fillSASLHandshake(response *kmsg.SASLHandshakeResponse) {
 	if len(c.options.Kfake) == 0 {
 		response.ErrorCode, response.SupportedMechanisms = kerr.IllegalSaslState.Code, nil
-	}
-}
-
-// fillDescribeLogDirs adds the free space to the size of a disk, for which kfake sends the used bytes. Like a broker, it also
-// lists a log directory that has none of the requested partitions.
-func fillDescribeLogDirs(response *kmsg.DescribeLogDirsResponse) {
-	if response.ErrorCode == 0 && len(response.Dirs) == 0 {
-		response.Dirs = []kmsg.DescribeLogDirsResponseDir{{Dir: "/mem/kfake", UsableBytes: 32 << 30}} // as in kfake
-	}
-	for i := range response.Dirs {
-		if dir := &response.Dirs[i]; dir.TotalBytes >= 0 && dir.TotalBytes < dir.UsableBytes {
-			dir.TotalBytes += dir.UsableBytes
-		}
 	}
 }
 

@@ -90,6 +90,8 @@ type Cluster struct {
 	counts counts
 	// editsISR: SetOutOfSync was called. Until then, Metadata responses pass unread.
 	editsISR atomic.Bool
+	// disks has the Disk of each node id that SetDisk was called for.
+	disks sync.Map
 
 	// mu guards the models and everything that says how they respond. It is locked
 	// while kfake returns the state of its logs, and while records are produced,

@@ -150,9 +150,14 @@ func (l *look) groups() (groups []group) {
 	in := func(state overdue.State) []*partitionRow {
 		return rowsWith(rows, func(r *partitionRow) bool { return r.is(state) && !r.needsAction() })
 	}
+	unknown := in(overdue.Unknown)
 	byGap := map[overdue.Gap][]*partitionRow{}
-	for _, r := range in(overdue.Unknown) {
-		byGap[r.verdict.Gap] = append(byGap[r.verdict.Gap], r)
+	for _, r := range unknown {
+		gap := unknown[0].verdict.Gap
+		if len(unknown) > maxExamples { // One group would hide some of the reasons.
+			gap = r.verdict.Gap
+		}
+		byGap[gap] = append(byGap[gap], r)
 	}
 	for _, gap := range slices.Sorted(maps.Keys(byGap)) {
 		groups = append(groups, group{title: "No verdict", rows: byGap[gap]})
