@@ -8,13 +8,14 @@
 //
 // With intact volumes, no pod may be held. In every case the printed steps must end each hold, and the cluster must
 // deliver the records and take the writes that it does in the control, which is the same run without tiergate.
-// A scene that must lose nothing needs no control.
+// The control runs only if the cluster has a defect that the scene may have.
 //
 // TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
-// It needs -all.
+// It needs -all, and TestNewDiskOfAVoter is its shortest case.
 //
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
-// volumes and start, and its first rows cover all pairs of their values. By default only two scenes run.
+// volumes and start, and its first rows cover all pairs of their values. -pairs stops after those rows.
+// By default only two scenes run.
 // `make protect` runs everything, and `make protect-delay` times the rows with intact volumes.
 // This runs one scene, and then a table that can be interrupted and resumed:
 //

@@ -20,6 +20,7 @@ import (
 
 var (
 	timed  = flag.Bool("timed", false, "limit the delay of brokers with intact volumes; needs an idle machine")
+	pairs  = flag.Bool("pairs", false, "play only as many rows of the table as cover all pairs of values")
 	wait   = flag.Duration("wait", 0, "tiergate's --wait, if it is not to be the default")
 	passed = flag.String("passed", "", "a file that gets the results of the passed cases; a later run skips those")
 )
@@ -70,12 +71,13 @@ func (c *lab) judge(sc scene) {
 	result := got.String()
 
 	var alone outcome
+	// A control can only excuse a defect, so a run without one needs none.
 	for range sc.maxControls() {
-		alone = c.play(sc, kafkaAlone)
-		result += "; Kafka alone: " + alone.String()
 		if len(sc.objections(got, alone)) == 0 {
 			break
 		}
+		alone = c.play(sc, kafkaAlone)
+		result += "; Kafka alone: " + alone.String()
 	}
 	for _, objection := range sc.objections(got, alone) {
 		c.T.Error(objection)
@@ -92,13 +94,13 @@ func (c *lab) judge(sc scene) {
 	}
 }
 
-// maxControls is how often Kafka alone may run to show the same defects. If two of three voters have new volumes, a
-// race decides whether it keeps all records or almost none.
+// maxControls is how often Kafka alone may run to show the same defects. If all three voters were down and two
+// have new volumes, a race decides whether it keeps all records or almost none.
 func (sc scene) maxControls() int {
 	switch {
 	case !sc.mayLose:
 		return 0
-	case sc.layout == combined && len(sc.newVolumes) == 2:
+	case sc.layout == combined && sc.allDown && len(sc.newVolumes) == 2:
 		return 4
 	}
 	return 1

@@ -28,6 +28,14 @@ import (
 // nowhere is an address at which no broker listens.
 const nowhere = "127.0.0.1:1"
 
+// TestNewDiskOfAVoter is the one case of a dynamic quorum that runs without -all.
+func TestNewDiskOfAVoter(t *testing.T) {
+	stand.NeedBrokers(t)
+	q := newQuorum(t, kafka.Kafka41)
+	q.startTogether()
+	q.replaceDisks(q.nodes[0])
+}
+
 func TestDynamicQuorum(t *testing.T) {
 	stand.NeedAll(t)
 	t.Parallel()
@@ -50,7 +58,7 @@ func TestDynamicQuorum(t *testing.T) {
 		q.writeHistory()
 		q.printsRefusals()
 		q.holdsBitnamisImage()
-		q.replaceAllDisks()
+		q.replaceDisks(q.nodes...)
 	})
 
 	// Kafka 4.1 ignores the setting for auto-join, so there the steps must still be printed.
@@ -59,7 +67,7 @@ func TestDynamicQuorum(t *testing.T) {
 			q := newQuorum(t, version)
 			q.set(map[string]string{"controller.quorum.auto.join.enable": "true"})
 			q.startTogether()
-			q.replaceAllDisks()
+			q.replaceDisks(q.nodes...)
 		})
 	}
 	for _, version := range []string{kafka.Kafka39, kafka.Kafka44} {
@@ -68,7 +76,7 @@ func TestDynamicQuorum(t *testing.T) {
 			q.startTogether()
 			q.keepsAVoterThatKeepsItsID()
 			q.giveAnotherAddress(q.nodes[2])
-			q.replaceAllDisks()
+			q.replaceDisks(q.nodes...)
 		})
 	}
 	t.Run("kafka-alone", func(t *testing.T) {
@@ -254,8 +262,8 @@ func (q *quorum) hasEveryRecord() {
 	}
 }
 
-func (q *quorum) replaceAllDisks() {
-	for _, m := range q.nodes {
+func (q *quorum) replaceDisks(members ...*member) {
+	for _, m := range members {
 		q.replaceDisk(m)
 		q.follow(m, q.prepare(0, m))
 		q.awaitVoters(q.nodes...)

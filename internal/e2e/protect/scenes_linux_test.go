@@ -33,6 +33,8 @@ type scene struct {
 	unattended bool
 	// mayLose allows the defects that Kafka alone has too. Otherwise none is allowed.
 	mayLose bool
+	// allDown is set if the fault leaves no broker running, and the scene may lose records.
+	allDown bool
 	// always makes the scene run without -all.
 	always bool
 }
@@ -45,7 +47,7 @@ var scenes = []scene{
 	{name: "two-voters-crash", layout: combined, fault: crash(1, 2), start: together},
 	{
 		name: "intact-voter-first", layout: combined, fault: powerLoss, newVolumes: []int32{1, 2}, start: inTurn,
-		mayLose: true,
+		mayLose: true, allDown: true,
 	},
 
 	{
@@ -63,7 +65,7 @@ var scenes = []scene{
 	{name: "new-replica-in-front", layout: separate, fault: fenceInTurn, newVolumes: []int32{1, 2}, start: together},
 	{
 		name: "all-volumes-lost", layout: separate, fault: powerLoss, newVolumes: []int32{1, 2, 3}, start: together,
-		mayLose: true,
+		mayLose: true, allDown: true,
 	},
 
 	{name: "deleted-records", layout: pair, fault: deleteRecordsAndCrash, start: together, always: true},

@@ -5,6 +5,7 @@ package protect
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +17,40 @@ import (
 func TestTable(t *testing.T) {
 	stand.NeedAll(t)
 	t.Parallel()
-	playAll(t, kafka.Kafka41, pairsFirst(rows()))
+	groups := groupByPairs(rows())
+	if *pairs {
+		groups = groups[:1]
+	}
+	playAll(t, kafka.Kafka41, slices.Concat(groups...))
+}
+
+func TestFirstRowsCoverAllPairs(t *testing.T) {
+	groups := groupByPairs(rows())
+	if got, want := len(slices.Concat(groups...)), len(rows()); got != want {
+		t.Errorf("the groups have %d rows, want %d", got, want)
+	}
+
+	var covered []valuePair
+	for _, row := range groups[0] {
+		covered = append(covered, pairsOf(row)...)
+	}
+	for _, row := range rows() {
+		for _, values := range pairsOf(row) {
+			if !slices.Contains(covered, values) {
+				t.Errorf("none of the first %d rows has %q", len(groups[0]), values)
+			}
+		}
+	}
+}
+
+// Each further control is one more chance to excuse a loss.
+func TestOnlyARaceOfAllVotersRepeatsTheControl(t *testing.T) {
+	for _, row := range rows() {
+		isRace := regexp.MustCompile(`^combined,(clean-stop|power-loss),2-new,`).MatchString(row.name)
+		if got := row.maxControls(); isRace != (got > 1) {
+			t.Errorf("%s may have %d controls", row.name, got)
+		}
+	}
 }
 
 // rows gives the new volumes to the lowest node ids, because those are the last leaders after a clean stop.
@@ -34,6 +68,7 @@ func rows() (table []scene) {
 					table = append(table, scene{
 						name:   fmt.Sprintf("%s,%s,%d-new,%s", l, stop, count, s),
 						layout: l, fault: fault, newVolumes: newVolumes, start: s, mayLose: count > 0,
+						allDown: stop != "crash" || len(crashed) == 3,
 					})
 				}
 				add("clean-stop", cleanStop)
@@ -51,32 +86,39 @@ func rows() (table []scene) {
 	return table
 }
 
-// pairsFirst always takes the row with most pairs of values that no earlier row has.
-func pairsFirst(table []scene) (sorted []scene) {
-	covered := map[[2]string]bool{}
-	newPairs := func(row scene) (pairs [][2]string) {
-		values := strings.Split(row.name, ",")
-		for i, a := range values {
-			for _, b := range values[:i] {
-				if !covered[[2]string{a, b}] {
-					pairs = append(pairs, [2]string{a, b})
-				}
-			}
+type valuePair [2]string
+
+func pairsOf(row scene) (all []valuePair) {
+	values := strings.Split(row.name, ",")
+	for i, a := range values {
+		for _, b := range values[:i] {
+			all = append(all, valuePair{a, b})
 		}
-		return pairs
+	}
+	return all
+}
+
+// groupByPairs splits the table into groups that each cover all pairs of values in the remaining rows.
+// It always takes the row with most pairs that its group lacks.
+func groupByPairs(table []scene) [][]scene {
+	groups := [][]scene{nil}
+	covered := map[valuePair]bool{}
+	newPairs := func(row scene) []valuePair {
+		return slices.DeleteFunc(pairsOf(row), func(values valuePair) bool { return covered[values] })
 	}
 
 	for len(table) > 0 {
 		best := slices.MaxFunc(table, func(a, b scene) int { return len(newPairs(a)) - len(newPairs(b)) })
 		if len(newPairs(best)) == 0 {
 			clear(covered)
+			groups = append(groups, nil)
 			continue
 		}
 		for _, values := range newPairs(best) {
 			covered[values] = true
 		}
-		sorted = append(sorted, best)
+		groups[len(groups)-1] = append(groups[len(groups)-1], best)
 		table = slices.DeleteFunc(table, func(row scene) bool { return row.name == best.name })
 	}
-	return sorted
+	return groups
 }
