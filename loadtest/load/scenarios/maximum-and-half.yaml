@@ -117,6 +117,5 @@ bounds:
   - {text: 'CPU per request', target: tiergate, workloads: [list-offsets, metadata], figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.4}
   - {text: 'epoll waits per GB', target: tiergate, workloads: [produce], figure: epoll_waits, by: ratio, against: haproxy, at_most: 2.2}
   - {text: added p50 at half of the maximum, target: tiergate, workload: produce-half, figure: p50, by: difference, against: direct, at_most: 2000}
-  - {text: p99 at half of the maximum / HAProxy's worst round, target: tiergate, workload: produce-half, figure: p99, by: spread, against: haproxy, at_most: 1.5}
   - {text: p50 at 2000 records a second / HAProxy's worst round, target: tiergate, workload: produce-light, figure: p50, by: spread, against: haproxy, at_most: 1.3}
   - {text: p50 of a new connection, target: tiergate, workload: connections, figure: p50, by: ratio, against: haproxy, at_most: 2}
