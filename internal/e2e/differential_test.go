@@ -234,18 +234,17 @@ func (d *differential) mixes(t *testing.T, ctx context.Context, s *rig, epochs m
 
 var seedFlag = flag.Uint64("seed", 1, "seed of the random requests; 0: a new one")
 
-// restarts is how often the broker is restarted between rounds, besides the restarts
-// that bring the logs into their states.
-const restarts = 2
-
 // testDifferential is the main proof: the rules of -6 over lookups against
-// the native response, on the same log of the same broker.
-func testDifferential(t *testing.T, ctx context.Context, s *rig) {
+// the native response, on the same log of the same broker. The second round finds what tiergate has kept from the first,
+// and each restart of the broker adds a round.
+func testDifferential(t *testing.T, ctx context.Context, s *rig, restarts int) {
 	seed := cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("seed of the random requests: %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	var d differential
-	d.round(t, ctx, s, rng)
+	for range 2 {
+		d.round(t, ctx, s, rng)
+	}
 	for range restarts {
 		s.restart(t, ctx)
 		d.round(t, ctx, s, rng)

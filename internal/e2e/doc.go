@@ -9,5 +9,5 @@
 // Each test of a version, such as TestKafka43, starts one broker, brings its logs into
 // every state of docs/earliest-pending-upload.md, and shares both among its
 // subtests. TestSeveralBrokers has a cluster of its own. `make test` runs TestKafka41 and
-// TestKafka43, and `make test-all` everything.
+// TestKafka43. CI adds TestKafka41Long and TestKafka43Long, and `make test-all` runs everything.
 package e2e

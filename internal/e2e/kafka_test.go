@@ -55,6 +55,18 @@ func TestKafka43(t *testing.T) {
 	s := newRig(t, kafka.Kafka43)
 	s.buildLogs(t, ctx)
 	t.Run("model", func(t *testing.T) { checkShell(t, ctx, s, s.cluster.Node(nodeID).Address()) })
+	t.Run("differential", func(t *testing.T) {
+		s.open(t, ctx, "always")
+		testDifferential(t, ctx, s, 0)
+	})
+}
+
+// TestKafka43Long has the tests with the native broker that take too long for `make test`.
+func TestKafka43Long(t *testing.T) {
+	t.Parallel()
+	ctx := realBrokers(t)
+	s := newRig(t, kafka.Kafka43)
+	s.buildLogs(t, ctx)
 	t.Run("untouched", func(t *testing.T) {
 		s.open(t, ctx, "auto")
 		testNativeUntouched(t, ctx, s)
@@ -65,13 +77,26 @@ func TestKafka43(t *testing.T) {
 	})
 	t.Run("differential", func(t *testing.T) {
 		s.open(t, ctx, "always")
-		testDifferential(t, ctx, s)
+		testDifferential(t, ctx, s, 2)
 	})
 }
 
-// TestKafka41 has an older broker with ListOffsets v10, and the tests that need one broker
-// only, whatever its version.
+// TestKafka41 has an older broker with ListOffsets v10.
 func TestKafka41(t *testing.T) {
+	t.Parallel()
+	ctx := realBrokers(t)
+	s := newRig(t, kafka.Kafka41)
+	s.buildLogs(t, ctx)
+	s.runOpen(t, ctx, []rigTest{
+		{"newcomer", func(t *testing.T) { testNewcomer(t, ctx, s) }},
+		{"history", func(t *testing.T) { testHistory(t, ctx, s) }},
+		{"pipelined", func(t *testing.T) { testPipelined(t, ctx, s) }},
+	})
+}
+
+// TestKafka41Long has the tests with that broker that take too long for `make test`. Most need one broker
+// only, whatever its version.
+func TestKafka41Long(t *testing.T) {
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka41)
@@ -79,9 +104,6 @@ func TestKafka41(t *testing.T) {
 	prepareManyTiered(t, ctx, s)
 	s.buildLogs(t, ctx)
 	s.runOpen(t, ctx, []rigTest{
-		{"newcomer", func(t *testing.T) { testNewcomer(t, ctx, s) }},
-		{"history", func(t *testing.T) { testHistory(t, ctx, s) }},
-		{"pipelined", func(t *testing.T) { testPipelined(t, ctx, s) }},
 		{"freshness", func(t *testing.T) { testFreshness(t, ctx, s, "auto") }},
 		{"direct bytes", func(t *testing.T) { testDirectBytes(t, ctx, s, 10, kafka.Kafka43, kafka.Kafka39) }},
 		{"rewriting", func(t *testing.T) { testRewriting(t, ctx, s, kafka.Kafka43) }},

@@ -16,7 +16,7 @@
 // TestCombinedNodes has three nodes that are brokers and controllers, and loses the quorum. The other tests each have one
 // partition, on a smaller cluster.
 //
-// By default, three scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
+// By default, two scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
 // versions, with 371 partitions each. This runs one piece:
 //
 //	go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$' -args -all

@@ -59,7 +59,7 @@ var (
 )
 
 var scenes = []scene{
-	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, always: true, play: startTooEarly},
+	{name: "starts-2-too-early", layout: 3, order: lastLeaderFirst, play: startTooEarly},
 	{name: "starts-3-too-early", layout: 4, order: lastLeaderLast, play: startTooEarly},
 	{name: "follows", layout: 1, order: lastLeaderFirst, play: follow},
 	{name: "follows-start-orders", layout: 1, order: lastLeaderFirst, play: followStartOrders},

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 )
 
 var shapes = []shape{
@@ -145,6 +146,8 @@ func (c *cell) returnToNode() {
 const cellsAtOnce = 24
 
 func TestTable(t *testing.T) {
+	stand.NeedAll(t)
+
 	slots := make(chan struct{}, cellsAtOnce)
 	var cells sync.WaitGroup
 	for _, e := range events {

@@ -50,6 +50,10 @@ func Main(m *testing.M, versions []string, flags ...string) int {
 // Build builds the binary into dir, for the gates of this process, unless the Makefile has built
 // it (gate.BinaryEnv). flags are those of go build, such as -race.
 func Build(dir string, flags ...string) error {
+	// With the compiler's profile, every package would be compiled once more.
+	if len(flags) > 0 || gate.Builds() {
+		flags = append([]string{"-pgo=off"}, flags...)
+	}
 	binary, err := gate.Binary(context.Background(), dir, flags...)
 	if err != nil {
 		return err
