@@ -12,18 +12,46 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: true
 jobs:
-  ci:
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    outputs:
+      targets: ${{ steps.list.outputs.targets }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: echo "targets=$(.ci/run --list | jq --raw-input --compact-output 'split(" ") - ["ci-packages"]')" >>"$GITHUB_OUTPUT"
+  # Each step of .ci/run gets a machine of its own.
+  step:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ${{ fromJSON(needs.list.outputs.targets) }}
+    env:
+      TARGET: ${{ matrix.target }}
+      # .ci/run sets these two only when it runs all steps.
+      RACED_ELSEWHERE: "1"
+      SKIP_LONG: "1"
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # The compatibility tests build earlier releases.
       - uses: ./.github/actions/setup
       # The tests create network namespaces and install packages, so they run as root.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ci-packages "$TARGET"
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: test-logs
+          name: test-logs-${{ matrix.target }}
           path: bin/test/*.json
+  # This is the one check that a protected branch needs. It always runs, because a skipped check counts as passed.
+  ci:
+    needs: step
+    if: always()
+    runs-on: ubuntu-24.04
+    env:
+      RESULT: ${{ needs.step.result }}
+    steps:
+      - run: test "$RESULT" = success

@@ -7,10 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"tiergate/internal/lab/clientrecovery"
 	"tiergate/internal/program"
+	"tiergate/internal/testkit"
 )
 
 func TestVersionsAgree(t *testing.T) {
@@ -40,47 +43,170 @@ func TestVersionsAgree(t *testing.T) {
 	}
 }
 
-// The scripts of .ci run in a repository whose make targets only note their names.
-func TestReleaseCheckResumes(t *testing.T) {
+// toyRepository has the scripts of .ci, a binary and two suites. Its make targets only note their names, but for
+// rebuild and identity, which look like those of real suites.
+const toyRepository = `cp -R "$ROOT/.ci" .
+	mkdir -p deploy/package docs proxy cmd/tiergate internal/e2e/{rebuild,identity}
+	ln -s "$(type -P true)" deploy/package/describe
+	printf '%s\n' made 'fail-*' .cache >.gitignore
+	echo 'module tiergate' >go.mod
+	echo 'package proxy' >proxy/a.go
+	echo 'package main; import _ "tiergate/proxy"' >cmd/tiergate/main.go
+	for suite in rebuild identity; do
+		echo "package $suite" >internal/e2e/$suite/a_test.go
+		printf '%s:\n\t@echo $@ >>made # go test ./internal/e2e/$@\n' $suite >>Makefile
+	done
+	printf 'Makefile: ;\n%%:\n\t@echo $@ >>made; test ! -e fail-$@ || exit 69\n' >>Makefile
+	git init -q`
+
+// inToyRepository runs a script, and returns the targets that it made.
+func inToyRepository(t *testing.T, dir, script string) (made, output string, err error) {
+	t.Helper()
 	need(t, "make", "git", "bash")
-
-	const setup = `cp -R "$ROOT/.ci" .
-		mkdir -p deploy/package proxy
-		ln -s "$(type -P true)" deploy/package/describe
-		printf 'Makefile: ;\n%%:\n\t@echo $@ >>made; test ! -e fail-$@ || exit 69\n' >Makefile
-		git init -q`
-	const commit = "; git add deploy proxy; git -c user.name=a -c user.email=a@example.com commit -qm change"
-
 	root, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
+	testkit.Must(t, err)
 
+	cmd := exec.Command("bash", "-ec", ": >made\n"+script)
+	cmd.Dir = dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "ROOT=" + root, "RELEASE_GO=local"}
+	text, err := cmd.CombinedOutput()
+	lines, _ := os.ReadFile(dir + "/made")
+	return strings.Join(strings.Fields(string(lines)), " "), string(text), err
+}
+
+func TestReleaseCheckResumes(t *testing.T) {
+	const commit = "; git add .; git -c user.name=a -c user.email=a@example.com commit -qm change"
+	// With two short lists, the many runs of .ci/release take seconds.
+	const fewParts = `
+		sed -i.old 's/^parts=.*/parts=(rebuild identity "${recovery[@]:0:1}")/; s/^ci=.*/ci="ci-packages clients vuln"/' .ci/release`
+
+	dir := t.TempDir()
 	for _, step := range []struct {
 		before, arguments, made string
 		fails                   bool
 	}{
-		{before: setup + "; touch proxy/a.go" + commit, arguments: "lint", made: "ci-packages lint"},
-		{arguments: "cross recovery lint", made: `ci-packages cross recovery-3\S+ recovery-4\S+ recovery-4\S+ lint`},
+		{before: toyRepository + fewParts + commit, arguments: "rebuild", made: "ci-packages rebuild"},
+		{arguments: "cross recovery rebuild", made: `ci-packages cross recovery-3\S+ recovery-4\S+ recovery-4\S+ rebuild`},
 		{arguments: "status", fails: true},
 		{arguments: "no-such-part", fails: true},
-		{before: "touch fail-vuln", made: "ci-packages demo .* alerttest vuln .* bench load storm tuning dist", fails: true},
+		{before: "touch fail-vuln", made: "ci-packages identity vuln dist", fails: true},
 		{before: "rm fail-vuln", made: "ci-packages vuln"},
 		{arguments: "status"},
-		{before: "touch proxy/a_test.go proxy/a.md" + commit, made: "ci-packages dist"},
-		{before: "touch proxy/b.go", fails: true},
-		{before: "true" + commit, arguments: "status", fails: true},
+		{before: "touch deploy/dashboard.json; cp proxy/a.go proxy/a_test.go" + commit, made: `ci-packages recovery-3\S+ vuln dist`},
+		{before: "echo >>internal/e2e/identity/a_test.go" + commit, made: `ci-packages identity recovery-3\S+ vuln dist`},
+		{before: "sed -i.old '2s/$/ -all/' Makefile" + commit, made: `ci-packages rebuild recovery-3\S+ vuln dist`},
+		{before: "echo >>proxy/a.go", fails: true},
+		{before: "true" + commit, made: `ci-packages rebuild identity recovery-3\S+ vuln dist`},
 	} {
-		cmd := exec.Command("bash", "-ec", step.before+"\n: >made; .ci/release "+step.arguments)
-		cmd.Dir = dir
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.DevNull, "ROOT=" + root, "RELEASE_GO=local"}
-		output, err := cmd.CombinedOutput()
-
-		lines, _ := os.ReadFile(dir + "/made")
-		made := strings.Join(strings.Fields(string(lines)), " ")
+		made, output, err := inToyRepository(t, dir, step.before+"\n.ci/release "+step.arguments)
 		if (err != nil) != step.fails || !regexp.MustCompile("^"+step.made+"$").MatchString(made) {
 			t.Fatalf("%+v: made %q, and ended with %v:\n%s", step, made, err, output)
+		}
+	}
+}
+
+func TestStepsInTheBackground(t *testing.T) {
+	const failing = "\nprintf 'bad:\\n\\t@echo the cause; false\\n' >>Makefile\n"
+	for _, c := range []struct {
+		script, made, shows string
+		fails               bool
+	}{
+		{script: ".ci/steps a --background=b,c --wait d", made: "a b c d", shows: `(?m)^c +\d+ s  passed \(in the background\)`},
+		{script: ".ci/steps --background=a --background=b", made: "a b", shows: `(?m)^b .* passed`},
+		{script: ".ci/steps --background=bad,a", made: "a", shows: "from make bad:\nthe cause\n=== FAILED: bad\n$", fails: true},
+		{script: ".ci/steps --background=a bad", made: "a", shows: "=== FAILED: bad\n$", fails: true},
+		{script: "touch fail-a; .ci/steps --background=a", made: "a", shows: "NOT CHECKED"},
+		{script: "touch fail-a; STRICT=1 .ci/steps --background=a", made: "a", shows: "=== FAILED: a\n$", fails: true},
+	} {
+		made, output, err := inToyRepository(t, t.TempDir(), toyRepository+failing+c.script)
+		if (err != nil) != c.fails || made != c.made || !regexp.MustCompile(c.shows).MatchString(output) {
+			t.Errorf("%+v: made %q, and ended with %v:\n%s", c, made, err, output)
+		}
+	}
+}
+
+// outputOf returns the words that a command prints.
+func outputOf(t *testing.T, program string, arguments ...string) []string {
+	t.Helper()
+	cmd := exec.Command(program, arguments...)
+	cmd.Stderr = t.Output()
+	output, err := cmd.Output()
+	testkit.Must(t, err)
+	return strings.Fields(string(output))
+}
+
+func TestInputsOfParts(t *testing.T) {
+	need(t, "make", "git", "bash")
+	if _, err := os.Stat(".git"); err != nil {
+		t.Skip("the release check needs a git checkout")
+	}
+
+	const dashboard, loadTest = "deploy/monitoring/dashboard.json", "loadtest/load/scenarios/bench.yaml"
+	binary := []string{"go.sum", "cmd/tiergate/main.go", "proxy/doc.go", "cmd/tiergate/internal/status/page.html"}
+	for part, want := range map[string]struct{ with, without []string }{
+		"recovery-4.1.1": {
+			with:    []string{"internal/e2e/recovery/recovery_test.go", "internal/testkit/stand/stand.go", "loadtest/kafka/node.go"},
+			without: []string{dashboard, loadTest, "README.md", "Makefile", "cmd/tiergate/metrics_test.go", "internal/e2e/protect/doc.go"},
+		},
+		"identity": {
+			with:    []string{"internal/e2e/identity/testdata/stores.sh", "docs/security.md", "deploy/chart/examples/strimzi.yaml"},
+			without: []string{dashboard},
+		},
+		"matrix": {
+			with:    []string{"internal/testkit/clients/testdata/python/calls.py", "cmd/tiergate/default.pgo"},
+			without: []string{dashboard, "docs/clients.md"},
+		},
+		"real-serial":     {with: []string{"cmd/loadtest/main.go", "cmd/tiergate-loadtest/main.go"}, without: []string{dashboard}},
+		"bench":           {with: []string{loadTest}, without: []string{dashboard, "docs/performance-detail.md"}},
+		"tuning":          {with: []string{"loadtest/tuning.yaml"}, without: []string{dashboard}},
+		"race":            {with: []string{dashboard, "docs/configuration.md"}},
+		"lint-repository": {with: []string{dashboard, "README.md"}},
+		"cross":           {with: []string{"internal/testkit/stand/stand.go"}},
+		"deploytest":      {with: []string{dashboard, "deploy/chart/Chart.yaml"}},
+	} {
+		inputs := outputOf(t, ".ci/inputs", part)
+		for _, file := range slices.Concat(binary, want.with) {
+			if !slices.Contains(inputs, file) {
+				t.Errorf("%s does not depend on %s", part, file)
+			}
+		}
+		for _, file := range want.without {
+			if _, err := os.Stat(file); err != nil || slices.Contains(inputs, file) {
+				t.Errorf("%s depends on %s, or that file is gone (%v)", part, file, err)
+			}
+		}
+	}
+}
+
+// A new event must join one of the two lists in the Makefile.
+func TestShortClientRecoveryHasEveryEvent(t *testing.T) {
+	need(t, "make")
+	var got []string
+	words := outputOf(t, "make", "--dry-run", "client-recovery-short")
+	for i, word := range words {
+		if word == "--event" {
+			got = append(got, strings.Split(words[i+1], ",")...)
+		}
+	}
+	slices.Sort(got)
+
+	var want []string
+	for _, event := range clientrecovery.Events() {
+		want = append(want, event[0])
+	}
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("got the events %q, want %q", got, want)
+	}
+}
+
+func TestInstallExpandsTheHomeDirectory(t *testing.T) {
+	need(t, "make")
+	for variable, want := range map[string]string{
+		"PREFIX=~/x": `"/home/a/x/bin"`, "PREFIX=~": `"/home/a/bin"`, "PREFIX=/opt/~x": `"/opt/~x/bin"`, "DESTDIR=~/x": `"/home/a/x/usr/local/bin"`,
+	} {
+		if words := outputOf(t, "make", "--dry-run", "install", "HOME=/home/a", "PREFIX=/usr/local", variable); !slices.Contains(words, want) {
+			t.Errorf("make install %s does not write to %s: %q", variable, want, words)
 		}
 	}
 }
