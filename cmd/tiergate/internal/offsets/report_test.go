@@ -124,6 +124,8 @@ func TestReportOfAnOutageIsShortAndHidesNothing(t *testing.T) {
 
 func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 	one := lookOf(judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: time.Hour})))
+	two := lookOf(one.rows[0], judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120})))
+	two.rows[1].computed = true
 	for _, c := range []struct {
 		l    *look
 		size terminal.Size
@@ -131,6 +133,7 @@ func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 	}{
 		{one, terminal.Size{Columns: 200, Rows: 50}, `\n    kafka-topics\.sh .*\norders +17`},
 		{one, terminal.Size{Columns: 80, Rows: 24}, `running for 60 minutes\.\nMove .*with --check\.\n.*\norders +17`},
+		{two, terminal.Size{Columns: 80, Rows: 22}, `\nMove .*\nMake the producer .*TOPIC`},
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
 	} {

@@ -78,20 +78,26 @@ func (l *look) screen(head string, size terminal.Size, kafka tools) string {
 	if older := l.olderBrokers(); older != "" {
 		notes += "note: " + older + "\n"
 	}
-	below := func(shown int) string {
-		return "\n" + l.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) + size.Wrap(notes)
+	table := func(shown int) string { return "\n" + l.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) }
+	type layout struct {
+		shown detail
+		notes string
+	}
+	layouts := []layout{{withCommands, notes}, {withoutCommands, notes}}
+	if slices.ContainsFunc(rows, (*partitionRow).needsAction) { // The next steps matter more than the notes.
+		layouts = append(layouts, layout{withoutCommands, ""})
 	}
 	least := min(len(rows), 1)
-	for _, shown := range []detail{withCommands, withoutCommands, oneLineEach} {
-		above := head + l.report(size, kafka, shown)
+	for _, try := range append(layouts, layout{oneLineEach, notes}) {
+		above := head + l.report(size, kafka, try.shown)
 		for n := min(len(rows), room(size, above)); n >= least; n-- {
-			if text := above + below(n); room(size, text) >= 0 {
+			if text := above + table(n) + size.Wrap(try.notes); room(size, text) >= 0 {
 				return text
 			}
 		}
 	}
 	// The verdict matters more than the table.
-	lines := slices.Collect(strings.Lines(head + l.report(size, kafka, oneLineEach) + below(least)))
+	lines := slices.Collect(strings.Lines(head + l.report(size, kafka, oneLineEach) + table(least)))
 	return strings.Join(lines[:min(len(lines), max(size.Rows-1, 1))], "")
 }
 
