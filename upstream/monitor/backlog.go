@@ -97,6 +97,10 @@ func (l backlog) inherited() backlog {
 
 // observe adds the offsets of a round.
 func (l *backlog) observe(p *Partition, now instant) {
+	if p.untiered() { // Nothing is pending, but nothing is uploaded either. That matters once tiering is switched on.
+		*l = backlog{}
+		return
+	}
 	first, pending := p.Progress().First()
 	if !pending {
 		first = p.End

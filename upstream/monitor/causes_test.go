@@ -15,6 +15,7 @@ import (
 	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/lookup"
 	"tiergate/internal/overdue"
+	"tiergate/internal/upload"
 )
 
 // closedBed has a closed segment in t-0.
@@ -157,4 +158,21 @@ func TestNearlyFullDisk(t *testing.T) {
 	b.wantLogged(`is nearly full" node=0 dir=/data percent=99`, 1)
 	b.wantLogged("is nearly full", 1)
 	b.wantLogged("no longer nearly full", 1)
+}
+
+// A tracker also sees partitions without remote storage. Their records are not pending, but they are not uploaded either.
+func TestTieringIsSwitchedOn(t *testing.T) {
+	const end = 100
+	round := func(storage codec.RemoteStorage, pendingUpload int64) *Partition {
+		return partitionOf(overdue.Sample{
+			Config: upload.Topic{RemoteStorage: storage}, Offsets: &upload.Offsets{LatestTiered: -1, PendingUpload: pendingUpload, End: end},
+		})
+	}
+	off, on := round(codec.RemoteStorageDisabled, -1), round(codec.RemoteStorageEnabled, 0)
+	off.observe(1000)
+	inherit([]*Partition{on}, []*Partition{off})
+	on.observe(2000)
+	if first := on.backlog.First; first != 0 {
+		t.Errorf("the backlog begins at %d, want 0", first)
+	}
 }
