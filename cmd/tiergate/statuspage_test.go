@@ -278,3 +278,20 @@ func TestStatusWithoutTheMetadataTopic(t *testing.T) {
 	p := serveBrokers(t, startSim(t, sim.Options{Version: sim.Kafka38, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}))
 	awaitHeadline(t, p, "caution", `it is unknown whether 7 partitions are overdue: clicks-0: __remote_log_metadata has not been read yet; .*?`)
 }
+
+// A nearly full disk is trouble even if its broker leads nothing, and all uploads are on time.
+func TestStatusOfAFollowersFullDisk(t *testing.T) {
+	t.Parallel()
+	cluster := startSim(t, sim.Options{Brokers: 2, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	if err := cluster.MoveLeader("clicks", 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	cluster.SetDisk(0, sim.Disk{UsableBytes: 50 << 30, TotalBytes: 100 << 30})
+	cluster.SetDisk(1, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
+	p, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [clicks], interval: 100ms}`)
+	page := awaitHeadline(t, p, "trouble", `a disk of node 1 is 99 % full, .*?`)
+	wantRows(t, page, "disks", `1\|.*\|99 %, nearly full\|1.0 GiB\|100 GiB`, `0\|.*\|50 %\|50.0 GiB\|100 GiB`)
+
+	cluster.SetDisk(1, sim.Disk{UsableBytes: 10 << 30, TotalBytes: 100 << 30})
+	awaitHeadline(t, p, "calm", `No problem found\. .*?`)
+}
