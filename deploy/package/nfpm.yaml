@@ -17,7 +17,9 @@ contents:
   - {src: "dist/tiergate-linux-${GOARCH}", dst: /usr/bin/tiergate, expand: true, file_info: {mode: 0755}}
   - {src: "dist/tiergate-loadtest-linux-${GOARCH}", dst: /usr/bin/tiergate-loadtest, expand: true, file_info: {mode: 0755}}
   - {src: deploy/systemd/tiergate.service, dst: /usr/lib/systemd/system/tiergate.service, file_info: {mode: 0644}}
-  - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, file_info: {mode: 0644}}
+  - {src: deploy/package/tiergate.yaml, dst: /etc/tiergate/tiergate.yaml, type: config|noreplace, packager: rpm, file_info: {mode: 0644}}
+  - {src: deploy/package/tiergate.yaml, dst: /usr/share/tiergate/tiergate.yaml, packager: deb, file_info: {mode: 0644}}
+  - {dst: /etc/tiergate, type: dir, packager: deb, file_info: {mode: 0755}}
   - {src: docs/tiergate.example.yaml, dst: /usr/share/doc/tiergate/tiergate.example.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/alerts.yaml, dst: /usr/share/doc/tiergate/alerts.yaml, file_info: {mode: 0644}}
   - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/tiergate/dashboard.json, file_info: {mode: 0644}}
@@ -41,3 +43,9 @@ scripts:
   postinstall: deploy/package/units-changed
   preremove: deploy/package/before-removal
   postremove: deploy/package/units-changed
+overrides:
+  deb:
+    scripts:
+      postinstall: deploy/package/after-deb-installation
+      preremove: deploy/package/before-removal
+      postremove: deploy/package/after-deb-removal

@@ -72,7 +72,7 @@ class ContentsTest(unittest.TestCase):
     def test_the_packages_have_all_that_their_alerts_and_pages_link_to(self) -> None:
         files = {}
         for entry in yaml.safe_load((ROOT / "deploy/package/nfpm.yaml").read_text())["contents"]:
-            for source in ROOT.glob(entry["src"]):
+            for source in ROOT.glob(entry["src"]) if "src" in entry else ():
                 files[entry["dst"] + (source.name if entry["dst"].endswith("/") else "")] = source
         links = {"/usr/share/doc/tiergate/alerts.yaml": r"runbook: ([^#\s]+)"}
         links |= {name: r"\]\(([\w./-]+)[#)]" for name in files if name.endswith(".md")}
