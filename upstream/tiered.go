@@ -11,10 +11,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
+	"tiergate/internal/remotemetadata"
 )
 
 const (
@@ -279,6 +282,9 @@ func (r *tieredReader) read(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
+	if err := r.stillDenied(ctx, client); err != nil {
+		return err
+	}
 	topic, err := r.open(ctx, client)
 	if err != nil {
 		return r.cluster.plain(err)
@@ -298,6 +304,27 @@ func (r *tieredReader) read(ctx context.Context) error {
 	default:
 	}
 	return err
+}
+
+// stillDenied returns the last failure if that was a missing READ, and a Fetch shows that it is still missing. An empty
+// topic would otherwise count as read again and again, each time until the denial arrives.
+func (r *tieredReader) stillDenied(ctx context.Context, client *kgo.Client) error {
+	r.mu.RLock()
+	last := r.failed
+	r.mu.RUnlock()
+	if !errors.Is(last, kerr.TopicAuthorizationFailed) {
+		return nil
+	}
+	topic, err := remotemetadata.Describe(ctx, client)
+	if err != nil || topic.Sources[0].Leader < 0 {
+		return nil // The reading says what is wrong.
+	}
+	first := lookup.Rows([]lookup.Partition{{Topic: codec.RemoteLogMetadata}}, 0)[0]
+	_, err = lookup.FetchOneBatch(ctx, client.Broker(int(topic.Sources[0].Leader)), topic.ID, first)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return last
+	}
+	return nil
 }
 
 // open begins with an empty index, and has the client fetch every partition of the topic

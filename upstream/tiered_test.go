@@ -7,8 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -177,18 +179,7 @@ func TestTieredOffsetsWithoutTheTopicOrTheRightToReadIt(t *testing.T) {
 		t.Errorf("got %q, want nothing", got)
 	}
 	m.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		fetch := req.(*kmsg.FetchRequest)
-		resp := fetch.ResponseKind().(*kmsg.FetchResponse)
-		for _, topic := range fetch.Topics {
-			t := kmsg.NewFetchResponseTopic()
-			t.Topic, t.TopicID = topic.Topic, topic.TopicID
-			for _, partition := range topic.Partitions {
-				p := kmsg.NewFetchResponseTopicPartition()
-				p.Partition, p.ErrorCode = partition.Partition, kerr.TopicAuthorizationFailed.Code
-				t.Partitions = append(t.Partitions, p)
-			}
-			resp.Topics = append(resp.Topics, t)
-		}
+		resp := deniedFetch(req)
 		if len(resp.Topics) == 0 {
 			m.KeepControl()
 			return nil, nil, false
@@ -200,6 +191,40 @@ func TestTieredOffsetsWithoutTheTopicOrTheRightToReadIt(t *testing.T) {
 	if got := shown(t, c, 1); got != "0 9" {
 		t.Errorf("got %q, want 0 9", got)
 	}
+}
+
+func deniedFetch(req kmsg.Request) *kmsg.FetchResponse {
+	fetch := req.(*kmsg.FetchRequest)
+	resp := fetch.ResponseKind().(*kmsg.FetchResponse)
+	for _, topic := range fetch.Topics {
+		t := kmsg.NewFetchResponseTopic()
+		t.Topic, t.TopicID = topic.Topic, topic.TopicID
+		for _, partition := range topic.Partitions {
+			p := kmsg.NewFetchResponseTopicPartition()
+			p.Partition, p.ErrorCode = partition.Partition, kerr.TopicAuthorizationFailed.Code
+			t.Partitions = append(t.Partitions, p)
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	return resp
+}
+
+// An empty topic is read to its end before the first Fetch is denied.
+func TestMissingRightToReadAnEmptyTopicIsLoggedOnce(t *testing.T) {
+	m := newMetadataLog(t, withTopic())
+	var granted atomic.Bool
+	m.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		m.KeepControl()
+		return deniedFetch(req), nil, !granted.Load()
+	})
+	log := &logged{}
+	c := m.reader(t, Options{Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	eventually(t, "three readings", func() bool { return len(log.lines("reader of tiered offsets ended")) >= 3 })
+	if known, denied := log.lines("tiered offsets are known"), log.lines("cannot be read"); len(known) > 1 || len(denied) != 1 {
+		t.Errorf("the log has %q and %q, want each at most once", known, denied)
+	}
+	granted.Store(true)
+	eventually(t, "the offsets", func() bool { return c.TieredOffsetsReady() == nil })
 }
 
 func TestTieredOffsetsOfATopicThatIsCreatedAnew(t *testing.T) {
