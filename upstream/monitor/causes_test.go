@@ -176,3 +176,14 @@ func TestTieringIsSwitchedOn(t *testing.T) {
 		t.Errorf("the backlog begins at %d, want 0", first)
 	}
 }
+
+func TestTopicWithAnUnknownPartition(t *testing.T) {
+	for seconds, known := range map[float64]bool{0: false, 20: false, 121: true} {
+		sum := topicSum{measures: measures{overdue: value{seconds, true}}}
+		sum.merge(measures{})
+		sum.merge(measures{overdue: value{0, true}})
+		if sum.overdue.known != known {
+			t.Errorf("beside %v s: %+v, want known %t", seconds, sum.overdue, known)
+		}
+	}
+}

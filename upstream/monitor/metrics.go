@@ -320,5 +320,7 @@ func (t *topicSum) merge(of measures) {
 	t.kept = higher(t.kept, of.kept)
 	t.age = higher(t.age, of.age)
 	t.stalled = higher(t.stalled, of.stalled)
-	t.overdue = higher(t.overdue, of.overdue)
+	// A segment that is on time says nothing about a partition that is unknown, and must not resolve its alert.
+	longest := max(t.overdue.number, of.overdue.number)
+	t.overdue = value{longest, longest > overdue.After.Seconds() || t.overdue.known && of.overdue.known}
 }
