@@ -56,30 +56,60 @@ func (c cost) share(w *Workload) Spread {
 	return c.run.Ratio(c.proxy.Name, c.proxy.Baseline, w.Name, work)
 }
 
-// sentence is the result of the run in one sentence, or "".
+// sentence is the result of the run, or "". It begins with what the run cannot tell, and has no figure for that, because
+// a reader would quote the figure and drop the doubt.
 func (c cost) sentence() string {
 	if c.proxy == nil {
 		return ""
 	}
-	var parts []string
+	var latencyDoubt, throughputDoubt string
+	var figures []string
 	if c.timed != nil {
-		if added := c.added().Median; added < 0 {
-			parts = append(parts, fmt.Sprintf("lowered the median latency by %s", FigureP50.Text(-added)))
-		} else {
-			parts = append(parts, fmt.Sprintf("added %s to the median latency", FigureP50.Text(added)))
+		latencyDoubt = c.doubt(c.timed, c.added(), 0)
+		if latencyDoubt == "" {
+			figures = append(figures, c.latency())
 		}
 	}
 	if c.saturating != nil {
-		parts = append(parts, fmt.Sprintf("reached %s of the throughput", percent(c.share(c.saturating).Median)))
+		share := c.share(c.saturating)
+		throughputDoubt = c.doubt(c.saturating, share, 1)
+		if throughputDoubt == "" {
+			figures = append(figures, fmt.Sprintf("reached %s of the throughput", percent(share.Median)))
+		}
+	}
+	opening := "In this run"
+	if len(figures) > 0 {
+		opening = "Compared with " + c.baseline()
 	}
 	if cpu := c.cpu(); cpu != "" {
-		parts = append(parts, cpu)
+		figures = append(figures, cpu)
 	}
-	baseline := c.proxy.Baseline
-	if c.run.Target(baseline).Kind == TargetDirect {
-		baseline = "direct connections"
+
+	open := doubted(latencyDoubt, throughputDoubt)
+	if open == "" {
+		return fmt.Sprintf("%s, %s %s, and this run can tell that from chance.", opening, c.proxy.Name, enumerate(figures))
 	}
-	return fmt.Sprintf("Compared with %s, %s %s, %s.", baseline, c.proxy.Name, enumerate(parts), c.certainty())
+	text := fmt.Sprintf("This run cannot tell what %s costs in %s.", c.proxy.Name, open)
+	if len(figures) > 0 {
+		text += fmt.Sprintf(" %s, %s %s.", opening, c.proxy.Name, enumerate(figures))
+	}
+	return text
+}
+
+func (c cost) baseline() string {
+	if c.run.Target(c.proxy.Baseline).Kind == TargetDirect {
+		return "direct connections"
+	}
+	return c.proxy.Baseline
+}
+
+// latency says how the proxy changed the median latency.
+func (c cost) latency() string {
+	added := c.added().Median
+	if added < 0 {
+		return fmt.Sprintf("lowered the median latency by %s", FigureP50.Text(-added))
+	}
+	return fmt.Sprintf("added %s to the median latency", FigureP50.Text(added))
 }
 
 // cpu says how much CPU time the proxy used, or is empty if that is unknown. At a low rate, the time per GB is mostly
@@ -99,27 +129,19 @@ func (c cost) cpu() string {
 	return fmt.Sprintf("used %s CPU seconds per million %s", figure.Number(s.Median), cmp.Or(w.Operation, "operations"))
 }
 
-// certainty is the clause that says whether the run can tell the differences.
-func (c cost) certainty() string {
-	var latency, throughput string
-	if c.timed != nil {
-		latency = c.doubt(c.timed, c.added(), 0)
-	}
-	if c.saturating != nil {
-		throughput = c.doubt(c.saturating, c.share(c.saturating), 1)
-	}
-	const cannot = "but this run cannot tell the cost in "
+// doubted names the figures that have a doubt, with the doubts. It is empty if there is none.
+func doubted(latency, throughput string) string {
 	switch {
 	case latency == "" && throughput == "":
-		return "and this run can tell that from chance"
+		return ""
 	case latency == throughput:
-		return fmt.Sprintf(cannot+"latency or throughput (%s)", latency)
+		return fmt.Sprintf("latency or throughput (%s)", latency)
 	case throughput == "":
-		return fmt.Sprintf(cannot+"latency (%s)", latency)
+		return fmt.Sprintf("latency (%s)", latency)
 	case latency == "":
-		return fmt.Sprintf(cannot+"throughput (%s)", throughput)
+		return fmt.Sprintf("throughput (%s)", throughput)
 	}
-	return fmt.Sprintf(cannot+"latency (%s) or throughput (%s)", latency, throughput)
+	return fmt.Sprintf("latency (%s) or throughput (%s)", latency, throughput)
 }
 
 // doubt returns why a comparison does not show what the proxy costs, or "". even is its value if the targets are equal.

@@ -4,6 +4,7 @@
 package report
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -36,22 +37,46 @@ func TestSentence(t *testing.T) {
 	}
 	const figures = "Compared with direct connections, tiergate added 0.100 ms to the median latency, " +
 		"reached 95 % of the throughput and used 0.421 CPU seconds per GB, "
-	const cannot = figures + "but this run cannot tell the cost in "
+	const cannot = "This run cannot tell what tiergate costs in "
+	const cpu = " In this run, tiergate used 0.421 CPU seconds per GB."
 
 	f("clear", func(r *Run) { setBusy(r, 0.8) }, figures+"and this run can tell that from chance.")
-	f("busy", func(r *Run) { setBusy(r, 0.95) }, cannot+"throughput (its own machine was the limit).")
+	f("busy", func(r *Run) { setBusy(r, 0.95) }, cannot+"throughput (its own machine was the limit). "+
+		"Compared with direct connections, tiergate added 0.100 ms to the median latency and used 0.421 CPU seconds per GB.")
 	f("three rounds", func(r *Run) {
 		for i := range r.Target("direct").Workloads {
 			w := &r.Target("direct").Workloads[i]
 			w.Rounds = w.Rounds[:3]
 		}
-	}, cannot+"latency or throughput (it has 3 rounds, and needs 6).")
+	}, cannot+"latency or throughput (it has 3 rounds, and needs 6)."+cpu)
 	f("noise and a quota", func(r *Run) {
 		w := r.Target("direct").Workload("steady")
 		w.Rounds = append([]Round{{Round: 1, Latency: histogramOf(9 * ms)}}, w.Rounds[1:]...)
 		w = r.Target("direct").Workload("produce-1k")
 		w.Rounds[2].Counts.Throttled = 1
-	}, cannot+"latency (the difference may be chance) or throughput (a broker throttled the clients).")
+	}, cannot+"latency (the difference may be chance) or throughput (a broker throttled the clients)."+cpu)
+	// slowDirect makes the direct connections slower than tiergate, in the first rounds of the phase with a fixed rate.
+	slowDirect := func(rounds int) func(*Run) {
+		return func(r *Run) {
+			w := r.Target("direct").Workload("steady")
+			w.Rounds = slices.Clone(w.Rounds)
+			for i := range rounds {
+				w.Rounds[i].Latency = histogramOf(9 * ms)
+			}
+		}
+	}
+	f("a gain that may be chance", slowDirect(4), cannot+"latency (the difference may be chance). "+
+		"Compared with direct connections, tiergate reached 95 % of the throughput and used 0.421 CPU seconds per GB.")
+	f("a gain in every round", slowDirect(6), "Compared with direct connections, tiergate lowered the median latency by 7.91 ms, "+
+		"reached 95 % of the throughput and used 0.421 CPU seconds per GB, and this run can tell that from chance.")
+	f("nothing is known", func(r *Run) {
+		setBusy(r, 0.95)
+		gate := r.Target("tiergate")
+		gate.Workloads = gate.Workloads[1:]
+		for i := range gate.Turns {
+			gate.Turns[i].Process = nil
+		}
+	}, cannot+"latency or throughput (its own machine was the limit).")
 	f("only a fixed rate", func(r *Run) {
 		gate := r.Target("tiergate")
 		gate.Workloads = gate.Workloads[1:]
@@ -67,7 +92,7 @@ func TestSentence(t *testing.T) {
 func TestSentenceComesFirst(t *testing.T) {
 	r := costly()
 	setBusy(r, 0.95)
-	order := []string{"Compared with direct", "own machine was the limit in phase throughput", "Passed: "}
+	order := []string{"This run cannot tell", "own machine was the limit in phase throughput", "Passed: "}
 	page := []string{order[0], order[1], `data-plots=" main"`, order[2], "<table>"}
 	for text, want := range map[string][]string{Summary(r): order, Text(r): order, pageOf(t, r): page} {
 		text = strings.Join(strings.Fields(text), " ")

@@ -19,7 +19,7 @@ var markdownText string
 // document is a report as the templates show it, page.html and report.md.
 type document struct {
 	Title string
-	// Cost is the result in one sentence, and Source has the figures behind it. Both may be empty.
+	// Cost is the result in one or two sentences, and Source has the figures behind it. Both may be empty.
 	Cost, Source string
 	// Warning says why the figures mean nothing, or is empty.
 	Warning  string

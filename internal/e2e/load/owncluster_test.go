@@ -32,7 +32,7 @@ func TestOwnCluster(t *testing.T) {
 	t.Run("quick", func(t *testing.T) {
 		o := s.run(t, "load", "quick", "--rounds", "1")
 		o.want(t, 0, "topics have 3 replicas, the default", "p50 ms p99 ms",
-			`Compared with direct connections, tiergate .* median latency.* of the throughput.* but this run cannot tell`,
+			`This run cannot tell what tiergate costs in latency.* or throughput.* Added latency of workload .* Throughput of workload`,
 			`maximum direct \S+ MB/s – [\d.,]+ [\d.,]+ maximum tiergate \S+ MB/s \S+×`)
 		if runtime.GOOS == "linux" {
 			o.want(t, 0, `peak MiB .* maximum tiergate [\d.]+ [\d.]+ [\d.]+`)
