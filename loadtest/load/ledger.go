@@ -37,9 +37,7 @@ type stream struct {
 	mu sync.Mutex
 	// Records in acked must arrive, and records in aborted must not. All others may arrive or not.
 	acked, aborted bitmap
-	// Records in failed do not become acknowledged when their transaction commits.
-	failed bitmap
-	sent   int64
+	sent           int64
 }
 
 func newLedger(run uint64) *ledger { return &ledger{run: run, streams: make(map[streamKey]*stream)} }
@@ -75,16 +73,9 @@ func (s *stream) take() uint64 { return s.next.Add(1) - 1 }
 func (s *stream) ack(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.failed.has(number) && !s.acked.add(number) {
+	if !s.acked.add(number) {
 		s.sent++
 	}
-}
-
-// fail records that the client has reported an error for a record.
-func (s *stream) fail(number uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.failed.add(number)
 }
 
 // abort records that a record must not arrive.

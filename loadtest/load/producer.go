@@ -36,6 +36,8 @@ type producer struct {
 	keys    [][]byte
 
 	failed atomic.Pointer[error] // error of the first record that failed after retries
+	// incomplete is set if a record has failed since the current transaction began.
+	incomplete atomic.Bool
 }
 
 // slot is a record that is reused.
@@ -102,10 +104,12 @@ func (p *producer) options() []kgo.Opt {
 // done is called by the client when a record was acknowledged, or failed after retries.
 func (p *producer) done(s *slot, err error) {
 	now := time.Now()
+	if err != nil {
+		p.incomplete.Store(true)
+	}
 	switch {
 	case err != nil && p.life.Err() == nil && !errors.Is(err, kgo.ErrAborting) && !errors.Is(err, kgo.ErrClientClosed):
 		p.failed.CompareAndSwap(nil, &err)
-		s.stream.fail(s.number)
 		p.gauge.fail(s.due, now)
 	case err == nil:
 		if p.spec.Transaction == 0 {
@@ -226,15 +230,20 @@ type numbered struct {
 	number uint64
 }
 
-// transaction sends the records of a transaction that has begun, and ends it. open reports whether there is time for
-// another transaction.
+// transaction sends the records of a transaction that has begun, and ends it. If a record fails, the transaction is
+// aborted, whatever end is. open reports whether there is time for another transaction.
 func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *pace, end kgo.TransactionEndTry) (open bool, err error) {
+	p.incomplete.Store(false)
 	var sent []numbered
 	for open = true; open && len(sent) < p.spec.Transaction; {
 		s := p.one(ctx, stop, pace)
 		if open = s != nil; open {
 			sent = append(sent, numbered{s.stream, s.number})
 		}
+	}
+	err = p.client.Flush(ctx)
+	if p.incomplete.Load() {
+		end = kgo.TryAbort
 	}
 	if end == kgo.TryAbort { // Mark the records first, because none of them may ever reach a consumer.
 		for _, n := range sent {
@@ -243,7 +252,7 @@ func (p *producer) transaction(ctx context.Context, stop <-chan struct{}, pace *
 	}
 	if len(sent) == 0 {
 		err = p.client.EndTransaction(ctx, end)
-	} else if err = p.client.Flush(ctx); err == nil {
+	} else if err == nil {
 		err = transaction.End(ctx, p.client, p.topic, end)
 	}
 	if err != nil {
