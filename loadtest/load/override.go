@@ -97,7 +97,11 @@ func (s *Scenario) onlyPhases(beginnings []string) error {
 		return nil
 	}
 	s.Phases = slices.DeleteFunc(s.Phases, func(p Phase) bool {
-		return !slices.ContainsFunc(beginnings, func(start string) bool { return strings.HasPrefix(p.Name, start) })
+		selected := slices.ContainsFunc(beginnings, func(start string) bool { return strings.HasPrefix(p.Name, start) })
+		if !selected {
+			s.unselected = append(s.unselected, p.Name)
+		}
+		return !selected
 	})
 	if len(s.Phases) == 0 {
 		return fmt.Errorf("scenario %s has no phase whose name begins with %s", s.Name, strings.Join(beginnings, " or "))
@@ -115,9 +119,12 @@ func (s *Scenario) onlyPhases(beginnings []string) error {
 	return nil
 }
 
-// selectionNotes names each text with which no phase's name begins, and each phase that has no target in this run.
-// The user chose both, so they stay out of report.Run.Missing, which would make the run incomplete.
+// selectionNotes names the phases that are not selected or have no target in this run, and each text with which no phase's
+// name begins. The user chose these, so they stay out of report.Run.Missing, which would make the run incomplete.
 func (s *Scenario) selectionNotes(beginnings []string) (notes []string) {
+	if len(s.unselected) > 0 {
+		notes = append(notes, "--phase leaves out these phases: "+strings.Join(s.unselected, ", "))
+	}
 	for _, start := range beginnings {
 		if !slices.ContainsFunc(s.Phases, func(p Phase) bool { return strings.HasPrefix(p.Name, start) }) {
 			notes = append(notes, fmt.Sprintf("--phase %q selects nothing; to list the phases, use --dry-run without --phase", start))

@@ -113,9 +113,10 @@ func Run(ctx context.Context, o Options) (*report.Run, error) {
 	r.report = &report.Run{
 		Format: report.Format, Tool: o.Tool, Started: time.Now(), Environment: machine.Environment(),
 		Scenario: report.Scenario{Name: s.Name, Text: s.Text}, Bounds: s.bounds(), Missing: missing,
+		Notes:     s.selectionNotes(o.Phases),
 		Simulated: slices.ContainsFunc(s.Clusters, func(c Cluster) bool { return c.Kind == ClusterSim }),
 	}
-	for _, m := range append(s.selectionNotes(o.Phases), missing...) {
+	for _, m := range slices.Concat(r.report.Notes, missing) {
 		o.Progress.Say("%s", m)
 	}
 	for _, p := range s.Phases {

@@ -29,6 +29,8 @@ type Scenario struct {
 	Text string
 	// onBrokers names the built-in scenario that replaces this one if Options.Cluster chooses real brokers.
 	onBrokers string
+	// unselected names the phases that Options.Phases has removed.
+	unselected []string
 }
 
 // Cluster describes the brokers that a run uses.

@@ -216,9 +216,10 @@ func TestPlanNamesWhatDoesNotRun(t *testing.T) {
 			t.Errorf("%s, %s: notes %q, want %q", target, phase, got, want)
 		}
 	}
-	f("tiergate", "faults", "")
-	f("tiergate", "x", `--phase "x" selects nothing; to list the phases, use --dry-run without --phase`)
-	f("direct", "faults", "phase faults is left out: none of its targets is part of this run")
+	const unselected = "--phase leaves out these phases: mixed, read, lookups"
+	f("tiergate", "faults", unselected)
+	f("tiergate", "x", unselected+", faults\nnote: "+`--phase "x" selects nothing; to list the phases, use --dry-run without --phase`)
+	f("direct", "faults", unselected+"\nnote: phase faults is left out: none of its targets is part of this run")
 }
 
 func TestOverrides(t *testing.T) {
