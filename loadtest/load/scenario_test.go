@@ -236,7 +236,7 @@ func TestOverrides(t *testing.T) {
 	}
 	// haproxy and nginx are left out because they rewrite no addresses, and so are their bounds.
 	// The four phases of Kafka's own tools need real brokers.
-	if len(missing) != 18 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 2 || c.Bounds[1].Against != "direct" {
+	if len(missing) != 17 || !strings.HasPrefix(missing[0], "target haproxy is left out: ") || len(c.Bounds) != 2 || c.Bounds[1].Against != "direct" {
 		t.Errorf("missing %q, bounds %+v", missing, c.Bounds)
 	}
 	if _, _, err := s.with(Options{Cluster: "nowhere"}); err == nil || err.Error() != `invalid cluster "nowhere": want "real", "sim", or addresses host:port,host:port` {
@@ -261,7 +261,7 @@ func TestOverrides(t *testing.T) {
 	f("pending-upload-storm", "scenario pending-upload-storm compares clusters older and native, which are both kafka:9092 here: "+
 		"choose targets of one of them with --target", Options{Cluster: "kafka:9092"})
 	f("pending-upload-storm", "<nil>", Options{Cluster: "kafka:9092", Targets: []string{"tiergate", "latest-tiered"}})
-	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 6 || len(s.Bounds) != 13 {
+	if s.Clusters[0].Kind != ClusterReal || len(s.Targets) != 6 || len(s.Bounds) != 12 {
 		t.Errorf("the scenario itself was changed: %+v", s)
 	}
 }
