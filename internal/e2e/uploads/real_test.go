@@ -55,9 +55,8 @@ type fleet struct {
 func TestUploadsOfRealBrokers(t *testing.T) {
 	f := newFleet(t)
 	t.Run("one broker is silent", f.testSilentBroker)
-	t.Run("backlog", f.testBacklog)
+	t.Run("timestamps in the future", f.testKept)
 	t.Run("healthy replicas", f.testHealthyReplicas)
-	t.Run("uploads fail", f.testOutage)
 	t.Run("a leader does not know what is uploaded", f.testUnawareLeader)
 }
 

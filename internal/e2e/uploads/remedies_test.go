@@ -1,0 +1,118 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package uploads
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/overdue"
+)
+
+// repair does what the reports of `tiergate offsets` say. Only the second one has watched long enough for too_slow.
+func (tb *table) repair(report, ofSlow string) {
+	tb.T.Logf("the remedies:\n%s\n%s", report, ofSlow)
+	tb.repairStorage()
+	tb.run(tb.commandsFor(report, overdue.OpenTransaction)...)
+	tb.run(tb.commandsFor(ofSlow, overdue.TooSlow)...)
+
+	move := tb.commandsFor(report, overdue.CopyHangs)
+	if len(move) != 2 {
+		tb.T.Fatalf("want one command that moves the leader, and one that moves it back: %q", move)
+	}
+	tb.run(move[0])
+
+	tb.run(tb.commandsFor(report, overdue.BelowMinISR)...)
+	tb.Must(tb.Node(stopped).Start(tb.Ctx))
+	for _, u := range users { // The leader does not know yet what is uploaded.
+		tb.startCheck(u, "--topic", "restarted")
+	}
+
+	hung := tb.rowOf("hangs")
+	tb.awaitLeader(hung, throttled)
+	tb.Must(awaitUploads(tb.Ctx, tb, hung))
+	tb.run(move[1])
+	tb.awaitLeader(hung, steady)
+	tb.Must(then(write(perSegment, 0), awaitUploads)(tb.Ctx, tb, hung))
+}
+
+// repairStorage ends the failures. The leader's log must have the words that the next step quotes.
+func (tb *table) repairStorage() {
+	quoted := strings.Split(overdue.CopiesFail.NextStep(), `"`)[1]
+	log, err := os.ReadFile(tb.Node(steady).LogPath())
+	tb.Must(err)
+	for _, r := range tb.rows {
+		if !r.fault.Fails {
+			continue
+		}
+		lines := regexp.MustCompile(".*" + regexp.QuoteMeta(quoted) + ".*:" + r.topic + "-0\n.*").Find(log)
+		if lines == nil {
+			tb.T.Errorf("the leader's log does not say %q of %s", quoted, r.topic)
+		}
+		tb.T.Logf("%s", lines)
+		tb.Must(tb.copies.Set(r.topic, 0, cluster.CopyFault{}))
+	}
+}
+
+// commandsFor returns the commands in a report's paragraph on a cause.
+func (tb *table) commandsFor(report string, cause overdue.Cause) (commands []string) {
+	_, paragraph, _ := strings.Cut(report, "\nCause "+string(cause))
+	paragraph, _, _ = strings.Cut(paragraph, "\n\n")
+	for line := range strings.Lines(paragraph) {
+		if command, indented := strings.CutPrefix(line, "    "); indented {
+			commands = append(commands, strings.TrimSpace(command))
+		}
+	}
+	if len(commands) == 0 {
+		tb.T.Fatalf("no command for %s in\n%s", cause, report)
+	}
+	return commands
+}
+
+func (tb *table) run(commands ...string) {
+	for _, command := range commands {
+		result := tb.Shell(command)
+		if result.ExitCode != 0 {
+			tb.T.Fatalf("%s: %v", command, result)
+		}
+		tb.T.Logf("$ %s\n%s", command, result.Stdout)
+	}
+}
+
+func (tb *table) rowOf(topic string) *row {
+	return tb.rows[slices.IndexFunc(tb.rows, func(r *row) bool { return r.topic == topic })]
+}
+
+func (tb *table) awaitLeader(r *row, node int32) {
+	tb.Await(fmt.Sprintf("node %d as the leader of %s", node, r.topic), func(context.Context) error {
+		if leader := tb.oracle.latest(r).leader; leader != node {
+			return fmt.Errorf("node %d leads", leader)
+		}
+		return nil
+	})
+}
+
+// buyTime lowers the local retention during an outage, as the manual advises. That deletes the uploaded segment alone.
+func (tb *table) buyTime() {
+	r := tb.rowOf("fails")
+	before, err := tb.Read(tb.Ctx, r.topic, 0, cluster.ReadCommitted)
+	tb.Must(err)
+	tb.run("kafka-configs.sh --bootstrap-server " + tb.Node(steady).Address() + " --alter --topic " + r.topic + " --add-config local.retention.bytes=1")
+	tb.Await("local retention", func(context.Context) error {
+		if log, err := tb.LocalLog(steady, r.topic, 0); err != nil || log.Start != perSegment {
+			return fmt.Errorf("the log starts at %d: %w", log.Start, err)
+		}
+		return nil
+	})
+	after, err := tb.Read(tb.Ctx, r.topic, 0, cluster.ReadCommitted)
+	tb.Must(err)
+	if !slices.Equal(before, after) {
+		tb.T.Errorf("%s had %d records, and has %d", r.topic, len(before), len(after))
+	}
+}
