@@ -4,12 +4,15 @@
 package s3
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"tiergate/codec"
+	"tiergate/internal/overdue"
 )
 
 const (
@@ -91,6 +94,9 @@ func (l *lab) survive(o outage, uploaded int64) int64 {
 	}
 	// The uploads that have failed meanwhile must not count.
 	l.wantPending(busy, uploaded, written+1)
+	if o.cause != "" {
+		l.wantCause(o.cause)
+	}
 
 	o.end(l)
 	uploaded += written
@@ -100,6 +106,25 @@ func (l *lab) survive(o outage, uploaded int64) int64 {
 		l.T.Errorf("%s delivers\n%v, want %d more records after\n%v", busy, after, written, before)
 	}
 	return uploaded
+}
+
+// wantCause requires the running monitor and a first look to name the cause, and to leave the idle topic alone.
+func (l *lab) wantCause(cause overdue.Cause) {
+	l.Await("the cause in the metrics", func(ctx context.Context) error {
+		named, err := l.gate.Metric(ctx, "tiergate_monitor_topic_partitions_overdue", fmt.Sprintf("topic=%q", busy), fmt.Sprintf("cause=%q", cause))
+		if err == nil && named != 1 {
+			return fmt.Errorf("%v partitions are overdue with the cause %s", named, cause)
+		}
+		return err
+	})
+	const exitLate = 4
+	run := l.tiergate("offsets", "-b", l.Node(steady).Address(), "--check")
+	l.T.Logf("tiergate offsets --check\n%s%s", run.Stderr, run.Stdout)
+	for _, want := range []string{"1 of 2 partitions is overdue", fmt.Sprintf("Cause %s, 1 partition:\n  %s-0 on node %d", cause, busy, steady)} {
+		if run.ExitCode != exitLate || !strings.Contains(run.Stdout, want) {
+			l.T.Errorf("exit code %d, want %d and %q", run.ExitCode, exitLate, want)
+		}
+	}
 }
 
 // skip replaces a disk. The leader has segments on its disk that the new replica takes from S3 alone.

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"tiergate/internal/lab/cluster"
+	"tiergate/internal/overdue"
 	"tiergate/loadtest/kafka"
 )
 
@@ -139,9 +140,11 @@ func (l *lab) wantOnlyLoopback() {
 type outage struct {
 	name       string
 	begin, end func(*lab)
+	// cause is what tiergate must name. That takes over 2 minutes, so the other outages end earlier.
+	cause overdue.Cause
 }
 
 var outages = []outage{
-	{"S3 is down", func(l *lab) { l.server.process.Kill() }, (*lab).startServer},
-	{"S3 is frozen", func(l *lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *lab) { l.server.process.Signal(syscall.SIGCONT) }},
+	{"S3 is down", func(l *lab) { l.server.process.Kill() }, (*lab).startServer, overdue.CopiesFail},
+	{"S3 is frozen", func(l *lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
 }
