@@ -21,7 +21,8 @@ const (
 // because the backlog of any partition grows between two of them.
 type pace struct {
 	// Backlogs has the pending records after recent uploads. The first sample is at least overdue.After old, or it is from
-	// the beginning of the wait. Rounds share the slice, so it is never changed.
+	// the first upload. Before that, it is from the beginning of the wait. Rounds share the slice, so it is never
+	// changed.
 	Backlogs []sample
 	// Moved is the time of the last upload, and Gap the time since the one before it. Steady is true if Gap was no surprise.
 	Moved, Gap instant
@@ -35,6 +36,7 @@ func pauseAfter(gap instant) instant { return min(max(2*gap, after), maxPause) }
 // move adds the backlog after an upload. A round sees an upload late, so differences up to its writes mean nothing.
 // held says that the time since the last upload was not spent on copying.
 func (p *pace) move(now sample, writes int64, held bool) {
+	first := p.Moved == 0
 	gap := now.At - max(p.Moved, p.Backlogs[len(p.Backlogs)-1].At)
 	p.Steady = gap <= after || !held && gap <= pauseAfter(p.Gap)
 	for len(p.Backlogs) > 1 && now.At-p.Backlogs[1].At >= after {
@@ -42,9 +44,9 @@ func (p *pace) move(now sample, writes int64, held bool) {
 	}
 	before, last := p.Backlogs[0], p.Backlogs[len(p.Backlogs)-1]
 	switch {
-	case now.Offset < before.Offset-writes:
+	case !first && now.Offset < before.Offset-writes:
 		p.Direction = falling
-	case p.Steady && p.Moved != 0 && now.Offset > before.Offset+writes && now.Offset >= last.Offset-writes:
+	case p.Steady && !first && now.Offset > before.Offset+writes && now.Offset >= last.Offset-writes:
 		p.Direction = growing
 	default:
 		p.Direction = level
@@ -52,6 +54,8 @@ func (p *pace) move(now sample, writes int64, held bool) {
 	p.Moved = now.At
 	p.Gap = gap
 	switch {
+	case first: // The wait has begun between two uploads, when any backlog is higher than just after one.
+		p.Backlogs = []sample{now}
 	case !p.Steady: // What piled up in an outage says nothing about the speed of copies.
 		p.Backlogs = []sample{now}
 	case now.At-last.At >= sampleEvery:
