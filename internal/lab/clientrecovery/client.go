@@ -54,12 +54,13 @@ type Outcome struct {
 	// Records were acknowledged or consumed.
 	Records int
 	// Lost records were acknowledged and are not in the log, or were skipped by a consumer.
-	// A record that failed counts too, once a later one is acknowledged.
 	Lost int
 	// Duplicated records are in the log twice, or were consumed twice.
 	Duplicated int
 	// Error is why a record failed or the client ended.
 	Error string
+	// failed counts the errors, each of which can stand for a record that was not acknowledged.
+	failed int
 }
 
 // client follows the progress of one producer or consumer. Its methods are safe for concurrent use.
@@ -125,6 +126,7 @@ func (c *client) waited(partition int, now time.Time) time.Duration {
 func (c *client) fail(format string, args ...any) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
+	c.outcome.failed++
 	if c.outcome.Error == "" {
 		c.outcome.Error = fmt.Sprintf(format, args...)
 	}
@@ -154,16 +156,17 @@ func (c *client) finish(count int, now time.Time) (Outcome, [partitions]int) {
 	return outcome, c.next
 }
 
-// verify counts the acknowledged records of a producer that are not in the log exactly once.
+// verify counts the acknowledged records of a producer that are not in the log exactly once. kcat does not say which
+// record has failed, so only the number of records counts: each failure lets the acknowledged ones reach one number further.
 func (o *Outcome) verify(producer string, acknowledged [partitions]int, log map[record]int) {
 	for partition, count := range acknowledged {
-		for number := range count {
-			copies := log[record{producer, int32(partition), number}]
-			if copies == 0 {
-				o.Lost++
-			} else {
+		found := 0
+		for number := range count + o.failed {
+			if copies := log[record{producer, int32(partition), number}]; copies > 0 {
+				found++
 				o.Duplicated += copies - 1
 			}
 		}
+		o.Lost += max(0, count-found)
 	}
 }

@@ -59,3 +59,20 @@ func TestAcknowledgedRecordsMustBeInTheLogOnce(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestFailedRecordIsNotLost(t *testing.T) {
+	f := func(log map[record]int, want int) {
+		t.Helper()
+		c := newClient(0)
+		c.acknowledged(0, at(0))
+		c.fail("record 1 is too large")
+		c.acknowledged(0, at(2))
+		got, acknowledged := c.finish(0, at(3))
+		got.verify("a", acknowledged, log)
+		if got.Lost != want || got.Error == "" {
+			t.Errorf("log %v: %+v, want an error and %d lost", log, got, want)
+		}
+	}
+	f(map[record]int{{"a", 0, 0}: 1, {"a", 0, 2}: 1}, 0)
+	f(map[record]int{{"a", 0, 0}: 1}, 1)
+}
