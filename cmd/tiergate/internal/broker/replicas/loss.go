@@ -68,7 +68,8 @@ func (r report) lastRestarts() []step {
 	nodes = sortedNodes(nodes)
 	text := fmt.Sprintf("A replica that had the lost offsets still counts them as uploaded, and can delete new records before their upload. "+
 		"After all other repairs, and before the producers start, restart the brokers with these node ids: %s. "+
-		"That includes a leader that you have just elected. "+
+		"IF ONE OF THEM IS STOPPED, DO NOT START IT before you have saved its records, because the start can truncate its log: see docs/early-start.md. "+
+		"The list includes a leader that you have just elected. "+
 		"Restart one at a time, wait until it is in sync, and run this command again at the end. "+
 		"ONCE IS ENOUGH. Kafka does not show which replicas are affected, so this step stays until new records are uploaded.", nodeList(nodes))
 	return []step{{Do: doRestartOnce, Nodes: nodes, Text: text}}
