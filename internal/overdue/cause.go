@@ -44,7 +44,8 @@ func (c Cause) NextStep() string {
 	case TooSlow:
 		return "Raise remote.log.manager.copy.max.bytes.per.second on the leader. If it has no such quota, remote storage is too slow."
 	}
-	return "Look for errors of RemoteLogManager in the leader's log. With READ on __remote_log_metadata, tiergate can name more causes."
+	return "Look for errors and for other copies that hang on the leader. " +
+		"Check that __remote_log_metadata has enough replicas in sync, and that tiergate may read it."
 }
 
 // Evidence is a cause, and what was seen of it. Only the fields of that cause are set.
@@ -58,6 +59,8 @@ type Evidence struct {
 	For time.Duration
 	// Offset is where the transaction begins, or where the high watermark stands.
 	Offset int64
+	// Frozen is true without a cause if the high watermark stands in the segment, although enough replicas are in the ISR.
+	Frozen bool
 	// TransactionalID is empty if no coordinator has shown the transaction. It is untrusted text.
 	TransactionalID string
 }
@@ -74,6 +77,8 @@ const (
 	NoRead
 	// NotProbed: the leader has not been asked for closed segments recently.
 	NotProbed
+	// Throttled is NotProbed because of a quota.
+	Throttled
 	// NoAge: a closed segment waits, but it is not known since when. That ends within After.
 	NoAge
 	// BehindTransaction is NoAge while the last stable offset is in the segment. The transaction may be a short one.
@@ -90,6 +95,9 @@ func (g Gap) Closes() bool { return g != NoConfig && g != NoRead }
 func (v Verdict) Finding() string {
 	if v.Cause != "" {
 		return v.ofCause()
+	}
+	if v.Frozen {
+		return fmt.Sprintf("the high watermark stands at offset %d: a follower may be down while no controller can take it out of the ISR", v.Offset)
 	}
 	switch v.State() {
 	case Overdue:
@@ -137,6 +145,8 @@ func (v Verdict) ofGap() string {
 		return "closed segments cannot be found without READ on the topic"
 	case NotProbed:
 		return "the leader's segments have not been probed yet"
+	case Throttled:
+		return "the leader's segments have not been probed yet, because a quota throttles tiergate's Fetch requests"
 	case NoAge:
 		if v.Due < 2*time.Second {
 			return "a closed segment waits, and it is not known yet for how long"

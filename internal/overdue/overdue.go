@@ -93,6 +93,8 @@ type Sample struct {
 	// The tracker fills in the other fields. LocalBytes is the size of the leader's log, and PendingBytes an estimate of
 	// the part that is not uploaded yet. Each is nil if it is not known.
 	LocalBytes, PendingBytes *int64
+	// LogEnd is the end of the pending records, if they go on above a high watermark that stands still. Otherwise it is 0.
+	LogEnd int64
 	// Oldest is the timestamp of the first pending record, or zero.
 	Oldest time.Time
 }

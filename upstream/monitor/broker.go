@@ -40,6 +40,8 @@ type broker struct {
 	dirs []LogDir
 	// latency is how long the offsets took in the last round.
 	latency time.Duration
+	// throttled is true if a quota has throttled the last probe that got a response.
+	throttled bool
 	// failed is true if the last round got no offsets from the broker.
 	failed bool
 }

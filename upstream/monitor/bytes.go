@@ -54,6 +54,9 @@ func (p *Partition) PendingBytes() (bytes int64, known bool) {
 // complete adds the sizes and the age to a sample of the partition.
 func (p *Partition) complete(s *overdue.Sample) {
 	s.Oldest = p.Oldest
+	if p.frozen() {
+		s.LogEnd = p.backlog.LogEnd
+	}
 	if !p.sized {
 		return
 	}

@@ -5,6 +5,8 @@ package monitor
 
 import (
 	"context"
+	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -185,5 +187,35 @@ func TestTopicWithAnUnknownPartition(t *testing.T) {
 		if sum.overdue.known != known {
 			t.Errorf("beside %v s: %+v, want known %t", seconds, sum.overdue, known)
 		}
+	}
+}
+
+// Without a controller, a follower that is down stays in the ISR.
+func TestFrozenHighWatermarkWithAFullISR(t *testing.T) {
+	l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
+	l.config.minInSync = 1
+	l.frozen = 0
+	l.run(5, 10, 0)
+	v := l.last.Verdict()
+	if outcome(v) != "overdue" || !strings.HasPrefix(v.Finding(), "the high watermark stands at offset 0") || l.last.Pending() != 100 {
+		t.Errorf("%s: %s, with %d records pending; want overdue without a cause, and 100", outcome(v), v.Finding(), l.last.Pending())
+	}
+}
+
+func TestQuotaIsNamed(t *testing.T) {
+	b := emptyBed(t, nil)
+	b.segments = nil
+	b.produce(b.clock)
+	if err := b.cluster.Roll("t", 0); err != nil { // or the simulation would delay the request
+		t.Fatal(err)
+	}
+	b.control(kmsg.Fetch, func(req kmsg.Request) kmsg.Response {
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.ThrottleMillis = 1
+		return resp
+	})
+	b.after(0)
+	if gap := b.Partitions()[0].Verdict().Gap; gap != overdue.Throttled {
+		t.Errorf("the gap is %d, want %d", gap, overdue.Throttled)
 	}
 }

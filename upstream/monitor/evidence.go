@@ -36,6 +36,9 @@ func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func
 	b.readLogEnds(ctx, where(partitions, (*Partition).mayHideRecords))
 	q := newInquiry(b)
 	q.ask(ctx, b.questions(partitions, clock), logEnd)
+	for _, p := range partitions {
+		p.throttled = b.throttled
+	}
 
 	waiting := where(partitions, func(p *Partition) bool { return p.backlog.proved() })
 	b.findDelays(ctx, waiting)

@@ -123,6 +123,8 @@ func (h hold) evidence(p *Partition, c topicConfig, isOverdue bool) overdue.Evid
 	switch {
 	case h.By == highWatermark && p.belowMinISR:
 		return overdue.Evidence{Cause: overdue.BelowMinISR, Offset: h.Offset, InSync: p.inSync, MinInSync: min(c.minInSync, p.replicas)}
+	case h.By == highWatermark && isOverdue:
+		return overdue.Evidence{Frozen: true, Offset: h.Offset}
 	case h.By == lastStable && h.Began != 0 && (isOverdue || now-h.Began > after):
 		return overdue.Evidence{Cause: overdue.OpenTransaction, Offset: h.Offset, For: now.sub(h.Began), TransactionalID: h.TransactionalID}
 	case h.By == lastStable && isOverdue:

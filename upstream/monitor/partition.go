@@ -34,7 +34,7 @@ type Partition struct {
 	// inSync is the size of the ISR.
 	inSync, leaderEpoch int32
 	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
-	hasLogEnd, belowMinISR, readDenied bool
+	hasLogEnd, belowMinISR, readDenied, throttled bool
 	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64
@@ -64,10 +64,15 @@ func (p *Partition) Progress() upload.Progress {
 		return upload.Progress{}
 	}
 	progress := upload.Of(p.offsets(), p.config)
-	if p.belowMinISR { // The records above the high watermark are no longer just a moment's worth.
+	if p.frozen() {
 		return progress.UpTo(p.backlog.LogEnd)
 	}
 	return progress
+}
+
+// frozen reports whether the high watermark stands still, so that the records above it are more than a moment's worth.
+func (p *Partition) frozen() bool {
+	return p.belowMinISR || p.backlog.Wait != nil && p.backlog.Wait.Hold.By == highWatermark
 }
 
 // Pending returns the number of records that are not uploaded yet. It means nothing if Err is set.

@@ -116,6 +116,7 @@ func (b *broker) fetch(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.Fetch
 	b.requests.Inc()
 	resp, err := req.RequestWith(ctx, b.node)
 	if err == nil {
+		b.throttled = resp.ThrottleMillis > 0
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	return resp, err

@@ -19,6 +19,8 @@ import (
 type troubles struct {
 	// late are the partitions that were overdue when their state was last known.
 	late map[identity]bool
+	// logged is the number of overdue partitions in the last line that counted all of them.
+	logged int
 	// causes are those that were logged since a partition became late.
 	causes map[overdue.Cause]bool
 	// full are the log directories that were nearly full when their space was last known.
@@ -61,8 +63,9 @@ func (m *Monitor) logTroubles(all []*Partition, dirs []LogDir, found findings) {
 	m.mu.Unlock()
 }
 
-// logOverdue logs the first and the last late partition, and each cause once. A late partition stays late while its state
-// is unknown, so the restart of a leader during an outage does not look like the end of the outage.
+// logOverdue logs the first and the last late partition, each doubling of their number, and each cause once.
+// A late partition stays late while its state is unknown, so
+// the restart of a leader during an outage does not look like the end of the outage.
 func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
 	before := t.late
 	t.late = map[identity]bool{}
@@ -88,6 +91,10 @@ func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
 	case len(late) > 0 && len(before) == 0:
 		m.opts.Logger.Warn("uploads are overdue: look for errors of RemoteLogManager in the leader's log", lateFields(late)...)
 		t.causes = map[overdue.Cause]bool{late[0].verdict.Cause: true}
+		t.logged = len(late)
+	case len(late) > 0 && len(late) >= 2*t.logged:
+		m.opts.Logger.Warn("more partitions are overdue", "partitions", len(late))
+		t.logged = len(late)
 	case len(t.late) == 0 && stillMonitored:
 		m.opts.Logger.Info("uploads are no longer overdue", "catching_up", catchingUp)
 	case len(t.late) == 0 && len(before) > 0:

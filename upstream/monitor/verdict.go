@@ -55,6 +55,8 @@ func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 		return overdue.Verdict{Known: true}
 	case p.readDenied:
 		return overdue.Verdict{Gap: overdue.NoRead}
+	case p.throttled:
+		return overdue.Verdict{Gap: overdue.Throttled}
 	}
 	return overdue.Verdict{Gap: overdue.NotProbed}
 }
@@ -79,7 +81,7 @@ func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 	v.Known = v.Due > overdue.After
 	v.Evidence = w.Hold.evidence(p, c, v.Known)
 	// Single copies may fail while others finish, so only attempts that have lasted are a cause.
-	if lasted := l.Seen-instant(w.Attempts.Since) > after; v.Cause == "" && lasted && l.Seen-w.Read <= after {
+	if lasted := l.Seen-instant(w.Attempts.Since) > after; v.Cause == "" && !v.Frozen && lasted && l.Seen-w.Read <= after {
 		v.Evidence = w.Attempts.evidence(l.Seen)
 	}
 	switch trend := w.Pace.at(l.Seen, w.held()); {

@@ -279,7 +279,7 @@ groups:
             {{- else if eq $c.Labels.cause "too_slow" -}}
             Raise remote.log.manager.copy.max.bytes.per.second on the leader. If it has no such quota, remote storage is too slow.
             {{- else -}}
-            Look for errors of RemoteLogManager in the leader's log. With READ on __remote_log_metadata, tiergate can name more causes.
+            Look for errors and for other copies that hang on the leader. Check that __remote_log_metadata has enough replicas in sync, and that tiergate may read it.
             {{- end }}{{ end }}
       # After 2 minutes, the status page, the log and `tiergate offsets` call a partition overdue too.
       # The overdue time of a partition that catches up is 0.

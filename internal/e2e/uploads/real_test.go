@@ -171,6 +171,9 @@ func (f *fleet) testUnawareLeader(t *testing.T) {
 
 	out, err := exec.CommandContext(ctx, stand.Binary(), "offsets", "--bootstrap-servers", kafka.Loopback(f.ports[0]), "--topic", uploaded, "--json").Output()
 	must(t, err)
+	if bytes.Contains(out, []byte(`"computed"`)) {
+		t.Errorf("the proxy does not serve -6:\n%s", out)
+	}
 	got := map[int32]string{}
 	for line := range bytes.Lines(out) {
 		var row struct {

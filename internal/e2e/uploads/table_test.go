@@ -102,7 +102,9 @@ func (tb *table) beginTrouble() {
 // verdicts accepts the claims that a row must reach in a phase.
 type verdicts func(*row, user, claim) bool
 
-func (r *row) atFirst(u user, c claim) bool { return r.configs["remote.storage.enable"] == "false" || r.repaired(u, c) }
+func (r *row) atFirst(u user, c claim) bool {
+	return r.configs["remote.storage.enable"] == "false" || r.repaired(u, c)
+}
 
 func (r *row) inTrouble(u user, c claim) bool {
 	if r.replicas[0] == stopped { // It has no leader.

@@ -24,7 +24,7 @@ func (r *partitionRow) offsets() (o upload.Offsets, ok bool) {
 
 func (r *partitionRow) progress() upload.Progress {
 	if o, ok := r.offsets(); ok {
-		return upload.Of(o, r.config)
+		return upload.Of(o, r.config).UpTo(r.logEnd)
 	}
 	return upload.Progress{}
 }

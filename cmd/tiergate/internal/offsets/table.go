@@ -97,6 +97,8 @@ type partitionRow struct {
 	oldest time.Time
 	// localBytes is the size of the leader's log, and pendingBytes an estimate. Each is nil if it is not known.
 	localBytes, pendingBytes *int64
+	// logEnd is that of overdue.Sample.
+	logEnd int64
 	// successor is the replica that can take over from a leader whose copy hangs, or nil.
 	successor *int32
 }

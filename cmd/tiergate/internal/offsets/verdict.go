@@ -76,6 +76,7 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 		r.oldest = samples[i].Oldest
 		r.localBytes = samples[i].LocalBytes
 		r.pendingBytes = samples[i].PendingBytes
+		r.logEnd = samples[i].LogEnd
 	}
 	findSuccessors(ctx, j.client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
