@@ -5,8 +5,12 @@ package monitor
 
 import "slices"
 
-// maxPause bounds the time without an upload after which a backlog no longer counts as falling or growing.
-const maxPause = instant(30 * 60_000)
+const (
+	// minFall is how long a backlog must have been falling. A leader copies in bursts, also under a quota that is too low.
+	minFall = instant(25_000)
+	// maxPause bounds the time without an upload after which a backlog no longer counts as falling or growing.
+	maxPause = instant(30 * 60_000)
+)
 
 // direction says how a backlog develops while copies finish.
 type direction int8
@@ -44,7 +48,7 @@ func (p *pace) move(now sample, writes int64, held bool) {
 	}
 	before, last := p.Backlogs[0], p.Backlogs[len(p.Backlogs)-1]
 	switch {
-	case !first && now.Offset < before.Offset-writes:
+	case !first && now.Offset < before.Offset-writes && now.At-before.At >= minFall:
 		p.Direction = falling
 	case p.Steady && !first && now.Offset > before.Offset+writes && now.Offset >= last.Offset-writes:
 		p.Direction = growing

@@ -17,3 +17,13 @@ func TestPaceComparesBacklogsAfterUploads(t *testing.T) {
 		}
 	}
 }
+
+func TestBurstOfUploadsIsNoFall(t *testing.T) {
+	p := pace{Backlogs: []sample{{1000, minute}}}
+	for i := range instant(10) {
+		p.move(sample{900 - 50*int64(i), minute + i*5*second}, 5, false)
+		if falls := i*5*second >= minFall; falls != (p.Direction == falling) {
+			t.Errorf("direction %d after %d s", p.Direction, i*5)
+		}
+	}
+}
