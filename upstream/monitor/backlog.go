@@ -214,16 +214,35 @@ func (l *backlog) needsMark() bool {
 	return w.Mark >= known && l.Seen-w.Marked >= probeEvery
 }
 
-// probedMark records whether the segment of the mark was closed at a time, and moves the mark to the newest record.
-func (l *backlog) probedMark(closed bool, at instant) {
+// markClosed records that the segment of the mark was closed by a time.
+func (l *backlog) markClosed(at instant) {
 	w := l.Wait
-	if closed {
-		w.Closed = thin(slices.Concat(w.Closed, []sample{{w.Mark + 1, at}}))
-	} else {
-		w.noteOpen(sample{w.Mark, at})
+	w.Closed = thin(slices.Concat(w.Closed, []sample{{w.Mark + 1, at}}))
+	l.moveMark()
+}
+
+// markActive records that the segment of the mark was active in this round.
+func (l *backlog) markActive() {
+	l.Wait.noteOpen(sample{l.Wait.Mark, l.Seen})
+	l.moveMark()
+}
+
+// moveMark moves the mark to the newest record.
+func (l *backlog) moveMark() {
+	l.Wait.Mark = l.LogEnd - 1
+	l.Wait.Marked = l.Seen
+}
+
+// trend returns how the backlog develops. A long pause is part of the pace only if copies take that long.
+func (l *backlog) trend() direction {
+	p, pause := &l.Wait.Pace, after
+	if p.Steady && !l.Wait.held() {
+		pause = pauseAfter(p.Gap)
 	}
-	w.Mark = l.LogEnd - 1
-	w.Marked = l.Seen
+	if l.Seen-p.Moved > pause {
+		return level
+	}
+	return p.Direction
 }
 
 // noteOpen adds a sample, and drops those that are too old to prove anything.

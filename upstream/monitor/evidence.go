@@ -146,10 +146,10 @@ func firstQuestion(p *Partition, clock func() time.Time) question {
 func markQuestion(p *Partition, clock func() time.Time) question {
 	l := &p.backlog
 	return question{p, l.Wait.Mark, func(closed bool) {
-		at := l.Seen
 		if closed {
-			at = instantOf(clock())
+			l.markClosed(instantOf(clock()))
+		} else {
+			l.markActive()
 		}
-		l.probedMark(closed, at)
 	}}
 }

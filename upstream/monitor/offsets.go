@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
 	"tiergate/internal/lookup"
@@ -113,24 +112,4 @@ func idsOf(partitions []*Partition) []lookup.Partition {
 type topicPartition struct {
 	topic     string
 	partition int32
-}
-
-// requestOf requests one timestamp of partitions, which are sorted by topic.
-func requestOf(partitions []*Partition, timestamp int64) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	for _, p := range partitions {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
-			t := kmsg.NewListOffsetsRequestTopic()
-			t.Topic = p.Topic
-			req.Topics = append(req.Topics, t)
-		}
-		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition = p.Partition
-		rp.Timestamp = timestamp
-		rp.CurrentLeaderEpoch = -1
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, rp)
-	}
-	return req
 }

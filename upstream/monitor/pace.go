@@ -66,15 +66,3 @@ func (p *pace) move(now sample, writes int64, held bool) {
 		p.Backlogs = slices.Concat(p.Backlogs, []sample{now})
 	}
 }
-
-// at returns the direction, which holds for as long as uploads keep their pace.
-func (p *pace) at(now instant, held bool) direction {
-	pause := after
-	if p.Steady && !held {
-		pause = pauseAfter(p.Gap)
-	}
-	if now-p.Moved > pause {
-		return level
-	}
-	return p.Direction
-}

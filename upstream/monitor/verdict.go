@@ -84,7 +84,7 @@ func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 	if lasted := l.Seen-instant(w.Attempts.Since) > after; v.Cause == "" && !v.Frozen && lasted && l.Seen-w.Read <= after {
 		v.Evidence = w.Attempts.evidence(l.Seen)
 	}
-	switch trend := w.Pace.at(l.Seen, w.held()); {
+	switch trend := l.trend(); {
 	case v.Cause != "":
 	case trend == falling:
 		return overdue.Verdict{CatchingUp: true}

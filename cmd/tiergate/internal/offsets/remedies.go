@@ -135,7 +135,7 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []step) {
 	var stuck []string
 	for _, r := range rows {
 		if r.successor == nil && len(r.replicas) > 1 {
-			stuck = append(stuck, r.Partition.String())
+			stuck = append(stuck, r.String())
 		}
 	}
 	if len(stuck) > 0 {

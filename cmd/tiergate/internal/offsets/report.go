@@ -226,7 +226,7 @@ func (r *partitionRow) leaderName() string {
 // place returns a text such as "orders-17 on node 2".
 func (r *partitionRow) place() string {
 	if r.leader < 0 {
-		return program.Printable(r.Partition.String()) + " without a leader"
+		return program.Printable(r.String()) + " without a leader"
 	}
-	return program.Printable(r.Partition.String()) + " on " + r.leaderName()
+	return program.Printable(r.String()) + " on " + r.leaderName()
 }
