@@ -47,7 +47,7 @@ func (c *InitCmd) Validate() error {
 
 // Run prints the configuration.
 func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
-	cluster, err := c.Discover(ctx, c.Monitoring, build().Software(), streams.Err)
+	cluster, err := bootstrap.Discover(ctx, c.Flags, c.Monitoring, build().Software(), streams.Err)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 
 	"tiergate/cmd/tiergate/internal/offsets"
 )
@@ -54,6 +55,14 @@ Exit codes:
     4   with --check: a partition is overdue
     5   with --check: it cannot tell whether a partition is overdue, or finds no tiered partition
     64  invalid command line`
+}
+
+// Validate implements kong's hook.
+func (c *OffsetsCmd) Validate() error {
+	if c.Check && c.Watch {
+		return errors.New("--check ends with a verdict, and --watch never ends: use one of them")
+	}
+	return nil
 }
 
 // Run requests the offsets and prints them.

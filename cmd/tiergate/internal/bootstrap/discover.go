@@ -65,8 +65,13 @@ type Cluster struct {
 	onlyAsJava bool
 }
 
+// Discover is the function of that name for a configuration without the upload monitor.
+func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
+	return Discover(ctx, f, Monitoring{NoMonitor: true}, software, notes)
+}
+
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
-func (f Flags) Discover(ctx context.Context, monitoring Monitoring, software string, notes io.Writer) (*Cluster, error) {
+func Discover(ctx context.Context, f Flags, monitoring Monitoring, software string, notes io.Writer) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err

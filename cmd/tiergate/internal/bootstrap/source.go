@@ -70,7 +70,7 @@ type Loaded struct {
 func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
 	switch s.File {
 	case "":
-		cluster, err := s.Discover(ctx, s.Monitoring, software, notes)
+		cluster, err := Discover(ctx, s.Flags, s.Monitoring, software, notes)
 		if err != nil {
 			return l, err
 		}
@@ -113,7 +113,7 @@ func (s Source) LoadForCheck(ctx context.Context, software string, notes io.Writ
 	if s.File != "" {
 		return s.Load(ctx, software, notes)
 	}
-	cluster, err := s.Discover(ctx, Monitoring{NoMonitor: true}, software, notes)
+	cluster, err := s.Discover(ctx, software, notes)
 	if err != nil {
 		return l, err
 	}

@@ -7,7 +7,6 @@ package offsets
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -40,14 +39,6 @@ type Options struct {
 
 	bootstrap.Forwards `embed:""`
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
-}
-
-// Validate implements kong's hook.
-func (c *Options) Validate() error {
-	if c.Check && c.Watch {
-		return errors.New("--check ends with a verdict, and --watch never ends: use one of them")
-	}
-	return nil
 }
 
 func (c *Options) timeout() time.Duration {
