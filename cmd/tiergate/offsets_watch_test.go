@@ -149,3 +149,8 @@ func TestWatchFollowsAClusterThatIsCreatedAgain(t *testing.T) {
 		t.Errorf("want a table with a note on the cluster id:\n%s", last)
 	}
 }
+
+// A broker without -5 has no verdict, but its logs have sizes.
+func TestWatchShowsSizesOfOlderBrokers(t *testing.T) {
+	watchUntil(t, `"local_bytes":`, "-b", sampleCluster(t, sim.Kafka38).Addresses()[0], "--topic", "orders", "--json")
+}

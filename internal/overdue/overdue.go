@@ -85,6 +85,8 @@ type Sample struct {
 	Partition, Leader int32
 	// LeaderEpoch, and the numbers of replicas and of in-sync replicas, are those of a Metadata response.
 	LeaderEpoch, Replicas, InSync int32
+	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
+	Responds bool
 	// Offsets is nil if an offset is missing.
 	Offsets       *upload.Offsets
 	Config        upload.Topic

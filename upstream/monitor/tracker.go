@@ -39,7 +39,7 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 	byLeader := map[int32][]*Partition{}
 	for i, s := range samples {
 		all[i] = partitionOf(s)
-		if s.Offsets != nil {
+		if s.Offsets != nil || s.Responds {
 			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
 		}
 	}

@@ -105,6 +105,7 @@ func (r *partitionRow) sample() overdue.Sample {
 		Topic: r.Topic, TopicID: r.topicID, Partition: r.Index, Leader: r.leader, LeaderEpoch: r.leaderEpoch, Config: r.config,
 		Replicas: int32(len(r.replicas)), InSync: int32(len(r.inSync)), //nolint:gosec // counts
 	}
+	s.Responds = r.cells[columnEnd].state == cellReturned
 	start := r.cells[columnLocalLogStart]
 	if offsets, ok := r.offsets(); ok && start.state == cellReturned {
 		s.Offsets, s.LocalLogStart = &offsets, start.offset
