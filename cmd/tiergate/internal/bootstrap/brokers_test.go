@@ -40,13 +40,13 @@ func TestLeaderIsDialedAfterATimeout(t *testing.T) {
 	servers := startCluster(t, kfake.NumBrokers(2)).ListenAddrs()
 	c := openClient(t, servers...)
 	c.brokers.noteTimeout(servers[0], os.ErrDeadlineExceeded)
-	for range 3 { // kgo takes the brokers in turn.
-		if _, err := lookup.Metadata(t.Context(), c, nil); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := lookup.Metadata(t.Context(), c, nil); err != nil {
+		t.Fatal(err)
 	}
-	if err := c.dialFailure(servers[0]); err == nil || !strings.Contains(err.Error(), "the broker does not respond") {
-		t.Errorf("the dial for a Metadata request has the error %v, want it refused", err)
+	// kgo chooses a random broker for Metadata, so this request names the one that has timed out.
+	_, err := c.Broker(0).Request(t.Context(), lookup.BrokersRequest())
+	if err == nil || !strings.Contains(err.Error(), "the broker does not respond") {
+		t.Errorf("a request that is not patient has the error %v, want its dial refused", err)
 	}
 	if _, err := c.Versions(Patient(t.Context()), 0); err != nil {
 		t.Errorf("the request for node 0 has failed: %v", err)
