@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/deletion"
 	"tiergate/internal/lab/transaction"
 	"tiergate/loadtest/kafka"
 )
@@ -206,9 +207,8 @@ func (c *franzCalls) alter(t *testing.T, ctx context.Context) {
 	}))
 	until := make(kadm.Offsets)
 	until.AddOffset(c.topic, 0, 10, -1)
-	deleted, err := c.admin.DeleteRecords(ctx, until)
+	_, err = deletion.Records(ctx, c.admin, until)
 	must(t, err)
-	must(t, deleted.Error())
 	offsets, err := c.admin.ListStartOffsets(ctx, c.topic)
 	must(t, err)
 	if o, _ := offsets.Lookup(c.topic, 0); o.Offset != 10 || o.Err != nil {

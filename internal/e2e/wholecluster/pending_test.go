@@ -5,7 +5,6 @@ package wholecluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/deletion"
 	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
@@ -91,8 +91,8 @@ func (p *pendingTopic) deleteTo(t *testing.T, ctx context.Context, partition int
 	t.Helper()
 	until := make(kadm.Offsets)
 	until.AddOffset(p.name, partition, offset, -1)
-	resp, err := p.admin.DeleteRecords(ctx, until)
-	must(t, errors.Join(err, resp.Error()))
+	_, err := deletion.Records(ctx, p.admin, until)
+	must(t, err)
 }
 
 // lookup asks the leader for a place in a partition.
