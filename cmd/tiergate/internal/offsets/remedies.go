@@ -5,7 +5,6 @@ package offsets
 
 import (
 	"context"
-	"encoding/base64"
 	"fmt"
 	"math"
 	"slices"
@@ -73,13 +72,6 @@ func (t tools) remedy(rows []*partitionRow) (steps []step) {
 			"If you give one to tiergate with --command-config, these commands have it too."})
 	}
 	return steps
-}
-
-// guarded returns a command that runs only if the row's topic still has its id. On another machine, the same address can
-// lead to another cluster.
-func (t tools) guarded(r *partitionRow, command string) string {
-	id := "TopicId: " + base64.RawURLEncoding.EncodeToString(r.topicID[:])
-	return t.Command("kafka-topics.sh", "--describe", "--topic", r.Topic) + " | " + shell.Line("grep", "-q", id) + " && " + command
 }
 
 // findSuccessors chooses the next leader of each row. Being in sync is not enough, since a damaged replica would delete
@@ -153,7 +145,7 @@ func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) st
 		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r)})
 		list.Partitions = append(list.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index})
 	}
-	return t.guarded(rows[0], plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
+	return t.Guarded(rows[0].Topic, rows[0].topicID, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
 }
 
 // leftOut says if commands cover only some of the partitions.
@@ -180,7 +172,7 @@ func (t tools) endTransactions(rows []*partitionRow) []step {
 			}
 		}
 		start := []string{"--start-offset", strconv.FormatInt(r.verdict.Offset, 10)}
-		abort.commands = append(abort.commands, t.guarded(r, t.Command(tool, slices.Concat([]string{"abort"}, partition, start)...)))
+		abort.commands = append(abort.commands, t.Guarded(r.Topic, r.topicID, t.Command(tool, slices.Concat([]string{"abort"}, partition, start)...)))
 	}
 	return append([]step{find, abort}, leftOut(len(some), len(rows))...)
 }
@@ -214,7 +206,7 @@ func (t tools) raiseQuota(rows []*partitionRow) []step {
 		}
 		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.leader == id })]
 		show.commands = append(show.commands, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
-		raise.commands = append(raise.commands, t.guarded(r, configs("--alter", "--add-config", copyQuota+"="+none)))
+		raise.commands = append(raise.commands, t.Guarded(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
 	}
 	steps := []step{show, raise}
 	if len(leaders) > maxExamples {

@@ -4,6 +4,7 @@
 package shell
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 
@@ -11,6 +12,9 @@ import (
 )
 
 const electionTool = "kafka-leader-election.sh"
+
+// TopicsTool is what each guarded command begins with.
+const TopicsTool = "kafka-topics.sh"
 
 // Kafka writes commands for Kafka's own tools. Each is one line, without its line break.
 type Kafka struct {
@@ -29,6 +33,13 @@ func (k Kafka) Command(tool string, args ...string) string {
 		words = append(words, "--command-config", k.CommandConfig)
 	}
 	return Line(append(words, args...)...)
+}
+
+// Guarded returns a command that runs only if a topic still has its id. On another machine, the same address can lead
+// to another cluster, and a topic can be created again.
+func (k Kafka) Guarded(topic string, id [16]byte, command string) string {
+	line := "TopicId: " + base64.RawURLEncoding.EncodeToString(id[:])
+	return k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line) + " && " + command
 }
 
 // SetConfig changes the config of a topic. settings has the form key=value,key=value.

@@ -4,7 +4,6 @@
 package replicas
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,7 +13,7 @@ import (
 )
 
 const (
-	topicsTool = "kafka-topics.sh"
+	topicsTool = shell.TopicsTool
 	// stdin carries every plan. If a plan were a file that could not be written, the tool would run an older one.
 	stdin = "/dev/stdin"
 	// partitionsPerCommand keeps a command below the length that a shell accepts as one argument.
@@ -38,17 +37,10 @@ func planOf(moves []move) shell.Plan {
 	return plan
 }
 
-// guarded returns a command that runs only if the partition's topic has the id that the survey saw. On another machine,
-// the same address can lead to another cluster, and a topic can be created again.
-func (t tools) guarded(p *survey.Partition, command string) string {
-	id := "TopicId: " + base64.RawURLEncoding.EncodeToString(p.TopicID[:])
-	return t.Command(topicsTool, "--describe", "--topic", p.Topic) + " | " + shell.Line("grep", "-q", id) + " && " + command
-}
-
 // reassign returns the commands that start a reassignment.
 func (t tools) reassign(moves []move) (commands []string) {
 	for some := range slices.Chunk(moves, partitionsPerCommand) {
-		commands = append(commands, t.guarded(some[0].Partition, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
+		commands = append(commands, t.Guarded(some[0].Topic, some[0].TopicID, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
 	}
 	return commands
 }
@@ -88,7 +80,7 @@ func (t tools) reorderAndElect(moves []move) (commands []string) {
 
 // abort returns the command that aborts the transaction which begins at an offset. Kafka's tool fails if none does.
 func (t tools) abort(p *survey.Partition, firstOffset int64) string {
-	return t.guarded(p, t.Command("kafka-transactions.sh", "abort",
+	return t.Guarded(p.Topic, p.TopicID, t.Command("kafka-transactions.sh", "abort",
 		"--topic", p.Topic, "--partition", fmt.Sprint(p.Partition), "--start-offset", fmt.Sprint(firstOffset)))
 }
 
@@ -108,7 +100,7 @@ func (t tools) deleteRecords(partitions []*survey.Partition) (commands []string)
 			}
 			plan, _ := json.Marshal(map[string]any{"version": 1, "partitions": starts}) // Numbers and strings always have an encoding.
 			command := shell.Line("echo", string(plan)) + " | " + t.Command("kafka-delete-records.sh", "--offset-json-file", stdin)
-			commands = append(commands, t.guarded(some[0], command))
+			commands = append(commands, t.Guarded(some[0].Topic, some[0].TopicID, command))
 		}
 	}
 	return commands

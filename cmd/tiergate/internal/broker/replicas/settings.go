@@ -94,7 +94,7 @@ func (r report) enableCopying() (steps []step) {
 	}
 	for _, ofTopic := range byTopic(disabled) {
 		p := ofTopic[0]
-		command := r.tools.guarded(p, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
+		command := r.tools.Guarded(p.Topic, p.TopicID, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
 		steps = append(steps, step{Do: doDelete, Text: text, Topics: []string{p.Topic}, Configs: []string{survey.CopyDisable}, Command: command})
 	}
 	return steps
