@@ -85,9 +85,9 @@ func (r *report) orderText() string {
 	if len(stoppedOthers(r.toRestore())) == 0 || r.options.inPod() {
 		return ""
 	}
-	text := fmt.Sprintf("In the procedure of tiergate 1.0, this broker has start order %d.\n", res.StartOrder)
+	text := fmt.Sprintf("If your runbook goes by start orders: this broker has start order %d.\n", res.StartOrder)
 	if res.DryRun && len(r.holding(uncheckedReplica)) == 0 {
-		text = "The broker with most records beyond remote storage goes first. " + r.beyondRemoteText() + "\n" + text
+		text = "The broker with the most records beyond remote storage goes first. " + r.beyondRemoteText() + "\n" + text
 	}
 	return text
 }

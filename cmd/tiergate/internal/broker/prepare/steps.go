@@ -145,7 +145,7 @@ func (r *report) againSteps() []step {
 	case len(r.holding(uncheckedReplica)) > 0:
 		checked := "--checked=" + nodeList(append(stoppedOthers(r.toRestore()), r.result.Node))
 		return []step{{Do: doAgain, Flags: []string{checked}, Text: fmt.Sprintf(
-			"Then take the brokers in turn, and begin with the one that has most records beyond remote storage. %s "+
+			"Then take the brokers in turn, and begin with the one that has the most records beyond remote storage. %s "+
 				"When it is this broker's turn, run this command again with %s.", r.beyondRemoteText(), checked)}}
 	case r.electsByFlag():
 		return []step{{Do: doAgain, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
