@@ -4,6 +4,7 @@
 package kafka
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -18,12 +19,13 @@ func processAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// reservePorts locks one byte per port of a file that all test processes share, for the
+// reservePorts locks one byte per port of a file that a user's test processes share, for the
 // life of this process: the descriptor is left open, and the kernel drops the lock at its
 // end. It is false when another process or an earlier call has one of the ports. Where
 // the file cannot be had, nothing is reserved.
 func reservePorts(ports []int) bool {
-	path := filepath.Join(os.TempDir(), "tiergate-test-ports.lock")
+	// Each user has a file, because one user may not write to another's.
+	path := filepath.Join(os.TempDir(), fmt.Sprintf("tiergate-test-ports.%d.lock", os.Geteuid()))
 	fd, err := unix.Open(path, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o666)
 	if err != nil {
 		return true
