@@ -230,11 +230,18 @@ func TestKeyUpdatesThatAreRead(t *testing.T) {
 	mustWrite(t, raw, u.begin())
 	var sender sync.WaitGroup
 	defer sender.Wait()
-	const sent = 1 << 20
-	sender.Go(func() { _, _ = raw.Write(u.updates(sent)) })
-	// The responses are the same records without the data.
-	if _, err := io.CopyN(io.Discard, raw, sent*9/10); err != nil {
-		t.Fatal(err)
+	const sent, pieces = 1 << 20, 64
+	updates := u.updates(sent)
+	// Deriving that many keys can take a slow machine minutes, so the deadline is for progress.
+	renewDeadline := func() { _ = raw.SetDeadline(time.Now().Add(patience)) }
+	renewDeadline()
+	sender.Go(func() { _, _ = raw.Write(updates) })
+	for range pieces {
+		// The responses are the same records without the data.
+		if _, err := io.CopyN(io.Discard, raw, sent/pieces*9/10+1); err != nil {
+			t.Fatal(err)
+		}
+		renewDeadline()
 	}
 	awaitSession(t, s, "the session lives", func(se *session) bool { return se.state == stateOpen })
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -89,6 +90,20 @@ func TestClientResetsWhileDialing(t *testing.T) {
 	awaitSessions(t, s, 0)
 }
 
+// setReadBuffer sets the receive buffer of the connections that a listener accepts from now on.
+func setReadBuffer(t *testing.T, listener net.Listener, size int) {
+	t.Helper()
+	raw, err := listener.(syscall.Conn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var setErr error
+	err = raw.Control(func(fd uintptr) { setErr = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, size) })
+	if err := errors.Join(err, setErr); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A client that has sent all it had and ended its direction before the broker
 // connection is open loses nothing.
 func TestClientEndsWhileDialing(t *testing.T) {
@@ -100,9 +115,14 @@ func TestClientEndsWhileDialing(t *testing.T) {
 	})
 	open := make(chan struct{})
 	s := newServer(t, func(ctx context.Context) (net.Conn, error) {
-		<-open
+		select {
+		case <-open:
+		case <-ctx.Done():
+		}
 		return b.dial(ctx)
-	}, rewrite.Rules{})
+	}, rewrite.Rules{}, func(o *Options) { o.DialTimeout = time.Hour })
+	// The end arrives only if the window has room for the whole request. That of Linux 5.10 has 64 KiB by default.
+	setReadBuffer(t, s.Listeners()[0], 2*len(silent))
 	c := connect(t, s)
 	mustWrite(t, c, silent)
 	c.Close()
