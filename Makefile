@@ -300,9 +300,9 @@ prepare: build ## tiergate prepare on other versions and protocols, with faults 
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/prepare -args -all
 
 recovery: ## a sample of the states of a lost partition's replicas, restored and with Kafka alone, on three versions
-	@.ci/steps $(or $(filter recovery-%,$(shell .ci/release long)),$(error .ci/release names no part of recovery))
+	@.ci/steps $(or $(sort $(filter recovery-%,$(shell .ci/release long))),$(error .ci/release names no part of recovery))
 
-# One version of Kafka takes an hour or more, so each is a part of its own in the release check.
+# One version of Kafka takes an hour or more, so each is a target of its own.
 recovery-%: build
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 3h -v ./internal/e2e/recovery -args -all -kafka $*
 
@@ -353,6 +353,26 @@ stress: ## the largest tests at full size, with and without the race detector
 	$(GO) test $(STRESS)
 	CGO_ENABLED=1 $(GO) test -race -pgo=off $(STRESS)
 	TIERGATE_HANDOVERS=20 TIERGATE_CONNECTIONS=10000 $(GO) test -pgo=$(PGO) -count 1 -run UpgradeWithoutOutage ./cmd/tiergate
+
+# A guest is a release of Debian and an architecture. bullseye has Linux 5.10, and bookworm has 6.1.
+GUESTS     := bookworm-arm64 bullseye-amd64
+DATA_PLANE := ./proxy/... ./codec/... ./rewrite/... ./cache/...
+
+test-guests: ## the tests of the data plane and the demo on ARM64 and on Linux 5.10, under QEMU; needs Debian or Ubuntu
+	@.ci/steps $(GUESTS:%=guest-%)
+
+.PRECIOUS: .cache/guest/%/kernel
+.cache/guest/%/kernel:
+	.ci/guest-kernel $* $(@D)
+
+ON_GUEST = GUEST=$* GOOS=linux GOARCH=$(lastword $(subst -, ,$*))
+guest-%: guest-packages .cache/guest/%/kernel .cache/tools/$(GOTESTSUM)/gotestsum
+	$(ON_GUEST) $(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/guest/$*/ ./cmd/tiergate ./cmd/tiergate-loadtest
+	$(ON_GUEST) .ci/guest bin/guest/$*/tiergate-loadtest demo --tiergate bin/guest/$*/tiergate
+	@$(ON_GUEST) $(GOTEST) -exec "'$(CURDIR)/.ci/guest'" -timeout 1h -p 1 $(DATA_PLANE)
+
+guest-packages:
+	@.ci/packages guests
 
 soak: build ## 40 minutes with faults on real brokers, and whether operators see each of them
 	cd deploy/monitoring && $(GO) test -tags soak -count 1 -timeout 1h -v ./soak
@@ -432,7 +452,7 @@ microbench: ## Go benchmarks of the cores
 
 ##@ Releases and generated files
 
-release-check: ## all that a release must pass, and dist; takes hours, and resumes; PARTS selects some
+release-check: ## CI, the measurements, long tests and dist; takes up to 6 hours, and resumes; PARTS selects some
 	.ci/release $(PARTS)
 
 # A release binary does not depend on the folder that it was built in.

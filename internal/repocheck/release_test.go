@@ -4,6 +4,7 @@
 package repocheck
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"regexp"
@@ -76,9 +77,10 @@ func inToyRepository(t *testing.T, dir, script string) (made, output string, err
 
 func TestReleaseCheckResumes(t *testing.T) {
 	const commit = "; git add .; git -c user.name=a -c user.email=a@example.com commit -qm change"
-	// With two short lists, the many runs of .ci/release take seconds.
+	// With short lists, the many runs of .ci/release take seconds.
 	const fewParts = `
-		sed -i.old 's/^parts=.*/parts=(rebuild identity "${recovery[@]:0:1}")/; s/^ci=.*/ci="ci-packages clients vuln"/' .ci/release`
+		sed -i.old 's/^parts=.*/parts=(rebuild identity "${recovery[@]:0:1}")/; s/^ci=.*/ci="ci-packages clients vuln"/' .ci/release
+		sed -i.old 's/^others=/night=(recovery-4.1.1 cross prepare stress); &/' .ci/release`
 
 	dir := t.TempDir()
 	for _, step := range []struct {
@@ -92,6 +94,10 @@ func TestReleaseCheckResumes(t *testing.T) {
 		{before: "touch fail-vuln", made: "ci-packages identity vuln dist", fails: true},
 		{before: "rm fail-vuln", made: "ci-packages vuln"},
 		{arguments: "status"},
+		{before: "touch fail-stress", arguments: "stress", made: "ci-packages stress", fails: true},
+		{arguments: "status", fails: true},
+		{before: "rm fail-stress", arguments: "stress", made: "ci-packages stress"},
+		{arguments: "night", made: "ci-packages prepare protect-pairs client-recovery-short"},
 		{before: "touch deploy/dashboard.json; cp proxy/a.go proxy/a_test.go" + commit, made: `ci-packages recovery-3\S+ vuln dist`},
 		{before: "echo >>internal/e2e/identity/a_test.go" + commit, made: `ci-packages identity recovery-3\S+ vuln dist`},
 		{before: "sed -i.old '2s/$/ -all/' Makefile" + commit, made: `ci-packages rebuild recovery-3\S+ vuln dist`},
@@ -101,6 +107,35 @@ func TestReleaseCheckResumes(t *testing.T) {
 		made, output, err := inToyRepository(t, dir, step.before+"\n.ci/release "+step.arguments)
 		if (err != nil) != step.fails || !regexp.MustCompile("^"+step.made+"$").MatchString(made) {
 			t.Fatalf("%+v: made %q, and ended with %v:\n%s", step, made, err, output)
+		}
+	}
+}
+
+// A long test that neither the night nor the release check names would never run.
+func TestEveryLongTestRunsAtNight(t *testing.T) {
+	need(t, "bash")
+	makefile, err := os.ReadFile("Makefile")
+	testkit.Must(t, err)
+	_, section, _ := strings.Cut(string(makefile), "##@ Long tests")
+	section, _, _ = strings.Cut(section, "##@")
+
+	guests := strings.Fields(regexp.MustCompile(`GUESTS +:= (.*)`).FindStringSubmatch(section)[1])
+	standsFor := map[string]string{
+		"recovery":              "recovery-3.9.1 recovery-4.4.0 recovery-4.1.1",
+		"test-guests":           "guest-" + strings.Join(guests, " guest-"),
+		"protect-pairs":         "protect",
+		"client-recovery-short": "client-recovery",
+	}
+	night := outputOf(t, ".ci/release", "long")
+	targets := regexp.MustCompile(`(?m)^([a-z-]+):.*## `).FindAllStringSubmatch(section, -1)
+	if len(targets) == 0 {
+		t.Fatal("the Makefile has no section of long tests")
+	}
+	for _, target := range targets {
+		for name := range strings.FieldsSeq(cmp.Or(standsFor[target[1]], target[1])) {
+			if !slices.Contains(night, name) {
+				t.Errorf(".ci/release long does not print %s", name)
+			}
 		}
 	}
 }
