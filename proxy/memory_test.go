@@ -285,13 +285,17 @@ func TestLongQueuesAreCounted(t *testing.T) {
 
 // bodyOf is a broker that responds to every request with a body of n bytes.
 func bodyOf(n int) func(*net.TCPConn) {
+	// All responses share their body, because a slow machine needs minutes to allocate one for each.
+	body := make([]byte, n)
 	return func(c *net.TCPConn) {
 		for {
 			frame, err := readFrame(c)
 			if err != nil {
 				return
 			}
-			if _, err = c.Write(response(codec.RequestCorrelationID(frame), make([]byte, n)...)); err != nil {
+			head := response(codec.RequestCorrelationID(frame))
+			binary.BigEndian.PutUint32(head, uint32(len(head)-codec.SizeLen+n))
+			if _, err = (&net.Buffers{head, body}).WriteTo(c); err != nil {
 				return
 			}
 		}
