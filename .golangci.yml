@@ -58,14 +58,14 @@ linters:
           deny:
             - pkg: tiergate/internal/e2e
             - pkg: tiergate/internal/repocheck
-        # authority only makes certificates, so the launchers may use it.
+        # authority and deletion import nothing else of the lab, so the launchers may use them.
         launchers:
           list-mode: lax
           files:
             - "!$test"
             - "${config-path}/loadtest/{kafka,gate,raw,machine,report}/**"
-            - "${config-path}/internal/lab/authority/**"
-          allow: [tiergate/internal/lab/authority]
+            - "${config-path}/internal/lab/{authority,deletion}/**"
+          allow: [tiergate/internal/lab/authority, tiergate/internal/lab/deletion]
           deny:
             - pkg: tiergate/internal/lab/
         # The launchers and the lab do not know the load test's commands.
