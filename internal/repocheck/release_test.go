@@ -84,16 +84,16 @@ func TestReleaseCheckResumes(t *testing.T) {
 
 	dir := t.TempDir()
 	for _, step := range []struct {
-		before, arguments, made string
-		fails                   bool
+		before, arguments, made, shows string
+		fails                          bool
 	}{
 		{before: toyRepository + fewParts + commit, arguments: "rebuild", made: "ci-packages rebuild"},
 		{arguments: "cross recovery rebuild", made: `ci-packages cross recovery-3\S+ recovery-4\S+ recovery-4\S+ rebuild`},
 		{arguments: "status", fails: true},
 		{arguments: "no-such-part", fails: true},
-		{before: "touch fail-vuln", made: "ci-packages identity vuln dist", fails: true},
+		{before: "touch fail-vuln", made: "ci-packages identity vuln dist", shows: "4 of 5 parts have passed", fails: true},
 		{before: "rm fail-vuln", made: "ci-packages vuln"},
-		{arguments: "status"},
+		{arguments: "status", shows: "no result here: prepare stress protect-pairs client-recovery-short\n"},
 		{before: "touch fail-stress", arguments: "stress", made: "ci-packages stress", fails: true},
 		{arguments: "status", fails: true},
 		{before: "rm fail-stress", arguments: "stress", made: "ci-packages stress"},
@@ -105,7 +105,7 @@ func TestReleaseCheckResumes(t *testing.T) {
 		{before: "true" + commit, made: `ci-packages rebuild identity recovery-3\S+ vuln dist`},
 	} {
 		made, output, err := inToyRepository(t, dir, step.before+"\n.ci/release "+step.arguments)
-		if (err != nil) != step.fails || !regexp.MustCompile("^"+step.made+"$").MatchString(made) {
+		if (err != nil) != step.fails || !regexp.MustCompile("^"+step.made+"$").MatchString(made) || !strings.Contains(output, step.shows) {
 			t.Fatalf("%+v: made %q, and ended with %v:\n%s", step, made, err, output)
 		}
 	}
