@@ -110,11 +110,7 @@ const (
 
 // Election returns the verdict for a partition without a leader, and the node that is the cause unless it is ElectionSafe.
 func (p *Partition) Election() (_ Election, node int32) {
-	candidates := slices.DeleteFunc(slices.Clone(p.Replicas), func(r *Replica) bool { return !r.InSync })
-	if len(candidates) == 0 {
-		// With eligible leader replicas (KIP-966) the ISR can be empty, and Metadata does not say which are eligible.
-		candidates = p.Replicas
-	}
+	candidates := p.candidates()
 	var longest int64
 	for _, r := range p.Replicas {
 		longest = max(longest, r.End)
@@ -124,10 +120,27 @@ func (p *Partition) Election() (_ Election, node int32) {
 			return CandidateIncomplete, r.Node
 		}
 	}
-	for _, r := range candidates {
-		if r.End < 0 {
-			return CandidateUnknown, r.Node
-		}
+	if unknown := p.UnknownCandidates(); len(unknown) > 0 {
+		return CandidateUnknown, unknown[0]
 	}
 	return ElectionSafe, -1
+}
+
+// UnknownCandidates returns the nodes that Kafka may be waiting for, in the order of the assignment.
+func (p *Partition) UnknownCandidates() (nodes []int32) {
+	for _, r := range p.candidates() {
+		if r.End < 0 {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
+}
+
+func (p *Partition) candidates() []*Replica {
+	candidates := slices.DeleteFunc(slices.Clone(p.Replicas), func(r *Replica) bool { return !r.InSync })
+	if len(candidates) == 0 {
+		// With eligible leader replicas (KIP-966) the ISR can be empty, and Metadata does not say which are eligible.
+		return p.Replicas
+	}
+	return candidates
 }

@@ -147,9 +147,13 @@ func whyNoLeader(p *survey.Partition) string {
 			"Stop that broker before you start any other, and run tiergate prepare --restore on each broker of the partition.", node)
 	case survey.CandidateUnknown:
 	}
-	return fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. "+
-		"If its disk is lost, start no broker before tiergate prepare --restore has run on every stopped broker of the partition. "+
-		"If the broker will never return, give a new one its node id and an empty disk, and run that command there.", node)
+	awaited := fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. ", node)
+	if nodes := p.UnknownCandidates(); len(nodes) > 1 {
+		awaited = fmt.Sprintf("Kafka waits for one of the nodes %s, which are down or return no offsets. "+
+			"If all their disks are intact, start those brokers. ", nodeList(sortedNodes(nodes)))
+	}
+	return awaited + "If a disk is lost or rolled back, start no broker before tiergate prepare --restore has run on every stopped broker " +
+		"of the partition. If a broker will never return, give a new one its node id and an empty disk, and run that command there."
 }
 
 // uncheckedTransactions returns a warning if the transactions of some replicas could not be compared.
@@ -207,6 +211,9 @@ func (r row) why() string {
 			"and the topic's config could not be read (" + sentence(r.Err) + "). That needs DESCRIBE_CONFIGS."
 	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.TopicAuthorizationFailed):
 		return "--read needs READ on the topic."
+	case r.Reason == survey.NotRead && errors.Is(r.Err, kerr.ReplicaNotAvailable):
+		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
+			"After its start, a broker can need five minutes before it reads remote storage. Wait, and run this command again."
 	case r.Reason == survey.NotRead:
 		return "remote storage was not read: " + sentence(errors.Unwrap(r.Err)) + ". " +
 			"Run this command again, with a longer --timeout if necessary."

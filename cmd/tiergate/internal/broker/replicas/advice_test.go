@@ -5,6 +5,7 @@ package replicas
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -81,6 +82,18 @@ func TestAdvice(t *testing.T) {
 		"unclean elections without a restart":       {exposed(with(survey.Damaged, survey.NoEpochs)), reassignment, cleanElections},
 		"a restart beside a damaged replica": {
 			reportOf(1, intact(0, 100), stale(), with(survey.Damaged, survey.NoEpochs)), "5. Restart the broker of node 2,", cleanElections,
+		},
+		"several stopped replicas may be eligible": {
+			reportOf(-1, &survey.Replica{State: survey.Unknown, End: -1}, &survey.Replica{State: survey.Unknown, End: -1}),
+			"Kafka waits for one of the nodes 1, 2,", "start that broker",
+		},
+		"one stopped replica is in sync": {
+			reportOf(-1, &survey.Replica{State: survey.Unknown, End: -1}, &survey.Replica{State: survey.Unknown, End: -1, InSync: true}),
+			"Kafka waits for node 2,", "one of the nodes",
+		},
+		"a broker that has just started": {
+			reportOf(1, &survey.Replica{State: survey.Unknown, Reason: survey.NotRead, Err: fmt.Errorf("offset 0: %w", kerr.ReplicaNotAvailable)}),
+			"can need five minutes", "--timeout",
 		},
 		"an older history": {
 			reportOf(1, intact(0, 100), with(survey.Suspect, survey.OlderHistory)), "Remove the affected replicas", "Restart the broker",
