@@ -161,7 +161,7 @@ func (s *site) awaitFenced(ctx context.Context) error {
 		text := fmt.Sprintf("Waiting for the cluster to notice that node %d is down.", self)
 		if noQuorum {
 			waitedForQuorum = true
-			text = "The controllers have no quorum. Waiting for another one to start first."
+			text = "The controllers have no quorum. Waiting to see whether another one brings it back."
 		}
 		s.display.progress("fencing", 0, 1, text)
 		if err := s.lookAfter(ctx, lookEvery); err != nil {

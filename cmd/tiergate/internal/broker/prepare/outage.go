@@ -73,7 +73,8 @@ func (r *report) withQuorum(steps []step) []step {
 		before = append(before, step{Do: doWait, Text: "When the controller has started, wait a minute, so that the stopped brokers are fenced."})
 	}
 	self := []int32{r.result.Node}
-	return slices.Concat(before, steps, []step{{Do: doStop, Nodes: self, Text: fmt.Sprintf("Stop the controller on %s again.", nodeNames(self))}})
+	stop := fmt.Sprintf("Stop the controller on %s again, and give the other controllers 15 seconds to notice.", nodeNames(self))
+	return slices.Concat(before, steps, []step{{Do: doStop, Nodes: self, Text: stop}})
 }
 
 // newControllerSteps prefer an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
