@@ -59,6 +59,11 @@ func (j *judgment) isAbandoned() bool { return j.Action != recovery.None && !j.d
 // awaitsBroker reports whether the partition may have no leader until the broker starts.
 func (j *judgment) awaitsBroker() bool { return j.leader < 0 && j.facts.AffectsElection() }
 
+// staysDespiteDiscard reports whether --discard-local names a log that nothing can replace.
+func (j *judgment) staysDespiteDiscard() bool {
+	return j.facts.DiscardLocal && j.leader < 0 && j.facts.Remote.Knowledge != recovery.Known && j.facts.Local.End > 0
+}
+
 // judgments are those of one broker.
 type judgments []*judgment
 

@@ -68,7 +68,7 @@ func askBroker(ctx context.Context, broker kmsg.Requestor, replicas []otherRepli
 		replica.EpochEnd = recovery.EpochEnd{Epoch: -1}
 		if epochs := replica.of.facts.EpochsToAsk(replica.End); len(epochs) > 0 {
 			probes = append(probes, epochProbe{replica, epochs})
-			// Without a remote log, the history only decides whether an election is advised, and that can be left out.
+			// A probe needs READ, which a restore requires only on the topics that have a remote log.
 			replica.Responded = replica.of.facts.Remote.Knowledge != recovery.Known
 		}
 	}
@@ -123,8 +123,10 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 				again = append(again, epochProbe{probe.otherReplica, probe.epochs[1:]})
 			case errors.Is(err, kerr.OffsetOutOfRange):
 				probe.Responded = true
+				probe.Compared = true
 			case err == nil && p.DivergingEpoch.EndOffset >= 0:
 				probe.Responded = true
+				probe.Compared = true
 				probe.EpochEnd = recovery.EpochEnd{Epoch: p.DivergingEpoch.Epoch, End: p.DivergingEpoch.EndOffset}
 			}
 		}

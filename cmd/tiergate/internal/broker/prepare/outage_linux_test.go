@@ -54,6 +54,15 @@ func (s *scene) followsLeader() {
 	s.isr = []int32{1}
 }
 
+// hasLedTooEarly leaves no remote segment, and gives the local log another history than the running node 2 has.
+func (s *scene) hasLedTooEarly() {
+	s.metadataLog().end = 0
+	s.down[2] = false
+	s.hasLog(0)
+	s.write(s.dirs[0]+"/orders-0/00000000000000000000.index", nil)
+	s.write(s.dirs[0]+"/orders-0/leader-epoch-checkpoint", []byte("0\n1\n99 0\n"))
+}
+
 func (s *scene) hasOnlyAFutureLog() {
 	s.write(s.dirs[0]+"/orders-0.0123-future/00000000000000000000.log", []byte("x"))
 }
@@ -79,6 +88,7 @@ var holds = map[reason]struct {
 	diverged:         {change: func(s *scene) { s.hasLog(120) }},
 	unreadableLog:    {change: (*scene).hasOnlyAFutureLog},
 	shortReplica:     {change: (*scene).hasShortLastBroker},
+	divergedReplica:  {change: (*scene).hasLedTooEarly},
 	leaderBehind:     {change: (*scene).followsLeader},
 
 	longerReplica:   {func(s *scene) { s.down[2] = false }, true},
@@ -185,6 +195,26 @@ func TestEachChoiceEndsItsHold(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAnEarlyLeaderTruncatesOthersOnlyWithConsent(t *testing.T) {
+	const log = ": 99 0"
+	s, _, _ := lostScene(t)
+	s.hasLedTooEarly()
+	s.expect(t.Context(), 2, "copy the directories of orders-0 on node 2", log)
+
+	s.JSON = false
+	s.DiscardLocal = []string{"orders:0"}
+	s.expect(t.Context(), 2, "NOT MOVED ASIDE", log)
+
+	s.AcceptLoss = []string{"orders:0"}
+	s.expect(t.Context(), 0, "Start the broker.", log)
+}
+
+func TestOnlyOneWipedVoterIsToStart(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasController(clusterNoQuorum, combined)
+	s.expect(t.Context(), 0, "START ONLY ONE NODE WITH A NEW DISK", atX)
 }
 
 // The broker has died with the quorum, so node 1 still follows it, and refuses the requests for a leader.

@@ -81,7 +81,7 @@ var explanations = map[reason]string{
 	unreadableLog:   "tiergate cannot tell what Kafka will make of the local log.",
 	longerReplica:   "Running replicas HAVE MORE RECORDS than this broker. If this broker led, those records would be deleted.",
 	shortReplica:    "A running replica lacks records that remote storage or this broker has. Kafka may elect it, or truncate it.",
-	divergedReplica: "A running replica has other records after the end of remote storage. If this broker leads, the replica drops them.",
+	divergedReplica: "A running replica has records that this broker and remote storage lack. If this broker leads, the replica drops them.",
 	unknownReplica:  "A running broker did not say what it has of the partition. It may be starting, or the principal may lack READ.",
 	uncleanElection: "Unclean elections are enabled. If a shorter replica starts first, it leads, and the restored replica is damaged.",
 	leaderBehind: "The leader lacks the last records of the local log. If this broker starts, it drops them. " +
@@ -180,6 +180,8 @@ func (j *judgment) detail() string {
 	case j.Problem == recovery.LongerReplica:
 		longest := slices.IndexFunc(j.facts.Others, func(other recovery.Replica) bool { return other.Node == j.Nodes[0] })
 		return fmt.Sprintf("The last offset of %s on node %d is %d", j.Partition, j.Nodes[0], j.facts.Others[longest].End-1)
+	case j.Problem == recovery.ForkedReplica:
+		return fmt.Sprintf("%s has another history on %s", j.Partition, nodeNames(j.Nodes))
 	case j.Problem != recovery.NoProblem && j.loadErr != nil:
 		return j.loadErr.Error()
 	}

@@ -166,6 +166,15 @@ func (r *report) releaseText() (text string) {
 	return text
 }
 
+// listed names the first few partitions.
+func (all judgments) listed() string {
+	var names []string
+	for _, j := range all {
+		names = append(names, j.String())
+	}
+	return terminal.Listed(names)
+}
+
 // explain groups partitions by their explanation. Of the errors behind one explanation, it shows the first.
 func explain(all []*judgment) terminal.Groups {
 	var groups terminal.Groups
@@ -258,6 +267,9 @@ func (r *report) changesText() string {
 	if len(keptIn) > 0 {
 		fmt.Fprintf(&out, "The old directories are kept in %s. Delete them when you have checked the partitions.\n",
 			terminal.Listed(slices.Compact(slices.Sorted(slices.Values(keptIn)))))
+	}
+	if left := r.where((*judgment).staysDespiteDiscard); len(left) > 0 {
+		fmt.Fprintf(&out, "NOT MOVED ASIDE in spite of --discard-local, since no leader or remote log can take their place: %s.\n", left.listed())
 	}
 	if len(accepted) > 0 {
 		fmt.Fprintf(&out, "Left to Kafka because of --accept-loss: %s.\n", terminal.Listed(accepted))

@@ -219,6 +219,10 @@ func (r *report) choiceSteps() []step {
 		if r.options.inPod() {
 			text = othersFirst(oneWay) + text
 		}
+		if forked := r.holding(divergedReplica); len(forked) > 0 {
+			text = fmt.Sprintf("A partition cannot keep two histories. To save the other records, copy the directories of %s on %s "+
+				"to a place outside the log directories. ", forked.listed(), nodeNames(nodesOf(forked))) + text
+		}
 		steps = append(steps, step{
 			Do: doChoose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
 			Text: text,
@@ -255,6 +259,10 @@ func (r *report) startStep() step {
 	if stopped := stoppedOthers(r.toRestore()); len(stopped) > 0 {
 		start.Text = fmt.Sprintf("Start the broker, unless one with more records beyond remote storage has not had its turn yet. %s "+
 			"Then go on with %s: run this command there, and do what it prints.", r.beyondRemoteText(), nodeNames(stopped))
+	}
+	if r.withoutQuorum && !r.outage.hasMetadataLog {
+		start.Text += " START ONLY ONE NODE WITH A NEW DISK until the quorum is back, because two can elect each other, and lose all metadata. " +
+			"If this node was the quorum's last leader, Kafka can crash here, so prefer another: see docs/quorum.md."
 	}
 	return start
 }

@@ -32,7 +32,7 @@ const (
 	// BadReplica means that the running replicas in Nodes must be stopped and restored: Kafka may elect them although
 	// they have less than remote storage or this broker, or they have another history than remote storage.
 	BadReplica
-	// ForkedReplica means that the running replicas in Nodes have other records above X than this broker.
+	// ForkedReplica means that the running replicas in Nodes have other records than this broker, which remote storage lacks.
 	ForkedReplica
 	// SilentReplica means that the running replicas in Nodes did not say what they have.
 	SilentReplica
@@ -228,7 +228,7 @@ func (f Facts) problemOfOthers() (Problem, []int32) {
 		return UncleanElection, nil
 	}
 	// This comes last, because its only remedy, to accept the loss, also overrides all other problems.
-	if nodes := f.running(f.hasForked); restoring && len(nodes) > 0 {
+	if nodes := f.running(f.hasForked); f.Restore && len(nodes) > 0 {
 		return ForkedReplica, nodes
 	}
 	return NoProblem, nil
@@ -300,6 +300,9 @@ func (f Facts) contradictsRemote(r Replica) bool {
 
 // hasForked reports whether a replica and this broker each have records that the other lacks.
 func (f Facts) hasForked(r Replica) bool {
+	if f.Remote.Knowledge != Known && !r.Compared {
+		return false // The replica may only have records that have expired here.
+	}
 	own := f.Result()
 	shared := own.sharedWith(r.EpochEnd)
 	return r.Responded && shared < own.End && max(shared, r.LogStart) < r.End

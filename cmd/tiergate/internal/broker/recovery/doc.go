@@ -31,6 +31,8 @@
 //   - A log with records that remote storage lacks is never replaced, unless the operator says so.
 //   - A broker that can be elected is held back while a running replica has more, or does not say what it has. The advice
 //     is to elect that replica, but only if its end was read and it has the whole remote history.
+//   - In a restore, it is also held back while a running replica has other records at the same offsets. That includes
+//     partitions without a remote log, since an early leader deletes the remote segments, and may then take writes.
 //   - A broker is held back while Kafka could elect a running replica in its place that has less.
 //   - Nothing is known of a stopped replica. So the broker with most records beyond X starts first: it either leads, or
 //     can be asked. With unclean elections, whichever broker starts would lead, so a restore requires that they are off.

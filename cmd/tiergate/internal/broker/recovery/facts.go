@@ -78,6 +78,8 @@ type Replica struct {
 	HasEpochs     bool
 	// EpochEnd is its first response for Facts.EpochsToAsk. Without any, it is the epoch -1 at offset 0.
 	EpochEnd EpochEnd
+	// Compared means that there was an epoch to ask for, and that the replica has responded to that request.
+	Compared bool
 }
 
 // Flags are what the operator has allowed for a partition.

@@ -11,6 +11,7 @@ import (
 func TestGuards(t *testing.T) {
 	otherLedLast := func(f *Facts) { f.OtherLedLast = true }
 	quorumWaits := func(f *Facts) { f.QuorumWaits = true }
+	compared := func(f *Facts) { f.Others[0].Compared = true }
 
 	for name, c := range map[string]struct {
 		// own and other are keys of disks. Without other, that broker is stopped.
@@ -155,6 +156,27 @@ func TestGuards(t *testing.T) {
 		"a forked replica": {
 			own: "long", other: "forked above X", claim: InSync, restore: true,
 			want: ForkedReplica, hold: true,
+		},
+		"an early leader has deleted the remote log, and taken writes": {
+			own: "reborn", other: "long", claim: InSync, remote: noSegments, restore: true, change: compared,
+			want: ForkedReplica, hold: true,
+		},
+		"an early leader has left a gap, and taken writes": {
+			own: "reborn", other: "long", claim: InSync, remote: unusable, restore: true, change: compared,
+			want: ForkedReplica, hold: true,
+		},
+		"a shorter replica without uploads is no fork": {
+			own: "long", other: "short", claim: InSync, remote: noSegments, restore: true, change: compared,
+			want: NoProblem,
+		},
+		"a replica that was not compared is no fork": {
+			own: "long", other: "short", claim: InSync, remote: noSegments, restore: true,
+			change: func(f *Facts) { f.Others[0].EpochEnd = EpochEnd{Epoch: -1} },
+			want:   NoProblem,
+		},
+		"a fork delays no ordinary start": {
+			own: "reborn", other: "long", claim: InSync, remote: noSegments, change: compared,
+			want: NoProblem,
 		},
 		"a replica with another history": {
 			own: "long", other: "reborn", claim: InSync, restore: true,
