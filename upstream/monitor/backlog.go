@@ -40,9 +40,10 @@ type backlog struct {
 	// First is the first pending offset, or End. LogEnd is the highest offset that is known to be in the leader's log. It
 	// is above End, the high watermark, while records wait for their replicas.
 	First, End, LogEnd int64
-	// Seen is the time of the latest round, and Growth is how far LogEnd has moved in it.
-	Seen   instant
-	Growth int64
+	// Seen is the time of the latest round, and Growth is how far LogEnd has moved in it. Advanced is true if First has moved.
+	Seen     instant
+	Growth   int64
+	Advanced bool
 	// NotDue is the last time at which the segment was certainly not due, or 0.
 	NotDue instant
 	// Elected is a time shortly before Leader began to lead, or 0 if it did so before the first round.
@@ -121,16 +122,16 @@ func (l *backlog) observe(p *Partition, now instant) {
 	if l.Wait != nil {
 		l.Wait.noteOpen(sample{l.LogEnd, l.Seen})
 	}
-	moved := first > l.First
+	l.Advanced = first > l.First
 	held := l.Wait != nil && l.Wait.held()
-	if moved {
+	if l.Advanced {
 		l.advance(first)
 	}
 	l.End = p.End
 	l.Seen = now
 	l.Growth = 0
 	l.extend(p.End)
-	if moved && l.Wait != nil && first == p.LatestTiered+1 { // DeleteRecords moves First too.
+	if l.Advanced && l.Wait != nil && first == p.LatestTiered+1 { // DeleteRecords moves First too.
 		l.Wait.Pace.move(sample{l.LogEnd - first, now}, l.Growth, held)
 	}
 }
@@ -202,6 +203,15 @@ func (l *backlog) refute(at instant) {
 	l.Wait = nil
 }
 
+// keepsMark reports whether the uploads have not reached the mark. If they have, it moves the mark for a later round.
+func (l *backlog) keepsMark() bool {
+	if l.Wait.Mark > l.First {
+		return true
+	}
+	l.moveMark()
+	return false
+}
+
 // needsMark reports whether a probe of the mark can show something new. It first moves a mark that has become useless.
 func (l *backlog) needsMark() bool {
 	w, known := l.Wait, l.First+1
@@ -214,8 +224,9 @@ func (l *backlog) needsMark() bool {
 	return w.Mark >= known && l.Seen-w.Marked >= probeEvery
 }
 
-// markClosed records that the segment of the mark was closed by a time.
+// markClosed records that the segment of the mark was closed by a time, and so were all before it.
 func (l *backlog) markClosed(at instant) {
+	l.prove(at)
 	w := l.Wait
 	w.Closed = thin(slices.Concat(w.Closed, []sample{{w.Mark + 1, at}}))
 	l.moveMark()

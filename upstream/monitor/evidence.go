@@ -35,7 +35,9 @@ func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func
 	partitions = where(partitions, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
 	b.readLogEnds(ctx, where(partitions, (*Partition).mayHideRecords))
 	q := newInquiry(b)
-	q.ask(ctx, b.questions(partitions, clock), logEnd)
+	questions := b.questions(partitions, clock)
+	q.ask(ctx, questions, logEnd)
+	q.ask(ctx, followUps(questions, clock), logEnd)
 	for _, p := range partitions {
 		p.throttled = b.throttled
 	}
@@ -108,6 +110,9 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 				marks = append(marks, markQuestion(p, clock))
 			}
 		case l.Wait == nil && l.Seen-l.NotDue < probeEvery:
+		case l.Wait != nil && l.Advanced && l.keepsMark() && l.needsMark():
+			// A proof of the first segment ends with its upload, which can be in every round. That of the mark lasts.
+			likely = append(likely, markQuestion(p, clock))
 		case p.seemsClosed(c):
 			likely = append(likely, firstQuestion(p, clock))
 		default:
@@ -122,6 +127,16 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 		}
 	}
 	return append(likely, marks...)
+}
+
+// followUps asks for the first pending record where a mark was probed in its place, and has proved nothing.
+func followUps(asked []question, clock func() time.Time) (questions []question) {
+	for _, q := range asked {
+		if q.offset != q.backlog.First && !q.backlog.proved() && !q.readDenied {
+			questions = append(questions, firstQuestion(q.Partition, clock))
+		}
+	}
+	return questions
 }
 
 // seemsClosed guesses whether a partition has a closed segment. It only decides where to look.

@@ -79,6 +79,14 @@ func TestVerdicts(t *testing.T) {
 			l.copyTime = minute
 			l.run(15, 25, 0)
 		}, "overdue too_slow", "unknown", "unknown"},
+		"too slow, with uploads in every round": {func(l *leader) {
+			l.copyTime = 15 * second
+			l.run(5, 150, 0)
+		}, "overdue too_slow", "unknown", "unknown"},
+		"busy, with a closed segment in every round": {func(l *leader) {
+			l.copyTime = 5 * second
+			l.run(15, 120, 0)
+		}, "on_time", "unknown", "unknown"},
 		"too slow, with copies of five minutes": {func(l *leader) {
 			l.copyTime = 5 * minute
 			l.run(39, 8, 0)
@@ -287,6 +295,39 @@ func TestRandomHistories(t *testing.T) {
 	}
 	if seen["catching_up"] < 200 || healthyUnknown > healthy/50 {
 		t.Errorf("%d rounds were catching up, and %d of %d healthy rounds were unknown", seen["catching_up"], healthyUnknown, healthy)
+	}
+}
+
+// A busy partition has another first pending segment in every round. Its speeds stay the same for long, which they rarely
+// do in TestRandomHistories. Whatever the interval is, a long wait must get a verdict, and a short one no alarm.
+func TestRandomSpeeds(t *testing.T) {
+	seen := map[string]int{}
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
+		l.copyTime, l.noMetadata = instant(r.IntN(8))*step, r.IntN(2) == 0
+		interval := []instant{step, 2 * step, roundMs, minute}[r.IntN(4)]
+		writes, start := 1+r.IntN(25), l.now+instant(r.IntN(2))*10*minute
+		for l.now < start+20*minute {
+			for range writes {
+				l.write(100, l.now)
+			}
+			l.tick()
+			if l.now < start || (l.now-start)%interval != 0 {
+				continue
+			}
+			v, truth := l.round().Verdict(), l.truth()
+			seen[outcome(v)]++
+			watched := min(instant(truth.Milliseconds()), l.now-start)
+			missed := watched > after+2*max(interval, roundMs)+step && v.State() != overdue.Overdue
+			if missed || v.Due > truth || v.State() == overdue.OnTime && truth > overdue.After {
+				t.Errorf("seed %d, after %v: %s, due for %v; the truth is %v", seed, l.now.sub(start), outcome(v), v.Due, truth)
+				break
+			}
+		}
+	}
+	if seen["on_time"] < 1000 || seen["overdue too_slow"] < 1000 {
+		t.Errorf("too few rounds were on time, or too slow: %v", seen)
 	}
 }
 

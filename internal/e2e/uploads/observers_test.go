@@ -20,7 +20,8 @@ import (
 	"tiergate/loadtest/gate"
 )
 
-const roundInterval = 2 * time.Second
+// Most observers look often, which keeps the test short. At the default interval, several copies finish between two rounds.
+const roundInterval, defaultInterval = 2 * time.Second, 30 * time.Second
 
 // observer is a tiergate that judges the rows. All its claims are kept, and are compared with the files in the end.
 type observer struct {
@@ -65,12 +66,12 @@ func (o *observer) latest(r *row) claim {
 	return all[len(all)-1]
 }
 
-// serve starts a monitor, whose claims are its metrics.
-func (tb *table) serve(name string, u user) (*observer, *stand.Gate) {
+// serve starts a monitor, whose claims are its metrics of the rows.
+func (tb *table) serve(name string, u user, interval time.Duration, rows []*row) (*observer, *stand.Gate) {
 	o := tb.newObserver(name, u)
 	g := stand.Start(tb.T, tb.Ctx, fmt.Sprintf(
 		"upstream: {bootstrap_servers: [%q], sasl: {mechanism: PLAIN, username: %s, password_file: %q}}\nmonitor: {interval: %v}\n",
-		tb.Node(steady).ListenerAddress(usersListener), u.name, tb.passwordFile(), roundInterval))
+		tb.Node(steady).ListenerAddress(usersListener), u.name, tb.passwordFile(), interval))
 	tb.background(func(ctx context.Context) {
 		seen := 0.0
 		for range every(ctx, roundInterval/2) {
@@ -81,7 +82,7 @@ func (tb *table) serve(name string, u user) (*observer, *stand.Gate) {
 				continue
 			}
 			seen = rounds
-			for _, r := range tb.rows {
+			for _, r := range rows {
 				o.add(r.topic, claimIn(series, r.topic))
 			}
 		}

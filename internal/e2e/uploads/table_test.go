@@ -43,8 +43,10 @@ func TestLateUploads(t *testing.T) {
 func (tb *table) play() {
 	defer tb.judge()
 	tb.prepare()
-	monitor, server := tb.serve("monitor", reader)
-	other, _ := tb.serve("monitor", nonReader)
+	monitor, server := tb.serve("monitor", reader, roundInterval, tb.rows)
+	other, _ := tb.serve("monitor", nonReader, roundInterval, tb.rows)
+	busy := []*row{tb.rowOf("too-slow"), tb.rowOf("busy"), tb.rowOf("backfill")}
+	byDefault, _ := tb.serve("default monitor", reader, defaultInterval, busy)
 	early := []*observer{monitor, other, tb.watch("watch", reader), tb.watch("watch", nonReader)}
 	tb.awaitVerdicts("a healthy cluster", early, (*row).atFirst)
 
@@ -54,6 +56,7 @@ func (tb *table) play() {
 	tb.awaitVerdicts("uploads that stand still", running, func(r *row, u user, c claim) bool { return r.cause == overdue.TooSlow || r.inTrouble(u, c) })
 	looks := tb.lookAtOnce()
 	tb.awaitVerdicts("all trouble at once", running, (*row).inTrouble)
+	tb.awaitVerdictsOf(busy, "trouble at the default interval", []*observer{byDefault}, (*row).inTrouble)
 	tb.wantPendingBytes(monitor)
 	tb.awaitHeadline(server, `partitions are overdue, by up to \d+ minutes`)
 
@@ -65,6 +68,7 @@ func (tb *table) play() {
 
 	tb.repair(tb.check(operator).report, slow().report)
 	tb.awaitVerdicts("the way back", running, (*row).repaired)
+	tb.awaitVerdictsOf(busy, "the way back at the default interval", []*observer{byDefault}, (*row).repaired)
 	tb.awaitHeadline(server, `No problem found`)
 	tb.wantLog(server)
 	if last := tb.check(nonReader); last.code != 0 {
@@ -136,11 +140,15 @@ func (r *row) causeFor(u user) overdue.Cause {
 
 // awaitVerdicts waits until each observer has made a new claim of each row that want accepts.
 func (tb *table) awaitVerdicts(phase string, observers []*observer, want verdicts) {
+	tb.awaitVerdictsOf(tb.rows, phase, observers, want)
+}
+
+func (tb *table) awaitVerdictsOf(rows []*row, phase string, observers []*observer, want verdicts) {
 	began := time.Now()
 	err := tb.Poll(phase, func(context.Context) error {
 		var errs []error
 		for _, o := range observers {
-			for _, r := range tb.rows {
+			for _, r := range rows {
 				reached := func(c claim) bool { return c.basis.to.After(began) && want(r, o.user, c) }
 				if !slices.ContainsFunc(o.all(r), reached) {
 					errs = append(errs, fmt.Errorf("\n%s says of %s: %v", o.name, r.topic, o.latest(r)))
