@@ -175,6 +175,19 @@ func TestCheckWaitsForAVerdict(t *testing.T) {
 	}
 }
 
+// A disk can fill up while the check waits.
+func TestCheckNamesAFullDiskBeforeItWaits(t *testing.T) {
+	t.Parallel()
+	cluster := sampleCluster(t, sim.Kafka43)
+	cluster.SetDisk(2, sim.Disk{UsableBytes: 1 << 30, TotalBytes: 100 << 30})
+	testkit.Must(t, cluster.Update("orders", 0, func(l *tierlog.Log) { l.Restart(5) }))
+	_, notes := wantCheck(t, cluster, exitCannotTell, `A disk of node 2 is nearly full`, "-t", "orders", "--timeout", "5s")
+	const want = "note: A disk of node 2 is nearly full: /mem/kfake has 1.0 GiB free, of 100 GiB.\nnote: waiting for up to "
+	if !strings.HasPrefix(notes, want) || strings.Count(notes, "nearly full") != 1 {
+		t.Errorf("standard error is %q, want %q at its start, and only once", notes, want)
+	}
+}
+
 func TestCheckWithoutACluster(t *testing.T) {
 	t.Parallel()
 	_, at := reservePorts(t, 1)

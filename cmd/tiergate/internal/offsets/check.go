@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
@@ -62,6 +63,7 @@ func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client
 	defer cancel()
 	verdicts := newJudge(client, c.Topic)
 	var noted time.Time
+	fullDisks := 0 // that the notes have named
 	errSettled := errors.New("settled")
 	err := terminal.Watch(ctx, c.Every, func() error {
 		table, err := c.request(ctx, client, checkRetries)
@@ -78,6 +80,12 @@ func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client
 			}
 			if waitsFor = last.waitsFor(); waitsFor == "" {
 				return errSettled
+			}
+		}
+		if n := last.disks.countNearlyFull(); n > fullDisks {
+			fullDisks = n
+			for line := range strings.Lines(last.disks.nearlyFull()) {
+				fmt.Fprint(stderr, "note: ", line)
 			}
 		}
 		if ctx.Err() == nil && time.Since(noted) >= progressEvery {

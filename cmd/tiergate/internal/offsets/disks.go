@@ -83,6 +83,15 @@ func (d disks) fullest() (sentences []string) {
 	return sentences
 }
 
+func (d disks) countNearlyFull() (n int) {
+	for _, one := range d.known {
+		if overdue.NearlyFull(one.usable, one.total) {
+			n++
+		}
+	}
+	return n
+}
+
 // nearlyFull has a line for each of the fullest disks that are nearly full, and one for the nodes of the others.
 func (d disks) nearlyFull() string {
 	var text strings.Builder
