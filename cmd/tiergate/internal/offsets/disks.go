@@ -38,7 +38,21 @@ type disks struct {
 	known []disk
 	// unknown are the nodes that did not report the space of every log directory.
 	unknown []int32
-	denied  bool
+	// down are the nodes that have replicas, but are not among the cluster's brokers.
+	down   []int32
+	denied bool
+}
+
+// downNodes returns the nodes of the rows' replicas that Metadata does not list as brokers.
+func (t *offsetTable) downNodes() (down []int32) {
+	for _, r := range t.rows {
+		for _, id := range r.replicas {
+			if !slices.Contains(t.nodes, id) && !slices.Contains(down, id) {
+				down = append(down, id)
+			}
+		}
+	}
+	return down
 }
 
 func readDisks(ctx context.Context, client *bootstrap.Client, nodes []int32) (all disks) {
@@ -79,6 +93,13 @@ func (d disks) fullest() (sentences []string) {
 		sentences = append(sentences, "Disks and sizes are not known without DESCRIBE on the cluster.")
 	case len(d.unknown) > 0:
 		sentences = append(sentences, fmt.Sprintf("The disk space of %s is not known.", nodeList(d.unknown)))
+	}
+	if len(d.down) > 0 {
+		who := "that broker is"
+		if len(d.down) > 1 {
+			who = "those brokers are"
+		}
+		sentences = append(sentences, fmt.Sprintf("The disk space of %s is not known, because %s down.", nodeList(d.down), who))
 	}
 	return sentences
 }

@@ -166,3 +166,24 @@ func TestOnlyATerminalGetsTheVerdict(t *testing.T) {
 		t.Errorf("a terminal gets\n%s", &out)
 	}
 }
+
+// Metadata leaves out a broker that is down, which a full disk may have caused.
+func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
+	cluster, err := sim.New(sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled})
+	testkit.Must(t, err)
+	defer cluster.Close()
+	for node := range int32(3) {
+		cluster.SetDisk(node, sim.Disk{UsableBytes: 30, TotalBytes: 100})
+	}
+	client, err := bootstrap.Open(t.Context(), cluster.Addresses(), login.Flags{}, bootstrap.Options{Software: "1", Timeout: time.Minute})
+	testkit.Must(t, err)
+	defer client.Close()
+	table, err := locate(t.Context(), client, nil)
+	testkit.Must(t, err)
+	table.nodes = []int32{0, 1}
+
+	got := strings.Join(newJudge(client, nil).look(t.Context(), table, time.Minute).disks.fullest(), " ")
+	if want := "The fullest disk is node 0's, at 70 %. The disk space of node 2 is not known, because that broker is down."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -80,6 +80,7 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 	}
 	findSuccessors(ctx, j.client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
+	l.disks.down = t.downNodes()
 	l.hidden = j.hidden
 	return l
 }
