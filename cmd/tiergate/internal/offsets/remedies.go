@@ -199,7 +199,8 @@ func (t tools) raiseQuota(rows []*partitionRow) []step {
 	none := strconv.FormatInt(math.MaxInt64, 10)
 	show := step{text: "This shows the leader's quota. " + none + " means that it has none:"}
 	raise := step{text: "This lifts the quota, so uploads compete with clients for the network. " +
-		"To set a limit, or to put the old one back, use another number:"}
+		"To undo it later, set the old number if the command above showed DYNAMIC_BROKER_CONFIG, " +
+		"and otherwise remove the setting with --delete-config. To set a limit, use another number:"}
 	for _, id := range leaders[:min(len(leaders), maxExamples)] {
 		configs := func(args ...string) string {
 			return t.Command("kafka-configs.sh", append([]string{"--entity-type", "brokers", "--entity-name", strconv.Itoa(int(id))}, args...)...)
