@@ -331,6 +331,26 @@ func TestRandomSpeeds(t *testing.T) {
 	}
 }
 
+// Where slow copies cannot be proved, the overdue time must stay absent, so that TiergateOverdueUnknown fires.
+func TestUnprovedSlowCopiesGetNoAllClear(t *testing.T) {
+	for name, c := range map[string]struct {
+		lag    lag
+		noRead bool
+	}{"a delay in time": {lag: lag{300_000, -1}}, "a delay in bytes": {lag: lag{-1, 20_000}}, "no READ": {noRead: true}} {
+		for _, noMetadata := range []bool{false, true} {
+			l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64, canDelay: true, lag: c.lag})
+			l.copyTime, l.noRead, l.noMetadata = 20*second, c.noRead, noMetadata
+			l.run(15, 90, 0)
+			for range 40 {
+				l.pass(90, hundred, 0)
+				if p := l.round(); p.Verdict().State() != overdue.Unknown || p.overdue != (value{}) {
+					t.Fatalf("%s: got %s and %v, but the truth is %v", name, outcome(p.Verdict()), p.overdue, l.truth())
+				}
+			}
+		}
+	}
+}
+
 // An upgrade from 1.1.0 keeps what its probes have proved, and drops its estimates.
 func TestHistoryOfRelease(t *testing.T) {
 	l := newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64})
