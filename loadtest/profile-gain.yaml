@@ -21,7 +21,7 @@ topics:
 
 targets:
   - {name: no-profile, kind: tiergate, binary: bin/without-profile}
-  - {name: tiergate, kind: tiergate, baseline: no-profile}
+  - {name: tiergate, kind: tiergate, binary: bin/with-profile, baseline: no-profile}
 
 # A difference of 3 % needs many rounds.
 phases:
@@ -46,7 +46,7 @@ phases:
     workloads:
       - {name: produce, kind: produce, clients: 2, partitions: 12, in_flight: 10000, configs: {segment.bytes: "268435456"}}
 
-# The bounds say that the profile does no harm. It is worth keeping if one of the ratios is 0.97 or less, and its interval ends below 1.
+# The bounds say that the profile does no harm. It is worth using if one of the ratios is 0.97 or less, and its interval ends below 1.
 bounds:
   - {text: CPU per request with the profile, target: tiergate, workload: lookups, figure: cpu_per_million, by: ratio, against: no-profile, at_most: 1.05}
   - {text: CPU per request with the profile, target: tiergate, workload: list-offsets, figure: cpu_per_million, by: ratio, against: no-profile, at_most: 1.05}

@@ -188,7 +188,7 @@ func TestInputsOfParts(t *testing.T) {
 			without: []string{dashboard},
 		},
 		"matrix": {
-			with:    []string{"internal/testkit/clients/testdata/python/calls.py", "cmd/tiergate/default.pgo"},
+			with:    []string{"internal/testkit/clients/testdata/python/calls.py"},
 			without: []string{dashboard, "docs/clients.md"},
 		},
 		"real-serial":     {with: []string{"cmd/loadtest/main.go", "cmd/tiergate-loadtest/main.go"}, without: []string{dashboard}},
