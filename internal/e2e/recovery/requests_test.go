@@ -187,6 +187,10 @@ func (c *lab) listOffsets(v view, partitions []partition, timestamp int64) map[p
 
 // produce writes the same record to each partition with acks=all, and returns the offsets of those that were acknowledged.
 func (c *lab) produce(v view, partitions []partition, value []byte) map[partition]int64 {
+	// A write is never repeated, so it must not use a connection that ended with a broker's restart.
+	client := c.newClient()
+	defer client.Close()
+
 	batch := cluster.Batch(cluster.BatchHeader(time.Now()), kmsg.Record{Value: value})
 	offsets := map[partition]int64{}
 	for leader, topics := range v.byLeader(partitions) {
@@ -202,8 +206,9 @@ func (c *lab) produce(v view, partitions []partition, value []byte) map[partitio
 			req.Topics = append(req.Topics, t)
 			names[t.TopicID] = topic
 		}
-		resp, err := req.RequestWith(c.Ctx, broker(c.client, leader))
+		resp, err := req.RequestWith(c.Ctx, broker(client, leader))
 		if err != nil {
+			c.T.Logf("Produce to node %d: %v", leader, err)
 			continue
 		}
 		for _, t := range resp.Topics {
