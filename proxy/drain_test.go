@@ -148,6 +148,8 @@ func TestDrainFinishesWhatIsUnderWay(t *testing.T) {
 	if err := <-drained; err != nil {
 		t.Fatal(err)
 	}
+	// A session leaves the count before its loop writes the line.
+	awaitSessions(t, s, 0)
 	if got := j.with("session ended", "reason=drained"); len(got) != 2 {
 		t.Fatalf("got %q, want two drained sessions", got)
 	}
