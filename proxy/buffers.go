@@ -16,10 +16,11 @@ const (
 	// opens by windowGrowth times the bytes that arrive, so it cannot get far beyond the limit meanwhile.
 	bufferCheckBytes = 256 << 10
 	windowGrowth     = 2
-	// A socket may hold a share of the limit unsent: 1/32 at first, and half after it has taken twice the limit.
+	// A socket may hold a share of the limit unsent: 1/64 at first, and half after it has taken twice the limit.
 	// The less a new flow reads for a peer that does not read, the less autotuning enlarges its receive buffer.
+	// The growth is steep: with 256 KiB unsent, the buffer reaches about 5 MiB, and with 128 KiB about 1 MiB.
 	// A peer that keeps up gets the room that saves wake-ups.
-	firstUnsentShare, laterUnsentShare = 32, 2
+	firstUnsentShare, laterUnsentShare = 64, 2
 )
 
 // socketBuffers is how far a flow has limited the buffers of its sockets.

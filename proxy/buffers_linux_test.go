@@ -87,8 +87,8 @@ func TestBuffersAreLimitedAsBytesPass(t *testing.T) {
 		unsentLimits    []int
 	}{
 		{bufferCheckBytes / 2, 0, nil},
-		{limit, 4, []int{limit / 32}},
-		{2 * limit, 12, []int{limit / 32, limit / 2}},
+		{limit, 4, []int{limit / 64}},
+		{2 * limit, 12, []int{limit / 64, limit / 2}},
 	} {
 		before := calls.trims
 		calls.fetch(t, int32(id), step.size)
