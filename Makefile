@@ -16,7 +16,9 @@ FUZZTIME  ?= 30s
 # `make profile` records this file. Without -pgo=off, the go command takes this file by its name,
 # and compiles every package once more.
 PROFILE   := cmd/tiergate/default.pgo
-# Builds have no profile, because `make profile-gain` finds no gain. To use one, set PGO to its file.
+# `make dist` uses this copy, which git keeps and the go command does not find by itself.
+RELEASE_PROFILE := cmd/tiergate/release.pgo
+# Other builds have no profile, so that they share one compilation. To use one, set PGO to its file.
 PGO       ?= off
 # Tools are pinned here and run through the module proxy; they are not in go.mod.
 GOLANGCI  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
@@ -429,10 +431,10 @@ tuning: build ## what each part of the scheduler tuning saves, beside a build wi
 	bin/tiergate-loadtest run loadtest/tuning.yaml --out bin/tuning
 
 profile-gain: build ## what the compiler's profile saves for -6, small requests and producers, beside a build without it
-	[ -e $(PROFILE) ] || $(MAKE) profile
-	$(GO) build -pgo=$(PROFILE) -ldflags '$(LDFLAGS)' -o bin/with-profile ./cmd/tiergate
+	$(GO) build -pgo=$(RELEASE_PROFILE) -ldflags '$(LDFLAGS)' -o bin/with-profile ./cmd/tiergate
 	$(GO) build -pgo=off -ldflags '$(LDFLAGS)' -o bin/without-profile ./cmd/tiergate
 	bin/tiergate-loadtest run loadtest/profile-gain.yaml --out bin/profile-gain
+	bin/tiergate-loadtest run loadtest/profile-gain-frames.yaml --out bin/profile-gain-frames
 
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
@@ -449,7 +451,7 @@ release-check: ## CI, the measurements, long tests and dist; takes up to 6 hours
 	.ci/release $(PARTS)
 
 # A release binary does not depend on the folder that it was built in.
-RELEASE = $(GO) build -trimpath -pgo=$(PGO) -ldflags '$(LDFLAGS)'
+RELEASE = $(GO) build -trimpath -pgo=$(RELEASE_PROFILE) -ldflags '$(LDFLAGS)'
 
 dist: export GOTOOLCHAIN = $(RELEASE_GO)
 dist: ## a release in dist/: binaries, .deb, .rpm, SBOMs, checksums
@@ -465,7 +467,7 @@ manifests: .cache/deploy/installed ## renders deploy/kubernetes from the chart
 
 # -trimpath keeps the folders of this machine out of the profile.
 profile: export GOFLAGS += -trimpath
-profile: build ## records a profile for the compiler in 3 minutes; builds use it with PGO=cmd/tiergate/default.pgo
+profile: build ## records a new profile for the compiler, which `make dist` uses; 3 minutes
 	@# Exit code 2: a bound of the scenario does not hold, which one round does not decide.
 	bin/tiergate-loadtest run bench --profile --phase ping-64 --phase list-offsets --phase metadata --phase down-64KiB --phase up-1MiB-16 --phase tls \
 	  --target tiergate --rounds 1 --duration 6s --out bin/profile || [ $$? = 2 ]
@@ -474,3 +476,4 @@ profile: build ## records a profile for the compiler in 3 minutes; builds use it
 	$(GO) tool pprof -proto bin/profile/loadtest-logs/*/*.pprof >bin/profile/all.gz
 	gzip -dc bin/profile/all.gz >bin/profile/all
 	LC_ALL=C sed "s|$(CURDIR)|$$(printf %s '$(CURDIR)' | tr -c '' .)|g" bin/profile/all | gzip -n >$(PROFILE)
+	cp $(PROFILE) $(RELEASE_PROFILE)
