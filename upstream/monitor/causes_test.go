@@ -44,7 +44,9 @@ func TestCauseIsLoggedAndExported(t *testing.T) {
 	b.after(3 * time.Minute)
 	b.wantLogged(`first=t-0 leader=0 finding="a closed segment has waited for at least 3 minutes" next_step="Look for`, 1)
 
-	if err := b.cluster.StartCopy("t", 0, 0); err != nil {
+	// The cluster has the real time, and the monitor has the bed's clock.
+	started := b.clock.Add(-3*time.Minute - 30*time.Second)
+	if err := b.cluster.StartCopy("t", 0, time.Since(started)); err != nil {
 		t.Fatal(err)
 	}
 	b.after(time.Second)
