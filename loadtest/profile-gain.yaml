@@ -26,7 +26,7 @@ targets:
 # A difference of 3 % needs many rounds.
 phases:
   - name: pending-upload
-    rounds: 31
+    rounds: 101
     warm_up: 500ms
     duration: 2s
     workloads:
