@@ -52,7 +52,7 @@ func (o *oracle) fault(r *row, c claim) string {
 	switch {
 	case c.Cause != "" && c.Cause != r.cause:
 		return "a wrong cause"
-	case !sometime(func(t truth) bool { return c.Seconds <= t.most.Seconds()+1 }):
+	case c.Seconds > longestWait(truths, c.basis.to).Seconds()+1:
 		return "more than the true time"
 	}
 	switch c.State {
@@ -83,6 +83,22 @@ func (o *oracle) fault(r *row, c claim) string {
 	return ""
 }
 
+// longestWait returns how long a segment can have been due by a time. Its wait does not end with the last look that shows
+// it: the remote file appears by the next look, and the broker finishes the copy only after that.
+func longestWait(truths []truth, by time.Time) (longest time.Duration) {
+	for i, t := range truths {
+		if t.waiting == 0 {
+			continue
+		}
+		further := by.Sub(t.at)
+		if i+1 < len(truths) {
+			further = min(further, truths[i+1].at.Sub(t.at)+tolerance)
+		}
+		longest = max(longest, t.most+further)
+	}
+	return longest
+}
+
 // hasFallen reports whether more segments have waited a while ago. A backlog that grows also falls with each copy, so
 // the last seconds do not count.
 func (o *oracle) hasFallen(r *row, now truth) bool {
@@ -102,6 +118,7 @@ func (c claim) is(state overdue.State) bool {
 func TestOracleFindsFaults(t *testing.T) {
 	stuck := &row{state: overdue.Overdue, cause: overdue.CopyHangs}
 	falling := &row{state: overdue.CatchingUp}
+	copied := &row{state: overdue.OnTime}
 	o := newOracle(nil, nil)
 	began := time.Now()
 	for second := range 300 {
@@ -110,6 +127,10 @@ func TestOracleFindsFaults(t *testing.T) {
 		o.history[stuck] = append(o.history[stuck], now)
 		now.waiting = 300 - second
 		o.history[falling] = append(o.history[falling], now)
+		if second >= 30 {
+			now = truth{at: now.at}
+		}
+		o.history[copied] = append(o.history[copied], now)
 	}
 
 	for _, c := range []struct {
@@ -119,7 +140,10 @@ func TestOracleFindsFaults(t *testing.T) {
 		want  string
 	}{
 		{stuck, time.Minute, claim{State: overdue.OnTime, Seconds: 60}, ""},
-		{stuck, time.Minute, claim{State: overdue.OnTime, Seconds: 70}, "more than the true time"},
+		{stuck, time.Minute, claim{State: overdue.OnTime, Seconds: 62}, "more than the true time"},
+		{copied, 33 * time.Second, claim{State: overdue.OnTime, Seconds: 33}, ""},
+		{copied, 33 * time.Second, claim{State: overdue.OnTime, Seconds: 35}, "more than the true time"},
+		{copied, 37 * time.Second, claim{State: overdue.OnTime, Seconds: 37}, "more than the true time"},
 		{stuck, time.Minute, claim{State: overdue.Overdue}, "a false alarm"},
 		{stuck, 3 * time.Minute, claim{State: overdue.Overdue, Cause: overdue.CopyHangs, Seconds: 180}, ""},
 		{stuck, 3 * time.Minute, claim{State: overdue.Overdue, Cause: overdue.CopiesFail}, "a wrong cause"},

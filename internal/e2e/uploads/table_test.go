@@ -275,9 +275,8 @@ func (tb *table) judge() {
 				total++
 				fault := tb.oracle.fault(r, c)
 				if !reported[fault] {
-					truths := tb.oracle.during(r, c.basis)
-					tb.T.Errorf("%s: %s of %s at %s: %v, with %.0f s. The files show %v",
-						o.name, fault, r.topic, c.basis.to.Format(time.TimeOnly), c, c.Seconds, truths[len(truths)-1])
+					tb.T.Errorf("%s: %s of %s at %s: %v, with %.0f s. Meanwhile the files showed %q",
+						o.name, fault, r.topic, c.basis.to.Format(time.TimeOnly), c, c.Seconds, tb.oracle.during(r, c.basis))
 				}
 				reported[fault] = true
 			}
