@@ -63,7 +63,7 @@ func whollyLocalAboveZero(c *lab) {
 	c.Must(w.abort())
 	pending := c.awaitUploads(p)
 	p.start = 30
-	c.Must(c.DeleteRecords(c.Ctx, p.topic, p.start))
+	c.deleteBefore(p.topic, p.start)
 	c.Await("the first remote segment to be deleted", func(context.Context) error {
 		if first := c.remoteSegments(p)[0]; first != p.start {
 			return fmt.Errorf("it begins at %d", first)

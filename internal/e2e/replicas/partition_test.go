@@ -103,6 +103,13 @@ func (c *lab) createTopic(name string, partitions int32, segment int, replicas .
 	return all
 }
 
+// deleteBefore deletes the first records of partition 0. It retries, because the client may look for the leader at a broker
+// that has not heard of a new topic yet.
+func (c *lab) deleteBefore(topic string, offset int64) {
+	c.T.Helper()
+	c.Await("the deletion of records", func(ctx context.Context) error { return c.DeleteRecords(ctx, topic, offset) })
+}
+
 // A segment of smallSegment bytes holds three batches of smallBatch records of smallRecord bytes.
 const smallSegment, smallBatch, smallRecord = 4096, 10, 100
 

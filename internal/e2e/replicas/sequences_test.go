@@ -50,7 +50,7 @@ func (c *pair) sequence(random *rand.Rand) {
 	c.configure(plain.topic, segmentBytes, strconv.Itoa(smallSegment))
 	c.fill(plain, 1, smallBatch, smallRecord)
 	if random.IntN(2) == 0 {
-		c.Must(c.DeleteRecords(c.Ctx, hidden.topic, hidden.end))
+		c.deleteBefore(hidden.topic, hidden.end)
 	}
 	c.awaitAllInSync()
 	keeps := c.keeps(plain)

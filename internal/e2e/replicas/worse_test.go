@@ -151,7 +151,7 @@ func restartWithoutEpochs(c *pair) {
 	tiered := c.createTopic(c.name(granted+"tiered"), 1, smallSegment, 1, 2)[0]
 	c.fill(tiered, 10, smallBatch, smallRecord)
 	c.awaitUploads(tiered)
-	c.Must(c.DeleteRecords(c.Ctx, hidden.topic, hidden.end))
+	c.deleteBefore(hidden.topic, hidden.end)
 	c.Must(c.reaches(2, hidden, codec.EarliestTimestamp, hidden.end))
 	c.awaitAllInSync()
 	c.Must(c.Node(2).Stop(c.Ctx))
