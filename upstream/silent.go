@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/firstbyte"
 	"tiergate/internal/lookup"
 )
 
@@ -141,7 +142,7 @@ func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, 
 		s.failed(address, time.Since(began))
 		return nil, err
 	}
-	return guardedConn{conn, s, address}, nil
+	return guardedConn{firstbyte.Watch(ctx, conn), s, address}, nil
 }
 
 // guardedConn fails writes to a silent broker at once, so that a client need not wait for the timeout that another

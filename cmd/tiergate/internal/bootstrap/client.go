@@ -27,6 +27,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/config"
+	"tiergate/internal/firstbyte"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/lockout"
 	"tiergate/internal/lookup"
@@ -109,12 +110,8 @@ func Open(ctx context.Context, servers []string, flags login.Flags, o Options) (
 // loginOptions returns the options for TLS and SASL. A command that continues after errors, such as
 // offsets --watch, must not send a refused secret in every round.
 func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
-	dial := c.dialTCP
-	if c.login.TLS != nil {
-		dial = c.dialTLS
-	}
 	if c.login.SASL == nil {
-		return []kgo.Opt{kgo.Dialer(dial)}, nil
+		return []kgo.Opt{kgo.Dialer(c.dial)}, nil
 	}
 	first, err := c.login.SASL.Authenticator()
 	if err != nil {
@@ -126,13 +123,26 @@ func (c *Client) loginOptions(ctx context.Context) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	guarded := func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := dial(ctx, network, address)
+		conn, err := c.dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
 		return guard.Dialed(conn, address), nil
 	}
 	return []kgo.Opt{kgo.Dialer(guarded), kgo.SASL(mechanism)}, nil
+}
+
+// dial returns a connection for Kafka's frames.
+func (c *Client) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dial := c.dialTCP
+	if c.login.TLS != nil {
+		dial = c.dialTLS
+	}
+	conn, err := dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return firstbyte.Watch(ctx, conn), nil
 }
 
 // dialTCP follows --connect-to, and treats a forwarder without a broker like a port that refuses.
@@ -242,7 +252,7 @@ func (c *Client) Versions(ctx context.Context, nodeID int32) (*kversion.Versions
 	software := c.OptValues(kgo.SoftwareNameAndVersion)
 	req.ClientSoftwareName = fmt.Sprint(software[0])
 	req.ClientSoftwareVersion = fmt.Sprint(software[1])
-	resp, err := req.RequestWith(ctx, c.Broker(int(nodeID)))
+	resp, err := req.RequestWith(ctx, lookup.Reconnecting{Requestor: c.Broker(int(nodeID))})
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
