@@ -19,6 +19,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/limits"
+	"tiergate/internal/overdue"
 	"tiergate/rewrite"
 )
 
@@ -122,6 +123,8 @@ type Monitor struct {
 	Series Series `yaml:"series"`
 	// Interval is the time between two rounds of requests.
 	Interval Duration `yaml:"interval"`
+	// OverdueAfter is how long a closed segment may be due for upload before its partition is overdue.
+	OverdueAfter Duration `yaml:"overdue_after"`
 	// MaxPartitions bounds the monitored partitions, with SeriesPartition.
 	MaxPartitions int `yaml:"max_partitions"`
 }
@@ -129,6 +132,7 @@ type Monitor struct {
 func (m *Monitor) setDefaults() {
 	m.Series = SeriesPartition
 	m.Interval = Duration(30 * time.Second)
+	m.OverdueAfter = Duration(overdue.After)
 	m.MaxPartitions = 2000
 }
 

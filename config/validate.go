@@ -12,6 +12,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/overdue"
 )
 
 // validate checks rules that concern several values. It skips values that are reported
@@ -122,6 +123,10 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 			path := strictyaml.Join(c.path, "monitor.interval")
 			d.Fault(path, "invalid interval %v: want at least %v, because every round has requests to every broker",
 				time.Duration(m.Interval), shortestInterval)
+		}
+		if after := time.Duration(m.OverdueAfter); after < overdue.LeastAfter {
+			d.Fault(strictyaml.Join(c.path, "monitor.overdue_after"), "invalid time %v: want at least %v, because brokers look for closed segments only that often",
+				after, overdue.LeastAfter)
 		}
 		if path := strictyaml.Join(c.path, "monitor.max_partitions"); m.Series == SeriesTopic && d.Given(path) {
 			d.Fault(path, "has no effect with series: topic, which monitors all partitions: remove it")

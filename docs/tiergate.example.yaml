@@ -143,6 +143,7 @@ tiering:
 #   exclude_topics: ["payments-test-*"]
 #   series: partition                   # or topic, for large clusters
 #   interval: 30s
+#   overdue_after: 2m                   # raise it if healthy copies take longer
 #   max_partitions: 2000
 
 # Several clusters: a list instead of the keys above. Each element has these keys and a name.

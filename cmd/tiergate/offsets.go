@@ -6,8 +6,10 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"tiergate/cmd/tiergate/internal/offsets"
+	"tiergate/internal/overdue"
 )
 
 // OffsetsCmd is `tiergate offsets`.
@@ -26,7 +28,7 @@ Brokers of Kafka 3.9 to 4.1 do not serve -6, so the command computes it, and say
 		`For Kafka 3.6 to 3.8, use tiergate's bootstrap address.
 
 In a terminal, the verdict follows the table: which partitions are overdue, why, and the commands that help. ` +
-		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes. ` +
+		`A partition is overdue once a closed segment has been due for upload for more than 2 minutes, or --overdue-after. ` +
 		`--check prints only the verdict, and waits until there is one. The command changes nothing in the cluster.
 
 A narrow terminal shows fewer columns. --watch shows as many partitions as fit: overdue ones first, and then the largest backlog. ` +
@@ -61,6 +63,9 @@ Exit codes:
 func (c *OffsetsCmd) Validate() error {
 	if c.Check && c.Watch {
 		return errors.New("--check ends with a verdict, and --watch never ends: use one of them")
+	}
+	if c.OverdueAfter != 0 && c.OverdueAfter < overdue.LeastAfter {
+		return fmt.Errorf("invalid --overdue-after %v: want at least %v, because brokers look for closed segments only that often", c.OverdueAfter, overdue.LeastAfter)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func wantCheck(t *testing.T, cluster *sim.Cluster, code int, pattern string, fla
 func TestCheckOfAHungCopy(t *testing.T) {
 	t.Parallel()
 	cluster := sampleCluster(t, sim.Kafka41)
-	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB wait\. The fullest disk is node 0's, at 90 %\.\n$`
+	const healthy = `^No partition is overdue\. 7 of 7 partitions are on time\. [.\d]+ KiB are not uploaded yet\. The fullest disk is node 0's, at 90 %\.\n$`
 	wantCheck(t, cluster, program.ExitOK, healthy)
 
 	testkit.Must(t, cluster.MoveLeader("orders", 0, 0))

@@ -27,11 +27,16 @@ func ReadBatchHead(b []byte) (BatchHead, bool) {
 	return head, first >= 0 && head.Size >= BatchHeadLen
 }
 
-// ReadMaxTimestamp returns the highest timestamp of the batch that b begins with. It returns false if b is too short.
-func ReadMaxTimestamp(b []byte) (int64, bool) {
-	const at = 35
-	if len(b) < at+8 {
-		return 0, false
+// ReadTimestamps returns the timestamp of the first record, and the highest timestamp, of the batch that b begins with.
+// It reads only the batch's header, and returns false if b is too short for that.
+func ReadTimestamps(b []byte) (first, highest int64, ok bool) {
+	const attributesAt, firstAt, highestAt, logAppendTime = 21, 27, 35, 1 << 3
+	if len(b) < highestAt+8 {
+		return 0, 0, false
 	}
-	return int64(binary.BigEndian.Uint64(b[at:])), true //nolint:gosec // Timestamps are signed.
+	highest = int64(binary.BigEndian.Uint64(b[highestAt:])) //nolint:gosec // Timestamps are signed.
+	if binary.BigEndian.Uint16(b[attributesAt:])&logAppendTime != 0 {
+		return highest, highest, true // The broker's time replaces that of every record.
+	}
+	return int64(binary.BigEndian.Uint64(b[firstAt:])), highest, true //nolint:gosec // Timestamps are signed.
 }

@@ -38,7 +38,7 @@ func (c Cause) NextStep() string {
 	case CopyHangs:
 		return "Move the partition's leader to another replica. If it has no other replica, restart the leader."
 	case OpenTransaction:
-		return "Make the producer end the transaction. If the producer is gone, abort the transaction with kafka-transactions.sh."
+		return "Restart the producer, or wait for the transaction to time out. Abort only a transaction that kafka-transactions.sh find-hanging lists."
 	case BelowMinISR:
 		return "Bring the missing replicas back into the ISR."
 	case TooSlow:
@@ -56,11 +56,14 @@ type Evidence struct {
 	// InSync is the size of the ISR, and MinInSync is min.insync.replicas.
 	InSync, MinInSync int32
 	// For is how long the copy has been running, or how long the transaction has been open. It is 0 if that is not known.
+	// Without a cause, it is the time of a long copy that need not hang.
 	For time.Duration
 	// Offset is where the transaction begins, or where the high watermark stands.
 	Offset int64
 	// Frozen is true without a cause if the high watermark stands in the segment, although enough replicas are in the ISR.
 	Frozen bool
+	// Queued is true if the partition catches up only in that it waits for one of its leader's copy threads.
+	Queued bool
 	// TransactionalID is empty if no coordinator has shown the transaction. It is untrusted text.
 	TransactionalID string
 }
@@ -85,6 +88,10 @@ const (
 	BehindTransaction
 	// NoEndOfDelay: the configured delay of a closed segment may be over.
 	NoEndOfDelay
+	// MayBeQueued: the partition may only wait for a copy thread. The metadata topic would show that.
+	MayBeQueued
+	// LargeBatch: the leader does not delay the probe, which may be because the batch is larger than fetch.max.bytes.
+	LargeBatch
 )
 
 // Closes reports whether further looks can close the gap, without a change of the cluster.
@@ -99,10 +106,16 @@ func (v Verdict) Finding() string {
 	if v.Frozen {
 		return fmt.Sprintf("the high watermark stands at offset %d: a follower may be down while no controller can take it out of the ISR", v.Offset)
 	}
-	switch v.State() {
+	if v.For > 0 {
+		return "one copy has been running for " + InWords(v.For) + ", and the leader's other copies take as long"
+	}
+	switch v.State {
 	case Overdue:
-		return "a closed segment has waited for at least " + inWords(v.Due)
+		return "a closed segment has waited for at least " + InWords(v.Due)
 	case CatchingUp:
+		if v.Queued {
+			return "it waits for a copy thread, and the leader's backlog falls"
+		}
 		return "copies finish, and the backlog falls"
 	case Delayed:
 		return "the topic's config delays the upload of its closed segments"
@@ -123,12 +136,12 @@ func (e Evidence) ofCause() string {
 		}
 		return fmt.Sprintf("at least %s copies in a row have failed", number.Grouped(int(e.Failed)))
 	case CopyHangs:
-		return "one copy has been running for " + inWords(e.For)
+		return "one copy has been running for " + InWords(e.For)
 	case OpenTransaction:
 		if e.For == 0 {
 			return fmt.Sprintf("a transaction has been open since offset %d", e.Offset)
 		}
-		return fmt.Sprintf("a transaction has been open for %s, since offset %d", inWords(e.For), e.Offset)
+		return fmt.Sprintf("a transaction has been open for %s, since offset %d", InWords(e.For), e.Offset)
 	case BelowMinISR:
 		return fmt.Sprintf("the ISR has %d of the %d replicas that min.insync.replicas requires, so the high watermark stands at offset %d",
 			e.InSync, e.MinInSync, e.Offset)
@@ -151,11 +164,15 @@ func (v Verdict) ofGap() string {
 		if v.Due < 2*time.Second {
 			return "a closed segment waits, and it is not known yet for how long"
 		}
-		return "a closed segment has waited for at least " + inWords(v.Due)
+		return "a closed segment has waited for at least " + InWords(v.Due)
 	case BehindTransaction:
 		return "a closed segment waits for the end of a transaction, and it is not known yet for how long"
 	case NoEndOfDelay:
 		return "the configured delay of a closed segment may be over"
+	case MayBeQueued:
+		return "a closed segment may only wait for a copy thread, which __remote_log_metadata would show"
+	case LargeBatch:
+		return "either a closed segment waits, or the first pending batch is larger than the leader's fetch.max.bytes"
 	case NoOffsets:
 	}
 	return "it is not known what is uploaded"

@@ -13,9 +13,20 @@ import (
 	"tiergate/internal/upload"
 )
 
-// After is how long a closed segment may be due for upload before its partition is overdue. A healthy broker looks for
-// closed segments every 30 seconds, and then needs time to copy them.
-const After = 2 * time.Minute
+// After is the default of how long a closed segment may be due for upload before its partition is overdue. A healthy broker
+// looks for closed segments every 30 seconds, and then needs time to copy them. LeastAfter is the lowest limit that can be set.
+const After, LeastAfter = 2 * time.Minute, 30 * time.Second
+
+// Settings change how verdicts are made. The zero value has the defaults.
+type Settings struct {
+	// After replaces the constant of that name.
+	After time.Duration
+	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
+	NoAges bool
+}
+
+// Configured is a client of the upload monitor that has Settings.
+type Configured interface{ Settings() Settings }
 
 // State says whether a partition's uploads are on time. It serves as a metric label.
 type State string
@@ -25,7 +36,7 @@ const (
 	OnTime State = "on_time"
 	// Overdue: a closed segment has been due for longer than After.
 	Overdue State = "overdue"
-	// CatchingUp: closed segments wait, but copies finish, and the backlog falls.
+	// CatchingUp: closed segments wait, but copies finish, and the backlog of the partition or of its leader falls.
 	CatchingUp State = "catching_up"
 	// Delayed: the topic delays uploads with remote.copy.lag.ms or remote.copy.lag.bytes. Nothing suggests that the delay
 	// of its oldest closed segment is over, but that is not verified.
@@ -39,40 +50,38 @@ const (
 // States returns all states.
 func States() []State { return []State{OnTime, Overdue, CatchingUp, Delayed, Unknown, CopyDisabled} }
 
-// Verdict is what is known of a partition's uploads. The zero value is unknown.
+// Verdict is what is known of a partition's uploads.
 type Verdict struct {
+	State State
 	// Due is the time for which the oldest closed segment has certainly been due for upload. It may have been longer.
 	Due time.Duration
-	// Known is true if Due is above After, or if the true time is certainly not.
-	Known bool
-	// Disabled, CatchingUp and Delayed stand for the states of those names.
-	Disabled, CatchingUp, Delayed bool
-	// Gap is what is missing if the state is unknown.
+	// Gap is what is missing if the state is Unknown.
 	Gap Gap
 	// Evidence has the cause. A partition can have one before it is known for how long a segment has waited.
 	Evidence
 }
 
-// State applies the rule.
-func (v Verdict) State() State {
-	switch {
-	case v.Disabled:
-		return CopyDisabled
-	case v.CatchingUp:
-		return CatchingUp
-	case v.Delayed:
-		return Delayed
-	case !v.Known:
-		return Unknown
-	case v.Due > After:
-		return Overdue
+// Without returns the verdict on a partition whose evidence has a gap.
+func Without(gap Gap) Verdict { return Verdict{State: Unknown, Gap: gap} }
+
+// Time returns the overdue time that is shown and exported. It is 0 while no segment is expected to be uploaded, or while
+// the backlog falls.
+func (v Verdict) Time() (_ time.Duration, known bool) {
+	switch v.State {
+	case Overdue:
+		return v.Due, true
+	case OnTime: // The alerts compare the time with After, and must not fire within a longer limit.
+		return min(v.Due, After), true
+	case CatchingUp, Delayed, CopyDisabled:
+		return 0, true
+	case Unknown:
 	}
-	return OnTime
+	return 0, false
 }
 
 // By returns by how much the partition is overdue, or 0 if it is not known to be overdue.
 func (v Verdict) By() time.Duration {
-	if v.State() != Overdue {
+	if v.State != Overdue {
 		return 0
 	}
 	return v.Due
@@ -85,6 +94,8 @@ type Sample struct {
 	Partition, Leader int32
 	// LeaderEpoch, and the numbers of replicas and of in-sync replicas, are those of a Metadata response.
 	LeaderEpoch, Replicas, InSync int32
+	// Latency is how long the leader took to return the end.
+	Latency time.Duration
 	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
 	Responds bool
 	// Offsets is nil if an offset is missing.
@@ -113,12 +124,20 @@ func (t *Tally) Add(v Verdict) {
 	if t.counts == nil {
 		t.counts = map[State]int{}
 	}
-	t.counts[v.State()]++
+	t.counts[v.State]++
 	t.Longest = max(t.Longest, v.By())
 }
 
 // Count returns the number of partitions in a state.
 func (t *Tally) Count(s State) int { return t.counts[s] }
+
+// By returns a text such as "by up to 18 minutes" for the partitions that are overdue.
+func (t *Tally) By() string {
+	if t.Count(Overdue) == 1 {
+		return "by " + InWords(t.Longest)
+	}
+	return "by up to " + InWords(t.Longest)
+}
 
 // Trouble returns a line such as "7 partitions are overdue, by up to 18 minutes", or "" if none is known to be overdue.
 func (t *Tally) Trouble() string {
@@ -126,9 +145,9 @@ func (t *Tally) Trouble() string {
 	case 0:
 		return ""
 	case 1:
-		return "1 partition is overdue, by " + inWords(t.Longest)
+		return "1 partition is overdue, " + t.By()
 	default:
-		return fmt.Sprintf("%s partitions are overdue, by up to %s", number.Grouped(n), inWords(t.Longest))
+		return fmt.Sprintf("%s partitions are overdue, %s", number.Grouped(n), t.By())
 	}
 }
 
@@ -143,8 +162,8 @@ func Doubt(partitions int) string {
 	return fmt.Sprintf("it is unknown whether %s partitions are overdue", number.Grouped(partitions))
 }
 
-// inWords returns a duration in the largest unit of which it has two or more.
-func inWords(d time.Duration) string {
+// InWords returns a duration in the largest unit of which it has two or more.
+func InWords(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d < 2*time.Minute:

@@ -8,27 +8,33 @@ import (
 	"time"
 )
 
-func due(d time.Duration) Verdict { return Verdict{Due: d, Known: true} }
+func due(d time.Duration) Verdict {
+	if d > After {
+		return Verdict{State: Overdue, Due: d}
+	}
+	return Verdict{State: OnTime, Due: d}
+}
 
-func TestState(t *testing.T) {
-	for v, want := range map[Verdict]State{
-		{}:                       Unknown,
-		{Due: time.Hour}:         Unknown,
-		{Disabled: true}:         CopyDisabled,
-		due(0):                   OnTime,
-		due(After):               OnTime,
-		due(After + time.Second): Overdue,
+func TestTime(t *testing.T) {
+	const unknown = -1
+	for v, want := range map[Verdict]time.Duration{
+		{}:                               unknown,
+		{State: Unknown, Due: time.Hour}: unknown,
+		{State: CatchingUp}:              0,
+		due(time.Minute):                 time.Minute,
+		due(time.Hour):                   time.Hour,
+		{State: OnTime, Due: time.Hour}:  After, // The limit was raised, and the alerts must not fire.
 	} {
-		if got := v.State(); got != want {
-			t.Errorf("%+v is %s, want %s", v, got, want)
+		if got, known := v.Time(); known != (want != unknown) || known && got != want {
+			t.Errorf("%+v: %v, %t; want %v", v, got, known, want)
 		}
 	}
 }
 
 func TestTrouble(t *testing.T) {
 	for want, verdicts := range map[string][]Verdict{
-		"":                                     {due(0), due(After), {Due: time.Hour}, {Disabled: true}},
-		"1 partition is overdue, by 2 minutes": {due(After + time.Second), {Due: time.Hour}},
+		"":                                     {due(0), due(After), {State: Unknown, Due: time.Hour}, {State: CopyDisabled}},
+		"1 partition is overdue, by 2 minutes": {due(After + time.Second), {State: Unknown, Due: time.Hour}},
 		"1 partition is overdue, by 5 hours":   {due(5*time.Hour + 59*time.Minute)},
 		"1 partition is overdue, by 3 days":    {due(80 * time.Hour)},
 

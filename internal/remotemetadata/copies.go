@@ -27,6 +27,9 @@ type Copies struct {
 	Outcome        Outcome
 	// Usual is how long the partition's recent successful copies took at most, or 0.
 	Usual time.Duration
+	// Size is that of the segment in bytes. The partition's last successful copy had TookSize bytes, and took Took, or 0.
+	Size, TookSize int32
+	Took           time.Duration
 
 	segment [16]byte
 }
@@ -62,7 +65,7 @@ func (c *Copies) start(r *remoterecord.Record) {
 	case r.Segment == c.segment: // The record was sent twice.
 		return
 	case c.Outcome == Finished || !c.Covers(r.Start) || r.Event-c.Last > maxPeriod.Milliseconds():
-		*c = Copies{Since: r.Event, Usual: c.Usual}
+		*c = Copies{Since: r.Event, Usual: c.Usual, Took: c.Took, TookSize: c.TookSize}
 	case r.Broker != c.Broker:
 		c.Failed = 0
 		c.Period = 0
@@ -73,6 +76,7 @@ func (c *Copies) start(r *remoterecord.Record) {
 		}
 	}
 	c.Start, c.End = r.Start, r.End
+	c.Size = r.Size
 	c.Last = r.Event
 	c.Broker = r.Broker
 	c.Outcome = Running
@@ -85,8 +89,9 @@ func (c *Copies) update(r *remoterecord.Record) {
 	case r.Segment != c.segment || c.Outcome != Running:
 	case r.State == remoterecord.CopyFinished:
 		c.Outcome = Finished
+		c.Took, c.TookSize = max(time.Duration(r.Event-c.Last), 1)*time.Millisecond, c.Size
 		// One long copy, as at the end of an outage, is forgotten after a few others.
-		c.Usual = max(time.Duration(r.Event-c.Last)*time.Millisecond, c.Usual/2)
+		c.Usual = max(c.Took, c.Usual/2)
 	default:
 		c.Outcome = Failed
 		c.Failed++

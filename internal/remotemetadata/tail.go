@@ -4,12 +4,14 @@
 package remotemetadata
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"sync"
+	"iter"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
@@ -20,11 +22,14 @@ import (
 )
 
 const (
-	// TailRecords is how far from its end a Tail reads a partition of the metadata topic. That is about 3 MB. The topic can
-	// have millions of records, and grows fastest while copies fail.
-	TailRecords = 20_000
-	// tailsAtOnce bounds the partitions of the metadata topic that are read at a time.
-	tailsAtOnce = 8
+	// TailRecords is how far from its end a Tail reads a partition of the metadata topic if that is wanted in depth, and
+	// shallowRecords how far otherwise. A record has about 150 bytes. The topic can have millions of them, and grows
+	// fastest while copies fail.
+	TailRecords, shallowRecords = 20_000, 200
+	// deepRecordsPerRead bounds the older records that one Read requests from a broker.
+	deepRecordsPerRead = 3 * TailRecords
+	// maxWriteTime allows for the time between an event and the arrival of its record.
+	maxWriteTime = 10 * time.Second
 )
 
 // ID names a partition as the metadata topic does.
@@ -35,82 +40,144 @@ type ID struct {
 
 // Tail follows the end of the metadata topic. The zero value is ready, and one goroutine at a time may use it.
 type Tail struct {
-	topicID [16]byte
+	topic   Topic
 	sources map[int32]*recent
 }
 
 // recent is what has been read of one partition of the metadata topic.
 type recent struct {
+	source lookup.Partition
 	next   int64
 	copies map[ID]Copies
 	record remoterecord.Record
+	// deep is true if reading began TailRecords before the end, or at the start. current is true if the last Read has
+	// reached the end.
+	wantsDepth, deep, current bool
+	// asked is when the end was requested that was last reached, in Unix milliseconds by tiergate's clock, or 0.
+	asked int64
 }
 
-// Read returns the latest copies of the wanted partitions. A partition is absent if its records could not be read up to
-// the end, and has the zero value if it has no recent records. The error is the first reason for an absence.
-//
-// The next call continues where this one has ended. It forgets the partitions of the metadata topic that it does not need.
-func (t *Tail) Read(ctx context.Context, cluster kmsg.Requestor, broker func(node int32) kmsg.Requestor, wanted []ID) (map[ID]Copies, error) {
+// SingleReplica reports whether a partition of the topic had only one replica at the last Read.
+func (t *Tail) SingleReplica() bool { return t.topic.SingleReplica }
+
+// Copies returns the latest copies of a partition, or the zero value if it has no recent records. ok is false if the last
+// Read could not tell.
+func (t *Tail) Copies(id ID) (_ Copies, ok bool) {
+	if len(t.sources) == 0 {
+		return Copies{}, false
+	}
+	of := t.sources[t.sourceOf(id)]
+	if of == nil || !of.current {
+		return Copies{}, false
+	}
+	copies, found := of.copies[id]
+	return copies, found || of.deep
+}
+
+func (t *Tail) sourceOf(id ID) int32 {
+	return tiered.MetadataPartition(id.Topic, id.Partition, len(t.topic.Sources))
+}
+
+// Read continues where the last call has ended. wanted yields the partitions, and whether each is wanted in depth. Read
+// forgets the partitions of the metadata topic that it does not need. It calls broker on the caller's goroutine, and sends
+// one request at a time to each broker. The error is the first reason why a partition is not known.
+func (t *Tail) Read(ctx context.Context, cluster kmsg.Requestor, broker func(node int32) kmsg.Requestor, wanted iter.Seq2[ID, bool]) error {
+	for _, of := range t.sources {
+		of.current, of.wantsDepth = false, false
+	}
 	topic, err := Describe(ctx, cluster)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if topic.ID != t.topicID || t.sources == nil {
-		*t = Tail{topicID: topic.ID, sources: map[int32]*recent{}}
+	if topic.ID != t.topic.ID || len(topic.Sources) != len(t.topic.Sources) {
+		t.sources = nil
 	}
-	bySource := map[int32][]ID{}
-	for _, id := range wanted {
-		index := tiered.MetadataPartition(id.Topic, id.Partition, len(topic.Sources))
-		bySource[index] = append(bySource[index], id)
-	}
-	maps.DeleteFunc(t.sources, func(index int32, _ *recent) bool { return bySource[index] == nil })
+	t.topic = topic
 
-	var mu sync.Mutex
-	found := make(map[ID]Copies, len(wanted))
-	var readers errgroup.Group
-	readers.SetLimit(tailsAtOnce)
-	for index, ids := range bySource {
-		if t.sources[index] == nil {
-			t.sources[index] = &recent{}
+	needed, byLeader := map[int32]*recent{}, map[int32][]*recent{}
+	for id, deep := range wanted {
+		index := t.sourceOf(id)
+		if needed[index] == nil {
+			needed[index] = cmp.Or(t.sources[index], &recent{source: lookup.Partition{Topic: codec.RemoteLogMetadata, Index: index}})
+			leader := topic.Sources[index].Leader
+			byLeader[leader] = append(byLeader[leader], needed[index])
 		}
-		of, source := t.sources[index], lookup.Partition{Topic: codec.RemoteLogMetadata, Index: index}
-		readers.Go(func() error {
-			err := ErrNoLeader
-			if leader := topic.Sources[index].Leader; leader >= 0 {
-				err = of.catchUp(ctx, broker(leader), source, topic.ID)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", source, err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			for _, id := range ids {
-				found[id] = of.copies[id]
-			}
-			return nil
-		})
+		needed[index].wantsDepth = needed[index].wantsDepth || deep
 	}
-	return found, readers.Wait()
+	t.sources = needed
+
+	var readers errgroup.Group
+	for id, sources := range byLeader {
+		if id < 0 {
+			readers.Go(func() error { return fmt.Errorf("%s: %w", sources[0].source, ErrNoLeader) })
+			continue
+		}
+		leader := broker(id)
+		readers.Go(func() error { return t.readLeader(ctx, leader, sources) })
+	}
+	return readers.Wait()
+}
+
+// readLeader reads the partitions of one broker up to their ends, and those first that are wanted in depth.
+func (t *Tail) readLeader(ctx context.Context, leader kmsg.Requestor, sources []*recent) (failed error) {
+	var ids []lookup.Partition
+	for _, of := range sources {
+		ids = append(ids, of.source)
+	}
+	asked := time.Now().UnixMilli()
+	starts, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows(ids, codec.EarliestTimestamp))
+	if err != nil {
+		return err
+	}
+	ends, err := lookup.ListOffsets(ctx, leader, lookup.Consumer, lookup.Rows(ids, codec.LatestTimestamp))
+	if err != nil {
+		return err
+	}
+	allowance := int64(deepRecordsPerRead)
+	for _, depth := range []bool{true, false} {
+		for i, of := range sources {
+			if of.wantsDepth != depth {
+				continue
+			}
+			err := cmp.Or(starts[i].Err, ends[i].Err)
+			if err == nil {
+				allowance -= of.seek(starts[i].Offset, ends[i].Offset, allowance > 0)
+				err = of.catchUp(ctx, leader, t.topic.ID, ends[i].Offset)
+			}
+			switch {
+			case err == nil:
+				of.current, of.asked = true, asked
+			case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, lookup.ErrOmitted):
+				return fmt.Errorf("%s: %w", of.source, err) // Further requests would be denied or throttled too.
+			default:
+				failed = cmp.Or(failed, fmt.Errorf("%s: %w", of.source, err))
+			}
+		}
+	}
+	return failed
+}
+
+// seek decides where reading continues, and returns how many records that leaves.
+func (r *recent) seek(start, end int64, mayDeepen bool) int64 {
+	deepen := r.wantsDepth && mayDeepen
+	// A record that is skipped may end a copy, so nothing from before it counts.
+	lost := r.copies == nil || r.next < max(start, end-TailRecords) || r.next > end || len(r.copies) > TailRecords
+	if lost || deepen && !r.deep {
+		r.next = max(start, end-shallowRecords)
+		if deepen {
+			r.next = max(start, end-TailRecords)
+		}
+		r.deep = deepen || r.next == start
+		r.copies = map[ID]Copies{}
+		r.asked = 0
+	}
+	return end - r.next
 }
 
 // catchUp reads up to the end. What it has read stays valid after an error.
-func (r *recent) catchUp(ctx context.Context, leader kmsg.Requestor, source lookup.Partition, topicID [16]byte) error {
-	start, err := requestOffset(ctx, leader, lookup.Consumer, source, codec.EarliestTimestamp)
-	if err != nil {
-		return err
-	}
-	end, err := requestOffset(ctx, leader, lookup.Consumer, source, codec.LatestTimestamp)
-	if err != nil {
-		return err
-	}
-	// A record that is skipped may end a copy, so nothing from before it counts.
-	from := max(start, end-TailRecords)
-	if r.copies == nil || r.next < from || r.next > end || len(r.copies) > TailRecords {
-		r.next = from
-		r.copies = map[ID]Copies{}
-	}
+func (r *recent) catchUp(ctx context.Context, leader kmsg.Requestor, topicID [16]byte, end int64) (err error) {
 	for r.next < end && err == nil {
-		r.next, err = fetch(ctx, leader, source, topicID, r.next, r)
+		r.next, err = fetch(ctx, leader, r.source, topicID, r.next, r)
 	}
 	if errors.Is(err, ErrUnreadable) { // A part of the response was applied.
 		r.copies = nil
@@ -126,6 +193,8 @@ func (r *recent) Apply(value []byte) error {
 	if err := r.record.Parse(value); err != nil {
 		return err
 	}
+	// The record was written after the last Read, even if the broker's clock is behind.
+	r.record.Event = max(r.record.Event, r.asked-maxWriteTime.Milliseconds())
 	id := ID{r.record.Topic, r.record.Partition}
 	if copies, known := r.copies[id]; known || r.record.Key == remoterecord.KeySegment {
 		copies.Add(&r.record)

@@ -26,14 +26,52 @@ func (c *cluster) attempt(broker int32, second int64, states ...int8) {
 	}
 }
 
+func (c *cluster) readTo(t *testing.T, tail *Tail, deep bool) error {
+	wanted := func(yield func(ID, bool) bool) { yield(ID{}, deep) }
+	return tail.Read(t.Context(), broker{c, 1}, func(node int32) kmsg.Requestor { return broker{c, node} }, wanted)
+}
+
 func (c *cluster) read(t *testing.T, tail *Tail) (Copies, error) {
-	found, err := tail.Read(t.Context(), broker{c, 1}, func(node int32) kmsg.Requestor { return broker{c, node} }, []ID{{}})
-	copies, ok := found[ID{}]
+	err := c.readTo(t, tail, true)
+	copies, ok := tail.Copies(ID{})
 	if ok != (err == nil) {
 		t.Errorf("found: %t, but the error is %v", ok, err)
 	}
+	for _, of := range tail.sources { // The test's records are from 1970.
+		of.asked = 0
+	}
 	copies.segment = [16]byte{}
+	copies.Size, copies.TookSize, copies.Took = 0, 0, 0
 	return copies, err
+}
+
+// A shallow tail cannot tell that a partition has no copy, and a deep one finds a copy that began long ago.
+func TestTailDeepens(t *testing.T) {
+	c, tail := newCluster(), &Tail{}
+	c.attempt(1, 100)
+	for range 2 * shallowRecords {
+		c.records = append(c.records, nil)
+	}
+	err := c.readTo(t, tail, false)
+	if _, ok := tail.Copies(ID{}); ok || err != nil || c.fetches != shallowRecords {
+		t.Errorf("found: %t, %v after %d records; want nothing after %d", ok, err, c.fetches, shallowRecords)
+	}
+	if got, err := c.read(t, tail); !got.Covers(300) || err != nil {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// A copy that appears while the topic is followed is new, even if the broker's clock is far behind.
+func TestTailCorrectsTheClock(t *testing.T) {
+	c, tail := newCluster(), &Tail{}
+	earliest := time.Now().Add(-maxWriteTime).UnixMilli()
+	if err := c.readTo(t, tail, true); err != nil {
+		t.Fatal(err)
+	}
+	c.attempt(1, 100)
+	if got, err := c.read(t, tail); got.Since < earliest || err != nil {
+		t.Errorf("%+v, %v; want a copy since %d or later", got, err, earliest)
+	}
 }
 
 func TestTail(t *testing.T) {

@@ -25,6 +25,8 @@ type Topic struct {
 	ID [16]byte
 	// Sources has each partition of the topic at its index.
 	Sources []Source
+	// SingleReplica is true if a partition has only one replica.
+	SingleReplica bool
 }
 
 // Source says where one partition of the metadata topic is read.
@@ -68,6 +70,7 @@ func Describe(ctx context.Context, cluster kmsg.Requestor) (Topic, error) {
 			return Topic{}, fmt.Errorf("%s: %w", codec.RemoteLogMetadata, lookup.ErrOmitted)
 		}
 		topic.Sources = append(topic.Sources, Source{Leader: p.Leader})
+		topic.SingleReplica = topic.SingleReplica || len(p.Replicas) == 1
 	}
 	return topic, nil
 }

@@ -57,6 +57,8 @@ type Record struct {
 	// and the epochs are in any order.
 	Start, End, MaxTimestamp int64
 	Epochs                   []EpochStart
+	// Size is that of the segment, in bytes.
+	Size int32
 }
 
 // Parse reads the value of a record into r, and reuses r.Epochs.
@@ -101,7 +103,7 @@ func (r *Record) readSegment(c *codec.Cursor) {
 		r.Epochs = append(r.Epochs, EpochStart{Epoch: c.Int32(), Offset: c.Int64()})
 		c.Tags()
 	}
-	c.Skip(4) // SegmentSizeInBytes
+	r.Size = c.Int32()
 	c.Bytes() // CustomMetadata
 	r.State = c.Int8()
 	c.Tags()

@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/bits"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,59 +21,109 @@ import (
 const (
 	// attemptsTime bounds the reading of __remote_log_metadata in one round. The next round continues.
 	attemptsTime = 5 * time.Second
-	// attemptsDeniedFor is the pause after a denied read. Brokers log each denial.
+	// attemptsDeniedFor is the pause after a denied read. Brokers log each denial, so the pause also lasts while all is well.
 	attemptsDeniedFor = 10 * time.Minute
+	// clockError is how far a broker's clock may be behind before its copies contradict a probe.
+	clockError = instant(10_000)
 )
 
 // attempts are the leaders' attempts to copy the segment that waits.
 type attempts remotemetadata.Copies
 
-// findAttempts reads in __remote_log_metadata what leaders have done about the partitions that may be late. It reads nothing
-// while all are on time. The topic is optional: without it, only the causes of failing and hanging copies are missing.
+// findAttempts reads in __remote_log_metadata what leaders have done about the pending records. It reads further back for
+// the partitions that may be late. The topic is optional: without it, the probes stand alone, and some causes are missing.
 func (m *Monitor) findAttempts(ctx context.Context, all []*Partition) {
-	suspects := where(all, func(p *Partition) bool { return p.mayBeLate(m.configs[p.Topic]) })
-	if len(suspects) == 0 {
-		m.tail = remotemetadata.Tail{}
-		return
-	}
+	all = where(all, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
+	isLate := func(p *Partition) bool { return p.mayBeLate(m.configs[p.Topic]) }
 	now := m.opts.Now()
-	if now.Before(m.attemptsAfter) {
+	denied := !m.attemptsAfter.IsZero()
+	if len(all) == 0 || now.Before(m.attemptsAfter) || denied && !slices.ContainsFunc(all, isLate) {
 		return
-	}
-	ids := make([]remotemetadata.ID, len(suspects))
-	for i, p := range suspects {
-		ids[i] = remotemetadata.ID{Topic: p.topicID, Partition: p.Partition}
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptsTime)
 	defer cancel()
-	broker := func(node int32) kmsg.Requestor { return counted{m.opts.Client.Broker(int(node)), m.metrics.requests} }
-	found, err := m.tail.Read(ctx, counted{m.opts.Client, m.metrics.requests}, broker, ids)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		if m.attemptsAfter.IsZero() {
+	broker := func(id int32) kmsg.Requestor { return m.node(id) }
+	err := m.tail.Read(ctx, counted{m.opts.Client, m.metrics.requests}, broker, func(yield func(remotemetadata.ID, bool) bool) {
+		for _, p := range all {
+			if !yield(p.metadataID(), isLate(p)) {
+				return
+			}
+		}
+	})
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		if !denied {
 			m.opts.Logger.Info("the upload monitor cannot tell failing from hanging copies: grant READ on __remote_log_metadata to the service client")
 		}
 		m.attemptsAfter = now.Add(attemptsDeniedFor)
-	} else if err != nil {
+	case err != nil:
 		m.opts.Logger.Debug("the upload monitor cannot read __remote_log_metadata", "error", err)
+	default:
+		m.attemptsAfter = time.Time{}
 	}
-	for i, p := range suspects {
-		if copies, ok := found[ids[i]]; ok {
+	m.addCopies(all, func(p *Partition) (remotemetadata.Copies, bool) { return m.tail.Copies(p.metadataID()) })
+}
+
+func (p *Partition) metadataID() remotemetadata.ID {
+	return remotemetadata.ID{Topic: p.topicID, Partition: p.Partition}
+}
+
+// addCopies adds the latest copies of each partition, and compares each running copy with the others of its leader.
+func (m *Monitor) addCopies(all []*Partition, copiesOf func(*Partition) (remotemetadata.Copies, bool)) {
+	// Copies are alike if their sizes have the same power of two.
+	type kind struct {
+		leader int32
+		size   int
+	}
+	kindOf := func(leader, size int32) kind { return kind{leader, bits.Len32(uint32(size))} } //nolint:gosec // Only the bits matter.
+	took, long := map[kind][]time.Duration{}, map[int32]int{}
+	for _, p := range all {
+		copies, ok := copiesOf(p)
+		if copies.Took > 0 {
+			k := kindOf(copies.Broker, copies.TookSize)
+			took[k] = append(took[k], copies.Took)
+		}
+		if c := m.configs[p.Topic]; ok && c.known() && !c.copyDisabled && p.backlog.First < p.backlog.LogEnd {
 			p.addAttempts(copies)
+		}
+		if p.backlog.copyIsLong() {
+			long[p.Leader]++
+		}
+	}
+	for _, times := range took {
+		slices.Sort(times)
+	}
+	for _, p := range where(all, func(p *Partition) bool { return p.backlog.copyIsLong() }) {
+		w := p.backlog.Wait
+		times := took[kindOf(p.Leader, w.Attempts.Size)]
+		w.Others = 0
+		w.AllLong = long[p.Leader] > 1 && len(times) == 0 && w.Attempts.Usual == 0
+		if len(times) > 1 { // One long copy may have hung.
+			w.Others = times[(len(times)-1)/2]
 		}
 	}
 }
 
-// mayBeLate reports whether a started copy would add to what is known.
-func (p *Partition) mayBeLate(c topicConfig) bool {
-	l := &p.backlog
-	if p.Err != nil || !c.known() || c.copyDisabled || l.First == l.LogEnd {
+// copyIsLong reports whether the first attempt to copy the segment has been running for more than half of the limit.
+func (l *backlog) copyIsLong() bool {
+	if l.Wait == nil {
 		return false
 	}
-	return !l.onTime() && (p.seemsClosed(c) || p.readDenied) || l.proved() && l.Wait.Delay.State != delayOver
+	a := l.Wait.Attempts
+	return a.Last != 0 && a.Outcome == remotemetadata.Running && a.Failed == 0 && l.Seen-instant(a.Last) > l.After/2
+}
+
+// mayBeLate reports whether a copy that was started long ago would add to what is known.
+func (p *Partition) mayBeLate(c topicConfig) bool {
+	l := &p.backlog
+	if !c.known() || c.copyDisabled || l.First == l.LogEnd {
+		return false
+	}
+	return !l.onTime() && (p.seemsClosed(c) || p.readDenied || p.largeBatch) || l.proved() && l.Wait.Delay.State != delayOver
 }
 
 // addAttempts adds the partition's latest copies. A started copy proves that the segment is closed and due, whatever the
-// configs and the producers' clocks say.
+// configs, the producers' clocks and the probes say.
 func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 	l := &p.backlog
 	if copies.Outcome == remotemetadata.Finished && copies.End >= l.First && p.LatestTiered < 0 {
@@ -80,10 +132,17 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 		return
 	}
 	covered := copies.Covers(l.First) && copies.Outcome != remotemetadata.Finished
-	// An attempt from before an election, or from long before the segment was last not due, has ended without a record.
-	own := covered && copies.Broker == p.Leader && instant(copies.Last) >= max(l.Elected, l.NotDue-after)
-	if own && !l.proved() && instant(copies.Last) >= l.NotDue {
-		l.prove(l.Seen)
+	// An attempt from before an election, or from long before the config last held the segment back, has ended without a record.
+	// Only a delay does not end a copy.
+	delayIsOver := l.Wait != nil && l.Wait.Delay.Applied && l.Wait.Delay.State == delayOver && copies.Outcome == remotemetadata.Running
+	own := covered && copies.Broker == p.Leader && instant(copies.Last) >= l.Elected && (instant(copies.Last) >= l.Exempt-l.After || delayIsOver)
+	if last := instant(copies.Last); own && last >= l.Exempt && (last >= l.NotDue || attempts(copies).recent(l.Seen)) {
+		if last+clockError < l.NotDue || copies.Failed > 1 && l.Wait == nil && instant(copies.Since) >= l.Elected {
+			l.NotDue = min(l.NotDue, l.Exempt) // A slow response has passed for the wait of a probe.
+		}
+		if !l.proved() {
+			l.prove(l.Seen)
+		}
 	}
 	if !l.proved() {
 		return
@@ -96,8 +155,13 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 	}
 	// If a delay was set after the last attempt, the segment is no longer due.
 	delayed := w.Delay.Applied && w.Delay.State == delayLasts
-	if covered && (w.Due != 0 || !delayed && w.Attempts.recent(l.Seen)) {
-		w.Due = min(cmp.Or(w.Due, l.Seen), max(instant(copies.Since), l.NotDue))
+	// An attempt from before the segment was last not due, as on another leader, does not date it.
+	began, earliest := instant(copies.Since), max(l.NotDue, l.Exempt)
+	if began+clockError < earliest {
+		began = instant(copies.Last)
+	}
+	if covered && began+clockError >= earliest && (w.Due != 0 || !delayed && w.Attempts.recent(l.Seen)) {
+		w.Due = min(cmp.Or(w.Due, l.Seen), max(began, earliest))
 	}
 }
 
@@ -109,19 +173,34 @@ func (a attempts) recent(now instant) bool {
 	return a.Last != 0 && (a.Outcome == remotemetadata.Running || now.sub(instant(a.Last)) <= a.patience())
 }
 
-// evidence returns the cause that the attempts prove, if any.
+// copyEvidence returns what the attempts show, if they have lasted. Single copies may fail while others finish.
 //
 // Kafka 3.9 does not record a failure, so only the next attempt shows it. A restart of the leader leaves one such attempt
-// too, so it takes two. A long copy looks like one that hangs, so it must take twice as long as the partition's others.
-func (a attempts) evidence(now instant) overdue.Evidence {
-	running := now.sub(instant(a.Last))
-	failing := a.Failed >= 2 || a.Outcome == remotemetadata.Failed
+// too, so it takes two, and no election since the last of them. A long copy looks like one that hangs, so it must take twice as long as the others of its
+// partition and of its leader.
+func (l *backlog) copyEvidence() overdue.Evidence {
+	w, a := l.Wait, l.Wait.Attempts
+	running := l.Seen.sub(instant(a.Last))
+	repeated := a.Failed >= 2 && instant(a.Last-a.Period.Milliseconds()) >= l.Elected
+	failing := repeated || a.Outcome == remotemetadata.Failed
 	switch {
-	case a.Last == 0:
+	case a.Last == 0 || l.Seen-instant(a.Since) <= l.After || !l.knowsAttempts():
 	case failing && running <= a.patience():
 		return overdue.Evidence{Cause: overdue.CopiesFail, Failed: a.Failed}
-	case a.Outcome == remotemetadata.Running && running > max(overdue.After, 2*a.Usual):
+	case a.Outcome != remotemetadata.Running || l.Seen-instant(a.Last) <= l.After:
+	case w.AllLong || running <= 2*w.Others:
+		return overdue.Evidence{For: running}
+	case running > 2*a.Usual:
 		return overdue.Evidence{Cause: overdue.CopyHangs, For: running}
 	}
 	return overdue.Evidence{}
+}
+
+// knowsAttempts reports whether the metadata topic has been read recently.
+func (l *backlog) knowsAttempts() bool { return l.Seen-l.Wait.Read <= l.After }
+
+// copyIsUsual reports whether a long copy began on time, and has not taken much longer than the leader's others.
+func (l *backlog) copyIsUsual() bool {
+	began := instant(l.Wait.Attempts.Last)
+	return l.copyIsLong() && l.knowsAttempts() && began-l.NotDue <= l.After && l.Seen-began <= maxPause && l.Seen.sub(began) <= 2*l.Wait.Others
 }

@@ -5,17 +5,14 @@ package monitor
 
 import (
 	"slices"
-
-	"tiergate/internal/overdue"
+	"time"
 )
 
 const (
-	// after is overdue.After as a difference of instants.
-	after = instant(overdue.After / 1e6)
 	// maxClosed bounds the samples of closed segments. They are spread evenly, so an age is exact to about 3 %.
 	maxClosed = 64
-	// sampleEvery is the least time between two samples that are kept for about overdue.After.
-	sampleEvery = instant(10_000)
+	// maxOpen is about how many samples of active segments are kept.
+	maxOpen = 12
 )
 
 // sample is an offset at a time.
@@ -40,12 +37,19 @@ type backlog struct {
 	// First is the first pending offset, or End. LogEnd is the highest offset that is known to be in the leader's log. It
 	// is above End, the high watermark, while records wait for their replicas.
 	First, End, LogEnd int64
-	// Seen is the time of the latest round, and Growth is how far LogEnd has moved in it. Advanced is true if First has moved.
-	Seen     instant
-	Growth   int64
-	Advanced bool
-	// NotDue is the last time at which the segment was certainly not due, or 0.
-	NotDue instant
+	// The offsets of the latest round were requested between Asked and Seen. Growth is how far LogEnd has moved in that
+	// round. Advanced is true if First has moved.
+	Asked, Seen instant
+	Growth      int64
+	Advanced    bool
+	// After is how long a segment may be due.
+	After instant
+	// NotDue is the last time at which the segment was certainly not due, or 0. Exempt is the last one at which the topic's
+	// config has held it back, or may have.
+	NotDue, Exempt instant
+	// Lag is the topic's delay in time and in bytes. HasLag is false before the config is known.
+	Lag    [2]int64
+	HasLag bool
 	// Elected is a time shortly before Leader began to lead, or 0 if it did so before the first round.
 	Leader, LeaderEpoch int32
 	Elected             instant
@@ -67,6 +71,8 @@ type wait struct {
 	// Released, the last round with a delay or the first one without.
 	Delays   bool
 	Released instant
+	// Queued is the time up to which the leader counts as catching up on other partitions.
+	Queued instant
 }
 
 // segment is what is known of the segment of the first pending record. It begins again with each upload.
@@ -81,6 +87,10 @@ type segment struct {
 	// Attempts are those of the metadata topic, as of the time Read.
 	Attempts attempts
 	Read     instant
+	// Others is how long the leader's copies of that size usually take, or 0. AllLong is true if none is known to have
+	// finished, and another one has been running for long too.
+	Others  time.Duration
+	AllLong bool
 }
 
 // held reports whether something other than the speed of copies has kept the segment waiting.
@@ -97,7 +107,7 @@ func (l backlog) inherited() backlog {
 }
 
 // observe adds the offsets of a round.
-func (l *backlog) observe(p *Partition, now instant) {
+func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 	if p.untiered() { // Nothing is pending, but nothing is uploaded either. That matters once tiering is switched on.
 		*l = backlog{}
 		return
@@ -110,9 +120,10 @@ func (l *backlog) observe(p *Partition, now instant) {
 		first = min(max(first, l.First), p.End)
 	}
 	if l.Seen == 0 || p.End < l.End || first < l.First {
-		*l = backlog{First: first, End: p.End, LogEnd: p.End, Seen: now, Leader: p.Leader, LeaderEpoch: p.leaderEpoch}
+		*l = backlog{First: first, End: p.End, LogEnd: p.End, Asked: asked, Seen: now, After: overdueAfter, Leader: p.Leader, LeaderEpoch: p.leaderEpoch}
 		return
 	}
+	l.After = overdueAfter
 
 	// One step of the epoch can be a change of the replicas. It takes two to lose the leadership and to get it back.
 	if p.Leader != l.Leader || p.leaderEpoch > l.LeaderEpoch+1 {
@@ -120,7 +131,7 @@ func (l *backlog) observe(p *Partition, now instant) {
 	}
 	l.LeaderEpoch = p.leaderEpoch
 	if l.Wait != nil {
-		l.Wait.noteOpen(sample{l.LogEnd, l.Seen})
+		l.noteOpen(sample{l.LogEnd, l.Asked})
 	}
 	l.Advanced = first > l.First
 	held := l.Wait != nil && l.Wait.held()
@@ -128,7 +139,7 @@ func (l *backlog) observe(p *Partition, now instant) {
 		l.advance(first)
 	}
 	l.End = p.End
-	l.Seen = now
+	l.Asked, l.Seen = asked, now
 	l.Growth = 0
 	l.extend(p.End)
 	if l.Advanced && l.Wait != nil && first == p.LatestTiered+1 { // DeleteRecords moves First too.
@@ -143,6 +154,7 @@ func (l *backlog) elect(p *Partition) {
 	l.LogEnd = min(l.LogEnd, p.End) // The new leader may lack the records above the high watermark.
 	if l.Wait != nil {
 		l.Wait.segment = segment{ClosedBy: l.Wait.ClosedBy, Due: l.Wait.Due}
+		l.Wait.Queued = 0
 		l.Wait.Mark = min(l.Wait.Mark, p.End-1)
 	}
 }
@@ -151,7 +163,7 @@ func (l *backlog) elect(p *Partition) {
 func (l *backlog) advance(first int64) {
 	l.First = first
 	if first >= l.LogEnd {
-		l.NotDue = max(l.NotDue, l.Seen)
+		l.NotDue = max(l.NotDue, l.Asked)
 	}
 	w := l.Wait
 	if w == nil {
@@ -183,8 +195,11 @@ func (l *backlog) extend(logEnd int64) {
 // proved reports whether the current leader has shown that the segment is closed.
 func (l *backlog) proved() bool { return l.Wait != nil && l.Wait.Proved }
 
-// onTime reports whether the segment has certainly not been due for longer than overdue.After.
-func (l *backlog) onTime() bool { return l.NotDue != 0 && l.Seen-l.NotDue <= after }
+// onTime reports whether the segment has certainly not been due for longer than After.
+func (l *backlog) onTime() bool { return l.NotDue != 0 && l.Seen-l.NotDue <= l.After }
+
+// probeEvery returns the least time between two probes of the partition. By default, that is less than the interval.
+func (l *backlog) probeEvery() instant { return min(l.After/4, 25_000) }
 
 // prove records that the segment was closed by a time.
 func (l *backlog) prove(at instant) {
@@ -201,6 +216,12 @@ func (l *backlog) prove(at instant) {
 func (l *backlog) refute(at instant) {
 	l.NotDue = max(l.NotDue, at)
 	l.Wait = nil
+}
+
+// exempt records that the topic's config kept all segments from being due at a time.
+func (l *backlog) exempt(at instant) {
+	l.Exempt = max(l.Exempt, at)
+	l.NotDue = max(l.NotDue, at)
 }
 
 // keepsMark reports whether the uploads have not reached the mark. If they have, it moves the mark for a later round.
@@ -221,7 +242,7 @@ func (l *backlog) needsMark() bool {
 	if w.Mark < known {
 		w.Mark = l.LogEnd - 1
 	}
-	return w.Mark >= known && l.Seen-w.Marked >= probeEvery
+	return w.Mark >= known && l.Seen-w.Marked >= l.probeEvery()
 }
 
 // markClosed records that the segment of the mark was closed by a time, and so were all before it.
@@ -234,7 +255,7 @@ func (l *backlog) markClosed(at instant) {
 
 // markActive records that the segment of the mark was active in this round.
 func (l *backlog) markActive() {
-	l.Wait.noteOpen(sample{l.Wait.Mark, l.Seen})
+	l.noteOpen(sample{l.Wait.Mark, l.Seen})
 	l.moveMark()
 }
 
@@ -246,7 +267,7 @@ func (l *backlog) moveMark() {
 
 // trend returns how the backlog develops. A long pause is part of the pace only if copies take that long.
 func (l *backlog) trend() direction {
-	p, pause := &l.Wait.Pace, after
+	p, pause := &l.Wait.Pace, paceWindow
 	if p.Steady && !l.Wait.held() {
 		pause = pauseAfter(p.Gap)
 	}
@@ -257,11 +278,12 @@ func (l *backlog) trend() direction {
 }
 
 // noteOpen adds a sample, and drops those that are too old to prove anything.
-func (w *wait) noteOpen(s sample) {
-	for len(w.Open) > 0 && s.At-w.Open[0].At > after {
+func (l *backlog) noteOpen(s sample) {
+	w := l.Wait
+	for len(w.Open) > 0 && s.At-w.Open[0].At > l.After {
 		w.Open = w.Open[1:]
 	}
-	if n := len(w.Open); n == 0 || s.At-w.Open[n-1].At >= sampleEvery || s.Offset < w.Open[n-1].Offset {
+	if n := len(w.Open); n == 0 || s.At-w.Open[n-1].At >= l.After/maxOpen || s.Offset < w.Open[n-1].Offset {
 		w.Open = slices.Concat(w.Open, []sample{s})
 	}
 }

@@ -12,13 +12,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/firstbyte"
+	"tiergate/internal/lookup"
 	"tiergate/internal/tieredoffsets"
 )
 
 // broker is what the monitor knows of one broker. One goroutine at a time may use it.
 type broker struct {
+	budget
 	id   int32
-	node *kgo.Broker
+	node node
 	// silence is nil if Options.Client does not implement it.
 	silence silence
 	// segments is the broker itself, except in tests.
@@ -26,24 +29,52 @@ type broker struct {
 	reader   *tieredoffsets.Reader
 	storage  RemoteStorage
 	uploads  Uploads
-	requests prometheus.Counter
 	// lastFetched is the partition whose age was requested last. The next round begins after it.
 	lastFetched topicPartition
 	// configs are those of the monitored topics. They are not changed.
 	configs map[string]topicConfig
-	// denied is when a Fetch of a topic was last denied.
-	denied map[string]time.Time
 	// sizesDenied is true if the last DescribeLogDirs was denied. The next one is not sent before sizesAfter.
 	sizesDenied bool
-	sizesAfter  time.Time
+	sizesAfter  instant
 	// dirs are the log directories of the last round.
 	dirs []LogDir
-	// latency is how long the offsets took in the last round.
-	latency time.Duration
-	// throttled is true if a quota has throttled the last probe that got a response.
+	// latency is how long the last request for offsets took, and transfer how long the downloads of recent probes did.
+	latency, transfer time.Duration
+	// belowFetchMax is the most bytes that are known to be less than the broker's fetch.max.bytes.
+	belowFetchMax int
+	// suspects have a closed segment among them, which the budget did not allow to find.
+	suspects map[identity]bool
+	// throttled is true if a quota has throttled the last Fetch.
 	throttled bool
 	// failed is true if the last round got no offsets from the broker.
 	failed bool
+}
+
+func newBroker(id int32) *broker {
+	b := &broker{id: id, belowFetchMax: leastFetchMax - 1}
+	b.denied = map[string]instant{}
+	b.segments = b
+	return b
+}
+
+// node sends requests to one broker.
+type node struct {
+	*kgo.Broker
+	requests prometheus.Counter
+	clock    *firstbyte.Clock
+}
+
+// node returns a broker for the requests of this round. That of the last round may be invalid.
+func (m *Monitor) node(id int32) node {
+	if m.clocks[id] == nil {
+		m.clocks[id] = &firstbyte.Clock{}
+	}
+	return node{m.opts.Client.Broker(int(id)), m.metrics.requests, m.clocks[id]}
+}
+
+func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	n.requests.Inc()
+	return lookup.Reconnecting{Requestor: n.Broker}.Request(n.clock.In(ctx), req)
 }
 
 // silence is a Client that avoids brokers that do not respond.
@@ -64,11 +95,12 @@ func (c counted) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 
 // Request sends a request that a healthy broker responds to at once.
 func (b *broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	b.requests.Inc()
+	b.node.requests.Inc()
 	began := time.Now()
 	resp, err := b.node.RetriableRequest(ctx, req)
+	b.latency = time.Since(began)
 	if b.silence != nil && errors.Is(err, context.DeadlineExceeded) {
-		b.silence.Unanswered(b.id, time.Since(began))
+		b.silence.Unanswered(b.id, b.latency)
 	}
 	return resp, err
 }

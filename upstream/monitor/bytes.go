@@ -76,8 +76,8 @@ func (p *Partition) recordBytes() float64 {
 
 // sizes requests the space of the broker's log directories and the sizes of partitions. That needs DESCRIBE on the
 // cluster.
-func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Time) {
-	if now.Before(b.sizesAfter) {
+func (b *broker) sizes(ctx context.Context, partitions []*Partition, now instant) {
+	if now < b.sizesAfter {
 		return
 	}
 	wanted := make(map[topicPartition]*Partition, len(partitions))
@@ -86,14 +86,14 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now time.Ti
 	}
 	ctx, cancel := context.WithTimeout(ctx, sizesTime)
 	defer cancel()
-	dirs, err := lookup.LogDirs(ctx, counted{b.node, b.requests}, idsOf(partitions))
+	dirs, err := lookup.LogDirs(ctx, b.node, idsOf(partitions))
 	denied := errors.Is(err, kerr.ClusterAuthorizationFailed)
 	if err != nil && !denied {
 		return
 	}
 	b.sizesDenied = denied
 	if denied {
-		b.sizesAfter = now.Add(sizesDeniedFor)
+		b.sizesAfter = now + deniedFor
 	}
 	for _, dir := range dirs {
 		b.addDir(dir)

@@ -19,8 +19,8 @@ import (
 // instantly is a leader with only active segments, whose probes take no time.
 type instantly struct{ *broker }
 
-func (instantly) probe(context.Context, []question, horizon, time.Duration) (timing, map[*Partition]error, error) {
-	return punctual, nil, nil
+func (i instantly) fetch(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error) {
+	return probed{i.broker, &probeResult{}}.fetch(ctx, questions, to, limit, wait)
 }
 
 // The probe of closed segments, over the wire.
@@ -44,8 +44,8 @@ func TestProbe(t *testing.T) {
 		b.rounds(1)
 	}
 	beyond := []question{{Partition: b.Partitions()[0], offset: 1000}}
-	if _, failed, err := b.brokers[0].probe(t.Context(), beyond, logEnd, searchWait); err != nil || len(failed) != 1 {
-		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(failed), err)
+	if got, err := b.brokers[0].fetch(t.Context(), beyond, logEnd, 1, searchWait); err != nil || len(got.failed) != 1 {
+		t.Errorf("an offset out of range: %d failed partitions, %v; want 1", len(got.failed), err)
 	}
 }
 
@@ -63,9 +63,11 @@ func TestThrottledProbeProvesNothing(t *testing.T) {
 		resp.ThrottleMillis = 1
 		return resp, nil, true
 	})
-	const wait = time.Minute // so that the response is early on any machine
-	if got, _, err := b.brokers[0].probe(t.Context(), []question{{Partition: b.Partitions()[0]}}, logEnd, wait); got == early || !errors.Is(err, errInconclusive) {
-		t.Errorf("timing %d, %v; want %v", got, err, errInconclusive)
+	leader := b.brokers[0]
+	leader.segments = leader
+	leader.allow(t.Context(), fetchesPerRound, maxBytes, time.Hour)
+	if _, err := leader.spend(t.Context(), []question{{Partition: b.Partitions()[0]}}, logEnd, 1, confirmWait); !errors.Is(err, errThrottled) || leader.left() {
+		t.Errorf("%v, and further requests: %t; want %v, and none", err, leader.left(), errThrottled)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/overdue"
 )
 
 func TestByTopic(t *testing.T) {
@@ -65,10 +66,18 @@ func benchmarkRound(b *testing.B, v sim.Version, outage bool) {
 		of.rounds(1)
 		of.surveyReplicas(b.Context())
 	}
-	round()
+	rounds := 0
+	for known := false; !known; rounds++ {
+		round()
+		summary := of.Summary()
+		known = outage || summary.Uploads.Count(overdue.Unknown) == 0
+	}
 	requests := testutil.ToFloat64(of.Monitor.metrics.requests)
 	for b.Loop() {
 		round()
+	}
+	if !outage {
+		b.ReportMetric(float64(rounds), "rounds-to-verdicts")
 	}
 	b.ReportMetric(heap()-before, "heap-MB")
 	b.ReportMetric((testutil.ToFloat64(of.Monitor.metrics.requests)-requests)/float64(b.N), "requests/op")

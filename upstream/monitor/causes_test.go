@@ -37,7 +37,7 @@ func (b *bed) control(key kmsg.Key, respond func(kmsg.Request) kmsg.Response) {
 	})
 }
 
-// A cause that becomes known later is logged once, and the metadata topic is not read while all is well.
+// A cause that becomes known later is logged once. The metadata topic is fetched only when it has grown.
 func TestCauseIsLoggedAndExported(t *testing.T) {
 	b := closedBed(t)
 	b.after(0)
@@ -60,7 +60,7 @@ func TestCauseIsLoggedAndExported(t *testing.T) {
 	b.update("t", func(l *tierlog.Log) { l.Upload(1) })
 	b.cluster.ResetRequests()
 	b.after(time.Second)
-	b.wantSummary()
+	b.wantSummary("__remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
 	b.wantSeries(map[string]float64{"topic_partitions_overdue copy_hangs t": absent})
 	if n := b.cluster.RequestsOf(kmsg.Fetch); n != 0 {
 		t.Errorf("%d Fetch requests, although all is uploaded", n)
@@ -132,7 +132,7 @@ func TestTransactionAtFirstLook(t *testing.T) {
 		b.after(0)
 		b.wantSummary("it is unknown whether 1 partition is overdue: t-0: " + want)
 		b.after(3 * time.Minute)
-		if v := b.Partitions()[0].Verdict(); v.State() != overdue.Overdue || v.Cause != overdue.OpenTransaction || v.TransactionalID != "job" {
+		if v := b.Partitions()[0].Verdict(); v.State != overdue.Overdue || v.Cause != overdue.OpenTransaction || v.TransactionalID != "job" {
 			t.Errorf("after 3 minutes: %+v", v)
 		}
 	}
@@ -173,9 +173,9 @@ func TestTieringIsSwitchedOn(t *testing.T) {
 		})
 	}
 	off, on := round(codec.RemoteStorageDisabled, -1), round(codec.RemoteStorageEnabled, 0)
-	off.observe(1000)
+	off.observe(1000, 1000, after)
 	inherit([]*Partition{on}, []*Partition{off})
-	on.observe(2000)
+	on.observe(2000, 2000, after)
 	if first := on.backlog.First; first != 0 {
 		t.Errorf("the backlog begins at %d, want 0", first)
 	}

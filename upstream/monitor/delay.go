@@ -6,17 +6,14 @@ package monitor
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"tiergate/internal/lookup"
 )
 
 const (
-	// scanPerRound bounds the bytes that a round reads from one leader to find the highest timestamp of segments. One
-	// request reads scanStep.
-	scanPerRound = 32 << 20
-	scanStep     = 1 << 20
+	// scanStep is what one request reads of a segment to find its highest timestamp.
+	scanStep = 1 << 20
 	// smallSegment is the size up to which a segment is read although its delay does not seem to be over.
 	smallSegment = 16 << 20
 	// guessMargin allows for records that are smaller than the mean.
@@ -57,7 +54,6 @@ type delay struct {
 // findDelays decides for partitions with a closed segment whether it is due.
 func (b *broker) findDelays(ctx context.Context, partitions []*Partition) {
 	var undecided []*Partition
-	guesses := 0
 	for _, p := range partitions {
 		c, d := b.configs[p.Topic], &p.backlog.Wait.Delay
 		if !c.delays() {
@@ -68,8 +64,8 @@ func (b *broker) findDelays(ctx context.Context, partitions []*Partition) {
 			d.Applied = true
 			d.Appended = p.stall.Appended
 		}
-		if d.Guess == 0 && c.lag.milliseconds > 0 && !p.readDenied && guesses < fetchesPerRound {
-			guesses++
+		if d.Guess == 0 && c.lag.milliseconds > 0 {
+			b.readFirstBatch(ctx, p)
 			d.Guess = b.guess(ctx, p, c)
 		}
 		d.State = p.delayState(c)
@@ -79,11 +75,9 @@ func (b *broker) findDelays(ctx context.Context, partitions []*Partition) {
 	}
 
 	slices.SortStableFunc(undecided, func(a, b *Partition) int { return cmp.Compare(b.backlog.Wait.Delay.State, a.backlog.Wait.Delay.State) })
-	left := scanPerRound
 	for _, p := range undecided {
 		c, d := b.configs[p.Topic], &p.backlog.Wait.Delay
-		for left > 0 && ctx.Err() == nil && p.needsScan(c) {
-			left -= scanStep
+		for p.needsScan(c) {
 			if !b.scan(ctx, p) {
 				break
 			}
@@ -95,6 +89,22 @@ func (b *broker) findDelays(ctx context.Context, partitions []*Partition) {
 	}
 }
 
+// noteDelay forgets since when the segment is due if the topic has got another delay. Its earlier copies no longer show that.
+func (l *backlog) noteDelay(c topicConfig) {
+	var lag [2]int64
+	if c.delays() {
+		lag = [2]int64{c.lag.milliseconds, c.lag.bytes}
+	}
+	if l.HasLag && lag != l.Lag && c.delays() {
+		l.Exempt = l.Seen
+		if l.Wait != nil {
+			l.Wait.Due = 0
+			l.Wait.Attempts = attempts{}
+		}
+	}
+	l.Lag, l.HasLag = lag, c.known()
+}
+
 // applyDelay sets the bounds of a closed segment by the state of its delay.
 func (l *backlog) applyDelay(c topicConfig) {
 	w := l.Wait
@@ -104,7 +114,7 @@ func (l *backlog) applyDelay(c topicConfig) {
 	w.Delays = c.delays()
 	switch {
 	case w.Delay.State == delayLasts:
-		l.NotDue = max(l.NotDue, c.read) // The delay may have been lowered since.
+		l.exempt(c.read) // The delay may have been lowered since.
 		w.Due = 0
 	case w.Delay.State != delayOver && !w.Attempts.recent(l.Seen):
 		w.Due = 0
@@ -120,7 +130,7 @@ func (b *broker) guess(ctx context.Context, p *Partition, c topicConfig) instant
 	}
 	l := &p.backlog
 	records := min(guessMargin*float64(c.segmentBytes)/p.recordBytes(), float64(l.End-1-l.First))
-	times, _ := b.segments.batchAt(ctx, p, l.First+int64(max(records, 0)))
+	times, _ := b.timesAt(ctx, p, l.First+int64(max(records, 0)))
 	if first := p.stall.FirstBatch.Highest; first != 0 && times.Highest.exceeds(first, c.segmentMs) {
 		return first + instant(c.segmentMs)
 	}
@@ -167,7 +177,7 @@ func (p *Partition) delayBySize(c topicConfig) delayState {
 
 // needsScan reports whether the segment is worth reading on.
 func (p *Partition) needsScan(c topicConfig) bool {
-	if p.readDenied || p.backlog.Wait.Delay.Complete {
+	if p.backlog.Wait.Delay.Complete {
 		return false
 	}
 	byTime := p.delayByTime(c)
@@ -178,15 +188,15 @@ func (p *Partition) needsScan(c topicConfig) bool {
 // knows, because the offset after that batch may be in the next segment.
 func (b *broker) scan(ctx context.Context, p *Partition) bool {
 	d := &p.backlog.Wait.Delay
-	limit := min(d.LastSize+scanStep, math.MaxInt32)
-	data, err := b.segments.bytesAt(ctx, p, max(d.Last, p.backlog.First), int32(limit)) //nolint:gosec // bounded above
-	if err != nil || len(data) == 0 {
+	limit := d.LastSize + scanStep
+	data := b.bytesAt(ctx, p, max(d.Last, p.backlog.First), limit)
+	if len(data) == 0 {
 		return false
 	}
 	short, before := int64(len(data)) < limit, d.Last
 	for {
 		head, ok := lookup.ReadBatchHead(data)
-		highest, hasTime := lookup.ReadMaxTimestamp(data)
+		_, highest, hasTime := lookup.ReadTimestamps(data)
 		if !ok || !hasTime {
 			break
 		}

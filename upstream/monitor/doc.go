@@ -12,13 +12,14 @@
 //	  ListOffsets -4, -5, -6, -1   for all of its partitions
 //	  ListOffsets -2               where -6 has no offset although -5 is not at the end
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
-//	  Fetch                        one batch, for each partition whose -6 has changed
 //	  ListOffsets                  the log end, where records may hide above the high watermark
 //	  Fetch                        which pending segments are closed (evidence.go, inquiry.go, probe.go)
 //	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, hold.go)
-//	__remote_log_metadata  its recent part, only while a partition may be late (attempts.go)
+//	__remote_log_metadata  what is new in it, and more while a partition may be late (attempts.go)
+//	from each leader:
+//	  Fetch                        one batch for its age, for each partition whose -6 has changed (oldest.go)
 //
-// backlog.go keeps what is proved, and verdict.go turns that into a state and a cause.
+// backlog.go keeps what is proved, and verdict.go turns that into a state and a cause. budget.go limits the requests.
 //
 // After each round, the monitor surveys the replicas of some of the topics (replicas.go). Now and then it also
 // searches for topics that the service client is not allowed to describe (hidden.go). summary.go puts the results
@@ -27,10 +28,21 @@
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
 // pending records is never negative. If a broker does not support -6, internal/tieredoffsets computes it.
 //
+// # The evidence
+//
+// Configs and record timestamps cannot prove that a segment is closed. A config may have changed since the segment began,
+// and records may be older than their arrival. There are two other sources:
+//
+//   - A probe is a Fetch that the leader responds to at once if an offset is in a closed segment, and otherwise only after
+//     a wait. It is timed to the first byte of the response, so that neither a download nor a throttle passes for the wait.
+//   - A started copy in __remote_log_metadata shows that a segment was closed and due. It overrules a probe.
+//
+// While segments wait, the monitor also probes a record that was the newest in an earlier round, called the mark. If its
+// segment is closed, so are all before it, and their time goes on counting while copies finish.
+//
 // # The age
 //
-// ListOffsets finds the offset for a timestamp, but not the timestamp for an offset. So the monitor fetches the
-// record at -6. The broker returns the whole batch that contains the record, however small the request's byte limit
-// is. A record's timestamp never changes, so one Fetch is enough after each upload of a segment. That Fetch never
-// reads from remote storage.
+// ListOffsets finds the offset for a timestamp, but not the timestamp for an offset. So the monitor fetches the batch at
+// -6, and reads its header. The broker returns the whole batch, however small the request's byte limit is. A batch never
+// changes, so one Fetch is enough after each upload of a segment.
 package monitor

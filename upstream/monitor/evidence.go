@@ -12,39 +12,36 @@ import (
 	"tiergate/codec"
 )
 
-const (
-	// probeEvery is the least time between two probes of a partition: less than the default interval.
-	probeEvery = instant(25_000)
-	// A round probes a third of a leader's partitions, and at least minProbed. It also probes all that have had no probe
-	// for probeWithin, which leaves another round before they become unknown.
-	minProbed   = 1000
-	probeWithin = instant(85_000)
-	// evidenceTime bounds the search of one leader in a round. It also gets at most two thirds of the round's remaining time.
-	evidenceTime = 15 * time.Second
-)
-
 // gather collects the evidence that a leader has about its partitions. clock is that of the rounds.
 func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func() time.Time) {
-	limit := evidenceTime
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)*2/3)
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-
+	b.beginRound(instantOf(clock()))
+	b.allow(ctx, fetchesPerRound, maxBytes, evidenceTime)
 	partitions = where(partitions, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
 	b.readLogEnds(ctx, where(partitions, (*Partition).mayHideRecords))
-	q := newInquiry(b)
 	questions := b.questions(partitions, clock)
-	q.ask(ctx, questions, logEnd)
-	q.ask(ctx, followUps(questions, clock), logEnd)
+	b.ask(ctx, questions, logEnd)
+	b.ask(ctx, b.followUps(questions, clock), logEnd)
+
 	for _, p := range partitions {
 		p.throttled = b.throttled
+		p.readDenied = b.isDenied(p.Topic)
+		p.proveByAppends(b.configs[p.Topic])
 	}
 
 	waiting := where(partitions, func(p *Partition) bool { return p.backlog.proved() })
 	b.findDelays(ctx, waiting)
-	q.findHolds(ctx, where(waiting, func(p *Partition) bool { return !p.backlog.onTime() && p.backlog.Wait.Due != 0 }))
+	b.findHolds(ctx, where(waiting, func(p *Partition) bool { return !p.backlog.onTime() && p.backlog.Wait.Due != 0 }))
+}
+
+// proveByAppends stands in for the probes that are denied. An append applies the config, so it shows what that suggests.
+func (p *Partition) proveByAppends(c topicConfig) {
+	switch l := &p.backlog; {
+	case !p.readDenied || c.copyDisabled || !c.known() || l.First == l.LogEnd:
+	case p.stall.GrewAfter >= c.since && p.stall.fillsSegment(c):
+		l.prove(l.Seen)
+	case !l.proved():
+		l.Wait = nil
+	}
 }
 
 func where(partitions []*Partition, keep func(*Partition) bool) (kept []*Partition) {
@@ -87,52 +84,46 @@ func (b *broker) readLogEnds(ctx context.Context, partitions []*Partition) {
 	}
 }
 
-// questions returns the probes of a round. Partitions that probably have a closed segment come first.
+// questions returns the probes of a round. Partitions that probably have a closed segment come first. Idle ones follow,
+// because few probes cover them, and then the others, beginning with the oldest evidence.
 func (b *broker) questions(partitions []*Partition, clock func() time.Time) []question {
-	var likely, marks []question
-	var others []*Partition
+	var suspects, likely, idle, busy, marks []question
 	for _, p := range partitions {
 		l, c := &p.backlog, b.configs[p.Topic]
-		_, p.readDenied = b.denied[p.Topic]
+		l.noteDelay(c)
 		switch {
 		case c.copyDisabled:
 			l.refute(c.read)
-		case l.First == l.LogEnd || !c.known():
-		case p.readDenied:
-			// An append applies the config, so it shows what the config suggests.
-			if p.stall.GrewAfter >= c.since && p.stall.fillsSegment(c) {
-				l.prove(l.Seen)
-			} else if !l.proved() {
-				l.Wait = nil
-			}
+			l.exempt(c.read)
+		case l.First == l.LogEnd || !c.known() || b.isDenied(p.Topic):
 		case l.proved():
 			if l.needsMark() {
 				marks = append(marks, markQuestion(p, clock))
 			}
-		case l.Wait == nil && l.Seen-l.NotDue < probeEvery:
+		case l.Wait == nil && l.Seen-l.NotDue < l.probeEvery():
 		case l.Wait != nil && l.Advanced && l.keepsMark() && l.needsMark():
 			// A proof of the first segment ends with its upload, which can be in every round. That of the mark lasts.
 			likely = append(likely, markQuestion(p, clock))
+		case b.suspects[p.identity()]:
+			suspects = append(suspects, firstQuestion(p, clock))
 		case p.seemsClosed(c):
 			likely = append(likely, firstQuestion(p, clock))
+		case p.busy():
+			busy = append(busy, firstQuestion(p, clock))
 		default:
-			others = append(others, p)
+			idle = append(idle, firstQuestion(p, clock))
 		}
 	}
-
-	slices.SortStableFunc(others, func(a, b *Partition) int { return cmp.Compare(a.backlog.NotDue, b.backlog.NotDue) })
-	for i, p := range others {
-		if i < max(minProbed, len(partitions)/3) || p.backlog.Seen-p.backlog.NotDue >= probeWithin {
-			likely = append(likely, firstQuestion(p, clock))
-		}
+	for _, list := range [][]question{likely, idle, busy} {
+		slices.SortStableFunc(list, func(a, b question) int { return cmp.Compare(a.backlog.NotDue, b.backlog.NotDue) })
 	}
-	return append(likely, marks...)
+	return slices.Concat(suspects, likely, idle, busy, marks)
 }
 
 // followUps asks for the first pending record where a mark was probed in its place, and has proved nothing.
-func followUps(asked []question, clock func() time.Time) (questions []question) {
+func (b *broker) followUps(asked []question, clock func() time.Time) (questions []question) {
 	for _, q := range asked {
-		if q.offset != q.backlog.First && !q.backlog.proved() && !q.readDenied {
+		if q.offset != q.backlog.First && !q.backlog.proved() && !b.isDenied(q.Topic) {
 			questions = append(questions, firstQuestion(q.Partition, clock))
 		}
 	}
@@ -141,8 +132,13 @@ func followUps(asked []question, clock func() time.Time) (questions []question) 
 
 // seemsClosed guesses whether a partition has a closed segment. It only decides where to look.
 func (p *Partition) seemsClosed(c topicConfig) bool {
+	return p.backlog.Wait != nil || p.exceedsSegment(c)
+}
+
+// exceedsSegment estimates whether more bytes are pending than one segment takes.
+func (p *Partition) exceedsSegment(c topicConfig) bool {
 	bytes, _ := p.PendingBytes()
-	return p.backlog.Wait != nil || c.segmentBytes > 0 && bytes > c.segmentBytes
+	return c.segmentBytes > 0 && bytes > c.segmentBytes
 }
 
 // firstQuestion asks for the first pending record. The probe runs between the time of the round and that of its answer, so

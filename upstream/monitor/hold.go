@@ -29,30 +29,30 @@ type hold struct {
 }
 
 // findHolds finds out whether the high watermark or the last stable offset is in the segments that wait.
-func (q *inquiry) findHolds(ctx context.Context, partitions []*Partition) {
+func (b *broker) findHolds(ctx context.Context, partitions []*Partition) {
 	partitions = where(partitions, func(p *Partition) bool { return p.backlog.Wait.Hold.Passed != lastStable })
 	if len(partitions) == 0 {
 		return
 	}
-	q.readLogEnds(ctx, partitions)
+	b.readLogEnds(ctx, partitions)
 	var frozen []question
 	for _, p := range partitions {
 		frozen = p.askHold(frozen, highWatermark, p.End, p.backlog.LogEnd)
 	}
-	q.ask(ctx, frozen, highWatermark)
+	b.ask(ctx, frozen, highWatermark)
 
 	partitions = where(partitions, func(p *Partition) bool { return p.backlog.Wait.Hold.Passed == highWatermark })
 	if len(partitions) == 0 {
 		return
 	}
 	var open []question
-	stable, _ := q.segments.ends(ctx, partitions, lastStable) // Without them, what was found before stays.
+	stable, _ := b.segments.ends(ctx, partitions, lastStable) // Without them, what was found before stays.
 	for i, offset := range stable {
 		if offset.Known() {
 			open = partitions[i].askHold(open, lastStable, offset.Offset, partitions[i].End)
 		}
 	}
-	q.ask(ctx, open, lastStable)
+	b.ask(ctx, open, lastStable)
 }
 
 // askHold adds the question whether a horizon, which is at offset, is in the segment. It needs no probe if the answer is
@@ -96,8 +96,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	held := map[int64][]*hold{}
 	var producers []int64
 	for id, partitions := range byLeader {
-		leader := counted{m.opts.Client.Broker(int(id)), m.metrics.requests}
-		for i, state := range lookup.Producers(ctx, leader, idsOf(partitions)) {
+		for i, state := range lookup.Producers(ctx, m.node(id), idsOf(partitions)) {
 			h := &partitions[i].backlog.Wait.Hold
 			h.Asked = ctx.Err() == nil
 			for _, producer := range state.Active {
@@ -116,7 +115,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	}
 }
 
-// evidence returns the cause that the hold proves, if any. isOverdue says that the segment has waited for overdue.After,
+// evidence returns the cause that the hold proves, if any. isOverdue says that the segment has waited too long,
 // so that a transaction which began in it is no short one.
 func (h hold) evidence(p *Partition, c topicConfig, isOverdue bool) overdue.Evidence {
 	now := p.backlog.Seen
@@ -125,7 +124,7 @@ func (h hold) evidence(p *Partition, c topicConfig, isOverdue bool) overdue.Evid
 		return overdue.Evidence{Cause: overdue.BelowMinISR, Offset: h.Offset, InSync: p.inSync, MinInSync: min(c.minInSync, p.replicas)}
 	case h.By == highWatermark && isOverdue:
 		return overdue.Evidence{Frozen: true, Offset: h.Offset}
-	case h.By == lastStable && h.Began != 0 && (isOverdue || now-h.Began > after):
+	case h.By == lastStable && h.Began != 0 && (isOverdue || now-h.Began > p.backlog.After):
 		return overdue.Evidence{Cause: overdue.OpenTransaction, Offset: h.Offset, For: now.sub(h.Began), TransactionalID: h.TransactionalID}
 	case h.By == lastStable && isOverdue:
 		return overdue.Evidence{Cause: overdue.OpenTransaction, Offset: h.Offset}

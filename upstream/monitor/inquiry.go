@@ -5,114 +5,162 @@ package monitor
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const (
-	// searchesPerRound bounds the probes of one leader that find closed segments. Each returns one batch.
-	searchesPerRound = 500
-	// confirmationsPerRound bounds the probes of one leader that show that the remaining segments are active.
-	confirmationsPerRound = 40
-
-	// A search may miss a closed segment, so it waits only briefly. A confirmation waits long enough for a busy broker. If
-	// segments keep closing during that time, it takes fewer partitions and a shorter time.
+	// A search may miss a closed segment, so it waits only briefly. A confirmation waits long enough for a busy broker.
 	searchWait  = 20 * time.Millisecond
-	confirmWait = time.Second
-	minConfirm  = 250 * time.Millisecond
-	maxConfirm  = 8 * time.Second
+	confirmWait = 500 * time.Millisecond
+	maxWait     = 8 * time.Second
+	// timerError is how much too early a broker's timer may fire.
+	timerError = 10 * time.Millisecond
+	// leastFetchMax is the lowest fetch.max.bytes that a broker accepts.
+	leastFetchMax = 1024
 )
 
-// inquiry answers questions about the segments of one leader, within the limits of one round.
+// timing is when the response to a probe began.
+type timing uint8
+
+const (
+	// early shows that an offset is in a segment that ends before the horizon.
+	early timing = iota
+	// punctual shows that none is.
+	punctual
+	// late shows nothing: the broker or the link is so slow that an early response could have looked punctual.
+	late
+	// void shows nothing either: the request or some of its partitions have failed.
+	void
+)
+
+// inquiry answers questions about the segments of one leader.
 //
 // A probe says only whether any of its segments has ended. If one has, the response comes at once, and otherwise the probe
-// takes its whole wait. So one probe clears all partitions of a healthy leader, and a bisection finds the exceptions.
+// takes its whole wait. So one probe clears a group of healthy partitions, and a bisection finds the exceptions.
 type inquiry struct {
 	*broker
-	searches, confirmations int // that are left
+	to   horizon
+	open []question
+	// slack lengthens the waits after the leader has been slow.
+	slack time.Duration
+	// batch is the size of the batch in the last response.
+	batch int
 }
 
-func newInquiry(b *broker) *inquiry {
-	return &inquiry{broker: b, searches: searchesPerRound, confirmations: confirmationsPerRound}
-}
-
-// ask answers as many questions as the limits allow, in their order. It is quickest if those that have ended come first.
-func (q *inquiry) ask(ctx context.Context, questions []question, to horizon) {
-	q.confirm(ctx, questions, to, confirmWait+min(q.latency, confirmWait), 0)
-}
-
-// confirm shows that no segment has ended, after it has sorted out those that have. depth counts the searches so far.
-func (q *inquiry) confirm(ctx context.Context, questions []question, to horizon, wait time.Duration, depth int) {
-	result, questions := q.probe(ctx, questions, to, wait, &q.confirmations)
-	switch {
-	case len(questions) == 0:
-	case result == punctual:
-		for _, one := range questions {
-			one.answer(false)
+// ask answers as many questions as the budget allows, in their order. It is quickest if those that have ended come first.
+func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
+	q := inquiry{broker: b, to: to, open: slices.Clone(questions)}
+	if len(questions) > 0 && questions[0].seemsClosed(b.configs[questions[0].Topic]) {
+		q.takeEnded(ctx)
+	}
+	for len(q.open) > 0 && b.left() {
+		n := groupSize(q.open)
+		if suspects := q.suspectsAmong(n); suspects > 0 {
+			n = max(suspects/2, 1)
 		}
-	case result == late:
-		if wait < maxConfirm {
-			q.confirm(ctx, questions, to, min(3*wait, maxConfirm), depth)
+		switch q.probe(ctx, 0, n, confirmWait+b.transfer*5/4) {
+		case punctual:
+			for _, one := range q.open[:n] {
+				one.answer(false)
+				delete(b.suspects, one.identity())
+			}
+			q.open = q.open[n:]
+		case early:
+			q.search(ctx, n)
+		case late:
+			q.slack = min(2*q.slack+confirmWait/2, maxWait)
+		case void:
 		}
-	case len(questions) == 1:
-		questions[0].answer(true)
-	default:
-		brief := min((searchWait+q.latency/4)<<min(depth, 6), wait)
-		rest := q.search(ctx, questions, to, brief)
-		if depth == 0 || len(rest) == len(questions) {
-			q.confirm(ctx, rest, to, wait, depth+1)
+	}
+}
+
+// suspectsAmong counts how many of the first n questions in a row are left from a search that was cut short.
+func (q *inquiry) suspectsAmong(n int) (count int) {
+	for count < n && q.suspects[q.open[count].identity()] {
+		count++
+	}
+	return count
+}
+
+// search answers one of the first n questions, whose probe was early.
+func (q *inquiry) search(ctx context.Context, n int) {
+	// One of the segments from low to high has ended. certain means that a probe of just these has shown it.
+	low, high, certain := 0, n, true
+	for high-low > 1 || !certain {
+		middle := low + max((high-low)/2, 1)
+		if !q.left() { // The next round begins with these, so that a slow link gets there in the end.
+			q.suspects = map[identity]bool{}
+			for _, one := range q.open[low:high] {
+				q.suspects[one.identity()] = true
+			}
 			return
 		}
-		wait = max(wait/2, minConfirm+min(q.latency, confirmWait))
-		q.confirm(ctx, rest[:len(rest)/2], to, wait, 1)
-		q.confirm(ctx, rest[len(rest)/2:], to, wait, 1)
+		switch result := q.probe(ctx, low, middle, searchWait); {
+		case result == early:
+			high, certain = middle, true
+		case result == void:
+			return
+		case middle == high: // An early response has taken longer than the wait.
+			q.slack = min(2*q.slack+searchWait, maxWait)
+			return
+		default:
+			low, certain = middle, false
+		}
+	}
+	q.answerEnded(ctx, low)
+	if low == 0 {
+		q.takeEnded(ctx)
 	}
 }
 
-// search answers the questions whose segments it finds to have ended, and returns those whose segments seem not to have.
-// In an outage all have ended, so it begins with single partitions.
-func (q *inquiry) search(ctx context.Context, questions []question, to horizon, wait time.Duration) (rest []question) {
-	for len(questions) > 0 && len(rest) == 0 && q.searches > 0 {
-		rest = q.bisect(ctx, questions[:1], to, wait)
-		questions = questions[1:]
+// takeEnded probes single partitions for as long as their segments have ended. In an outage, all have.
+func (q *inquiry) takeEnded(ctx context.Context) {
+	for len(q.open) > 0 && q.probe(ctx, 0, 1, searchWait) == early {
+		q.answerEnded(ctx, 0)
 	}
-	return append(rest, q.bisect(ctx, questions, to, wait)...)
 }
 
-func (q *inquiry) bisect(ctx context.Context, questions []question, to horizon, wait time.Duration) (rest []question) {
-	result, questions := q.probe(ctx, questions, to, wait, &q.searches)
+// answerEnded answers the question whose own probe has just been early.
+//
+// A broker lowers MinBytes to its fetch.max.bytes, so it does not wait with a batch of that size either. A longer response
+// rules that out, and so does a backlog that one segment cannot hold.
+func (q *inquiry) answerEnded(ctx context.Context, i int) {
+	one := q.open[i]
+	copy(q.open[1:], q.open[:i])
+	q.open = q.open[1:]
+	q.suspects = nil
+	ended := func() bool { return q.batch <= q.belowFetchMax || one.exceedsSegment(q.configs[one.Topic]) }
+	if !ended() {
+		q.bytesAt(ctx, one.Partition, one.offset, 2*int64(q.batch))
+	}
+	if ended() {
+		one.answer(true)
+	} else if q.left() {
+		one.largeBatch = true
+	}
+}
+
+// probe asks the open questions from low to high at once. It drops the questions of partitions that fail.
+func (q *inquiry) probe(ctx context.Context, low, high int, wait time.Duration) timing {
+	wait = min(wait+2*q.latency+q.slack, maxWait)
+	got, err := q.spend(ctx, q.open[low:high], q.to, 1, wait)
+	if err != nil || len(got.failed) > 0 {
+		q.open = slices.DeleteFunc(q.open, func(one question) bool { return got.failed[one.Partition] != nil || q.isDenied(one.Topic) })
+		return void
+	}
+	q.batch = len(got.records)
+	q.transfer = max(got.transfer, q.transfer/2)
 	switch {
-	case result != early:
-		return slices.Clip(questions)
-	case len(questions) == 1:
-		questions[0].answer(true)
-		return nil
+	case got.waited < wait*9/10:
+		return early
+	case got.waited < wait-timerError, got.waited > wait*5/4+q.latency:
+		return late
+	case got.transfer > wait && wait < maxWait: // On such a link, another leader's response can delay the first byte as long.
+		return late
 	}
-	half := len(questions) / 2
-	return slices.Concat(q.bisect(ctx, questions[:half], to, wait), q.bisect(ctx, questions[half:], to, wait))
-}
-
-// probe takes requests from a budget, and returns the questions that the timing applies to. It leaves out partitions that
-// fail, and returns none if the budget is used up or the request fails.
-func (q *inquiry) probe(ctx context.Context, questions []question, to horizon, wait time.Duration, budget *int) (timing, []question) {
-	for len(questions) > 0 && *budget > 0 && ctx.Err() == nil {
-		*budget--
-		result, failed, err := q.segments.probe(ctx, questions, to, wait)
-		if err != nil {
-			q.searches = 0
-			q.confirmations = 0
-			break
-		}
-		if len(failed) == 0 {
-			return result, questions
-		}
-		for p, err := range failed {
-			p.readDenied = errors.Is(err, kerr.TopicAuthorizationFailed)
-		}
-		questions = slices.DeleteFunc(slices.Clone(questions), func(one question) bool { return failed[one.Partition] != nil })
+	if wait >= confirmWait {
+		q.belowFetchMax = max(q.belowFetchMax, q.batch)
 	}
-	return late, nil
+	return punctual
 }

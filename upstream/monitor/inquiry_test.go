@@ -5,93 +5,177 @@ package monitor
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tiergate/internal/lookup"
 )
 
 // fleet is a leader of many partitions, whose probes take simulated time.
 type fleet struct {
-	segments
+	*broker
 	r      *rand.Rand
+	all    []*Partition
+	now    time.Time
 	closed map[int32]bool
-	// rollsEvery is the mean time between two rolls of one partition, or 0. A probe takes at least latency.
-	rollsEvery, latency time.Duration
-	spent               time.Duration
-	requests            int
+	// rollsEvery is the mean time between two rolls of one partition, or 0. Partitions get records unless they are idle.
+	rollsEvery   time.Duration
+	idle, noRead bool
+	// Each response has a batch of that size, and takes download.
+	batch    []byte
+	download time.Duration
+
+	// These count one round.
+	took                              time.Duration
+	requests, bytes, denials, largest int
 }
 
-func (f *fleet) probe(_ context.Context, questions []question, _ horizon, wait time.Duration) (timing, map[*Partition]error, error) {
+func newFleet(partitions, closed, topics int) *fleet {
+	f := &fleet{broker: newBroker(0), r: rand.New(rand.NewPCG(1, 2)), closed: map[int32]bool{}, now: time.Now()}
+	f.segments, f.configs, f.belowFetchMax = f, map[string]topicConfig{}, math.MaxInt32
+	for _, i := range f.r.Perm(partitions)[:closed] {
+		f.closed[int32(i)] = true
+	}
+	for i := range partitions {
+		p := &Partition{Topic: fmt.Sprint(i * topics / partitions), Partition: int32(i), LatestTiered: -1, End: 10}
+		f.configs[p.Topic] = topicConfig{segmentMs: math.MaxInt64}
+		f.all = append(f.all, p)
+	}
+	return f
+}
+
+func (*fleet) ends(context.Context, []*Partition, horizon) ([]lookup.Offset, error) { return nil, nil }
+
+func (f *fleet) fetch(_ context.Context, questions []question, _ horizon, _ int32, wait time.Duration) (fetched, error) {
 	f.requests++
-	took := wait
+	f.largest = max(f.largest, len(questions))
+	if f.noRead {
+		failed, topics := map[*Partition]error{}, map[string]bool{}
+		for _, q := range questions {
+			failed[q.Partition] = kerr.TopicAuthorizationFailed
+			topics[q.Topic] = true
+		}
+		f.denials += len(topics)
+		return fetched{failed: failed}, nil
+	}
+	waited := wait
 	for _, q := range questions {
 		if f.closed[q.Partition.Partition] {
-			took = 0
+			waited = 0
 		}
 	}
-	if roll := time.Duration(f.r.ExpFloat64() * float64(f.rollsEvery) / float64(len(questions))); f.rollsEvery > 0 && roll < took {
+	if roll := time.Duration(f.r.ExpFloat64() * float64(f.rollsEvery) / float64(len(questions))); f.rollsEvery > 0 && roll < waited {
 		f.closed[questions[f.r.IntN(len(questions))].Partition.Partition] = true
-		took = roll
+		waited = roll
 	}
-	took += f.latency
-	f.spent += took
-	switch {
-	case took > wait*3/2:
-		return late, nil, nil
-	case took >= wait*9/10:
-		return punctual, nil, nil
+	f.bytes += len(f.batch)
+	f.took += waited + f.latency + f.download
+	f.deadline = time.Now().Add(time.Hour)
+	if f.took >= evidenceTime {
+		f.deadline = time.Time{}
 	}
-	return early, nil, nil
+	return fetched{waited: waited + f.latency, transfer: f.download, records: f.batch}, nil
+}
+
+func (f *fleet) round(t *testing.T) {
+	f.now = f.now.Add(30 * time.Second)
+	f.took, f.requests, f.bytes, f.denials, f.largest = 0, 0, 0, 0, 0
+	for _, p := range f.all {
+		if !f.idle {
+			p.End++
+		}
+		p.observe(instantOf(f.now), instantOf(f.now), after)
+	}
+	f.gather(t.Context(), f.all, func() time.Time { return f.now })
 }
 
 func TestInquiry(t *testing.T) {
+	const far = 100 * time.Millisecond
 	for name, c := range map[string]struct {
-		partitions, closed  int
-		rollsEvery, latency time.Duration
-		// rounds is how many it may take to answer for all partitions, and spent is the most time in one of them.
+		partitions, closed, batch     int
+		rollsEvery, latency, download time.Duration
+		// rounds is how many it may take until each partition has had an answer.
 		rounds int
-		spent  time.Duration
 	}{
-		"healthy":                 {partitions: 4000, rounds: 1, spent: confirmWait},
-		"one among many":          {partitions: 4000, closed: 1, rounds: 1, spent: 2 * time.Second},
-		"segments that roll":      {partitions: 4000, closed: 17, rollsEvery: time.Hour, rounds: 1, spent: 6 * time.Second},
-		"segments that roll fast": {partitions: 4000, closed: 100, rollsEvery: 10 * time.Minute, rounds: 3, spent: evidenceTime},
-		"an outage":               {partitions: 4000, closed: 4000, rounds: 4000/searchesPerRound + 1, spent: evidenceTime},
-		"a slow leader":           {partitions: 100, closed: 1, latency: 200 * time.Millisecond, rounds: 1, spent: evidenceTime},
-		"a very slow leader":      {partitions: 1, closed: 1, latency: 2 * time.Second, rounds: 1, spent: evidenceTime},
+		"healthy":                 {partitions: 3000, rounds: 1},
+		"one among many":          {partitions: 2000, closed: 1, rounds: 1},
+		"segments that roll":      {partitions: 4000, closed: 17, rollsEvery: time.Hour, rounds: 2},
+		"segments that roll fast": {partitions: 4000, closed: 100, rollsEvery: 10 * time.Minute, rounds: 3},
+		"an outage":               {partitions: 4000, closed: 4000, rounds: 4000/fetchesPerRound + 1},
+		"far away":                {partitions: 1000, latency: far, rounds: 1},
+		"far away, and rolling":   {partitions: 1000, closed: 5, rollsEvery: time.Hour, latency: far, rounds: 2},
+		"a very slow leader":      {partitions: 1, closed: 1, latency: 2 * time.Second, rounds: 1},
+		"large batches":           {partitions: 1000, closed: 1, batch: 1e6, rounds: 3},
+		"a slow link":             {partitions: 100, closed: 1, batch: 1e6, download: 4 * time.Second, rounds: 4},
+		"batches above a budget":  {partitions: 16, closed: 1, batch: 9 << 20, rounds: 12},
 	} {
-		f := &fleet{r: rand.New(rand.NewPCG(1, 2)), closed: map[int32]bool{}, rollsEvery: c.rollsEvery, latency: c.latency}
-		for _, i := range f.r.Perm(c.partitions)[:c.closed] {
-			f.closed[int32(i)] = true
-		}
+		f := newFleet(c.partitions, c.closed, 1)
+		f.rollsEvery, f.latency, f.download, f.batch = c.rollsEvery, c.latency, c.download, make([]byte, c.batch)
 		closedBefore := maps.Clone(f.closed)
-		b := &broker{segments: f, configs: map[string]topicConfig{"t": {segmentMs: math.MaxInt64}}}
-		var all []*Partition
-		for i := range int32(c.partitions) {
-			all = append(all, &Partition{Topic: "t", Partition: i, LatestTiered: -1, End: 10})
-		}
-		now := time.Now()
 		for range c.rounds {
-			now = now.Add(time.Second)
-			f.spent, f.requests = 0, 0
-			for _, p := range all {
-				p.observe(instantOf(now))
-			}
-			newInquiry(b).ask(t.Context(), b.questions(all, func() time.Time { return now }), logEnd)
-			if f.spent > c.spent || f.requests > searchesPerRound+confirmationsPerRound {
-				t.Errorf("%s: a round takes %v and %d requests", name, f.spent, f.requests)
+			f.round(t)
+			if f.requests > fetchesPerRound || f.bytes > maxBytes+c.batch || f.largest > busyPerProbe {
+				t.Errorf("%s: a round has %d requests, %d bytes, and a probe of %d partitions", name, f.requests, f.bytes, f.largest)
 			}
 		}
-		wrong := where(all, func(p *Partition) bool {
+		wrong := where(f.all, func(p *Partition) bool {
 			if p.backlog.proved() {
 				return !f.closed[p.Partition]
 			}
-			return !p.backlog.onTime() || closedBefore[p.Partition]
+			return p.backlog.NotDue == 0 || closedBefore[p.Partition]
 		})
 		if len(wrong) > 0 {
 			t.Errorf("%s: %d partitions have no answer, or a wrong one", name, len(wrong))
+		}
+	}
+}
+
+func TestIdlePartitionsShareProbes(t *testing.T) {
+	f := newFleet(4000, 0, 1)
+	f.idle = true
+	f.round(t)
+	f.round(t)
+	if f.requests != 4000/idlePerProbe {
+		t.Errorf("%d probes, want %d", f.requests, 4000/idlePerProbe)
+	}
+}
+
+func TestDenialsPauseProbesAndAges(t *testing.T) {
+	const topics, rounds = 100, 19
+	f := newFleet(300, 0, topics)
+	f.noRead = true
+	denials := 0
+	for range rounds {
+		f.round(t)
+		f.readAges(t.Context(), f.all)
+		denials += f.denials
+	}
+	if want := topics + rounds - 1; denials != want {
+		t.Errorf("%d denials, want %d", denials, want)
+	}
+	f.noRead = false
+	f.round(t)
+	f.round(t)
+	if len(f.denied) > rounds {
+		t.Errorf("%d topics are still left alone", len(f.denied))
+	}
+}
+
+func TestAgesLeaveBytesForVerdicts(t *testing.T) {
+	f := newFleet(120, 0, 1)
+	f.batch = make([]byte, 1e6)
+	for range 3 {
+		f.round(t)
+		f.readAges(t.Context(), f.all)
+		unknown := where(f.all, func(p *Partition) bool { return !p.backlog.onTime() })
+		if len(unknown) > 0 || f.bytes > maxBytes/2+len(f.batch) {
+			t.Errorf("%d partitions are unknown after %d bytes", len(unknown), f.bytes)
 		}
 	}
 }

@@ -32,14 +32,20 @@ type metrics struct {
 	topicPartitions, topicUnknown, topicPending, topicAge, topicStalled, topicOverdue *prometheus.Desc
 
 	lateInfo, lateByTopic, lateByLeader *prometheus.Desc
+
+	// descs are all of the above.
+	descs []*prometheus.Desc
 }
 
 func newMetrics(m *Monitor) *metrics {
 	opts := func(name, help string) prometheus.Opts {
 		return prometheus.Opts{Namespace: "tiergate", Subsystem: "monitor", Name: name, Help: help}
 	}
+	var descs []*prometheus.Desc
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc(prometheus.BuildFQName("tiergate", "monitor", name), help, labels, nil)
+		d := prometheus.NewDesc(prometheus.BuildFQName("tiergate", "monitor", name), help, labels, nil)
+		descs = append(descs, d)
+		return d
 	}
 	one := []string{"topic", "partition"}
 	all := &metrics{
@@ -70,10 +76,10 @@ func newMetrics(m *Monitor) *metrics {
 			"Time for which records were appended while the first pending record stayed the same.", one...),
 		overdue: desc("upload_overdue_seconds",
 			"Time for which the oldest closed segment has certainly been due for upload; "+
-				"0 if no segment is known to be due, or if the backlog falls.", one...),
+				"0 if no segment is due, or if the backlog falls. Absent if the state is unknown.", one...),
 		unknown: desc("partitions_unknown", "Monitored partitions whose pending records are unknown, by reason.", "reason"),
 		states: desc("partition_states", "Monitored partitions, by whether their uploads are on time. "+
-			"A partition is overdue once a closed segment has been due for more than 2 minutes.", "state"),
+			"A partition is overdue once a closed segment has been due for more than monitor.overdue_after.", "state"),
 		copyDisabled: desc("copy_disabled", "1 if the topic has remote.log.copy.disable, otherwise 0.", "topic"),
 		replicas: desc("replicas", "Replicas of the monitored topics, by state. "+
 			"A damaged replica would delete remote data as leader.", "state"),
@@ -106,6 +112,7 @@ func newMetrics(m *Monitor) *metrics {
 		lateByTopic:  desc("topic_partitions_overdue", "Overdue partitions of the topic, by cause. Absent if there is none.", "topic", "cause"),
 		lateByLeader: desc("leader_partitions_overdue", "Overdue partitions of the leader, by cause. Absent if there is none.", "leader", "cause"),
 	}
+	all.descs = descs
 	for _, result := range []string{"ok", "failed"} {
 		all.rounds.WithLabelValues(result)
 	}
@@ -121,13 +128,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	for _, c := range m.collectors() {
 		c.Describe(out)
 	}
-	for _, d := range []*prometheus.Desc{
-		m.pendingUpload, m.latestTiered, m.end, m.pending, m.age, m.lagSeconds, m.lagBytes, m.partitions, m.faults,
-		m.localStart, m.stalled, m.overdue, m.unknown, m.copyDisabled, m.replicas, m.hidden, m.states,
-		m.localBytes, m.pendingBytes, m.kept, m.topicLocalBytes, m.topicPendingBytes, m.topicKept, m.usableBytes, m.totalBytes,
-		m.topicPartitions, m.topicUnknown, m.topicPending, m.topicAge, m.topicStalled, m.topicOverdue,
-		m.lateInfo, m.lateByTopic, m.lateByLeader,
-	} {
+	for _, d := range m.descs {
 		out <- d
 	}
 }
@@ -229,7 +230,7 @@ func (m *metrics) collectCauses(to gauges, partitions []*Partition) {
 	type group struct{ name, cause string }
 	byTopic, byLeader := map[group]int{}, map[group]int{}
 	for _, p := range partitions {
-		if p.verdict.State() != overdue.Overdue {
+		if p.verdict.State != overdue.Overdue {
 			continue
 		}
 		leader, cause := strconv.Itoa(int(p.Leader)), string(p.verdict.Cause)
@@ -286,11 +287,12 @@ func measure(p *Partition, config topicConfig, now time.Time) measures {
 	}
 	age, hasAge := p.Age(now)
 	bytes, hasBytes := p.PendingBytes()
+	due, hasDue := p.Overdue()
 	return measures{
 		pending:      value{float64(pending), true},
 		age:          value{age.Seconds(), hasAge || pending == 0},
 		stalled:      value{p.stall.Grew.since(p.stall.Since), true},
-		overdue:      p.overdue,
+		overdue:      value{due.Seconds(), hasDue},
 		localBytes:   local,
 		pendingBytes: value{float64(bytes), hasBytes},
 		kept:         p.retentionOverdue(config),

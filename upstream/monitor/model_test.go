@@ -4,6 +4,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -26,12 +27,15 @@ const (
 	day     = 24 * 60 * minute
 	step    = 5 * second
 	roundMs = 30 * second
+	after   = instant(overdue.After / time.Millisecond)
 )
 
 // batch has one record.
 type batch struct {
 	size  int64
 	stamp instant
+	// wasDue is since when its segment was due on an earlier leader, or 0.
+	wasDue instant
 }
 
 type logSegment struct {
@@ -77,19 +81,29 @@ type leader struct {
 
 	// noRead and noMetadata say that the monitor lacks READ on the topic, and on __remote_log_metadata.
 	noRead, noMetadata bool
-	broker             *broker
-	last               *Partition
+	// The monitor's link has a latency, and takes transfer for each response. throttles, unless it is nil, says whether the
+	// next Fetch is throttled. With lies, every probe looks punctual.
+	latency, transfer time.Duration
+	throttles         func() bool
+	lies              bool
+	// fetchMax is fetch.max.bytes, and overdueAfter is the monitor's limit.
+	fetchMax     int64
+	overdueAfter instant
+	broker       *broker
+	last         *Partition
 }
 
 func newLeader(config topicConfig) *leader {
 	config.minInSync = 2
 	l := &leader{now: instantOf(time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC)), config: config, segments: []logSegment{{}}, frozen: -1, open: -1}
+	l.fetchMax, l.overdueAfter = math.MaxInt32, after
 	l.restartMonitor()
 	return l
 }
 
 func (l *leader) restartMonitor() {
-	l.broker, l.last, l.seen = &broker{segments: l}, nil, topicConfig{}
+	l.broker, l.last, l.seen = newBroker(0), nil, topicConfig{}
+	l.broker.segments = l
 }
 
 func (l *leader) upgradeMonitor(t *testing.T) {
@@ -116,6 +130,23 @@ func (l *leader) elect(restart bool) {
 	l.epoch++
 }
 
+// rollSeparately gives a new leader segments of its own. Its active one begins at a segment of the last leader that is not
+// uploaded, and so can have all pending records.
+func (l *leader) rollSeparately(activeFrom int) {
+	for i := activeFrom; i < len(l.segments)-1; i++ {
+		for at := l.segments[i].base; at < l.segments[i+1].base; at++ {
+			l.batches[at].wasDue = cmp.Or(l.batches[at].wasDue, l.segments[i].due)
+		}
+	}
+	active := &l.segments[activeFrom]
+	for _, s := range l.segments[activeFrom+1:] {
+		active.size += s.size
+		active.highest = max(active.highest, s.highest)
+	}
+	active.due = 0
+	l.segments = l.segments[:activeFrom+1]
+}
+
 func (l *leader) active() *logSegment { return &l.segments[len(l.segments)-1] }
 
 func (l *leader) roll() {
@@ -128,7 +159,7 @@ func (l *leader) write(size int64, stamp instant) {
 	if s := l.active(); s.size > 0 && (s.size+size > l.config.segmentBytes || int64(stamp-l.batches[s.base].stamp) > l.config.segmentMs) {
 		l.roll()
 	}
-	l.batches = append(l.batches, batch{size, stamp})
+	l.batches = append(l.batches, batch{size: size, stamp: stamp})
 	l.active().size += size
 	l.active().highest = max(l.active().highest, stamp)
 }
@@ -207,6 +238,7 @@ func (l *leader) runTask() bool {
 func (l *leader) record(key, state int8) {
 	r := remoterecord.Record{
 		Key: key, State: state, Broker: l.node, Event: int64(l.now), Start: l.segments[l.pending].base, End: l.segments[l.pending+1].base - 1,
+		Size: int32(l.segments[l.pending].size),
 	}
 	binary.BigEndian.PutUint64(r.Segment[:], l.attempt)
 	l.copies.Add(&r)
@@ -218,6 +250,14 @@ func (l *leader) truth() time.Duration {
 		return l.now.sub(due)
 	}
 	return 0
+}
+
+// waited is like truth, but includes the time that the first pending record has waited on earlier leaders.
+func (l *leader) waited() time.Duration {
+	if s := l.segments[l.pending]; s.due != 0 && l.batches[s.base].wasDue != 0 {
+		return l.now.sub(l.batches[s.base].wasDue)
+	}
+	return l.truth()
 }
 
 // cause is why the oldest closed segment is not uploaded now.
@@ -243,45 +283,70 @@ func (l *leader) endOfSegment(offset int64) int64 {
 	return math.MaxInt64
 }
 
-func (l *leader) probe(_ context.Context, questions []question, to horizon, _ time.Duration) (timing, map[*Partition]error, error) {
-	switch {
-	case l.noRead:
-		return early, map[*Partition]error{questions[0].Partition: kerr.TopicAuthorizationFailed}, nil
-	case l.endOfSegment(questions[0].offset) <= l.end(to):
-		return early, nil, nil
+// fetch is a response over the leader's link, and under its quota. The last byte comes after the transfer time.
+func (l *leader) fetch(_ context.Context, questions []question, to horizon, limit int32, wait time.Duration) (got fetched, _ error) {
+	q := questions[0]
+	if l.noRead {
+		return fetched{failed: map[*Partition]error{q.Partition: kerr.TopicAuthorizationFailed}}, nil
 	}
-	return punctual, nil, nil
+	if l.throttles != nil && l.throttles() {
+		return fetched{waited: wait}, errThrottled
+	}
+	got = fetched{waited: l.broker.latency, transfer: l.transfer, records: l.bytesAt(q.offset, min(int64(limit), l.fetchMax), to)}
+	if l.lies || l.endOfSegment(q.offset) > l.end(to) && int64(len(got.records)) < l.fetchMax {
+		got.waited += wait
+	}
+	return got, nil
 }
 
 func (l *leader) ends(_ context.Context, _ []*Partition, of horizon) ([]lookup.Offset, error) {
 	return []lookup.Offset{{Offset: l.end(of)}}, nil
 }
 
-func (l *leader) batchAt(_ context.Context, _ *Partition, offset int64) (batchTimes, error) {
-	switch {
-	case l.noRead:
-		return batchTimes{}, kerr.TopicAuthorizationFailed
-	case offset >= l.end(highWatermark):
-		return batchTimes{}, errNoRecord
+func (l *leader) bytesAt(offset, limit int64, to horizon) (data []byte) {
+	end := min(l.endOfSegment(offset), l.end(to))
+	if offset >= end {
+		return nil
 	}
-	return batchTimes{l.batches[offset].stamp, l.batches[offset].stamp}, nil
-}
-
-func (l *leader) bytesAt(_ context.Context, _ *Partition, offset int64, limit int32) (data []byte, _ error) {
-	end := min(l.endOfSegment(offset), l.end(logEnd))
-	for at := offset; at < end && len(data) < int(limit); at++ {
+	for at := offset; at < end && int64(len(data)) < limit; at++ {
 		b := make([]byte, l.batches[at].size)
 		binary.BigEndian.PutUint64(b, uint64(at))
 		binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 		b[16] = 2
+		binary.BigEndian.PutUint64(b[27:], uint64(l.batches[at].stamp))
 		binary.BigEndian.PutUint64(b[35:], uint64(l.batches[at].stamp))
 		data = append(data, b...)
 	}
-	return data[:min(len(data), max(int(limit), int(l.batches[offset].size)))], nil
+	return data[:min(int64(len(data)), max(limit, l.batches[offset].size))]
 }
 
 // round is what Monitor.round does with the responses.
-func (l *leader) round() *Partition {
+func (l *leader) round() *Partition { return roundOf([]*leader{l})[0] }
+
+// roundOf is a round over partitions, of which those with the same node have the same leader.
+func roundOf(leaders []*leader) (all []*Partition) {
+	m, byPartition := &Monitor{configs: map[string]topicConfig{}}, map[*Partition]*leader{}
+	for _, l := range leaders {
+		p := l.gather()
+		all = append(all, p)
+		byPartition[p] = l
+		m.configs["t"] = l.seen
+	}
+	m.addCopies(where(all, func(p *Partition) bool { return p.Err == nil }), func(p *Partition) (remotemetadata.Copies, bool) {
+		return byPartition[p].copies, !byPartition[p].noMetadata
+	})
+	findQueues(all)
+	for _, p := range all {
+		p.verdict = p.verdictBy(m.configs["t"])
+		if p.Err == nil {
+			byPartition[p].broker.readAges(context.Background(), []*Partition{p})
+		}
+	}
+	return all
+}
+
+// gather returns the partition with the leader's evidence.
+func (l *leader) gather() *Partition {
 	if l.now-l.seen.read >= minute {
 		since := l.seen.since
 		if l.seen.segmentBytes != l.config.segmentBytes || l.seen.segmentMs != l.config.segmentMs {
@@ -308,20 +373,16 @@ func (l *leader) round() *Partition {
 	}
 	l.last = p
 	if p.Err == nil {
-		p.observe(l.now)
+		p.observe(l.now, l.now, l.overdueAfter)
 		for _, s := range l.segments[l.local:] {
 			p.size, p.sized = p.size+s.size, true
 		}
 		p.stall.observeSize(p.Leader, p.size)
 		clock := func() time.Time { return time.UnixMilli(int64(l.now)) }
 		l.broker.configs = map[string]topicConfig{"t": l.seen}
-		l.broker.timestamps(context.Background(), []*Partition{p}, clock())
+		l.broker.latency = l.latency
 		l.broker.gather(context.Background(), []*Partition{p}, clock)
 	}
-	if !l.noMetadata && p.mayBeLate(l.seen) {
-		p.addAttempts(l.copies)
-	}
-	p.decide(l.seen)
 	return p
 }
 

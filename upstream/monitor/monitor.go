@@ -4,6 +4,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/firstbyte"
+	"tiergate/internal/overdue"
 	"tiergate/internal/remotemetadata"
 	"tiergate/internal/survey"
 	"tiergate/rewrite/pendingupload"
@@ -25,17 +28,10 @@ import (
 const (
 	// brokersAtOnce bounds the brokers that are waited for at a time.
 	brokersAtOnce = 8
-	// fetchesPerRound bounds the batches that one broker reads in a round, of up to
-	// max.message.bytes each (1 MiB by default). The next round continues with the others.
-	fetchesPerRound = 100
 	// minRoundTime is what a round may take however short the interval is.
 	minRoundTime = 5 * time.Second
 	// uploadsEvery is how often a monitor checks whether __remote_log_metadata has been read.
 	uploadsEvery = 100 * time.Millisecond
-	// readDeniedFor is the pause after a denied Fetch of a topic: less than the default interval.
-	readDeniedFor = 25 * time.Second
-	// sizesDeniedFor is the pause after a denied DescribeLogDirs. Brokers log each denial.
-	sizesDeniedFor = 10 * time.Minute
 )
 
 // RemoteStorage tells the remote storage status of topics, as for sessions.
@@ -87,8 +83,10 @@ type Options struct {
 // Monitor polls one cluster. The methods are safe for concurrent use, and do nothing on nil, for
 // a cluster without a monitor.
 type Monitor struct {
-	opts    Options
-	metrics *metrics
+	opts Options
+	// settings are those of Options.Client, or the defaults.
+	settings overdue.Settings
+	metrics  *metrics
 
 	// Only the goroutine of Start uses these.
 	topics     []string
@@ -97,12 +95,14 @@ type Monitor struct {
 	// unselected are all entries of Options.Topics that select no topic, whether they are absent or unmatched.
 	unselected []string
 	brokers    map[int32]*broker
-	nodes      []int32 // of the last broker list
+	// clocks outlive the brokers, as the connections do that report to them.
+	clocks map[int32]*firstbyte.Clock
+	nodes  []int32 // of the last broker list
 	// segments replaces those of the brokers in tests.
 	segments func(*broker) segments
 	// restored is the history of another process, until a round has partitions.
 	restored []*Partition
-	// tail follows __remote_log_metadata while uploads may be late. After a denial, it is not read before attemptsAfter.
+	// tail follows __remote_log_metadata. After a denial, it is not read before attemptsAfter.
 	tail          remotemetadata.Tail
 	attemptsAfter time.Time
 	failing       bool
@@ -141,9 +141,8 @@ func New(opts Options) (*Monitor, error) {
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	m := &Monitor{opts: opts, brokers: map[int32]*broker{}}
+	m := newMonitor(opts)
 	m.running, m.stop = context.WithCancel(context.Background())
-	m.metrics = newMetrics(m)
 	if opts.Registerer != nil {
 		if err := opts.Registerer.Register(m.metrics); err != nil {
 			opts.Client.Close()
@@ -151,6 +150,16 @@ func New(opts Options) (*Monitor, error) {
 		}
 	}
 	return m, nil
+}
+
+func newMonitor(opts Options) *Monitor {
+	m := &Monitor{opts: opts, brokers: map[int32]*broker{}, clocks: map[int32]*firstbyte.Clock{}}
+	if client, ok := opts.Client.(overdue.Configured); ok {
+		m.settings = client.Settings()
+	}
+	m.settings.After = cmp.Or(m.settings.After, overdue.After)
+	m.metrics = newMetrics(m)
+	return m
 }
 
 // Start begins the first round, and returns at once. Later calls do nothing.

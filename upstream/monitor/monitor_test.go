@@ -25,6 +25,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/lookup"
 	"tiergate/rewrite/pendingupload"
 )
 
@@ -145,9 +146,17 @@ sensors-0 -1 -1 0 0 <nil>
 	}
 }
 
-// timeOf consumes the record at an offset, as any consumer would.
+// timeOf consumes the first record of the batch with an offset, as any consumer would. A real segment begins with a batch,
+// but a simulated one need not.
 func (b *bed) timeOf(topic string, partition int32, offset int64) time.Time {
 	b.t.Helper()
+	leader, topicID := b.opts.Client.Broker(int(b.cluster.Kfake().LeaderFor(topic, partition))), b.cluster.Kfake().TopicInfo(topic).TopicID
+	batch, err := lookup.FetchOneBatch(b.t.Context(), leader, topicID, lookup.Rows([]lookup.Partition{{Topic: topic, Index: partition}}, offset)[0])
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	head, _ := lookup.ReadBatchHead(batch.RecordBatches)
+	offset = head.First
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.cluster.Addresses()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 		topic: {partition: kgo.NewOffset().At(offset)},
 	}))
@@ -159,10 +168,13 @@ func (b *bed) timeOf(topic string, partition int32, offset int64) time.Time {
 	if len(fetched) == 0 || fetched[0].Offset != offset {
 		b.t.Fatalf("records %v, want the one at %d", fetched, offset)
 	}
+	if got, err := TimeOfRecord(b.t.Context(), leader, topic, topicID, partition, offset); !got.Equal(fetched[0].Timestamp) {
+		b.t.Errorf("TimeOfRecord returns %v, %v; want %v", got, err, fetched[0].Timestamp)
+	}
 	return fetched[0].Timestamp
 }
 
-// The age is that of the record at -6. It is fetched once for each upload.
+// The age is that of the batch at -6. It is fetched once for each upload.
 func TestOldest(t *testing.T) {
 	b := newBed(t, sim.Options{Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}, Options{Topics: []string{"ord*"}, MaxPartitions: 2})
 	b.rounds(1)

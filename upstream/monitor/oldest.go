@@ -4,14 +4,16 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"tiergate/internal/lookup"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // errNoRecord is a response to Fetch without the record, for example because it was deleted.
@@ -20,105 +22,57 @@ var errNoRecord = errors.New("the broker returned no record at the offset")
 // TimeOfRecord returns the timestamp of the record at an offset, from the leader. The broker
 // reads and sends one batch. It needs READ on the topic. The time is zero if the record has no
 // timestamp.
+//
+// It decompresses the batch, which can take any amount of memory. The monitor reads only the batch's header instead.
 func TimeOfRecord(
 	ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64,
 ) (time.Time, error) {
-	times, err := timesOfBatch(ctx, leader, topic, topicID, partition, offset)
-	return times.first(), err
+	record := question{Partition: &Partition{Topic: topic, topicID: topicID, Partition: partition}, offset: offset}
+	resp, err := fetchOf([]question{record}, highWatermark, 1).RequestWith(ctx, leader)
+	if err != nil {
+		return time.Time{}, err
+	}
+	if resp.ErrorCode != 0 || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return time.Time{}, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errNoRecord)
+	}
+	opts := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: offset, Topic: topic, Partition: partition}
+	got, _ := kgo.ProcessFetchPartition(opts, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	if got.Err != nil || len(got.Records) == 0 {
+		return time.Time{}, cmp.Or(got.Err, errNoRecord)
+	}
+	return instantOf(got.Records[0].Timestamp).time(), nil
 }
 
-// batchTimes holds the timestamp of a record, and the highest timestamp from that record to the end of its batch. A
-// missing timestamp is 0.
+// batchTimes holds the first and the highest timestamp of a batch. A missing timestamp is 0.
 type batchTimes struct{ First, Highest instant }
 
-func (t batchTimes) first() time.Time {
-	if t.First == 0 {
-		return time.Time{}
+// timesAt returns the timestamps in the header of the batch with an offset.
+func (b *broker) timesAt(ctx context.Context, p *Partition, offset int64) (_ batchTimes, ok bool) {
+	data := b.bytesAt(ctx, p, offset, 1)
+	_, isBatch := lookup.ReadBatchHead(data)
+	first, highest, ok := lookup.ReadTimestamps(data)
+	if !isBatch || !ok {
+		return batchTimes{}, false
 	}
-	return time.UnixMilli(int64(t.First))
+	return batchTimes{instant(max(first, 0)), instant(max(highest, 0))}, true // Kafka's NO_TIMESTAMP is -1.
 }
 
-func timesOf(records []*kgo.Record) (times batchTimes) {
-	for i, r := range records {
-		if r.Timestamp.UnixMilli() <= 0 { // Kafka's NO_TIMESTAMP is -1; some producers send 0
-			continue
-		}
-		if i == 0 {
-			times.First = instantOf(r.Timestamp)
-		}
-		times.Highest = max(times.Highest, instantOf(r.Timestamp))
-	}
-	return times
-}
-
-func timesOfBatch(
-	ctx context.Context, leader *kgo.Broker, topic string, topicID [16]byte, partition int32, offset int64,
-) (batchTimes, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxBytes = 1 // the first batch comes whole all the same (KIP-74)
-	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.TopicID = topic, topicID
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = partition
-	p.FetchOffset = offset
-	p.PartitionMaxBytes = 1
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, leader)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return batchTimes{}, err
-	}
-	for i := range resp.Topics {
-		for j := range resp.Topics[i].Partitions {
-			got, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
-				KeepControlRecords: true, Offset: offset, Topic: topic, Partition: partition,
-			}, &resp.Topics[i].Partitions[j], kgo.DefaultDecompressor(), nil)
-			switch {
-			case got.Err != nil:
-				return batchTimes{}, got.Err
-			case len(got.Records) > 0:
-				return timesOf(got.Records), nil
-			}
-		}
-	}
-	return batchTimes{}, errNoRecord
-}
-
-// timestamps fetches the timestamp of the first pending record for each partition that does not have it yet.
-func (b *broker) timestamps(ctx context.Context, partitions []*Partition, now time.Time) {
-	fetches := 0
-	denied := map[string]time.Time{} // without topics that are gone
-	fetch := func(p *Partition, offset int64) (times batchTimes, ok bool) {
-		if at, was := b.denied[p.Topic]; was && denied[p.Topic].IsZero() {
-			denied[p.Topic] = at
-		}
-		if now.Sub(denied[p.Topic]) < readDeniedFor || fetches == fetchesPerRound || ctx.Err() != nil {
-			return times, false
-		}
-		fetches++
+// readFirstBatch fetches the timestamps of the first pending batch, unless they are known.
+func (b *broker) readFirstBatch(ctx context.Context, p *Partition) {
+	if s := &p.stall; !s.Fetched && p.Pending() > 0 && b.left() {
 		b.lastFetched = topicPartition{p.Topic, p.Partition}
-		times, err := b.segments.batchAt(ctx, p, offset)
-		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			denied[p.Topic] = now
-		} else if err == nil {
-			delete(denied, p.Topic)
-			delete(b.denied, p.Topic)
-		}
-		return times, err == nil
+		s.FirstBatch, s.Fetched = b.timesAt(ctx, p, s.First)
 	}
+}
+
+// readAges sets the timestamp of each partition's first pending record. Partitions take turns at the budget.
+func (b *broker) readAges(ctx context.Context, partitions []*Partition) {
+	b.allow(ctx, agesPerRound, maxBytes/2, agesTime)
 	first := 1 + slices.IndexFunc(partitions, func(p *Partition) bool { return b.lastFetched == topicPartition{p.Topic, p.Partition} })
 	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
-		if p.Pending() == 0 {
-			continue
+		if p.Pending() > 0 {
+			b.readFirstBatch(ctx, p)
+			p.Oldest = p.stall.FirstBatch.First.time()
 		}
-		s := &p.stall
-		if !s.Fetched {
-			s.FirstBatch, s.Fetched = fetch(p, s.First)
-		}
-		p.Oldest = s.FirstBatch.first()
 	}
-	b.denied = denied
 }

@@ -34,7 +34,7 @@ type Partition struct {
 	// inSync is the size of the ISR.
 	inSync, leaderEpoch int32
 	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
-	hasLogEnd, belowMinISR, readDenied, throttled bool
+	hasLogEnd, belowMinISR, readDenied, throttled, largeBatch bool
 	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64
@@ -44,7 +44,6 @@ type Partition struct {
 	stall    stall
 	backlog  backlog
 	kept     kept
-	overdue  value
 	verdict  overdue.Verdict
 	// refused is when describing the topic began to fail. It is zero while the topic can be described.
 	refused time.Time
@@ -90,21 +89,18 @@ func (p *Partition) Age(now time.Time) (age time.Duration, ok bool) {
 }
 
 // Overdue returns for how long the oldest closed segment had certainly been due for upload at the last round. It is 0 while
-// the partition is catching up.
-func (p *Partition) Overdue() (due time.Duration, known bool) {
-	return time.Duration(p.overdue.number * float64(time.Second)), p.overdue.known
-}
+// the partition is catching up, and not known while its state is unknown.
+func (p *Partition) Overdue() (due time.Duration, known bool) { return p.verdict.Time() }
 
-// Verdict says whether the partition's uploads were on time at the last round. It is stricter than Overdue, which
-// returns 0 for as long as nothing suggests a closed segment.
+// Verdict says whether the partition's uploads were on time at the last round.
 func (p *Partition) Verdict() overdue.Verdict { return p.verdict }
 
 // faulty reports whether the progress is unknown for a reason other than that the operator has disabled copying.
 func (p *Partition) faulty() bool { return p.Err != nil && !errors.Is(p.Err, upload.CopyDisabled) }
 
-// observe adds the offsets of a round to the history.
-func (p *Partition) observe(now instant) {
+// observe adds offsets to the history that were requested between asked and now.
+func (p *Partition) observe(asked, now, overdueAfter instant) {
 	p.stall.observe(p, now)
-	p.backlog.observe(p, now)
+	p.backlog.observe(p, asked, now, overdueAfter)
 	p.kept.observe(p, now)
 }

@@ -20,7 +20,10 @@ import (
 // FetchIsolation.of and FetchParams.
 const futureLocalReplica = -3
 
-var errInconclusive = errors.New("the broker responded early because of a quota")
+var (
+	errBudget    = errors.New("the leader's budget is used up")
+	errThrottled = errors.New("a quota has throttled the response")
+)
 
 // horizon is the offset up to which a request sees a log, like Kafka's FetchIsolation.
 type horizon uint8
@@ -31,18 +34,6 @@ const (
 	lastStable
 )
 
-// timing is when the response to a probe came.
-type timing uint8
-
-const (
-	// early proves that an offset is in a segment that ends before the horizon.
-	early timing = iota
-	// punctual shows that none is.
-	punctual
-	// late shows nothing: the broker is so slow that an early response could have looked punctual.
-	late
-)
-
 // question asks whether the segment of an offset ends before a horizon.
 type question struct {
 	*Partition
@@ -51,39 +42,82 @@ type question struct {
 	answer func(ended bool)
 }
 
-// segments is what the monitor can read of a leader's segments.
-type segments interface {
-	// probe asks all questions at once. The timing means nothing if a partition has failed.
-	probe(ctx context.Context, questions []question, to horizon, wait time.Duration) (_ timing, failed map[*Partition]error, _ error)
-	// ends returns the log end or the last stable offset of each partition.
-	ends(ctx context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error)
-	// batchAt returns the timestamps of the batch with an offset.
-	batchAt(ctx context.Context, p *Partition, offset int64) (batchTimes, error)
-	// bytesAt returns up to limit bytes of a segment, beginning with the batch of an offset, and at least that batch.
-	bytesAt(ctx context.Context, p *Partition, offset int64, limit int32) ([]byte, error)
+// fetched is the response to a Fetch.
+type fetched struct {
+	// waited is the time until its first byte, and transfer the time from then until its last.
+	waited, transfer time.Duration
+	// records are those of the first partition that has any.
+	records []byte
+	// failed are the partitions that the broker has not read from its log. It does not wait if there is one.
+	failed map[*Partition]error
 }
 
-// probe sends a Fetch whose MinBytes cannot be reached within its partitions' limits. The broker delays such a response for
-// the whole wait, unless an offset is in an older segment than the horizon (DelayedFetch.tryComplete). That holds whatever
-// the topic's config is or was. The response carries only one batch.
-func (b *broker) probe(ctx context.Context, questions []question, to horizon, wait time.Duration) (timing, map[*Partition]error, error) {
-	req := fetchOf(questions, to, 1)
-	req.MinBytes = math.MaxInt32
-	req.MaxWaitMillis = int32(wait.Milliseconds()) //nolint:gosec // some seconds
-	began := time.Now()                            // not Options.Now: the broker's timer runs in real time
-	resp, err := b.fetch(ctx, req)
-	took := time.Since(began)
+// segments is what the monitor can read of a leader's segments.
+type segments interface {
+	// fetch requests up to limit bytes at each offset, and at least one batch. With a wait, it is a probe.
+	fetch(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error)
+	// ends returns the log end or the last stable offset of each partition.
+	ends(ctx context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error)
+}
+
+// spend is segments.fetch within the budget. An error ends the current part of the round.
+func (b *broker) spend(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error) {
+	if !b.left() {
+		return fetched{}, errBudget
+	}
+	got, err := b.segments.fetch(ctx, questions, to, limit, wait)
+	b.fetches--
+	b.spent += int64(len(got.records))
+	b.throttled = errors.Is(err, errThrottled)
+	if b.throttled { // Applications may share the quota.
+		b.spent = max(b.spent, maxBytes)
+	}
+	if err != nil {
+		b.fetches = 0
+	}
+	for p, err := range got.failed {
+		if errors.Is(err, kerr.TopicAuthorizationFailed) {
+			b.denied[p.Topic] = b.round
+		}
+	}
+	if head, ok := lookup.ReadBatchHead(got.records); ok && int64(len(got.records)) > head.Size {
+		b.belowFetchMax = max(b.belowFetchMax, len(got.records)-1)
+	}
+	return got, err
+}
+
+// bytesAt returns up to limit bytes of a segment, beginning with the batch of an offset, and at least that batch. It returns
+// nil if they cannot be read now.
+func (b *broker) bytesAt(ctx context.Context, p *Partition, offset, limit int64) []byte {
+	if b.isDenied(p.Topic) {
+		return nil
+	}
+	// A consumer's Fetch would read from remote storage if the segment has just been uploaded and deleted.
+	got, _ := b.spend(ctx, []question{{Partition: p, offset: offset}}, logEnd, int32(min(limit, math.MaxInt32)), 0) //nolint:gosec // bounded
+	return got.records
+}
+
+// fetch implements segments. A probe has a MinBytes that cannot be reached within its partitions' limits. The broker delays
+// such a response for the whole wait, unless an offset is in an older segment than the horizon (DelayedFetch.tryComplete).
+// That holds whatever the topic's config is or was.
+func (b *broker) fetch(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error) {
+	req := fetchOf(questions, to, limit)
+	if wait > 0 {
+		req.MinBytes = math.MaxInt32
+		req.MaxWaitMillis = int32(wait.Milliseconds()) //nolint:gosec // some seconds
+	}
+	began := time.Now() // not Options.Now: the broker's timer runs in real time
+	resp, err := req.RequestWith(ctx, b.node)
+	var got fetched
+	got.waited, got.transfer = b.node.clock.Split(began)
 	switch {
 	case err != nil:
-		return late, nil, err
-	case took > wait*3/2:
-		return late, unread(questions, resp), nil
-	case took >= wait*9/10:
-		return punctual, unread(questions, resp), nil
-	case resp.ThrottleMillis > 0:
-		return late, nil, errInconclusive
+		return got, err
+	case resp.ThrottleMillis > 0: // Kafka then leaves out all partitions, and other servers delay the response.
+		return got, errThrottled
 	}
-	return early, unread(questions, resp), nil
+	got.read(questions, resp)
+	return got, kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // fetchOf returns a request for up to limit bytes at each offset. It does not wait.
@@ -112,18 +146,8 @@ func fetchOf(questions []question, to horizon, limit int32) *kmsg.FetchRequest {
 	return req
 }
 
-func (b *broker) fetch(ctx context.Context, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
-	b.requests.Inc()
-	resp, err := req.RequestWith(ctx, b.node)
-	if err == nil {
-		b.throttled = resp.ThrottleMillis > 0
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	return resp, err
-}
-
-// unread returns the partitions that a broker has not read from its log: it responds early for those too.
-func unread(questions []question, resp *kmsg.FetchResponse) map[*Partition]error {
+// read takes the records and the errors from a response.
+func (f *fetched) read(questions []question, resp *kmsg.FetchResponse) {
 	results := make(map[identity]error, len(questions))
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
@@ -132,9 +156,12 @@ func unread(questions []question, resp *kmsg.FetchResponse) map[*Partition]error
 				err = errNoRecord
 			}
 			results[identity{t.Topic, t.TopicID, p.Partition}] = err
+			if len(f.records) == 0 {
+				f.records = p.RecordBatches
+			}
 		}
 	}
-	failed := map[*Partition]error{}
+	f.failed = map[*Partition]error{}
 	for _, q := range questions {
 		// A response has either names or ids.
 		err, found := results[identity{topicID: q.topicID, partition: q.Partition.Partition}]
@@ -145,18 +172,17 @@ func unread(questions []question, resp *kmsg.FetchResponse) map[*Partition]error
 			err = lookup.ErrOmitted
 		}
 		if err != nil {
-			failed[q.Partition] = err
+			f.failed[q.Partition] = err
 		}
 	}
-	return failed
 }
 
 func (b *broker) ends(ctx context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error) {
-	leader, rows := counted{b.node, b.requests}, lookup.Rows(idsOf(partitions), codec.LatestTimestamp)
+	rows := lookup.Rows(idsOf(partitions), codec.LatestTimestamp)
 	if of == lastStable {
-		return lookup.ListOffsets(ctx, readCommitted{leader}, lookup.Consumer, rows)
+		return lookup.ListOffsets(ctx, readCommitted{b.node}, lookup.Consumer, rows)
 	}
-	return lookup.ListOffsets(ctx, leader, lookup.AnyReplica, rows)
+	return lookup.ListOffsets(ctx, b.node, lookup.AnyReplica, rows)
 }
 
 // readCommitted makes ListOffsets return the last stable offset as the end.
@@ -167,21 +193,4 @@ func (r readCommitted) Request(ctx context.Context, req kmsg.Request) (kmsg.Resp
 		list.IsolationLevel = 1
 	}
 	return r.Requestor.Request(ctx, req)
-}
-
-func (b *broker) batchAt(ctx context.Context, p *Partition, offset int64) (batchTimes, error) {
-	b.requests.Inc()
-	return timesOfBatch(ctx, b.node, p.Topic, p.topicID, p.Partition, offset)
-}
-
-func (b *broker) bytesAt(ctx context.Context, p *Partition, offset int64, limit int32) ([]byte, error) {
-	questions := []question{{Partition: p, offset: offset}}
-	resp, err := b.fetch(ctx, fetchOf(questions, logEnd, limit))
-	if err == nil {
-		err = unread(questions, resp)[p]
-	}
-	if err != nil {
-		return nil, err
-	}
-	return resp.Topics[0].Partitions[0].RecordBatches, nil
 }

@@ -175,7 +175,10 @@ func TestReadIsGrantedLater(t *testing.T) {
 	b.cluster.Kfake().ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		b.cluster.Kfake().KeepControl()
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
-		resp.Topics = []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}}}
+		resp.Topics = []kmsg.FetchResponseTopic{{
+			Topic: "t", TopicID: req.(*kmsg.FetchRequest).Topics[0].TopicID,
+			Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}},
+		}}
 		return resp, nil, !granted.Load()
 	})
 	for range 2 {

@@ -37,8 +37,8 @@ func TestLocalRetentionOverdue(t *testing.T) {
 func TestActiveSegmentIsNotKept(t *testing.T) {
 	config := topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64, localRetentionMs: 1000}
 	p := &Partition{LatestTiered: 9, PendingUpload: 10, End: 15, size: 1500, sized: true}
-	p.observe(1)
-	p.observe(3_600_000)
+	p.observe(1, 1, after)
+	p.observe(3_600_000, 3_600_000, after)
 	if got := p.retentionOverdue(config); got != (value{0, true}) {
 		t.Errorf("got %v, want 0", got)
 	}

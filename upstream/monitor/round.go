@@ -50,6 +50,7 @@ func (m *Monitor) round(ctx context.Context) error {
 	}
 	dirs := m.fill(ctx, all)
 	m.judge(m.running, all) // A silent leader may have used up ctx.
+	m.readAges(m.running, all)
 	m.noteRights()
 	if !m.opts.ByTopic {
 		extendTrends(all)
@@ -61,7 +62,7 @@ func (m *Monitor) round(ctx context.Context) error {
 		}
 	}
 	found := findings{
-		at: began, unmatched: m.unselected, overLimit: skipped, sizesDenied: m.withoutSizes,
+		at: began, unmatched: m.unselected, overLimit: skipped, sizesDenied: m.withoutSizes, singleReplica: m.tail.SingleReplica(),
 	}
 	if len(all) == 0 {
 		found.nothing = m.whyNothing(cmp.Or(undiscovered, err))
@@ -138,29 +139,27 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
-		b = &broker{id: id, storage: m.opts.RemoteStorage, uploads: m.opts.Uploads, requests: m.metrics.requests}
-		b.reader = tieredoffsets.New(b, m.opts.RemoteStorage, m.opts.Uploads)
-		b.segments = b
+		b = newBroker(id)
+		b.storage, b.uploads = m.opts.RemoteStorage, m.opts.Uploads
+		b.reader = tieredoffsets.New(b, b.storage, b.uploads)
 		if m.segments != nil {
 			b.segments = m.segments(b)
 		}
 		b.silence, _ = m.opts.Client.(silence)
 		m.brokers[id] = b
 	}
-	b.node = m.opts.Client.Broker(int(id)) // the last one may be invalid
+	b.node = m.node(id)
 	b.configs, b.dirs = m.configs, nil
 	return b
 }
 
-// read requests the offsets, sizes and ages of a broker's partitions.
+// read requests the offsets and the sizes of a broker's partitions.
 func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) {
 	var err error
-	began := time.Now()
+	asked := m.opts.Now()
 	if len(partitions) > 0 {
 		err = b.offsets(ctx, partitions)
 	}
-	now := m.opts.Now()
-	b.latency = time.Since(began)
 	b.failed = err != nil
 	if b.failed {
 		for _, p := range partitions {
@@ -168,18 +167,38 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) 
 		}
 		return
 	}
+	m.observe(ctx, b, partitions, asked, m.opts.Now())
+}
+
+// observe adds offsets to the history that were requested between asked and now, and then requests the sizes.
+func (m *Monitor) observe(ctx context.Context, b *broker, partitions []*Partition, asked, now time.Time) {
 	for _, p := range partitions {
 		if p.Err == nil {
-			p.observe(instantOf(now))
+			p.observe(instantOf(asked), instantOf(now), instant(m.settings.After.Milliseconds()))
 		}
 	}
-	b.sizes(ctx, partitions, now)
-	b.timestamps(ctx, partitions, now)
+	b.sizes(ctx, partitions, instantOf(now))
+}
+
+// readAges comes after the verdicts, which need the budget more.
+func (m *Monitor) readAges(ctx context.Context, all []*Partition) {
+	byLeader := map[int32][]*Partition{}
+	for _, p := range where(all, func(p *Partition) bool { return p.Err == nil && !m.settings.NoAges }) {
+		byLeader[p.Leader] = append(byLeader[p.Leader], p)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*agesTime)
+	defer cancel()
+	var leaders sync.WaitGroup
+	for id, partitions := range byLeader {
+		b := m.brokers[id]
+		leaders.Go(func() { b.readAges(ctx, partitions) })
+	}
+	leaders.Wait()
 }
 
 // noteRights logs the permissions that leaders have newly denied.
 func (m *Monitor) noteRights() {
-	denied, withoutSizes := map[string]time.Time{}, false
+	denied, withoutSizes := map[string]instant{}, false
 	for _, b := range m.brokers {
 		maps.Copy(denied, b.denied)
 		withoutSizes = withoutSizes || b.sizesDenied

@@ -10,6 +10,14 @@ type instant int64
 
 func instantOf(t time.Time) instant { return instant(t.UnixMilli()) }
 
+// time returns the zero time for an instant that is missing. Kafka's NO_TIMESTAMP is -1, and some producers send 0.
+func (i instant) time() time.Time {
+	if i <= 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(int64(i))
+}
+
 // since returns the seconds from earlier to i, or 0.
 func (i instant) since(earlier instant) float64 { return float64(max(i-earlier, 0)) / 1000 }
 

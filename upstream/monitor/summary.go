@@ -41,6 +41,8 @@ type findings struct {
 	unmatched   []string
 	overLimit   int
 	sizesDenied bool
+	// singleReplica is true if a partition of __remote_log_metadata has only one replica.
+	singleReplica bool
 }
 
 // Summary returns the summary of the last round.
@@ -62,7 +64,7 @@ func (m *Monitor) Summary() Summary {
 			uninformed = append(uninformed, p) // tiergate lacks something, and the cluster may be healthy.
 		case p.faulty():
 			unread = append(unread, p)
-		case verdict.State() == overdue.Unknown:
+		case verdict.State == overdue.Unknown:
 			undecided = append(undecided, p)
 		}
 		if p.Err == nil && p.retentionOverdue(configs[p.Topic]).number > keptAfter.Seconds() {
@@ -91,7 +93,10 @@ func (m *Monitor) Summary() Summary {
 		first := undecided[max(slices.IndexFunc(undecided, func(p *Partition) bool { return p.verdict.Cause != "" }), 0)]
 		s.Doubts = append(s.Doubts, fmt.Sprintf("%s: %s: %s", overdue.Doubt(len(undecided)), first.name(), first.verdict.Finding()))
 	}
-	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + surveyTime
+	if found.singleReplica {
+		s.Doubts = append(s.Doubts, "__remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
+	}
+	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + 2*agesTime + surveyTime
 	age := m.opts.Now().Sub(s.At)
 	if s.At.IsZero() {
 		s.Doubts = append(s.Doubts, "the upload monitor has not finished its first round")

@@ -28,11 +28,14 @@ type probeResult struct {
 	err    error
 }
 
-func (p probed) probe(context.Context, []question, horizon, time.Duration) (timing, map[*Partition]error, error) {
-	if p.result.closed {
-		return early, nil, p.result.err
+func (p probed) fetch(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error) {
+	switch {
+	case wait == 0:
+		return p.broker.fetch(ctx, questions, to, limit, wait)
+	case p.result.closed:
+		return fetched{}, p.result.err
 	}
-	return punctual, nil, p.result.err
+	return fetched{waited: wait}, p.result.err
 }
 
 // after runs a round when some time has passed. The round may fail.

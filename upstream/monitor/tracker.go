@@ -26,9 +26,7 @@ type Tracker struct {
 
 // NewTracker returns a tracker without a history. It does not close the client.
 func NewTracker(client Client) *Tracker {
-	m := &Monitor{opts: Options{Client: client, Logger: slog.New(slog.DiscardHandler), Now: time.Now}, brokers: map[int32]*broker{}}
-	m.metrics = newMetrics(m)
-	return &Tracker{m}
+	return &Tracker{newMonitor(Options{Client: client, Logger: slog.New(slog.DiscardHandler), Now: time.Now})}
 }
 
 // Update adds samples to the history, and returns a verdict for each. The samples are sorted by topic and partition,
@@ -36,11 +34,12 @@ func NewTracker(client Client) *Tracker {
 // needs DESCRIBE_CONFIGS and READ on the tiered topics. It completes the samples with sizes and ages.
 func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
 	all := make([]*Partition, len(samples))
-	byLeader := map[int32][]*Partition{}
+	byLeader, latencies := map[int32][]*Partition{}, map[int32]time.Duration{}
 	for i, s := range samples {
 		all[i] = partitionOf(s)
 		if s.Offsets != nil || s.Responds {
 			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
+			latencies[s.Leader] = s.Latency
 		}
 	}
 	inherit(all, t.m.partitions)
@@ -50,11 +49,15 @@ func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, e
 	var leaders sync.WaitGroup
 	for id, partitions := range byLeader {
 		b := t.m.broker(id)
-		b.latency = ended.Sub(began)
-		leaders.Go(func() { b.track(ctx, partitions, ended) })
+		b.latency = latencies[id]
+		leaders.Go(func() {
+			t.m.observe(ctx, b, partitions, began, ended)
+			b.gather(ctx, partitions, time.Now)
+		})
 	}
 	leaders.Wait()
 	t.m.judge(ctx, all)
+	t.m.readAges(ctx, all)
 
 	verdicts := make([]overdue.Verdict, len(all))
 	for i, p := range all {
@@ -100,16 +103,4 @@ func (t *Tracker) refreshConfigs(ctx context.Context, all []*Partition) {
 	if ctx.Err() == nil {
 		m.topics, m.discovered = topics, time.Now()
 	}
-}
-
-// track is the part of a round that follows the offsets.
-func (b *broker) track(ctx context.Context, partitions []*Partition, now time.Time) {
-	for _, p := range partitions {
-		if p.Err == nil {
-			p.observe(instantOf(now))
-		}
-	}
-	b.sizes(ctx, partitions, now)
-	b.timestamps(ctx, partitions, now)
-	b.gather(ctx, partitions, time.Now)
 }

@@ -28,7 +28,7 @@ type troubles struct {
 	// nothing is true while the monitor has no partition.
 	nothing bool
 	// undecidedSince is the first of the successive rounds in which a partition had offsets but no verdict.
-	// undecided is true once that has lasted for overdue.After.
+	// undecided is true once that has lasted for as long as a segment may be due.
 	undecidedSince time.Time
 	undecided      bool
 }
@@ -74,7 +74,7 @@ func (m *Monitor) logOverdue(all []*Partition, t *troubles) {
 	for _, p := range all {
 		was := before[p.identity()]
 		stillMonitored = stillMonitored || was
-		switch state := p.verdict.State(); {
+		switch state := p.verdict.State; {
 		case state == overdue.Overdue:
 			late = append(late, p)
 			t.late[p.identity()] = true
@@ -142,12 +142,12 @@ func (m *Monitor) logUndecided(all []*Partition, found findings, t *troubles) {
 	first := slices.IndexFunc(all, func(p *Partition) bool {
 		// Some partition of a large cluster always waits for its next upload, and that doubt ends by itself.
 		gap := p.verdict.Gap
-		return p.Err == nil && p.verdict.State() == overdue.Unknown && gap != overdue.NoAge && gap != overdue.BehindTransaction
+		return p.Err == nil && p.verdict.State == overdue.Unknown && gap != overdue.NoAge && gap != overdue.BehindTransaction
 	})
 	switch {
 	case first >= 0 && t.undecidedSince.IsZero():
 		t.undecidedSince = found.at
-	case first >= 0 && !t.undecided && found.at.Sub(t.undecidedSince) > overdue.After:
+	case first >= 0 && !t.undecided && found.at.Sub(t.undecidedSince) > m.settings.After:
 		t.undecided = true
 		m.opts.Logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
 			"first", all[first].name(), "cause", all[first].verdict.Finding())

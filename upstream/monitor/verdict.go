@@ -15,23 +15,9 @@ import (
 func (m *Monitor) judge(ctx context.Context, all []*Partition) {
 	m.findAttempts(ctx, all)
 	m.findTransactions(ctx, all)
+	findQueues(all)
 	for _, p := range all {
-		p.decide(m.configs[p.Topic])
-	}
-}
-
-// decide sets the verdict and the overdue time. That time is 0 for as long as nothing suggests a closed segment, and unknown
-// while one may be late.
-func (p *Partition) decide(c topicConfig) {
-	v := p.verdictBy(c)
-	p.verdict = v
-	switch v.State() {
-	case overdue.OnTime, overdue.Overdue:
-		p.overdue = value{v.Due.Seconds(), true}
-	case overdue.Unknown:
-		p.overdue = value{0, p.Err == nil && c.known() && !p.seemsClosed(c)}
-	case overdue.CatchingUp, overdue.Delayed, overdue.CopyDisabled:
-		p.overdue = value{0, p.Err == nil}
+		p.verdict = p.verdictBy(m.configs[p.Topic])
 	}
 }
 
@@ -40,63 +26,66 @@ func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 	l := &p.backlog
 	switch {
 	case errors.Is(p.Err, upload.CopyDisabled), p.Err == nil && c.copyDisabled:
-		return overdue.Verdict{Disabled: true}
+		return overdue.Verdict{State: overdue.CopyDisabled}
 	case errors.Is(p.Err, upload.NoConfig):
-		return overdue.Verdict{Gap: overdue.NoConfig}
+		return overdue.Without(overdue.NoConfig)
 	case p.Err != nil:
-		return overdue.Verdict{Gap: overdue.NoOffsets}
+		return overdue.Without(overdue.NoOffsets)
 	case p.untiered():
-		return overdue.Verdict{Known: true}
+		return overdue.Verdict{State: overdue.OnTime}
 	case l.First < l.LogEnd && !c.known():
-		return overdue.Verdict{Gap: overdue.NoConfig}
+		return overdue.Without(overdue.NoConfig)
 	case l.proved():
 		return p.verdictOnClosed(c)
 	case l.onTime():
-		return overdue.Verdict{Known: true}
+		return overdue.Verdict{State: overdue.OnTime}
 	case p.readDenied:
-		return overdue.Verdict{Gap: overdue.NoRead}
+		return overdue.Without(overdue.NoRead)
+	case p.largeBatch:
+		return overdue.Without(overdue.LargeBatch)
 	case p.throttled:
-		return overdue.Verdict{Gap: overdue.Throttled}
+		return overdue.Without(overdue.Throttled)
 	}
-	return overdue.Verdict{Gap: overdue.NotProbed}
+	return overdue.Without(overdue.NotProbed)
 }
 
 // verdictOnClosed is the verdict on a partition whose first pending record is in a closed segment.
 func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 	l, w := &p.backlog, p.backlog.Wait
-	var v overdue.Verdict
-	if w.Due != 0 {
-		v.Due = l.Seen.sub(w.Due)
+	v := overdue.Without(overdue.NoAge)
+	if w.Due != 0 { // The segment may have been uploaded while the offsets were requested.
+		v.Due = l.Asked.sub(w.Due)
 	}
+	isOverdue := v.Due > l.After.sub(0)
 	switch {
-	case v.Due <= overdue.After && l.onTime():
-		v.Known = true
-		return v
+	case isOverdue:
+		v.State = overdue.Overdue
+	case l.onTime():
+		return overdue.Verdict{State: overdue.OnTime, Due: v.Due}
 	case w.Due == 0 && w.Delay.State <= delaySeemsToLast:
-		return overdue.Verdict{Delayed: true}
+		return overdue.Verdict{State: overdue.Delayed}
 	case w.Due == 0:
-		return overdue.Verdict{Gap: overdue.NoEndOfDelay}
+		return overdue.Without(overdue.NoEndOfDelay)
+	case w.Hold.By == lastStable:
+		v.Gap = overdue.BehindTransaction
 	}
 
-	v.Known = v.Due > overdue.After
-	v.Evidence = w.Hold.evidence(p, c, v.Known)
-	// Single copies may fail while others finish, so only attempts that have lasted are a cause.
-	if lasted := l.Seen-instant(w.Attempts.Since) > after; v.Cause == "" && !v.Frozen && lasted && l.Seen-w.Read <= after {
-		v.Evidence = w.Attempts.evidence(l.Seen)
+	v.Evidence = w.Hold.evidence(p, c, isOverdue)
+	if v.Cause == "" && !v.Frozen {
+		v.Evidence = l.copyEvidence()
 	}
 	switch trend := l.trend(); {
 	case v.Cause != "":
 	case trend == falling:
-		return overdue.Verdict{CatchingUp: true}
-	case trend == growing && v.Known:
-		v.Cause = overdue.TooSlow
-	}
-	switch {
-	case v.Known:
-	case w.Hold.By == lastStable:
-		v.Gap = overdue.BehindTransaction
-	default:
-		v.Gap = overdue.NoAge
+		return overdue.Verdict{State: overdue.CatchingUp}
+	case trend == growing && isOverdue:
+		v.Evidence = overdue.Evidence{Cause: overdue.TooSlow}
+	case l.copyIsUsual():
+		return overdue.Verdict{State: overdue.CatchingUp, Evidence: overdue.Evidence{For: l.Seen.sub(instant(w.Attempts.Last))}}
+	case l.mayBeQueued() && l.knowsAttempts():
+		return overdue.Verdict{State: overdue.CatchingUp, Evidence: overdue.Evidence{Queued: true}}
+	case l.mayBeQueued():
+		return overdue.Without(overdue.MayBeQueued)
 	}
 	return v
 }

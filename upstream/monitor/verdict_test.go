@@ -6,6 +6,7 @@ package monitor
 import (
 	"bytes"
 	"encoding/gob"
+	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -18,9 +19,9 @@ import (
 // outcome is the state, and the cause if there is one.
 func outcome(v overdue.Verdict) string {
 	if v.Cause == "" {
-		return string(v.State())
+		return string(v.State)
 	}
-	return fmt.Sprint(v.State(), " ", v.Cause)
+	return fmt.Sprint(v.State, " ", v.Cause)
 }
 
 // A segment takes 20 records. Each scene is judged by a monitor that ran all the time, and by a first look with and without
@@ -191,7 +192,7 @@ type history struct {
 
 func (h *history) event(t *testing.T) {
 	r := h.r
-	switch r.IntN(16) {
+	switch r.IntN(18) {
 	case 0:
 		h.restartMonitor()
 	case 1:
@@ -204,7 +205,11 @@ func (h *history) event(t *testing.T) {
 	case 4:
 		h.local = h.pending
 	case 5:
-		h.elect(r.IntN(2) == 0)
+		restart := r.IntN(2) == 0
+		h.elect(restart)
+		if !restart {
+			h.rollSeparately(h.pending + r.IntN(len(h.segments)-h.pending))
+		}
 	case 6:
 		h.storage = storage(r.IntN(3))
 	case 7:
@@ -221,7 +226,13 @@ func (h *history) event(t *testing.T) {
 		h.config.lag = []lag{{}, {600_000, -1}, {-1, 20_000}}[r.IntN(3)]
 		h.config.copyDisabled = r.IntN(4) == 0
 		h.configured = h.now
+	case 12:
+		h.latency = []time.Duration{0, 100 * time.Millisecond, time.Second}[r.IntN(3)]
+		h.transfer = time.Duration(r.IntN(40)) * 100 * time.Millisecond
+	case 13:
+		h.throttles = func() bool { return r.IntN(4) == 0 }
 	default:
+		h.throttles = nil
 		h.storage, h.copyTime, h.frozen, h.open = works, 0, -1, -1
 	}
 	h.changed = h.now
@@ -236,8 +247,8 @@ func (h *history) fault(v overdue.Verdict) string {
 	truth, cause, settled := h.truth(), h.cause(), h.now-h.changed > 6*minute
 	stuck := cause != "" && cause != overdue.TooSlow && truth > 6*time.Minute && h.now-h.uploaded > 6*minute
 	named := !h.noMetadata || cause == overdue.OpenTransaction || cause == overdue.BelowMinISR
-	switch state := v.State(); {
-	case state == overdue.Overdue && truth <= overdue.After && h.now-h.configured > 2*after && (h.copying == 0 || h.now-h.copying <= after):
+	switch state := v.State; {
+	case state == overdue.Overdue && h.waited() <= overdue.After && h.now-h.configured > 2*after && (h.copying == 0 || h.now-h.copying <= after):
 		return "a false alarm"
 	case state == overdue.OnTime && truth > overdue.After:
 		return "a false all-clear"
@@ -245,6 +256,7 @@ func (h *history) fault(v overdue.Verdict) string {
 		return "nothing is uploaded"
 	case v.Cause != "" && h.now-h.causes[v.Cause] > 3*minute:
 		return "a wrong cause"
+	case h.throttles != nil: // Any number of probes in a row may be throttled.
 	case settled && stuck && !h.config.delays() && state != overdue.Overdue:
 		return "an outage is not found"
 	case settled && stuck && named && state == overdue.Overdue && v.Cause != cause:
@@ -253,9 +265,15 @@ func (h *history) fault(v overdue.Verdict) string {
 	return ""
 }
 
+var seeds = flag.Uint64("seeds", 400, "how many random histories to play")
+
 func TestRandomHistories(t *testing.T) {
 	seen, healthy, healthyUnknown := map[string]int{}, 0, 0
-	for seed := range uint64(400) {
+	all := []uint64{689, 916, 1390, 1497, 1511, 1610} // These change a delay or restart the leader during an outage.
+	for seed := range *seeds {
+		all = append(all, seed)
+	}
+	for _, seed := range all {
 		r := rand.New(rand.NewPCG(seed, 1))
 		h := &history{leader: newLeader(topicConfig{segmentBytes: 2000, segmentMs: math.MaxInt64}), r: r, writes: 7, causes: map[overdue.Cause]instant{}}
 		h.silent, h.noMetadata = r.IntN(2) == 0, r.IntN(3) == 0
@@ -279,9 +297,9 @@ func TestRandomHistories(t *testing.T) {
 			if h.truth() > time.Minute {
 				lateAt = h.now
 			}
-			if h.now-lateAt > 3*minute {
+			if h.now-lateAt > 3*minute && h.throttles == nil {
 				healthy++
-				if v.State() == overdue.Unknown {
+				if v.State == overdue.Unknown {
 					healthyUnknown++
 				}
 			}
@@ -319,8 +337,8 @@ func TestRandomSpeeds(t *testing.T) {
 			v, truth := l.round().Verdict(), l.truth()
 			seen[outcome(v)]++
 			watched := min(instant(truth.Milliseconds()), l.now-start)
-			missed := watched > after+2*max(interval, roundMs)+step && v.State() != overdue.Overdue
-			if missed || v.Due > truth || v.State() == overdue.OnTime && truth > overdue.After {
+			missed := watched > after+2*max(interval, roundMs)+step && v.State != overdue.Overdue
+			if missed || v.Due > truth || v.State == overdue.OnTime && truth > overdue.After {
 				t.Errorf("seed %d, after %v: %s, due for %v; the truth is %v", seed, l.now.sub(start), outcome(v), v.Due, truth)
 				break
 			}
@@ -329,6 +347,11 @@ func TestRandomSpeeds(t *testing.T) {
 	if seen["on_time"] < 1000 || seen["overdue too_slow"] < 1000 {
 		t.Errorf("too few rounds were on time, or too slow: %v", seen)
 	}
+}
+
+func hasTime(p *Partition) bool {
+	_, known := p.Overdue()
+	return known
 }
 
 // Where slow copies cannot be proved, the overdue time must stay absent, so that TiergateOverdueUnknown fires.
@@ -343,8 +366,8 @@ func TestUnprovedSlowCopiesGetNoAllClear(t *testing.T) {
 			l.run(15, 90, 0)
 			for range 40 {
 				l.pass(90, hundred, 0)
-				if p := l.round(); p.Verdict().State() != overdue.Unknown || p.overdue != (value{}) {
-					t.Fatalf("%s: got %s and %v, but the truth is %v", name, outcome(p.Verdict()), p.overdue, l.truth())
+				if p := l.round(); p.Verdict().State != overdue.Unknown || hasTime(p) {
+					t.Fatalf("%s: got %+v, but the truth is %v", name, p.Verdict(), l.truth())
 				}
 			}
 		}

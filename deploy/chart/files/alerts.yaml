@@ -273,7 +273,7 @@ groups:
             {{- else if eq $c.Labels.cause "copy_hangs" -}}
             Move the partition's leader to another replica. If it has no other replica, restart the leader.
             {{- else if eq $c.Labels.cause "open_transaction" -}}
-            Make the producer end the transaction. If the producer is gone, abort the transaction with kafka-transactions.sh.
+            Restart the producer, or wait for the transaction to time out. Abort only a transaction that kafka-transactions.sh find-hanging lists.
             {{- else if eq $c.Labels.cause "below_min_isr" -}}
             Bring the missing replicas back into the ISR.
             {{- else if eq $c.Labels.cause "too_slow" -}}

@@ -47,7 +47,7 @@ func worsePlaceFirst(a, b place) int {
 func (p monitored) rank() int {
 	rank := 3 * p.stateIndex()
 	switch {
-	case p.reading.State() != overdue.Unknown || p.reading.Cause != "":
+	case p.reading.State != overdue.Unknown || p.reading.Cause != "":
 		return rank
 	case p.Err != nil:
 		return rank + 1
@@ -56,7 +56,7 @@ func (p monitored) rank() int {
 }
 
 func (p monitored) stateIndex() int {
-	state := p.reading.State()
+	state := p.reading.State
 	return slices.IndexFunc(stateWords, func(w stateWord) bool { return w.state == state })
 }
 
@@ -77,7 +77,7 @@ func selectPartitions(rounds []round, q query) (places []place, states overdue.T
 				continue
 			}
 			states.Add(p.reading.Verdict)
-			if allows(state, string(p.reading.State())) {
+			if allows(state, string(p.reading.State)) {
 				places = append(places, place{p.rank(), r, i, p.reading.By()})
 			}
 		}
@@ -90,8 +90,9 @@ func selectPartitions(rounds []round, q query) (places []place, states overdue.T
 func partitionTable(rounds []round, q query, now time.Time) status.Table {
 	t := status.Table{
 		ID: partitionSection, Title: "Partitions",
-		Caption: fmt.Sprintf("A partition is overdue once a closed segment has been due for upload for more than %.0f minutes. "+
-			"Oldest is the age of the first pending record, which also grows on an idle partition.", overdue.After.Minutes()),
+		Caption: "A partition is overdue once a closed segment has been due for upload for longer than monitor.overdue_after, " +
+			"which is " + overdue.InWords(overdue.After) + " by default. " +
+			"Oldest is the age of the first pending record, which also grows on an idle partition.",
 		Empty: "No monitored partition matches.",
 		Columns: []status.Column{
 			{Title: "Partition", Kind: status.Name},
@@ -146,7 +147,7 @@ func (p monitored) finding() string {
 	switch r := p.reading; {
 	case r.TransactionalID != "":
 		return fmt.Sprintf("%s (transactional id %q)", r.Finding(), r.TransactionalID)
-	case r.State() == overdue.Unknown && r.Cause == "" && p.Err != nil:
+	case r.State == overdue.Unknown && r.Cause == "" && p.Err != nil:
 		return p.Err.Error()
 	}
 	return p.reading.Finding()

@@ -55,7 +55,7 @@ const unknownCause = "unknown"
 
 // cause returns the name of the cause. It is empty if there is nothing to explain.
 func (r reading) cause() string {
-	if r.Cause == "" && r.State() == overdue.Overdue {
+	if r.Cause == "" && r.State == overdue.Overdue {
 		return unknownCause
 	}
 	return string(r.Cause)

@@ -23,14 +23,14 @@ import (
 const gib = 1 << 30
 
 var (
-	onTime = overdue.Verdict{Known: true}
+	onTime = overdue.Verdict{State: overdue.OnTime}
 	// Kafka allows topic names of up to 249 characters.
 	longName    = "prod.eu-central-1.payments.settlements.v12"
 	longestName = strings.Repeat("w", 249)
 )
 
 func lateBy(due time.Duration, evidence overdue.Evidence) overdue.Verdict {
-	return overdue.Verdict{Known: true, Due: due, Evidence: evidence}
+	return overdue.Verdict{State: overdue.Overdue, Due: due, Evidence: evidence}
 }
 
 // fleet makes the round of a monitor. Each of its partitions has 1 GiB pending.
@@ -76,10 +76,10 @@ func outage() *fleet {
 		f.add(topic, 11, 3, onTime)
 	}
 	f.add("orders", 1, 2, lateBy(18*time.Minute, overdue.Evidence{Cause: overdue.CopyHangs, For: 18 * time.Minute}))
-	f.add("orders", 1, 3, overdue.Verdict{Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120}})
-	f.add("orders", 1, -1, overdue.Verdict{}).Err = errors.New("the partition has no leader")
-	f.add("orders", 3, 3, overdue.Verdict{CatchingUp: true})
-	f.add("orders", 2, 3, overdue.Verdict{Delayed: true})
+	f.add("orders", 1, 3, overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120}})
+	f.add("orders", 1, -1, overdue.Without(overdue.NoOffsets)).Err = errors.New("the partition has no leader")
+	f.add("orders", 3, 3, overdue.Verdict{State: overdue.CatchingUp})
+	f.add("orders", 2, 3, overdue.Verdict{State: overdue.Delayed})
 	f.add(longName, 11, 1, lateBy(17*time.Minute+time.Second, fails.Evidence))
 	f.add("quiet", 19, 3, onTime)
 	f.add(longestName, 1, 2, lateBy(19*time.Minute, overdue.Evidence{}))
@@ -246,8 +246,8 @@ func TestEveryStateIsShown(t *testing.T) {
 	var tally overdue.Tally
 	tally.Add(onTime)
 	wantLines(t, unverified(&tally))
-	tally.Add(overdue.Verdict{CatchingUp: true})
-	tally.Add(overdue.Verdict{Delayed: true})
+	tally.Add(overdue.Verdict{State: overdue.CatchingUp})
+	tally.Add(overdue.Verdict{State: overdue.Delayed})
 	wantLines(t, unverified(&tally), "the uploads of 1 partition are catching up: copies finish, and the backlog falls",
 		"the uploads of 1 partition are delayed by remote.copy.lag.ms or remote.copy.lag.bytes")
 }

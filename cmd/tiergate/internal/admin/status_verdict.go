@@ -61,7 +61,7 @@ func monitorsOf(all []*clusters.Cluster) (m monitors) {
 // unverified returns a line for each state that is no trouble, but is not on time either.
 func unverified(of *overdue.Tally) (lines []string) {
 	if n := of.Count(overdue.CatchingUp); n > 0 {
-		lines = append(lines, fmt.Sprintf("the uploads of %s are catching up: %s", partitionsText(n), overdue.Verdict{CatchingUp: true}.Finding()))
+		lines = append(lines, fmt.Sprintf("the uploads of %s are catching up: %s", partitionsText(n), overdue.Verdict{State: overdue.CatchingUp}.Finding()))
 	}
 	if n := of.Count(overdue.Delayed); n > 0 {
 		lines = append(lines, fmt.Sprintf("the uploads of %s are delayed by remote.copy.lag.ms or remote.copy.lag.bytes", partitionsText(n)))

@@ -16,6 +16,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/config"
+	"tiergate/internal/overdue"
 	"tiergate/rewrite"
 	"tiergate/upstream"
 	"tiergate/upstream/monitor"
@@ -142,10 +143,18 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 	}
 	return monitor.New(monitor.Options{
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
-		Client: client, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
+		Client: monitorClient{client, overdue.Settings{After: time.Duration(of.Monitor.OverdueAfter)}}, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
 	})
 }
+
+// monitorClient gives a monitor its settings.
+type monitorClient struct {
+	*upstream.Client
+	settings overdue.Settings
+}
+
+func (c monitorClient) Settings() overdue.Settings { return c.settings }
 
 func texts[T ~string](values []T) (list []string) {
 	for _, v := range values {

@@ -61,7 +61,7 @@ func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client
 	deadline := time.Now().Add(c.timeout())
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	verdicts := newJudge(client, c.Topic)
+	verdicts := c.newJudge(client)
 	var noted time.Time
 	fullDisks := 0 // that the notes have named
 	errSettled := errors.New("settled")

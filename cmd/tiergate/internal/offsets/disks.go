@@ -62,7 +62,7 @@ func readDisks(ctx context.Context, client *bootstrap.Client, nodes []int32) (al
 	errs := make([]error, len(nodes))
 	var brokers sync.WaitGroup
 	for i, id := range nodes {
-		brokers.Go(func() { dirs[i], errs[i] = lookup.LogDirs(ctx, client.Broker(int(id)), []lookup.Partition{}) })
+		brokers.Go(func() { dirs[i], errs[i] = lookup.LogDirs(ctx, brokerOf(client, id), []lookup.Partition{}) })
 	}
 	brokers.Wait()
 	for i, id := range nodes {

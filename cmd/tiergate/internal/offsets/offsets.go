@@ -6,6 +6,7 @@
 package offsets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,14 +16,15 @@ import (
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/overdue"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
 )
 
 const (
 	defaultTimeout = 30 * time.Second
-	// checkTimeout is long enough to watch a closed segment until it is overdue.
-	checkTimeout = 3 * time.Minute
+	// checkMargin makes a check long enough to watch a closed segment until it is overdue.
+	checkMargin = time.Minute
 	// glanceTime is how long a terminal waits for the verdict below the table.
 	glanceTime = 8 * time.Second
 )
@@ -33,9 +35,10 @@ type Options struct {
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
 	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits until there is a verdict."`
-	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is 3m."`
+	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
-	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two looks with --check (${default})."`
+	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two rounds with --check (${default})."`
+	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
 
 	bootstrap.Forwards `embed:""`
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
@@ -46,7 +49,7 @@ func (c *Options) timeout() time.Duration {
 	case c.Timeout != 0:
 		return c.Timeout
 	case c.Check:
-		return checkTimeout
+		return cmp.Or(c.OverdueAfter, overdue.After) + checkMargin
 	}
 	return defaultTimeout
 }
@@ -109,7 +112,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 	}
 	fmt.Fprint(stderr, table.notes())
 	if !c.JSON && size != (terminal.Size{}) {
-		l := newJudge(client, c.Topic).look(ctx, table, glanceTime)
+		l := c.newJudge(client).look(ctx, table, glanceTime)
 		text := "\n" + l.report(size, c.tools(), withCommands)
 		if l.waitsFor() != "" {
 			text += "\n" + size.Wrap("To wait for a verdict on every partition, add --check.")

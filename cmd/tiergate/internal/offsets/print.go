@@ -98,7 +98,7 @@ func (r *partitionRow) overdueText() string {
 	if r.untiered() {
 		return "-"
 	}
-	switch r.verdict.State() {
+	switch r.verdict.State {
 	case overdue.Overdue:
 		return r.verdict.Due.Round(time.Second).String()
 	case overdue.OnTime:
@@ -107,7 +107,7 @@ func (r *partitionRow) overdueText() string {
 		return "-"
 	case overdue.CatchingUp, overdue.Delayed, overdue.Unknown:
 	}
-	return string(r.verdict.State())
+	return string(r.verdict.State)
 }
 
 func bytesText(bytes *int64) string {
@@ -220,12 +220,9 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 }
 
 func (line *partitionJSON) addVerdict(r *partitionRow) {
-	state := r.verdict.State()
-	switch {
-	case state == overdue.CatchingUp, state == overdue.Delayed:
-		line.Overdue, line.OverdueSeconds = new(false), new(0.0)
-	case r.verdict.Known:
-		line.Overdue, line.OverdueSeconds = new(state == overdue.Overdue), new(r.verdict.Due.Seconds())
+	state := r.verdict.State
+	if due, known := r.verdict.Time(); known && state != overdue.CopyDisabled {
+		line.Overdue, line.OverdueSeconds = new(state == overdue.Overdue), new(due.Seconds())
 	}
 	if r.untiered() {
 		return

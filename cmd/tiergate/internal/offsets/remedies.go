@@ -156,25 +156,35 @@ func leftOut(covered, all int) []step {
 	return []step{{text: fmt.Sprintf("These commands cover %d of the partitions. Afterwards, run tiergate again for the others.", covered)}}
 }
 
-func (t tools) endTransactions(rows []*partitionRow) []step {
+// endTransactions prints an abort only for a transaction that no coordinator knows. Any other one may still be committed,
+// as by a job that is restored from its checkpoint, and the abort would then lose its records without an error.
+func (t tools) endTransactions(rows []*partitionRow) (steps []step) {
 	const tool = "kafka-transactions.sh"
-	find := step{text: "This shows the producer of the transaction:"}
-	abort := step{text: "Abort the transaction only if its producer is gone. Its records in this partition are then lost to " +
-		"read_committed consumers, even if the rest of the transaction is committed:"}
+	known := step{text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
+		"Otherwise the coordinator aborts it after its timeout. This shows the transaction and that timeout:"}
+	find := step{text: "No coordinator has shown this transaction to tiergate, which needs DESCRIBE on its transactional id. This shows the producer:"}
+	abort := step{text: "Run this as a user who may describe all transactional ids. It aborts the transaction only if find-hanging lists it, " +
+		"which takes 15 minutes without a write. Its records in this partition are then lost to read_committed consumers:"}
 	some := rows[:min(len(rows), maxExamples)]
 	for _, r := range some {
-		partition := []string{"--topic", r.Topic, "--partition", strconv.Itoa(int(r.Index))}
-		find.commands = append(find.commands, t.Command(tool, slices.Concat([]string{"describe-producers"}, partition)...))
 		if id := r.verdict.TransactionalID; id != "" {
 			// With "=", an id that begins with a dash is not taken for a flag.
-			if describe := t.Command(tool, "describe", "--transactional-id="+id); !slices.Contains(find.commands, describe) {
-				find.commands = append(find.commands, describe)
+			if describe := t.Command(tool, "describe", "--transactional-id="+id); !slices.Contains(known.commands, describe) {
+				known.commands = append(known.commands, describe)
 			}
+			continue
 		}
-		start := []string{"--start-offset", strconv.FormatInt(r.verdict.Offset, 10)}
-		abort.commands = append(abort.commands, t.Guarded(r.Topic, r.topicID, t.Command(tool, slices.Concat([]string{"abort"}, partition, start)...)))
+		run := func(action string, args ...string) string {
+			return t.Command(tool, append([]string{action, "--topic", r.Topic, "--partition", strconv.Itoa(int(r.Index))}, args...)...)
+		}
+		start := strconv.FormatInt(r.verdict.Offset, 10)
+		// The sixth column is StartOffset.
+		listed := run("find-hanging") + " | " + shell.Line("awk", "{print} $6 == \""+start+"\" {found = 1} END {exit !found}")
+		find.commands = append(find.commands, run("describe-producers"))
+		abort.commands = append(abort.commands, t.Guarded(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
 	}
-	return append([]step{find, abort}, leftOut(len(some), len(rows))...)
+	steps = slices.DeleteFunc([]step{known, find, abort}, func(s step) bool { return len(s.commands) == 0 })
+	return append(steps, leftOut(len(some), len(rows))...)
 }
 
 func (t tools) showReplicas(rows []*partitionRow) []step {

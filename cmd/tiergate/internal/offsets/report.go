@@ -56,8 +56,7 @@ func (l *look) headline() string {
 	late, unknown := uploads.Count(overdue.Overdue), uploads.Count(overdue.Unknown)
 	var sentences []string
 	if late > 0 {
-		_, by, _ := strings.Cut(uploads.Trouble(), ", ")
-		sentences = append(sentences, share(late, partitions)+" overdue, "+by+".")
+		sentences = append(sentences, share(late, partitions)+" overdue, "+uploads.By()+".")
 	}
 	if unknown > 0 {
 		doubt := overdue.Doubt(unknown)
@@ -113,7 +112,7 @@ func (l *look) backlog() []string {
 	if bytes == 0 {
 		return nil
 	}
-	return []string{atLeast + number.Bytes(bytes) + " wait."}
+	return []string{atLeast + number.Bytes(bytes) + " are not uploaded yet."}
 }
 
 func (l *look) hiddenText() (text string) {

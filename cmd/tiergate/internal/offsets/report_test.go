@@ -35,27 +35,28 @@ func judged(topic string, partition, leader int32, v overdue.Verdict) *partition
 }
 
 func late(e overdue.Evidence) overdue.Verdict {
-	return overdue.Verdict{Known: true, Due: 18 * time.Minute, Evidence: e}
+	return overdue.Verdict{State: overdue.Overdue, Due: 18 * time.Minute, Evidence: e}
 }
 
 func lookOf(rows ...*partitionRow) *look { return &look{offsetTable: &offsetTable{rows: rows}} }
 
 func TestReportOfEveryCauseAndState(t *testing.T) {
 	frozen := judged("ledger", 0, 1, overdue.Verdict{
-		Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.BelowMinISR, InSync: 1, MinInSync: 2, Offset: 500},
+		State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.BelowMinISR, InSync: 1, MinInSync: 2, Offset: 500},
 	})
 	frozen.inSync = []int32{1}
 	l := lookOf(frozen,
 		judged("audit", 0, 1, late(overdue.Evidence{Cause: overdue.CopiesFail, Failed: 36})),
 		judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: 18 * time.Minute})),
 		judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120, TransactionalID: "-a'; rm \x1b[2J"})),
+		judged("refunds", 0, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 77})),
 		judged("clicks", 0, 3, late(overdue.Evidence{Cause: overdue.TooSlow})),
 		judged("other", 0, 3, late(overdue.Evidence{})),
-		judged("fresh", 0, 3, overdue.Verdict{Gap: overdue.NoAge}),
-		judged("history", 0, 3, overdue.Verdict{CatchingUp: true}),
-		judged("lazy", 0, 3, overdue.Verdict{Delayed: true}),
-		judged("off", 0, 3, overdue.Verdict{Disabled: true}),
-		judged("good", 0, 3, overdue.Verdict{Known: true}))
+		judged("fresh", 0, 3, overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoAge}),
+		judged("history", 0, 3, overdue.Verdict{State: overdue.CatchingUp}),
+		judged("lazy", 0, 3, overdue.Verdict{State: overdue.Delayed}),
+		judged("off", 0, 3, overdue.Verdict{State: overdue.CopyDisabled}),
+		judged("good", 0, 3, overdue.Verdict{State: overdue.OnTime}))
 	l.disks = disks{known: []disk{{4, "/data\n    rm", 1 << 30, 100 << 30}, {2, "/data", 19 << 30, 100 << 30}}, unknown: []int32{3}}
 	got := l.report(terminal.Size{}, kafka, withCommands)
 	want, err := os.ReadFile("testdata/report.txt")
@@ -67,18 +68,18 @@ func TestReportOfEveryCauseAndState(t *testing.T) {
 
 // What is not late is never counted as on time, and a disk does not decide.
 func TestExitCodes(t *testing.T) {
-	good := judged("good", 0, 1, overdue.Verdict{Known: true})
+	good := judged("good", 0, 1, overdue.Verdict{State: overdue.OnTime})
 	for _, c := range []struct {
 		verdict overdue.Verdict
 		code    int
 		waits   bool
 	}{
-		{overdue.Verdict{CatchingUp: true}, 0, false},
-		{overdue.Verdict{Delayed: true}, 0, false},
-		{overdue.Verdict{Disabled: true}, 0, false},
-		{overdue.Verdict{Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction}}, 5, true},
-		{overdue.Verdict{Gap: overdue.NotProbed}, 5, true},
-		{overdue.Verdict{Gap: overdue.NoRead}, 5, false},
+		{overdue.Verdict{State: overdue.CatchingUp}, 0, false},
+		{overdue.Verdict{State: overdue.Delayed}, 0, false},
+		{overdue.Verdict{State: overdue.CopyDisabled}, 0, false},
+		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction}}, 5, true},
+		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NotProbed}, 5, true},
+		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoRead}, 5, false},
 		{late(overdue.Evidence{}), 4, false},
 	} {
 		l := lookOf(good, judged("other", 0, 1, c.verdict))
@@ -99,7 +100,7 @@ func outage(cause overdue.Cause) *look {
 		l.rows = append(l.rows, judged(topic, i%5, 1+i%2, late(overdue.Evidence{Cause: cause, For: time.Hour, Failed: 3})))
 	}
 	l.rows[199].leader = 3
-	l.rows = append(l.rows, judged("rare", 0, 1, overdue.Verdict{Known: true, Due: 3 * time.Minute}))
+	l.rows = append(l.rows, judged("rare", 0, 1, overdue.Verdict{State: overdue.Overdue, Due: 3 * time.Minute}))
 	return l
 }
 
@@ -133,7 +134,7 @@ func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 	}{
 		{one, terminal.Size{Columns: 200, Rows: 50}, `\n    kafka-topics\.sh .*\norders +17`},
 		{one, terminal.Size{Columns: 80, Rows: 24}, `running for 60 minutes\.\nMove .*with --check\.\n.*\norders +17`},
-		{two, terminal.Size{Columns: 80, Rows: 22}, `\nMove .*\nMake the producer .*TOPIC`},
+		{two, terminal.Size{Columns: 80, Rows: 22}, `\nMove .*\nRestart the producer.*TOPIC`},
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
 	} {
@@ -182,7 +183,7 @@ func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
 	testkit.Must(t, err)
 	table.nodes = []int32{0, 1}
 
-	got := strings.Join(newJudge(client, nil).look(t.Context(), table, time.Minute).disks.fullest(), " ")
+	got := strings.Join((&Options{}).newJudge(client).look(t.Context(), table, time.Minute).disks.fullest(), " ")
 	if want := "The fullest disk is node 0's, at 70 %. The disk space of node 2 is not known, because that broker is down."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -121,13 +121,17 @@ func readLeader(ctx context.Context, client *bootstrap.Client, rows []*partition
 	}
 	leader.release = versions.VersionGuess()
 	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
-	configs := newConfigs(client.Broker(int(id)))
-	if err := readColumns(ctx, tieredoffsets.New(client.Broker(int(id)), configs, nil), rows); err != nil {
+	configs := newConfigs(brokerOf(client, id))
+	if err := readColumns(ctx, tieredoffsets.New(brokerOf(client, id), configs, nil), rows); err != nil {
 		fail(err)
 		return true
 	}
 	configs.explain(ctx, rows)
 	return true
+}
+
+func brokerOf(client *bootstrap.Client, id int32) kmsg.Requestor {
+	return lookup.Reconnecting{Requestor: client.Broker(int(id))}
 }
 
 func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*partitionRow) error {
@@ -136,7 +140,9 @@ func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*part
 		ids[i] = r.Partition
 	}
 	for col, of := range columns() {
+		began := time.Now()
 		offsets, err := reader.Read(ctx, ids, of.timestamp)
+		latency := time.Since(began)
 		unsupported := errors.Is(err, tieredoffsets.ErrUnsupported)
 		if err != nil && !unsupported {
 			return err
@@ -151,6 +157,7 @@ func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*part
 			default:
 				r.cells[col] = cell{state: cellReturned, offset: offsets[i].Offset}
 			}
+			r.latency = latency
 			r.computed = reader.Computes()
 		}
 	}

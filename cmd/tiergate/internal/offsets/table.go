@@ -86,6 +86,8 @@ type partitionRow struct {
 	// server is the leader, or nil if it is not in the broker list.
 	server *server
 	cells  [columnCount]cell
+	// latency is how long the leader took to return the end.
+	latency time.Duration
 	// computed is true if the leader does not serve -6, so that the cell is computed from other offsets.
 	computed bool
 	// Without a verdict, config is read only if the offsets do not show how far the partition is uploaded.

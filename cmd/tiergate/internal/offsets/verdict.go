@@ -36,8 +36,9 @@ type look struct {
 
 // judge gives successive tables of one cluster their verdicts.
 type judge struct {
-	client   *bootstrap.Client
+	*bootstrap.Client
 	patterns []string
+	settings overdue.Settings
 	tracker  *monitor.Tracker
 	// clusterID is the cluster of the tracker's history.
 	clusterID string
@@ -46,25 +47,30 @@ type judge struct {
 	searched time.Time
 }
 
-func newJudge(client *bootstrap.Client, patterns []string) *judge {
-	return &judge{client: client, patterns: patterns}
+func (c *Options) newJudge(client *bootstrap.Client) *judge {
+	// Only --watch and JSON show the ages.
+	return &judge{Client: client, patterns: c.Topic, settings: overdue.Settings{After: c.OverdueAfter, NoAges: !c.Watch && !c.JSON}}
 }
+
+// Settings implements overdue.Configured.
+func (j *judge) Settings() overdue.Settings { return j.settings }
 
 // look adds the verdicts to a table. What takes longer than wait stays unknown.
 func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *look {
-	if id := j.client.ClusterID(); j.tracker == nil || id != j.clusterID {
-		*j = judge{client: j.client, patterns: j.patterns, tracker: monitor.NewTracker(j.client), clusterID: id}
+	if id := j.ClusterID(); j.tracker == nil || id != j.clusterID {
+		j.tracker, j.clusterID = monitor.NewTracker(j), id
+		j.hidden, j.searched = survey.Hidden{}, time.Time{}
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	l := &look{offsetTable: t}
 	var others sync.WaitGroup
-	others.Go(func() { l.disks = readDisks(limited, j.client, t.nodes) })
+	others.Go(func() { l.disks = readDisks(limited, j.Client, t.nodes) })
 	others.Go(func() { j.findHidden(limited, topicsOf(t.rows)) })
 
 	// An empty topic without remote storage must not count as on time. The configs come from a broker that has just responded.
 	if i := slices.IndexFunc(t.rows, func(r *partitionRow) bool { return r.cells[columnEnd].state == cellReturned }); i >= 0 {
-		newConfigs(j.client.Broker(int(t.rows[i].leader))).fill(limited, t.rows)
+		newConfigs(brokerOf(j.Client, t.rows[i].leader)).fill(limited, t.rows)
 	}
 	samples := make([]overdue.Sample, len(t.rows))
 	for i, r := range t.rows {
@@ -78,7 +84,7 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 		r.pendingBytes = samples[i].PendingBytes
 		r.logEnd = samples[i].LogEnd
 	}
-	findSuccessors(ctx, j.client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
+	findSuccessors(ctx, j.Client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
 	l.disks.down = t.downNodes()
 	l.hidden = j.hidden
@@ -89,7 +95,7 @@ func (j *judge) findHidden(ctx context.Context, seen []string) {
 	if time.Since(j.searched) < hiddenEvery {
 		return
 	}
-	found, err := survey.FindHidden(ctx, j.client, j.patterns, seen, survey.Options{Timeout: sideTime})
+	found, err := survey.FindHidden(ctx, j.Client, j.patterns, seen, survey.Options{Timeout: sideTime})
 	switch err = cmp.Or(err, ctx.Err()); {
 	case err == nil:
 		j.hidden, j.searched = found, time.Now()
@@ -106,6 +112,7 @@ func (r *partitionRow) sample() overdue.Sample {
 		Topic: r.Topic, TopicID: r.topicID, Partition: r.Index, Leader: r.leader, LeaderEpoch: r.leaderEpoch, Config: r.config,
 		Replicas: int32(len(r.replicas)), InSync: int32(len(r.inSync)), //nolint:gosec // counts
 	}
+	s.Latency = r.latency
 	s.Responds = r.cells[columnEnd].state == cellReturned
 	start := r.cells[columnLocalLogStart]
 	if offsets, ok := r.offsets(); ok && start.state == cellReturned {
@@ -124,7 +131,7 @@ func (r *partitionRow) tiered() bool {
 
 // is reports whether a partition that may be tiered is in a state.
 func (r *partitionRow) is(state overdue.State) bool {
-	return !r.untiered() && r.verdict.State() == state
+	return !r.untiered() && r.verdict.State == state
 }
 
 // needsAction reports whether the partition is overdue, or has the cause for that already.

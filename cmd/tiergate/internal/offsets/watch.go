@@ -24,7 +24,7 @@ const firstWait = time.Second
 
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
-	verdicts := newJudge(client, c.Topic)
+	verdicts := c.newJudge(client)
 	wait := min(firstWait, c.lookTime())
 	var clusterID, recreated string
 	return terminal.Watch(ctx, c.Every, func() error {
