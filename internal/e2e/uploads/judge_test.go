@@ -84,15 +84,15 @@ func (o *oracle) fault(r *row, c claim) string {
 }
 
 // longestWait returns how long a segment can have been due by a time. Its wait does not end with the last look that shows
-// it: the remote file appears by the next look, and the broker finishes the copy only after that.
+// it: the remote file appears by the next look, and the leader finishes the copy by the first look that is confirmed.
 func longestWait(truths []truth, by time.Time) (longest time.Duration) {
 	for i, t := range truths {
 		if t.waiting == 0 {
 			continue
 		}
 		further := by.Sub(t.at)
-		if i+1 < len(truths) {
-			further = min(further, truths[i+1].at.Sub(t.at)+tolerance)
+		if next := slices.IndexFunc(truths[i+1:], func(t truth) bool { return !t.unconfirmed }); next >= 0 {
+			further = min(further, truths[i+1+next].at.Sub(t.at))
 		}
 		longest = max(longest, t.most+further)
 	}
@@ -128,7 +128,7 @@ func TestOracleFindsFaults(t *testing.T) {
 		now.waiting = 300 - second
 		o.history[falling] = append(o.history[falling], now)
 		if second >= 30 {
-			now = truth{at: now.at}
+			now = truth{at: now.at, unconfirmed: second < 33}
 		}
 		o.history[copied] = append(o.history[copied], now)
 	}
@@ -143,7 +143,7 @@ func TestOracleFindsFaults(t *testing.T) {
 		{stuck, time.Minute, claim{State: overdue.OnTime, Seconds: 62}, "more than the true time"},
 		{copied, 33 * time.Second, claim{State: overdue.OnTime, Seconds: 33}, ""},
 		{copied, 33 * time.Second, claim{State: overdue.OnTime, Seconds: 35}, "more than the true time"},
-		{copied, 37 * time.Second, claim{State: overdue.OnTime, Seconds: 37}, "more than the true time"},
+		{copied, 35 * time.Second, claim{State: overdue.OnTime, Seconds: 35}, "more than the true time"},
 		{stuck, time.Minute, claim{State: overdue.Overdue}, "a false alarm"},
 		{stuck, 3 * time.Minute, claim{State: overdue.Overdue, Cause: overdue.CopyHangs, Seconds: 180}, ""},
 		{stuck, 3 * time.Minute, claim{State: overdue.Overdue, Cause: overdue.CopiesFail}, "a wrong cause"},

@@ -79,7 +79,7 @@ func (tb *table) lookAtOnce() (looks []*observer) {
 // atOnce accepts a first look that has not watched. Only a started copy proves how long a segment has waited, and only
 // the coordinator knows that a transaction is no short one.
 func (r *row) atOnce(u user, c claim) bool {
-	if r.state != overdue.Overdue || r.cause == overdue.TooSlow || !u.readsMetadata && r.cause != overdue.BelowMinISR {
+	if r.state != overdue.Overdue || r.cause == overdue.TooSlow || r.topic == "hanging-transaction" || !u.readsMetadata && r.cause != overdue.BelowMinISR {
 		return true
 	}
 	return c.Cause == r.cause && (c.State == overdue.Overdue || r.cause == overdue.OpenTransaction || r.cause == overdue.BelowMinISR)

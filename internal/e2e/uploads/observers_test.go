@@ -11,6 +11,7 @@ import (
 	"iter"
 	"maps"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -112,7 +113,7 @@ func claimIn(series map[string]float64, topic string) claim {
 
 // offsets returns the words of `tiergate offsets` as a user.
 func (tb *table) offsets(u user, flags ...string) []string {
-	return append([]string{"offsets", "-b", tb.Node(steady).ListenerAddress(usersListener), "--command-config", tb.clientFile(u)}, flags...)
+	return slices.Concat([]string{"offsets", "-b", tb.Node(steady).ListenerAddress(usersListener), "--command-config", tb.clientFile(u)}, tb.links[u], flags)
 }
 
 // read runs `tiergate offsets --json` to its end, and returns its exit code and its standard error.
@@ -144,12 +145,14 @@ func (tb *table) read(ctx context.Context, o *observer, flags ...string) (code i
 // watch starts `tiergate offsets --watch`.
 func (tb *table) watch(name string, u user) *observer {
 	o := tb.newObserver(name, u)
-	tb.background(func(ctx context.Context) {
-		if code, notes := tb.read(ctx, o, "--watch", "--every", roundInterval.String()); ctx.Err() == nil {
-			tb.T.Errorf("%s has ended with exit code %d:\n%s", o.name, code, notes)
-		}
-	})
+	tb.background(func(ctx context.Context) { tb.keepWatching(ctx, o, roundInterval) })
 	return o
+}
+
+func (tb *table) keepWatching(ctx context.Context, o *observer, interval time.Duration) {
+	if code, notes := tb.read(ctx, o, "--watch", "--every", interval.String()); ctx.Err() == nil {
+		tb.T.Errorf("%s has ended with exit code %d:\n%s", o.name, code, notes)
+	}
 }
 
 // every yields at once, and then at an interval until the context ends.

@@ -15,12 +15,14 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/codec"
 	"tiergate/internal/lab/cluster"
+	"tiergate/internal/lookup"
 	"tiergate/loadtest/kafka"
 )
 
 // oracle knows which closed segments wait, and since when. It watches the files of the brokers and of remote storage,
-// and asks Kafka only who leads. It shares no code with the monitor.
+// and asks Kafka only who leads, and when a copy has finished. It shares no code with the monitor.
 type oracle struct {
 	cluster *cluster.Cluster
 	rows    []*row
@@ -33,6 +35,8 @@ type oracle struct {
 	leaders  map[*row]int32
 	// due brackets the time at which a segment file became due.
 	due map[string]span
+	// confirmed is the offset below which the leader has shown the uploads.
+	confirmed map[*row]int64
 	// tails has what was read of files that no longer change.
 	tails map[string]tail
 }
@@ -49,6 +53,8 @@ type truth struct {
 	least, most time.Duration
 	// pendingBytes is the size of all segments that are not uploaded, with the active one.
 	pendingBytes int64
+	// unconfirmed is true while the leader has not finished the copy of the newest remote file.
+	unconfirmed bool
 }
 
 func (t truth) String() string {
@@ -61,7 +67,7 @@ func (t truth) String() string {
 func newOracle(c *cluster.Cluster, rows []*row) *oracle {
 	return &oracle{
 		cluster: c, rows: rows, previous: time.Now(),
-		history: map[*row][]truth{}, leaders: map[*row]int32{}, due: map[string]span{}, tails: map[string]tail{},
+		history: map[*row][]truth{}, leaders: map[*row]int32{}, due: map[string]span{}, tails: map[string]tail{}, confirmed: map[*row]int64{},
 	}
 }
 
@@ -75,7 +81,7 @@ func (o *oracle) look(ctx context.Context) {
 	began := time.Now()
 	for _, r := range o.rows {
 		o.findLeader(ctx, r)
-		now := o.read(r)
+		now := o.read(ctx, r)
 		o.mu.Lock()
 		o.history[r] = append(o.history[r], now)
 		o.mu.Unlock()
@@ -98,9 +104,10 @@ func (o *oracle) findLeader(ctx context.Context, r *row) {
 }
 
 // read dates the segments of all replicas, since each may come to lead, and returns the leader's backlog.
-func (o *oracle) read(r *row) truth {
+func (o *oracle) read(ctx context.Context, r *row) truth {
 	now := truth{leader: o.leaders[r]}
 	uploaded := o.uploadedBelow(r)
+	now.unconfirmed = !o.confirm(ctx, r, uploaded)
 	var oldest span
 	for _, node := range r.replicas {
 		files, _ := filepath.Glob(filepath.Join(o.cluster.Node(node).DataDir(), r.topic+"-0", "*.log")) // The pattern is valid.
@@ -129,6 +136,20 @@ func (o *oracle) read(r *row) truth {
 		now.least, now.most = now.at.Sub(oldest.to), now.at.Sub(oldest.from)
 	}
 	return now
+}
+
+// confirm reports whether the leader's latest tiered offset has reached the remote files.
+func (o *oracle) confirm(ctx context.Context, r *row, uploaded int64) bool {
+	if leader := o.cluster.Node(o.leaders[r]); o.confirmed[r] < uploaded && leader.Running() {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		rows := lookup.Rows([]lookup.Partition{{Topic: r.topic}}, codec.LatestTieredTimestamp)
+		tiered, err := lookup.ListOffsets(ctx, cluster.AtVersion(cluster.Address(leader.Address()), codec.ListOffsetsTiered), lookup.Consumer, rows)
+		if err == nil && tiered[0].Known() {
+			o.confirmed[r] = tiered[0].Offset + 1
+		}
+	}
+	return o.confirmed[r] >= uploaded
 }
 
 // isDue reports whether the topic's config wants a closed segment uploaded, and notes when that was first so.

@@ -11,15 +11,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/overdue"
 )
 
-// repair does what the reports of `tiergate offsets` say. Only the second one has watched long enough for too_slow.
-func (tb *table) repair(report, ofSlow string) {
-	tb.T.Logf("the remedies:\n%s\n%s", report, ofSlow)
+// repair does what the reports of `tiergate offsets` say. Only the last two have watched long enough for too_slow, and for a
+// transaction without a coordinator.
+func (tb *table) repair(report, ofSlow, ofHanging string) {
+	tb.T.Logf("the remedies:\n%s\n%s\n%s", report, ofSlow, ofHanging)
 	tb.repairStorage()
+	tb.run(tb.commandsFor(ofHanging, overdue.OpenTransaction)...)
 	tb.run(tb.commandsFor(report, overdue.OpenTransaction)...)
+	tb.restoreJob()
 	tb.run(tb.commandsFor(ofSlow, overdue.TooSlow)...)
 
 	move := tb.commandsFor(report, overdue.CopyHangs)
@@ -40,6 +45,22 @@ func (tb *table) repair(report, ofSlow string) {
 	tb.run(move[1])
 	tb.awaitLeader(hung, steady)
 	tb.Must(then(write(perSegment, 0), awaitUploads)(tb.Ctx, tb, hung))
+}
+
+// restoreJob commits the transaction whose producer was gone. The printed commands must not have lost its record.
+func (tb *table) restoreJob() {
+	r := tb.rowOf("open-transaction")
+	resp, err := r.commit.RequestWith(tb.Ctx, tb.producer)
+	tb.Must(err)
+	tb.Must(kerr.ErrorForCode(resp.ErrorCode))
+	tb.Await("the committed record", func(ctx context.Context) error {
+		const want = perSegment + 1 + 1 + 3*perSegment
+		records, err := tb.Read(ctx, r.topic, 0, cluster.ReadCommitted)
+		if err == nil && len(records) != want {
+			return fmt.Errorf("%d records are committed, want %d", len(records), want)
+		}
+		return err
+	})
 }
 
 // repairStorage ends the failures. The leader's log must have the words that the next step quotes.

@@ -6,11 +6,14 @@ package uploads
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/transaction"
@@ -44,6 +47,8 @@ type row struct {
 	state overdue.State
 	cause overdue.Cause
 
+	// commit is what a job that is restored from its checkpoint sends for its open transaction.
+	commit *kmsg.EndTxnRequest
 	// copying is true while the topic's config lets the leader upload.
 	copying atomic.Bool
 }
@@ -70,10 +75,14 @@ func rowsOf(version string) []*row {
 		{topic: "fails", before: one, fault: fails, during: three, state: overdue.Overdue, cause: overdue.CopiesFail},
 		{topic: "fails-once", fault: cluster.CopyFault{Fails: true, Once: true}, during: three, state: overdue.OnTime, cause: overdue.CopiesFail},
 
+		{topic: "large-fails", fault: fails, during: writeLarge(3), state: overdue.Overdue, cause: overdue.CopiesFail},
+		{topic: "large-idle", before: writeLarge(2), state: overdue.OnTime},
+
 		{topic: "hangs", replicas: []int32{steady, throttled}, before: one, fault: cluster.Hang(), during: three, state: overdue.Overdue, cause: overdue.CopyHangs},
 		{topic: "long-copy", fault: cluster.CopyFault{Delay: 45 * time.Second, Once: true}, during: three, state: overdue.OnTime},
 
 		{topic: "open-transaction", before: one, during: abandonTransaction, state: overdue.Overdue, cause: overdue.OpenTransaction},
+		{topic: "hanging-transaction", before: one, during: hangTransaction, state: overdue.Overdue, cause: overdue.OpenTransaction},
 		{topic: "short-transactions", during: shortTransactions, state: overdue.OnTime},
 
 		// The high watermark stands at 0, inside the first pending segment, and at the end of the uploaded ones.
@@ -149,6 +158,15 @@ func (r *row) write(ctx context.Context, producer *kgo.Client, batches int, age 
 	return nil
 }
 
+func writeLarge(batches int) action {
+	return func(ctx context.Context, tb *table, r *row) (err error) {
+		for i := 0; i < batches && err == nil; i++ {
+			err = tb.producer.ProduceSync(ctx, r.record(largeBatch, 0)).FirstErr()
+		}
+		return err
+	}
+}
+
 // keepWriting closes a segment every 3 s, until the test ends.
 func keepWriting(age time.Duration) action {
 	return func(_ context.Context, tb *table, r *row) error {
@@ -202,6 +220,35 @@ func abandonTransaction(ctx context.Context, tb *table, r *row) error {
 		return err
 	}
 	if err := r.write(ctx, producer, 1, 0); err != nil {
+		return err
+	}
+	id, epoch, err := producer.ProducerID(ctx)
+	if err != nil {
+		return err
+	}
+	r.commit = &kmsg.EndTxnRequest{TransactionalID: r.topic, ProducerID: id, ProducerEpoch: epoch, Commit: true}
+	return r.write(ctx, tb.producer, 3*perSegment, 0)
+}
+
+// hangTransaction writes a transactional batch of an hour ago, of which no coordinator knows.
+func hangTransaction(ctx context.Context, tb *table, r *row) error {
+	const transactional, lengthEnd, crcEnd = 1 << 4, 12, 21
+	record := kmsg.Record{Value: []byte("v")}
+	record.Length = int32(len(record.AppendTo(nil)) - 1)
+	written := time.Now().Add(-time.Hour).UnixMilli()
+	batch := kmsg.RecordBatch{
+		Magic: 2, Attributes: transactional, FirstTimestamp: written, MaxTimestamp: written, ProducerID: 1 << 40, NumRecords: 1, Records: record.AppendTo(nil),
+	}
+	batch.Length = int32(len(batch.AppendTo(nil)) - lengthEnd)
+	batch.CRC = int32(crc32.Checksum(batch.AppendTo(nil)[crcEnd:], crc32.MakeTable(crc32.Castagnoli)))
+	req := &kmsg.ProduceRequest{TransactionID: &r.topic, Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: r.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.AppendTo(nil)}},
+	}}}
+	resp, err := req.RequestWith(ctx, cluster.AtVersion(cluster.Address(tb.Node(steady).Address()), 9))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	if err != nil {
 		return err
 	}
 	return r.write(ctx, tb.producer, 3*perSegment, 0)

@@ -33,6 +33,10 @@ const (
 type user struct {
 	name          string
 	readsMetadata bool
+	// roundTrip and bandwidth are those of the user's link, and quota is its consumer_byte_rate. 0: none.
+	roundTrip time.Duration
+	bandwidth int64
+	quota     float64
 }
 
 var (
@@ -43,11 +47,13 @@ var (
 	operator = user{name: "operator", readsMetadata: true}
 )
 
+func allUsers() []user { return append(distantUsers(), reader, nonReader, operator) }
+
 func (u user) String() string {
 	if u.readsMetadata {
-		return "with READ"
+		return u.name + " with READ"
 	}
-	return "without"
+	return u.name + " without"
 }
 
 // table is three brokers with all rows, the oracle, and those whom it judges.
@@ -59,6 +65,8 @@ type table struct {
 	producer *kgo.Client
 	rows     []*row
 	oracle   *oracle
+	// links has the flags that lead a user over its link.
+	links map[user][]string
 
 	// running ends the goroutines of the table. The closers run after them.
 	running context.Context
@@ -71,7 +79,7 @@ type table struct {
 }
 
 func newTable(t *testing.T, version string, copyInterval time.Duration) *table {
-	tb := &table{Base: stand.NewBase(t), rows: rowsOf(version)}
+	tb := &table{Base: stand.NewBase(t), rows: rowsOf(version), links: map[user][]string{}}
 	tb.launch(version, copyInterval)
 	tb.InstallCommands(tb.Jars(), t.TempDir())
 	tb.createTopics()
@@ -94,21 +102,25 @@ func (tb *table) launch(version string, copyInterval time.Duration) {
 	var err error
 	tb.copies, err = cluster.NewCopies(tb.Ctx, version, tb.T.TempDir())
 	tb.Must(err)
+	jaas := "org.apache.kafka.common.security.plain.PlainLoginModule required"
+	for _, u := range allUsers() {
+		jaas += fmt.Sprintf(" user_%s=%q", u.name, password)
+	}
 	properties := kafka.Undisturbed()
 	maps.Copy(properties, tb.copies.Properties())
 	maps.Copy(properties, map[string]string{
 		"remote.log.manager.task.interval.ms": fmt.Sprint(copyInterval.Milliseconds()),
 		"auto.leader.rebalance.enable":        "false",
+		// This lets a transaction begin that no coordinator knows.
+		"transaction.partition.verification.enable": "false",
 
 		"rlmm.config.remote.log.metadata.topic.replication.factor": "3",
 		"rlmm.config.remote.log.metadata.topic.min.isr":            "1",
 
-		"authorizer.class.name":   "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users":             "User:ANONYMOUS;User:" + operator.name,
-		"sasl.enabled.mechanisms": "PLAIN",
-		"listener.name.users.plain.sasl.jaas.config": fmt.Sprintf(
-			`org.apache.kafka.common.security.plain.PlainLoginModule required user_%[2]s=%[1]q user_%[3]s=%[1]q user_%[4]s=%[1]q;`,
-			password, reader.name, nonReader.name, operator.name),
+		"authorizer.class.name":                      "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"super.users":                                "User:ANONYMOUS;User:" + operator.name,
+		"sasl.enabled.mechanisms":                    "PLAIN",
+		"listener.name.users.plain.sasl.jaas.config": jaas + ";",
 	})
 	listeners := []kafka.Listener{{Name: usersListener, Protocol: "SASL_PLAINTEXT"}}
 	tb.Cluster, err = cluster.New(stand.Brokers(tb.T, kafka.Options{
@@ -153,7 +165,8 @@ func (tb *table) topics() (all []string) {
 
 func (tb *table) createUsers() {
 	tb.Must(os.WriteFile(tb.passwordFile(), []byte(password), 0o600))
-	for _, u := range []user{reader, nonReader, operator} {
+	for _, u := range allUsers() {
+		tb.connect(u)
 		tb.Must(os.WriteFile(tb.clientFile(u), fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
 			"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;\n", u.name, password), 0o600))
 		tb.allow(u, kadm.NewACLs().Clusters().Operations(kadm.OpDescribe))

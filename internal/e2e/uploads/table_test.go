@@ -52,6 +52,8 @@ func (tb *table) play() {
 
 	tb.beginTrouble()
 	slow := tb.startCheck(operator, "--topic", "too-slow", "--timeout", kafka.WaitTimeout.String())
+	hanging := tb.startCheck(operator, "--topic", "hanging-transaction", "--timeout", kafka.WaitTimeout.String())
+	distant, awaitDistant := tb.watchFromAfar(), tb.checkFromAfar()
 	running := append(slices.Clone(early), tb.watch("late watch", reader), tb.watch("late watch", nonReader))
 	tb.awaitVerdicts("uploads that stand still", running, func(r *row, u user, c claim) bool { return r.cause == overdue.TooSlow || r.inTrouble(u, c) })
 	looks := tb.lookAtOnce()
@@ -64,9 +66,11 @@ func (tb *table) play() {
 		tb.lookAtEachRow()
 		tb.buyTime()
 	}
+	awaitDistant()
 	tb.show(slices.Concat(running, looks)...)
+	tb.show(distant...)
 
-	tb.repair(tb.check(operator).report, slow().report)
+	tb.repair(tb.check(operator).report, slow().report, hanging().report)
 	tb.awaitVerdicts("the way back", running, (*row).repaired)
 	tb.awaitVerdictsOf(busy, "the way back at the default interval", []*observer{byDefault}, (*row).repaired)
 	tb.awaitHeadline(server, `No problem found`)

@@ -1,0 +1,194 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package scale
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/lab/cluster"
+	"tiergate/internal/testkit/stand"
+	"tiergate/loadtest/kafka"
+	"tiergate/loadtest/machine"
+)
+
+const (
+	busyTopic, busyPartitions = "orders", 1000
+	// Each tick appends one batch to each of the next appendsPerTick partitions.
+	appendsPerSecond, appendsPerTick = 3000, 30
+	// roundSeconds is the monitor's default interval, and that of Kafka's copy tasks.
+	roundSeconds = 30
+)
+
+// busyBroker is a real broker with Kafka's default interval between copies, and a producer that does not use tiergate.
+type busyBroker struct {
+	*kafka.Cluster
+	copies   *cluster.Copies
+	producer *kgo.Client
+}
+
+func newBusyBroker(b *testing.B) *busyBroker {
+	copies, err := cluster.NewCopies(b.Context(), kafka.Kafka41, b.TempDir())
+	must(b, err)
+	properties := kafka.Undisturbed()
+	maps.Copy(properties, copies.Properties())
+	properties["remote.log.manager.task.interval.ms"] = "30000"
+	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "50"
+	broker := &busyBroker{copies: copies, Cluster: stand.Brokers(b, kafka.Options{
+		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, HeapMiB: 1024, Properties: properties,
+		JVM: append(stand.QuietJava(), "-XX:TieredStopAtLevel=4"),
+	})}
+	must(b, broker.CreateTopic(b.Context(), busyTopic, busyPartitions, 1, map[string]string{
+		"remote.storage.enable": "true", "segment.ms": "3600000", "segment.index.bytes": "65536",
+	}))
+	broker.producer, err = broker.Client(kgo.ProducerLinger(0))
+	must(b, err)
+	b.Cleanup(broker.producer.Close)
+	return broker
+}
+
+// writeAll appends one record of some age to each partition.
+func (k *busyBroker) writeAll(b *testing.B, age func(partition int32) time.Duration) {
+	var records []*kgo.Record
+	for p := range int32(busyPartitions) {
+		records = append(records, &kgo.Record{Topic: busyTopic, Partition: p, Timestamp: time.Now().Add(-age(p))})
+	}
+	must(b, k.producer.ProduceSync(b.Context(), records...).FirstErr())
+}
+
+// cost is what a round has cost: the broker's CPU time for an append, on average and in the worst second, and the
+// producer's 99th percentile.
+type cost struct{ mean, worst, p99 time.Duration }
+
+// produce appends at a fixed rate. Latencies count from the time at which a record was due.
+func (k *busyBroker) produce(ctx context.Context, seconds int) (c cost, failed error) {
+	const tick = time.Second * appendsPerTick / appendsPerSecond
+	var (
+		mu        sync.Mutex
+		latencies []time.Duration
+		partition int32
+	)
+	pid, due := k.Brokers()[0].PID(), time.Now()
+	before, failed := machine.Of(pid)
+	for range seconds {
+		for range appendsPerSecond / appendsPerTick {
+			due = due.Add(tick)
+			time.Sleep(time.Until(due)) //nolint:forbidigo // The rate is fixed.
+			at := due
+			for range appendsPerTick {
+				partition = (partition + 1) % busyPartitions
+				k.producer.Produce(ctx, &kgo.Record{Topic: busyTopic, Partition: partition, Value: make([]byte, 100)}, func(_ *kgo.Record, err error) {
+					mu.Lock()
+					defer mu.Unlock()
+					latencies = append(latencies, time.Since(at))
+					failed = cmp.Or(failed, err)
+				})
+			}
+		}
+		now, err := machine.Of(pid)
+		if err != nil {
+			return c, err
+		}
+		each := (now.CPU - before.CPU) / appendsPerSecond
+		c.mean += each / time.Duration(seconds)
+		c.worst = max(c.worst, each)
+		before = now
+	}
+	if err := k.producer.Flush(ctx); err != nil {
+		return c, err
+	}
+	slices.Sort(latencies)
+	c.p99 = latencies[len(latencies)*99/100]
+	return c, failed
+}
+
+// beside produces for a round, during which tiergate runs with some arguments, if there are any.
+func (k *busyBroker) beside(b *testing.B, args []string) cost {
+	if len(args) > 0 {
+		cmd := exec.CommandContext(b.Context(), stand.Binary(), args...)
+		must(b, cmd.Start())
+		defer func() {
+			must(b, cmd.Process.Kill())
+			if _ = cmd.Wait(); cmd.ProcessState.Exited() {
+				b.Errorf("tiergate %s has ended by itself: %v", args, cmd.ProcessState)
+			}
+		}()
+	}
+	c, err := k.produce(b.Context(), roundSeconds)
+	must(b, err)
+	return c
+}
+
+// compare plays alternating rounds, and reports the medians of each kind relative to those of the broker alone.
+func (k *busyBroker) compare(b *testing.B, kinds map[string][]string) {
+	costs := map[string][]cost{}
+	for b.Loop() {
+		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+			c := k.beside(b, kinds[kind])
+			costs[kind] = append(costs[kind], c)
+		}
+	}
+	b.Log(costs)
+	for name, of := range map[string]func(cost) time.Duration{
+		"mean":  func(c cost) time.Duration { return c.mean },
+		"worst": func(c cost) time.Duration { return c.worst },
+		"p99":   func(c cost) time.Duration { return c.p99 },
+	} {
+		median := func(kind string) float64 {
+			all := slices.SortedFunc(slices.Values(costs[kind]), func(a, b cost) int { return cmp.Compare(of(a), of(b)) })
+			return float64(of(all[len(all)/2])+of(all[(len(all)-1)/2])) / 2
+		}
+		for kind := range kinds {
+			if kind != "alone" {
+				b.ReportMetric(median(kind)/median("alone"), kind+"-"+name)
+			}
+		}
+	}
+}
+
+// BenchmarkMonitorCost reports what a broker with 1,000 partitions and its producer feel of the monitor, and of
+// `tiergate offsets --watch`. Each round starts a new process, so it includes the first probes and ages.
+func BenchmarkMonitorCost(b *testing.B) {
+	k := newBusyBroker(b)
+	address := k.BootstrapServers()[0]
+	config := filepath.Join(b.TempDir(), "monitor.yaml")
+	must(b, os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nmonitor: {}\nadmin: {address: \"127.0.0.78:9644\"}\n", address), 0o600))
+	kinds := map[string][]string{"alone": nil, "monitor": {"serve", config}, "watch": {"offsets", "-b", address, "--watch"}}
+
+	// The compiler needs to have seen all kinds of requests, as in a broker that has been running for a while.
+	k.writeAll(b, func(int32) time.Duration { return 0 })
+	warming, stop := context.WithCancel(b.Context())
+	var warmer sync.WaitGroup
+	warmer.Go(func() {
+		for warming.Err() == nil {
+			_ = exec.CommandContext(warming, stand.Binary(), "offsets", "-b", address, "--check", "--json").Run()
+		}
+	})
+	k.beside(b, []string{"offsets", "-b", address, "--watch", "--every", "200ms"})
+	stop()
+	warmer.Wait()
+	k.beside(b, kinds["monitor"])
+	b.Run("healthy", func(b *testing.B) { k.compare(b, kinds) })
+
+	b.Run("outage", func(b *testing.B) {
+		for p := range int32(busyPartitions) {
+			must(b, k.copies.Set(busyTopic, p, cluster.CopyFault{Fails: true}))
+		}
+		k.writeAll(b, func(int32) time.Duration { return -59*time.Minute - 59*time.Second }) // This closes every segment.
+		k.beside(b, kinds["monitor"])
+		delete(kinds, "watch")
+		k.compare(b, kinds)
+	})
+}
