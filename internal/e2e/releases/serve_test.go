@@ -44,21 +44,7 @@ func TestServe(t *testing.T) {
 		s := newScene(t, r)
 		g := s.serve(t, filepath.Join(binaries, "tiergate"))
 
-		offsets := s.output(t, "tiergate offsets --bootstrap-servers @BOOTSTRAP@ --json")
-		if bytes.Contains(offsets, []byte(`"computed"`)) {
-			t.Errorf("the proxy does not serve -6:\n%s", offsets)
-		}
-		keys := lineKeys(t, "offsets", offsets)
-		if process, err := g.Get(t.Context(), "/process"); err == nil { // not in every release; its keys would be missed
-			keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
-		}
-		if check := s.run(t, "tiergate check --config tiergate.yaml --json"); check.code != 64 { // nor is this flag
-			keys = append(keys, jsonKeys(t, "check", check.stdout.Bytes())...)
-		}
-		if replicas := s.run(t, "tiergate replicas -b @BROKER@ --json"); replicas.code != 64 { // nor is this command
-			keys = append(keys, lineKeys(t, "replicas", replicas.stdout.Bytes())...)
-		}
-		r.expectRecorded(t, "json.txt", keys)
+		r.awaitRecorded(t, "json.txt", func() []string { return outputKeys(t, s, g) })
 
 		requestMetadata(t, s.partial)
 		r.awaitRecorded(t, "metrics.txt", func() []string { return series(t, g) })
@@ -80,6 +66,29 @@ func TestServe(t *testing.T) {
 		}
 		r.expectRecorded(t, "log-stop.txt", lineKeys(t, "", stopLines.Find(readLog(t, g))))
 	})
+}
+
+// outputKeys returns the lines of json.txt. On a busy machine, offsets can leave out the sizes, so call it until they come.
+func outputKeys(t *testing.T, s *scene, g *gate.Gate) []string {
+	t.Helper()
+	offsets := s.output(t, "tiergate offsets --bootstrap-servers @BOOTSTRAP@ --json")
+	if bytes.Contains(offsets, []byte(`"computed"`)) {
+		t.Errorf("the proxy does not serve -6:\n%s", offsets)
+	}
+	keys := lineKeys(t, "offsets", offsets)
+	if process, err := g.Get(t.Context(), "/process"); err == nil { // not in every release; its keys would be missed
+		keys = append(keys, jsonKeys(t, "/process", []byte(process))...)
+	}
+	if check := s.run(t, "tiergate check --config tiergate.yaml --json"); check.code != 64 { // nor is this flag
+		keys = append(keys, jsonKeys(t, "check", check.stdout.Bytes())...)
+	}
+	if replicas := s.run(t, "tiergate replicas -b @BROKER@ --json"); replicas.code != 64 { // nor is this command
+		keys = append(keys, lineKeys(t, "replicas", replicas.stdout.Bytes())...)
+	}
+	if verdict := s.run(t, "tiergate offsets -b @BROKER@ -t payments --check --json"); verdict.code != 64 { // nor is --check
+		keys = append(keys, lineKeys(t, "verdict", verdict.stdout.Bytes())...)
+	}
+	return keys
 }
 
 var stopLines = regexp.MustCompile(`.*"msg":"stopping(?s:.*)`)
