@@ -32,7 +32,7 @@ type cli struct {
 	Serve      ServeCmd      `cmd:"" help:"Run the proxy."`
 	Check      CheckCmd      `cmd:"" help:"Check every broker of a cluster, and a configuration."`
 	Init       InitCmd       `cmd:"" help:"Print a configuration that fits a cluster."`
-	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, including the earliest pending upload."`
+	Offsets    OffsetsCmd    `cmd:"" help:"List the tiered storage offsets of partitions, and say whether uploads are late."`
 	Reload     ReloadCmd     `cmd:"" help:"Make a running proxy read its configuration again."`
 	Upgrade    UpgradeCmd    `cmd:"" help:"Replace a running proxy by a new process, without an outage."`
 	Demo       DemoCmd       `cmd:"" passthrough:"" help:"Try the proxy in front of a simulated cluster, without Kafka."`
@@ -45,17 +45,22 @@ type cli struct {
 	Man        ManCmd        `cmd:"" hidden:"" help:"Print the manual page."`
 }
 
-const description = `A Kafka proxy that adds ListOffsets timestamp -6, the earliest pending upload offset (KIP-1023), to Kafka 3.6 to 4.1.
+const description = `A Kafka proxy that adds ListOffsets timestamp -6, the earliest pending upload offset (KIP-1023), to Kafka 3.6 to 4.1. ` +
+	`That offset is the first one that is not in tiered storage yet.
 
-Begin with "tiergate demo", or with a cluster of yours:
+Begin with "tiergate demo", or serve -6 for a cluster of yours:
 
     tiergate check -b kafka:9092                  # what do its brokers support?
     tiergate serve -b kafka:9092                  # serve -6 on 127.0.0.1:9192
-    tiergate offsets -b 127.0.0.1:9192            # how far are the uploads?
+    tiergate offsets -b 127.0.0.1:9192            # request -6 through the proxy
     tiergate init -b kafka:9092 > tiergate.yaml   # write a configuration
 
-These tools are built on the same offset, and need no proxy. The first rebuilds a broker without copying what is uploaded, or restores lost partitions. ` +
-	`The second finds damaged replicas.
+Find out whether uploads are late, where, and why. From Kafka 3.9 on, that needs no proxy:
+
+    tiergate offsets -b kafka:9092 --check
+
+The broker tools need no proxy either. "prepare" rebuilds a broker without copying what is uploaded, or restores lost partitions. ` +
+	`"replicas" finds damaged replicas.
 
     tiergate prepare server.properties -b kafka-1:9092 --dry-run
     tiergate replicas -b kafka:9092`
