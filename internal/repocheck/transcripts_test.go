@@ -105,7 +105,8 @@ func (m *terminal) run(s step) {
 	t := m.t
 	line := regexp.MustCompile(`^tiergate (serve|init) -b`).ReplaceAllString(m.real.Replace(s.command), "tiergate $1 "+m.ports+"-b")
 	line = strings.Replace(line, "make demo", "make --assume-old=build demo", 1) // The test has built the programs.
-	if strings.Contains(s.output, "PENDING FROM") { // offsets prints this heading only in a terminal.
+	// offsets prints this heading only in a terminal.
+	if strings.Contains(s.output, "PENDING FROM") {
 		need(t, "script")
 		line = fmt.Sprintf("script --quiet --return --command 'stty cols 120 rows 50 && %s' /dev/null", line)
 	}
