@@ -112,14 +112,14 @@ func (c cost) latency() string {
 	return fmt.Sprintf("added %s to the median latency", FigureP50.Text(added))
 }
 
-// cpu says how much CPU time the proxy used, or is empty if that is unknown. At a low rate, the time per GB is mostly
-// that of an idle process, so the share of a core says more.
+// cpu says how much CPU time the proxy used, or is empty if that is unknown or the turns were too short. At a low rate,
+// the time per GB is mostly that of an idle process, so the share of a core says more.
 func (c cost) cpu() string {
 	w := cmp.Or(c.saturating, c.timed)
 	_, figure := w.work()
 	s := c.proxy.Spread(w.Name, figure)
 	switch {
-	case !s.Known():
+	case !s.Known(), slices.Contains(c.run.brief(), w.Phase):
 		return ""
 	case w.Paced:
 		return fmt.Sprintf("used %s %% of a core", decimal(100*c.proxy.cores(w.Phase)))
@@ -149,6 +149,8 @@ func (c cost) doubt(w *Workload, s Spread, even float64) string {
 	switch {
 	case slices.Contains(c.run.throttled(), w.Name):
 		return "a broker throttled the clients"
+	case slices.Contains(c.run.brief(), w.Phase):
+		return "its turns were too short"
 	case slices.Contains(c.run.saturated(), w.Phase):
 		return "its own machine was the limit"
 	case s.Interval == nil:

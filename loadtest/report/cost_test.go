@@ -43,6 +43,11 @@ func TestSentence(t *testing.T) {
 	f("clear", func(r *Run) { setBusy(r, 0.8) }, figures+"and this run can tell that from chance.")
 	f("busy", func(r *Run) { setBusy(r, 0.95) }, cannot+"throughput (its own machine was the limit). "+
 		"Compared with direct connections, tiergate added 0.100 ms to the median latency and used 0.421 CPU seconds per GB.")
+	f("short turns", func(r *Run) {
+		for i := range r.Target("tiergate").Turns {
+			r.Target("tiergate").Turns[i].Seconds = 0.03
+		}
+	}, cannot+"throughput (its turns were too short). Compared with direct connections, tiergate added 0.100 ms to the median latency.")
 	f("three rounds", func(r *Run) {
 		for i := range r.Target("direct").Workloads {
 			w := &r.Target("direct").Workloads[i]
@@ -103,6 +108,17 @@ func TestSentenceComesFirst(t *testing.T) {
 				t.Errorf("%q is missing or too early in %.80q", part, text)
 			}
 			last = at
+		}
+	}
+}
+
+func TestDoubtIsNotContradicted(t *testing.T) {
+	r := costly()
+	setBusy(r, 0.95)
+	for _, text := range []string{Summary(r), Text(r), pageOf(t, r)} {
+		text = strings.Join(strings.Fields(text), " ")
+		if !strings.Contains(text, "cannot tell") || !strings.Contains(text, "Passed: no check failed.") || strings.Contains(text, "everything was measured") {
+			t.Errorf("want a doubt, and no claim that everything was measured:\n%.600s", text)
 		}
 	}
 }

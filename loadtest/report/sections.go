@@ -110,7 +110,7 @@ func (e Environment) words() string {
 func (o Outcome) Words() string {
 	switch o {
 	case Passed:
-		return "Passed: everything was measured, and no check failed."
+		return "Passed: no check failed."
 	case Failed:
 		return "FAILED."
 	case Incomplete:

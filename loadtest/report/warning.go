@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // warning says why the figures must not be quoted, or is empty.
@@ -18,6 +19,9 @@ func (r *Run) warning() string {
 	if len(r.saturated()) > 0 {
 		all = append(all, fmt.Sprintf("The load test's own machine was the limit in %s: its CPUs were at least %s busy. "+
 			"Throughput and latency there show this machine more than the proxy.", r.saturatedWords(), percent(saturation)))
+	}
+	for _, phase := range r.brief() {
+		all = append(all, fmt.Sprintf("The turns of phase %s took less than %v, so its figures mean little.", phase, shortestTurn))
 	}
 	switch {
 	case len(r.throttled()) > 0:
@@ -40,6 +44,24 @@ func (r *Run) throttled() []string {
 		}
 	}
 	return names
+}
+
+// shortestTurn is the measured time below which a turn mostly shows how its clients start and stop.
+const shortestTurn = 250 * time.Millisecond
+
+// brief returns the phases in which the median turn of some target was shorter than shortestTurn.
+func (r *Run) brief() []string {
+	var phases []string
+	for _, names := range r.phases() {
+		phase := r.any(names[0]).Phase
+		short := func(t *Target) bool {
+			return t.medianTurn(phase, func(turn Turn) float64 { return turn.Seconds }) < shortestTurn.Seconds()
+		}
+		if find(r.Targets, short) != nil {
+			phases = append(phases, phase)
+		}
+	}
+	return phases
 }
 
 // saturation is the share of busy CPU time from which the machine is the limit. It is below 1, because clients and proxy
@@ -72,10 +94,15 @@ func (r *Run) saturatedWords() string {
 
 // machineBusy returns the median of Turn.MachineBusy in a phase, or NaN.
 func (t *Target) machineBusy(phase string) float64 {
+	return t.medianTurn(phase, func(turn Turn) float64 { return turn.MachineBusy })
+}
+
+// medianTurn returns the median of a value over the turns of a phase, or NaN.
+func (t *Target) medianTurn(phase string, value func(Turn) float64) float64 {
 	var values []float64
 	for _, turn := range t.Turns {
 		if turn.Phase == phase {
-			values = append(values, turn.MachineBusy)
+			values = append(values, value(turn))
 		}
 	}
 	return NewSpread(values).Median
