@@ -50,6 +50,16 @@ phases:
       - {name: ping-1000x8, kind: frames, frame: 200, clients: 1000, requests_in_flight: 8}
       - {name: list-offsets-64x8, kind: frames, api: list-offsets, clients: 64, requests_in_flight: 8}
       - {name: metadata-64x8, kind: frames, api: metadata, clients: 64, requests_in_flight: 8}
+  # A proxy's usual day: many connections that are mostly silent. Nearly every request wakes the proxy, and the machine
+  # is far from its limit. The rounds are longer, because each connection sends only ten requests a second.
+  - name: paced
+    one_by_one: true
+    targets: [direct, tiergate, haproxy]
+    rounds: 11
+    warm_up: 1s
+    duration: 4s
+    workloads:
+      - {name: paced-1000, kind: frames, frame: 200, clients: 1000, requests_in_flight: 1, rate: 10000}
   - name: loops
     one_by_one: true
     targets: [tiergate, tiergate-64, tiergate-untuned]
@@ -88,7 +98,8 @@ phases:
       - {name: stalled-200x50MiB, kind: frames-stalled, frame: 50MiB, clients: 200}
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
-# or more. docs/performance-detail.md has the goals.
+# or more. The bounds for small requests are tighter, and lie just beyond the measured confidence intervals.
+# docs/performance-detail.md has the goals.
 bounds:
   - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.7,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
@@ -104,12 +115,14 @@ bounds:
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
   - {text: 'useless events per GB', target: tiergate, figure: useless_events, by: value, at_most: 200,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}
-  - {text: 'ping-pong requests/s', target: tiergate, figure: rate, by: ratio, best_of: [haproxy, nginx], at_least: 0.65,
+  - {text: 'ping-pong requests/s', target: tiergate, figure: rate, by: ratio, best_of: [haproxy, nginx], at_least: 0.8,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
-  - {text: 'ping-pong CPU per request', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.5,
+  - {text: 'ping-pong CPU per request', target: tiergate, figure: cpu_per_million, by: ratio, best_of: [haproxy, nginx], at_most: 1.35,
      workloads: [ping-64x1, ping-64x8, ping-1000x1, ping-1000x8]}
-  - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.4,
+  - {text: 'CPU per request of an API', target: tiergate, figure: cpu_per_million, by: ratio, against: nginx, at_most: 1.3,
      workloads: [list-offsets-64x8, metadata-64x8]}
+  - {text: 'CPU per request at a fixed rate', target: tiergate, figure: cpu_per_million, by: ratio, against: haproxy, at_most: 1.2,
+     workloads: [paced-1000]}
   - {text: 'CPU per request with 64 loops', target: tiergate-64, figure: cpu_per_million, by: ratio, against: tiergate, at_most: 1.35,
      workloads: [loops-full, loops-5000]}
   # This bound only limits the harm. The scenario maximum-and-half requires a gain, with Java's producer.
