@@ -27,6 +27,7 @@ import (
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/program"
+	"tiergate/loadtest/internal/budget"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
@@ -49,6 +50,13 @@ type cluster struct {
 	// remaining has the topics that the run has created and not deleted yet. If a deletion failed, the value is its
 	// error.
 	remaining map[string]error
+
+	// budget limits what the run writes to an existing cluster, and is nil for other clusters. bonus is the part of it
+	// that a workload without a fixed rate gets for each turn, beyond its least allowance.
+	budget *budget.Budget
+	bonus  int64
+	// defaultReplicas is the default.replication.factor of an existing cluster, or 0 if it is unknown.
+	defaultReplicas int
 }
 
 // retrySoon is the backoff of all clients of the harness. kgo's own backoff begins at 250 ms,
@@ -243,6 +251,9 @@ func (c *cluster) createTopic(ctx context.Context, t Topic) error {
 			st.Partitions = append(st.Partitions, l)
 		}
 		return c.sim.AddTopics(st)
+	}
+	if err := c.budget.Take(int64(t.Partitions) * partitionOverhead); err != nil {
+		return err
 	}
 	names, partitions := []string{t.Name}, int32(t.Partitions)
 	// The request is not canceled, because the broker would create the topic anyway. Only the response shows whether

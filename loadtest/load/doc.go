@@ -21,6 +21,9 @@
 //   - The offsets for -6 are compared with offsets that the brokers themselves returned before and after the request
 //     (see bounds.go).
 //
+// On an existing cluster, every write is taken from a budget first. demand.go plans the writes, and allowance.go divides
+// the rest of the budget among the turns of producers without a fixed rate.
+//
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
-// only codec, upstream/login, internal/loginconfig and the parsers in internal/input.
+// only codec, upstream/login, internal/loginconfig, internal/lookup and the parsers in internal/input.
 package load

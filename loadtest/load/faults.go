@@ -201,8 +201,9 @@ func (u *turn) topicOf(name string) string {
 // oneLine shortens a text to one line: errors of brokers contain their log.
 func oneLine(text string) string {
 	text, _, cut := strings.Cut(text, "\n")
-	if len(text) > 300 {
-		text, cut = text[:300], true
+	const longest = 600 // A refusal must fit, with its remedy at the end.
+	if len(text) > longest {
+		text, cut = text[:longest], true
 	}
 	if cut {
 		text += " ..."

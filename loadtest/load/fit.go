@@ -66,12 +66,12 @@ func (r *runner) fitWorkload(ctx context.Context, c *cluster, w *Workload) error
 		}
 		return err
 	}
-	if w.Kind != WorkloadProduce && w.Kind != WorkloadProduceConsume && w.Kind != WorkloadGroupChurn {
+	if !w.Kind.produces() {
 		return nil
 	}
 
 	t := Topic{
-		Name:       fmt.Sprintf("load-%s-%x", w.Name, r.number),
+		Name:       fmt.Sprintf("%s%s-%x", r.Scenario.prefix, w.Name, r.number),
 		Partitions: w.Partitions, Replicas: w.Replicas, Configs: w.Configs,
 	}
 	// The limit applies after compression. And a workload with a limit of its own may want to see records rejected.
@@ -99,6 +99,7 @@ func (r *runner) fitTopic(ctx context.Context, c *cluster, t *Topic) error {
 		return err
 	}
 	if t.Replicas == clusterDefault && l.ReplicationFactor > 0 && c.spec.Kind == ClusterExisting {
+		c.defaultReplicas = int(l.ReplicationFactor)
 		r.remark("topics have %s, the default of cluster %s", several(int(l.ReplicationFactor), "replica"), c.spec.Name)
 	}
 

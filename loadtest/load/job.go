@@ -70,6 +70,7 @@ type setting struct {
 	got     *measured
 	spec    Workload // with Rate resolved
 	phase   string
+	turn    *turn
 	target  *target
 	cluster *cluster
 	// number is stamped into every record of this turn. topic is the name for the turn's new topic.
@@ -197,6 +198,8 @@ func (j *recordsJob) prepare(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		p.budget = j.cluster.budget
+		p.allowance = j.turn.allowance(w)
 		j.producers = append(j.producers, p)
 	}
 	if w.Kind == WorkloadProduceConsume {

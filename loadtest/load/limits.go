@@ -85,9 +85,12 @@ func (c *cluster) checkACLs(ctx context.Context, topic string) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the user lacks these ACLs on topic %s: %s", topic, strings.Join(missing, ", "))
+		err = fmt.Errorf("the user lacks these ACLs on topic %s: %s", topic, strings.Join(missing, ", "))
 	}
-	return nil
+	if denied {
+		return fmt.Errorf("%w; if the user's ACLs are for another prefix, set --prefix", err)
+	}
+	return err
 }
 
 // hasTieredOffsets reports whether a broker supports ListOffsets -5, which came with Kafka 3.9.

@@ -4,6 +4,7 @@
 package load
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -192,6 +193,15 @@ func (m *meter) state() (begun, succeeded bool) {
 	defer m.mu.Unlock()
 	m.each(func(g *gauge) { begun, succeeded = begun || g.begun, succeeded || g.succeeded })
 	return begun, succeeded
+}
+
+// counted reports whether an operation of the measured time has ended.
+func (m *meter) counted() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	counted := slices.ContainsFunc(m.points, func(p report.Point) bool { return p.Operations > 0 })
+	m.each(func(g *gauge) { counted = counted || g.operations > 0 })
+	return counted
 }
 
 // each runs f with every gauge, locked. The caller holds m.mu.

@@ -65,6 +65,9 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 			p.Counting = min(p.Counting, o.Rounds)
 		}
 	}
+	if err := c.setPrefix(o.Prefix); err != nil {
+		return nil, nil, err
+	}
 	if err := c.onlyPhases(o.Phases); err != nil {
 		return nil, nil, err
 	}
@@ -170,7 +173,8 @@ func (s *Scenario) impossible(t Target) string {
 	return ""
 }
 
-// setAccess applies Options.Login and Options.ConnectTo to the existing clusters.
+// setAccess applies Options.Login and Options.ConnectTo to the existing clusters. It refuses options that need such a
+// cluster if there is none.
 func (s *Scenario) setAccess(o Options) error {
 	applied := false
 	for i := range s.Clusters {
@@ -182,6 +186,9 @@ func (s *Scenario) setAccess(o Options) error {
 	}
 	if len(o.ConnectTo) > 0 && !applied {
 		return errors.New("--connect-to needs an existing cluster: add --cluster HOST:PORT")
+	}
+	if o.WriteLimit > 0 && !applied {
+		return errors.New("--write-limit needs an existing cluster: add --cluster HOST:PORT")
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (j *perfTestJob) prepare(ctx context.Context) error {
 // source returns the topic that consumers read. Java's producer fills it once, without a proxy, so that its batches are
 // those of a Java producer.
 func (j *perfTestJob) source() string {
-	return fmt.Sprintf("load-perf-test-%d-%d-%d", j.spec.Records, int64(j.spec.RecordSize), j.spec.Partitions)
+	return fmt.Sprintf("%sperf-test-%d-%d-%d", j.turn.Scenario.prefix, j.spec.Records, int64(j.spec.RecordSize), j.spec.Partitions)
 }
 
 func bootstrapServers(addresses []string) string {

@@ -6,6 +6,8 @@ package load
 import (
 	"fmt"
 	"strings"
+
+	"tiergate/internal/number"
 )
 
 // Plan describes what Run would do with these options, or returns the error with which Run would
@@ -19,6 +21,9 @@ func Plan(o Options) (string, error) {
 	fmt.Fprintf(&b, "Scenario %s is valid.\nIts load takes %s, without start and verification.\n\n", s.Name, s.Time())
 	for _, c := range s.Clusters {
 		fmt.Fprintf(&b, "cluster %s: %s\n", c.Name, c.words())
+		if d := s.demandOn(c.Name, s.Topics); c.Kind == ClusterExisting && d.bytes > 0 {
+			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, number.Bytes(d.bytes))
+		}
 	}
 	for _, t := range s.Targets {
 		fmt.Fprintf(&b, "target %s: %s, to cluster %s\n", t.Name, t.Kind, t.Cluster)

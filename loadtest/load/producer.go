@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/lab/transaction"
+	"tiergate/loadtest/internal/budget"
 )
 
 // producer sends numbered records to one topic. Acknowledged records and values are reused, so
@@ -28,6 +29,10 @@ type producer struct {
 	opts   []kgo.Opt
 	gauge  *gauge
 	ledger *ledger
+	// budget and allowance are nil if they set no limit. refused is set once one of them has refused a record.
+	budget    *budget.Budget
+	allowance *allowance
+	refused   bool
 
 	streams []*stream // by partition
 	free    chan *slot
@@ -154,7 +159,20 @@ func (p *producer) send(s *slot, due time.Time) {
 
 // run sends until stop: at a pace, or as many as possible if pace is nil.
 func (p *producer) run(ctx context.Context, stop <-chan struct{}, pace *pace) error {
-	defer p.gauge.miss(pace)
+	err := p.produce(ctx, stop, pace)
+	if !p.refused { // A record that the producer was not allowed to send has not failed.
+		p.gauge.miss(pace)
+	}
+	if err == nil && p.allowance.usedUp() {
+		ctx, cancel := stopContext(ctx, stop)
+		defer cancel()
+		_ = p.client.Flush(ctx) // The job flushes again, and then reports the error.
+		p.allowance.turn.cutShort(ctx)
+	}
+	return err
+}
+
+func (p *producer) produce(ctx context.Context, stop <-chan struct{}, pace *pace) error {
 	if p.spec.Transaction > 0 {
 		return p.runTransactions(ctx, stop, pace)
 	}
@@ -165,10 +183,14 @@ func (p *producer) run(ctx context.Context, stop <-chan struct{}, pace *pace) er
 	}
 }
 
-// one sends one record when it is due. It returns nil if the end came first.
+// one sends one record when it is due. It returns nil if the end came first, or if no more records are allowed.
 func (p *producer) one(ctx context.Context, stop <-chan struct{}, pace *pace) *slot {
 	due, ok := pace.wait(ctx, stop)
 	if !ok {
+		return nil
+	}
+	if !p.allowance.take(ctx, stop) || p.budget.Take(p.spec.recordCost()) != nil {
+		p.refused = true
 		return nil
 	}
 	if pace != nil {

@@ -20,6 +20,7 @@ import (
 
 	"tiergate/config"
 	"tiergate/loadtest/gate"
+	"tiergate/loadtest/internal/budget"
 	"tiergate/loadtest/machine"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -39,6 +40,11 @@ type Options struct {
 	Login login.Login
 	// ConnectTo has the addresses of existing clusters and external targets that are dialed at another host and port.
 	ConnectTo config.ConnectTo
+	// WriteLimit is the most that the run writes to an existing cluster, in bytes before replication. With 0, the limit
+	// follows from the free space of the brokers.
+	WriteLimit Size
+	// Prefix, if set, begins the names of all topics, groups and transactional ids of the run. It replaces "load-".
+	Prefix string
 	// Duration overrides the measured time of every phase, and Rounds the number of rounds. 0 keeps the scenario's
 	// value.
 	Duration time.Duration
@@ -92,6 +98,10 @@ type runner struct {
 	number      uint64 // of the next topic; in every record
 
 	found [][]string // rows of faults that verification found
+
+	// halt ends the run with a haltError. watching has the goroutines that read the free space of clusters.
+	halt     context.CancelCauseFunc
+	watching sync.WaitGroup
 
 	mu sync.Mutex // guards report while faults run
 }
@@ -169,6 +179,21 @@ func (r *runner) run(ctx context.Context) (err error) {
 		defer os.RemoveAll(r.folder)
 	}
 	defer func() { err = errors.Join(err, r.close()) }()
+
+	ctx, r.halt = context.WithCancelCause(ctx)
+	err = r.runPhases(ctx)
+	r.halt(nil)
+	r.watching.Wait()
+	if reason, halted := errors.AsType[haltError](context.Cause(ctx)); halted {
+		if errors.Is(err, context.Canceled) || errors.Is(err, budget.ErrHalted) {
+			return reason
+		}
+		return errors.Join(reason, err)
+	}
+	return err
+}
+
+func (r *runner) runPhases(ctx context.Context) error {
 	if err := r.prepare(ctx); err != nil {
 		return err
 	}
@@ -264,6 +289,9 @@ func (r *runner) prepare(ctx context.Context) error {
 // createTopics fits the scenario to a cluster, and creates the shared topics there.
 func (r *runner) createTopics(ctx context.Context, c *cluster) error {
 	topics, err := r.fit(ctx, c)
+	if err == nil {
+		err = r.limitWrites(ctx, c, topics)
+	}
 	if err != nil {
 		return fmt.Errorf("cluster %s: %w", c.spec.Name, err)
 	}

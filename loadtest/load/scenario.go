@@ -31,6 +31,8 @@ type Scenario struct {
 	onBrokers string
 	// unselected names the phases that Options.Phases has removed.
 	unselected []string
+	// prefix begins the names of the topics that a turn creates.
+	prefix string
 }
 
 // Cluster describes the brokers that a run uses.

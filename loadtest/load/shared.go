@@ -81,6 +81,7 @@ func (t *sharedTopic) fill(ctx context.Context, c *cluster) error {
 		return err
 	}
 	defer p.client.Close()
+	p.budget = c.budget
 	p.burst = max(1, min(p.burst, int64(t.spec.Records/t.spec.Partitions)))
 	for range t.spec.Records {
 		if p.one(ctx, nil, nil) == nil {
@@ -157,6 +158,7 @@ func (t *sharedTopic) flow(c *cluster) error {
 	if err != nil {
 		return err
 	}
+	p.budget = c.budget
 	p.burst = 1
 	t.flowing.Go(func() error {
 		defer p.client.Close()

@@ -134,6 +134,9 @@ func (s *switched) run(ctx context.Context, stop <-chan struct{}, first int) err
 
 // change makes one change. It then sends requests until some time after the old offset has become wrong.
 func (s *switched) change(ctx context.Context, admin *kadm.Client, to, from tiering, fresh time.Duration) error {
+	if err := s.job.cluster.budget.Take(partitionOverhead); err != nil {
+		return err
+	}
 	var id kadm.TopicID
 	now := to
 	err := retry(ctx, s.gauge, func(ctx context.Context) (err error) {

@@ -29,6 +29,8 @@ type turn struct {
 	counting                bool
 	loopsBefore, loopsAfter loopCounts
 	begun                   chan struct{} // closed when the measured time begins
+	// endWarmUp and endMeasuredTime end these parts early. They are set before the jobs run.
+	endWarmUp, endMeasuredTime context.CancelFunc
 }
 
 func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error {
@@ -40,8 +42,8 @@ func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error
 	for _, w := range p.workloadsOn(t.spec.Name) {
 		number := r.next()
 		u.jobs = append(u.jobs, newJob(setting{
-			spec: w, phase: p.Name, target: t, cluster: t.cluster, number: number, topic: fmt.Sprintf("load-%s-%s-%x", w.Name, t.spec.Name, number),
-			begun: u.begun, tls: r.tls,
+			spec: w, phase: p.Name, turn: u, target: t, cluster: t.cluster, number: number, begun: u.begun, tls: r.tls,
+			topic: fmt.Sprintf("%s%s-%s-%x", r.Scenario.prefix, w.Name, t.spec.Name, number),
 		}))
 	}
 	defer func() {
@@ -105,6 +107,11 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 	_ = machine.ResetPeak(u.target.pids()...) // unknown on some systems
 	life, giveUp := context.WithCancel(u.Now)
 	defer giveUp()
+	warmUp, endWarmUp := context.WithCancel(ctx)
+	defer endWarmUp()
+	measuredTime, endMeasuredTime := context.WithCancel(ctx)
+	defer endMeasuredTime()
+	u.endWarmUp, u.endMeasuredTime = endWarmUp, endMeasuredTime
 	g, running := errgroup.WithContext(life)
 	for _, j := range u.jobs {
 		g.Go(func() error { return j.run(running, stop) })
@@ -114,7 +121,7 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 	w := newWatch(u)
 	wait := func() error {
 		if u.phase.WarmUp > 0 {
-			if err := w.wait(ctx, running, -time.Duration(u.phase.WarmUp)); err != nil || ctx.Err() != nil {
+			if err := w.wait(warmUp, running, -time.Duration(u.phase.WarmUp)); err != nil || ctx.Err() != nil {
 				return err
 			}
 		}
@@ -124,10 +131,13 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 		w.begin()
 		close(u.begun)
 		u.faults = u.startFaults(running, w.start)
-		return w.wait(ctx, running, time.Duration(u.phase.Duration))
+		return w.wait(measuredTime, running, time.Duration(u.phase.Duration))
 	}
 	err := wait()
 	w.finish()
+	if measuredTime.Err() != nil && ctx.Err() == nil {
+		u.remark("turns of phase %s ended early, to stay within the limit on writes; for longer turns, raise --write-limit", u.phase.Name)
+	}
 	u.faults.end()
 	u.revive()
 	close(stop)

@@ -22,6 +22,8 @@ type validator struct {
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,60}$`)
 
+const wantPlainName = `letters, digits, ".", "_" and "-", from 1 to 60`
+
 // named reports an unknown name.
 func (v *validator) named(path, name, what string, known func(string) bool) {
 	if name != "" && !known(name) {
@@ -44,7 +46,7 @@ func (v *validator) need(r rule) {
 }
 
 func (v *validator) name(path, name string) {
-	v.need(rule{path, plainName.MatchString(name), `letters, digits, ".", "_" and "-", from 1 to 60`})
+	v.need(rule{path, plainName.MatchString(name), wantPlainName})
 }
 
 func (v *validator) replicas(path string, n int) {

@@ -160,6 +160,11 @@ const (
 	WorkloadConsumerPerfTest WorkloadKind = "consumer-perf-test"
 )
 
+// produces reports whether the workload writes numbered records to a new topic in each turn.
+func (k WorkloadKind) produces() bool {
+	return k == WorkloadProduce || k == WorkloadProduceConsume || k == WorkloadGroupChurn
+}
+
 // perfTest reports whether the workload is one of Kafka's own tools, which come with a real cluster.
 func (k WorkloadKind) perfTest() bool {
 	return k == WorkloadProducerPerfTest || k == WorkloadConsumerPerfTest

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"tiergate/internal/input/parse"
 	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
@@ -21,14 +22,19 @@ type RunCmd struct {
 	Cluster     string `help:"Overrides the scenario's clusters: real (started here; needs Java 17 and Maven), sim (simulated in this process), or HOST:PORT,... of an existing cluster." placeholder:"real|sim|HOST:PORT"`
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
 	Forwards    loginconfig.Forwards `embed:""`
+	WriteLimit  string               `help:"The most that the run writes to an existing cluster, before replication, such as 2GiB. With its replicas, it may be up to half of the free space of the fullest disk. Default: a tenth of that space, or 40MiB if the space is unknown." placeholder:"SIZE"`
+	Prefix      string               `help:"Begins the names of the run's topics, groups and transactional ids. Default: load-." placeholder:"TEXT"`
 	Target      []string             `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
 	Duration    time.Duration        `help:"Overrides the measured time of every phase." placeholder:"TIME"`
 	Rounds      int                  `help:"Overrides the rounds of every phase." placeholder:"N"`
 	Phase       []string             `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
-	Out         string               `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes." default:"bin/load" placeholder:"DIR"`
+	Out         string               `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes. The run creates it. Default: bin/load, below the working directory." default:"bin/load" placeholder:"DIR"`
 	Profile     bool                 `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
 	DryRun      bool                 `help:"Only check the scenario and the flags, and print what a run would do."`
 	Doc         string               `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+
+	// writeLimit is WriteLimit in bytes, or 0. Validate sets it.
+	writeLimit load.Size
 }
 
 // Help returns the text for --help.
@@ -36,7 +42,10 @@ func (c *RunCmd) Help() string {
 	return `Starts the scenario's clusters and proxies, puts load on one target after the other, reads every record back, and prints a summary. ` +
 		`The report is written to the directory that --out names. report.html has the plots, and "compare" reads report.json.
 
-With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for 24 s of that time one producer writes as fast as it can.
+With --cluster and real brokers, "quick" runs the scenario quick-cluster. It takes about a minute, and for up to 24 s of that time one producer writes as fast as it can.
+
+Before it writes to an existing cluster, the run says how much it will write at most, and how much space the fullest disk has. ` +
+		`It refuses a scenario that does not fit, and stops if a disk fills up meanwhile. Reading the free space needs the ACL DESCRIBE on the cluster.
 
 Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
 
@@ -45,6 +54,7 @@ Examples:
     tiergate-loadtest run quick
     tiergate-loadtest run quick --cluster kafka-0:9092 --command-config client.properties
     tiergate-loadtest run quick --cluster kafka-0:9092 --connect-to kafka-0:9092=127.0.0.1:19092
+    tiergate-loadtest run quick --cluster kafka-0:9092 --prefix team-a. --write-limit 2GiB
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
     tiergate-loadtest run endurance --duration 2m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
@@ -53,8 +63,8 @@ Examples:
 
 Exit codes:
 
-    0   everything was measured and verified, and every bound of the scenario is met
-    1   the scenario is invalid, or the run could not start, or failed
+    0   all phases ran, every record was verified, and every bound of the scenario is met
+    1   the scenario is invalid or does not fit the write limit, or the run could not start, or failed
     2   a record was lost, duplicated, out of order or corrupt, a response was wrong, a bound is missed, or a measurement is missing
     64  invalid command line`
 }
@@ -66,7 +76,14 @@ func (c *RunCmd) Validate() error {
 		return fmt.Errorf("invalid --duration=%v: want a time above 0", c.Duration)
 	case c.Rounds < 0:
 		return fmt.Errorf("invalid --rounds=%d: want a number above 0", c.Rounds)
+	case c.WriteLimit == "":
+		return nil
 	}
+	bytes, err := parse.Size(c.WriteLimit)
+	if err != nil || bytes <= 0 {
+		return fmt.Errorf("invalid --write-limit=%s: want a size above 0, such as 500MiB or 2GiB", c.WriteLimit)
+	}
+	c.writeLimit = load.Size(bytes)
 	return nil
 }
 
@@ -89,7 +106,7 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	}
 	o := load.Options{
 		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
-		ConnectTo: connectTo, Profile: c.Profile, Now: stop.Now,
+		ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
 	}
 	plan, err := load.Plan(o) // also for a real run: one that is refused must not replace the logs of the last one
 	if err != nil {

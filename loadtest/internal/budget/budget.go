@@ -1,0 +1,149 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+// Package budget keeps a load test from filling the disks of a cluster that it did not start.
+//
+// A budget is a number of bytes for the whole run. Deleting a topic gives nothing back, because a broker keeps the files
+// for log.segment.delete.delay.ms, and no request shows when they are gone. All replicas count against the fullest disk,
+// because the controller chooses their places, and because brokers may share a disk.
+package budget
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"tiergate/internal/number"
+	"tiergate/internal/program"
+)
+
+const (
+	mebibyte = 1 << 20
+	// blindLimit applies if the free space of a broker is unknown. It is enough for the scenario quick-cluster.
+	blindLimit = 40 * mebibyte
+	// By default, a run uses a tenth of the free space. The user may raise that to a half.
+	defaultDivisor = 10
+	raisedDivisor  = 2
+	// A run stops if other writers take a further tenth.
+	othersDivisor = 10
+)
+
+// Request is what a run wants to write. Its sizes are bytes before replication.
+type Request struct {
+	// Need is the least with which the run can work.
+	Need int64
+	// Limit is the value of --write-limit, or 0.
+	Limit int64
+	// Replicas is the highest replication factor of the run's topics, at least 1.
+	Replicas int
+}
+
+// Budget is what a run may write to one cluster. It is safe for concurrent use.
+type Budget struct {
+	room    Room
+	request Request
+	limit   int64
+	// origin says where the limit comes from.
+	origin string
+	halt   func(error)
+
+	taken  atomic.Int64
+	halted atomic.Bool
+}
+
+// New returns the budget for a request, or an error that tells the user why the request does not fit. The budget calls
+// halt with the reason if the run must stop, possibly more than once.
+func New(room Room, request Request, halt func(error)) (*Budget, error) {
+	b := &Budget{room: room, request: request, halt: halt}
+	b.limit, b.origin = b.chooseLimit()
+	if !b.allows(b.limit) {
+		return nil, fmt.Errorf("--write-limit is %s, which is more than half of the free space: %s", b.size(b.limit), room)
+	}
+	if request.Need > b.limit {
+		return nil, fmt.Errorf("the run needs to write %s, but its limit is %s (%s): %s; %s",
+			b.size(request.Need), number.Bytes(b.limit), b.origin, room, b.remedy())
+	}
+	return b, nil
+}
+
+func (b *Budget) chooseLimit() (limit int64, origin string) {
+	if b.request.Limit > 0 {
+		return b.request.Limit, "set by --write-limit"
+	}
+	share, known := b.share(defaultDivisor)
+	if known && (b.room.unknown == nil || share < blindLimit) {
+		return share, "a tenth of the free space"
+	}
+	return blindLimit, "the default if the free space is unknown"
+}
+
+// share returns how many bytes fit, with their replicas, into a part of the free space of the fullest disk.
+func (b *Budget) share(divisor int64) (bytes int64, known bool) {
+	if len(b.room.disks) == 0 {
+		return 0, false
+	}
+	return b.room.disks[0].free / divisor / int64(b.request.Replicas), true
+}
+
+// allows reports whether the user may set this limit.
+func (b *Budget) allows(limit int64) bool {
+	most, known := b.share(raisedDivisor)
+	return !known || limit <= most
+}
+
+// remedy says how a run that does not fit can work.
+func (b *Budget) remedy() string {
+	const shorten = "shorten the run with --phase, --rounds or --duration"
+	enough := (b.request.Need + mebibyte - 1) / mebibyte
+	if !b.allows(enough * mebibyte) {
+		return "free some space, or " + shorten
+	}
+	return fmt.Sprintf("set --write-limit %dMiB or more, or %s", enough, shorten)
+}
+
+// size writes a size, and what its replicas make of it.
+func (b *Budget) size(bytes int64) string {
+	if b.request.Replicas == 1 {
+		return number.Bytes(bytes)
+	}
+	replicated := number.Bytes(float64(bytes) * float64(b.request.Replicas))
+	return fmt.Sprintf("%s, or %s with %s", number.Bytes(bytes), replicated, program.Count(b.request.Replicas, "replica"))
+}
+
+// String says how much the run writes at most, and how much room there is.
+func (b *Budget) String() string {
+	text := fmt.Sprintf("the run writes at most %s (%s); %s", b.size(b.limit), b.origin, b.room)
+	if len(b.room.disks) > 0 {
+		text += fmt.Sprintf("; the run stops if a disk has less than %s free", number.Bytes(b.floor()))
+	}
+	return text
+}
+
+// Surplus returns the bytes of the limit beyond Request.Need.
+func (b *Budget) Surplus() int64 { return b.limit - b.request.Need }
+
+// ErrHalted says that a budget has halted the run. The reason went to the function that New was given.
+var ErrHalted = errors.New("the run may write no more")
+
+// Take must be called before bytes are written. If it returns ErrHalted, they must not be written. A nil budget has no
+// limit.
+func (b *Budget) Take(bytes int64) error {
+	if b == nil {
+		return nil
+	}
+	if b.halted.Load() {
+		return ErrHalted
+	}
+	if b.taken.Add(bytes) > b.limit {
+		b.stop(fmt.Errorf("the run has reached its limit of %s (%s), because it took longer than planned: raise --write-limit",
+			number.Bytes(b.limit), b.origin))
+		return ErrHalted
+	}
+	return nil
+}
+
+// stop reports the reason first, so that the run has it when a writer gets ErrHalted.
+func (b *Budget) stop(reason error) {
+	b.halt(reason)
+	b.halted.Store(true)
+}

@@ -1,0 +1,155 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/loadtest/internal/budget"
+)
+
+const (
+	// partitionOverhead is the disk space of an empty partition: a block each for its directory, its indexes and its
+	// small files, and its records in the metadata log.
+	partitionOverhead = 32 << 10
+	// transactionOverhead is the disk space of a transaction's records in __transaction_state.
+	transactionOverhead = 1 << 10
+	// turnStartup is the planned time for connecting, during which producers with a rate already write.
+	turnStartup = time.Second
+	// leastAllowance is the least that a workload without a fixed rate gets for one turn.
+	leastAllowance = 512 << 10
+)
+
+// demand is what a scenario writes to one cluster, before replication.
+type demand struct {
+	// bytes is the least with which the scenario can work. It is a float, because a rate may be of any size.
+	bytes float64
+	// unbounded is the number of turns of workloads that write as much as they are allowed to.
+	unbounded int
+	// replicas has the replication factors of the topics, which may be clusterDefault.
+	replicas []int
+}
+
+// demandOn returns what the scenario writes to a cluster that has these shared topics.
+func (s *Scenario) demandOn(cluster string, topics []Topic) demand {
+	var d demand
+	var seconds float64
+	for i := range s.Phases {
+		p := &s.Phases[i]
+		seconds += float64((p.Rounds+p.Counting)*s.turns(p)) * p.turnSeconds()
+		for _, t := range s.Targets {
+			if t.Cluster != cluster || !slices.Contains(p.Targets, t.Name) {
+				continue
+			}
+			for _, w := range p.workloadsOn(t.Name) {
+				d.addWorkload(p, &w)
+			}
+		}
+	}
+	for _, t := range topics {
+		records := float64(t.Records) + float64(t.Flow)*seconds
+		if t.Uploaded { // The flow also runs while the run waits for the uploads.
+			records += float64(t.Flow) * uploadTimeout.Seconds()
+		}
+		d.bytes += float64(t.Partitions)*partitionOverhead + records*float64(t.RecordSize+recordOverhead)
+		d.replicas = append(d.replicas, t.Replicas)
+	}
+	return d
+}
+
+// turnSeconds returns the planned time of a turn.
+func (p *Phase) turnSeconds() float64 {
+	return turnStartup.Seconds() + time.Duration(p.WarmUp).Seconds() + time.Duration(p.Duration).Seconds()
+}
+
+// addWorkload adds all rounds of a workload on one target.
+func (d *demand) addWorkload(p *Phase, w *Workload) {
+	rounds := p.Rounds + p.Counting
+	var turn float64
+	switch {
+	case w.Kind == WorkloadTiering:
+		changes := 1 + p.turnSeconds()/freshThrough.Seconds()
+		turn = float64(w.Clients) * changes * partitionOverhead
+	case !w.Kind.produces():
+		return
+	case w.unbounded():
+		turn = float64(w.Partitions)*partitionOverhead + float64(w.leastRecords())*float64(w.Clients)*float64(w.recordCost())
+		d.unbounded += rounds
+	default:
+		turn = float64(w.Partitions)*partitionOverhead + w.Rate*p.turnSeconds()*float64(w.recordCost())
+	}
+	d.bytes += float64(rounds) * turn
+	d.replicas = append(d.replicas, w.Replicas)
+}
+
+// unbounded reports whether the rate of a workload is unknown before the run.
+func (w *Workload) unbounded() bool { return w.Rate <= 0 || w.RateOf != nil }
+
+// recordCost returns the most disk space that a record takes in one replica. Compression is not counted on.
+func (w *Workload) recordCost() int64 {
+	cost := int64(w.RecordSize) + recordOverhead
+	if w.Transaction > 0 { // At worst, each record has a partition and so a marker of its own.
+		cost += recordOverhead + transactionOverhead/int64(w.Transaction)
+	}
+	return cost
+}
+
+// leastRecords returns the smallest allowance of a producer. Its warm-up must have room for a whole transaction.
+func (w *Workload) leastRecords() int64 {
+	return max(leastAllowance/w.recordCost()/int64(w.Clients), warmUpDivisor*int64(w.Transaction+1))
+}
+
+// limitWrites gives an existing cluster its budget, and announces it. It returns an error if the scenario does not fit.
+func (r *runner) limitWrites(ctx context.Context, c *cluster, topics []Topic) error {
+	d := r.Scenario.demandOn(c.spec.Name, topics)
+	if c.spec.Kind != ClusterExisting || len(d.replicas) == 0 {
+		return nil
+	}
+	defer r.waitingFor("the free space of cluster " + c.spec.Name)()
+	nodes, err := c.nodes(ctx)
+	if err != nil {
+		return err
+	}
+	brokers := make(map[int32]kmsg.Requestor)
+	for nodeID := range nodes {
+		brokers[nodeID] = c.admin.Broker(int(nodeID))
+	}
+	room := budget.ReadRoom(ctx, brokers)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
+	request := budget.Request{Need: int64(min(d.bytes, 1<<62)), Limit: int64(r.WriteLimit), Replicas: c.mostReplicas(d, len(nodes))}
+	halt := func(reason error) { r.halt(haltError{fmt.Errorf("cluster %s: %w", c.spec.Name, reason)}) }
+	if c.budget, err = budget.New(room, request, halt); err != nil {
+		return err
+	}
+	if d.unbounded > 0 {
+		// A tenth is kept for producers with a rate, which write more if a turn begins late.
+		c.bonus = c.budget.Surplus() / 10 * 9 / int64(d.unbounded)
+	}
+	r.remark("on cluster %s, %s", c.spec.Name, c.budget)
+	r.watching.Go(func() { c.budget.Watch(ctx, r.Progress.Say) })
+	return nil
+}
+
+// mostReplicas returns the highest replication factor of a demand. An unknown default counts as one on every broker.
+func (c *cluster) mostReplicas(d demand, brokers int) int {
+	most := max(1, slices.Max(d.replicas))
+	switch {
+	case !slices.Contains(d.replicas, clusterDefault):
+		return most
+	case c.defaultReplicas > 0:
+		return max(most, c.defaultReplicas)
+	}
+	return max(most, brokers)
+}
+
+// haltError is why a budget has ended the run.
+type haltError struct{ error }
