@@ -6,6 +6,7 @@ package load
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -38,27 +39,34 @@ type demand struct {
 
 // demandOn returns what the scenario writes to a cluster that has these shared topics.
 func (s *Scenario) demandOn(cluster string, topics []Topic) demand {
-	var d demand
-	var seconds float64
-	for i := range s.Phases {
-		p := &s.Phases[i]
-		seconds += float64((p.Rounds+p.Counting)*s.turns(p)) * p.turnSeconds()
-		for _, t := range s.Targets {
-			if t.Cluster != cluster || !slices.Contains(p.Targets, t.Name) {
-				continue
-			}
-			for _, w := range p.workloadsOn(t.Name) {
-				d.addWorkload(p, &w)
-			}
-		}
-	}
+	d := s.demandOfPhases(cluster, s.Phases)
 	for _, t := range topics {
-		records := float64(t.Records) + float64(t.Flow)*seconds
+		records := float64(t.Records)
 		if t.Uploaded { // The flow also runs while the run waits for the uploads.
 			records += float64(t.Flow) * uploadTimeout.Seconds()
 		}
 		d.bytes += float64(t.Partitions)*partitionOverhead + records*float64(t.RecordSize+recordOverhead)
 		d.replicas = append(d.replicas, t.Replicas)
+	}
+	return d
+}
+
+// demandOfPhases returns what workloads and the flows of shared topics write to a cluster during some phases.
+func (s *Scenario) demandOfPhases(cluster string, phases []Phase) demand {
+	var d demand
+	for _, p := range phases {
+		seconds := float64((p.Rounds+p.Counting)*s.turns(&p)) * p.turnSeconds()
+		for _, t := range s.Topics {
+			d.bytes += float64(t.Flow) * seconds * float64(t.RecordSize+recordOverhead)
+		}
+		for _, t := range s.Targets {
+			if t.Cluster != cluster || !slices.Contains(p.Targets, t.Name) {
+				continue
+			}
+			for _, w := range p.workloadsOn(t.Name) {
+				d.addWorkload(&p, &w)
+			}
+		}
 	}
 	return d
 }
@@ -82,7 +90,8 @@ func (d *demand) addWorkload(p *Phase, w *Workload) {
 		turn = float64(w.Partitions)*partitionOverhead + float64(w.leastRecords())*float64(w.Clients)*float64(w.recordCost())
 		d.unbounded += rounds
 	default:
-		turn = float64(w.Partitions)*partitionOverhead + w.Rate*p.turnSeconds()*float64(w.recordCost())
+		records := float64(w.Clients)*w.warmUpRecords(p) + w.Rate*time.Duration(p.Duration).Seconds()
+		turn = float64(w.Partitions)*partitionOverhead + records*float64(w.recordCost())
 	}
 	d.bytes += float64(rounds) * turn
 	d.replicas = append(d.replicas, w.Replicas)
@@ -103,6 +112,12 @@ func (w *Workload) recordCost() int64 {
 // leastRecords returns the smallest allowance of a producer. Its warm-up must have room for a whole transaction.
 func (w *Workload) leastRecords() int64 {
 	return max(leastAllowance/w.recordCost()/int64(w.Clients), warmUpDivisor*int64(w.Transaction+1))
+}
+
+// warmUpRecords returns how many records a producer with a rate may send before the measured time.
+func (w *Workload) warmUpRecords(p *Phase) float64 {
+	seconds := turnStartup.Seconds() + time.Duration(p.WarmUp).Seconds()
+	return max(math.Ceil(w.Rate*seconds/float64(w.Clients)), float64(w.Transaction+1))
 }
 
 // limitWrites gives an existing cluster its budget, and announces it. It returns an error if the scenario does not fit.
@@ -130,13 +145,23 @@ func (r *runner) limitWrites(ctx context.Context, c *cluster, topics []Topic) er
 	if c.budget, err = budget.New(room, request, halt); err != nil {
 		return err
 	}
-	if d.unbounded > 0 {
-		// A tenth is kept for producers with a rate, which write more if a turn begins late.
-		c.bonus = c.budget.Surplus() / 10 * 9 / int64(d.unbounded)
-	}
 	r.remark("on cluster %s, %s", c.spec.Name, c.budget)
 	r.watching.Go(func() { c.budget.Watch(ctx, r.Progress.Say) })
 	return nil
+}
+
+// divideBudgets sets the bonus of each cluster for the first of the remaining phases. What earlier phases have not used
+// goes to the later ones, and all turns of a phase get the same.
+func (r *runner) divideBudgets(remaining []Phase) {
+	for name, c := range r.clusters {
+		d := r.Scenario.demandOfPhases(name, remaining)
+		if c.budget == nil || d.unbounded == 0 {
+			continue
+		}
+		// A tenth is kept for producers with a rate, which write more if a turn ends late.
+		surplus := max(0, c.budget.Left()-int64(d.bytes))
+		c.bonus = surplus / 10 * 9 / int64(d.unbounded)
+	}
 }
 
 // mostReplicas returns the highest replication factor of a demand. An unknown default counts as one on every broker.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -105,6 +106,25 @@ func TestFullSpeedStaysWithinATenthOfTheDisk(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A group that needs seconds to form delays the measured time. The producer must not spend the budget meanwhile.
+func TestLateStartStaysWithinThePlan(t *testing.T) {
+	w := startWatched(t, 10<<30)
+	var once sync.Once
+	w.Kfake().ControlKey(kmsg.JoinGroup.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		once.Do(func() { w.Kfake().SleepControl(func() { pause(t.Context(), nil, 4*time.Second) }) })
+		return nil, nil, false
+	})
+	r, err := w.run(t, Options{}, `phases: [{name: p, duration: 1s, workloads: [{name: g, kind: group-churn, rate: 100, partitions: 1, in_flight: 1000}]}]`)
+	if err != nil || r.Result.Outcome != report.Passed {
+		t.Fatalf("%v\n%s", err, report.Text(r))
+	}
+	// The producer already holds one more record when it begins to wait.
+	round := r.Target("direct").Workload("g").Round(1)
+	if unmeasured := round.Counts.Sent - round.Operations(); unmeasured > 101 {
+		t.Errorf("%d records outside the measured time, want those of one second", unmeasured)
 	}
 }
 

@@ -35,6 +35,13 @@ func (p *pace) due() time.Time {
 	return p.start.Add(time.Duration(float64(p.next) * p.gap))
 }
 
+// skipTo leaves out the operations that are due before a time. In a closed loop p is nil, and there are none.
+func (p *pace) skipTo(at time.Time) {
+	for p != nil && p.due().Before(at) {
+		p.next++
+	}
+}
+
 // catchUp is how long after the end of the measured time a client still starts overdue operations, if the target did
 // not keep up.
 const catchUp = time.Minute

@@ -198,6 +198,7 @@ func (r *runner) runPhases(ctx context.Context) error {
 		return err
 	}
 	for i := range r.Scenario.Phases {
+		r.divideBudgets(r.Scenario.Phases[i:])
 		if err := r.phase(ctx, &r.Scenario.Phases[i]); err != nil {
 			return fmt.Errorf("phase %s: %w", r.Scenario.Phases[i].Name, err)
 		}

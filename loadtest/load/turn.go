@@ -29,6 +29,7 @@ type turn struct {
 	counting                bool
 	loopsBefore, loopsAfter loopCounts
 	begun                   chan struct{} // closed when the measured time begins
+	began                   time.Time     // when it began; set before begun is closed
 	// endWarmUp and endMeasuredTime end these parts early. They are set before the jobs run.
 	endWarmUp, endMeasuredTime context.CancelFunc
 }
@@ -129,6 +130,7 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 			return err
 		}
 		w.begin()
+		u.began = w.start
 		close(u.begun)
 		u.faults = u.startFaults(running, w.start)
 		return w.wait(measuredTime, running, time.Duration(u.phase.Duration))

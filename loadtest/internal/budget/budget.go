@@ -119,8 +119,8 @@ func (b *Budget) String() string {
 	return text
 }
 
-// Surplus returns the bytes of the limit beyond Request.Need.
-func (b *Budget) Surplus() int64 { return b.limit - b.request.Need }
+// Left returns the bytes that are not taken yet.
+func (b *Budget) Left() int64 { return max(0, b.limit-b.taken.Load()) }
 
 // ErrHalted says that a budget has halted the run. The reason went to the function that New was given.
 var ErrHalted = errors.New("the run may write no more")
