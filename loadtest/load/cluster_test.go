@@ -66,7 +66,7 @@ phases: [{name: p, duration: 1h, workloads: [{kind: produce, rate: 100, partitio
 			})
 		}
 		progress := &lines{f: stop}
-		_, err = Run(ctx, Options{Scenario: s, Tool: "test", Progress: progress, Cluster: strings.Join(c.Addresses(), ","), Now: ctx})
+		_, err = Run(ctx, Options{Scenario: s, Tool: "test", Progress: progress, Cluster: strings.Join(c.Addresses(), ","), WriteLimit: 1 << 30, Now: ctx})
 		t.Log(err)
 		client, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...))
 		if err != nil {
