@@ -40,7 +40,7 @@ func (w *Workload) every() Duration {
 	return Duration(3 * time.Second)
 }
 
-// run starts the members. Until stop, it repeatedly replaces a member by a new one. finish
+// run starts the members. From the first record until stop, it repeatedly replaces a member by a new one. finish
 // ends the members.
 func (g *group) run(ctx context.Context, stop <-chan struct{}) error {
 	for range g.spec.Consumers {
@@ -49,6 +49,10 @@ func (g *group) run(ctx context.Context, stop <-chan struct{}) error {
 		}
 	}
 	for pause(ctx, stop, time.Duration(g.spec.every())) {
+		// Each member that joins a new group restarts group.initial.rebalance.delay.ms, so the group might never form.
+		if !g.gauge.hasSucceeded() {
+			continue
+		}
 		if err := g.leave(ctx); err != nil {
 			return err
 		}

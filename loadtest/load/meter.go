@@ -175,6 +175,13 @@ func (g *gauge) waited(from, to time.Time) {
 	}
 }
 
+// hasSucceeded reports whether an operation with a latency has succeeded, possibly in the warm-up.
+func (g *gauge) hasSucceeded() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.succeeded
+}
+
 // begun reports whether an operation has ended. It also returns true if none can be expected, because all records of
 // the source have failed so far.
 func (m *meter) begun() bool {
