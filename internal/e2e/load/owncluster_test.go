@@ -30,7 +30,7 @@ func TestOwnCluster(t *testing.T) {
 	s := startSecured(t, kafka.TieredStorageOn, "3")
 
 	t.Run("quick", func(t *testing.T) {
-		o := s.run(t, "load", "quick", "--rounds", "1")
+		o := s.run(t, "load", "quick", "--rounds", "1", "--write-limit", "4GiB")
 		o.want(t, 0, "topics have 3 replicas, the default", "p50 ms p99 ms",
 			`This run cannot tell what tiergate costs in latency.* or throughput.* Added latency of workload .* Throughput of workload`,
 			`maximum direct \S+ MB/s – [\d.,]+ [\d.,]+ maximum tiergate \S+ MB/s \S+×`)
@@ -89,7 +89,7 @@ func TestOwnCluster(t *testing.T) {
 		{name: "large records", user: "load", keys: "record_size: 1000KiB", want: "batches of up to 1000012 bytes"},
 		{name: "no ACL to delete", user: "keeper", want: `lacks these ACLs on topic load-\S+: DELETE$`},
 		{name: "no extension", user: withoutExtension, want: "logicalCluster"},
-		{name: "no ACLs", user: "stranger", want: "READ, WRITE, DELETE, DESCRIBE_CONFIGS$"},
+		{name: "no ACLs", user: "stranger", want: "READ, WRITE, DELETE, DESCRIBE_CONFIGS; .* set --prefix$"},
 		{
 			name: "no full segment", user: "load", want: "would never be uploaded",
 			topics: "{name: load-small, tiered: true, uploaded: true, records: 100}",

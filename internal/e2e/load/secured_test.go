@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,8 @@ func execute(t *testing.T, name string, args ...string) {
 	}
 }
 
-func startSecured(t *testing.T, storage kafka.TieredStorage, defaultReplicas string) *secured {
+// startSecured starts the cluster. launcher, if given, is a command that starts each broker.
+func startSecured(t *testing.T, storage kafka.TieredStorage, defaultReplicas string, launcher ...string) *secured {
 	stand.NeedBrokers(t)
 	s := &secured{dir: t.TempDir()}
 	jars, err := kafka.Fetch(t.Context(), kafka.Kafka41, slog.New(slog.DiscardHandler))
@@ -72,7 +74,7 @@ func startSecured(t *testing.T, storage kafka.TieredStorage, defaultReplicas str
 	withPolicy := []string{"sh", "-c", `exec "$@" --override 'create.topic.policy.class.name=Rules$Replicas'`, "sh"}
 	for id := range int32(3) {
 		listeners := []kafka.Listener{{Name: "USERS", Protocol: "SASL_SSL"}}
-		options.Nodes = append(options.Nodes, kafka.NodeOptions{NodeID: id, Listeners: listeners, Prefix: withPolicy})
+		options.Nodes = append(options.Nodes, kafka.NodeOptions{NodeID: id, Listeners: listeners, Prefix: slices.Concat(launcher, withPolicy)})
 	}
 	s.Cluster, err = kafka.Launch(t.Context(), options)
 	must(t, err)
@@ -120,6 +122,10 @@ func (s *secured) write(t *testing.T, name, text string) string {
 func (s *secured) allow(t *testing.T, user string, more ...kadm.ACLOperation) {
 	operations := append(more, kadm.OpCreate, kadm.OpDescribeConfigs, kadm.OpRead, kadm.OpWrite)
 	must(t, security.Allow(t.Context(), s.Cluster, user, "load-", operations...))
+	s.awaitACLs(t, user)
+}
+
+func (s *secured) awaitACLs(t *testing.T, user string) {
 	// Brokers apply metadata in order, and each of them leads a partition of this later topic.
 	must(t, s.CreateTopic(t.Context(), "after-acls-of-"+user, 3, 3, nil))
 }
@@ -132,6 +138,9 @@ type outcome struct {
 	// printed is the output, with single spaces between its words.
 	printed string
 }
+
+// tenantPrefix begins the names for which the user "tenant" has ACLs.
+const tenantPrefix = "team-a."
 
 // withoutExtension is a user whose properties lack the OAuth extension that the brokers require.
 const withoutExtension = "forgetful"
@@ -168,7 +177,7 @@ sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginMo
 	defer cancel()
 	must(t, kafka.Poll(ctx, "the deletion of the run's topics", func(ctx context.Context) error {
 		topics, err := s.Admin().ListTopics(ctx)
-		if names := fmt.Sprint(topics.Names()); strings.Contains(names, "load-") {
+		if names := fmt.Sprint(topics.Names()); strings.Contains(names, "load-") || strings.Contains(names, tenantPrefix) {
 			return fmt.Errorf("topics %s", names)
 		}
 		return err
