@@ -23,16 +23,12 @@ type allowance struct {
 	taken           int64
 }
 
-// allowance returns the allowance for one producer of a workload.
+// allowance returns the allowance for one producer of a workload, on a cluster with a budget.
 func (u *turn) allowance(w *Workload) *allowance {
-	c := u.target.cluster
-	if c.budget == nil {
-		return nil
-	}
 	if !w.unbounded() { // Its rate limits the measured time, but the wait for the first operations may be long.
 		return &allowance{turn: u, records: math.MaxInt64, warmUp: int64(w.warmUpRecords(u.phase))}
 	}
-	records := w.leastRecords() + c.bonus/w.recordCost()/int64(w.Clients)
+	records := w.leastRecords() + u.target.cluster.bonus/w.recordCost()/int64(w.Clients)
 	return &allowance{turn: u, records: records, warmUp: records / warmUpDivisor}
 }
 

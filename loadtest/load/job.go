@@ -198,8 +198,10 @@ func (j *recordsJob) prepare(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.budget = j.cluster.budget
-		p.allowance = j.turn.allowance(w)
+		if j.cluster.budget != nil {
+			p.budget = j.cluster.budget
+			p.allowance = j.turn.allowance(w)
+		}
 		j.producers = append(j.producers, p)
 	}
 	if w.Kind == WorkloadProduceConsume {
