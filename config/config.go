@@ -56,6 +56,8 @@ type Cluster struct {
 	EarliestPendingUpload rewrite.PendingUpload    `yaml:"earliest_pending_upload"`
 	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
 	Tiering               Tiering                  `yaml:"tiering"`
+	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on. Brokers serve it only from version 11 on.
+	AnyListOffsetsVersion bool `yaml:"any_list_offsets_version"`
 	// Monitor exports the progress of uploads. If it is nil, the monitor is off.
 	Monitor *Monitor `yaml:"monitor"`
 }

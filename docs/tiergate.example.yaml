@@ -117,6 +117,9 @@ listeners:
 #   off             none
 # earliest_pending_upload: auto
 
+# Serves -6 to clients that lack version 11 of ListOffsets too, such as kcat. No broker does that.
+# any_list_offsets_version: false
+
 # Which followers skip what is in remote storage, where replication passes through tiergate:
 #   requested  those of Kafka 4.3 and later that request it (KIP-1023) while older brokers are left
 #   always     all followers of Kafka 3.9 and later
