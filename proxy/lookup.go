@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"tiergate/codec"
+	"tiergate/internal/listoffsets"
 	"tiergate/rewrite"
 	"tiergate/rewrite/pendingupload"
 )
@@ -24,6 +25,10 @@ type lookup struct {
 	machine *pendingupload.Machine
 	// dialogue is set instead of waiting and machine if the client is a replica, or the broker is being verified.
 	dialogue *dialogue
+	// relayed is true instead if the broker serves the request itself, and only the response must be converted.
+	// correlationID is then that of the client's request.
+	relayed       bool
+	correlationID int32
 	// version is that of the client's request.
 	version int16
 	// size is what the lookup takes in the account of memory.
@@ -59,18 +64,28 @@ const apiVersionsKey = 18
 // listOffsets handles a collected ListOffsets request, and returns the bytes to send to the broker. The caller may
 // reuse frame afterwards.
 func (s *session) listOffsets(frame []byte) ([]byte, error) {
-	if s.servesReplica(frame) {
+	version := codec.RequestVersion(frame)
+	switch {
+	case s.servesReplica(frame):
 		return nil, nil
+	case s.mayConvert(version):
+		return s.convertListOffsets(frame)
 	}
+	return s.serveListOffsets(frame, version)
+}
+
+// serveListOffsets is listOffsets for a request that needs no further conversion. version is the one that the client
+// used.
+func (s *session) serveListOffsets(frame []byte, version int16) ([]byte, error) {
 	if len(frame) <= largeFrame {
 		// Closures passed to s.work escape to the heap. Most requests are small and need none.
-		var r listOffsetsRequest
+		r := listOffsetsRequest{version: version}
 		if err := r.parse(s, frame); err != nil {
 			return nil, err
 		}
 		return r.start(s)
 	}
-	var r listOffsetsRequest
+	r := listOffsetsRequest{version: version}
 	return s.work(&s.requests, len(frame), func() error { return r.parse(s, frame) }, func() ([]byte, error) { return r.start(s) })
 }
 
@@ -80,11 +95,13 @@ type listOffsetsRequest struct {
 	frame   []byte
 	machine *pendingupload.Machine
 	version int16
+	// converted is true if the client used another version than the frame had.
+	converted bool
 }
 
 // parse decides what becomes of the request. It may run off the loop.
 func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
-	r.version = codec.RequestVersion(frame)
+	r.converted = r.version != codec.RequestVersion(frame)
 	if r.step, r.frame, r.machine, err = s.conversation.ClientListOffsets(frame); err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
@@ -95,18 +112,17 @@ func (r *listOffsetsRequest) parse(s *session, frame []byte) (err error) {
 func (r *listOffsetsRequest) start(s *session) ([]byte, error) {
 	switch r.step {
 	case rewrite.NeedVersions:
-		if err := s.requestVersions(r.frame); err != nil {
-			return nil, err
-		}
-		s.lookup = &lookup{waiting: bytes.Clone(r.frame), size: int64(len(r.frame)), heard: s.loop.now}
-		s.requests.stall = stallLookup
-		return nil, nil
+		return nil, s.awaitVersions(r.frame)
 	case rewrite.LookUp:
 		s.lookup = &lookup{machine: r.machine, version: r.version, began: s.loop.now, heard: s.loop.now}
 		s.requests.stall = stallLookup
 		_, err := s.proceed()
 		return nil, err
 	case rewrite.Forward:
+	}
+	if r.converted && !listoffsets.SameResponse(r.version) {
+		s.relay(r.frame, r.version)
+		return nil, nil
 	}
 	s.forward(exchange{correlationID: codec.RequestCorrelationID(r.frame), key: codec.KeyListOffsets, version: codec.RequestVersion(r.frame)})
 	return r.frame, nil
@@ -183,9 +199,10 @@ func (s *session) sendLookup(a pendingupload.Lookup) {
 	s.broker.WriteOwned(a.Frame)
 }
 
-// requestVersions sends ApiVersions, for a client that never did.
-func (s *session) requestVersions(frame []byte) error {
-	clientID, _, err := codec.RequestBody(frame, codec.Flexible)
+// awaitVersions sends ApiVersions for a client that never did, and keeps its ListOffsets request until the response
+// has arrived.
+func (s *session) awaitVersions(frame []byte) error {
+	clientID, _, err := codec.RequestBody(frame, codec.Classic) // The client id comes before the header's tags.
 	if err != nil {
 		return fmt.Errorf("list offsets request: %w", err)
 	}
@@ -194,6 +211,8 @@ func (s *session) requestVersions(frame []byte) error {
 	out = codec.AppendNullableString(out, codec.Classic, clientID)
 	codec.PutSize(out)
 	s.sendLookup(pendingupload.Lookup{Key: apiVersionsKey, Version: 0, Frame: out})
+	s.lookup = &lookup{waiting: bytes.Clone(frame), size: int64(len(frame)), heard: s.loop.now}
+	s.requests.stall = stallLookup
 	return nil
 }
 
@@ -207,6 +226,10 @@ func (s *session) lookupResponse(e exchange, frame []byte) ([]byte, error) {
 	if w := s.lookup.dialogue; w != nil {
 		w.respond(frame)
 		return nil, nil
+	}
+	if s.lookup.relayed {
+		codec.PutResponseCorrelationID(frame, s.lookup.correlationID)
+		return s.convertResponse(frame)
 	}
 	if machine := s.lookup.machine; machine != nil {
 		return s.work(&s.responses, len(frame), func() error {
@@ -246,11 +269,20 @@ func (s *session) proceed() ([]byte, error) {
 			return nil, nil
 		case pendingupload.Done:
 			s.report(m)
-			s.lookup = nil
-			s.serve()
-			return m.Response(), nil
+			if !listoffsets.SameResponse(s.lookup.version) {
+				return s.convertResponse(m.Response())
+			}
+			return s.endLookup(m.Response()), nil
 		}
 	}
+}
+
+// endLookup ends the lookup, and returns its response for the client.
+func (s *session) endLookup(response []byte) []byte {
+	s.countResponse(s.lookup.version, response)
+	s.lookup = nil
+	s.serve()
+	return response
 }
 
 // sendLookups sends the machine's lookups one at a time. It builds the next lookup only when the broker's socket
@@ -340,7 +372,6 @@ func (s *session) resume(err error, proceed func() ([]byte, error)) {
 
 // report counts a request whose response is complete, and passes on what it proved.
 func (s *session) report(m *pendingupload.Machine) {
-	s.countResponse(s.lookup.version, m.Response())
 	r := m.Report()
 	s.loop.server.metrics.lookups.observe(r, s.loop.watch.clock()-s.requests.input.at)
 	s.conversation.PendingUploadDone(r)

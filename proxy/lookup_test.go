@@ -134,6 +134,9 @@ func (b *oldBroker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 		if p.Partition < 0 || int(p.Partition) >= len(b.logs[topic]) {
 			return tierlog.Response{ErrorCode: 3, Offset: -1, Epoch: -1} // UNKNOWN_TOPIC_OR_PARTITION
 		}
+		if req.Version == codec.ListOffsetsPendingUpload && p.Timestamp == codec.EarliestPendingUploadTimestamp && b.max >= req.Version {
+			return b.logs[topic][p.Partition].NativeEarliestPendingUpload(req.IsolationLevel, req.ReplicaID, p.CurrentLeaderEpoch)
+		}
 		return b.logs[topic][p.Partition].ListOffset(p.Timestamp, req.IsolationLevel, req.ReplicaID, p.CurrentLeaderEpoch)
 	})
 }

@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -39,6 +40,8 @@ const (
 type lookupMetrics struct {
 	seconds, lookups, epochRounds prometheus.Histogram
 	partitions                    *prometheus.CounterVec
+	// conversionSuggested is true once the log has named any_list_offsets_version. All endpoints share it.
+	conversionSuggested *atomic.Bool
 }
 
 func newLookupMetrics() lookupMetrics {
@@ -57,6 +60,7 @@ func newLookupMetrics() lookupMetrics {
 			Help: "Partitions that were requested, by outcome: an offset, none (-1) with the reason, or an error with its name. " +
 				"For none_unknown_remote_storage, grant tiergate DESCRIBE_CONFIGS.",
 		}, []string{"outcome", "error"}),
+		conversionSuggested: new(atomic.Bool),
 	}
 	for _, outcome := range []string{
 		outcomeOffset, outcomeUploaded, outcomeUntiered, outcomeUnreadable, outcomeUnknownStatus, outcomeUnknownUploaded,

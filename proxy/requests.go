@@ -133,6 +133,12 @@ func (s requestHandler) treatment(e exchange, head []byte) (request, response re
 		return request, response, err
 	}
 	s.follow() // a follower's connection lasts for days
+	if e.key == codec.KeyListOffsets {
+		s.suggestConversion(e.version, head)
+		if s.mayConvert(e.version) {
+			request = rewrite.Hold
+		}
+	}
 	if request == rewrite.Hold {
 		return request, response, nil
 	}

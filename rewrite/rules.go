@@ -86,6 +86,9 @@ type Uploads interface {
 type Rules struct {
 	// PendingUpload is the mode of -6.
 	PendingUpload PendingUpload
+	// AnyListOffsetsVersion serves -6 to clients at every version of ListOffsets from 1 on, unless PendingUpload is
+	// off. Package proxy converts such requests to version 11 before a Conversation sees them.
+	AnyListOffsetsVersion bool
 	// ReplicaBootstrap is the mode for replicas.
 	ReplicaBootstrap ReplicaBootstrap
 	// Uploads enables -5 and -6 in front of brokers whose highest version of ListOffsets is 8 (Kafka 3.6 to 3.8),

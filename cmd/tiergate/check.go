@@ -26,7 +26,7 @@ func (c *CheckCmd) Validate() error {
 }
 
 func (c *CheckCmd) source() (bootstrap.Source, error) {
-	return bootstrap.NewSource(c.Config, c.File, c.Flags, bootstrap.Ports{}, bootstrap.Monitoring{})
+	return bootstrap.NewSource(c.Config, c.File, c.Flags, bootstrap.Ports{}, bootstrap.Features{})
 }
 
 // Help returns the text for --help.

@@ -14,9 +14,9 @@ import (
 
 // InitCmd is `tiergate init`.
 type InitCmd struct {
-	bootstrap.Ports      `embed:""`
-	bootstrap.Monitoring `embed:""`
-	bootstrap.Flags      `embed:""`
+	bootstrap.Ports    `embed:""`
+	bootstrap.Features `embed:""`
+	bootstrap.Flags    `embed:""`
 }
 
 // Help returns the text for --help.
@@ -47,7 +47,7 @@ func (c *InitCmd) Validate() error {
 
 // Run prints the configuration.
 func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
-	cluster, err := bootstrap.Discover(ctx, c.Flags, c.Monitoring, build().Software(), streams.Err)
+	cluster, err := bootstrap.Discover(ctx, c.Flags, c.Features, build().Software(), streams.Err)
 	if err != nil {
 		return err
 	}

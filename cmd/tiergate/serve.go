@@ -24,13 +24,13 @@ import (
 
 // ServeCmd is `tiergate serve`.
 type ServeCmd struct {
-	File                 string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
-	Config               string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
-	DryRun               bool   `help:"Check the configuration and print the map of addresses, without opening a port. It connects to the brokers only with --bootstrap-servers."`
-	Trace                string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
-	bootstrap.Monitoring `embed:"" group:"Uploads, with --bootstrap-servers"`
-	bootstrap.Ports      `embed:"" group:"Listening, with --bootstrap-servers"`
-	bootstrap.Flags      `embed:""`
+	File               string `arg:"" optional:"" help:"YAML configuration; - is standard input. \"tiergate init\" prints one."`
+	Config             string `short:"c" placeholder:"FILE" help:"The configuration file, as an alternative to the argument."`
+	DryRun             bool   `help:"Check the configuration and print the map of addresses, without opening a port. It connects to the brokers only with --bootstrap-servers."`
+	Trace              string `placeholder:"CLIENT" help:"Print one line for each request and response of a client, given by its client id or address. Payloads are never printed."`
+	bootstrap.Features `embed:"" group:"Uploads, with --bootstrap-servers"`
+	bootstrap.Ports    `embed:"" group:"Listening, with --bootstrap-servers"`
+	bootstrap.Flags    `embed:""`
 }
 
 // Validate is called by kong.
@@ -40,7 +40,7 @@ func (c *ServeCmd) Validate() error {
 }
 
 func (c *ServeCmd) source() (bootstrap.Source, error) {
-	return bootstrap.NewSource(c.Config, c.File, c.Flags, c.Ports, c.Monitoring)
+	return bootstrap.NewSource(c.Config, c.File, c.Flags, c.Ports, c.Features)
 }
 
 // Help returns the text for --help.
@@ -54,7 +54,8 @@ func (c *ServeCmd) Help() string {
 With --bootstrap-server, tiergate uses the configuration that "tiergate init" would print: ` +
 		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
 		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need. ` +
-		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off.
+		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off. ` +
+		`With --any-list-offsets-version, clients that lack version 11 of ListOffsets can request -6 too (docs/requesting.md).
 
 At the first signal /readyz returns 503, no further client is accepted, and requests in progress have limits.drain_timeout to finish. ` +
 		`A second signal closes all connections at once. SIGHUP reloads the configuration and the files of all tls blocks: see "tiergate reload". SIGUSR2 starts a new process that takes over: see "tiergate upgrade".

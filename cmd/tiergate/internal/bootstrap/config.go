@@ -143,7 +143,7 @@ upstream:
 	if c.metadataTopic {
 		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
 	}
-	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.monitorKey, nil
+	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.featureKeys, nil
 }
 
 // listenerComment returns a comment on the settings that clients need at the listener, if these differ from what they

@@ -58,8 +58,8 @@ type Cluster struct {
 	keptPorts map[int32]int
 	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
 	metadataTopic bool
-	// monitorKey is the line of the configuration for the upload monitor.
-	monitorKey string
+	// featureKeys are the lines of the configuration for the Features.
+	featureKeys string
 	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration
 	// does not.
 	onlyAsJava bool
@@ -67,11 +67,11 @@ type Cluster struct {
 
 // Discover is the function of that name for a configuration without the upload monitor.
 func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (*Cluster, error) {
-	return Discover(ctx, f, Monitoring{NoMonitor: true}, software, notes)
+	return Discover(ctx, f, Features{NoMonitor: true}, software, notes)
 }
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
-func Discover(ctx context.Context, f Flags, monitoring Monitoring, software string, notes io.Writer) (*Cluster, error) {
+func Discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func Discover(ctx context.Context, f Flags, monitoring Monitoring, software stri
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
-	c.monitorKey = monitoring.monitorKey(ctx, client)
+	c.featureKeys = features.keys(ctx, client)
 	return c, nil
 }
 

@@ -29,14 +29,14 @@ type Source struct {
 	Stdin io.Reader
 	Flags
 	Ports
-	Monitoring
+	Features
 	// KeptPorts has the port that the previous process gave to each node id, if there is no File.
 	KeptPorts map[int32]int
 }
 
 // NewSource returns the source of a command line, which has a file as flag or as argument, or brokers.
-func NewSource(flag, argument string, cluster Flags, at Ports, monitoring Monitoring) (Source, error) {
-	s := Source{File: cmp.Or(flag, argument), Stdin: os.Stdin, Flags: cluster, Ports: at, Monitoring: monitoring}
+func NewSource(flag, argument string, cluster Flags, at Ports, features Features) (Source, error) {
+	s := Source{File: cmp.Or(flag, argument), Stdin: os.Stdin, Flags: cluster, Ports: at, Features: features}
 	switch {
 	case flag != "" && argument != "":
 		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
@@ -46,6 +46,8 @@ func NewSource(flag, argument string, cluster Flags, at Ports, monitoring Monito
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
 	case s.File != "" && s.NoMonitor:
 		return s, errors.New("--no-monitor works only with --bootstrap-server: in a configuration file, remove the key monitor")
+	case s.File != "" && s.AnyListOffsetsVersion:
+		return s, errors.New("--any-list-offsets-version works only with --bootstrap-server: in a configuration file, set any_list_offsets_version: true")
 	}
 	return s, nil
 }
@@ -70,7 +72,7 @@ type Loaded struct {
 func (s Source) Load(ctx context.Context, software string, notes io.Writer) (l Loaded, err error) {
 	switch s.File {
 	case "":
-		cluster, err := Discover(ctx, s.Flags, s.Monitoring, software, notes)
+		cluster, err := Discover(ctx, s.Flags, s.Features, software, notes)
 		if err != nil {
 			return l, err
 		}

@@ -46,7 +46,10 @@ func Endpoints(of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *F
 	var all []proxy.Endpoint
 	uploads := to.Uploads(of.EarliestPendingUpload)
 	for _, l := range of.Listeners {
-		rules := &rewrite.Rules{PendingUpload: of.EarliestPendingUpload, ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads}
+		rules := &rewrite.Rules{
+			PendingUpload: of.EarliestPendingUpload, AnyListOffsetsVersion: of.AnyListOffsetsVersion,
+			ReplicaBootstrap: of.ReplicaBootstrap, Uploads: uploads,
+		}
 		if !l.IsDirect() {
 			rules.Addresses = Addresses(l)
 			rules.Unmapped = l.UnmappedNodes

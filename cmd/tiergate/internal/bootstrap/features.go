@@ -12,9 +12,10 @@ import (
 	"tiergate/internal/lookup"
 )
 
-// Monitoring is the flag that says whether a generated configuration has the upload monitor.
-type Monitoring struct {
-	NoMonitor bool `help:"Turn off the upload monitor, which reports late uploads on the status page, in the log and in metrics."`
+// Features are the flags that switch features of a generated configuration on or off.
+type Features struct {
+	NoMonitor             bool `help:"Turn off the upload monitor, which reports late uploads on the status page, in the log and in metrics."`
+	AnyListOffsetsVersion bool `help:"Also serve -6 to clients that lack version 11 of ListOffsets, such as kcat, librdkafka and Sarama."`
 }
 
 const (
@@ -25,11 +26,20 @@ const (
 	countTime = 5 * time.Second
 )
 
+// keys returns the YAML lines for the features.
+func (f Features) keys(ctx context.Context, client kmsg.Requestor) string {
+	keys := f.monitorKey(ctx, client)
+	if f.AnyListOffsetsVersion {
+		keys += "any_list_offsets_version: true # serves -6 to clients that lack version 11 of ListOffsets too\n"
+	}
+	return keys
+}
+
 // monitorKey returns the YAML line for the upload monitor.
-func (m Monitoring) monitorKey(ctx context.Context, client kmsg.Requestor) string {
+func (f Features) monitorKey(ctx context.Context, client kmsg.Requestor) string {
 	const purpose = " # reports late uploads on the status page, in the log and in metrics\n"
 	switch {
-	case m.NoMonitor:
+	case f.NoMonitor:
 		return "# monitor: {}" + purpose
 	case isSmall(ctx, client):
 		return "monitor: {}" + purpose
