@@ -44,7 +44,7 @@ func replay(t *testing.T, l logstates.StateLog, leaderEpoch int32) *tierlog.Log 
 	if l.HighestUploaded >= 0 {
 		m.Upload(l.HighestUploaded)
 	}
-	if l.State.Name == logstates.CopyingSwitchedOff {
+	if l.State.Name == logstates.CopyingSwitchedOff && l.ForgetsUploads() {
 		m.StopCopying()
 	}
 	m.DeleteLocal(disk.Segments[0])

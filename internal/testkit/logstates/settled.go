@@ -79,8 +79,15 @@ func startsLocal(l *Log, k kafka.Lookups, d Disk) error {
 	return nil
 }
 
-// uploadForgotten: remote segments exist, but no task reads their metadata any more.
-func uploadForgotten(_ *Log, k kafka.Lookups, d Disk) error {
+// ForgetsUploads reports whether the log's broker no longer knows its uploads after a restart with copying switched
+// off. Kafka 4.3.0 forgets them, and Kafka 4.4.0 does not.
+func (l *Log) ForgetsUploads() bool { return l.cluster.Jars().Version < kafka.Kafka44 }
+
+// copyingSwitchedOff: remote segments exist, but unless the broker is recent, no task reads their metadata any more.
+func copyingSwitchedOff(l *Log, k kafka.Lookups, d Disk) error {
+	if !l.ForgetsUploads() {
+		return uploadedAllLocal(l, k, d)
+	}
 	if k.Tiered != kafka.NoPosition || k.Local != k.Start || len(d.Uploaded) == 0 {
 		return errNotYet
 	}

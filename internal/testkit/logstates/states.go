@@ -220,7 +220,7 @@ func vectorStates() []State {
 		{
 			Name: CopyingSwitchedOff, Configs: tiered(nil),
 			Stages:  []Stage{stages(appendLarge(fourSegments), awaitState(uploadedAllLocal), alterConfigs(map[string]string{"remote.log.copy.disable": "true"})), nothing},
-			Settled: uploadForgotten,
+			Settled: copyingSwitchedOff,
 		},
 	}
 }

@@ -62,12 +62,20 @@ func SASLProperties(listener string, users map[string]string, maxReauth time.Dur
 	})
 }
 
+// These claims are in every token. Kafka 4.4 does not start unless it knows which ones to expect.
+const (
+	tokenAudience = "kafka"
+	tokenIssuer   = "tiergate-tests"
+)
+
 // TokenProperties are what a listener of protocol SASL_PLAINTEXT or SASL_SSL needs to accept
 // OAUTHBEARER only, with tokens that a key of the JWKS at that URL has signed. They need TokenJVM.
 func TokenProperties(listener, jwks string) map[string]string {
 	return of(listener, map[string]string{
 		"sasl.enabled.mechanisms":                        "OAUTHBEARER",
 		"sasl.oauthbearer.jwks.endpoint.url":             jwks,
+		"sasl.oauthbearer.expected.audience":             tokenAudience,
+		"sasl.oauthbearer.expected.issuer":               tokenIssuer,
 		"oauthbearer.sasl.jaas.config":                   "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
 		"oauthbearer.sasl.server.callback.handler.class": "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
 	})
@@ -168,5 +176,6 @@ func UnsecuredToken(user string) string {
 		text, _ := json.Marshal(v) // strings and numbers only
 		return base64.RawURLEncoding.EncodeToString(text)
 	}
-	return part(map[string]any{"alg": "none"}) + "." + part(map[string]any{"sub": user, "iat": now, "exp": now + 3600}) + "."
+	claims := map[string]any{"sub": user, "aud": tokenAudience, "iss": tokenIssuer, "iat": now, "exp": now + 3600}
+	return part(map[string]any{"alg": "none"}) + "." + part(claims) + "."
 }
