@@ -26,9 +26,12 @@ import (
 // directly, and compares the whole responses, byte by byte but for the throttle time.
 type differential struct {
 	proxied, native *kafka.Conn
-	comparisons     int
-	different       int
-	repeated        int // because a lookup by time timed out in the broker
+	// versions are those at which each request goes through tiergate. The broker always gets version 11.
+	versions    []int16
+	replicaIDs  []int32
+	comparisons int
+	different   int
+	repeated    int // because a lookup by time timed out in the broker
 }
 
 // maxShown bounds the failures that are printed.
@@ -37,12 +40,22 @@ const maxShown = 20
 // compare sends a request both ways, one after the other.
 func (d *differential) compare(t *testing.T, ctx context.Context, what string, req *kmsg.ListOffsetsRequest) {
 	t.Helper()
-	d.comparisons++
-	got, want := send(t, ctx, d.proxied, req), send(t, ctx, d.native, req)
-	for d.remoteReadTimedOut(t, req, got) || d.remoteReadTimedOut(t, req, want) {
-		d.repeated++
-		got, want = send(t, ctx, d.proxied, req), send(t, ctx, d.native, req)
+	for _, version := range d.versions {
+		req := new(*req)
+		req.Version = version
+		d.comparisons++
+		got, want := send(t, ctx, d.proxied, req), d.expected(t, ctx, req)
+		for d.remoteReadTimedOut(t, req, got) || d.remoteReadTimedOut(t, req, want) {
+			d.repeated++
+			got, want = send(t, ctx, d.proxied, req), d.expected(t, ctx, req)
+		}
+		d.judge(t, what, req, got, want)
 	}
+}
+
+// judge fails if two responses differ.
+func (d *differential) judge(t *testing.T, what string, req *kmsg.ListOffsetsRequest, got, want []byte) {
+	t.Helper()
 	if bytes.Equal(got, want) {
 		return
 	}
@@ -50,8 +63,8 @@ func (d *differential) compare(t *testing.T, ctx context.Context, what string, r
 	if d.different > maxShown {
 		return
 	}
-	t.Errorf("%s:\nthrough tiergate %+v\nnative           %+v\n%x\n%x",
-		what, results(decoded(t, req, got)), results(decoded(t, req, want)), got, want)
+	t.Errorf("%s, version %d:\nthrough tiergate %+v\nnative           %+v\n%x\n%x",
+		what, req.Version, results(decoded(t, req, got)), results(decoded(t, req, want)), got, want)
 }
 
 // remoteReadTimedOut says whether a lookup by time in the remote storage ended in
@@ -84,22 +97,29 @@ func decoded(t *testing.T, req *kmsg.ListOffsetsRequest, frame []byte) *kmsg.Lis
 	return resp.(*kmsg.ListOffsetsResponse)
 }
 
-// send returns the raw response with correlation id and throttle time set to 0, after a
-// check of the correlation id. The throttle time is the first field of the body, after
-// the empty tag section of the header.
+// send sends a request, and returns what receive returns.
 func send(t *testing.T, ctx context.Context, c *kafka.Conn, req *kmsg.ListOffsetsRequest) []byte {
 	t.Helper()
 	ids, err := c.Send(ctx, req)
 	must(t, err)
+	return receive(t, ctx, c, req, ids[0])
+}
+
+// receive returns the raw response with correlation id and throttle time set to 0, after a
+// check of the correlation id. The throttle time is the first field of the body.
+func receive(t *testing.T, ctx context.Context, c *kafka.Conn, req *kmsg.ListOffsetsRequest, id int32) []byte {
+	t.Helper()
 	frame, err := c.Receive(ctx)
 	must(t, err)
-	if got := codec.ResponseCorrelationID(frame); got != ids[0] {
-		t.Fatalf("correlation id %d came back as %d: %x", ids[0], got, frame)
+	if got := codec.ResponseCorrelationID(frame); got != id {
+		t.Fatalf("correlation id %d came back as %d: %x", id, got, frame)
 	}
 	codec.PutResponseCorrelationID(frame, 0)
-	body, err := codec.ResponseBody(frame, codec.Flexible)
+	body, err := codec.ResponseBody(frame, codec.EncodingOf(req.Version, firstFlexible))
 	must(t, err)
-	binary.BigEndian.PutUint32(frame[body:], 0)
+	if req.Version >= firstWithThrottleTime {
+		binary.BigEndian.PutUint32(frame[body:], 0)
+	}
 	return frame
 }
 
@@ -108,12 +128,7 @@ func send(t *testing.T, ctx context.Context, c *kafka.Conn, req *kmsg.ListOffset
 func (d *differential) round(t *testing.T, ctx context.Context, s *rig, rng *rand.Rand) {
 	t.Helper()
 	d.proxied, d.native = dial(t, ctx, s.directA.Address()), dial(t, ctx, s.cluster.Node(nodeID).Address())
-	epochs := make(map[string]int32)
-	for _, l := range s.logs {
-		epoch, _, err := s.cluster.LeaderEpoch(ctx, l.Topic)
-		must(t, err)
-		epochs[l.Topic] = epoch
-	}
+	epochs := s.leaderEpochs(t, ctx)
 	d.states(t, ctx, s, epochs)
 	d.errors(t, ctx, s)
 	d.mixes(t, ctx, s, epochs, rng)
@@ -162,7 +177,7 @@ func (d *differential) states(t *testing.T, ctx context.Context, s *rig, epochs 
 	for _, l := range s.logs {
 		epoch := epochs[l.Topic]
 		for _, isolation := range []int8{readUncommitted, readCommitted} {
-			for _, replicaID := range replicaIDs {
+			for _, replicaID := range d.replicaIDs {
 				for _, current := range []int32{anyEpoch, epoch, epoch - 1, epoch + 1} {
 					what := fmt.Sprintf("log state %q, isolation level %d, replica id %d, current leader epoch %d of %d",
 						l.State.Name, isolation, replicaID, current, epoch)
@@ -227,21 +242,27 @@ func (d *differential) mixes(t *testing.T, ctx context.Context, s *rig, epochs m
 			}
 			wants = append(wants, w)
 		}
-		req := listOffsets(11, replicaIDs[rng.IntN(len(replicaIDs))], int8(rng.IntN(2)), wants...)
+		req := listOffsets(11, d.replicaIDs[rng.IntN(len(d.replicaIDs))], int8(rng.IntN(2)), wants...)
 		d.compare(t, ctx, fmt.Sprintf("mix %d: %+v", i, wants), req)
 	}
 }
 
 var seedFlag = flag.Uint64("seed", 1, "seed of the random requests; 0: a new one")
 
+// seed returns the seed of the random requests, and logs it.
+func seed(t *testing.T) uint64 {
+	t.Helper()
+	chosen := cmp.Or(*seedFlag, rand.Uint64())
+	t.Logf("seed of the random requests: %d", chosen)
+	return chosen
+}
+
 // testDifferential is the main proof: the rules of -6 over lookups against
 // the native response, on the same log of the same broker. The second round finds what tiergate has kept from the first,
 // and each restart of the broker adds a round.
 func testDifferential(t *testing.T, ctx context.Context, s *rig, restarts int) {
-	seed := cmp.Or(*seedFlag, rand.Uint64())
-	t.Logf("seed of the random requests: %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
-	var d differential
+	rng := rand.New(rand.NewPCG(seed(t), 0))
+	d := differential{versions: []int16{codec.ListOffsetsPendingUpload}, replicaIDs: replicaIDs}
 	for range 2 {
 		d.round(t, ctx, s, rng)
 	}

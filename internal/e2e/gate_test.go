@@ -5,9 +5,11 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"tiergate/internal/testkit/stand"
@@ -21,6 +23,23 @@ type gate struct{ *stand.Gate }
 func startGate(t *testing.T, ctx context.Context, config string) *gate {
 	t.Helper()
 	return &gate{stand.Start(t, ctx, config)}
+}
+
+// addKey adds a line to the configuration, and waits for tiergate's first reload.
+func (g *gate) addKey(t *testing.T, ctx context.Context, line string) {
+	t.Helper()
+	config, err := os.ReadFile(g.ConfigPath())
+	must(t, err)
+	must(t, os.WriteFile(g.ConfigPath(), append(config, line...), 0o600))
+	process, err := os.FindProcess(g.Process().PID())
+	must(t, err)
+	must(t, process.Signal(syscall.SIGHUP))
+	must(t, kafka.Poll(ctx, "the reload", func(context.Context) error {
+		if log := g.LogTail(); !strings.Contains(log, "the configuration was reloaded") {
+			return errors.New(log)
+		}
+		return nil
+	}))
 }
 
 // counter returns the sum of a metric's series whose labels contain text.

@@ -59,6 +59,7 @@ func TestKafka43(t *testing.T) {
 		s.open(t, ctx, "always")
 		testDifferential(t, ctx, s, 0)
 	})
+	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 }
 
 // TestKafka43Long has the tests with the native broker that take too long for `make test`.
@@ -92,6 +93,7 @@ func TestKafka41(t *testing.T) {
 		{"history", func(t *testing.T) { testHistory(t, ctx, s) }},
 		{"pipelined", func(t *testing.T) { testPipelined(t, ctx, s) }},
 	})
+	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 }
 
 // TestKafka41Long has the tests with that broker that take too long for `make test`. Most need one broker
@@ -125,6 +127,7 @@ func TestKafka39(t *testing.T) {
 		{"freshness", func(t *testing.T) { testFreshness(t, ctx, s, "auto") }},
 		{"direct bytes", func(t *testing.T) { testDirectBytes(t, ctx, s, 9) }},
 	})
+	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 }
 
 // rigTest is a test with tiergate before the broker.

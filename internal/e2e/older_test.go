@@ -34,6 +34,7 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 	s := newRig(t, version, logstates.PeekJVM(ports[0]))
 	s.logs, err = logstates.Build(ctx, s.cluster, "state", logstates.Older(version))
 	must(t, err)
+	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "metadata_topic") })
 	for _, test := range []rigTest{
 		{"newcomer", func(t *testing.T) {
 			testNewcomer(t, ctx, s)
@@ -44,23 +45,23 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 		// then: one of the differences that docs/earliest-pending-upload.md names.
 		{"memory after a restart", func(t *testing.T) {
 			s.restart(t, ctx)
-			s.awaitTieredOffsets(t, ctx)
+			s.gate.awaitTieredOffsets(t, ctx)
 			testBrokersMemory(t, ctx, s, ports[0])
 		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s.open(t, ctx, "metadata_topic")
-			s.awaitTieredOffsets(t, ctx)
+			s.gate.awaitTieredOffsets(t, ctx)
 			test.run(t)
 		})
 	}
 }
 
 // awaitTieredOffsets waits until tiergate has read the metadata topic.
-func (s *rig) awaitTieredOffsets(t *testing.T, ctx context.Context) {
+func (g *gate) awaitTieredOffsets(t *testing.T, ctx context.Context) {
 	t.Helper()
 	must(t, kafka.Poll(ctx, "the tiered offsets", func(ctx context.Context) error {
-		if s.gate.counter(t, ctx, "tiergate_upstream_tiered_ready", "") == 0 {
+		if g.counter(t, ctx, "tiergate_upstream_tiered_ready", "") == 0 {
 			return errors.New("the topic has not been read")
 		}
 		return nil

@@ -60,6 +60,7 @@ func TestSASLKafka43(t *testing.T) {
 	s := newSecured(t, ctx, kafka.Kafka43, withoutGSSAPI)
 	s.testMatrix(t, ctx, "always", kafka.SASLHandshakeV1)
 	t.Run("authorization", func(t *testing.T) { s.testAuthorization(t, ctx) })
+	t.Run("any version", func(t *testing.T) { s.testAnyVersion(t, ctx, "auto") })
 	t.Run("reauthentication", func(t *testing.T) { s.testReauthentication(t, ctx) })
 	t.Run("mutual TLS", func(t *testing.T) { s.testMutualTLS(t, ctx) })
 	t.Run("faults", func(t *testing.T) { s.testFaults(t, ctx) })

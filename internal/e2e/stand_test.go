@@ -105,6 +105,18 @@ func (s *rig) log(t *testing.T, state string) logstates.StateLog {
 	return logstates.StateLog{}
 }
 
+// leaderEpochs returns the current leader epoch of each log, by topic.
+func (s *rig) leaderEpochs(t *testing.T, ctx context.Context) map[string]int32 {
+	t.Helper()
+	epochs := make(map[string]int32)
+	for _, l := range s.logs {
+		epoch, _, err := s.cluster.LeaderEpoch(ctx, l.Topic)
+		must(t, err)
+		epochs[l.Topic] = epoch
+	}
+	return epochs
+}
+
 // restart restarts the broker and waits until every log is in its state again.
 func (s *rig) restart(t *testing.T, ctx context.Context) {
 	t.Helper()
