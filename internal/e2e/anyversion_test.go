@@ -91,10 +91,6 @@ func testAnyVersion(t *testing.T, ctx context.Context, s *rig, mode string) {
 	t.Logf("any version in front of Kafka %s: %d comparisons, %d different", s.cluster.Jars().Version, d.comparisons, d.different)
 }
 
-func suggestsAnyVersion(line string) bool {
-	return strings.Contains(line, "--any-list-offsets-version")
-}
-
 // replicaResults returns what a replica gets for -6 of one log at each version.
 func (s *rig) replicaResults(t *testing.T, ctx context.Context) (all [][]result) {
 	t.Helper()

@@ -183,7 +183,7 @@ func (r *Request) appendFlexible(out []byte) []byte {
 			out = append(out, c.Skip(indexLen)...)
 			epoch := noLeaderEpoch
 			if r.version >= firstLeaderEpoch {
-				epoch = uint32(c.Int32())
+				epoch = binary.BigEndian.Uint32(c.Skip(epochLen))
 			}
 			out = binary.BigEndian.AppendUint32(out, epoch)
 			out = append(out, c.Skip(timestampLen)...)

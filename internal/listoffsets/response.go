@@ -57,7 +57,8 @@ func appendTopic(out []byte, c *codec.Cursor, version int16) []byte {
 	out = codec.AppendArrayLen(out, codec.Classic, partitions)
 	for ; partitions > 0 && c.Err() == nil; partitions-- {
 		out = append(out, c.Skip(indexLen)...)
-		out = binary.BigEndian.AppendUint16(out, uint16(errorAt(version, c.Int16())))
+		code := errorAt(version, c.Int16())
+		out = binary.BigEndian.AppendUint16(out, uint16(code)) //nolint:gosec // Kafka's integers are signed, and the width stays.
 		out = append(out, c.Skip(timestampLen+offsetLen)...)
 		leaderEpoch := c.Skip(epochLen)
 		if version >= firstLeaderEpoch {
