@@ -22,6 +22,9 @@ const (
 	// (Happy Eyeballs), which advises 250 ms or more. So a dead first server costs this delay, not a whole
 	// DialTimeout.
 	fallbackDelay = 300 * time.Millisecond
+	// maxDeferrals is how often the next attempt waits for another fallbackDelay because the route is only busy. A load
+	// balancer with a dead backend looks busy too: it accepts most connections, and drops the others.
+	maxDeferrals = 2
 	// lookupTimeout bounds one lookup of a name. The system's resolver tries its second name
 	// server after 5 s (resolv.conf, timeout).
 	lookupTimeout = 7 * time.Second
@@ -145,9 +148,9 @@ func (d *dialer) lookup(ctx context.Context, host string) ([]netip.Addr, error) 
 }
 
 // race tries the routes in order until one of them, the winner, returns a connection. It then cancels the others. The
-// next attempt begins when an attempt fails, or fallbackDelay after the previous one began, unless that route is
-// only busy. If no attempt succeeds, errs has the error of each, or nil for an attempt that never began because ctx
-// had ended.
+// next attempt begins when an attempt fails, or fallbackDelay after the previous one began. If that route is only
+// busy, the next attempt is deferred up to maxDeferrals times. If no attempt succeeds, errs has the error of each, or
+// nil for an attempt that never began because ctx had ended.
 func race(
 	ctx context.Context, ways []route, busy func(route) bool, try func(ctx context.Context, i int) (net.Conn, error),
 ) (conn net.Conn, winner int, errs []error) {
@@ -160,10 +163,11 @@ func race(
 		err  error
 	}
 	outcomes := make(chan outcome, n) // room for all: a late attempt does not block
-	began, ended := 0, 0
+	var began, ended, deferrals int
 	begin := func() {
 		i := began
 		began++
+		deferrals = 0
 		go func() {
 			conn, err := try(ctx, i)
 			outcomes <- outcome{i, conn, err}
@@ -189,7 +193,8 @@ func race(
 			}
 			errs[o.i] = o.err
 		case <-timer.C:
-			if began < n && busy(ways[began-1]) {
+			if began < n && deferrals < maxDeferrals && busy(ways[began-1]) {
+				deferrals++
 				timer.Reset(fallbackDelay)
 				continue
 			}

@@ -54,7 +54,7 @@ func TestBusyServerIsNotPassedOver(t *testing.T) {
 			_, winner, _ := race(t.Context(), ways, c.health.accepting, func(ctx context.Context, i int) (net.Conn, error) {
 				if i == 0 {
 					select {
-					case <-time.After(3 * fallbackDelay):
+					case <-time.After(3*fallbackDelay - time.Millisecond):
 					case <-ctx.Done():
 					}
 				}
@@ -69,6 +69,36 @@ func TestBusyServerIsNotPassedOver(t *testing.T) {
 	wantWinner(0)
 	clock.pass(fallbackDelay)
 	wantWinner(1)
+}
+
+// A load balancer with a dead backend drops every fourth connection, and accepts the others all the time.
+func TestPartlyDeadServerIsPassedOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := newHealthTable(time.Now)
+		servers := []route{{address: "balancer"}, {address: "other"}}
+		var dials sync.WaitGroup
+		arrivals := time.NewTicker(20 * time.Millisecond)
+		for client := range 200 {
+			<-arrivals.C
+			dropped := client%4 == 0
+			dials.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 901*time.Millisecond)
+				defer cancel()
+				_, winner, _ := race(ctx, servers, table.accepting, func(ctx context.Context, i int) (net.Conn, error) {
+					if i == 0 && dropped {
+						<-ctx.Done()
+						return nil, ctx.Err()
+					}
+					table.update(servers[i], func(h *health, now time.Time) { h.accepted = now })
+					return nil, nil
+				})
+				if winner < 0 {
+					t.Errorf("client %d has no connection after 0.9 s", client)
+				}
+			})
+		}
+		dials.Wait()
+	})
 }
 
 // A firewall may drop new connections, and let the open ones pass.
