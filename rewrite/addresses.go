@@ -12,15 +12,19 @@ import (
 // unmappedPort is what Addresses returns for a node that has no port at the proxy. Clients get refusingPort instead.
 const unmappedPort = 1
 
-// refusingPorts is the number of ports below that of FTP. They are privileged, and their services are obsolete.
-const refusingPorts = 19
+// refusingPorts are the privileged ports below that of FTP, except those at which inetd can run a service: tcpmux, echo,
+// discard, systat, daytime, netstat, qotd and chargen. Their number is prime, so node ids such as 101, 201 and 301 get
+// different ports. Where it can be, the port at index n is n+1.
+var refusingPorts = [...]int32{12, 2, 3, 4, 5, 6, 14, 8, 16, 10, 18}
 
 // refusingPort returns the port that is advertised for a node that has none at the proxy. A client that tries it fails at once.
 // An ordinary port could belong to another proxy or to a broker, and records would reach the wrong cluster.
 //
 // The port depends on the node, because librdkafka up to 2.8 takes two nodes with the same address for one
 // (rd_kafka_broker_update), and can then abort.
-func refusingPort(nodeID int32) int32 { return 1 + int32(uint32(nodeID)%refusingPorts) }
+func refusingPort(nodeID int32) int32 {
+	return refusingPorts[uint32(nodeID)%uint32(len(refusingPorts))]
+}
 
 // PortRange advertises nodes at consecutive ports of one host: node FirstNodeID at
 // FirstPort, the next node id at the next port, Count of them. It is immutable and
