@@ -64,7 +64,7 @@ func (c *Conn) Start() error {
 		return err
 	}
 	c.interest = InterestRead
-	c.loop.conns[c.fd] = c
+	c.loop.conns.add(c)
 	return nil
 }
 
@@ -78,7 +78,7 @@ func (c *Conn) Close() {
 	c.ended = true
 	c.shut = true
 	c.dropPipe()
-	delete(c.loop.conns, c.fd)
+	c.loop.conns.remove(c)
 	// Closing the only descriptor also takes it out of the poller.
 	_ = c.loop.sys.Close(c.fd)
 }

@@ -17,9 +17,9 @@ const ReadSize = 64 << 10
 type Loop struct {
 	sys    *System
 	poller Poller
-	// conns maps descriptors to connections. An event for a descriptor that is not in the map is stale: its connection
-	// was closed earlier in the same round.
-	conns map[int]*Conn
+	// conns are the connections that were started. An event for another descriptor is stale: its connection was closed
+	// earlier in the same round.
+	conns connTable
 	// cipherIn and cipherOut hold ciphertext, and only during one call of a connection.
 	cipherIn, cipherOut []byte
 	// scheduled holds the tasks that run after the events of the current round. spare is the previous round's slice,
@@ -55,7 +55,7 @@ type Counts struct {
 // NewLoop returns a loop that owns the poller, and may open up to maxPipes pipes.
 func NewLoop(p Poller, sys *System, maxPipes int) *Loop {
 	return &Loop{
-		sys: sys, poller: p, conns: map[int]*Conn{}, cipherIn: make([]byte, ReadSize),
+		sys: sys, poller: p, cipherIn: make([]byte, ReadSize),
 		pipes: pipes{sys: sys, limit: maxPipes, all: new(atomic.Int64)},
 	}
 }
@@ -134,12 +134,12 @@ type LoopState struct {
 // State returns what the loop has open.
 func (l *Loop) State() LoopState {
 	open, idle := l.pipes.size()
-	return LoopState{Conns: len(l.conns), Pipes: open, IdlePipes: idle}
+	return LoopState{Conns: l.conns.count, Pipes: open, IdlePipes: idle}
 }
 
 // event is called by the poller for each socket that changed.
 func (l *Loop) event(fd int, e Edges) {
-	if c := l.conns[fd]; c != nil {
+	if c := l.conns.get(fd); c != nil {
 		if e.Readable {
 			c.readable = true
 			c.queued = 0 // The bytes of this event may be beyond the count, and cause no further event.

@@ -41,8 +41,10 @@ func startLoop(t *testing.T) runningLoop {
 		if err := l.Run(); err != nil {
 			t.Error(err)
 		}
-		for _, c := range l.conns {
-			c.Close()
+		for _, c := range l.conns.byDescriptor {
+			if c != nil {
+				c.Close()
+			}
 		}
 		l.Close()
 	})

@@ -28,7 +28,7 @@ func (c *Conn) Leave() error {
 	if err := remover.Remove(c.fd); err != nil {
 		return err
 	}
-	delete(c.loop.conns, c.fd)
+	c.loop.conns.remove(c)
 	c.loop.pipes.own(c.piped, -1)
 	return nil
 }
