@@ -119,8 +119,11 @@ func (s *Server) takeWorkTime() (sum time.Duration) {
 	return sum
 }
 
-// timeWork counts a timed piece of work for the untimed ones too.
-func (l *loop) timeWork(began time.Time) { l.workTime.Add(int64(timedWork * time.Since(began))) }
+// timeWork counts a timed piece of work for the untimed ones too. began is the result of age.
+func (l *loop) timeWork(began time.Duration) { l.workTime.Add(int64(timedWork * (l.age() - began))) }
+
+// age returns the time since the server was made. It reads only the monotonic clock, whereas time.Now reads two.
+func (l *loop) age() time.Duration { return time.Since(l.server.made) }
 
 // awake returns the loops that are not parked.
 func awake(loops []*loop) (some []*loop) {

@@ -71,10 +71,11 @@ type stopwatch struct {
 
 // On a busy loop most frames pass within one piece of work, and reading the clock costs more than the rest of the
 // metrics. So after exactEnds pieces in a second, only one in every sampledEnds is measured, and it is counted
-// sampledEnds times. Frames that had to wait are always measured.
+// sampledEnds times. Frames that had to wait are always measured. The number is odd because requests and responses
+// alternate.
 const (
 	exactEnds   = 1000
-	sampledEnds = 8
+	sampledEnds = 15
 )
 
 // passage is a frame on its way through.

@@ -34,7 +34,7 @@ func TestLatencies(t *testing.T) {
 	}
 }
 
-// On a busy loop one piece of work stands for eight, and frames that waited are all measured.
+// On a busy loop one piece of work stands for several, and frames that waited are all measured.
 func TestStopwatchOfABusyLoop(t *testing.T) {
 	const frames = 10_000
 	w := newStopwatch(time.Now())
@@ -47,6 +47,23 @@ func TestStopwatchOfABusyLoop(t *testing.T) {
 	for i, want := range []time.Duration{requestAdded: 0, responseAdded: frames * 999 * time.Millisecond} {
 		if h := w.seen[i][3]; h.count() != frames || time.Duration(h.sum) != want {
 			t.Errorf("interval %d: %d times, %v in all; want %d, %v", i, h.count(), time.Duration(h.sum), frames, want)
+		}
+	}
+}
+
+// A client that waits for each response makes requests and responses alternate. Both must be sampled.
+func TestStopwatchSamplesBothDirections(t *testing.T) {
+	const exchanges = 5000
+	w := newStopwatch(time.Now())
+	for range exchanges {
+		for _, of := range []interval{requestAdded, responseAdded} {
+			w.passes(of, 3, w.time())
+			w.end()
+		}
+	}
+	for _, of := range []interval{requestAdded, responseAdded} {
+		if got := w.seen[of][3].count(); got != exchanges {
+			t.Errorf("interval %d: %d times, want %d", of, got, exchanges)
 		}
 	}
 }

@@ -227,7 +227,7 @@ func (l *loop) stop() {
 func (l *loop) guard(s *session, f func()) {
 	l.pieces++
 	if l.pieces%timedWork == 0 {
-		defer l.timeWork(time.Now())
+		defer l.timeWork(l.age())
 	}
 	defer func() {
 		if p := recover(); p != nil {
