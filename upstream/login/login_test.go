@@ -376,3 +376,20 @@ func TestPEMInOneLine(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestCipherSuitesOfProperties(t *testing.T) {
+	for suites, want := range map[string]string{
+		"TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256":                                      "[c027], ignored [], 0 warnings",
+		"TLS_DHE_RSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256": "[c027], ignored [], 1 warnings",
+		"HIGH:!aNULL": "[], ignored [ssl.cipher.suites], 0 warnings",
+	} {
+		dir := files(t, "security.protocol=SSL\nssl.truststore.location=DIR/ca.pem\nssl.cipher.suites="+suites)
+		l, ignored, err := FromProperties(filepath.Join(dir, "client.properties"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprintf("%x, ignored %v, %d warnings", l.TLS.Config().CipherSuites, ignored, len(l.TLS.Warnings)); got != want {
+			t.Errorf("%s: got %s, want %s", suites, got, want)
+		}
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
@@ -226,11 +227,33 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 		t.KeyFile = p.take("ssl.key.location")
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
+	p.cipherSuites(&t)
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, given := p[identification]
 	algorithm := p.take(identification)
 	t.AnyHost = given && algorithm == "" || strings.EqualFold(algorithm, "none") // the second is librdkafka's
 	return &t, errors.Join(faults...)
+}
+
+// cipherSuites takes the suites that crypto/tls has. If it has none of them, the key is left, and so is reported as
+// ignored. That includes the expressions of OpenSSL, which librdkafka has under the same key.
+func (p javaProperties) cipherSuites(t *TLS) {
+	const key = "ssl.cipher.suites"
+	var unknown []string
+	for _, name := range parse.List(p[key]) {
+		if ciphersuite.Lookup(name) == nil {
+			unknown = append(unknown, name)
+		} else {
+			t.CipherSuites = append(t.CipherSuites, name)
+		}
+	}
+	if len(t.CipherSuites) == 0 {
+		return
+	}
+	p.take(key)
+	if len(unknown) > 0 {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: unsupported suites are left out: %q", key, unknown))
+	}
 }
 
 // sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.

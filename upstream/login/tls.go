@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 
+	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
 )
@@ -32,6 +33,8 @@ type TLS struct {
 	KeyAlias string
 	// Insecure accepts every certificate.
 	Insecure bool
+	// CipherSuites are the names of the offered suites, as in ssl.cipher.suites. Default: those of crypto/tls.
+	CipherSuites []string
 	// Warnings say which entries of the files are not used.
 	Warnings []string
 
@@ -42,6 +45,7 @@ type TLS struct {
 // Config returns a new configuration for handshakes with brokers. The dialer sets ServerName, which Go then checks.
 func (t *TLS) Config() *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	ciphersuite.Apply(c, t.CipherSuites)
 	if len(t.CAs) > 0 {
 		c.RootCAs = tlsfile.Pool(t.CAs)
 	}
