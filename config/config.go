@@ -182,8 +182,11 @@ type Limits struct {
 	MaxHandshakes int `yaml:"max_handshakes"`
 	// MaxPendingConnections bounds the connections whose handshake is not complete.
 	MaxPendingConnections int `yaml:"max_pending_connections"`
-	// HandshakeTimeout bounds one TLS handshake, with the PROXY protocol header.
+	// HandshakeTimeout bounds one TLS handshake with a broker.
 	HandshakeTimeout Duration `yaml:"handshake_timeout"`
+	// ClientHandshakeTimeout bounds one TLS handshake with a client, with the wait for its first byte and the PROXY
+	// protocol header. If a file sets only HandshakeTimeout, Parse copies that value.
+	ClientHandshakeTimeout Duration `yaml:"client_handshake_timeout"`
 	// IdleTimeout closes a connection without traffic; 0: never.
 	IdleTimeout Duration `yaml:"idle_timeout"`
 	// DialTimeout bounds opening a broker connection, all its addresses together.
@@ -250,7 +253,8 @@ func Defaults() Config {
 			MaxHandshakes:           limits.MaxHandshakes,
 			MaxPendingConnections:   limits.MaxPendingConnections,
 			HandshakeTimeout:        Duration(limits.HandshakeTimeout),
-			IdleTimeout:             Duration(15 * time.Minute),
+			ClientHandshakeTimeout:  Duration(limits.ClientHandshakeTimeout),
+			IdleTimeout:             Duration(limits.IdleTimeout),
 			DialTimeout:             Duration(limits.DialTimeout),
 			RemoteStorageTimeout:    Duration(limits.RemoteStorageTimeout),
 			FirstRequestTimeout:     Duration(limits.FirstRequestTimeout),

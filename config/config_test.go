@@ -62,11 +62,12 @@ func TestParseReadmeFile(t *testing.T) {
 			MaxHandshakes:           256,
 			MaxPendingConnections:   4096,
 			HandshakeTimeout:        Duration(10 * time.Second),
+			ClientHandshakeTimeout:  Duration(15 * time.Minute),
 			IdleTimeout:             Duration(15 * time.Minute),
 			DialTimeout:             Duration(10 * time.Second),
 			RemoteStorageTimeout:    Duration(5 * time.Second),
-			FirstRequestTimeout:     Duration(time.Minute),
-			ProgressTimeout:         Duration(30 * time.Second),
+			FirstRequestTimeout:     Duration(15 * time.Minute),
+			ProgressTimeout:         Duration(15 * time.Minute),
 			LookupTimeout:           Duration(20 * time.Second),
 			LingerTimeout:           Duration(30 * time.Second),
 			DrainTimeout:            Duration(30 * time.Second),
@@ -124,6 +125,7 @@ limits:
   max_handshakes: 14
   max_pending_connections: 20
   handshake_timeout: 15s
+  client_handshake_timeout: 16s
   idle_timeout: 0s
   dial_timeout: 1s
   remote_storage_timeout: 2s
@@ -169,7 +171,7 @@ admin: {address: "0.0.0.0:9644"}
 			MaxRequestBytes: 100 << 20, MaxResponseBytes: 1 << 30, MaxHeldBytes: 64 << 10, MaxBufferedBytes: 8 << 30, MaxInflight: 1, MaxUnauthenticatedBytes: 512 << 10,
 			MaxSocketBufferBytes: 64 << 20, MaxSessions: 11, MaxSessionsPerClient: 12, AcceptRate: 13, MaxHandshakes: 14, MaxPendingConnections: 20, HandshakeTimeout: Duration(15 * time.Second),
 			DialTimeout: Duration(time.Second), RemoteStorageTimeout: Duration(2 * time.Second),
-			LingerTimeout: Duration(3 * time.Second), DrainTimeout: Duration(4 * time.Second),
+			ClientHandshakeTimeout: Duration(16 * time.Second), LingerTimeout: Duration(3 * time.Second), DrainTimeout: Duration(4 * time.Second),
 			FirstRequestTimeout: Duration(5 * time.Second), ProgressTimeout: Duration(6 * time.Second), LookupTimeout: Duration(7 * time.Second),
 		},
 		Log:     Log{Level: LogLevelDebug, Format: LogFormatJSON},
@@ -589,6 +591,7 @@ func TestNumberFaults(t *testing.T) {
 	f("limits.max_held_bytes", "1GiB", `invalid value "1GiB": max_buffered_bytes (512MiB) is less than max_held_bytes (1GiB), which bounds a single frame; want several times max_held_bytes`)
 	f("limits.max_pending_connections", "0", `invalid value "0": want a positive number of connections; otherwise no client can use TLS`)
 	f("limits.max_handshakes", "0", `invalid value "0": want a positive number of handshakes; otherwise no client can use TLS`)
+	f("limits.client_handshake_timeout", "0s", `invalid value "0s": want `+duration+`; otherwise every handshake times out`)
 	f("limits.handshake_timeout", "0s", `invalid value "0s": want `+duration+`; otherwise every handshake times out`)
 	f("runtime.event_loops", "-1", `invalid value "-1": want 1 to 1024, or 0 (one for each processor)`)
 	f("runtime.event_loops", "1025", `invalid value "1025": want 1 to 1024, or 0 (one for each processor)`)

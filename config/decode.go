@@ -110,6 +110,8 @@ func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 		return d.fileList(path, n, target)
 	case *HostPatterns:
 		return d.hostPatterns(path, n, target)
+	case *cipherSuites:
+		return d.cipherSuiteList(path, n, target)
 	case *[]SubjectPattern:
 		return d.splitSubject(path, n)
 	default:
@@ -181,6 +183,8 @@ func wanted(target any) string {
 		return `a list of host:port, e.g. ["kafka-0:9092", "kafka-1:9092"]`
 	case *[]IPAddress:
 		return wantIPAddress + ", or a list of them"
+	case *[]cipherSuites:
+		return wantCipherSuites
 	case *[]Text:
 		return "a list of text, e.g. [kafka]"
 	case *[]Extension:

@@ -228,3 +228,8 @@ func BenchmarkParse(b *testing.B) {
 		})
 	}
 }
+
+// A file that sets only handshake_timeout limits both sides with it.
+func TestHandshakeTimeoutAppliesToClients(t *testing.T) {
+	sameAs(t, readmeFile+"limits: {handshake_timeout: 10s, client_handshake_timeout: 10s}", readmeFile+"limits: {handshake_timeout: 10s}")
+}

@@ -32,6 +32,8 @@ type ListenerTLS struct {
 	ClientAuth ClientAuth `yaml:"client_auth"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
+	// CipherSuites are the names of the accepted suites, separated by commas; empty: the defaults of crypto/tls.
+	CipherSuites cipherSuites `yaml:"cipher_suites"`
 	TLSPasswords
 }
 
@@ -58,6 +60,8 @@ type UpstreamTLS struct {
 	InsecureSkipVerify bool `yaml:"insecure_skip_verify"`
 	// MinVersion is the oldest accepted version.
 	MinVersion TLSVersion `yaml:"min_version"`
+	// CipherSuites are the names of the offered suites, as in ListenerTLS.
+	CipherSuites cipherSuites `yaml:"cipher_suites"`
 	TLSPasswords
 	// ClientIdentity makes each session connect with the subject of its client. If it is nil, sessions connect with
 	// CertFile.

@@ -142,7 +142,7 @@ func TestSecurityFaults(t *testing.T) {
 	const passwords = "keystore_password_file, keystore_password_env, key_password_file, key_password_env, truststore_password_file, truststore_password_env"
 
 	listener := func(block string, want ...string) { t.Helper(); check(secured("", "    tls: "+block+"\n"), want...) }
-	keys := "a mapping with the keys cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, " + passwords
+	keys := "a mapping with the keys cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, cipher_suites, " + passwords
 	listener("", "f:6:9: listeners[0].tls: missing keys: want "+keys+", {} for all defaults, or remove the key")
 	listener("cert.pem", `f:6:10: listeners[0].tls: invalid value "cert.pem": want `+keys)
 	listener("{}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted)
@@ -180,14 +180,14 @@ func TestSecurityFaults(t *testing.T) {
 	listener("{cert_file: both.pem, keystore_password_file: hunter2}",
 		"f:6:56: listeners[0].tls.keystore_password_file: the file cannot be read: no such file or directory: want "+wantSecret)
 	listener("{cert: a.pem, key_file: a.key}", "f:6:10: listeners[0].tls.cert_file: missing: "+certWanted,
-		`f:6:11: listeners[0].tls.cert: unknown key: want one of cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, `+passwords)
+		`f:6:11: listeners[0].tls.cert: unknown key: want one of cert_file, key_file, key_alias, client_ca_file, client_crl_file, client_auth, min_version, cipher_suites, `+passwords)
 	check(secured("", "    proxy_protocol: true\n"), `f:6:21: listeners[0].proxy_protocol: invalid value "true": want off, optional or required`)
 
 	const envWanted = "set it for tiergate. This key takes the name of an environment variable, e.g. KAFKA_PASSWORD, not the password itself"
 	const fileWanted = "want the name of a file that contains the password, not the password itself"
 	upstream := func(block string, want ...string) { t.Helper(); check(secured("  "+block+"\n", ""), want...) }
 	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, key_alias, share_identity, server_name, "+
-		"skip_hostname_verification, insecure_skip_verify, min_version, "+passwords+", client_identity, {} for all defaults, or remove the key")
+		"skip_hostname_verification, insecure_skip_verify, min_version, cipher_suites, "+passwords+", client_identity, {} for all defaults, or remove the key")
 	upstream("tls: {ca_file: none.pem}", `f:3:18: upstream.tls.ca_file: "none.pem" cannot be read: no such file or directory`)
 	upstream("tls: {share_identity: true}", "f:3:25: upstream.tls.share_identity: has no effect without cert_file: remove it")
 	upstream("tls: {cert_file: a.pem}", "f:3:8: upstream.tls.key_file: "+noKey+keyWanted)

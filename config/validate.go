@@ -35,6 +35,7 @@ func (d *decoder) validate(c *Config) {
 	binds := d.binds(c)
 	d.loops(c, binds, d.overlaps(binds))
 	d.limits(c.Limits)
+	d.inheritHandshakeTimeout(&c.Limits)
 	d.eventLoops(c.Runtime.EventLoops)
 }
 
@@ -323,6 +324,7 @@ func (d *decoder) limits(l Limits) {
 		{"limits.max_handshakes", int64(l.MaxHandshakes), "a positive number of handshakes", "no client can use TLS"},
 		{"limits.max_pending_connections", int64(l.MaxPendingConnections), "a positive number of connections", "no client can use TLS"},
 		{"limits.handshake_timeout", int64(l.HandshakeTimeout), wantDuration, "every handshake times out"},
+		{"limits.client_handshake_timeout", int64(l.ClientHandshakeTimeout), wantDuration, "every handshake times out"},
 		{"limits.dial_timeout", int64(l.DialTimeout), wantDuration, "every dial times out"},
 		{"limits.remote_storage_timeout", int64(l.RemoteStorageTimeout), wantDuration, "every lookup times out"},
 		{"limits.first_request_timeout", int64(l.FirstRequestTimeout), wantDuration, "every client times out"},
@@ -357,6 +359,13 @@ func (d *decoder) limits(l Limits) {
 	d.frameLimit("limits.max_request_bytes", l.MaxRequestBytes)
 	d.frameLimit("limits.max_response_bytes", l.MaxResponseBytes)
 	d.frameLimit("limits.max_held_bytes", l.MaxHeldBytes)
+}
+
+// inheritHandshakeTimeout applies a handshake_timeout from the file to clients too, unless they have their own.
+func (d *decoder) inheritHandshakeTimeout(l *Limits) {
+	if d.Given("limits.handshake_timeout") && !d.Given("limits.client_handshake_timeout") {
+		l.ClientHandshakeTimeout = l.HandshakeTimeout
+	}
 }
 
 // bufferLimit rejects a bound for all connections that is below the bound for one frame.

@@ -66,6 +66,7 @@ func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
 	d.firstKey(path, d.keyPair(path, &t.TLSPasswords, KeyPair{t.CertFile, t.KeyFile, t.KeyAlias}))
 	d.authorities(path, "client_ca_file", &t.TLSPasswords, t.ClientCAFile)
 	d.revocations(path, t)
+	d.cipherSuites(path, t.CipherSuites, t.MinVersion)
 	if d.Faulty[path+".client_auth"] || d.Faulty[path+".client_ca_file"] {
 		return
 	}
@@ -86,6 +87,7 @@ func (d *decoder) upstreamTLS(path string, t *UpstreamTLS) {
 	d.resolve(&t.CertFile)
 	d.resolve(&t.KeyFile)
 	d.authorities(path, "ca_file", &t.TLSPasswords, t.CAFile)
+	d.cipherSuites(path, t.CipherSuites, t.MinVersion)
 	if d.present(path+".key_file") && d.Missing(path+".cert_file") {
 		d.Fault(path+".cert_file", "missing, but key_file is set: want %s", wantCertFile)
 	}

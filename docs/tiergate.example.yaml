@@ -31,6 +31,7 @@ upstream:
   #   skip_hostname_verification: false # true: verifies the CA only
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
+  #   cipher_suites: [default]          # names as in Java or Go
   #   client_identity:                  # brokers see the subject of each client's certificate
   #     allowed_subjects: ["CN=billing,O=example", "CN=*,OU=apps,O=example"]
   #     allowed_uris: ["spiffe://example.org/ns/*/sa/billing"]
@@ -101,6 +102,7 @@ listeners:
     #   client_crl_file: tls/clients.crl # their revocation lists
     #   client_auth: require            # none, request or require
     #   min_version: "1.2"              # or "1.3"
+    #   cipher_suites: [default]        # names as in Java or Go
     # Whether connections start with a PROXY protocol header: off, optional or required.
     # proxy_protocol: off
 
@@ -180,10 +182,11 @@ limits:
   # Connections accepted per second; 0: no limit.
   # accept_rate: 0
   # TLS handshakes computed at the same time, connections whose handshake is not complete,
-  # and the time for one handshake.
+  # and the time for one handshake with a broker and with a client. If you set only the first time, it applies to both.
   # max_handshakes: 256
   # max_pending_connections: 4096
   # handshake_timeout: 10s
+  # client_handshake_timeout: 15m
   # Time after which an idle connection is closed; 0s: never.
   # idle_timeout: 15m
   # Time to connect to a broker, all of its addresses together.
@@ -191,9 +194,9 @@ limits:
   # Time for one lookup of a topic's remote storage status.
   # remote_storage_timeout: 5s
   # Time that a client has for its first request.
-  # first_request_timeout: 1m
+  # first_request_timeout: 15m
   # Time without progress while a frame is incomplete or its receiver does not read.
-  # progress_timeout: 30s
+  # progress_timeout: 15m
   # Time that a broker may be silent while it works on a lookup request for -6.
   # lookup_timeout: 20s
   # Time that a connection may be half closed.

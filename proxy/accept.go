@@ -73,7 +73,7 @@ func (e *endpoint) admit(a *arrival) {
 	if conn, ok := a.conn.(*net.TCPConn); ok {
 		// NoDelay is Go's default. A peer that left already makes this fail; its session
 		// will find out.
-		_ = conn.SetKeepAliveConfig(tcp.KeepAlive())
+		_ = conn.SetKeepAliveConfig(tcp.ClientKeepAlive())
 	}
 	if e.TLS == nil && e.ProxyProtocol == ProxyProtocolOff {
 		var err error
@@ -93,9 +93,9 @@ func (e *endpoint) admit(a *arrival) {
 	}
 }
 
-// receive prepares an arrival for its session, off the loops. All steps together may take HandshakeTimeout.
+// receive prepares an arrival for its session, off the loops. All steps together may take ClientHandshakeTimeout.
 func (e *endpoint) receive(ctx context.Context, a *arrival) {
-	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().ClientHandshakeTimeout)
 	defer cancel()
 	conn := a.conn
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
@@ -129,6 +129,7 @@ func (a *arrival) negotiate(ctx context.Context) (err error) {
 	if err := a.awaitFirstByte(); err != nil {
 		return err
 	}
+	a.followReload()
 	c := &handshakeConn{Conn: a.conn, a: a, ctx: ctx}
 	defer c.releaseSlot()
 	if err := c.takeSlot(); err != nil {
@@ -165,6 +166,14 @@ func (a *arrival) awaitFirstByte() error {
 		return errSilent
 	}
 	return fmt.Errorf("waiting for the client's first bytes: %w", err)
+}
+
+// followReload gives a client that has been silent during a reload the new certificates and the new broker.
+func (a *arrival) followReload() {
+	now := a.endpoint.socket.endpoint.Load()
+	if now.TLS != nil && now.ProxyProtocol == a.endpoint.ProxyProtocol {
+		a.endpoint = now
+	}
 }
 
 // read waits for bytes of the client.

@@ -46,6 +46,8 @@ var refusals = []string{
 // displaces a session of the address with the most, until both have the same number. So no address can lock the
 // others out, and a health check, which has one connection, is always served. IPv6 addresses are grouped by their
 // /64, because a client can choose any address in it. Such an address or group is called a share.
+//
+// Dormant sessions make room before all others, and for a client of any address.
 type admission struct {
 	mu sync.Mutex
 	// max limits all sessions, and maxPerClient those of one address. 0 means no limit.
@@ -53,13 +55,15 @@ type admission struct {
 	open              int
 	// clients counts the sessions of each address, and shares those of each share (see shareOf).
 	clients, shares map[netip.Addr]int
+	// dormant counts the dormant sessions of each share that has any.
+	dormant map[netip.Addr]int
 	// sizes is how many shares there are of each size, largest the largest size.
 	sizes   map[int]int
 	largest int
 }
 
 func newAdmission() admission {
-	return admission{clients: map[netip.Addr]int{}, shares: map[netip.Addr]int{}, sizes: map[int]int{}}
+	return admission{clients: map[netip.Addr]int{}, shares: map[netip.Addr]int{}, dormant: map[netip.Addr]int{}, sizes: map[int]int{}}
 }
 
 // bound changes the limits. Existing sessions stay open, even above the new limits.
@@ -73,7 +77,7 @@ func (a *admission) bound(most, mostPerClient int) {
 func (a *admission) precheck(peer net.Addr) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.full() && !a.claims(shareOf(peer)) {
+	if a.full() && len(a.dormant) == 0 && !a.claims(shareOf(peer)) {
 		return a.tooMany()
 	}
 	return nil
@@ -171,7 +175,7 @@ func (a *admission) limit() int {
 	return a.max
 }
 
-// admit counts a session in. At the limit it may displace sessions of another address.
+// admit counts a session in. At the limit it may displace dormant sessions, or else sessions of another address.
 func (s *Server) admit(peer net.Addr) error {
 	err := s.admission.enter(peer)
 	if !errors.Is(err, errTooManySessions) {
@@ -180,6 +184,10 @@ func (s *Server) admit(peer net.Addr) error {
 	// Only one newcomer displaces at a time. Otherwise each of many newcomers would close a batch of its own.
 	s.displacing.Lock()
 	defer s.displacing.Unlock()
+	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
+		return err
+	}
+	s.displaceDormant()
 	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
 		return err
 	}

@@ -22,6 +22,8 @@ const (
 	silentResponse = 500 * time.Millisecond
 	// silentHandshake is the same for its TLS handshake.
 	silentHandshake = 1500 * time.Millisecond
+	// slowRefusal is how long a forwarder may take to close a connection for which it finds no broker.
+	slowRefusal = time.Minute
 	// maxFailovers is how often a session tries another broker.
 	maxFailovers = 3
 	// maxRepeated bounds the bytes of the requests that are kept.
@@ -112,13 +114,17 @@ func (s *session) failOverIfSilent() {
 }
 
 // unanswered reports whether a close of the broker connection would now be a forwarder's refusal. A broker responds
-// to every ApiVersions request, whereas it may close at other requests, for example if SASL is missing.
+// to every ApiVersions request, whereas it may close at other requests, for example if SASL is missing. It also closes
+// a connection that has been silent for connections.max.idle.ms.
 func (s *session) unanswered() bool {
 	if s.watched == nil || s.responses.input.bytes > 0 || s.requests.done {
 		return false
 	}
+	if !s.requests.begun {
+		return s.loop.now.Sub(s.times.opened) < slowRefusal
+	}
 	first := s.exchanges.oldest()
-	return !s.requests.begun || first != nil && first.key == apiVersionsKey
+	return first != nil && first.key == apiVersionsKey
 }
 
 // closedAtOnce treats a forwarder's refusal like a dial that was refused.

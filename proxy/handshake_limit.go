@@ -36,7 +36,8 @@ const minWait = time.Second
 //   - Each connection costs a goroutine and 15 to 40 KiB, so their number is limited. At the limit, a newcomer
 //     displaces a connection that is waiting for its client. That connection is the longest-waiting one of the
 //     client address with the most pending connections. So an attacker with one address displaces only itself. An
-//     attacker with many addresses must open max connections within minWait to displace an honest client.
+//     attacker with many addresses must open max connections within minWait to displace an honest client. A
+//     new connection goes last, unless its address has a large part of all places: see weight.
 //   - If no connection is waiting for its client, the newcomer waits in the kernel's queue.
 //   - The total of bytes that the clients have sent is limited too. Above that limit, the connection that sent the
 //     most is reset.
@@ -117,20 +118,32 @@ func (p *pending) tryEnter(a *arrival, cancel context.CancelCauseFunc) bool {
 
 // longest returns the connection to displace first, or nil if none may be displaced.
 func (p *pending) longest() (first *arrival) {
+	now := time.Now()
+	most := -1
+	var since time.Time
 	for a, w := range p.all {
-		if w.since.IsZero() || w.bytes > 0 && w.waited+time.Since(w.since) < minWait {
+		if w.since.IsZero() || w.bytes > 0 && w.waited+now.Sub(w.since) < minWait {
 			continue
 		}
-		if first == nil {
-			first = a
-			continue
-		}
-		mine, most := p.clients[w.client], p.clients[p.all[first].client]
-		if mine > most || mine == most && w.since.Before(p.all[first].since) {
-			first = a
+		if mine := p.weight(w, now); mine > most || mine == most && w.since.Before(since) {
+			first, most, since = a, mine, w.since
 		}
 	}
 	return first
+}
+
+// floodPart is the fraction of all places, 1/floodPart, from which on an address counts as a flood.
+const floodPart = 8
+
+// weight ranks a connection for displacement, by the number of pending connections of its address. If the places are
+// full of old silent connections, a client that opens a few at once must not displace its own. So a new connection has
+// no weight, except in a flood.
+func (p *pending) weight(w *wait, now time.Time) int {
+	count := p.clients[w.client]
+	if w.waited+now.Sub(w.since) < minWait && count < p.max/floodPart {
+		return 0
+	}
+	return count
 }
 
 // displace resets a connection.

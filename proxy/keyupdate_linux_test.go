@@ -198,6 +198,29 @@ func TestKeyUpdatesThatAreNotRead(t *testing.T) {
 	oneLine(t, j, sentenceMalformed, "TLS is broken: the peer requests key updates and does not read them")
 }
 
+// Java sends a key update for each record that it has read beyond jdk.tls.keyLimits. crypto/tls accepts 16 in a row.
+func TestKeyUpdatesInARow(t *testing.T) {
+	const data = 23
+	j := &journal{}
+	f, se, client := fakeFlood(t, loggingTo(j))
+	send := func(updates int) {
+		for range updates {
+			client.arrive(client.updates.update())
+		}
+		client.arrive(client.updates.record(data, 'b'))
+		fakeRounds(f)
+	}
+
+	send(16)
+	if se.state != stateOpen || se.ending.tlsErr != nil {
+		t.Fatalf("after 16 key updates, the session is in state %d: %v", se.state, se.ending.tlsErr)
+	}
+	send(17)
+	client.end()
+	tickOn(f, se.loop.server, time.Minute)
+	oneLine(t, j, "reason=tls_key_updates", "from the client: more than 16 key updates", "jdk.tls.keyLimits")
+}
+
 // A message that ends TLS is noticed though data comes right before it.
 func TestTLSFaultBehindData(t *testing.T) {
 	const data, handshake = 23, 22

@@ -216,13 +216,13 @@ func TestSilentClientsOnTLSPort(t *testing.T) {
 	}
 
 	j := &journal{}
-	impatient := newServer(t, newEcho(t).dial, rewrite.Rules{}, tlsFor(cert), loggingTo(j), func(o *Options) { o.HandshakeTimeout = time.Second }) // or the reset comes before Dial returns
-	silent, begun := connect(t, impatient), connect(t, impatient)
+	strict := newServer(t, newEcho(t).dial, rewrite.Rules{}, tlsFor(cert), loggingTo(j), func(o *Options) { o.HandshakeTimeout = time.Second }) // or the reset comes before Dial returns
+	silent, begun := connect(t, strict), connect(t, strict)
 	_, _ = begun.Write(clientHello)
 	_ = ending(t, silent)
 	_ = ending(t, begun)
 	await(t, "two refusals", func() bool {
-		return testutil.ToFloat64(impatient.metrics.refused.WithLabelValues(refusalHandshake)) == 2
+		return testutil.ToFloat64(strict.metrics.refused.WithLabelValues(refusalHandshake)) == 2
 	})
 }
 

@@ -23,8 +23,8 @@ import (
 //     eighth, so small responses are served however full the account is. No new large frame begins while a partly
 //     collected one waits, so that the flows cannot all block each other.
 //  2. Waiting has failed if a flow has waited for memoryPatience, or if small pieces have used up the last eighth.
-//     The sessions that hold the most are then closed until an eighth of the limit is free again. Among sessions of
-//     similar size, the one that has been inactive the longest is closed first.
+//     Sessions are then closed until an eighth of the limit is free again: first those that are stuck, and then those
+//     that hold the most. Among sessions of similar size, the one that has been inactive the longest is closed first.
 //
 // What a loop has in its buffers while it works on one session is not counted: it is a
 // constant per loop.
@@ -122,6 +122,7 @@ type candidate struct {
 	active time.Time
 	event  uint64
 	idle   bool
+	stuck  bool
 }
 
 // magnitude returns the size class of a candidate. The classes are powers of two, and all sizes up to two buffers
@@ -138,7 +139,7 @@ func (s *Server) closeSessions(eligible func(*session) bool, pick func([]candida
 		var own []candidate
 		for se := range l.sessions {
 			if eligible(se) {
-				own = append(own, candidate{se, se.memory.buffered, se.times.lastActive, se.times.lastEvent, se.idle()})
+				own = append(own, candidate{se, se.memory.buffered, se.times.lastActive, se.times.lastEvent, se.idle(), se.stuck()})
 			}
 		}
 		byLoop[slices.Index(s.loops, l)] = pick(own)
@@ -155,12 +156,12 @@ func (s *Server) closeSessions(eligible func(*session) bool, pick func([]candida
 	})
 }
 
-// evict closes the sessions that keep most until enough bytes are free.
+// evict closes stuck sessions, and then those that keep most, until enough bytes are free.
 func (s *Server) evict(enough int64) {
 	s.closeSessions(func(se *session) bool { return se.memory.buffered >= minEvicted },
 		func(all []candidate) []candidate { return largest(all, enough) },
 		reasonBufferFull, func(se *session) error {
-			return fmt.Errorf("%w: the session was one of the largest, with %d of %d bytes (max_buffered_bytes is %d)",
+			return fmt.Errorf("%w: the session was stuck or one of the largest, with %d of %d bytes (max_buffered_bytes is %d)",
 				errBufferFull, se.memory.buffered, s.account.total.Load(), s.account.limit.Load())
 		})
 }
@@ -169,6 +170,12 @@ func (s *Server) evict(enough int64) {
 // Sizes are compared by magnitude only, so of two sessions of similar size, the more recently active one is spared.
 func largest(all []candidate, enough int64) []candidate {
 	slices.SortFunc(all, func(a, b candidate) int {
+		switch {
+		case a.stuck && !b.stuck:
+			return -1
+		case b.stuck && !a.stuck:
+			return 1
+		}
 		return cmp.Or(cmp.Compare(b.magnitude(), a.magnitude()), a.active.Compare(b.active), cmp.Compare(a.event, b.event))
 	})
 	for i, h := range all {

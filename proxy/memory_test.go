@@ -363,10 +363,13 @@ type progressCase struct {
 	ending string
 }
 
+// impatient sets a progress_timeout of 30 s.
+func impatient(o *Options) { o.ProgressTimeout = 30 * time.Second }
+
 func progressCases() []progressCase {
 	half := func(t *testing.T, dial Dial, first ...[]byte) (*Server, *net.TCPConn, *journal) {
 		j := &journal{}
-		s := newServerWithoutTicks(t, dial, rewrite.Rules{Addresses: proxied}, loggingTo(j), func(o *Options) { o.FirstRequestTimeout = 100 * time.Hour })
+		s := newServerWithoutTicks(t, dial, rewrite.Rules{Addresses: proxied}, loggingTo(j), impatient)
 		c := connect(t, s)
 		mustWrite(t, c, first...)
 		return s, c, j
@@ -398,7 +401,7 @@ func progressCases() []progressCase {
 			}
 			j := &journal{}
 			s := newServerWithoutTicks(t, newBroker(t, scripted(map[int16][]byte{60: responseFrame(1, resp)})).dial,
-				rewrite.Rules{Addresses: rewrite.PortRange{Host: *text(500), FirstPort: 9200, Count: 10}}, loggingTo(j))
+				rewrite.Rules{Addresses: rewrite.PortRange{Host: *text(500), FirstPort: 9200, Count: 10}}, loggingTo(j), impatient)
 			c := connect(t, s)
 			_ = c.SetReadBuffer(4 << 10)
 			mustWrite(t, c, request(60, 0, 1, 0, 0))
@@ -444,7 +447,7 @@ func TestProgressDeadlines(t *testing.T) {
 // progress_timeout, and so does a stream whose reader sleeps.
 func TestProgressIsMade(t *testing.T) {
 	j := &journal{}
-	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(1)).dial, rewrite.Rules{}, loggingTo(j))
+	s := newServerWithoutTicks(t, newBroker(t, versionsThenSilence(1)).dial, rewrite.Rules{}, loggingTo(j), impatient)
 	c := greet(t, s)
 	req := pendingRequest(3, 20_000)
 	for at, i := 0, 1; at < len(req)-(64<<10); i++ {
@@ -454,7 +457,7 @@ func TestProgressIsMade(t *testing.T) {
 		tickAfter(t, s, time.Duration(i)*29*time.Second)
 	}
 	awaitSessions(t, s, 1)
-	asleep := newServerWithoutTicks(t, newBroker(t, bodyOf(64<<20)).dial, rewrite.Rules{}, loggingTo(j))
+	asleep := newServerWithoutTicks(t, newBroker(t, bodyOf(64<<20)).dial, rewrite.Rules{}, loggingTo(j), impatient)
 	reader := connect(t, asleep)
 	mustWrite(t, reader, request(30, 1, 1))
 	awaitSession(t, asleep, "the reader sleeps", func(se *session) bool { return se.client.HasUnsent() && se.broker.State().Readable })
@@ -470,7 +473,7 @@ func TestProgressIsMade(t *testing.T) {
 // its first may be silent.
 func TestFirstRequestTimeout(t *testing.T) {
 	j := &journal{}
-	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, loggingTo(j))
+	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.FirstRequestTimeout = time.Minute })
 	silent, spoken := connect(t, s), connect(t, s)
 	mustWrite(t, spoken, request(30, 1, 1))
 	mustRead(t, spoken)

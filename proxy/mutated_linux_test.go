@@ -66,7 +66,7 @@ func checkServedOrEnded(t *testing.T, b *oldBroker, frame []byte) {
 	j := &journal{}
 	f, s, client, broker := oneSession(t, 1<<20, loggingTo(j), func(o *Options) {
 		o.Endpoints[0].Rules = &rewrite.Rules{ReplicaBootstrap: rewrite.ReplicaBootstrapOff}
-	})
+	}, impatient)
 	defer f.closeAll()
 	client.arrive(frame)
 	var pending []byte

@@ -155,9 +155,12 @@ type Options struct {
 	MaxSocketBufferBytes int
 	// DialTimeout bounds the time to connect to a broker, for all of its addresses together.
 	DialTimeout time.Duration
-	// HandshakeTimeout bounds one TLS handshake, on either side. For a client it includes the wait
-	// for its first byte, the PROXY protocol header and the wait for other handshakes.
+	// HandshakeTimeout bounds one TLS handshake with a broker. If it is set, it is also the default of
+	// ClientHandshakeTimeout.
 	HandshakeTimeout time.Duration
+	// ClientHandshakeTimeout bounds one TLS handshake with a client. It includes the wait for the client's first byte,
+	// the PROXY protocol header and the wait for other handshakes.
+	ClientHandshakeTimeout time.Duration
 	// MaxHandshakes bounds how many TLS handshakes with clients are computed at the same time: see handshakeSlots.
 	MaxHandshakes int
 	// MaxPendingConnections bounds the client connections whose PROXY protocol header or TLS
@@ -196,6 +199,7 @@ func (o *Options) complete() (sessions int, err error) {
 	o.MaxPipes = cmp.Or(o.MaxPipes, limits.MaxPipes)
 	o.MaxSocketBufferBytes = cmp.Or(o.MaxSocketBufferBytes, limits.MaxSocketBufferBytes)
 	o.DialTimeout = cmp.Or(o.DialTimeout, limits.DialTimeout)
+	o.ClientHandshakeTimeout = cmp.Or(o.ClientHandshakeTimeout, o.HandshakeTimeout, limits.ClientHandshakeTimeout)
 	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, limits.HandshakeTimeout)
 	o.MaxHandshakes = cmp.Or(o.MaxHandshakes, limits.MaxHandshakes)
 	o.MaxPendingConnections = cmp.Or(o.MaxPendingConnections, limits.MaxPendingConnections)

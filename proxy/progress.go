@@ -27,7 +27,12 @@ func (p *progress) stuck(moved, frame uint64, now time.Time, limit time.Duration
 		*p = progress{moved: moved, frame: frame, at: now}
 		return false
 	}
-	return now.Sub(p.at) >= limit
+	return p.overdue(now, limit)
+}
+
+// overdue reports whether the watched bytes have made no progress for limit.
+func (p *progress) overdue(now time.Time, limit time.Duration) bool {
+	return !p.at.IsZero() && now.Sub(p.at) >= limit
 }
 
 // stop forgets what was watched.
@@ -192,6 +197,7 @@ func (s *session) tick() {
 		s.end(why, err)
 		return
 	}
+	s.noteDormancy()
 	idle := s.opts().IdleTimeout
 	if idle > 0 && !s.awaitsResponse() && s.loop.now.Sub(s.times.lastActive) >= idle {
 		s.close(reasonIdle)

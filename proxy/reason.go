@@ -8,6 +8,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/replica"
+	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
 
@@ -25,11 +26,13 @@ const (
 	reasonDial
 	reasonShortage
 	reasonTLS
+	reasonKeyUpdates
 	reasonForeign
 	reasonFrameTooLarge
 	reasonHeldTooLarge
 	reasonBufferFull
 	reasonDisplaced
+	reasonDormant
 	reasonNoRequest
 	reasonNoProgress
 	reasonLookupTimeout
@@ -55,7 +58,7 @@ func (r reason) isError() bool { return r >= reasonDial }
 // own bytes nor the broker's response caused the end.
 func (r reason) refusal() bool {
 	switch r { //nolint:exhaustive // the other reasons are not refusals
-	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced,
+	case reasonDial, reasonShortage, reasonDrained, reasonShutdown, reasonBufferFull, reasonDisplaced, reasonDormant,
 		reasonNoRequest, reasonNoProgress, reasonLookupTimeout, reasonRevoked, reasonThrottled, reasonMoved:
 		return true
 	default:
@@ -74,11 +77,13 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonDial:          {"dial_failed", "the broker cannot be reached"},
 	reasonShortage:      {"local_shortage", "this machine has no file descriptor, local port or memory left for a connection to the broker"},
 	reasonTLS:           {"tls_alert", "the other side ended TLS with an alert"},
+	reasonKeyUpdates:    {"tls_key_updates", "the other side sent more TLS key updates at once than Go accepts"},
 	reasonForeign:       {"not_kafka", "the peer does not speak plaintext Kafka here"},
 	reasonFrameTooLarge: {"frame_too_large", "a frame is larger than the limit"},
 	reasonHeldTooLarge:  {"held_too_large", "a frame that must be changed is larger than max_held_bytes"},
 	reasonBufferFull:    {"buffer_full", "max_buffered_bytes is reached"},
 	reasonDisplaced:     {"displaced", "the session limit is reached, and this session makes room for a client of another address"},
+	reasonDormant:       {"displaced", "the session limit is reached, and this unused session makes room for a new client"},
 	reasonNoRequest:     {"no_request", "the client sent no request within first_request_timeout"},
 	reasonNoProgress:    {"no_progress", "a peer stopped sending or reading for progress_timeout"},
 	reasonLookupTimeout: {"lookup_timeout", "the broker did not respond to a lookup request within lookup_timeout"},
@@ -88,6 +93,18 @@ var reasonTexts = [reasonCount]struct{ label, sentence string }{
 	reasonRevoked:       {"identity_revoked", "after a reload, the client's identity is no longer allowed"},
 	reasonThrottled:     {"lookup_throttled", "the broker has muted the connection of a follower, which now opens another"},
 	reasonPanic:         {"panic", "a defect of the proxy; please report it"},
+}
+
+// reasonOfTLS returns the close reason for closeState.tlsErr.
+func reasonOfTLS(err error) reason {
+	switch {
+	case errors.Is(err, errKeyUpdates):
+		return reasonKeyUpdates
+	case errors.Is(err, reactor.ErrTLS):
+		return reasonMalformed
+	default:
+		return reasonTLS
+	}
 }
 
 // reasonOf returns the close reason for a protocol error.

@@ -72,6 +72,8 @@ type session struct {
 	offLoops int
 	// pastCost is the part of cost that is not recent.
 	pastCost uint64
+	// dormant is set while admission counts the session as dormant.
+	dormant bool
 
 	state  state
 	seen   milestones
@@ -123,7 +125,7 @@ func newSession(l *loop, a *arrival) {
 		limits: codec.Limits{Min: codec.ResponseFixedLen - codec.SizeLen, Max: l.server.opts.Load().MaxResponseBytes},
 	}
 	s.client.ResetOnClose() // until it is served
-	if l.draining || l.failed.Load() {
+	if l.draining || l.failed.Load() || e.route.expired(l.now) {
 		s.client.Close()
 		l.server.admission.leave(a.peer)
 		return

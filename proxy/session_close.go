@@ -212,10 +212,7 @@ func (s *session) end(why reason, err error) {
 		return
 	}
 	if s.ending.tlsErr != nil && !why.isError() {
-		why, err = reasonTLS, s.ending.tlsErr
-		if errors.Is(err, reactor.ErrTLS) {
-			why = reasonMalformed
-		}
+		why, err = reasonOfTLS(s.ending.tlsErr), s.ending.tlsErr
 	}
 	if s.ending.protocolErr != nil && err == nil {
 		why, err = reasonOf(s.ending.protocolErr), s.ending.protocolErr
@@ -229,6 +226,7 @@ func (s *session) end(why reason, err error) {
 	s.client.Close()
 	s.broker.Close()
 	delete(s.loop.sessions, s)
+	s.setDormant(false)
 	s.loop.server.admission.leave(s.peer)
 	s.loop.server.account.add(-s.memory.buffered)
 	s.memory.buffered = 0
@@ -254,6 +252,8 @@ func (f *flow) noteTLS(err error) {
 		if with == PeerBroker && !f.begun && s.brokerRefused != nil {
 			s.brokerRefused()
 		}
+	case tooManyKeyUpdates(err):
+		s.ending.tlsErr = fmt.Errorf("from the %s: %w", with, errKeyUpdates)
 	case errors.Is(err, reactor.ErrTLS):
 		s.ending.tlsErr = fmt.Errorf("from the %s: %w", with, err)
 	}

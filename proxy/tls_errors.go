@@ -64,7 +64,10 @@ func ExplainTLS(with Peer, err error) error {
 	case errors.As(err, &remote) && remote.Op == "remote error":
 		text = explainAlert(with, strings.TrimPrefix(remote.Err.Error(), "tls: "))
 	case errors.Is(err, context.DeadlineExceeded):
-		text = fmt.Sprintf("the %s did not end the handshake within handshake_timeout", with)
+		text = "the broker did not end the handshake within handshake_timeout"
+		if with == PeerClient {
+			text = "the client did not end the handshake within client_handshake_timeout"
+		}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		text = fmt.Sprintf("the %s closed the connection during the handshake", with)
 		if with == PeerBroker {
@@ -80,11 +83,24 @@ func ExplainTLS(with Peer, err error) error {
 	case strings.Contains(text, "client didn't provide a certificate"):
 		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
 			"a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file"
+	case strings.Contains(text, "no cipher suite supported by both"):
+		text = "the client offers no cipher suite that this listener accepts and that fits its certificate; see cipher_suites"
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"),
 		strings.Contains(text, "older than TLS 1.3"):
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
 	}
 	return &explainedError{text, err}
+}
+
+// errKeyUpdates explains a limit of crypto/tls (maxUselessRecords) that no setting lifts. Once Java has read
+// jdk.tls.keyLimits with one key, it queues a KeyUpdate for each further record, and Kafka sends them all in front of its
+// next frame. crypto/tls cannot update its own key earlier either, unless the peer requests that.
+var errKeyUpdates = errors.New("more than 16 key updates of TLS 1.3 in a row, as Java sends them after it has read 128 GiB " +
+	"on one connection; clients connect again by themselves. To avoid this, raise jdk.tls.keyLimits in that peer's java.security, or use TLS 1.2")
+
+// tooManyKeyUpdates recognizes that limit by its text, because crypto/tls has no value for the error.
+func tooManyKeyUpdates(err error) bool {
+	return strings.Contains(err.Error(), "tls: too many non-advancing records")
 }
 
 // ownRefused begins the explanation of a broker's alert about a certificate.

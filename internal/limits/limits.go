@@ -7,6 +7,10 @@ package limits
 
 import "time"
 
+// IdleTimeout is the default of every timeout that waits for a silent client. It exceeds the 10 minutes of a broker's
+// connections.max.idle.ms, which is the only such timeout that a broker has.
+const IdleTimeout = 15 * time.Minute
+
 // Defaults of proxy.Options.
 const (
 	MaxRequestBytes         = 256 << 20
@@ -20,10 +24,11 @@ const (
 	MaxHandshakes           = 256
 	MaxPendingConnections   = 4096
 	HandshakeTimeout        = 10 * time.Second
+	ClientHandshakeTimeout  = IdleTimeout
 	DialTimeout             = 10 * time.Second
 	RemoteStorageTimeout    = 5 * time.Second
-	FirstRequestTimeout     = time.Minute
-	ProgressTimeout         = 30 * time.Second
+	FirstRequestTimeout     = IdleTimeout
+	ProgressTimeout         = IdleTimeout
 	LookupTimeout           = 20 * time.Second
 	LingerTimeout           = 30 * time.Second
 	DrainTimeout            = 30 * time.Second

@@ -89,6 +89,7 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 		return b
 	}
 	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
+	b.list("cipher_suites", t.CipherSuites)
 	if t.Insecure {
 		b.text += "    insecure_skip_verify: true\n"
 		t = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}

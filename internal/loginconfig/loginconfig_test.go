@@ -30,7 +30,7 @@ func TestExport(t *testing.T) {
 	yaml, env, err := Export(login.Login{
 		TLS: &login.TLS{
 			CAs: []*x509.Certificate{{Raw: certificate.Certificate[0]}}, CAFile: "/trust.jks", AnyHost: true,
-			Certificate: &certificate, CertFile: "/keys.jks", KeyAlias: "client",
+			Certificate: &certificate, CertFile: "/keys.jks", KeyAlias: "client", CipherSuites: []string{"TLS_AES_128_GCM_SHA256"},
 			Passwords: []string{"ssl.truststore.password", "ssl.keystore.password"},
 		},
 		SASL: &login.SASL{
@@ -54,6 +54,9 @@ func TestExport(t *testing.T) {
 	got := cfg.Upstream
 	if got.TLS.InsecureSkipVerify || !got.TLS.SkipHostnameVerification {
 		t.Errorf("%swant the CA verified, and the host name not", yaml)
+	}
+	if got.TLS.CipherSuites != "TLS_AES_128_GCM_SHA256" {
+		t.Errorf("%swant the cipher suite", yaml)
 	}
 	if _, err := tls.LoadX509KeyPair(string(got.TLS.CertFile), string(got.TLS.KeyFile)); err != nil {
 		t.Error(err)

@@ -13,11 +13,17 @@ import (
 	"time"
 )
 
-// KeepAlive notices a peer that is gone without an error after a minute, and keeps
+// KeepAlive notices a broker that is gone without an error after a minute, and keeps
 // what is between (cloud balancers drop silently after 4 minutes) from forgetting
 // the connection. See librdkafka#2845, #3109.
 func KeepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 10 * time.Second, Count: 3}
+}
+
+// ClientKeepAlive is KeepAlive for a client's connection. It survives an outage of the network for as long as a broker
+// keeps an idle connection, which is 10 minutes.
+func ClientKeepAlive() net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 30 * time.Second, Count: 20}
 }
 
 // shortages are what the kernel says when this machine lacks something for one more

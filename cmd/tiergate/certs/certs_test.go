@@ -325,6 +325,12 @@ func TestConfigurations(t *testing.T) {
 		c, err := b.Broker("")("kafka-0").GetClientCertificate(&tls.CertificateRequestInfo{})
 		return fmt.Sprint(c.Leaf.Subject, err)
 	}, "CN=both <nil>")
+	const cbc = "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256"
+	suites := func(b *bed) string {
+		return fmt.Sprintf("%x %x", b.Broker("")("kafka-0").CipherSuites, b.Listener("clients")().CipherSuites)
+	}
+	f("  tls: {cipher_suites: "+cbc+"}\n", listenerBlock, suites, "[c027] []")
+	f("  tls: {}\n", "    tls: {cert_file: tls.crt, key_file: tls.key, cipher_suites: "+cbc+"}\n", suites, "[] [c027]")
 	f("", listenerBlock, client, "NoClientCert, authorities false, from TLS 1.2, ALPN [], tickets true")
 	f("", "    tls: {cert_file: tls.crt, key_file: tls.key, client_ca_file: ca.pem, min_version: \"1.3\"}\n", client,
 		"RequireAndVerifyClientCert, authorities true, from TLS 1.3, ALPN [], tickets true")

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"tiergate/config"
+	"tiergate/internal/input/ciphersuite"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/input/tlsfile"
 	"tiergate/upstream/login"
 )
@@ -18,18 +20,19 @@ import (
 // NextProtos. Kafka frames are large, so records are large from the start. With that setting
 // package proxy does not clone the configuration, so its session tickets stay valid from one
 // handshake to the next.
-func base(oldest config.TLSVersion) *tls.Config {
+func base(oldest config.TLSVersion, suites string) *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, DynamicRecordSizingDisabled: true}
 	if oldest == config.TLSVersion13 {
 		c.MinVersion = tls.VersionTLS13
 	}
+	ciphersuite.Apply(c, parse.List(suites))
 	return c
 }
 
 // loadListener returns the TLS configuration of a listener. Each configuration has new session ticket keys, so no older
 // TLS session is resumed after the CAs have changed.
 func loadListener(name string, t *config.ListenerTLS) (*material, error) {
-	c := base(t.MinVersion)
+	c := base(t.MinVersion, string(t.CipherSuites))
 	m := &material{config: c}
 	keys, err := t.ReadKeys(config.KeyPair{CertFile: t.CertFile, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias}, m.warn)
 	if err != nil {
@@ -68,7 +71,7 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 // loadUpstream returns the configuration of the broker side, without a server name unless one
 // is configured. Sessions are not resumed: there are few brokers, and connections are long.
 func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
-	c := base(t.MinVersion)
+	c := base(t.MinVersion, string(t.CipherSuites))
 	c.ServerName = string(t.ServerName)
 	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
 	m := &material{config: c}

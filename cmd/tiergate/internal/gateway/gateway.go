@@ -210,6 +210,7 @@ func proxyOptions(c *config.Config, log *slog.Logger, metrics prometheus.Registe
 		MaxSocketBufferBytes:    cmp.Or(int(c.Limits.MaxSocketBufferBytes), -1),
 		DialTimeout:             time.Duration(c.Limits.DialTimeout),
 		HandshakeTimeout:        time.Duration(c.Limits.HandshakeTimeout),
+		ClientHandshakeTimeout:  time.Duration(c.Limits.ClientHandshakeTimeout),
 		MaxHandshakes:           c.Limits.MaxHandshakes,
 		MaxPendingConnections:   c.Limits.MaxPendingConnections,
 		RemoteStorageTimeout:    time.Duration(c.Limits.RemoteStorageTimeout),

@@ -36,7 +36,7 @@ func TestProxyOptions(t *testing.T) {
 	want := proxy.Options{
 		MaxRequestBytes: 1 << 20, MaxResponseBytes: 2 << 20, MaxHeldBytes: 3 << 20, MaxBufferedBytes: 4 << 20, MaxInflight: 4,
 		MaxPipes: 13, MaxSocketBufferBytes: 8 << 20, MaxSessions: 14, MaxSessionsPerClient: 15, AcceptRate: 16, MaxHandshakes: 17, MaxPendingConnections: 20,
-		HandshakeTimeout: 18 * time.Second, IdleTimeout: 19 * time.Second,
+		HandshakeTimeout: 18 * time.Second, ClientHandshakeTimeout: 18 * time.Second, IdleTimeout: 19 * time.Second,
 		DialTimeout: 5 * time.Second, RemoteStorageTimeout: 6 * time.Second, LingerTimeout: 11 * time.Second,
 		MaxUnauthenticatedBytes: 5 << 20, FirstRequestTimeout: 20 * time.Second, ProgressTimeout: 21 * time.Second, LookupTimeout: 22 * time.Second, DrainTimeout: 12 * time.Second,
 		MaxDescriptors: descriptors(t),

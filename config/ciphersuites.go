@@ -1,0 +1,68 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"tiergate/internal/input/ciphersuite"
+	"tiergate/internal/input/parse"
+	"tiergate/internal/input/strictyaml"
+)
+
+// cipherSuites are names of TLS cipher suites, separated by commas. Empty means the defaults of crypto/tls. It is not a
+// slice, so that the blocks with TLS settings are comparable.
+type cipherSuites string
+
+const wantCipherSuites = "names of cipher suites as in Java or Go, e.g. [default, TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256]"
+
+func (*cipherSuites) kind() string   { return "cipher suite" }
+func (*cipherSuites) wanted() string { return wantCipherSuites }
+
+func (s *cipherSuites) parse(text string) error {
+	names := parse.List(text)
+	if len(names) == 0 {
+		return errors.New("want " + wantCipherSuites)
+	}
+	for _, name := range names {
+		if ciphersuite.Lookup(name) == nil {
+			return fmt.Errorf("%q is unknown or not supported, like all suites with DHE or CBC_SHA384; want %s", name, wantCipherSuites)
+		}
+	}
+	*s = cipherSuites(strings.Join(names, ", "))
+	return nil
+}
+
+// cipherSuiteList reads the form with a list.
+func (d *decoder) cipherSuiteList(path string, n *strictyaml.Node, into *cipherSuites) bool {
+	if !strictyaml.IsList(n) {
+		return false
+	}
+	var items []cipherSuites
+	d.Value(path, n, &items)
+	var all []string
+	for _, item := range items {
+		all = append(all, parse.List(string(item))...)
+	}
+	*into = cipherSuites(strings.Join(all, ", "))
+	return true
+}
+
+// cipherSuites checks the suites of the tls block at path, and notes effects that their names do not show.
+func (d *decoder) cipherSuites(path string, suites cipherSuites, oldest TLSVersion) {
+	path += ".cipher_suites"
+	if !d.Given(path) || suites == "" {
+		return
+	}
+	switch named, all := ciphersuite.OfTLS13(parse.List(string(suites))); {
+	case named == 0 && oldest == TLSVersion13:
+		d.Fault(path, "has no suite of TLS 1.3, which min_version requires: add TLS_AES_128_GCM_SHA256, or remove one of the keys")
+	case named == 0:
+		d.Note(path, "has no suite of TLS 1.3, so only TLS 1.2 is used; to keep TLS 1.3, add default or TLS_AES_128_GCM_SHA256")
+	case named < all:
+		d.Note(path, "names only some suites of TLS 1.3, but all of them are enabled: Go cannot switch single ones off")
+	}
+}

@@ -1,0 +1,93 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// A session is dormant if its client has sent no request yet, or if it is stuck in the middle of a frame. A broker keeps
+// such a connection for 10 minutes, and some clients rely on that: Sarama connects long before its first request, and
+// never replaces that connection. So dormant sessions get as much time, but they are the first to be closed when
+// sessions or memory run out.
+const (
+	// silentFor is the age at which a session without a request is dormant. The age counts from the tick before the
+	// session began, so the client has had at least a second.
+	silentFor = 2 * time.Second
+	// stuckFor is the time without minProgress after which a session is stuck.
+	stuckFor = 30 * time.Second
+)
+
+// silent reports whether the client could have sent its first request, and has not.
+func (s *session) silent() bool {
+	return !s.requests.begun && s.requests.stall == stallNone && s.loop.now.Sub(s.times.opened) >= silentFor
+}
+
+// stuck reports whether a peer has occupied memory for stuckFor without making progress.
+func (s *session) stuck() bool {
+	for _, f := range []*flow{&s.requests, &s.responses} {
+		if f.input.progress.overdue(s.loop.now, stuckFor) || f.output.progress.overdue(s.loop.now, stuckFor) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteDormancy brings s.dormant up to date.
+func (s *session) noteDormancy() { s.setDormant(s.state == stateOpen && (s.silent() || s.stuck())) }
+
+func (s *session) setDormant(dormant bool) {
+	if dormant != s.dormant {
+		s.dormant = dormant
+		s.loop.server.admission.countDormant(shareOf(s.peer), dormant)
+	}
+}
+
+// countDormant records that a session of a share has become dormant, or is dormant no more.
+func (a *admission) countDormant(share netip.Addr, dormant bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case dormant:
+		a.dormant[share]++
+	case a.dormant[share] > 1:
+		a.dormant[share]--
+	default:
+		delete(a.dormant, share)
+	}
+}
+
+// mostDormant returns the share with the most dormant sessions, and how many of them to close. n is 0 if no session is
+// dormant.
+func (a *admission) mostDormant() (share netip.Addr, n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for other, count := range a.dormant {
+		if count > n {
+			share, n = other, count
+		}
+	}
+	return share, min(n, max(1, a.max/batch))
+}
+
+// displaceDormant ends some dormant sessions, if there are any. They are of the share that has the most, so that a flood
+// from one address displaces only itself.
+func (s *Server) displaceDormant() {
+	share, n := s.admission.mostDormant()
+	if n == 0 {
+		return
+	}
+	eligible := func(se *session) bool {
+		if se.dormant {
+			se.noteDormancy() // It may have woken since the last tick.
+		}
+		return se.dormant && shareOf(se.peer) == share
+	}
+	s.closeSessions(eligible, func(all []candidate) []candidate { return idlest(all, n) }, reasonDormant, func(*session) error {
+		return fmt.Errorf("the session has had no request, or is stuck in a frame: the limit is %d (max_sessions, or what ulimit -n allows)",
+			s.admission.limit())
+	})
+}
