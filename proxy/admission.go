@@ -187,9 +187,12 @@ func (s *Server) admit(peer net.Addr) error {
 	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
 		return err
 	}
-	s.displaceDormant()
-	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
-		return err
+	// The first attempt may only find that the chosen sessions have woken since the last tick.
+	for range 2 {
+		s.displaceDormant()
+		if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
+			return err
+		}
 	}
 	if share, n := s.admission.heaviest(peer); n > 0 {
 		s.displace(share, n)

@@ -139,6 +139,7 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 		return
 	}
 	s.state = stateOpen
+	s.times.dialed = s.loop.server.sys.now()
 	s.requests.input.at = s.loop.watch.time() // of what came before the broker connection was there
 	if s.requests.stall == stallDial {
 		s.requests.stall = stallNone

@@ -14,16 +14,16 @@ import (
 // never replaces that connection. So dormant sessions get as much time, but they are the first to be closed when
 // sessions or memory run out.
 const (
-	// silentFor is the age at which a session without a request is dormant. The age counts from the tick before the
-	// session began, so the client has had at least a second.
-	silentFor = 2 * time.Second
+	// silentFor is how long a client may take for its first request before the next tick finds its session dormant. It
+	// is short, because a flood that takes all sessions in less time keeps the other clients of its address out.
+	silentFor = 500 * time.Millisecond
 	// stuckFor is the time without minProgress after which a session is stuck.
 	stuckFor = 30 * time.Second
 )
 
 // silent reports whether the client could have sent its first request, and has not.
 func (s *session) silent() bool {
-	return !s.requests.begun && s.requests.stall == stallNone && s.loop.now.Sub(s.times.opened) >= silentFor
+	return !s.requests.begun && s.requests.stall == stallNone && s.loop.now.Sub(s.times.dialed) >= silentFor
 }
 
 // stuck reports whether a peer has occupied memory for stuckFor without making progress.

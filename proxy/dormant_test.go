@@ -213,11 +213,11 @@ func TestNewPendingConnectionsGoLast(t *testing.T) {
 	for range places/floodPart - 1 {
 		enter(200, justNow)
 	}
-	if got := p.longest(); got != oldest {
+	if got := p.victims()[0]; got != oldest {
 		t.Errorf("%v is displaced first, want the oldest connection", got.peer)
 	}
 	flood := enter(200, justNow)
-	if got := p.longest(); got.peer.String() != flood.peer.String() {
+	if got := p.victims()[0]; got.peer.String() != flood.peer.String() {
 		t.Errorf("%v is displaced first, want a connection of the flood", got.peer)
 	}
 }

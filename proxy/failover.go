@@ -121,7 +121,7 @@ func (s *session) unanswered() bool {
 		return false
 	}
 	if !s.requests.begun {
-		return s.loop.now.Sub(s.times.opened) < slowRefusal
+		return s.loop.now.Sub(s.times.dialed) < slowRefusal
 	}
 	first := s.exchanges.oldest()
 	return first != nil && first.key == apiVersionsKey

@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,31 +106,45 @@ func (p *pending) tryEnter(a *arrival, cancel context.CancelCauseFunc) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.all) >= p.max {
-		victim := p.longest()
-		if victim == nil {
+		victims := p.victims()
+		if len(victims) == 0 {
 			return false
 		}
-		p.displace(victim, errManyPending)
+		for _, victim := range victims {
+			p.displace(victim, errManyPending)
+		}
 	}
 	p.all[a] = &wait{client: shareOf(a.peer), cancel: cancel}
 	p.clients[shareOf(a.peer)]++
 	return true
 }
 
-// longest returns the connection to displace first, or nil if none may be displaced.
-func (p *pending) longest() (first *arrival) {
+// victims returns the connections to displace next, in that order, or none if none may be displaced. Finding one
+// requires a scan of all, so each scan makes room for several newcomers.
+func (p *pending) victims() []*arrival {
+	type ranked struct {
+		arrival *arrival
+		weight  int
+		waiting time.Duration
+	}
 	now := time.Now()
-	most := -1
-	var since time.Time
+	all := make([]ranked, 0, len(p.all))
 	for a, w := range p.all {
-		if w.since.IsZero() || w.bytes > 0 && w.waited+now.Sub(w.since) < minWait {
+		waiting := now.Sub(w.since)
+		if w.since.IsZero() || w.bytes > 0 && w.waited+waiting < minWait {
 			continue
 		}
-		if mine := p.weight(w, now); mine > most || mine == most && w.since.Before(since) {
-			first, most, since = a, mine, w.since
-		}
+		all = append(all, ranked{a, p.weight(w.client, w.waited+waiting), waiting})
 	}
-	return first
+	slices.SortFunc(all, func(a, b ranked) int {
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(b.waiting, a.waiting))
+	})
+
+	victims := make([]*arrival, min(len(all), max(1, p.max/batch)))
+	for i := range victims {
+		victims[i] = all[i].arrival
+	}
+	return victims
 }
 
 // floodPart is the fraction of all places, 1/floodPart, from which on an address counts as a flood.
@@ -138,9 +153,9 @@ const floodPart = 8
 // weight ranks a connection for displacement, by the number of pending connections of its address. If the places are
 // full of old silent connections, a client that opens a few at once must not displace its own. So a new connection has
 // no weight, except in a flood.
-func (p *pending) weight(w *wait, now time.Time) int {
-	count := p.clients[w.client]
-	if w.waited+now.Sub(w.since) < minWait && count < p.max/floodPart {
+func (p *pending) weight(client netip.Addr, waited time.Duration) int {
+	count := p.clients[client]
+	if waited < minWait && count < p.max/floodPart {
 		return 0
 	}
 	return count

@@ -365,7 +365,7 @@ func TestUnmappedNodeIsWarnedOfOnce(t *testing.T) {
 	c := connect(t, s)
 	for id := range int32(3) {
 		mustWrite(t, c, request(3, 1, id))
-		if got, want := mustRead(t, c), metadataResponse(id, 33, proxied.Host, 15); !bytes.Equal(got, want) {
+		if got, want := mustRead(t, c), metadataResponse(id, 33, proxied.Host, 12); !bytes.Equal(got, want) {
 			t.Fatalf("got %x, want %x", got, want)
 		}
 	}

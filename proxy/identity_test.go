@@ -218,9 +218,25 @@ func TestIdentityIsRevoked(t *testing.T) {
 	alice, bob := m.connect(m.client("alice")), m.connect(m.client("bob"))
 	m.wantName(alice, "alice")
 	m.wantName(bob, "bob")
-	late := m.connect(m.client("alice")) // accepted before the reload, with its handshake after it
+	silent := m.connect(m.client("alice")) // accepted before the reload, with its handshake after it
 	waiting(t, m.Server, 1)
+
+	// This client's handshake begins before the reload, and ends after it.
+	pausing := m.client("alice")
+	paused, reloaded := make(chan struct{}), make(chan struct{})
+	pausing.VerifyConnection = func(tls.ConnectionState) error {
+		close(paused)
+		<-reloaded
+		return nil
+	}
+	late := m.connect(pausing)
+	go func() { _ = late.Handshake() }()
+	<-paused
 	m.allow("CN=bob")
+	close(reloaded)
+
+	m.wantName(silent, "")
+	m.log.awaitLine(t, "WARN client connection refused", "the subject 'CN=alice' is not in allowed_subjects")
 	m.log.awaitLine(t, "WARN session closed", "reason=identity_revoked", "subject=CN=alice")
 	m.wantName(alice, "")
 	m.wantName(late, "")

@@ -277,6 +277,8 @@ func newWorld(t *rapid.T, null *os.File, a modelTLS) *world {
 		Loops: 1, Logger: slog.New(w), MaxSessions: []int{0, 2, 3}[w.number(3, "sessions")],
 		MaxPipes: []int{-1, 1, 128}[w.number(3, "pipes")], MaxInflight: []int{2, 1024}[w.number(2, "inflight")],
 		MaxBufferedBytes: []int64{1 << 20, 4 << 20, 64 << 20}[w.number(3, "memory")],
+		// The model lets only some minutes pass.
+		FirstRequestTimeout: time.Minute, ProgressTimeout: 30 * time.Second,
 	}
 	if w.number(4, "addresses") > 0 {
 		w.advertised = proxied
@@ -365,13 +367,17 @@ func (w *world) accept() {
 	}
 }
 
-// seat takes a place for a session. When there is none, one is ended of an address with at
-// least two more, one that is idle if there is one; else the newcomer gets no place.
+// seat takes a place for a session. When there is none, a dormant session is ended. Without one, a session is ended of
+// an address with at least two more, one that is idle if there is one; else the newcomer gets no place.
 func (w *world) seat(addr *net.TCPAddr) bool {
 	ip := func(a net.Addr) string { return a.(*net.TCPAddr).IP.String() }
 	count, idle, before := map[string]int{}, map[string]bool{}, map[*session]bool{}
 	largest := 0
+	var dormant []*session
 	for s := range w.loop.sessions {
+		if s.dormant && s.state == stateOpen && (s.silent() || s.stuck()) {
+			dormant = append(dormant, s)
+		}
 		before[s] = s.idle()
 		count[ip(s.peer)]++
 		idle[ip(s.peer)] = idle[ip(s.peer)] || s.idle()
@@ -386,14 +392,15 @@ func (w *world) seat(addr *net.TCPAddr) bool {
 			continue
 		}
 		displaced++
-		if w.reasons[s.peer.String()] != reasonDisplaced.String() || count[ip(s.peer)] < largest || idle[ip(s.peer)] && !wasIdle {
+		rightly := slices.Contains(dormant, s) || len(dormant) == 0 && count[ip(s.peer)] == largest && (wasIdle || !idle[ip(s.peer)])
+		if w.reasons[s.peer.String()] != reasonDisplaced.String() || !rightly {
 			w.fail("%s ended for %s: %s", s.peer, addr, w.reasons[s.peer.String()])
 		}
 		for _, p := range w.pairs {
 			p.disturbed = p.disturbed || p.name == s.peer.String()
 		}
 	}
-	claims := count[ip(addr)]+1 < largest
+	claims := len(dormant) > 0 || count[ip(addr)]+1 < largest
 	if (err == nil) != (!full || claims) || (displaced == 1) != (full && claims) || displaced > 1 {
 		w.fail("%s: %v; %d of %v sessions were displaced", addr, err, displaced, count)
 	}

@@ -101,6 +101,8 @@ type activity struct {
 	opened, lastActive time.Time
 	// lastEvent is the number of that event on the loop.
 	lastEvent uint64
+	// dialed is the exact time at which the session got its broker connection.
+	dialed time.Time
 }
 
 // opts returns the options in force.

@@ -29,9 +29,10 @@ type twin struct {
 
 const twinIdleTimeout = 15 * time.Minute
 
-func newTwin(t *testing.T) *twin {
+func newTwin(t *testing.T, change ...func(*Options)) *twin {
 	w := &twin{t: t}
-	w.system, w.server, w.client, w.broker = oneSession(t, 1<<20, func(o *Options) { o.IdleTimeout = twinIdleTimeout })
+	change = append(change, func(o *Options) { o.IdleTimeout = twinIdleTimeout })
+	w.system, w.server, w.client, w.broker = oneSession(t, 1<<20, change...)
 	w.wait(0)
 	return w
 }
@@ -111,7 +112,7 @@ func TestLongRequestIsNotIdle(t *testing.T) {
 
 // A broker enforces a quota by not reading, which stops the producer in the middle of a frame.
 func TestThrottledProducerKeepsItsSession(t *testing.T) {
-	w := newTwin(t)
+	w := newTwin(t, impatient)
 	frame := produce(9, 1, 0, text(3), nil, make([]byte, 4<<20))
 	w.client.arrive(frame)
 
