@@ -112,6 +112,14 @@ func attacks() []attack {
 			tls: true, run: oneByte,
 		},
 		{
+			name: "silent, sessions full", words: "ulimit -n 4000; 3,000 connections from the well-behaved clients' own address send nothing",
+			files: 4000, run: silentNeighbors(3000),
+		},
+		{
+			name: "silent TLS", words: "6,000 connections from the well-behaved clients' own address send nothing to a TLS listener",
+			tls: true, run: silentNeighbors(6000),
+		},
+		{
 			name: "PROXY garbage", words: "300 connections send wrong, torn and half PROXY headers to a listener that requires one, again every second",
 			listener: "proxy_protocol: required", run: garbage(300, time.Second, headers()),
 		},
@@ -239,6 +247,15 @@ func idle(n int, request []byte) func(context.Context, *scene) {
 				untilClosed(c)
 			}
 		})
+	}
+}
+
+// silentNeighbors opens n silent connections from the address of the well-behaved clients, as behind a NAT. So sharing
+// by address does not protect these clients.
+func silentNeighbors(n int) func(context.Context, *scene) {
+	return func(ctx context.Context, s *scene) {
+		s.source = net.IPv4(127, 0, 0, 1)
+		s.attackers(ctx, s.address, n, 4*time.Second, func(_ context.Context, _ int, c *net.TCPConn) { untilClosed(c) })
 	}
 }
 

@@ -37,6 +37,8 @@ type scene struct {
 	// address is where clients connect to node 0, second the same for node 1.
 	address, second, admin string
 	clients                way
+	// source is the address from which the attack comes.
+	source net.IP
 	// logs is a full pipe that nobody reads, or nil.
 	logs *os.File
 	// connections counts the connections that the attack opened. responses counts the large responses that it read to
@@ -46,7 +48,7 @@ type scene struct {
 
 // set starts the brokers of an attack and the proxy in front of them.
 func set(ctx context.Context, o Options, a attack, target string) (*scene, error) {
-	s := &scene{attack: a, folder: filepath.Join(o.Folder, slug(a.name)+"-"+target)}
+	s := &scene{attack: a, source: net.IPv4(127, 0, 0, 2), folder: filepath.Join(o.Folder, slug(a.name)+"-"+target)}
 	if err := os.MkdirAll(s.folder, 0o750); err != nil {
 		return nil, err
 	}
@@ -200,7 +202,7 @@ func (s *scene) prepareClients() (string, error) {
 // attackers keeps n connections to address open until ctx ends. Each connection is passed to f with its number, is
 // closed when f returns, and is replaced after pause. The first connections are spread over one pause.
 func (s *scene) attackers(ctx context.Context, address string, n int, pause time.Duration, f func(ctx context.Context, i int, c *net.TCPConn)) {
-	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: 5 * time.Second}
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: s.source}, Timeout: 5 * time.Second}
 	var running sync.WaitGroup
 	for i := range n {
 		running.Go(func() {
