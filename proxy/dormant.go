@@ -36,26 +36,24 @@ func (s *session) stuck() bool {
 	return false
 }
 
-// noteDormancy brings s.dormant up to date.
-func (s *session) noteDormancy() { s.setDormant(s.state == stateOpen && (s.silent() || s.stuck())) }
-
-func (s *session) setDormant(dormant bool) {
-	if dormant != s.dormant {
-		s.dormant = dormant
-		s.loop.server.admission.countDormant(shareOf(s.peer), dormant)
+// noteDormancy brings s.dormant and the count in admission up to date.
+func (s *session) noteDormancy() {
+	was := s.dormant
+	s.dormant = s.state == stateOpen && (s.silent() || s.stuck())
+	switch {
+	case s.dormant && !was:
+		s.loop.server.admission.countDormant(shareOf(s.peer), 1)
+	case was && !s.dormant:
+		s.loop.server.admission.countDormant(shareOf(s.peer), -1)
 	}
 }
 
-// countDormant records that a session of a share has become dormant, or is dormant no more.
-func (a *admission) countDormant(share netip.Addr, dormant bool) {
+// countDormant changes the number of dormant sessions of a share.
+func (a *admission) countDormant(share netip.Addr, by int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	switch {
-	case dormant:
-		a.dormant[share]++
-	case a.dormant[share] > 1:
-		a.dormant[share]--
-	default:
+	a.dormant[share] += by
+	if a.dormant[share] == 0 {
 		delete(a.dormant, share)
 	}
 }

@@ -226,7 +226,7 @@ func (s *session) end(why reason, err error) {
 	s.client.Close()
 	s.broker.Close()
 	delete(s.loop.sessions, s)
-	s.setDormant(false)
+	s.noteDormancy()
 	s.loop.server.admission.leave(s.peer)
 	s.loop.server.account.add(-s.memory.buffered)
 	s.memory.buffered = 0
