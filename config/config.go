@@ -51,13 +51,13 @@ func (c *Config) All() []NamedCluster {
 
 // Cluster is one Kafka cluster and its listeners.
 type Cluster struct {
-	Upstream              Upstream                 `yaml:"upstream"`
-	Listeners             []Listener               `yaml:"listeners"`
-	EarliestPendingUpload rewrite.PendingUpload    `yaml:"earliest_pending_upload"`
+	Upstream              Upstream              `yaml:"upstream"`
+	Listeners             []Listener            `yaml:"listeners"`
+	EarliestPendingUpload rewrite.PendingUpload `yaml:"earliest_pending_upload"`
+	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on. Brokers serve it only from version 11 on.
+	AnyListOffsetsVersion bool                     `yaml:"any_list_offsets_version"`
 	ReplicaBootstrap      rewrite.ReplicaBootstrap `yaml:"replica_bootstrap"`
 	Tiering               Tiering                  `yaml:"tiering"`
-	// AnyListOffsetsVersion serves -6 at every version of ListOffsets from 1 on. Brokers serve it only from version 11 on.
-	AnyListOffsetsVersion bool `yaml:"any_list_offsets_version"`
 	// Monitor exports the progress of uploads. If it is nil, the monitor is off.
 	Monitor *Monitor `yaml:"monitor"`
 }

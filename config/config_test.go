@@ -103,6 +103,7 @@ listeners:
       "10.0.0.1:9092": kafka-0:9092
       localhost:9093: "[::1]:19093"
 earliest_pending_upload: off
+any_list_offsets_version: true
 tiering:
   status_ttl: 2m
   unknown_ttl: 500ms
@@ -162,6 +163,7 @@ admin: {address: "0.0.0.0:9644"}
 				}},
 			},
 			EarliestPendingUpload: rewrite.PendingUploadOff,
+			AnyListOffsetsVersion: true,
 			Tiering: Tiering{
 				StatusTTL: Duration(2 * time.Minute), UnknownTTL: Duration(500 * time.Millisecond), MaxTopics: 7, MaxTieredPartitions: 8, MaxInFlightSegments: 9,
 				TieredTopics: []TopicName{"orders", "42", "a.b_c-d"},
@@ -221,11 +223,11 @@ func TestFileFaults(t *testing.T) {
 		`or with name and direct`
 	f("{}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
 	f("log: {level: info}", "f:1:1: "+noUpstream, "f:1:1: "+noListeners)
-	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
+	f("null", "f:1:1: missing value: want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, "+
 		"tiering, monitor, clusters, limits, log, admin, runtime, or remove the key")
-	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, "+
+	f("- a", "f:1:1: invalid value (a list): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, "+
 		"tiering, monitor, clusters, limits, log, admin, runtime")
-	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, replica_bootstrap, `+
+	f("just words", `f:1:1: invalid value (text): want a mapping with the keys upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, `+
 		"tiering, monitor, clusters, limits, log, admin, runtime")
 	f(readmeFile+"---\nlog: {level: debug}\n", "f:12:1: a second YAML document begins here: want one document")
 
@@ -286,7 +288,7 @@ func TestKeyFaults(t *testing.T) {
 	f(readmeFile+"limits:\n  <<: 3\n", "f:12:7: limits: invalid value of <<: want a mapping or a list of mappings, e.g. *defaults")
 	f(readmeFile+"limits:\n  [a]: 3\n", "f:12:3: limits: invalid key: want plain text")
 	f(readmeFile+"7: 3\n",
-		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, replica_bootstrap, tiering, monitor, clusters, limits, log, admin, runtime`)
+		`f:11:1: 7: unknown key: want one of upstream, listeners, earliest_pending_upload, any_list_offsets_version, replica_bootstrap, tiering, monitor, clusters, limits, log, admin, runtime`)
 }
 
 // A colon without a space after it is a part of the text.

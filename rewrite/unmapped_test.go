@@ -253,14 +253,14 @@ func TestOutdatedCoordinator(t *testing.T) {
 	}
 }
 
-// Nodes without an address get different ports, all below 20. Old versions of librdkafka abort if two nodes have the same address.
+// Nodes without an address get different ports, all below 20 and without a service.
+// Old versions of librdkafka abort if two nodes have the same address.
 func TestRefusingPortsDiffer(t *testing.T) {
-	for _, first := range []int32{1, 1001, math.MaxInt32 - 18} {
+	for _, first := range []int32{1, 1001, math.MaxInt32 - 10} {
 		in := &kmsg.MetadataResponse{Version: 9}
-		var want []int32
-		for i := range int32(19) {
+		want := []int32{2, 3, 4, 5, 6, 8, 10, 12, 14, 16, 18}
+		for i := range int32(len(want)) {
 			in.Brokers = append(in.Brokers, kmsg.MetadataResponseBroker{NodeID: first + i, Host: "broker", Port: 9092})
-			want = append(want, 1+i)
 		}
 		v := NewConversation(&Rules{Addresses: PortRange{Host: "proxy", FirstPort: 9200, Count: 1}})
 		out, _, err := v.Response(codec.KeyMetadata, in.Version, frameOf(in, codec.Flexible))
