@@ -278,9 +278,11 @@ real-followers: build test-tools ## replicas of 3.9, 4.0, 4.3 and 4.4 through ti
 
 real-load: build test-tools ## the load test on real brokers
 	@$(GOTEST) -timeout 1h -p 1 -run '$(LOAD_TESTS)' ./internal/e2e/load
+	@$(GO) test -pgo=off -count 1 -timeout 30m -run '^TestSmallDisks$$' ./internal/e2e/load -args -all
 
-real-versions: build test-tools ## -6 in front of 3.9, an isolated controller of 4.3, and the launcher of brokers
+real-versions: build test-tools ## -6 in front of 3.9, an isolated controller of 4.3, the launcher of brokers, and every version of ListOffsets
 	@$(GOTEST) -timeout 1h -p 1 -run '$(VERSION_TESTS)' ./internal/e2e ./internal/e2e/wholecluster
+	@$(GO) test -pgo=off -count 1 -timeout 1h -run '^TestKafka(38|41|44)$$/^any_version|^TestSASLAnyVersion$$' ./internal/e2e -args -all
 
 real-tables: build test-tools ## random histories of replicas, and a cluster's upgrade from 4.1 to 4.3 while clients work
 	@$(GOTEST) -timeout 1h -p 1 -run '$(TABLE_TESTS)|^TestWholeCluster$$' ./internal/e2e/replicas ./internal/e2e/wholecluster
@@ -292,6 +294,7 @@ PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' 
 
 seeds: test-tools ## the property tests, and the comparison with a native broker, with fresh seeds
 	@RAPID_SEED=0 RAPID_CHECKS=5000 $(GOTEST) -timeout 1h $$($(PROPERTIES))
+	$(GO) test -pgo=off -count 1 -run '^TestRandomHistories$$' ./upstream/monitor -args -seeds 2500
 	@$(GOTEST) -timeout 30m -run '^TestKafka43Long$$/differential' ./internal/e2e -args -seed 0
 
 prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions
@@ -441,6 +444,9 @@ replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; B
 
 protect-delay: build ## how long prepare --protect delays brokers whose volumes are intact
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestTable/0-new ./internal/e2e/protect -args -all -timed
+
+monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; 15 minutes
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -bench MonitorCost -benchtime 5x ./internal/e2e/scale
 
 microbench: ## Go benchmarks of the cores
 	$(GO) test -run '^$$' -bench . -benchmem ./codec/... ./rewrite/... ./proxy/...

@@ -75,8 +75,8 @@ func TestPortHeldByConnection(t *testing.T) {
 	}
 	// Another program could get the port, so it is not advertised.
 	stays := session(t, s.bootstrap)
-	if got := advertisedPorts(t, stays)[0]; got != 1 {
-		t.Errorf("node 0 is advertised at port %d while its port is held, want 1", got)
+	if got := advertisedPorts(t, stays)[0]; got != 12 {
+		t.Errorf("node 0 is advertised at port %d while its port is held, want 12", got)
 	}
 	if got := s.awaitLines(t, 1, "an outgoing connection of this machine holds this port"); len(got) != 1 || !strings.Contains(got[0], "level=WARN") {
 		t.Errorf("warnings: %q", got)

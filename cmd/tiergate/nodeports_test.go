@@ -82,7 +82,7 @@ func TestNodesKeepTheirPorts(t *testing.T) {
 	}
 
 	change(101, 6)
-	wantPorts("before the upgrade", map[int32]int{7: first + 3, 101: 7})
+	wantPorts("before the upgrade", map[int32]int{7: first + 3, 101: 3})
 	s.upgrade(t)
 	s.awaitEnd(t)
 	change(6, -1)

@@ -39,7 +39,7 @@ func alerts(t *testing.T) []rulefmt.Rule {
 	return parse(t, "alerts.yaml")
 }
 
-// released returns the rules of the last release.
+// released returns the rules of 1.1.0, with which later ones are compared.
 func released(t *testing.T) []rulefmt.Rule {
 	t.Helper()
 	return parse(t, "testdata/alerts-1.1.0.yaml")

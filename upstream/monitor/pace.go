@@ -79,7 +79,7 @@ func findQueues(all []*Partition) {
 		if from := pace.Backlogs[0]; l.Seen > from.At {
 			growth[p.Leader] += float64(l.LogEnd-l.First-from.Offset) * max(p.recordBytes(), 1) / float64(l.Seen-from.At)
 		}
-		if l.trend() == falling {
+		if l.trend() == falling && !l.onTime() { // A short burst of uploads keeps no other partition waiting for long.
 			pause[p.Leader] = max(pause[p.Leader], pauseAfter(pace.Gap))
 		}
 	}

@@ -149,6 +149,7 @@ func (tb *table) awaitVerdicts(phase string, observers []*observer, want verdict
 
 func (tb *table) awaitVerdictsOf(rows []*row, phase string, observers []*observer, want verdicts) {
 	began := time.Now()
+	var last error
 	err := tb.Poll(phase, func(context.Context) error {
 		var errs []error
 		for _, o := range observers {
@@ -159,13 +160,14 @@ func (tb *table) awaitVerdictsOf(rows []*row, phase string, observers []*observe
 				}
 			}
 		}
+		last = cmp.Or(errors.Join(errs...), last)
 		return errors.Join(errs...)
 	})
 	if err != nil {
 		tb.show(observers...)
 		tb.T.Fatal(err)
 	}
-	tb.T.Logf("%s: %.0f s", phase, time.Since(began).Seconds())
+	tb.T.Logf("%s: %.0f s; the last wait was for: %v", phase, time.Since(began).Seconds(), last)
 }
 
 // wantPendingBytes compares the estimate with the files, where they no longer change.

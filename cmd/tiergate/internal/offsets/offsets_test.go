@@ -20,12 +20,14 @@ import (
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 	"tiergate/upstream/login"
 )
 
 // row returns a line with the offsets in the order of the columns.
 func row(topic string, partition, leader int32, offsets ...int64) *partitionRow {
 	r := &partitionRow{Partition: lookup.Partition{Topic: topic, Index: partition}, leader: leader, server: &server{}}
+	r.verdict = overdue.Without(overdue.NoOffsets)
 	for i, o := range offsets {
 		r.cells[i] = cell{offset: o, state: cellReturned}
 	}
