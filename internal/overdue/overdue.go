@@ -23,6 +23,8 @@ type Settings struct {
 	After time.Duration
 	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
 	NoAges bool
+	// Disks tells a tracker which brokers there are, and gets their disks. It may be nil.
+	Disks *Disks
 }
 
 // Configured is a client of the upload monitor that has Settings.
@@ -99,7 +101,8 @@ type Sample struct {
 	// Responds is true if the leader has returned the end. Its log then has a size, even if other offsets are missing.
 	Responds bool
 	// Offsets is nil if an offset is missing.
-	Offsets       *upload.Offsets
+	Offsets *upload.Offsets
+	// Config is needed only if the offsets do not show how far the partition is uploaded. The tracker fills in the others.
 	Config        upload.Topic
 	LocalLogStart int64
 

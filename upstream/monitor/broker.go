@@ -36,8 +36,9 @@ type broker struct {
 	// sizesDenied is true if the last DescribeLogDirs was denied. The next one is not sent before sizesAfter.
 	sizesDenied bool
 	sizesAfter  instant
-	// dirs are the log directories of the last round.
-	dirs []LogDir
+	// dirs are the log directories of the last round. hasAllDirs is true if the space of each one is known.
+	dirs       []LogDir
+	hasAllDirs bool
 	// latency is how long the last request for offsets took, and transfer how long the downloads of recent probes did.
 	latency, transfer time.Duration
 	// belowFetchMax is the most bytes that are known to be less than the broker's fetch.max.bytes.

@@ -51,8 +51,9 @@ func (p *Partition) PendingBytes() (bytes int64, known bool) {
 	return p.Progress().PendingBytes(p.size, p.LocalLogStart), true
 }
 
-// complete adds the sizes and the age to a sample of the partition.
+// complete adds the config, the sizes and the age to a sample of the partition.
 func (p *Partition) complete(s *overdue.Sample) {
+	s.Config = p.config
 	s.Oldest = p.Oldest
 	if p.frozen() {
 		s.LogEnd = p.backlog.LogEnd
@@ -95,6 +96,7 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now instant
 	if denied {
 		b.sizesAfter = now + deniedFor
 	}
+	b.hasAllDirs = len(dirs) > 0
 	for _, dir := range dirs {
 		b.addDir(dir)
 		for _, t := range dir.Topics {
@@ -111,6 +113,7 @@ func (b *broker) sizes(ctx context.Context, partitions []*Partition, now instant
 // addDir adds a log directory whose space is known. Its path becomes a metric label, so it must be valid UTF-8 and
 // unique.
 func (b *broker) addDir(dir kmsg.DescribeLogDirsResponseDir) {
+	b.hasAllDirs = b.hasAllDirs && dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes > 0
 	path := strings.ToValidUTF8(dir.Dir, "\uFFFD")
 	if dir.ErrorCode == 0 && dir.UsableBytes >= 0 && dir.TotalBytes >= 0 &&
 		!slices.ContainsFunc(b.dirs, func(d LogDir) bool { return d.Path == path }) {

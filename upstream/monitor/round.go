@@ -48,9 +48,12 @@ func (m *Monitor) round(ctx context.Context) error {
 	if listed {
 		m.restored = nil
 	}
-	dirs := m.fill(ctx, all)
+	dirs := m.fill(ctx, all, func(b *broker, partitions []*Partition) (asked, seen time.Time, err error) {
+		asked = m.opts.Now()
+		err = b.offsets(ctx, partitions)
+		return asked, m.opts.Now(), err
+	})
 	m.judge(m.running, all) // A silent leader may have used up ctx.
-	m.readAges(m.running, all)
 	m.noteRights()
 	if !m.opts.ByTopic {
 		extendTrends(all)
@@ -92,8 +95,11 @@ func (m *Monitor) unlocated(err error) []*Partition {
 	return all
 }
 
-// fill requests the offsets of partitions from their leaders, and returns the log directories of all brokers.
-func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
+// offsetsOf sets the offsets of a leader's partitions, and returns the times between which they were requested.
+type offsetsOf func(b *broker, partitions []*Partition) (asked, seen time.Time, err error)
+
+// fill collects what the leaders know of the partitions, and returns the log directories of all brokers.
+func (m *Monitor) fill(ctx context.Context, all []*Partition, offsets offsetsOf) (dirs []LogDir) {
 	byLeader := map[int32][]*Partition{}
 	for _, id := range m.nodes {
 		byLeader[id] = nil
@@ -118,7 +124,7 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition) (dirs []LogDir) {
 			if limited {
 				slots <- struct{}{}
 			}
-			m.read(ctx, b, partitions)
+			m.read(ctx, b, partitions, offsets)
 			if limited {
 				<-slots
 			}
@@ -149,35 +155,30 @@ func (m *Monitor) broker(id int32) *broker {
 		m.brokers[id] = b
 	}
 	b.node = m.node(id)
-	b.configs, b.dirs = m.configs, nil
+	b.configs = m.configs
+	b.dirs, b.hasAllDirs = nil, false
 	return b
 }
 
-// read requests the offsets and the sizes of a broker's partitions.
-func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition) {
+// read adds the offsets of a broker's partitions to their history, and then requests their sizes.
+func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition, offsets offsetsOf) {
+	var asked, seen time.Time
 	var err error
-	asked := m.opts.Now()
 	if len(partitions) > 0 {
-		err = b.offsets(ctx, partitions)
+		asked, seen, err = offsets(b, partitions)
 	}
 	b.failed = err != nil
-	if b.failed {
-		for _, p := range partitions {
-			p.Err = fmt.Errorf("node %d: %w", b.id, err)
-		}
-		return
-	}
-	m.observe(ctx, b, partitions, asked, m.opts.Now())
-}
-
-// observe adds offsets to the history that were requested between asked and now, and then requests the sizes.
-func (m *Monitor) observe(ctx context.Context, b *broker, partitions []*Partition, asked, now time.Time) {
 	for _, p := range partitions {
-		if p.Err == nil {
-			p.observe(instantOf(asked), instantOf(now), instant(m.settings.After.Milliseconds()))
+		switch {
+		case b.failed:
+			p.Err = fmt.Errorf("node %d: %w", b.id, err)
+		case p.Err == nil:
+			p.observe(instantOf(asked), instantOf(seen), instant(m.settings.After.Milliseconds()))
 		}
 	}
-	b.sizes(ctx, partitions, instantOf(now))
+	if !b.failed {
+		b.sizes(ctx, partitions, instantOf(m.opts.Now()))
+	}
 }
 
 // readAges comes after the verdicts, which need the budget more.

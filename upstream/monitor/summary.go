@@ -80,7 +80,8 @@ func (m *Monitor) Summary() Summary {
 	if errors.Is(found.nothing, errNoTieredTopic) {
 		s.Doubts = append(s.Doubts, watchesNothing+": "+found.nothing.Error())
 	}
-	if full := nearlyFull(dirs); len(full) > 0 {
+	full := slices.DeleteFunc(fullestFirst(dirs), func(d overdue.Disk) bool { return !overdue.NearlyFull(d.UsableBytes, d.TotalBytes) })
+	if len(full) > 0 {
 		s.Problems = append(s.Problems, fullDisks(full))
 	}
 	s.Problems = append(s.Problems, found.problems()...)
@@ -133,18 +134,19 @@ func (f findings) problems() (list []string) {
 	return list
 }
 
-// nearlyFull returns the log directories that are nearly full, the fullest first.
-func nearlyFull(dirs []LogDir) []LogDir {
-	full := slices.DeleteFunc(slices.Clone(dirs), func(d LogDir) bool { return !overdue.NearlyFull(d.UsableBytes, d.TotalBytes) })
-	slices.SortStableFunc(full, func(a, b LogDir) int { return cmp.Compare(b.percentUsed(), a.percentUsed()) })
-	return full
+// fullestFirst returns the disks that have a size.
+func fullestFirst(dirs []LogDir) (disks []overdue.Disk) {
+	for _, d := range dirs {
+		if d.TotalBytes > 0 {
+			disks = append(disks, overdue.Disk(d))
+		}
+	}
+	slices.SortStableFunc(disks, func(a, b overdue.Disk) int { return cmp.Compare(b.Percent(), a.Percent()) })
+	return disks
 }
 
-// percentUsed needs a TotalBytes above 0.
-func (d LogDir) percentUsed() int { return int(100 - 100*float64(d.UsableBytes)/float64(d.TotalBytes)) }
-
-func fullDisks(full []LogDir) string {
-	text := fmt.Sprintf("a disk of node %d is %d %% full, with %s left", full[0].Node, full[0].percentUsed(), number.Bytes(full[0].UsableBytes))
+func fullDisks(full []overdue.Disk) string {
+	text := fmt.Sprintf("a disk of node %d is %d %% full, with %s left", full[0].Node, int(full[0].Percent()), number.Bytes(full[0].UsableBytes))
 	if len(full) > 1 {
 		text += fmt.Sprintf("; %d log directories are nearly full", len(full))
 	}

@@ -4,12 +4,12 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +20,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lookup"
+	"tiergate/internal/upload"
 )
 
 const (
@@ -39,6 +40,7 @@ const (
 	localRetentionBytes = "local.retention.bytes"
 	retentionTime       = "retention.ms"
 	retentionBytes      = "retention.bytes"
+	remoteStorageEnable = "remote.storage.enable"
 	copyDisable         = "remote.log.copy.disable"
 	segmentTime         = "segment.ms"
 	segmentBytes        = "segment.bytes"
@@ -56,8 +58,8 @@ type topicConfig struct {
 	since, read instant
 	minInSync   int32
 	// localRetentionMs is -1 without a limit.
-	localRetentionMs int64
-	copyDisabled     bool
+	localRetentionMs     int64
+	tiered, copyDisabled bool
 	// canDelay is true if the broker supports the configs that delay uploads.
 	canDelay bool
 	lag      lag
@@ -67,17 +69,17 @@ func (c topicConfig) known() bool { return c.segmentMs != 0 }
 
 func (c topicConfig) delays() bool { return c.canDelay && c.lag != lag{} }
 
-func matchesAny(patterns []string, topic string) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		matched, _ := path.Match(pattern, topic) // topic names have no slash
-		return matched
-	})
+func (c topicConfig) uploads() upload.Topic {
+	if !c.tiered {
+		return upload.Topic{RemoteStorage: codec.RemoteStorageDisabled}
+	}
+	return upload.Topic{RemoteStorage: codec.RemoteStorageEnabled, CopyDisabled: c.copyDisabled}
 }
 
 // matches reports whether a topic is monitored.
 func (m *Monitor) matches(topic string) bool {
-	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || matchesAny(m.opts.Topics, topic)) &&
-		!matchesAny(m.opts.ExcludeTopics, topic)
+	return !codec.NeverTiered(topic) && (len(m.opts.Topics) == 0 || lookup.Matches(topic, m.opts.Topics...)) &&
+		!lookup.Matches(topic, m.opts.ExcludeTopics...)
 }
 
 // noteUnmatched logs the patterns that newly select no topic. Absent names are faults of the round.
@@ -85,7 +87,7 @@ func (m *Monitor) noteUnmatched(monitored []string, listed map[string]bool) {
 	var unmatched []string
 	m.unselected = nil
 	for _, pattern := range m.opts.Topics {
-		selects := func(topic string) bool { return matchesAny([]string{pattern}, topic) }
+		selects := func(topic string) bool { return lookup.Matches(topic, pattern) }
 		if slices.ContainsFunc(monitored, selects) {
 			continue
 		}
@@ -152,14 +154,7 @@ func (m *Monitor) discover(ctx context.Context) error {
 
 // metadata requests the named topics, or all topics if topics is nil.
 func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.MetadataResponse, error) {
-	req := kmsg.NewPtrMetadataRequest()
-	for _, name := range topics {
-		t := kmsg.NewMetadataRequestTopic()
-		t.Topic = kmsg.StringPtr(name)
-		req.Topics = append(req.Topics, t)
-	}
-	m.metrics.requests.Inc()
-	resp, err := req.RequestWith(ctx, m.opts.Client)
+	resp, err := lookup.MetadataRequest(topics).RequestWith(ctx, counted{m.opts.Client, m.metrics.requests})
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -170,7 +165,7 @@ func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.Metadata
 // fails, the last ones stay: alerts must not end because of that.
 func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]topicConfig {
 	began := instantOf(m.opts.Now())
-	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics, copyLagTime, copyLagBytes,
+	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics, remoteStorageEnable, copyLagTime, copyLagBytes,
 		localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes, minInSyncReplicas)
 	if err != nil {
 		m.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
@@ -200,6 +195,7 @@ func configOf(values map[string]string) (config topicConfig) {
 			numbers[name] = v
 		}
 	}
+	config.tiered = values[remoteStorageEnable] == "true"
 	config.copyDisabled = values[copyDisable] == "true"
 	config.segmentMs = numbers[segmentTime]
 	config.segmentBytes = numbers[segmentBytes]
@@ -283,10 +279,7 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 		all = append(all, m.undescribed(refused)...)
 	}
 	slices.SortFunc(all, func(a, b *Partition) int {
-		if c := strings.Compare(a.Topic, b.Topic); c != 0 {
-			return c
-		}
-		return int(a.Partition - b.Partition)
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return all, nil
 }

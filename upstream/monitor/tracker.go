@@ -4,25 +4,23 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"tiergate/internal/overdue"
+	"tiergate/internal/upload"
 )
 
 // errNoOffsets is a sample without offsets.
 var errNoOffsets = errors.New("an offset is missing")
 
-// Tracker finds overdue partitions as a Monitor does, for a caller that requests the offsets itself. One
+// Tracker runs the rounds of a Monitor for a caller that locates the partitions and requests their offsets itself. One
 // goroutine at a time may use it.
-type Tracker struct {
-	// m is never started. It keeps the history, the configs and the brokers.
-	m *Monitor
-}
+type Tracker struct{ m *Monitor }
 
 // NewTracker returns a tracker without a history. It does not close the client.
 func NewTracker(client Client) *Tracker {
@@ -33,31 +31,32 @@ func NewTracker(client Client) *Tracker {
 // and their offsets were requested between began and ended. What is not found out before ctx ends is unknown. Update
 // needs DESCRIBE_CONFIGS and READ on the tiered topics. It completes the samples with sizes and ages.
 func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
-	all := make([]*Partition, len(samples))
-	byLeader, latencies := map[int32][]*Partition{}, map[int32]time.Duration{}
+	m := t.m
+	t.refreshConfigs(ctx, samples)
+	all, sampleOf := make([]*Partition, len(samples)), map[*Partition]*overdue.Sample{}
 	for i, s := range samples {
-		all[i] = partitionOf(s)
-		if s.Offsets != nil || s.Responds {
-			byLeader[s.Leader] = append(byLeader[s.Leader], all[i])
-			latencies[s.Leader] = s.Latency
+		c := m.configs[s.Topic]
+		outdated := !c.tiered && showsTiering(s) && c.read < instantOf(began)
+		if c.known() && !outdated && s.Config == (upload.Topic{}) {
+			s.Config = c.uploads()
 		}
+		all[i] = partitionOf(s)
+		sampleOf[all[i]] = &samples[i]
 	}
-	inherit(all, t.m.partitions)
-	t.m.partitions = all
-	t.refreshConfigs(ctx, all)
+	inherit(all, m.partitions)
+	m.partitions = all
 
-	var leaders sync.WaitGroup
-	for id, partitions := range byLeader {
-		b := t.m.broker(id)
-		b.latency = latencies[id]
-		leaders.Go(func() {
-			t.m.observe(ctx, b, partitions, began, ended)
-			b.gather(ctx, partitions, time.Now)
-		})
-	}
-	leaders.Wait()
-	t.m.judge(ctx, all)
-	t.m.readAges(ctx, all)
+	disks := cmp.Or(m.settings.Disks, &overdue.Disks{})
+	m.nodes = disks.Nodes
+	dirs := m.fill(ctx, all, func(b *broker, partitions []*Partition) (time.Time, time.Time, error) {
+		for _, p := range partitions {
+			p.Err = errorOf(p, sampleOf[p])
+			b.latency = sampleOf[p].Latency
+		}
+		return began, ended, nil
+	})
+	m.judge(ctx, all)
+	*disks = m.disksOf(dirs)
 
 	verdicts := make([]overdue.Verdict, len(all))
 	for i, p := range all {
@@ -72,35 +71,62 @@ func partitionOf(s overdue.Sample) *Partition {
 		Topic: s.Topic, Partition: s.Partition, Leader: s.Leader, LocalLogStart: s.LocalLogStart, topicID: s.TopicID, config: s.Config,
 		leaderEpoch: s.LeaderEpoch, replicas: s.Replicas, inSync: s.InSync,
 	}
-	if s.Offsets == nil {
+	if s.Offsets == nil && !s.Responds {
 		p.Err = errNoOffsets
+	}
+	if s.Offsets == nil {
 		return p
 	}
 	p.logStart = s.Offsets.LogStart
 	p.LatestTiered = s.Offsets.LatestTiered
 	p.PendingUpload = s.Offsets.PendingUpload
 	p.End = s.Offsets.End
-	if why := p.Progress().Unknown(); why != "" {
-		p.Err = why
-	}
 	return p
 }
 
-// refreshConfigs reads the configs of the topics that may be tiered: every discoverEvery, and when there is a new one.
-func (t *Tracker) refreshConfigs(ctx context.Context, all []*Partition) {
+// errorOf returns why a partition whose leader has responded gets no verdict. It still gets its size.
+func errorOf(p *Partition, s *overdue.Sample) error {
+	if s.Offsets == nil {
+		return errNoOffsets
+	}
+	if why := p.Progress().Unknown(); why != "" {
+		return why
+	}
+	return nil
+}
+
+func showsTiering(s overdue.Sample) bool {
+	return s.Offsets != nil && (s.Offsets.LatestTiered >= 0 || s.Offsets.PendingUpload >= 0)
+}
+
+// refreshConfigs reads the configs every discoverEvery, and when a topic is new or has got remote storage.
+func (t *Tracker) refreshConfigs(ctx context.Context, samples []overdue.Sample) {
 	m := t.m
 	var topics []string
-	for _, p := range all {
-		if !p.untiered() {
-			topics = append(topics, p.Topic)
-		}
+	stale := time.Since(m.discovered) >= discoverEvery
+	for _, s := range samples {
+		topics = append(topics, s.Topic)
+		c := m.configs[s.Topic]
+		stale = stale || c.known() && !c.tiered && showsTiering(s)
 	}
 	topics = slices.Compact(topics)
-	if len(without(topics, m.topics)) == 0 && time.Since(m.discovered) < discoverEvery {
+	if !stale && len(without(topics, m.topics)) == 0 {
 		return
 	}
 	m.configs = m.readConfigs(ctx, topics)
 	if ctx.Err() == nil {
 		m.topics, m.discovered = topics, time.Now()
 	}
+}
+
+// disksOf sums up the log directories of a round.
+func (m *Monitor) disksOf(dirs []LogDir) overdue.Disks {
+	disks := overdue.Disks{Nodes: m.nodes, Known: fullestFirst(dirs)}
+	for _, id := range m.nodes {
+		disks.Denied = disks.Denied || m.brokers[id].sizesDenied
+		if !m.brokers[id].hasAllDirs {
+			disks.Unknown = append(disks.Unknown, id)
+		}
+	}
+	return disks
 }

@@ -11,7 +11,7 @@ import (
 	"tiergate/internal/upload"
 )
 
-// judge adds the evidence that no single leader has, and then decides about each partition.
+// judge adds the evidence that no single leader has, decides about each partition, and then adds the ages.
 func (m *Monitor) judge(ctx context.Context, all []*Partition) {
 	m.findAttempts(ctx, all)
 	m.findTransactions(ctx, all)
@@ -19,6 +19,7 @@ func (m *Monitor) judge(ctx context.Context, all []*Partition) {
 	for _, p := range all {
 		p.verdict = p.verdictBy(m.configs[p.Topic])
 	}
+	m.readAges(ctx, all)
 }
 
 // verdictBy turns what is proved about a partition into a state and a cause. It does no I/O.

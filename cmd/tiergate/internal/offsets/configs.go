@@ -48,16 +48,6 @@ func (c configs) read(ctx context.Context, topics []string) {
 	}
 }
 
-// fill gives rows the configs of their topics, as far as those can be read.
-func (c configs) fill(ctx context.Context, rows []*partitionRow) {
-	c.read(ctx, topicsOf(rows))
-	for _, r := range rows {
-		if config, ok := c.topics[r.Topic]; ok {
-			r.config = config
-		}
-	}
-}
-
 // explain fills in the configs of the rows whose offsets do not show whether they are tiered.
 func (c configs) explain(ctx context.Context, rows []*partitionRow) {
 	for _, r := range rows {
@@ -68,10 +58,14 @@ func (c configs) explain(ctx context.Context, rows []*partitionRow) {
 			r.cells[columnPendingUpload] = cell{state: cellUnknown, offset: -1}
 		}
 	}
-	c.fill(ctx, rowsWith(rows, func(r *partitionRow) bool {
+	rows = rowsWith(rows, func(r *partitionRow) bool {
 		o, ok := r.offsets()
 		return ok && o.NeedsTopic()
-	}))
+	})
+	c.read(ctx, topicsOf(rows))
+	for _, r := range rows {
+		r.config = c.topics[r.Topic]
+	}
 }
 
 // ResolveRemoteStorage implements tieredoffsets.RemoteStorage.

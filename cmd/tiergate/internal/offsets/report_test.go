@@ -57,7 +57,10 @@ func TestReportOfEveryCauseAndState(t *testing.T) {
 		judged("lazy", 0, 3, overdue.Verdict{State: overdue.Delayed}),
 		judged("off", 0, 3, overdue.Verdict{State: overdue.CopyDisabled}),
 		judged("good", 0, 3, overdue.Verdict{State: overdue.OnTime}))
-	l.disks = disks{known: []disk{{4, "/data\n    rm", 1 << 30, 100 << 30}, {2, "/data", 19 << 30, 100 << 30}}, unknown: []int32{3}}
+	l.disks = disks{Disks: overdue.Disks{Unknown: []int32{3}, Known: []overdue.Disk{
+		{Node: 4, Path: "/data\n    rm", UsableBytes: 1 << 30, TotalBytes: 100 << 30},
+		{Node: 2, Path: "/data", UsableBytes: 19 << 30, TotalBytes: 100 << 30},
+	}}}
 	got := l.report(terminal.Size{}, kafka, withCommands)
 	want, err := os.ReadFile("testdata/report.txt")
 	testkit.Must(t, err)
@@ -83,7 +86,7 @@ func TestExitCodes(t *testing.T) {
 		{late(overdue.Evidence{}), 4, false},
 	} {
 		l := lookOf(good, judged("other", 0, 1, c.verdict))
-		l.disks.known = []disk{{1, "/data", 1, 100}}
+		l.disks.Known = []overdue.Disk{{Node: 1, Path: "/data", UsableBytes: 1, TotalBytes: 100}}
 		text := l.report(terminal.Size{}, kafka, withCommands)
 		if l.exitCode() != c.code || (l.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
 			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {

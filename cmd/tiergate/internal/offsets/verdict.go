@@ -49,7 +49,8 @@ type judge struct {
 
 func (c *Options) newJudge(client *bootstrap.Client) *judge {
 	// Only --watch and JSON show the ages.
-	return &judge{Client: client, patterns: c.Topic, settings: overdue.Settings{After: c.OverdueAfter, NoAges: !c.Watch && !c.JSON}}
+	settings := overdue.Settings{After: c.OverdueAfter, NoAges: !c.Watch && !c.JSON, Disks: &overdue.Disks{}}
+	return &judge{Client: client, patterns: c.Topic, settings: settings}
 }
 
 // Settings implements overdue.Configured.
@@ -65,13 +66,9 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 	defer cancel()
 	l := &look{offsetTable: t}
 	var others sync.WaitGroup
-	others.Go(func() { l.disks = readDisks(limited, j.Client, t.nodes) })
 	others.Go(func() { j.findHidden(limited, topicsOf(t.rows)) })
 
-	// An empty topic without remote storage must not count as on time. The configs come from a broker that has just responded.
-	if i := slices.IndexFunc(t.rows, func(r *partitionRow) bool { return r.cells[columnEnd].state == cellReturned }); i >= 0 {
-		newConfigs(brokerOf(j.Client, t.rows[i].leader)).fill(limited, t.rows)
-	}
+	j.settings.Disks.Nodes = t.nodes
 	samples := make([]overdue.Sample, len(t.rows))
 	for i, r := range t.rows {
 		samples[i] = r.sample()
@@ -79,6 +76,7 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 	for i, verdict := range j.tracker.Update(limited, samples, t.began, t.ended) {
 		r := t.rows[i]
 		r.verdict = verdict
+		r.config = samples[i].Config
 		r.oldest = samples[i].Oldest
 		r.localBytes = samples[i].LocalBytes
 		r.pendingBytes = samples[i].PendingBytes
@@ -86,7 +84,7 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 	}
 	findSuccessors(ctx, j.Client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
-	l.disks.down = t.downNodes()
+	l.disks = disks{*j.settings.Disks, t.downNodes()}
 	l.hidden = j.hidden
 	return l
 }
