@@ -279,7 +279,7 @@ func groupsAreReset(l *lab) {
 	readShared := func(records int) string {
 		return l.java(kafka.Tool{Class: "org.apache.kafka.tools.consumer.ConsoleShareConsumer", Args: []string{
 			"--bootstrap-server", l.Node(1).Address(), "--topic", p.name, "--group", "sharing", "--max-messages", fmt.Sprint(records),
-			"--timeout-ms", "120000", "--formatter-property", "print.offset=true", "--formatter-property", "print.value=false",
+			"--timeout-ms", "60000", "--formatter-property", "print.offset=true", "--formatter-property", "print.value=false",
 		}})
 	}
 	l.shell("kafka-configs.sh --bootstrap-server " + l.Node(1).Address() +
@@ -306,7 +306,8 @@ func groupsAreReset(l *lab) {
 	if got := l.committed("streaming", p.name); got != 9 {
 		l.T.Errorf("the streams group was reset to %d, want 9", got)
 	}
-	if got := readShared(2); !strings.Contains(got, "Offset:9") || strings.Contains(got, "Offset:8") {
+	// The reset goes back to a restored record, so the group may read any of those again.
+	if got := readShared(11); !strings.Contains(got, "Offset:9") || !strings.Contains(got, "Offset:10") {
 		l.T.Errorf("after its reset, the share group has read\n%s\nwant the offsets 9 and 10", got)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"tiergate/cmd/tiergate/internal/shell"
 )
@@ -56,20 +55,4 @@ func (r *report) checkCommand() string {
 		words = append(words, "--command-config", r.kafka.CommandConfig)
 	}
 	return shell.Line(words...)
-}
-
-func (r *report) resetCommand(g groupAhead) string {
-	reset := func(tool, topicFlag, to, value string) string {
-		return r.kafka.Command(tool, "--group", g.Group, topicFlag, patternOf(g.id()), "--reset-offsets", to, value, "--execute")
-	}
-
-	switch g.Type {
-	case shareGroup:
-		// Its tool has no --to-offset. A time after all restored records finds the first new one, or else the log end.
-		after := time.UnixMilli(max(g.newestRecord+1, 0)).UTC().Format("2006-01-02T15:04:05.000Z")
-		return reset("kafka-share-groups.sh", "--topic", "--to-datetime", after)
-	case streamsGroup:
-		return reset("kafka-streams-groups.sh", "--input-topic", "--to-offset", fmt.Sprint(g.End))
-	}
-	return reset("kafka-consumer-groups.sh", "--topic", "--to-offset", fmt.Sprint(g.End))
 }

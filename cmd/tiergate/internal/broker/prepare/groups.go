@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,41 +28,84 @@ const (
 	streamsGroup  = "streams"
 )
 
-// groupAhead is a committed offset beyond the end of a restored partition. The group would miss the next records.
+// groupAhead is a committed offset beyond the records that a group has read of a restored partition. The group would miss
+// some records.
 type groupAhead struct {
 	Group string `json:"group"`
 	Type  string `json:"type"`
 	name
 	Committed int64 `json:"committed"`
 	End       int64 `json:"end"`
-	// newestRecord is the highest timestamp of the restored records, in milliseconds.
-	newestRecord int64
+	// ResetTo is the highest offset from which the group skips nothing. It is nil if that is unknown.
+	ResetTo *int64 `json:"reset_to"`
+
+	of *judgment
+	// epoch is that of recovery.Commit. unfinished is the first offset that the group may not have processed.
+	epoch      int32
+	unfinished int64
 }
 
-// groupSearch collects the groups that are ahead. It goes on after an error.
+func (g groupAhead) commit() recovery.Commit {
+	return recovery.Commit{Offset: g.Committed, Epoch: g.epoch}
+}
+
+// lacksBranches reports whether the reset depends on uploads that have not been read.
+func (g groupAhead) lacksBranches() bool {
+	return g.of.branches == nil && g.of.facts.Remote.NeedsBranches(g.commit())
+}
+
+// groupSearch collects the offsets of all groups in the restored partitions. It goes on after an error.
 type groupSearch struct {
 	*site
-	// topics are the restored partitions, and logs their remote logs.
-	topics []kmsg.OffsetFetchRequestGroupTopic
-	logs   map[lookup.Partition]remoteLog
+	// topics and restored are the restored partitions.
+	topics   []kmsg.OffsetFetchRequestGroupTopic
+	restored map[lookup.Partition]*judgment
 	// types has the type of each group.
-	types map[string]string
-	ahead []groupAhead
-	err   error
+	types   map[string]string
+	commits []groupAhead
+	err     error
 }
 
-// groupsAhead returns the groups whose offsets are beyond the end of a restored partition.
+// groupsAhead returns the groups that would miss records of a restored partition.
 func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead, error) {
+	commits, err := g.commits(ctx, all)
+	unread := map[*judgment]bool{}
+	for _, c := range commits {
+		if c.lacksBranches() {
+			unread[c.of] = true
+		}
+	}
+	if len(unread) > 0 {
+		reader := &metadataReader{site: g.site, maxSegments: maxSegments, own: g.own}
+		err = cmp.Or(err, reader.readBranches(ctx, slices.Collect(maps.Keys(unread))))
+	}
+
+	ahead := []groupAhead{}
+	for _, c := range commits {
+		resume := c.of.facts.Remote.Resume(c.commit(), c.of.branches)
+		if resume == c.Committed {
+			continue
+		}
+		if !c.lacksBranches() {
+			c.ResetTo = new(min(resume, c.unfinished))
+		}
+		ahead = append(ahead, c)
+	}
+	return ahead, err
+}
+
+// commits returns the offsets of all groups in the restored partitions, in order.
+func (g *gatherer) commits(ctx context.Context, all judgments) ([]groupAhead, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	s := &groupSearch{site: g.site, logs: map[lookup.Partition]remoteLog{}, types: map[string]string{}, ahead: []groupAhead{}}
+	s := &groupSearch{site: g.site, restored: map[lookup.Partition]*judgment{}, types: map[string]string{}}
 	for _, j := range all.where(func(j *judgment) bool { return j.Action == recovery.Restore && !j.isAbandoned() }) {
 		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
 			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
 		}
 		topic := &s.topics[len(s.topics)-1]
 		topic.Partitions = append(topic.Partitions, j.Index)
-		s.logs[j.Partition] = j.remote
+		s.restored[j.Partition] = j
 	}
 	s.checkCoordinators(ctx)
 	s.listGroups(ctx)
@@ -76,8 +120,8 @@ func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead
 	for some := range slices.Chunk(committing, groupsPerRequest) {
 		s.readOffsets(ctx, some)
 	}
-	slices.SortFunc(s.ahead, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
-	return s.ahead, s.err
+	slices.SortFunc(s.commits, func(a, b groupAhead) int { return cmp.Or(strings.Compare(a.Group, b.Group), a.id().Compare(b.id())) })
+	return s.commits, s.err
 }
 
 // fail keeps the first error, but prefers one that waiting ends.
@@ -119,7 +163,11 @@ func (s *groupSearch) readOffsets(ctx context.Context, groups []string) {
 		for _, t := range g.Topics {
 			topic := cmp.Or(t.Topic, s.topicWithID(t.TopicID)) // Version 10 has only the id.
 			for _, p := range t.Partitions {
-				s.compare(g.Group, lookup.Partition{Topic: topic, Index: p.Partition}, p.Offset, p.ErrorCode)
+				if p.ErrorCode != 0 {
+					s.fail(kerr.ErrorForCode(p.ErrorCode))
+					continue
+				}
+				s.add(groupAhead{Group: g.Group, name: name{topic, p.Partition}, Committed: p.Offset, epoch: p.LeaderEpoch, unfinished: p.Offset})
 			}
 		}
 	}
@@ -161,14 +209,15 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 				if p.ErrorCode == 0 && !read[id] {
 					read[id] = true
 					// The stored start offset lags behind the records that were acknowledged after it.
-					s.compare(group, id, p.StartOffset+int64(max(p.DeliveryCompleteCount, 0)), 0)
+					reached := p.StartOffset + int64(max(p.DeliveryCompleteCount, 0))
+					s.add(groupAhead{Group: group, name: nameOf(id), Committed: reached, epoch: -1, unfinished: p.StartOffset})
 				} else if p.ErrorCode != kerr.NotCoordinator.Code {
 					cause = cmp.Or(cause, kerr.ErrorForCode(p.ErrorCode))
 				}
 			}
 		}
 	}
-	if len(read) == len(s.logs) {
+	if len(read) == len(s.restored) {
 		return
 	}
 	if offline := s.metadata.where(func(p *partition) bool { return p.Topic == shareStateTopic && p.leader < 0 }); len(offline) > 0 {
@@ -177,11 +226,13 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 	s.fail(fmt.Errorf("share group %s: %w", group, cmp.Or[error](cause, kerr.CoordinatorNotAvailable)))
 }
 
-func (s *groupSearch) compare(group string, p lookup.Partition, offset int64, errorCode int16) {
-	s.fail(kerr.ErrorForCode(errorCode))
-	if log, restored := s.logs[p]; restored && errorCode == 0 && offset > log.End {
-		s.ahead = append(s.ahead, groupAhead{
-			Group: group, Type: s.types[group], name: nameOf(p), Committed: offset, End: log.End, newestRecord: log.MaxTimestamp,
-		})
+// add completes a commit. A group without an offset in a partition has -1.
+func (s *groupSearch) add(c groupAhead) {
+	c.of = s.restored[c.id()]
+	if c.of == nil || c.Committed < 0 {
+		return
 	}
+	c.Type = s.types[c.Group]
+	c.End = c.of.remote.End
+	s.commits = append(s.commits, c)
 }

@@ -41,6 +41,8 @@ type judgment struct {
 	// remote is valid if refusal is empty. Otherwise refusal says why the remote log is not known.
 	remote  remoteLog
 	refusal reason
+	// branches are what the remote log lacks of other histories. They are nil until a group has needed them.
+	branches recovery.Branches
 	// unrequested is the reason if the partition needs a restore, and the flags do not ask for one.
 	unrequested reason
 	// leaderSays is valid if the partition has a leader.
@@ -77,7 +79,11 @@ func (all judgments) holding(reasons ...reason) judgments {
 }
 
 // gatherer reads the disk and the cluster for package recovery.
-type gatherer struct{ *site }
+type gatherer struct {
+	*site
+	// own are the partitions of the metadata topic that were last read from the broker's disk.
+	own map[lookup.Partition]*judgment
+}
 
 func (g *gatherer) newJudgment(p *partition) *judgment {
 	j := &judgment{partition: p, partitionDir: g.dirs.PartitionDir(p.Partition), unrequested: notRequested}
@@ -279,16 +285,15 @@ func (g *gatherer) addRemoteLogs(ctx context.Context, loader *logdir.Loader, all
 	if !allHaveRecords {
 		reader.own = ownMetadata(ctx, loader, all)
 	}
+	g.own = reader.own
 	logs := reader.readAll(ctx, wanted)
 	for _, j := range all {
 		if j.refusal == "" {
 			j.remote = logs[j.Partition]
 			j.refusal = refusalOf(j.remote.err)
 		}
-		j.facts.Remote = recovery.Remote{Knowledge: knowledgeOf(j.refusal), FirstSegmentEnd: j.remote.FirstSegmentEnd}
-		j.facts.Remote.End = j.remote.End
-		for _, e := range j.remote.Epochs {
-			j.facts.Remote.Epochs = append(j.facts.Remote.Epochs, recovery.Epoch(e))
+		j.facts.Remote = recovery.Remote{
+			Knowledge: knowledgeOf(j.refusal), History: historyOf(j.remote.Epochs, j.remote.End), FirstSegmentEnd: j.remote.FirstSegmentEnd,
 		}
 	}
 }

@@ -4,6 +4,7 @@
 package prepare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -11,6 +12,7 @@ import (
 
 	"tiergate/cache/tiered"
 	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/cmd/tiergate/internal/broker/recovery"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
 	"tiergate/internal/number"
@@ -49,14 +51,6 @@ type metadataReader struct {
 // readAll returns a result for each partition.
 func (m *metadataReader) readAll(ctx context.Context, partitions []*partition) map[lookup.Partition]remoteLog {
 	logs := map[lookup.Partition]remoteLog{}
-	topic := m.topic()
-	if len(topic.Sources) == 0 {
-		for _, p := range partitions {
-			logs[p.Partition] = remoteLog{err: errNoMetadataTopic}
-		}
-		return logs
-	}
-
 	var wanted []remotemetadata.Wanted
 	for _, p := range partitions {
 		done := func(segments *tiered.Segments, err error) {
@@ -68,6 +62,50 @@ func (m *metadataReader) readAll(ctx context.Context, partitions []*partition) m
 		}
 		wanted = append(wanted, remotemetadata.Wanted{TopicID: p.topicID, Partition: p.Index, Done: done})
 	}
+	m.read(ctx, wanted)
+	return logs
+}
+
+// readBranches finds the records that the remote logs of restored partitions lack, in the uploads and in the local logs.
+// This is a pass of its own, because deleted segments count toward maxSegments, and must not keep a log from its restore.
+func (m *metadataReader) readBranches(ctx context.Context, all judgments) (first error) {
+	var wanted []remotemetadata.Wanted
+	for _, j := range all {
+		restored := j.facts.Remote.History
+		done := func(segments *tiered.Segments, err error) {
+			if err != nil {
+				first = cmp.Or(first, fmt.Errorf("the earlier uploads of %s: %w", j.Partition, err))
+				return
+			}
+			j.branches = recovery.Branches{}
+			j.branches.Add(restored, j.facts.Local.History)
+			for _, upload := range segments.Uploads(j.topicID, j.Index) {
+				j.branches.Add(restored, historyOf(upload.Epochs, upload.End))
+			}
+		}
+		wanted = append(wanted, remotemetadata.Wanted{TopicID: j.topicID, Partition: j.Index, DeletedFrom: new(restored.Start()), Done: done})
+	}
+	m.read(ctx, wanted)
+	return first
+}
+
+func historyOf(epochs []tiered.EpochOffset, end int64) recovery.History {
+	history := recovery.History{End: end}
+	for _, e := range epochs {
+		history.Epochs = append(history.Epochs, recovery.Epoch(e))
+	}
+	return history
+}
+
+func (m *metadataReader) read(ctx context.Context, wanted []remotemetadata.Wanted) {
+	topic := m.topic()
+	if len(topic.Sources) == 0 {
+		for _, w := range wanted {
+			w.Done(nil, errNoMetadataTopic)
+		}
+		return
+	}
+
 	reader := remotemetadata.Reader{
 		Cluster: m.cluster.Client, Broker: m.otherBroker,
 		Timeout: placement.RequestTimeout, Pause: 2 * lookEvery, Tries: fetchTries,
@@ -77,7 +115,6 @@ func (m *metadataReader) readAll(ctx context.Context, partitions []*partition) m
 		reader.Tries = 1
 	}
 	reader.Read(ctx, topic, wanted)
-	return logs
 }
 
 // topic returns where each partition of the metadata topic is read.

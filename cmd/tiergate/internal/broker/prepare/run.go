@@ -44,7 +44,7 @@ type run struct {
 }
 
 func newRun(s *site) *run {
-	return &run{site: s, gatherer: gatherer{s}, decider: decider{s}, writer: writer{site: s}}
+	return &run{site: s, gatherer: gatherer{site: s}, decider: decider{s}, writer: writer{site: s}}
 }
 
 // run returns the exit code, and an error that has not been printed yet.

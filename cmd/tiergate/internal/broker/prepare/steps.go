@@ -242,10 +242,7 @@ func (r *report) stepsToStart() []step {
 	if !r.options.inPod() {
 		steps = append(steps, r.startStep())
 	}
-	for _, g := range r.result.Groups {
-		steps = append(steps, step{Do: doAfter, Command: r.resetCommand(g), Text: "These groups have committed offsets beyond the new end, " +
-			"and would miss new records. Stop them now. When the partitions have leaders, reset them:"})
-	}
+	steps = append(steps, r.resetSteps()...)
 	return append(steps, r.checkStep())
 }
 
@@ -275,7 +272,8 @@ func (r *report) openGroupsStep() step {
 	}
 	return step{
 		Do: doAfter, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
-		Text: text + "When the partitions have leaders, reset each group whose CURRENT-OFFSET is above LOG-END-OFFSET in this list:",
+		Text: text + "When the partitions have leaders, reset each group whose CURRENT-OFFSET is above LOG-END-OFFSET in this list. " +
+			"If a broker has led with an empty or short log, reset it with --to-earliest, because the log end would skip records:",
 	}
 }
 

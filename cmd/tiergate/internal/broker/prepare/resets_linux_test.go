@@ -1,0 +1,116 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package prepare
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lab/tierlog"
+)
+
+// position is that of the group billing in orders-0. A share group has completed that many records from its offset on.
+type position struct {
+	groupType        string
+	offset           int64
+	epoch, completed int32
+}
+
+func (s *scene) hasGroup(at position) {
+	s.change = func(node int32, request kmsg.Request, response kmsg.Response) {
+		switch resp := response.(type) {
+		case *kmsg.ListGroupsResponse:
+			resp.Groups = []kmsg.ListGroupsResponseGroup{{Group: "billing", ProtocolType: at.groupType}}
+		case *kmsg.FindCoordinatorResponse:
+			for _, key := range request.(*kmsg.FindCoordinatorRequest).CoordinatorKeys {
+				resp.Coordinators = append(resp.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
+					Key: key, NodeID: node, Host: "127.0.0.1", Port: int32(s.addresses[node].Port),
+				})
+			}
+		case *kmsg.OffsetFetchResponse:
+			resp.Groups = []kmsg.OffsetFetchResponseGroup{{Group: "billing", Topics: []kmsg.OffsetFetchResponseGroupTopic{{
+				Topic: "orders", TopicID: s.topicID,
+				Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{{Offset: at.offset, LeaderEpoch: at.epoch}},
+			}}}}
+		case *kmsg.ReadShareGroupStateSummaryResponse:
+			resp.Topics = []kmsg.ReadShareGroupStateSummaryResponseTopic{{
+				TopicID:    s.topicID,
+				Partitions: []kmsg.ReadShareGroupStateSummaryResponseTopicPartition{{StartOffset: at.offset, DeliveryCompleteCount: at.completed}},
+			}}
+		}
+	}
+}
+
+// hasDeletedBranch adds the upload of the offsets 200 to 449 in epoch 1, which an unclean election has lost.
+func (s *scene) hasDeletedBranch(records [][]byte) {
+	lost := remoteSegment(3, 200, 449, 1)
+	records = slices.Concat(records, [][]byte{lost.Record(), lost.Update(tierlog.CopySegmentFinished), lost.Update(tierlog.DeleteSegmentStarted)})
+	s.metadataLog().end = int64(len(records))
+	s.metadataLog().record = func(offset int64) []byte { return records[offset] }
+}
+
+// resets returns the steps that reset a group.
+func (s *scene) resets() []step {
+	return slices.DeleteFunc(s.lastResult().Next, func(s step) bool { return !strings.Contains(s.Command, "--reset-offsets") })
+}
+
+// The restored log has epoch 1 from offset 50 on, and epoch 4 from 200 to 399.
+func TestNoResetSkipsARecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		at         position
+		hasBranch  bool
+		want, text string
+	}{
+		"beyond the end":            {at: position{consumerGroup, 450, 4, 0}, want: "--to-offset 400", text: "new records. Stop"},
+		"at the end":                {at: position{consumerGroup, 400, 4, 0}},
+		"without an offset":         {at: position{consumerGroup, -1, -1, 0}},
+		"another history":           {at: position{consumerGroup, 450, 1, 0}, want: "--to-offset 200", text: "histories part"},
+		"the same below the end":    {at: position{consumerGroup, 300, 1, 0}, want: "--to-offset 200"},
+		"a streams group":           {at: position{streamsGroup, 450, 1, 0}, want: "--to-offset 200"},
+		"no epoch":                  {at: position{consumerGroup, 450, -1, 0}, want: "--to-offset 400", text: "use --to-earliest"},
+		"no epoch below the end":    {at: position{consumerGroup, 300, -1, 0}},
+		"no epoch on a branch":      {at: position{consumerGroup, 450, -1, 0}, hasBranch: true, want: "--to-offset 200"},
+		"a share group":             {at: position{shareGroup, 450, 0, 0}, want: "--to-datetime 1970-01-20T16:13:20.000Z"},
+		"a share group on a branch": {at: position{shareGroup, 450, 0, 0}, hasBranch: true, want: "--to-earliest", text: "WHOLE PARTITION"},
+		"unacknowledged records":    {at: position{shareGroup, 390, 0, 20}, want: "--to-earliest"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, records := lostScene(t)
+			s.hasGroup(c.at)
+			if c.hasBranch {
+				s.hasDeletedBranch(records)
+			}
+			s.expect(t.Context(), 0, `"groups_complete":true`, atX)
+
+			got := s.resets()
+			if c.want == "" && len(got) == 0 {
+				return
+			}
+			if len(got) != 1 || !strings.HasSuffix(got[0].Command, " --reset-offsets "+c.want+" --execute") || !strings.Contains(got[0].Text, c.text) {
+				t.Errorf("got %+v, want %q and %q", got, c.want, c.text)
+			}
+		})
+	}
+}
+
+func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	respond := s.change
+	s.change = func(node int32, request kmsg.Request, response kmsg.Response) {
+		respond(node, request, response)
+		if resp, ok := response.(*kmsg.FetchResponse); ok && s.sent[kmsg.OffsetFetch] > 0 {
+			resp.Topics[0].Partitions[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
+		}
+	}
+
+	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null}],"groups_complete":false`, atX)
+	if next := s.lastResult().Next; len(s.resets()) > 0 || !strings.HasPrefix(next[0].Text, "STILL OPEN") {
+		t.Errorf("got %+v", next)
+	}
+}
