@@ -35,6 +35,8 @@ type Loaded struct {
 	Epochs []lookup.EpochStart
 	// EpochsFrom is the first offset in the file of leader epochs, or 0.
 	EpochsFrom int64
+	// HighWatermark is that of the last checkpoint, or 0. After a crash, the real one may have been higher.
+	HighWatermark int64
 }
 
 // Loader predicts what Kafka makes of the partition directories of a stopped broker. It changes nothing.
@@ -46,8 +48,8 @@ type Loader struct {
 
 // dirState is what a log directory says about all of its logs.
 type dirState struct {
-	clean                     bool
-	logStarts, recoveryPoints map[lookup.Partition]int64
+	clean                                     bool
+	logStarts, recoveryPoints, highWatermarks map[lookup.Partition]int64
 }
 
 // Loader returns a loader that reads each checkpoint file once. It is not safe for concurrent use.
@@ -61,6 +63,7 @@ func (l *Loader) stateOf(d *Dir) *dirState {
 		// Kafka, too, takes a checkpoint that it cannot read for an empty one.
 		state.logStarts, _ = d.Offsets(LogStarts)
 		state.recoveryPoints, _ = d.Offsets(RecoveryPoints)
+		state.highWatermarks, _ = d.Offsets(HighWatermarks)
 		l.dirs[d] = state
 	}
 	return l.dirs[d]
@@ -82,7 +85,7 @@ func (l *Loader) Load(ctx context.Context, pd *PartitionDir, topicID [16]byte, v
 		return Loaded{}, err
 	}
 	state := l.stateOf(pd.Dir)
-	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base}
+	log := Loaded{LogStart: state.logStarts[pd.Partition], FirstRecord: segments[0].base, HighWatermark: state.highWatermarks[pd.Partition]}
 	if log.Epochs, err = pd.readEpochs(); err != nil {
 		return Loaded{}, err
 	}

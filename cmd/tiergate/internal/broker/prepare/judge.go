@@ -359,7 +359,7 @@ func (j *judgment) load(ctx context.Context, loader *logdir.Loader, verifyBelow 
 	}
 	j.facts.Local = recovery.Local{
 		Presence: recovery.Found, History: recovery.History{End: log.End}, LogStart: log.LogStart, FirstRecord: log.FirstRecord,
-		Unused: j.partitionDir.Unused(), EpochsFrom: log.EpochsFrom,
+		Unused: j.partitionDir.Unused(), EpochsFrom: log.EpochsFrom, HighWatermark: log.HighWatermark,
 	}
 	for _, e := range log.Epochs {
 		j.facts.Local.Epochs = append(j.facts.Local.Epochs, recovery.Epoch(e))

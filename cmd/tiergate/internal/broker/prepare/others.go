@@ -6,6 +6,7 @@ package prepare
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -67,7 +68,7 @@ func askBroker(ctx context.Context, broker kmsg.Requestor, replicas []otherRepli
 		replica.End = ends[i].Offset
 		replica.EpochEnd = recovery.EpochEnd{Epoch: -1}
 		if epochs := replica.of.facts.EpochsToAsk(replica.End); len(epochs) > 0 {
-			probes = append(probes, epochProbe{replica, epochs})
+			probes = append(probes, epochProbe{otherReplica: replica, epochs: epochs})
 			// A probe needs READ, which a restore requires only on the topics that have a remote log.
 			replica.Responded = replica.of.facts.Remote.Knowledge != recovery.Known
 		}
@@ -75,18 +76,69 @@ func askBroker(ctx context.Context, broker kmsg.Requestor, replicas []otherRepli
 	for len(probes) > 0 {
 		probes = probeEpochs(ctx, broker, probes)
 	}
+	probeTails(ctx, broker, replicas)
 }
 
 // epochProbe asks where the first of some leader epochs ends in a replica's log.
 type epochProbe struct {
 	otherReplica
 	epochs []int32
+	// isRepeated means that the replica had no response for a higher epoch.
+	isRepeated bool
 }
 
-// probeEpochs does what OffsetForLeaderEpoch does, to which only a leader responds. Any replica responds to a Fetch beyond
-// its log end with the end of the request's last fetched epoch, and with no record. Source: Partition.readRecords.
-// It returns the probes that need their next epoch.
+// probeEpochs does what OffsetForLeaderEpoch does, to which only a leader responds. It returns the probes that need their
+// next epoch.
 func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe) (again []epochProbe) {
+	for probe, p := range fetchEnds(ctx, broker, probes) {
+		err := kerr.ErrorForCode(p.ErrorCode)
+		isLower := errors.Is(err, kerr.OffsetOutOfRange) // The replica's latest epoch is lower.
+		if !probe.isRepeated {
+			probe.Superseded = isLower
+		}
+		switch {
+		case isLower && len(probe.epochs) > 1:
+			again = append(again, epochProbe{otherReplica: probe.otherReplica, epochs: probe.epochs[1:], isRepeated: true})
+		case isLower:
+			probe.Responded = true
+			probe.Compared = true
+		case err == nil && p.DivergingEpoch.EndOffset >= 0:
+			probe.Responded = true
+			probe.Compared = true
+			probe.EpochEnd = recovery.EpochEnd{Epoch: p.DivergingEpoch.Epoch, End: p.DivergingEpoch.EndOffset}
+		}
+	}
+	return again
+}
+
+// probeTails finds out what is committed of the replicas that have another history. After an error, all of it may be.
+func probeTails(ctx context.Context, broker kmsg.Requestor, replicas []otherReplica) {
+	var marks, committed []epochProbe
+	for _, replica := range replicas {
+		if replica.of.facts.NeedsHighWatermark(*replica.Replica) {
+			marks = append(marks, epochProbe{otherReplica: replica})
+		}
+	}
+	for probe, p := range fetchEnds(ctx, broker, marks) {
+		if p.ErrorCode != 0 {
+			continue
+		}
+		probe.HighWatermark = max(p.HighWatermark, 0)
+		if epoch := probe.of.facts.CommittedEpoch(*probe.Replica); epoch >= 0 {
+			committed = append(committed, epochProbe{otherReplica: probe.otherReplica, epochs: []int32{epoch}})
+		}
+	}
+	for probe, p := range fetchEnds(ctx, broker, committed) {
+		if p.ErrorCode == 0 {
+			probe.Committed = recovery.EpochEnd{Epoch: p.DivergingEpoch.Epoch, End: p.DivergingEpoch.EndOffset}
+		}
+	}
+}
+
+// fetchEnds sends one Fetch that returns no record, and yields the response for each probe. Any replica responds to a Fetch
+// beyond its log end with the end of the request's last fetched epoch. A probe without an epoch fetches at the log end,
+// which gives the high watermark. Source: Partition.readRecords.
+func fetchEnds(ctx context.Context, broker kmsg.Requestor, probes []epochProbe) iter.Seq2[epochProbe, kmsg.FetchResponseTopicPartition] {
 	type key struct {
 		topic string
 		id    [16]byte
@@ -100,38 +152,40 @@ func probeEpochs(ctx context.Context, broker kmsg.Requestor, probes []epochProbe
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.Topic {
 			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
 		}
-		row := kmsg.NewFetchRequestTopicPartition()
-		row.Partition = p.Index
-		row.FetchOffset = probe.End + 1
-		row.LastFetchedEpoch = probe.epochs[0]
 		topic := &req.Topics[len(req.Topics)-1]
-		topic.Partitions = append(topic.Partitions, row)
+		topic.Partitions = append(topic.Partitions, probe.row())
 		// A response names the topic, or from version 13 on has its id.
 		open[key{topic: p.Topic, index: p.Index}] = probe
 		open[key{id: p.topicID, index: p.Index}] = probe
 	}
-	resp, err := req.RequestWith(ctx, broker)
-	if err != nil {
-		return nil
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			probe, found := open[key{t.Topic, t.TopicID, p.Partition}]
-			switch err := kerr.ErrorForCode(p.ErrorCode); {
-			case !found:
-			case errors.Is(err, kerr.OffsetOutOfRange) && len(probe.epochs) > 1: // The replica's latest epoch is lower.
-				again = append(again, epochProbe{probe.otherReplica, probe.epochs[1:]})
-			case errors.Is(err, kerr.OffsetOutOfRange):
-				probe.Responded = true
-				probe.Compared = true
-			case err == nil && p.DivergingEpoch.EndOffset >= 0:
-				probe.Responded = true
-				probe.Compared = true
-				probe.EpochEnd = recovery.EpochEnd{Epoch: p.DivergingEpoch.Epoch, End: p.DivergingEpoch.EndOffset}
+
+	return func(yield func(epochProbe, kmsg.FetchResponseTopicPartition) bool) {
+		if len(probes) == 0 {
+			return
+		}
+		resp, err := req.RequestWith(ctx, broker)
+		if err != nil {
+			return
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if probe, found := open[key{t.Topic, t.TopicID, p.Partition}]; found && !yield(probe, p) {
+					return
+				}
 			}
 		}
 	}
-	return again
+}
+
+func (probe epochProbe) row() kmsg.FetchRequestTopicPartition {
+	row := kmsg.NewFetchRequestTopicPartition()
+	row.Partition = probe.of.Index
+	row.FetchOffset = probe.End
+	if len(probe.epochs) > 0 {
+		row.FetchOffset = probe.End + 1
+		row.LastFetchedEpoch = probe.epochs[0]
+	}
+	return row
 }
 
 // leaderResponse is what a leader says of the last epoch of the local log. leader is nil if it did not respond.
@@ -175,7 +229,10 @@ func (g *gatherer) askLeaders(ctx context.Context, all []*judgment) map[lookup.P
 					continue
 				}
 				responses[p] = leaderResponse{
-					leader:     &recovery.Leader{EpochEnd: recovery.EpochEnd{Epoch: end.Epoch, End: end.Offset}, FirstRecord: localStarts.Of(p)},
+					leader: &recovery.Leader{
+						EpochEnd: recovery.EpochEnd{Epoch: end.Epoch, End: end.Offset}, FirstRecord: localStarts.Of(p),
+						HasWritten: logEnds.Of(p) > end.Offset,
+					},
 					hasWritten: logEnds.Of(p) != end.Offset,
 				}
 			}

@@ -295,7 +295,8 @@ func (f Facts) hasRemoteLog(r Replica) bool {
 
 // contradictsRemote reports whether a replica has records of its own, but cannot lead because it lacks the remote log.
 func (f Facts) contradictsRemote(r Replica) bool {
-	return r.Responded && !f.hasRemoteLog(r) && r.End > max(r.LogStart, f.Result().sharedWith(r.EpochEnd))
+	hasOwnRecords := r.End > max(r.LogStart, f.Result().sharedWith(r.EpochEnd)) && !f.hasAbandonedTail(r)
+	return r.Responded && !f.hasRemoteLog(r) && hasOwnRecords
 }
 
 // hasForked reports whether a replica and this broker each have records that the other lacks.
@@ -305,7 +306,7 @@ func (f Facts) hasForked(r Replica) bool {
 	}
 	own := f.Result()
 	shared := own.sharedWith(r.EpochEnd)
-	return r.Responded && shared < own.End && max(shared, r.LogStart) < r.End
+	return r.Responded && shared < own.End && max(shared, r.LogStart) < r.End && !f.hasAbandonedTail(r)
 }
 
 // longestReplica returns the running replica that has all that this broker will have, and most beyond that.
@@ -335,6 +336,8 @@ type Leader struct {
 	EpochEnd
 	// FirstRecord is the first offset on its disk. It is needed only in a restore.
 	FirstRecord int64
+	// HasWritten means that it is known to have records after that epoch. It is needed only in a restore.
+	HasWritten bool
 }
 
 // Follow returns the decision for a partition whose leader is another broker. leader is nil if it did not respond.
@@ -368,6 +371,7 @@ func Follow(flags Flags, local Local, leader *Leader) Decision {
 		}
 	case !local.hasRecords(), flags.Restore && flags.DiscardLocal:
 		d.Action = SetAside
+	case local.hasAbandonedTail(leader):
 	case protectsRecords:
 		d.Problem = LeaderBehind
 		d.Hold = true

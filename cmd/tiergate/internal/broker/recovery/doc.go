@@ -49,6 +49,10 @@
 // Without a quorum, an in-sync follower that will lead cannot be asked yet. It has all committed records, so the caller
 // does not wait for its response.
 //
+// # An uncommitted tail
+//
+// Neither rule protects records above a replica's high watermark, once a later leader has written at their offsets.
+//
 // # A healthy cluster always starts
 //
 // When a whole cluster starts, partitions have no leader, and the metadata of remote segments cannot be read yet. Outside

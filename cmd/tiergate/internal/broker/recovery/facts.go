@@ -26,6 +26,8 @@ type Local struct {
 	Unused bool
 	// EpochsFrom is the first offset in the file of leader epochs, or 0.
 	EpochsFrom int64
+	// HighWatermark is that of the last checkpoint, or 0 if it is unknown.
+	HighWatermark int64
 }
 
 func (l Local) hasRecords() bool { return l.Presence == Found && l.FirstRecord < l.End }
@@ -80,6 +82,12 @@ type Replica struct {
 	EpochEnd EpochEnd
 	// Compared means that there was an epoch to ask for, and that the replica has responded to that request.
 	Compared bool
+	// Superseded means that its latest epoch is below the first of Facts.EpochsToAsk, so a later leader has written since.
+	Superseded bool
+	// HighWatermark is 0 if it is unknown. Committed is the response for Facts.CommittedEpoch. Both are needed only
+	// where Facts.NeedsHighWatermark says so.
+	HighWatermark int64
+	Committed     EpochEnd
 }
 
 // Flags are what the operator has allowed for a partition.
