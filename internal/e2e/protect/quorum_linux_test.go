@@ -340,7 +340,7 @@ func (q *quorum) keepsAVoterThatKeepsItsID() {
 	meta := filepath.Join(m.dataDir(), "meta.properties")
 	for _, command := range guarded {
 		q.Must(os.Rename(meta, meta+".away"))
-		q.run(2, command[1])
+		q.wants(q.run(1, command[1]), "NOT RUN")
 		q.Must(os.Rename(meta+".away", meta))
 		q.run(0, command[1])
 		q.awaitVoters(q.nodes...)

@@ -25,3 +25,9 @@ func Line(words ...string) string {
 	}
 	return strings.Join(quoted, " ")
 }
+
+// Require returns the beginning of a line, which "&&" joins to a command. If the pipeline test fails, the line fails too,
+// and says why the command has not run. Otherwise an operator would take the silence for success.
+func Require(test, otherwise string) string {
+	return test + " || ! " + Line("echo", "NOT RUN: "+otherwise) + " >&2"
+}

@@ -14,19 +14,25 @@ import (
 
 func metaFile(dir string) string { return filepath.Join(dir, "meta.properties") }
 
+// nodeKey matches the node's id in meta.properties. A broker that was migrated from ZooKeeper keeps the key broker.id.
+const nodeKey = `(node|broker)\.id=`
+
 // onNode returns a command that succeeds only where a directory is formatted for the node. Brokers often have the same
 // paths, so a command for one of them would also work in the terminal of another.
 func onNode(node int32, dir string) string {
-	return shell.Line("grep", "-qx", fmt.Sprint("node.id=", node), metaFile(dir))
+	return shell.Require(shell.Line("grep", "-Eqx", fmt.Sprint(nodeKey, node), metaFile(dir)), otherNodeText(node))
 }
+
+func otherNodeText(node int32) string { return fmt.Sprintf("this is not the disk of node %d", node) }
 
 // guard is onNode for the broker. If its disk is not formatted, it can only exclude the disks of other nodes.
 func (s *site) guard() string {
-	dir := s.broker.MetadataDir()
+	node, dir := s.broker.ID, s.broker.MetadataDir()
 	if _, err := os.Stat(metaFile(dir)); err == nil {
-		return onNode(s.broker.ID, dir)
+		return onNode(node, dir)
 	}
-	return "! " + shell.Line("grep", "-s", "^node.id=", metaFile(dir)) + " | " + shell.Line("grep", "-qvx", fmt.Sprint("node.id=", s.broker.ID))
+	isOther := shell.Line("grep", "-Es", "^"+nodeKey, metaFile(dir)) + " | " + shell.Line("grep", "-Eqvx", fmt.Sprint(nodeKey, node))
+	return shell.Require("! "+isOther, otherNodeText(node))
 }
 
 // controllerCommand starts the node without its broker. It returns "" if a container's script starts the node.

@@ -101,22 +101,28 @@ func TestAHeldRestoreChangesNothingButTheLatch(t *testing.T) {
 }
 
 func TestTheUndoLeavesTheLatchOfAnotherNode(t *testing.T) {
-	for _, isFormatted := range []bool{true, false} {
-		s, _, _ := lostScene(t)
-		if isFormatted {
-			s.isFormatted()
-		}
-		s.Checked = nil
-		s.run(t.Context())
-		undo := func() error { return exec.CommandContext(t.Context(), "sh", "-c", s.lastResult().Undo.Command).Run() }
+	for _, key := range []string{"node.id", "broker.id"} {
+		for _, isFormatted := range []bool{true, false} {
+			s, _, _ := lostScene(t)
+			formatFor := func(node string) { s.write(metaFile(s.dirs[0]), []byte("cluster.id=ours\n"+key+"="+node+"\n")) }
+			if isFormatted {
+				formatFor("3")
+			}
+			s.Checked = nil
+			s.run(t.Context())
+			undo := func() (string, error) {
+				out, err := exec.CommandContext(t.Context(), "sh", "-c", s.lastResult().Undo.Command).CombinedOutput()
+				return string(out), err
+			}
 
-		s.write(metaFile(s.dirs[0]), []byte("node.id=31\n"))
-		if err := undo(); err == nil || s.latches() != 1 {
-			t.Errorf("formatted %t: on another node, got %v and %d latches", isFormatted, err, s.latches())
-		}
-		s.isFormatted()
-		if err := undo(); err != nil || s.latches() != 0 {
-			t.Errorf("formatted %t: on the node, got %v and %d latches", isFormatted, err, s.latches())
+			formatFor("31")
+			if out, err := undo(); err == nil || out != "NOT RUN: this is not the disk of node 3\n" || s.latches() != 1 {
+				t.Errorf("%s, formatted %t: on another node, got %q, %v and %d latches", key, isFormatted, out, err, s.latches())
+			}
+			formatFor("3")
+			if out, err := undo(); err != nil || out != "" || s.latches() != 0 {
+				t.Errorf("%s, formatted %t: on the node, got %q, %v and %d latches", key, isFormatted, out, err, s.latches())
+			}
 		}
 	}
 }
