@@ -43,6 +43,8 @@ type judgment struct {
 	refusal reason
 	// branches are what the remote log lacks of other histories. They are nil until a group has needed them.
 	branches recovery.Branches
+	// allowsUnclean means that the topic is known to allow unclean elections.
+	allowsUnclean bool
 	// unrequested is the reason if the partition needs a restore, and the flags do not ask for one.
 	unrequested reason
 	// leaderSays is valid if the partition has a leader.
@@ -208,6 +210,7 @@ func (g *gatherer) addClaims(ctx context.Context, all []*judgment) {
 		j.facts.OtherLedLast = len(lastKnown) == 1 && lastKnown[0] != g.broker.ID
 
 		config := configs[j.Topic]
+		j.allowsUnclean = config.Unclean && config.Err == nil
 		j.facts.Unclean = config.Unclean || config.Err != nil
 		g.refuseByConfig(j, config)
 		g.markUnchecked(j)

@@ -48,12 +48,17 @@ func (r *report) needsQuorum() bool {
 		longerReplica, uncleanElection, unknownReplica, metadataOffline, metadataStalled, metadataDenied, noConfig)) > 0
 }
 
-// withQuorum surrounds steps with those that bring the quorum back for them.
-func (r *report) withQuorum(steps []step) []step {
+// regainsQuorum reports whether the steps must bring the quorum back.
+func (r *report) regainsQuorum() bool { return r.outage.noLeader && r.needsQuorum() }
+
+// withQuorum surrounds steps with those that bring the quorum back for them. The urgent ones must take effect before the
+// stopped brokers are fenced.
+func (r *report) withQuorum(urgent, later []step) []step {
 	const lead = "No leader of the controllers has responded, and this hold cannot end without one. "
 	o := r.outage
+	steps := slices.Concat(urgent, later)
 	switch {
-	case !o.noLeader || !r.needsQuorum():
+	case !r.regainsQuorum():
 		return steps
 	case r.options.inPod() && o.isController:
 		return slices.Concat([]step{{Do: doFix, Text: lead + "Let another controller's pod start, first one that has its volume. " +
@@ -69,12 +74,13 @@ func (r *report) withQuorum(steps []step) []step {
 	if !o.hasMetadataLog {
 		before = r.newControllerSteps(lead)
 	}
+	before = append(before, urgent...)
 	if r.connected {
 		before = append(before, step{Do: doWait, Text: "When the controller has started, wait a minute, so that the stopped brokers are fenced."})
 	}
 	self := []int32{r.result.Node}
 	stop := fmt.Sprintf("Stop the controller on %s again, and give the other controllers 15 seconds to notice.", nodeNames(self))
-	return slices.Concat(before, steps, []step{{Do: doStop, Nodes: self, Text: stop}})
+	return slices.Concat(before, later, []step{{Do: doStop, Nodes: self, Text: stop}})
 }
 
 // newControllerSteps prefer an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
@@ -128,7 +134,7 @@ func (r *report) stepsWithoutBroker() []step {
 		text = "If no broker runs, let a pod start that has its volume. If all of those are held back, use the last command for one of them."
 		return []step{{Do: doFix, Text: text}}
 	}
-	return slices.Concat(r.withQuorum([]step{{Do: doFix, Text: text}}), r.againSteps())
+	return slices.Concat(r.withQuorum(nil, []step{{Do: doFix, Text: text}}), r.againSteps())
 }
 
 // areLastBrokers reports whether no broker would respond to tiergate after a stop of these nodes.

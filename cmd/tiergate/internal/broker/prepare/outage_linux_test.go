@@ -256,3 +256,29 @@ func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
 	holds[uncleanElection].change(s)
 	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
 }
+
+func verbsOf(steps []step) string {
+	var verbs []string
+	for _, s := range steps {
+		verbs = append(verbs, string(s.Do))
+	}
+	return strings.Join(verbs, " ")
+}
+
+// Once the stopped brokers are fenced, Kafka would elect the running replica, whatever the hold is for.
+func TestUncleanElectionsAreOffBeforeTheBrokersAreFenced(t *testing.T) {
+	for why, want := range map[reason]string{
+		uncleanElection: "controller run wait stop again after",
+		metadataDenied:  "controller run wait fix stop again after",
+	} {
+		s, _, _ := lostScene(t)
+		s.isVoter()
+		holds[uncleanElection].change(s)
+		holds[why].change(s)
+		_, out := s.run(t.Context())
+		next := s.lastResult().Next
+		if verbsOf(next) != want || !strings.HasSuffix(next[1].Command, "unclean.leader.election.enable=false") {
+			t.Errorf("%s: want the steps %s:\n%s", why, want, out)
+		}
+	}
+}

@@ -62,13 +62,8 @@ func (r *report) nextSteps() []step {
 
 // stepsWhileHeld has the elections before the stops, since an election needs its replica running.
 func (r *report) stepsWhileHeld() []step {
-	var steps, afterwards []step
-	for _, topic := range topicsOf(r.holding(uncleanElection)) {
-		const key = "unclean.leader.election.enable"
-		steps = append(steps, step{Do: doRun, Text: "Turn unclean elections off:", Command: r.kafka.SetConfig(topic, key+"=false")})
-		afterwards = append(afterwards,
-			step{Do: doAfter, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.kafka.SetConfig(topic, key+"=true")})
-	}
+	var steps []step
+	first, afterwards := r.uncleanSteps()
 	if len(r.holding(metadataStalled)) > 0 {
 		steps = append(steps, step{
 			Do: doRun, Command: r.kafka.SetConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
@@ -88,14 +83,33 @@ func (r *report) stepsWhileHeld() []step {
 	}
 
 	if !r.options.inPod() {
-		steps = r.withQuorum(slices.Concat(steps, r.uncheckedSteps(), r.electionSteps()))
+		steps = r.withQuorum(first, slices.Concat(steps, r.uncheckedSteps(), r.electionSteps()))
 		return slices.Concat(steps, r.stopSteps(), r.choiceSteps(), r.againSteps(), afterwards)
 	}
-	steps = slices.Concat(r.withQuorum(steps), r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
+	steps = slices.Concat(r.withQuorum(first, steps), r.restartSteps(), r.choiceSteps(), r.permissionSteps(), afterwards)
 	for i, s := range steps {
 		steps[i] = r.pod.renewed(s)
 	}
 	return steps
+}
+
+// uncleanSteps turn unclean elections off for the time of the hold, and on again.
+func (r *report) uncleanSteps() (off, on []step) {
+	const key = "unclean.leader.election.enable"
+	text := "Turn unclean elections off:"
+	exposed := r.holding(uncleanElection)
+	if r.regainsQuorum() && !r.options.inPod() {
+		// The quorum's return lets Kafka elect in every partition without a leader, whatever holds the broker back.
+		exposed = r.where(func(j *judgment) bool { return j.leader < 0 && j.allowsUnclean })
+		text = "Turn unclean elections off AT ONCE, while the controller is starting. Seconds after the quorum is back, " +
+			"Kafka can elect a replica that lacks records. If the command times out, repeat it:"
+	}
+	for _, topic := range topicsOf(exposed) {
+		off = append(off, step{Do: doRun, Text: text, Command: r.kafka.SetConfig(topic, key+"=false")})
+		on = append(on,
+			step{Do: doAfter, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.kafka.SetConfig(topic, key+"=true")})
+	}
+	return off, on
 }
 
 // hasFailedAction reports whether the run has ended before it had carried out a decision.
