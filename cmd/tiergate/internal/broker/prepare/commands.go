@@ -46,8 +46,18 @@ func (s *site) controllerCommand() string {
 		"--override", "process.roles=controller", "--override", "listeners="+listeners)
 }
 
+// formatCommand returns "" unless the operator must format a log directory, and the cluster's id is known.
 func (s *site) formatCommand() string {
-	words := []string{"kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id=" + s.metadata.clusterID, "--config", s.options.File}
+	clusterID := s.broker.ClusterID
+	if s.metadata != nil {
+		clusterID = s.metadata.clusterID
+	}
+	isFormatted := s.dirs.Formatted() && !s.lacksDirectoryID() // metadata.log.dir can be a disk of its own.
+	if isFormatted || clusterID == "" || s.options.inPod() || s.broker.StartScriptFormats() {
+		return ""
+	}
+
+	words := []string{"kafka-storage.sh", "format", "--ignore-formatted", "--cluster-id=" + clusterID, "--config", s.options.File}
 	// Without this flag the command fails, and suggests --standalone, which would found a second quorum.
 	if s.broker.IsController() && s.broker.HasDynamicQuorum() {
 		words = append(words, "--no-initial-controllers")

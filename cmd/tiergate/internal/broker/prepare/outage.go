@@ -70,10 +70,17 @@ func (r *report) withQuorum(urgent, later []step) []step {
 			"If one of them is a broker too, run tiergate prepare there, and do what it prints. If none has its disk, see docs/quorum.md."}}, steps)
 	}
 
-	before := []step{r.controllerStep(lead)}
+	var before []step
+	controller := r.controllerStep(lead)
 	if !o.hasMetadataLog {
-		before = r.newControllerSteps(lead)
+		before = append(before, r.intactFirstStep(lead))
+		controller = r.controllerStep("")
 	}
+	// A controller, too, starts only if every log directory is formatted.
+	if r.formatCommand != "" {
+		before = append(before, r.formatStep())
+	}
+	before = append(before, controller)
 	before = append(before, urgent...)
 	if r.connected {
 		before = append(before, step{Do: doWait, Text: "When the controller has started, wait a minute, so that the stopped brokers are fenced."})
@@ -83,17 +90,14 @@ func (r *report) withQuorum(urgent, later []step) []step {
 	return slices.Concat(before, later, []step{{Do: doStop, Nodes: self, Text: stop}})
 }
 
-// newControllerSteps prefer an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
-func (r *report) newControllerSteps(lead string) []step {
-	steps := []step{{Do: doFix, Text: lead + "IF A STOPPED CONTROLLER STILL HAS ITS DISK, run tiergate prepare there, and follow its steps instead. " +
-		"This node's disk is new, so with its vote the quorum can forget its latest changes. Never start two controllers with new disks."}}
+// intactFirstStep prefers an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
+func (r *report) intactFirstStep(lead string) step {
+	text := lead + "IF A STOPPED CONTROLLER STILL HAS ITS DISK, run tiergate prepare there, and follow its steps instead. " +
+		"This node's disk is new, so with its vote the quorum can forget its latest changes. Never start two controllers with new disks."
 	if r.outage.isDynamic {
-		steps[0].Text += " This node can vote only if its format has kept the voter's directory id: see docs/quorum.md."
+		text += " This node can vote only if its format has kept the voter's directory id: see docs/quorum.md."
 	}
-	if r.formatCommand != "" {
-		steps = append(steps, r.formatStep())
-	}
-	return append(steps, r.controllerStep(""))
+	return step{Do: doFix, Text: text}
 }
 
 func (r *report) controllerStep(lead string) step {

@@ -282,3 +282,17 @@ func TestUncleanElectionsAreOffBeforeTheBrokersAreFenced(t *testing.T) {
 		}
 	}
 }
+
+func TestANewDataDiskIsFormattedBeforeTheControllerStarts(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.isVoter()
+	s.dirs = append(s.dirs, t.TempDir())
+	holds[longerReplica].change(s)
+	for _, want := range []string{"format controller wait run stop again", "format controller fix stop again"} {
+		_, out := s.run(t.Context())
+		if next := s.lastResult().Next; verbsOf(next) != want || !strings.Contains(next[0].Command, " --ignore-formatted --cluster-id=ours ") {
+			t.Errorf("want the steps %s:\n%s", want, out)
+		}
+		s.isUnreachable()
+	}
+}

@@ -48,6 +48,7 @@ func (r *run) report() *report {
 	if r.dirs != nil {
 		rep.guard = r.guard()
 		rep.outage = r.outage()
+		rep.formatCommand = r.formatCommand()
 	}
 	if !rep.connected {
 		return rep
@@ -60,10 +61,6 @@ func (r *run) report() *report {
 	rep.kafka = shell.Kafka{Bootstrap: r.bootstrap(), CommandConfig: r.options.CommandConfig}
 	if r.broker.Client.TLS != nil || r.broker.Client.SASL != nil {
 		rep.kafka.CommandConfig = cmp.Or(r.options.CommandConfig, placeholderLogin)
-	}
-	isFormatted := r.dirs.Formatted() && !r.lacksDirectoryID() // metadata.log.dir can be a disk of its own.
-	if !isFormatted && !r.options.inPod() && !r.broker.StartScriptFormats() {
-		rep.formatCommand = r.formatCommand()
 	}
 	rep.membership = r.membership()
 	if r.isOrdinaryStart() {
