@@ -247,3 +247,17 @@ func TestOffsetsPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestAHeldRestoreClaimsNoCopy(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.followsLeader()
+	s.JSON = false
+	s.DiscardLocal = []string{"orders"}
+	s.logs[lookup.Partition{Topic: "payments"}] = &simLog{topicID: [16]byte{2}, leader: -1, replicas: []int32{2, self}, isr: []int32{self}}
+	s.expect(t.Context(), 2, "which stay as they are until a run lets the broker start: orders-0.", "400: 1 50, 4 200")
+
+	s.AcceptLoss = []string{"payments"}
+	if code, out := s.run(t.Context()); code != 0 || !strings.Contains(out, "so they are copied from it anew: orders-0.") {
+		t.Errorf("got exit code %d:\n%s", code, out)
+	}
+}

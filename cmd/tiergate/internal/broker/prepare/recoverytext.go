@@ -234,6 +234,17 @@ func (r *report) localLogsText() string {
 	return "These logs have no leader, and were left as they are:\n" + tableText(lines)
 }
 
+// setAsideText says what has happened to the logs that a leader contradicts.
+func (res *result) setAsideText() string {
+	switch {
+	case res.postponed:
+		return "which stay as they are until a run lets the broker start"
+	case res.DryRun:
+		return "so a real run would move them aside"
+	}
+	return "so they are copied from it anew"
+}
+
 // changesText names the directories that were set aside, and the partitions whose loss was accepted.
 func (r *report) changesText() string {
 	var contradicted, notNeeded, keptIn, accepted []string
@@ -261,8 +272,9 @@ func (r *report) changesText() string {
 		fmt.Fprintf(&out, "Another replica has more than remote storage, so Kafka will copy these partitions from it: %s.\n", terminal.Listed(notNeeded))
 	}
 	if len(contradicted) > 0 {
-		fmt.Fprintf(&out, "The leader lacks the end of these logs, so they are copied from it anew: %s. "+
-			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/early-start.md.\n", terminal.Listed(contradicted))
+		fmt.Fprintf(&out, "The leader lacks the end of these logs, %s: %s. "+
+			"If the leader has lost records that are in remote storage, stop it and restore it: see docs/early-start.md.\n",
+			r.result.setAsideText(), terminal.Listed(contradicted))
 	}
 	if len(keptIn) > 0 {
 		fmt.Fprintf(&out, "The old directories are kept in %s. Delete them when you have checked the partitions.\n",
