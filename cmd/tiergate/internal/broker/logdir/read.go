@@ -44,6 +44,11 @@ func (d *Dir) unused(name string) bool {
 // HasTopic reports whether the directory is known to be of the topic with that id.
 func (pd *PartitionDir) HasTopic(id [16]byte) bool { return pd.checkTopic(id) == nil }
 
+// HasTopicID reports whether the directory has the file with the id of its topic.
+func (pd *PartitionDir) HasTopicID() bool {
+	return pd.Dir.stat(filepath.Join(pd.String(), idFile)) != nil
+}
+
 // Measure returns the offset after the last record of a stopped broker's log, and the size of its segments.
 func (pd *PartitionDir) Measure() (end, size int64, err error) {
 	entries, err := pd.Dir.entries(pd.String())

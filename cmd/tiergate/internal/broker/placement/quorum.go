@@ -65,16 +65,29 @@ func (q Quorum) Voter(node int32) (Voter, bool) {
 	return q.Voters[i], true
 }
 
-// NeedsFirst reports whether a node is among the fewest silent voters whose start gives the quorum a majority. All
-// nodes come to the same choice. The others should wait, because voters with new disks can elect each other, which
-// loses the cluster's metadata. The former leader comes last: Kafka ends if others still follow it after its wipe.
+// NeedsFirst reports whether a node is among the fewest silent voters whose start gives the quorum a majority. The others
+// should wait, because voters with new disks can elect each other, which loses the cluster's metadata.
 func (q Quorum) NeedsFirst(node int32) bool {
+	majority := (q.Responding+len(q.Silent))/2 + 1
+	return slices.Contains(q.startOrder()[:max(majority-q.Responding, 0)], node)
+}
+
+// Next returns the silent voter that is to start next, or -1 if the settings name no ids.
+func (q Quorum) Next() int32 {
+	if len(q.Silent) == 0 {
+		return -1
+	}
+	return q.startOrder()[0]
+}
+
+// startOrder sorts the silent voters as all nodes do. The former leader comes last: Kafka ends if others still follow it
+// after its wipe.
+func (q Quorum) startOrder() []int32 {
 	order := slices.Sorted(slices.Values(q.Silent))
 	if i := slices.Index(order, q.Followed); i >= 0 {
 		order = append(slices.Delete(order, i, i+1), q.Followed)
 	}
-	majority := (q.Responding+len(q.Silent))/2 + 1
-	return slices.Contains(order[:max(majority-q.Responding, 0)], node)
+	return order
 }
 
 // AskLeader completes q through a running broker, which passes the request on to the quorum's leader. That needs

@@ -15,7 +15,7 @@
 //	decider   where replicas start         decide.go, keep.go; policy and internal/replica have the rules
 //	writer    directories and elections    write.go, restore.go, elect.go
 //	report    what to do next              report.go, steps.go, stops.go, outage.go, podsteps.go, pod.go, commands.go,
-//	                                       resets.go
+//	                                       resets.go, stranger.go
 //	          what people read             text.go, recoverytext.go, reason.go
 //
 // The tests use simulated brokers. testdata has whole outputs, which `go test -run TestOutput -update` rewrites.

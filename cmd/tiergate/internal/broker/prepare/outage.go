@@ -25,13 +25,20 @@ type outage struct {
 	isController, mayVote, isDynamic bool
 	// hasMetadataLog means that the node has not lost its copy of the cluster's metadata.
 	hasMetadataLog bool
+	// nextVoter is placement.Quorum.Next.
+	nextVoter int32
 	// command starts the node as a controller only. It is empty if a container's script starts the node.
 	command string
 }
 
 func (s *site) outage() outage {
+	q := cmp.Or(s.checkedQuorum, s.quorum)
+	nextVoter := int32(-1)
+	if q != nil {
+		nextVoter = q.Next()
+	}
 	return outage{
-		noLeader: s.lacksLeader(cmp.Or(s.checkedQuorum, s.quorum)), isController: s.broker.IsController(),
+		noLeader: s.lacksLeader(q), nextVoter: nextVoter, isController: s.broker.IsController(),
 		mayVote: s.broker.IsController() && !s.lacksDirectoryID(), isDynamic: s.broker.HasDynamicQuorum(),
 		hasMetadataLog: s.dirs.HasMetadataLog(), command: s.controllerCommand(),
 	}
@@ -90,10 +97,30 @@ func (r *report) withQuorum(urgent, later []step) []step {
 	return slices.Concat(before, later, []step{{Do: doStop, Nodes: self, Text: stop}})
 }
 
+// yieldsToVoter reports whether the node has a new disk, and another voter is to bring the quorum back.
+func (r *report) yieldsToVoter() bool {
+	o := r.outage
+	return o.noLeader && o.isController && !o.hasMetadataLog && o.nextVoter >= 0 && o.nextVoter != r.result.Node
+}
+
+// yieldSteps take the place of a start. A run cannot see the other disk, so it cannot tell whether that node can start.
+func (r *report) yieldSteps() []step {
+	other := r.outage.nextVoter
+	text := fmt.Sprintf("LEAVE THIS NODE STOPPED FOR NOW, because two voters with new disks can elect each other, and lose all metadata. "+
+		"Run this command on node %d, and do what it prints. Only if node %[1]d cannot start, keep it stopped, and start this node instead.", other)
+	return []step{
+		{Do: doPrepare, Nodes: []int32{other}, Text: text},
+		{Do: doAgain, Text: fmt.Sprintf("When node %d runs, run this command again.", other)},
+	}
+}
+
 // intactFirstStep prefers an intact controller: a running one may lack the latest changes, and a new disk would vote for it.
 func (r *report) intactFirstStep(lead string) step {
 	text := lead + "IF A STOPPED CONTROLLER STILL HAS ITS DISK, run tiergate prepare there, and follow its steps instead. " +
 		"This node's disk is new, so with its vote the quorum can forget its latest changes. Never start two controllers with new disks."
+	if r.yieldsToVoter() {
+		text += fmt.Sprintf(" If the disk of node %d is new too, follow its steps instead.", r.outage.nextVoter)
+	}
 	if r.outage.isDynamic {
 		text += " This node can vote only if its format has kept the voter's directory id: see docs/quorum.md."
 	}

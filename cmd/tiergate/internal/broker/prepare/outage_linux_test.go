@@ -215,6 +215,52 @@ func TestOnlyOneWipedVoterIsToStart(t *testing.T) {
 	s, _, _ := lostScene(t)
 	s.hasController(clusterNoQuorum, combined)
 	s.expect(t.Context(), 0, "START ONLY ONE NODE WITH A NEW DISK", atX)
+
+	// Now the other silent voter has the lower id.
+	s.properties = strings.Replace(s.properties, ",9@", ",2@", 1)
+	s.expect(t.Context(), 0, "Run this command on node 2", atX)
+	if got := verbsOf(s.lastResult().Next); got != "format prepare again after" {
+		t.Errorf("got the steps %s", got)
+	}
+
+	s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+	s.expect(t.Context(), 0, `"do":"start"`, atX)
+}
+
+func TestNoOKForADiskThatTheClusterDoesNotKnow(t *testing.T) {
+	const warning = "KNOWS NONE OF THE TOPICS"
+	for name, c := range map[string]struct {
+		change func(*scene)
+		warns  bool
+	}{
+		"an empty cluster":            {func(s *scene) { clear(s.logs) }, true},
+		"the topic was created again": {func(s *scene) { s.topicID[1] = 1 }, true},
+		"the cluster is as it was":    {func(*scene) {}, false},
+		"the replica has moved":       {func(s *scene) { s.replicas = []int32{1, 2} }, false},
+		"another topic was deleted":   {func(s *scene) { s.write(s.dirs[0]+"/gone-0/partition.metadata", nil) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			s.JSON = false
+			s.isFormatted()
+			s.hasLog(120)
+			s.write(s.dirs[0]+"/__cluster_metadata-0/00000000000000000000.log", nil)
+			s.hasController(clusterExists, combined)
+			c.change(s)
+
+			code, out := s.run(t.Context())
+			if strings.Contains(out, warning) != c.warns || strings.Contains(out, "Nothing to do") == c.warns || (code == 2) != c.warns {
+				t.Errorf("got exit code %d:\n%s", code, out)
+			}
+
+			s.inPod()
+			code, _ = s.run(t.Context())
+			message, _ := os.ReadFile(s.TerminationLog)
+			if code != 0 || strings.HasPrefix(string(message), "OK") == c.warns || strings.Contains(string(message), warning) != c.warns {
+				t.Errorf("in a pod, got exit code %d:\n%s", code, message)
+			}
+		})
+	}
 }
 
 // The broker has died with the quorum, so node 1 still follows it, and refuses the requests for a leader.

@@ -133,7 +133,9 @@ func (r *report) warningsText() string {
 func (r *report) quorumText() string {
 	const risk = "If the cluster is not new, Kafka can elect this broker with empty logs, and LOSE THOSE PARTITIONS.\n"
 	switch res := r.result; {
-	case res.HeldBack:
+	case res.HeldBack, res.isStranger:
+	case r.withoutQuorum && r.yieldsToVoter() && !r.options.inPod():
+		return "The controllers have no quorum, and this node has lost its copy of the cluster's metadata.\n"
 	case r.withoutQuorum && res.Disk == "used":
 		return fmt.Sprintf("The controllers have no quorum, so node %d is needed. Where a running broker is in sync, that broker will lead, "+
 			"and node %[1]d will drop the records that it alone has. Those were not acknowledged with acks=all.\n", res.Node)

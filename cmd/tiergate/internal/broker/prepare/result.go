@@ -70,6 +70,8 @@ type result struct {
 	unlatched bool
 	// postponed means that the logs of Restored are not written yet.
 	postponed bool
+	// isStranger means that the cluster knows none of the topics on the disk.
+	isStranger bool
 	// finished means that no error or signal has cut the run short.
 	finished bool
 
@@ -225,7 +227,7 @@ func (r *run) outcome(end string) string {
 	// A missing log that Kafka cannot elect is worth the attention of a person, but it is no reason to delay a start.
 	case res.HeldBack, missing && !r.options.Protect:
 		return endWouldLose
-	case unverified, len(res.Doubts) > 0:
+	case unverified, len(res.Doubts) > 0, res.isStranger:
 		return endInDoubt
 	case res.DryRun && res.CopiedBytes == nil:
 		return endIncomplete

@@ -94,6 +94,7 @@ func (r *run) work(stop program.Stop) error {
 	}
 
 	r.result = newResult(r.broker.ID)
+	r.result.isStranger = r.isStranger()
 	if r.metadata == nil {
 		r.judged = true // The cluster is new.
 		return nil

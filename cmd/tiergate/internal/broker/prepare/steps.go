@@ -54,6 +54,8 @@ func (r *report) nextSteps() []step {
 		return r.stepsWithoutBroker()
 	case res.HeldBack:
 		return r.stepsWhileHeld()
+	case res.isStranger:
+		return r.strangerSteps()
 	case !r.connected || res.DryRun || !res.finished:
 		return []step{}
 	}
@@ -253,7 +255,11 @@ func (r *report) stepsToStart() []step {
 	if r.formatCommand != "" {
 		steps = append(steps, r.formatStep())
 	}
-	if !r.options.inPod() {
+	switch {
+	case r.options.inPod():
+	case r.withoutQuorum && r.yieldsToVoter():
+		steps = append(steps, r.yieldSteps()...)
+	default:
 		steps = append(steps, r.startStep())
 	}
 	steps = append(steps, r.resetSteps()...)

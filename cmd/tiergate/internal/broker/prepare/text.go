@@ -31,7 +31,7 @@ var doubtSentences = map[string]string{
 // text is the result for people. What holds the broker back comes first, since a termination message may be cut short.
 func (r *report) text(plan []policy.Planned) string {
 	res := r.result
-	problems := r.holdText() + r.latchText() + r.warningsText()
+	problems := r.holdText() + r.latchText() + r.strangerText() + r.warningsText()
 	steps := r.stepsText() + r.releaseText()
 	details := r.quorumText() + r.membershipText() + res.restoredText() + r.localLogsText() + r.changesText()
 	switch {
@@ -54,7 +54,7 @@ func (r *report) text(plan []policy.Planned) string {
 	case len(r.options.Plan) > 0 && !res.DryRun:
 		return details + res.arrivalText(commandIndent+r.checkCommand()+"\n")
 	case res.HeldBack && r.options.inPod():
-		return r.holdText() + steps + r.warningsText() + details
+		return r.holdText() + steps + r.strangerText() + r.warningsText() + details
 	case res.HeldBack && details != "":
 		return fmt.Sprintf("Node %d is HELD BACK. The reason and the next steps are at the end.\n", res.Node) +
 			details + problems + steps
