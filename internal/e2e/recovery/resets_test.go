@@ -31,7 +31,7 @@ func TestResetsSkipNoRecord(t *testing.T) {
 
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, 3, smallCluster)
+			c := launch(t, version, 3, map[string]string{"offsets.topic.num.partitions": "1"})
 			c.move(metadataPartition, survivor)
 			c.createTopic("__consumer_offsets", map[string]string{"cleanup.policy": "compact"}, []int32{survivor})
 			configs := c.smallSegments()
@@ -135,5 +135,6 @@ func (c *lab) labelsFrom(words ...string) []string {
 	if run.ExitCode != 0 {
 		c.T.Fatal(abridged(run.String()))
 	}
+	c.T.Log(abridged(run.Stderr))
 	return slices.DeleteFunc(strings.Fields(run.Stdout), func(word string) bool { return !strings.Contains(word, "@") })
 }
