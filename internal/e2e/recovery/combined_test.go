@@ -51,6 +51,7 @@ func TestCombinedNodes(t *testing.T) {
 	}{
 		{name: "power-loss", play: func(o *outage) {
 			o.losePower()
+			o.wantCheck(2, "the controllers seem to have lost their quorum")
 			o.followOutput(0)
 		}},
 		{name: "just-after-an-upload", play: func(o *outage) {

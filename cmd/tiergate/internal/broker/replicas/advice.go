@@ -25,7 +25,7 @@ const namesListed = 10
 
 // advice returns the problems and what to do about them, or "".
 func (r report) advice(size terminal.Size) string {
-	lines := slices.Concat(r.lostUploads(), r.deletedSegments(), r.findings(), r.problemsOfNodes(), r.notices())
+	lines := slices.Concat(r.problemsOfCluster(), r.lostUploads(), r.deletedSegments(), r.findings(), r.problemsOfNodes(), r.notices())
 	if len(lines) == 0 {
 		return ""
 	}

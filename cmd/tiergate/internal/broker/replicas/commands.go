@@ -20,7 +20,7 @@ const (
 	partitionsPerCommand = 150
 )
 
-// tools writes the commands of the repairs. Each is one line, and may be repeated.
+// tools writes the commands of the repairs. Each is one line, and only a reassignment does harm if it is repeated later.
 type tools struct{ shell.Kafka }
 
 // move is a partition with the replicas that a reassignment gives it.

@@ -169,7 +169,7 @@ type repairJSON struct {
 
 // printJSON prints the replicas to w, and what is not about one replica to stderr.
 func (r report) printJSON(w, stderr io.Writer) error {
-	for _, line := range slices.Concat(r.lostUploads(), r.notices()) {
+	for _, line := range slices.Concat(r.problemsOfCluster(), r.lostUploads(), r.notices()) {
 		fmt.Fprintln(stderr, program.Printable(line))
 	}
 	known := func(n int64) *int64 {

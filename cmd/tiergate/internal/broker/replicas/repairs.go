@@ -27,11 +27,13 @@ func (r report) rebuilds() []step {
 		}
 	}
 	remove := step{Do: doRun, Text: "Remove the affected replicas, and those that are not in sync. Their brokers delete their logs. " +
-		"Writes with acks=all fail if fewer than min.insync.replicas remain; to avoid that, add another replica first:"}
+		"Writes with acks=all fail if fewer than min.insync.replicas remain; to avoid that, add another replica first. " +
+		"RUN THIS ONLY ONCE: after the repair or another reassignment, it would remove healthy replicas:"}
 	removed := step{Do: doWait, Text: "Repeat this until the reassignment is completed. " +
 		"Until then, do not restart the leaders of these partitions or elect others:"}
 	add := step{Do: doRun, Text: "When remote storage works, add the replicas again. They come last in the list, so that none is the " +
-		"preferred leader. Once the check shows them as intact, you can restore the old order:"}
+		"preferred leader. Once the check shows them as intact, you can restore the old order. " +
+		"RUN THIS ONLY ONCE too, because it would undo a later reassignment:"}
 	added := step{Do: doWait, Text: "Repeat this until the reassignment is completed, which means that the replicas are in sync:"}
 	return slices.Concat(
 		remove.withCommands(r.tools.reassign(without)), removed.withCommands(r.tools.verify(without)),
@@ -98,7 +100,8 @@ func (r report) demotions() []step {
 		"segment with the abort, which is usually its next upload. Until then, do not restart that leader or rebuild another replica."}
 	switch {
 	case len(moves) > 0:
-		demote := step{Do: doRun, Text: "To keep aborted records hidden, let other replicas lead:"}
+		demote := step{Do: doRun, Text: "To keep aborted records hidden, let other replicas lead. " +
+			"RUN THIS ONLY ONCE, because it would undo a later reassignment:"}
 		return append(demote.withCommands(r.tools.reorderAndElect(moves)), wait)
 	case demoted:
 		wait.Text = "The aborted records are hidden, because other replicas lead already. That need not keep the producers stopped. " + wait.Text

@@ -64,6 +64,9 @@ type report struct {
 	// rows have the worst replicas first.
 	rows   []row
 	hidden survey.Hidden
+	// leaderlessInternal are partitions of internal topics. noQuorum means that the controllers seem to have no leader.
+	leaderlessInternal []string
+	noQuorum           bool
 	// warnings do not change the exit code.
 	warnings []string
 	node     *int32
@@ -75,7 +78,7 @@ func (r report) isComplete() bool {
 	needsAction := func(one row) bool {
 		return one.isProblem() || one.lacksLeader() || one.lacksUploads()
 	}
-	return !r.hidden.Any() && !slices.ContainsFunc(r.rows, needsAction)
+	return !r.hidden.Any() && len(r.leaderlessInternal) == 0 && !r.noQuorum && !slices.ContainsFunc(r.rows, needsAction)
 }
 
 // Validate implements kong's hook.
@@ -139,20 +142,28 @@ func (c *Options) request(ctx context.Context, client *bootstrap.Client, onProgr
 	}
 	// At the same time, since each may wait for a silent broker.
 	var others sync.WaitGroup
-	var hiddenErr, unchecked error
+	var hiddenErr, internalErr, risksErr error
 	others.Go(func() { found.hidden, hiddenErr = survey.FindHidden(ctx, client, c.Topic, seen, opts) })
+	if len(c.Topic) == 0 {
+		others.Go(func() { found.leaderlessInternal, internalErr = leaderlessInternal(ctx, client, c.Node) })
+	}
 	topics, err := survey.Tiered(ctx, client, seen)
 	var partitions []*survey.Partition
 	if len(topics) > 0 {
-		others.Go(func() { found.warnings, unchecked = survey.RestoreRisks(ctx, client) })
+		others.Go(func() { found.warnings, risksErr = survey.RestoreRisks(ctx, client) })
 		partitions, err = survey.Take(ctx, client, topics, opts)
 	}
 	others.Wait()
 	if err = cmp.Or(err, hiddenErr); err != nil {
 		return report{}, client.Explain(err)
 	}
-	if unchecked != nil {
-		found.warnings = append(found.warnings, sentence(unchecked)+".")
+	for _, unchecked := range []error{risksErr, internalErr} {
+		if unchecked != nil {
+			found.warnings = append(found.warnings, sentence(unchecked)+".")
+		}
+	}
+	if witness, isSuspect := quorumWitness(partitions); isSuspect {
+		found.noQuorum = lacksQuorum(ctx, client.Broker(int(witness)), opts.Timeout)
 	}
 	for _, p := range partitions {
 		for _, r := range p.Replicas {
