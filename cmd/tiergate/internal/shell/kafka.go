@@ -42,6 +42,13 @@ func (k Kafka) Guarded(topic string, id [16]byte, command string) string {
 	return k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line) + " && " + command
 }
 
+// OnTopic is Guarded for a command that says so if it has not run.
+func (k Kafka) OnTopic(topic string, id [16]byte, command string) string {
+	line := "TopicId: " + base64.RawURLEncoding.EncodeToString(id[:])
+	hasID := k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line)
+	return Require(hasID, "no topic with that id was found") + " && " + command
+}
+
 // SetConfig changes the config of a topic. settings has the form key=value,key=value.
 func (k Kafka) SetConfig(topic, settings string) string {
 	return k.Command("kafka-configs.sh", "--alter", "--topic", topic, "--add-config", settings)

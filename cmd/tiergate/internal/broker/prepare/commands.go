@@ -65,6 +65,15 @@ func (s *site) formatCommand() string {
 	return shell.Line(words...)
 }
 
+// onTopic lets a command run only where a topic has the id that this run has seen.
+func (r *report) onTopic(topic, command string) string {
+	return r.kafka.OnTopic(topic, r.topicIDs[topic], command)
+}
+
+func (r *report) setConfig(topic, settings string) string {
+	return r.onTopic(topic, r.kafka.SetConfig(topic, settings))
+}
+
 func (r *report) checkCommand() string {
 	words := []string{"tiergate", "replicas", "-b", r.kafka.Bootstrap, "--node", fmt.Sprint(r.result.Node), "--read"}
 	if r.kafka.CommandConfig != "" {

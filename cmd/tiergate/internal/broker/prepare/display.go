@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
@@ -76,7 +77,7 @@ func (d *display) show(text string) {
 	}
 }
 
-const commandIndent = "    "
+const commandIndent = next.Indent
 
 // command returns a command as an indented line of the output.
 func command(words ...string) string { return commandIndent + shell.Line(words...) + "\n" }

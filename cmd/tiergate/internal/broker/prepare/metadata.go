@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/broker/placement"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
 )
@@ -82,7 +83,7 @@ func (m *metadata) unlistedLeaders() []int32 {
 			leaders = append(leaders, p.leader)
 		}
 	}
-	return slices.DeleteFunc(sortedNodes(leaders), m.lists)
+	return slices.DeleteFunc(next.SortedNodes(leaders), m.lists)
 }
 
 // fence does what a controller will do when it notices that these brokers are down. If none of an ISR is left, any of

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/cmd/tiergate/internal/broker/logdir"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/codec"
 	"tiergate/internal/testkit"
 )
@@ -104,8 +105,8 @@ var holds = map[reason]struct {
 	}, true},
 }
 
-func hasStep(steps []step, do verb) bool {
-	return slices.ContainsFunc(steps, func(s step) bool { return s.Do == do })
+func hasStep(steps []next.Step, do next.Verb) bool {
+	return slices.ContainsFunc(steps, func(s next.Step) bool { return s.Do == do })
 }
 
 func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
@@ -121,14 +122,14 @@ func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
 			if !res.HeldBack || res.Recovery[0].Reason != why {
 				t.Fatalf("the scene has another hold:\n%s", out)
 			}
-			if hasStep(res.Next, doController) != c.needsQuorum {
+			if hasStep(res.Next, next.Controller) != c.needsQuorum {
 				t.Errorf("want a start as a controller only: %t\n%s", c.needsQuorum, out)
 			}
 			if len(res.Next) == 1 && len(res.Next[0].Flags) == 0 {
 				t.Errorf("the only step is to run the command again:\n%s", out)
 			}
 			for _, step := range res.Next {
-				if step.Do == doStop && slices.Contains(step.Nodes, 1) {
+				if step.Do == next.Stop && slices.Contains(step.Nodes, 1) {
 					t.Errorf("a step stops the last broker:\n%s", out)
 				}
 			}
@@ -138,7 +139,7 @@ func TestNoHoldWaitsForWhatItPrevents(t *testing.T) {
 
 			s.isUnreachable()
 			_, out = s.run(t.Context())
-			if res = s.lastResult(); !hasStep(res.Next, doController) || res.Undo == nil {
+			if res = s.lastResult(); !hasStep(res.Next, next.Controller) || res.Undo == nil {
 				t.Errorf("without a broker, the steps do not lead to a quorum:\n%s", out)
 			}
 			s.AcceptLoss = []string{"*"}
@@ -172,7 +173,7 @@ func TestEachChoiceEndsItsHold(t *testing.T) {
 				change(s)
 				logs, _ := filepath.Glob(s.dirs[0] + "/orders-0*/*.log")
 				_, out := s.run(t.Context())
-				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s step) bool { return slices.Contains(s.Flags, flag) })
+				isOffered := slices.ContainsFunc(s.lastResult().Next, func(s next.Step) bool { return slices.Contains(s.Flags, flag) })
 				switch discards := strings.HasPrefix(flag, "--discard"); {
 				case discards && len(logs) == 0:
 					return
@@ -282,8 +283,8 @@ func TestAVoterElectsWithoutAStop(t *testing.T) {
 	s.hasController(clusterExists, combined)
 	s.hasShortReplicaInFront()
 	s.expect(t.Context(), 2, `"flags":["--elect"]`, "")
-	if next := s.lastResult().Next; hasStep(next, doStop) {
-		t.Errorf("a step may end the quorum: %+v", next)
+	if steps := s.lastResult().Next; hasStep(steps, next.Stop) {
+		t.Errorf("a step may end the quorum: %+v", steps)
 	}
 
 	s.Elect = true
@@ -303,7 +304,7 @@ func TestAFormattedVoterOfADynamicQuorumStartsAsAController(t *testing.T) {
 	s.expect(t.Context(), 2, "--override process.roles=controller --override listeners=C://127.0.0.1:3\n", "")
 }
 
-func verbsOf(steps []step) string {
+func verbsOf(steps []next.Step) string {
 	var verbs []string
 	for _, s := range steps {
 		verbs = append(verbs, string(s.Do))
@@ -322,8 +323,8 @@ func TestUncleanElectionsAreOffBeforeTheBrokersAreFenced(t *testing.T) {
 		holds[uncleanElection].change(s)
 		holds[why].change(s)
 		_, out := s.run(t.Context())
-		next := s.lastResult().Next
-		if verbsOf(next) != want || !strings.HasSuffix(next[1].Command, "unclean.leader.election.enable=false") {
+		steps := s.lastResult().Next
+		if verbsOf(steps) != want || !strings.HasSuffix(steps[1].Command, "unclean.leader.election.enable=false") {
 			t.Errorf("%s: want the steps %s:\n%s", why, want, out)
 		}
 	}
@@ -336,7 +337,7 @@ func TestANewDataDiskIsFormattedBeforeTheControllerStarts(t *testing.T) {
 	holds[longerReplica].change(s)
 	for _, want := range []string{"format controller wait run stop again", "format controller fix stop again"} {
 		_, out := s.run(t.Context())
-		if next := s.lastResult().Next; verbsOf(next) != want || !strings.Contains(next[0].Command, " --ignore-formatted --cluster-id=ours ") {
+		if steps := s.lastResult().Next; verbsOf(steps) != want || !strings.Contains(steps[0].Command, " --ignore-formatted --cluster-id=ours ") {
 			t.Errorf("want the steps %s:\n%s", want, out)
 		}
 		s.isUnreachable()

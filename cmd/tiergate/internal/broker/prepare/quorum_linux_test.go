@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/codec"
 	"tiergate/internal/testkit"
 )
@@ -243,7 +244,7 @@ func TestVotersChangeOnlyWhereTheDiskHasANewID(t *testing.T) {
 	tools := t.TempDir()
 	testkit.Must(t, os.WriteFile(filepath.Join(tools, quorumTool), []byte("#!/bin/sh\necho called\n"), 0o755))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
-	steps := slices.DeleteFunc(s.lastResult().Next, func(s step) bool { return !strings.Contains(s.Command, "-controller ") })
+	steps := slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "-controller ") })
 	if len(steps) != 2 {
 		t.Fatalf("got the steps %+v, want the removal and the addition", steps)
 	}

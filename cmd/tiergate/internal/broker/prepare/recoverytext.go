@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
 )
@@ -295,33 +296,19 @@ func (r *report) changesText() string {
 	return out.String()
 }
 
-// stepsText numbers the steps. Steps in a row that have the same text are one step with several commands.
 func (r *report) stepsText() string {
-	steps := r.result.Next
-	if len(steps) == 0 {
+	flags := func(s next.Step) string {
+		if s.Do == next.Choose || s.Do == next.Again && r.options.inPod() {
+			return r.flagsText(s.Flags)
+		}
 		return ""
 	}
-	var out strings.Builder
-	out.WriteString("Next:\n")
-	number := 0
-	hasCommands := false
-	for i, s := range steps {
-		if i == 0 || s.Text != steps[i-1].Text {
-			number++
-			fmt.Fprintf(&out, "%d. %s\n", number, s.Text)
-		}
-		if s.Command != "" {
-			hasCommands = true
-			out.WriteString(commandIndent + s.Command + "\n")
-		}
-		if s.Do == doChoose || s.Do == doAgain && r.options.inPod() {
-			out.WriteString(r.flagsText(s.Flags))
-		}
-	}
+	text := next.Printer{Below: flags}.Text(r.result.Next) // The display wraps the whole result.
+	hasCommands := slices.ContainsFunc(r.result.Next, func(s next.Step) bool { return s.Command != "" })
 	if hasCommands && r.kafka.CommandConfig != r.options.CommandConfig {
-		out.WriteString("client.properties stands for a file with your TLS and SASL settings for that listener.\n")
+		text += "client.properties stands for a file with your TLS and SASL settings for that listener.\n"
 	}
-	return out.String()
+	return text
 }
 
 func (r *report) flagsText(flags []string) (text string) {

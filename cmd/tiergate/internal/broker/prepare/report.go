@@ -26,7 +26,8 @@ type report struct {
 	// preparedEarlier counts the directories of earlier runs, and lacking the replicas without one on a used disk.
 	preparedEarlier, lacking int
 
-	kafka shell.Kafka
+	kafka    shell.Kafka
+	topicIDs map[string][16]byte
 	// guard is a command that fails on the machine of another node.
 	guard  string
 	outage outage
@@ -56,6 +57,15 @@ func (r *run) report() *report {
 
 	for _, n := range r.metadata.brokers {
 		rep.running = append(rep.running, n.NodeID)
+	}
+
+	rep.topicIDs = map[string][16]byte{}
+	for _, p := range r.metadata.partitions {
+		rep.topicIDs[p.Topic] = p.topicID
+	}
+	// A judgment is of the topic as it was then.
+	for _, j := range r.judgments {
+		rep.topicIDs[j.Topic] = j.topicID
 	}
 
 	rep.kafka = shell.Kafka{Bootstrap: r.bootstrap(), CommandConfig: r.options.CommandConfig}

@@ -9,20 +9,21 @@ import (
 	"time"
 
 	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/next"
 )
 
 // resetSteps reset the groups that would miss records. Groups with the same text are next to each other.
-func (r *report) resetSteps() []step {
+func (r *report) resetSteps() []next.Step {
 	const (
 		stop   = "Stop them now. When the partitions have leaders, reset them:"
 		beyond = "These groups have committed offsets beyond the new end, and would miss new records. "
 	)
-	var atEnd, unsure, earlier, replaying []step
+	var atEnd, unsure, earlier, replaying []next.Step
 	for _, g := range r.result.Groups {
 		if g.ResetTo == nil {
 			continue // openGroupsStep covers it.
 		}
-		s := step{Do: doAfter, Command: r.resetCommand(g)}
+		s := next.Step{Do: next.After, Command: r.resetCommand(g)}
 		switch {
 		case g.replays():
 			s.Text = "These share groups would miss records. Kafka's tool cannot set their offset, so they READ THE WHOLE PARTITION AGAIN. " + stop
@@ -70,5 +71,5 @@ func (r *report) resetCommand(g groupAhead) string {
 		to = []string{"--to-earliest"}
 	}
 	args := slices.Concat([]string{"--group", g.Group, topicFlag, patternOf(g.id()), "--reset-offsets"}, to, []string{"--execute"})
-	return r.kafka.Command(tool, args...)
+	return r.onTopic(g.Topic, r.kafka.Command(tool, args...))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/internal/lab/tierlog"
 )
 
@@ -55,8 +56,8 @@ func (s *scene) hasDeletedBranch(records [][]byte) {
 }
 
 // resets returns the steps that reset a group.
-func (s *scene) resets() []step {
-	return slices.DeleteFunc(s.lastResult().Next, func(s step) bool { return !strings.Contains(s.Command, "--reset-offsets") })
+func (s *scene) resets() []next.Step {
+	return slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "--reset-offsets") })
 }
 
 // The restored log has epoch 1 from offset 50 on, and epoch 4 from 200 to 399.
@@ -110,7 +111,24 @@ func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
 	}
 
 	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null}],"groups_complete":false`, atX)
-	if next := s.lastResult().Next; len(s.resets()) > 0 || !strings.HasPrefix(next[0].Text, "STILL OPEN") {
-		t.Errorf("got %+v", next)
+	if steps := s.lastResult().Next; len(s.resets()) > 0 || !strings.HasPrefix(steps[0].Text, "STILL OPEN") {
+		t.Errorf("got %+v", steps)
+	}
+}
+
+func TestCommandsThatChangeATopicCompareItsID(t *testing.T) {
+	for name, change := range map[string]func(*scene){
+		"a reset":     func(s *scene) { s.hasGroup(position{consumerGroup, 450, 4, 0}) },
+		"an election": holds[longerReplica].change,
+		"a setting":   holds[uncleanElection].change,
+	} {
+		s, _, _ := lostScene(t)
+		change(s)
+		s.run(t.Context())
+		steps := slices.DeleteFunc(s.lastResult().Next, func(s next.Step) bool { return !strings.Contains(s.Command, "--bootstrap-server") })
+		const guard = "--describe --topic orders | grep -q 'TopicId: AQAAAAAAAAAAAAAAAAAAAA' || "
+		if len(steps) == 0 || slices.ContainsFunc(steps, func(s next.Step) bool { return !strings.Contains(s.Command, guard) }) {
+			t.Errorf("%s: got %+v", name, steps)
+		}
 	}
 }

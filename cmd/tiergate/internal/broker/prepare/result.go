@@ -11,6 +11,7 @@ import (
 	"tiergate/cmd/tiergate/internal/broker/placement"
 	"tiergate/cmd/tiergate/internal/broker/policy"
 	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 )
@@ -51,16 +52,16 @@ type result struct {
 	NotPrepared []left     `json:"not_prepared"`
 
 	// HeldBack means that a start would lose records. Excused means that only a flag makes the exit code 0.
-	HeldBack bool   `json:"held_back"`
-	Excused  bool   `json:"excused"`
-	Next     []step `json:"next"`
+	HeldBack bool        `json:"held_back"`
+	Excused  bool        `json:"excused"`
+	Next     []next.Step `json:"next"`
 	// Release ends a hold in every state, whatever that loses. It is nil without a hold.
-	Release *step        `json:"release"`
+	Release *next.Step   `json:"release"`
 	Disk    string       `json:"disk,omitempty"`
 	Cluster clusterState `json:"cluster,omitempty"`
 	// Latched means that Kafka cannot start on the disk. Undo removes the latches, and is nil without one.
-	Latched bool  `json:"latched"`
-	Undo    *step `json:"undo"`
+	Latched bool       `json:"latched"`
+	Undo    *next.Step `json:"undo"`
 	// latchDirs and latchFiles are their paths.
 	latchDirs, latchFiles []string
 	// risksCleanShutdown means that a refused start would delete the proof of a clean shutdown.

@@ -9,47 +9,17 @@ import (
 	"strings"
 
 	"tiergate/cmd/tiergate/internal/broker/recovery"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/codec"
 )
 
-// step is one thing that the operator does next. The text output and --json have the same steps.
-type step struct {
-	Do   verb   `json:"do"`
-	Text string `json:"text"`
-	// Nodes are the brokers that the step is about.
-	Nodes []int32 `json:"nodes,omitempty"`
-	// Command is one line for a shell.
-	Command string `json:"command,omitempty"`
-	// Flags are to be added to this command: all of them, or for doChoose one of them.
-	Flags []string `json:"flags,omitempty"`
-}
-
-type verb string
-
-const (
-	doRun     verb = "run"
-	doStop    verb = "stop"
-	doResume  verb = "resume"
-	doRestart verb = "restart"
-	doPrepare verb = "prepare"
-	doFix     verb = "fix"
-	doChoose  verb = "choose"
-	doAgain   verb = "again"
-	doFormat  verb = "format"
-	doStart   verb = "start"
-	doAfter   verb = "after"
-	doWait    verb = "wait"
-	// doController has a command that does not return until the step that stops it.
-	doController verb = "controller"
-)
-
 // nextSteps returns what to do after a run for a stopped broker.
-func (r *report) nextSteps() []step {
+func (r *report) nextSteps() []next.Step {
 	res := r.result
 	switch {
 	case len(r.options.Plan) > 0:
-		return []step{}
+		return []next.Step{}
 	case res.HeldBack && !r.connected:
 		return r.stepsWithoutBroker()
 	case res.HeldBack:
@@ -57,18 +27,18 @@ func (r *report) nextSteps() []step {
 	case res.isStranger:
 		return r.strangerSteps()
 	case !r.connected || res.DryRun || !res.finished:
-		return []step{}
+		return []next.Step{}
 	}
 	return r.stepsToStart()
 }
 
 // stepsWhileHeld has the elections before the stops, since an election needs its replica running.
-func (r *report) stepsWhileHeld() []step {
-	var steps []step
+func (r *report) stepsWhileHeld() []next.Step {
+	var steps []next.Step
 	first, afterwards := r.uncleanSteps()
 	if len(r.holding(metadataStalled)) > 0 {
-		steps = append(steps, step{
-			Do: doRun, Command: r.kafka.SetConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
+		steps = append(steps, next.Step{
+			Do: next.Run, Command: r.setConfig(codec.RemoteLogMetadata, "min.insync.replicas=1"),
 			Text: "Let the metadata topic work with one replica, and undo that when all brokers are in sync. " +
 				"If the next run says the same, restart the leader of the partition that is named above.",
 		})
@@ -77,11 +47,11 @@ func (r *report) stepsWhileHeld() []step {
 	electsMetadata := slices.Contains(topicsOf(r.holding(longerReplica)), codec.RemoteLogMetadata)
 	if len(r.holding(metadataDenied, notChosen, noConfig, unknownReplica)) > 0 || len(r.holding(metadataOffline)) > 0 && !electsMetadata {
 		const text = "Fix the cause that is named above. If another broker is held back too, its steps may do that."
-		steps = append(steps, step{Do: doFix, Text: text})
+		steps = append(steps, next.Step{Do: next.Fix, Text: text})
 	}
 
 	if r.hasFailedAction() || !r.judged && !r.options.inPod() {
-		steps = append(steps, step{Do: doFix, Text: "Fix the error that has ended this run."})
+		steps = append(steps, next.Step{Do: next.Fix, Text: "Fix the error that has ended this run."})
 	}
 
 	if !r.options.inPod() {
@@ -96,20 +66,26 @@ func (r *report) stepsWhileHeld() []step {
 }
 
 // uncleanSteps turn unclean elections off for the time of the hold, and on again.
-func (r *report) uncleanSteps() (off, on []step) {
+func (r *report) uncleanSteps() (off, on []next.Step) {
 	const key = "unclean.leader.election.enable"
 	text := "Turn unclean elections off:"
 	exposed := r.holding(uncleanElection)
-	if r.regainsQuorum() && !r.options.inPod() {
+	isUrgent := r.regainsQuorum() && !r.options.inPod()
+	if isUrgent {
 		// The quorum's return lets Kafka elect in every partition without a leader, whatever holds the broker back.
 		exposed = r.where(func(j *judgment) bool { return j.leader < 0 && j.allowsUnclean })
 		text = "Turn unclean elections off AT ONCE, while the controller is starting. Seconds after the quorum is back, " +
 			"Kafka can elect a replica that lacks records. If the command times out, repeat it:"
 	}
 	for _, topic := range topicsOf(exposed) {
-		off = append(off, step{Do: doRun, Text: text, Command: r.kafka.SetConfig(topic, key+"=false")})
+		command := r.setConfig(topic, key+"=false")
+		if isUrgent {
+			// The comparison of the id waits for the quorum too, and the setting would then lose its race with the election.
+			command = r.kafka.SetConfig(topic, key+"=false")
+		}
+		off = append(off, next.Step{Do: next.Run, Text: text, Command: command})
 		on = append(on,
-			step{Do: doAfter, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.kafka.SetConfig(topic, key+"=true")})
+			next.Step{Do: next.After, Text: "When all brokers are in sync, turn unclean elections on again:", Command: r.setConfig(topic, key+"=true")})
 	}
 	return off, on
 }
@@ -120,7 +96,7 @@ func (r *report) hasFailedAction() bool {
 }
 
 // releaseStep returns the way out of every hold.
-func (r *report) releaseStep() *step {
+func (r *report) releaseStep() *next.Step {
 	if !r.result.HeldBack {
 		return nil
 	}
@@ -128,14 +104,14 @@ func (r *report) releaseStep() *step {
 	if r.hasFailedAction() && r.options.mayLatch() {
 		how = "leave out --restore and --checked, and use:" // A restore that fails halfway keeps its latch.
 	}
-	return new(r.pod.renewed(step{
-		Do: doAgain, Flags: []string{"--accept-loss=*"},
+	return new(r.pod.renewed(next.Step{
+		Do: next.Again, Flags: []string{"--accept-loss=*"},
 		Text: "To start the broker anyway, WHICH CAN LOSE RECORDS FOR GOOD, " + how,
 	}))
 }
 
 // undoStep returns the command that removes the latches, in the order of logdir.Set.Unlatch.
-func (r *report) undoStep() *step {
+func (r *report) undoStep() *next.Step {
 	if !r.result.Latched {
 		return nil
 	}
@@ -146,8 +122,8 @@ func (r *report) undoStep() *step {
 	if files := r.result.latchFiles; len(files) > 0 {
 		commands = append(commands, "rm -f "+shell.Line(files...))
 	}
-	return &step{
-		Do: doRun, Command: r.guarded(commands),
+	return &next.Step{
+		Do: next.Run, Command: r.guarded(commands),
 		Text: "To give up the restore and leave the logs to Kafka, WHICH CAN LOSE RECORDS TOO, run:",
 	}
 }
@@ -155,40 +131,40 @@ func (r *report) undoStep() *step {
 // lacksRestoreFlag reports whether a run without --restore has found a restore that is not finished.
 func (r *report) lacksRestoreFlag() bool { return r.result.Latched && !r.options.Restore }
 
-func (r *report) againSteps() []step {
+func (r *report) againSteps() []next.Step {
 	wanting := r.holding(notRequested)
 	switch {
 	case len(r.holding(uncheckedReplica)) > 0:
 		checked := "--checked=" + nodeList(append(stoppedOthers(r.toRestore()), r.result.Node))
-		return []step{{Do: doAgain, Flags: []string{checked}, Text: fmt.Sprintf(
+		return []next.Step{{Do: next.Again, Flags: []string{checked}, Text: fmt.Sprintf(
 			"Then take the brokers in turn, and begin with the one that has the most records beyond remote storage. %s "+
 				"When it is this broker's turn, run this command again with %s.", r.beyondRemoteText(), checked)}}
 	case r.electsByFlag():
-		return []step{{Do: doAgain, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
+		return []next.Step{{Do: next.Again, Flags: []string{"--elect"}, Text: "Run this command again with --elect, which elects the longest " +
 			"running replica. Do not stop a node for that election, because the controllers may need it for their quorum."}}
 	case len(wanting) == 0 && !r.lacksRestoreFlag():
-		return []step{{Do: doAgain, Text: "Run this command again."}}
+		return []next.Step{{Do: next.Again, Text: "Run this command again."}}
 	}
 
-	var steps []step
+	var steps []next.Step
 	if stopped := stoppedOthers(wanting); len(stopped) > 0 {
-		steps = append(steps, step{
-			Do: doPrepare, Nodes: stopped, Flags: []string{"--restore"},
+		steps = append(steps, next.Step{
+			Do: next.Prepare, Nodes: stopped, Flags: []string{"--restore"},
 			Text: fmt.Sprintf("Keep %s stopped, and run this command with --restore there too.", nodeNames(stopped)),
 		})
 	}
-	return append(steps, step{Do: doAgain, Flags: []string{"--restore"}, Text: "Run this command again with --restore."})
+	return append(steps, next.Step{Do: next.Again, Flags: []string{"--restore"}, Text: "Run this command again with --restore."})
 }
 
 // uncheckedSteps send the operator to the stopped brokers that --checked leaves out.
-func (r *report) uncheckedSteps() []step {
+func (r *report) uncheckedSteps() []next.Step {
 	nodes := nodesOf(r.holding(uncheckedReplica))
 	if len(nodes) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("Stop the producers of these partitions. START NO BROKER until this command has also run on %s, "+
 		"whose disks it cannot see from here. If a broker will never return, count it as checked.", nodeNames(nodes))
-	return []step{{Do: doPrepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
+	return []next.Step{{Do: next.Prepare, Nodes: nodes, Flags: []string{"--restore"}, Text: text}}
 }
 
 // beyondRemoteText gives the number by which the operator orders the brokers.
@@ -205,8 +181,8 @@ func (r *report) toRestore() judgments {
 }
 
 // choiceSteps are for partitions that lose some records either way.
-func (r *report) choiceSteps() []step {
-	var steps []step
+func (r *report) choiceSteps() []next.Step {
+	var steps []next.Step
 	twoWays := r.holding(diverged, epochsMissing, unreadableLog)
 	keepsLeaderStopped := !r.options.inPod() && r.canStop() // Nobody can keep a pod stopped.
 	for _, j := range r.holding(leaderBehind) {
@@ -215,8 +191,8 @@ func (r *report) choiceSteps() []step {
 		}
 	}
 	if len(twoWays) > 0 {
-		steps = append(steps, step{
-			Do: doChoose, Flags: []string{
+		steps = append(steps, next.Step{
+			Do: next.Choose, Flags: []string{
 				"--discard-local=" + patternsOf(r.options.DiscardLocal, twoWays),
 				"--accept-loss=" + patternsOf(r.options.AcceptLoss, twoWays),
 			},
@@ -239,16 +215,16 @@ func (r *report) choiceSteps() []step {
 			text = fmt.Sprintf("A partition cannot keep two histories. To save the other records, copy the directories of %s on %s "+
 				"to a place outside the log directories. ", forked.listed(), nodeNames(nodesOf(forked))) + text
 		}
-		steps = append(steps, step{
-			Do: doChoose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
+		steps = append(steps, next.Step{
+			Do: next.Choose, Flags: []string{"--accept-loss=" + patternsOf(r.options.AcceptLoss, oneWay)},
 			Text: text,
 		})
 	}
 	return steps
 }
 
-func (r *report) stepsToStart() []step {
-	var steps []step
+func (r *report) stepsToStart() []next.Step {
+	var steps []next.Step
 	if r.result.groupsErr != nil {
 		steps = append(steps, r.openGroupsStep())
 	}
@@ -266,13 +242,13 @@ func (r *report) stepsToStart() []step {
 	return append(steps, r.checkStep())
 }
 
-func (r *report) formatStep() step {
-	return step{Do: doFormat, Command: r.formatCommand, Text: "A log directory is not formatted. " +
+func (r *report) formatStep() next.Step {
+	return next.Step{Do: next.Format, Command: r.formatCommand, Text: "A log directory is not formatted. " +
 		"If its disk is not mounted, mount it and run this again. Otherwise format it, unless the broker's start script does:"}
 }
 
-func (r *report) startStep() step {
-	start := step{Do: doStart, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
+func (r *report) startStep() next.Step {
+	start := next.Step{Do: next.Start, Nodes: []int32{r.result.Node}, Text: "Start the broker."}
 	if stopped := stoppedOthers(r.toRestore()); len(stopped) > 0 {
 		start.Text = fmt.Sprintf("Start the broker, unless one with more records beyond remote storage has not had its turn yet. %s "+
 			"Then go on with %s: run this command there, and do what it prints.", r.beyondRemoteText(), nodeNames(stopped))
@@ -285,22 +261,22 @@ func (r *report) startStep() step {
 }
 
 // openGroupsStep says what the run could not check. It cannot hold the broker back, whose start the coordinators may need.
-func (r *report) openGroupsStep() step {
+func (r *report) openGroupsStep() next.Step {
 	text := "STILL OPEN: not all groups could be checked for offsets beyond the new end, where they would miss new records. "
 	if !r.options.inPod() {
 		text += "If the cause that is named above can pass, run this command again before the start. Otherwise keep the producers stopped. "
 	}
-	return step{
-		Do: doAfter, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
+	return next.Step{
+		Do: next.After, Command: r.kafka.Command("kafka-consumer-groups.sh", "--describe", "--all-groups"),
 		Text: text + "When the partitions have leaders, reset each group whose CURRENT-OFFSET is above LOG-END-OFFSET in this list. " +
 			"If a broker has led with an empty or short log, reset it with --to-earliest, because the log end would skip records:",
 	}
 }
 
-func (r *report) checkStep() step {
-	check := step{Do: doAfter, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
+func (r *report) checkStep() next.Step {
+	check := next.Step{Do: next.After, Text: "When the broker is in sync, check that it can read remote storage:", Command: r.checkCommand()}
 	if r.options.inPod() {
-		check = step{Do: doAfter, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
+		check = next.Step{Do: next.After, Text: fmt.Sprintf("When the broker is in sync, \"tiergate replicas --node %d --read\" checks that it can "+
 			"read remote storage.", r.result.Node)}
 	}
 	if len(r.result.Restored) > 0 {
@@ -320,7 +296,7 @@ func nodesOf(all []*judgment) []int32 {
 	for _, j := range all {
 		nodes = append(nodes, j.Nodes...)
 	}
-	return sortedNodes(nodes)
+	return next.SortedNodes(nodes)
 }
 
 func stoppedOthers(all []*judgment) []int32 {
@@ -328,7 +304,7 @@ func stoppedOthers(all []*judgment) []int32 {
 	for _, j := range all {
 		nodes = append(nodes, j.facts.Stopped()...)
 	}
-	return sortedNodes(nodes)
+	return next.SortedNodes(nodes)
 }
 
 // patternsOf returns the value of a flag. It repeats the patterns that were given, since a new value replaces a pod's old one.
@@ -340,14 +316,12 @@ func patternsOf(given []string, all []*judgment) string {
 	return strings.Join(slices.Compact(slices.Sorted(slices.Values(patterns))), ",")
 }
 
-func sortedNodes(nodes []int32) []int32 { return slices.Compact(slices.Sorted(slices.Values(nodes))) }
-
 // nodeList returns "2,3", or "-" for none.
 func nodeList(nodes []int32) string {
 	if len(nodes) == 0 {
 		return "-"
 	}
-	return strings.ReplaceAll(strings.Trim(fmt.Sprint(sortedNodes(nodes)), "[]"), " ", ",")
+	return strings.ReplaceAll(next.NodeList(next.SortedNodes(nodes)), " ", "")
 }
 
 // nodeNames returns "node 2" or "nodes 2, 3".
@@ -355,5 +329,5 @@ func nodeNames(nodes []int32) string {
 	if len(nodes) == 1 {
 		return "node " + nodeList(nodes)
 	}
-	return "nodes " + strings.ReplaceAll(nodeList(nodes), ",", ", ")
+	return "nodes " + next.NodeList(next.SortedNodes(nodes))
 }

@@ -3,7 +3,11 @@
 
 package prepare
 
-import "fmt"
+import (
+	"fmt"
+
+	"tiergate/cmd/tiergate/internal/next"
+)
 
 // If most voters lose their disks and start before the others, they form an empty cluster with the old cluster's id. A voter
 // that then starts with its disk truncates its metadata log, which may be the last one, and its broker drops its partitions.
@@ -38,7 +42,7 @@ func (r *report) strangerText() string {
 		"This disk may then have the last copy of the cluster's metadata, which a start destroys.\n", r.result.Node)
 }
 
-func (r *report) strangerSteps() []step {
-	return []step{{Do: doFix, Text: "Before the broker starts, copy its metadata directory and its log directories to another place. " +
+func (r *report) strangerSteps() []next.Step {
+	return []next.Step{{Do: next.Fix, Text: "Before the broker starts, copy its metadata directory and its log directories to another place. " +
 		`Start it only if its topics were deleted on purpose. Otherwise see "If wiped nodes have formed an empty cluster" in docs/quorum.md.`}}
 }

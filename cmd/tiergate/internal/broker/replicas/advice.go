@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 	"tiergate/internal/lookup"
@@ -150,7 +151,7 @@ func whyNoLeader(p *survey.Partition) string {
 	awaited := fmt.Sprintf("Kafka waits for node %d, which is down or returns no offsets. If its disk is intact, start that broker. ", node)
 	if nodes := p.UnknownCandidates(); len(nodes) > 1 {
 		awaited = fmt.Sprintf("Kafka waits for one of the nodes %s, which are down or return no offsets. "+
-			"If all their disks are intact, start those brokers. ", nodeList(sortedNodes(nodes)))
+			"If all their disks are intact, start those brokers. ", next.NodeList(next.SortedNodes(nodes)))
 	}
 	return awaited + "If a disk is lost or rolled back, start no broker before tiergate prepare --restore has run on every stopped broker " +
 		"of the partition. If a broker will never return, give a new one its node id and an empty disk, and run that command there."

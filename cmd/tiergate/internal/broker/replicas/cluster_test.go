@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
 	"tiergate/internal/survey"
@@ -73,8 +74,8 @@ func TestLostQuorum(t *testing.T) {
 }
 
 func TestEveryReassignmentSaysOnce(t *testing.T) {
-	reassignments := slices.DeleteFunc(reportOfAll().steps(), func(s step) bool { return !strings.Contains(s.Command, "--execute") })
-	if len(reassignments) != 3 || slices.ContainsFunc(reassignments, func(s step) bool { return !strings.Contains(s.Text, "ONLY ONCE") }) {
+	reassignments := slices.DeleteFunc(reportOfAll().steps(), func(s next.Step) bool { return !strings.Contains(s.Command, "--execute") })
+	if len(reassignments) != 3 || slices.ContainsFunc(reassignments, func(s next.Step) bool { return !strings.Contains(s.Text, "ONLY ONCE") }) {
 		t.Errorf("got %+v", reassignments)
 	}
 }

@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	topicsTool = shell.TopicsTool
 	// stdin carries every plan. If a plan were a file that could not be written, the tool would run an older one.
 	stdin = "/dev/stdin"
 	// partitionsPerCommand keeps a command below the length that a shell accepts as one argument.
@@ -40,7 +39,7 @@ func planOf(moves []move) shell.Plan {
 // reassign returns the commands that start a reassignment.
 func (t tools) reassign(moves []move) (commands []string) {
 	for some := range slices.Chunk(moves, partitionsPerCommand) {
-		commands = append(commands, t.Guarded(some[0].Topic, some[0].TopicID, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
+		commands = append(commands, t.OnTopic(some[0].Topic, some[0].TopicID, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
 	}
 	return commands
 }
@@ -56,13 +55,17 @@ func (t tools) verify(moves []move) (commands []string) {
 // elect returns the commands for a preferred election.
 func (t tools) elect(partitions []*survey.Partition) (commands []string) {
 	for some := range slices.Chunk(partitions, partitionsPerCommand) {
-		var list shell.Plan
-		for _, p := range some {
-			list.Partitions = append(list.Partitions, shell.Assignment{Topic: p.Topic, Partition: p.Partition})
-		}
-		commands = append(commands, list.PipeTo(t.Elect("preferred", stdin)))
+		commands = append(commands, t.OnTopic(some[0].Topic, some[0].TopicID, t.preferredElection(some)))
 	}
 	return commands
+}
+
+func (t tools) preferredElection(partitions []*survey.Partition) string {
+	var list shell.Plan
+	for _, p := range partitions {
+		list.Partitions = append(list.Partitions, shell.Assignment{Topic: p.Topic, Partition: p.Partition})
+	}
+	return list.PipeTo(t.Elect("preferred", stdin))
 }
 
 // reorderAndElect returns the commands that change the order of the replicas, and let the first one lead. If the order stayed
@@ -73,14 +76,14 @@ func (t tools) reorderAndElect(moves []move) (commands []string) {
 		for _, m := range some {
 			partitions = append(partitions, m.Partition)
 		}
-		commands = append(commands, t.reassign(some)[0]+" && "+t.elect(partitions)[0])
+		commands = append(commands, t.reassign(some)[0]+" && "+t.preferredElection(partitions))
 	}
 	return commands
 }
 
 // abort returns the command that aborts the transaction which begins at an offset. Kafka's tool fails if none does.
 func (t tools) abort(p *survey.Partition, firstOffset int64) string {
-	return t.Guarded(p.Topic, p.TopicID, t.Command("kafka-transactions.sh", "abort",
+	return t.OnTopic(p.Topic, p.TopicID, t.Command("kafka-transactions.sh", "abort",
 		"--topic", p.Topic, "--partition", fmt.Sprint(p.Partition), "--start-offset", fmt.Sprint(firstOffset)))
 }
 
@@ -100,7 +103,7 @@ func (t tools) deleteRecords(partitions []*survey.Partition) (commands []string)
 			}
 			plan, _ := json.Marshal(map[string]any{"version": 1, "partitions": starts}) // Numbers and strings always have an encoding.
 			command := shell.Line("echo", string(plan)) + " | " + t.Command("kafka-delete-records.sh", "--offset-json-file", stdin)
-			commands = append(commands, t.Guarded(some[0].Topic, some[0].TopicID, command))
+			commands = append(commands, t.OnTopic(some[0].Topic, some[0].TopicID, command))
 		}
 	}
 	return commands

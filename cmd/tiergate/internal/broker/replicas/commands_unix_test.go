@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/internal/survey"
 )
@@ -32,7 +33,7 @@ func run(t *testing.T, command, topics, failing string) string {
 		script += function + "() { " + body + "; }\n"
 		command = strings.ReplaceAll(command, "kafka-"+tool+".sh", function)
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", script+strings.ReplaceAll(command, topicsTool, "topics"))
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", script+strings.ReplaceAll(command, shell.TopicsTool, "topics"))
 	cmd.Dir = t.TempDir()
 	out, err := cmd.Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
@@ -58,8 +59,8 @@ func TestCommandsInTheWrongPlace(t *testing.T) {
 		if run(t, s.Command, right, "") == "" {
 			t.Errorf("%s\ndoes nothing in the right cluster", s.Command)
 		}
-		if s.Do != doDelete && !strings.Contains(s.Command, "--execute") {
-			continue // It deletes nothing.
+		if s.Do == next.Wait {
+			continue // It changes nothing.
 		}
 		guarded++
 		for _, topics := range []string{other, "return 1"} {
@@ -67,12 +68,12 @@ func TestCommandsInTheWrongPlace(t *testing.T) {
 				t.Errorf("%s\nruns %s after: %s", s.Command, ran, topics)
 			}
 		}
-		if ran := run(t, s.Command, right, "reassign-partitions"); strings.Contains(ran, "election") {
+		if ran := run(t, s.Command, right, "reassign-partitions"); strings.Contains(s.Command, "--execute") && ran != "" {
 			t.Errorf("%s\nelects a leader after the reassignment has failed", s.Command)
 		}
 	}
-	if guarded != 7 {
-		t.Errorf("%d commands can delete something, want 7", guarded)
+	if guarded != 12 {
+		t.Errorf("%d commands change something, want 12", guarded)
 	}
 }
 
@@ -106,7 +107,7 @@ func TestCommandsForManyPartitions(t *testing.T) {
 		}
 	}
 	steps := reportWith(partitions...).steps()
-	longest := slices.MaxFunc(steps, func(a, b step) int { return len(a.Command) - len(b.Command) })
+	longest := slices.MaxFunc(steps, func(a, b next.Step) int { return len(a.Command) - len(b.Command) })
 	if got := outline(steps); len(longest.Command) >= 128<<10 || strings.Count(got, `"offset"`) != 1000 || strings.Count(got, `"replicas"`) != 1000 {
 		t.Errorf("the longest command has %d bytes, and the steps are\n%.2000s", len(longest.Command), got)
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/program"
 	"tiergate/internal/survey"
@@ -159,7 +160,7 @@ type replicaJSON struct {
 	GapStart    *int64        `json:"gap_start,omitempty"`
 	GapEnd      *int64        `json:"gap_end,omitempty"`
 	// Next has all steps, and only the first line has it. A line of their own would be taken for a replica.
-	Next []step `json:"next,omitempty"`
+	Next []next.Step `json:"next,omitempty"`
 }
 
 type repairJSON struct {

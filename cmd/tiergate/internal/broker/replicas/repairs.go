@@ -6,19 +6,20 @@ package replicas
 import (
 	"slices"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/internal/survey"
 )
 
-func (r report) elections() []step {
+func (r report) elections() []next.Step {
 	partitions := slices.DeleteFunc(r.partitionsWith(row.lacksLeader), func(p *survey.Partition) bool {
 		verdict, _ := p.Election()
 		return verdict != survey.ElectionSafe
 	})
 	const text = "Run a preferred election. It chooses only among the replicas that Kafka knows to be complete:"
-	return step{Do: doRun, Text: text}.withCommands(r.tools.elect(partitions))
+	return next.Step{Do: next.Run, Text: text}.WithCommands(r.tools.elect(partitions))
 }
 
-func (r report) rebuilds() []step {
+func (r report) rebuilds() []next.Step {
 	var without, restored []move
 	for _, p := range r.partitionsWith(row.NeedsRebuild) {
 		if repair, ok := p.Repair(); ok {
@@ -26,18 +27,18 @@ func (r report) rebuilds() []step {
 			restored = append(restored, move{p, repair.Restored})
 		}
 	}
-	remove := step{Do: doRun, Text: "Remove the affected replicas, and those that are not in sync. Their brokers delete their logs. " +
+	remove := next.Step{Do: next.Run, Text: "Remove the affected replicas, and those that are not in sync. Their brokers delete their logs. " +
 		"Writes with acks=all fail if fewer than min.insync.replicas remain; to avoid that, add another replica first. " +
 		"RUN THIS ONLY ONCE: after the repair or another reassignment, it would remove healthy replicas:"}
-	removed := step{Do: doWait, Text: "Repeat this until the reassignment is completed. " +
+	removed := next.Step{Do: next.Wait, Text: "Repeat this until the reassignment is completed. " +
 		"Until then, do not restart the leaders of these partitions or elect others:"}
-	add := step{Do: doRun, Text: "When remote storage works, add the replicas again. They come last in the list, so that none is the " +
+	add := next.Step{Do: next.Run, Text: "When remote storage works, add the replicas again. They come last in the list, so that none is the " +
 		"preferred leader. Once the check shows them as intact, you can restore the old order. " +
 		"RUN THIS ONLY ONCE too, because it would undo a later reassignment:"}
-	added := step{Do: doWait, Text: "Repeat this until the reassignment is completed, which means that the replicas are in sync:"}
+	added := next.Step{Do: next.Wait, Text: "Repeat this until the reassignment is completed, which means that the replicas are in sync:"}
 	return slices.Concat(
-		remove.withCommands(r.tools.reassign(without)), removed.withCommands(r.tools.verify(without)),
-		add.withCommands(r.tools.reassign(restored)), added.withCommands(r.tools.verify(restored)))
+		remove.WithCommands(r.tools.reassign(without)), removed.WithCommands(r.tools.verify(without)),
+		add.WithCommands(r.tools.reassign(restored)), added.WithCommands(r.tools.verify(restored)))
 }
 
 // regainsMetadata reports whether the replica lacks metadata, and its partition can be uploaded again from the other disks.
@@ -49,7 +50,7 @@ func (r row) regainsMetadata() bool {
 	return ok
 }
 
-func (r report) saveWithoutMetadata() []step {
+func (r report) saveWithoutMetadata() []next.Step {
 	topics := topicsOf(r.partitionsWith(row.lacksMetadata))
 	if len(topics) == 0 {
 		return nil
@@ -57,20 +58,20 @@ func (r report) saveWithoutMetadata() []step {
 	const text = "If a replica without metadata cannot be rebuilt, or its partition has uploaded a segment since the loss, " +
 		"copy the older records to another topic before any restart or election. " +
 		"A new leader deletes all records below the first segment that has metadata."
-	return []step{{Do: doSave, Text: text, Topics: topics}}
+	return []next.Step{{Do: next.Save, Text: text, Topics: topics}}
 }
 
 // metadataRestarts names no nodes, because Kafka does not show which brokers have the lost metadata in memory.
-func (r report) metadataRestarts() []step {
+func (r report) metadataRestarts() []next.Step {
 	if !slices.ContainsFunc(r.rows, row.regainsMetadata) {
 		return nil
 	}
 	const text = "Restart, one at a time, the brokers that have been running since before the metadata was lost. " +
 		"The leaders then upload their logs again."
-	return []step{{Do: doFix, Text: text}}
+	return []next.Step{{Do: next.Fix, Text: text}}
 }
 
-func (r report) aborts() []step {
+func (r report) aborts() []next.Step {
 	var commands []string
 	seen := map[*survey.Partition]bool{}
 	for _, one := range r.rows {
@@ -81,10 +82,10 @@ func (r report) aborts() []step {
 	}
 	const text = "Kafka's tools can end a hanging transaction only by aborting it. That hides its records from read_committed consumers, " +
 		"also if it had been committed. If you need those records, read them with read_uncommitted. To abort:"
-	return step{Do: doDelete, Text: text}.withCommands(commands)
+	return next.Step{Do: next.Delete, Text: text}.WithCommands(commands)
 }
 
-func (r report) demotions() []step {
+func (r report) demotions() []next.Step {
 	var moves []move
 	demoted := false
 	for _, p := range r.partitionsWith(func(one row) bool { return one.Reason == survey.DeliversAborted }) {
@@ -96,16 +97,16 @@ func (r report) demotions() []step {
 			moves = append(moves, move{p, order})
 		}
 	}
-	wait := step{Do: doWait, Text: "The replicas that deliver aborted records are intact again once the new leader has uploaded the " +
+	wait := next.Step{Do: next.Wait, Text: "The replicas that deliver aborted records are intact again once the new leader has uploaded the " +
 		"segment with the abort, which is usually its next upload. Until then, do not restart that leader or rebuild another replica."}
 	switch {
 	case len(moves) > 0:
-		demote := step{Do: doRun, Text: "To keep aborted records hidden, let other replicas lead. " +
+		demote := next.Step{Do: next.Run, Text: "To keep aborted records hidden, let other replicas lead. " +
 			"RUN THIS ONLY ONCE, because it would undo a later reassignment:"}
-		return append(demote.withCommands(r.tools.reorderAndElect(moves)), wait)
+		return append(demote.WithCommands(r.tools.reorderAndElect(moves)), wait)
 	case demoted:
 		wait.Text = "The aborted records are hidden, because other replicas lead already. That need not keep the producers stopped. " + wait.Text
-		return []step{wait}
+		return []next.Step{wait}
 	}
 	return nil
 }

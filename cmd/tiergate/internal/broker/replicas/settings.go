@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/internal/survey"
 )
 
@@ -29,14 +30,15 @@ func keysOf(settings []setting) (keys []string) {
 }
 
 // keep returns a step for each topic. One command has all settings, so that Kafka applies all of them or none.
-func (r report) keep(text string, topics []string, settings ...setting) (steps []step) {
+func (r report) keep(text string, partitions []*survey.Partition, settings ...setting) (steps []next.Step) {
 	var pairs []string
 	for _, s := range settings {
 		pairs = append(pairs, s.key+"="+s.value)
 	}
-	for _, topic := range topics {
-		command := r.tools.SetConfig(topic, strings.Join(pairs, ","))
-		steps = append(steps, step{Do: doKeep, Text: text, Topics: []string{topic}, Configs: keysOf(settings), Command: command})
+	for _, ofTopic := range byTopic(partitions) {
+		topic := ofTopic[0].Topic
+		command := r.tools.OnTopic(topic, ofTopic[0].TopicID, r.tools.SetConfig(topic, strings.Join(pairs, ",")))
+		steps = append(steps, next.Step{Do: next.Keep, Text: text, Topics: []string{topic}, Configs: keysOf(settings), Command: command})
 	}
 	return steps
 }
@@ -52,36 +54,36 @@ func (r report) exposedToStops() []*survey.Partition {
 	return r.partitionsWith(func(one row) bool { return one.of.MayElectUncleanly })
 }
 
-func (r report) keepElectionsClean() []step {
+func (r report) keepElectionsClean() []next.Step {
 	exposed := r.exposedToStops()
 	if len(exposed) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("Later steps stop brokers. In partitions such as %s, an unclean election could then choose "+
 		"a replica that is not in sync, which would delete records. Note these topics' setting, and turn it off:", name(exposed[0]))
-	return r.keep(text, topicsOf(exposed), setting{survey.UncleanElections, "false"})
+	return r.keep(text, exposed, setting{survey.UncleanElections, "false"})
 }
 
-func (r report) undoElections() []step {
+func (r report) undoElections() []next.Step {
 	topics := topicsOf(r.exposedToStops())
 	if len(topics) == 0 {
 		return nil
 	}
 	text := "After the last restart, put back the value of " + survey.UncleanElections + " that you have noted."
-	return []step{{Do: doUndo, Text: text, Topics: topics, Configs: []string{survey.UncleanElections}}}
+	return []next.Step{{Do: next.Undo, Text: text, Topics: topics, Configs: []string{survey.UncleanElections}}}
 }
 
 // keepLostOffsets disables copying, because each new leader that copies moves the log start to the first remote segment.
 // Kafka allows that setting only if the local retention is the total one. Source: RemoteLogManager.findLogStartOffset.
-func (r report) keepLostOffsets() []step {
+func (r report) keepLostOffsets() []next.Step {
 	copying := r.partitionsWith(func(one row) bool { return one.hasLocalCopy() && !one.of.CopyDisabled })
 	const text = "Keep the lost offsets on the disks, also through restarts and elections. Note the topics' local retention first. " +
 		"This deletes nothing, but it stops the topics' uploads, so watch the free disk space:"
-	return r.keep(text, topicsOf(copying), append([]setting{{survey.CopyDisable, "true"}}, keepAllLocal()...)...)
+	return r.keep(text, copying, append([]setting{{survey.CopyDisable, "true"}}, keepAllLocal()...)...)
 }
 
 // enableCopying counts as a deletion, since it ends the protection of keepLostOffsets.
-func (r report) enableCopying() (steps []step) {
+func (r report) enableCopying() (steps []next.Step) {
 	text := "When you no longer need the lost offsets, enable copying again, unless you had disabled it for another reason. " +
 		"The brokers CAN THEN DELETE the lost offsets that are still on a disk, in every partition of the topic:"
 	if r.node != nil {
@@ -94,20 +96,20 @@ func (r report) enableCopying() (steps []step) {
 	}
 	for _, ofTopic := range byTopic(disabled) {
 		p := ofTopic[0]
-		command := r.tools.Guarded(p.Topic, p.TopicID, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
-		steps = append(steps, step{Do: doDelete, Text: text, Topics: []string{p.Topic}, Configs: []string{survey.CopyDisable}, Command: command})
+		command := r.tools.OnTopic(p.Topic, p.TopicID, r.tools.SetConfig(p.Topic, survey.CopyDisable+"=false"))
+		steps = append(steps, next.Step{Do: next.Delete, Text: text, Topics: []string{p.Topic}, Configs: []string{survey.CopyDisable}, Command: command})
 	}
 	return steps
 }
 
-func (r report) keepWithoutMetadata() []step {
+func (r report) keepWithoutMetadata() []next.Step {
 	const text = "Brokers that still have the lost metadata in memory go on deleting local segments, which may be the last " +
 		"copies that can be read. Note the topics' local retention, turn it off, and watch the free disk space:"
-	return r.keep(text, topicsOf(r.partitionsWith(row.lacksMetadata)), keepAllLocal()...)
+	return r.keep(text, r.partitionsWith(row.lacksMetadata), keepAllLocal()...)
 }
 
 // undoRetention leaves out a topic whose metadata is lost for good, because its disks keep the only copy that can be read.
-func (r report) undoRetention() []step {
+func (r report) undoRetention() []next.Step {
 	stillLost := topicsOf(r.partitionsWith(func(one row) bool { return one.lacksMetadata() && !one.regainsMetadata() }))
 	topics := topicsOf(r.partitionsWith(func(one row) bool { return one.hasLocalCopy() || one.regainsMetadata() }))
 	topics = slices.DeleteFunc(topics, func(topic string) bool { return slices.Contains(stillLost, topic) })
@@ -115,5 +117,5 @@ func (r report) undoRetention() []step {
 		return nil
 	}
 	text := fmt.Sprintf("When the steps above are done and uploads work, put back the local retention of %s.", strings.Join(topics, ", "))
-	return []step{{Do: doUndo, Text: text, Topics: topics, Configs: keysOf(keepAllLocal())}}
+	return []next.Step{{Do: next.Undo, Text: text, Topics: topics, Configs: keysOf(keepAllLocal())}}
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/survey"
@@ -71,11 +72,11 @@ var essentials = regexp.MustCompile(`kafka-(leader-election|delete-records|trans
 	`[a-z.]+=(true|false|-2)|"replicas":[^}]*|"offset":\d+`)
 
 // outline returns what each step does, without its text.
-func outline(steps []step) string {
+func outline(steps []next.Step) string {
 	var lines []string
 	for _, s := range steps {
 		words := slices.Concat([]string{string(s.Do)}, s.Topics, s.Flags, essentials.FindAllString(s.Command, -1))
-		if s.Do == doUndo {
+		if s.Do == next.Undo {
 			words = append(words, s.Configs...)
 		}
 		if len(s.Nodes) > 0 {
@@ -163,7 +164,7 @@ func TestTextAndJSONHaveTheSameSteps(t *testing.T) {
 	if err := r.printJSON(&out, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	var steps []step
+	var steps []next.Step
 	lines := 0
 	for line := range strings.Lines(out.String()) {
 		var got replicaJSON
