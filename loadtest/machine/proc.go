@@ -6,6 +6,7 @@ package machine
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strconv"
@@ -114,6 +115,9 @@ func Family(pid int) ([]int, error) {
 	}
 	for _, task := range tasks {
 		children, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/children", pid, task.Name()))
+		if err != nil && task.Name() != strconv.Itoa(pid) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)) {
+			continue // The thread has ended.
+		}
 		if err != nil {
 			return nil, err
 		}

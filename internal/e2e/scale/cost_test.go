@@ -12,10 +12,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/internal/lab/cluster"
@@ -48,7 +50,7 @@ func newBusyBroker(b *testing.B) *busyBroker {
 	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "50"
 	broker := &busyBroker{copies: copies, Cluster: stand.Brokers(b, kafka.Options{
 		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, HeapMiB: 1024, Properties: properties,
-		JVM: append(stand.QuietJava(), "-XX:TieredStopAtLevel=4"),
+		JVM: append(stand.QuietJava(), "-XX:TieredStopAtLevel=4", "-XX:-UseDynamicNumberOfCompilerThreads"),
 	})}
 	must(b, broker.CreateTopic(b.Context(), busyTopic, busyPartitions, 1, map[string]string{
 		"remote.storage.enable": "true", "segment.ms": "3600000", "segment.index.bytes": "65536",
@@ -68,6 +70,27 @@ func (k *busyBroker) writeAll(b *testing.B, age func(partition int32) time.Durat
 	must(b, k.producer.ProduceSync(b.Context(), records...).FirstErr())
 }
 
+// cpu returns the broker's CPU time without that of the JVM's compiler threads. They work in bursts for many minutes after
+// a start, which would hide the difference between two rounds.
+func (k *busyBroker) cpu() (time.Duration, error) {
+	pid := k.Brokers()[0].PID()
+	usage, err := machine.Of(pid)
+	if err != nil {
+		return 0, err
+	}
+	threads, err := procfs.AllThreads(pid)
+	for _, thread := range threads {
+		if name, _ := thread.Comm(); strings.Contains(name, "Compiler") { // Other threads may have ended.
+			stat, err := thread.Schedstat()
+			if err != nil {
+				return 0, err
+			}
+			usage.CPU -= time.Duration(stat.RunningNanoseconds)
+		}
+	}
+	return usage.CPU, err
+}
+
 // cost is what a round has cost: the broker's CPU time for an append, on average and in the worst second, and the
 // producer's 99th percentile.
 type cost struct{ mean, worst, p99 time.Duration }
@@ -80,8 +103,8 @@ func (k *busyBroker) produce(ctx context.Context, seconds int) (c cost, failed e
 		latencies []time.Duration
 		partition int32
 	)
-	pid, due := k.Brokers()[0].PID(), time.Now()
-	before, failed := machine.Of(pid)
+	due := time.Now()
+	before, failed := k.cpu()
 	for range seconds {
 		for range appendsPerSecond / appendsPerTick {
 			due = due.Add(tick)
@@ -97,11 +120,11 @@ func (k *busyBroker) produce(ctx context.Context, seconds int) (c cost, failed e
 				})
 			}
 		}
-		now, err := machine.Of(pid)
+		now, err := k.cpu()
 		if err != nil {
 			return c, err
 		}
-		each := (now.CPU - before.CPU) / appendsPerSecond
+		each := (now - before) / appendsPerSecond
 		c.mean += each / time.Duration(seconds)
 		c.worst = max(c.worst, each)
 		before = now
@@ -114,8 +137,8 @@ func (k *busyBroker) produce(ctx context.Context, seconds int) (c cost, failed e
 	return c, failed
 }
 
-// beside produces for a round, during which tiergate runs with some arguments, if there are any.
-func (k *busyBroker) beside(b *testing.B, args []string) cost {
+// beside produces for some seconds, during which tiergate runs with some arguments, if there are any.
+func (k *busyBroker) beside(b *testing.B, args []string, seconds int) cost {
 	if len(args) > 0 {
 		cmd := exec.CommandContext(b.Context(), stand.Binary(), args...)
 		must(b, cmd.Start())
@@ -126,7 +149,7 @@ func (k *busyBroker) beside(b *testing.B, args []string) cost {
 			}
 		}()
 	}
-	c, err := k.produce(b.Context(), roundSeconds)
+	c, err := k.produce(b.Context(), seconds)
 	must(b, err)
 	return c
 }
@@ -134,11 +157,12 @@ func (k *busyBroker) beside(b *testing.B, args []string) cost {
 // compare plays alternating rounds, and reports the medians of each kind relative to those of the broker alone.
 func (k *busyBroker) compare(b *testing.B, kinds map[string][]string) {
 	costs := map[string][]cost{}
+	order := slices.Sorted(maps.Keys(kinds))
 	for b.Loop() {
-		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-			c := k.beside(b, kinds[kind])
-			costs[kind] = append(costs[kind], c)
+		for _, kind := range order {
+			costs[kind] = append(costs[kind], k.beside(b, kinds[kind], roundSeconds))
 		}
+		order = append(order[1:], order[0])
 	}
 	b.Log(costs)
 	for name, of := range map[string]func(cost) time.Duration{
@@ -158,28 +182,30 @@ func (k *busyBroker) compare(b *testing.B, kinds map[string][]string) {
 	}
 }
 
+const monitorOnly = `
+upstream: {bootstrap_servers: [%q]}
+monitor: {interval: %s}
+admin: {address: "127.0.0.78:9644"}
+`
+
 // BenchmarkMonitorCost reports what a broker with 1,000 partitions and its producer feel of the monitor, and of
 // `tiergate offsets --watch`. Each round starts a new process, so it includes the first probes and ages.
 func BenchmarkMonitorCost(b *testing.B) {
 	k := newBusyBroker(b)
 	address := k.BootstrapServers()[0]
-	config := filepath.Join(b.TempDir(), "monitor.yaml")
-	must(b, os.WriteFile(config, fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nmonitor: {}\nadmin: {address: \"127.0.0.78:9644\"}\n", address), 0o600))
-	kinds := map[string][]string{"alone": nil, "monitor": {"serve", config}, "watch": {"offsets", "-b", address, "--watch"}}
+	serve := func(interval string) []string {
+		config := filepath.Join(b.TempDir(), "monitor.yaml")
+		must(b, os.WriteFile(config, fmt.Appendf(nil, monitorOnly, address, interval), 0o600))
+		return []string{"serve", config}
+	}
+	kinds := map[string][]string{"alone": nil, "monitor": serve("30s"), "watch": {"offsets", "-b", address, "--watch"}}
 
 	// The compiler needs to have seen all kinds of requests, as in a broker that has been running for a while.
 	k.writeAll(b, func(int32) time.Duration { return 0 })
-	warming, stop := context.WithCancel(b.Context())
-	var warmer sync.WaitGroup
-	warmer.Go(func() {
-		for warming.Err() == nil {
-			_ = exec.CommandContext(warming, stand.Binary(), "offsets", "-b", address, "--check", "--json").Run()
-		}
-	})
-	k.beside(b, []string{"offsets", "-b", address, "--watch", "--every", "200ms"})
-	stop()
-	warmer.Wait()
-	k.beside(b, kinds["monitor"])
+	for range 15 {
+		k.beside(b, serve("200ms"), 4)
+	}
+	k.beside(b, kinds["watch"], roundSeconds)
 	b.Run("healthy", func(b *testing.B) { k.compare(b, kinds) })
 
 	b.Run("outage", func(b *testing.B) {
@@ -187,7 +213,7 @@ func BenchmarkMonitorCost(b *testing.B) {
 			must(b, k.copies.Set(busyTopic, p, cluster.CopyFault{Fails: true}))
 		}
 		k.writeAll(b, func(int32) time.Duration { return -59*time.Minute - 59*time.Second }) // This closes every segment.
-		k.beside(b, kinds["monitor"])
+		k.beside(b, kinds["monitor"], roundSeconds)
 		delete(kinds, "watch")
 		k.compare(b, kinds)
 	})
