@@ -6,9 +6,9 @@ package offsets
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/internal/number"
 	"tiergate/internal/overdue"
 	"tiergate/internal/program"
@@ -85,12 +85,8 @@ func (d disks) nearlyFull() string {
 
 // nodeList returns "node 1" or "nodes 1, 2", with each id once.
 func nodeList(nodes []int32) string {
-	var ids []string
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(nodes))) {
-		ids = append(ids, strconv.Itoa(int(id)))
+	if nodes = next.SortedNodes(nodes); len(nodes) == 1 {
+		return "node " + next.NodeList(nodes)
 	}
-	if len(ids) == 1 {
-		return "node " + ids[0]
-	}
-	return "nodes " + strings.Join(ids, ", ")
+	return "nodes " + next.NodeList(nodes)
 }

@@ -145,7 +145,7 @@ func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) st
 		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r)})
 		list.Partitions = append(list.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index})
 	}
-	return t.Guarded(rows[0].Topic, rows[0].topicID, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
+	return t.OnTopic(rows[0].Topic, rows[0].topicID, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
 }
 
 // leftOut says if commands cover only some of the partitions.
@@ -181,7 +181,7 @@ func (t tools) endTransactions(rows []*partitionRow) (steps []step) {
 		// The sixth column is StartOffset.
 		listed := run("find-hanging") + " | " + shell.Line("awk", "{print} $6 == \""+start+"\" {found = 1} END {exit !found}")
 		find.commands = append(find.commands, run("describe-producers"))
-		abort.commands = append(abort.commands, t.Guarded(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
+		abort.commands = append(abort.commands, t.OnTopic(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
 	}
 	steps = slices.DeleteFunc([]step{known, find, abort}, func(s step) bool { return len(s.commands) == 0 })
 	return append(steps, leftOut(len(some), len(rows))...)
@@ -217,7 +217,7 @@ func (t tools) raiseQuota(rows []*partitionRow) []step {
 		}
 		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.leader == id })]
 		show.commands = append(show.commands, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
-		raise.commands = append(raise.commands, t.Guarded(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
+		raise.commands = append(raise.commands, t.OnTopic(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
 	}
 	steps := []step{show, raise}
 	if len(leaders) > maxExamples {

@@ -35,14 +35,8 @@ func (k Kafka) Command(tool string, args ...string) string {
 	return Line(append(words, args...)...)
 }
 
-// Guarded returns a command that runs only if a topic still has its id. On another machine, the same address can lead
-// to another cluster, and a topic can be created again.
-func (k Kafka) Guarded(topic string, id [16]byte, command string) string {
-	line := "TopicId: " + base64.RawURLEncoding.EncodeToString(id[:])
-	return k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line) + " && " + command
-}
-
-// OnTopic is Guarded for a command that says so if it has not run.
+// OnTopic returns a command that runs only if a topic still has its id, and otherwise says that it has not run. On another
+// machine, the same address can lead to another cluster, and a topic can be created again.
 func (k Kafka) OnTopic(topic string, id [16]byte, command string) string {
 	line := "TopicId: " + base64.RawURLEncoding.EncodeToString(id[:])
 	hasID := k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line)
