@@ -44,13 +44,15 @@ type inquiry struct {
 	open []question
 	// slack lengthens the waits after the leader has been slow.
 	slack time.Duration
+	// quickest is the shortest time in which the leader has responded.
+	quickest time.Duration
 	// batch is the size of the batch in the last response.
 	batch int
 }
 
 // ask answers as many questions as the budget allows, in their order. It is quickest if those that have ended come first.
 func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
-	q := inquiry{broker: b, to: to, open: slices.Clone(questions)}
+	q := inquiry{broker: b, to: to, open: slices.Clone(questions), quickest: b.latency}
 	if len(questions) > 0 && questions[0].seemsClosed(b.configs[questions[0].Topic]) {
 		q.takeEnded(ctx)
 	}
@@ -59,7 +61,7 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 		if suspects := q.suspectsAmong(n); suspects > 0 {
 			n = max(suspects/2, 1)
 		}
-		switch q.probe(ctx, 0, n, confirmWait+b.transfer*5/4) {
+		switch q.probe(ctx, 0, n, confirmWait+2*b.latency+b.transfer*5/4) {
 		case punctual:
 			for _, one := range q.open[:n] {
 				one.answer(false)
@@ -96,7 +98,7 @@ func (q *inquiry) search(ctx context.Context, n int) {
 			}
 			return
 		}
-		switch result := q.probe(ctx, low, middle, searchWait); {
+		switch result := q.probe(ctx, low, middle, q.brief()); {
 		case result == early:
 			high, certain = middle, true
 		case result == void:
@@ -114,9 +116,12 @@ func (q *inquiry) search(ctx context.Context, n int) {
 	}
 }
 
+// brief returns the wait of a search, which is just long enough to tell an early response.
+func (q *inquiry) brief() time.Duration { return searchWait + q.quickest*5/4 }
+
 // takeEnded probes single partitions for as long as their segments have ended. In an outage, all have.
 func (q *inquiry) takeEnded(ctx context.Context) {
-	for len(q.open) > 0 && q.probe(ctx, 0, 1, searchWait) == early {
+	for len(q.open) > 0 && q.probe(ctx, 0, 1, q.brief()) == early {
 		q.answerEnded(ctx, 0)
 	}
 }
@@ -143,7 +148,7 @@ func (q *inquiry) answerEnded(ctx context.Context, i int) {
 
 // probe asks the open questions from low to high at once. It drops the questions of partitions that fail.
 func (q *inquiry) probe(ctx context.Context, low, high int, wait time.Duration) timing {
-	wait = min(wait+2*q.latency+q.slack, maxWait)
+	wait = min(wait+q.slack, maxWait)
 	got, err := q.spend(ctx, q.open[low:high], q.to, 1, wait)
 	if err != nil || len(got.failed) > 0 {
 		q.open = slices.DeleteFunc(q.open, func(one question) bool { return got.failed[one.Partition] != nil || q.isDenied(one.Topic) })
@@ -153,6 +158,7 @@ func (q *inquiry) probe(ctx context.Context, low, high int, wait time.Duration) 
 	q.transfer = max(got.transfer, q.transfer/2)
 	switch {
 	case got.waited < wait*9/10:
+		q.quickest = min(q.quickest, got.waited)
 		return early
 	case got.waited < wait-timerError, got.waited > wait*5/4+q.latency:
 		return late
