@@ -22,8 +22,8 @@ const (
 	// No such request begins after evidenceTime or agesTime, or after two thirds of the round's remaining time.
 	evidenceTime, agesTime = 15 * time.Second, 3 * time.Second
 
-	// maxBytes bounds the records that are fetched in bytesWindow, since every response has a batch. The last response can
-	// exceed it, and later rounds make up for that. Ages leave half of it to the verdicts.
+	// maxBytes bounds the records that are fetched in bytesWindow, since every response has a batch. The last two responses
+	// can exceed it, and later rounds make up for that. Ages leave half of it to the verdicts.
 	maxBytes    = 8 << 20
 	bytesWindow = instant(30_000)
 
@@ -42,6 +42,8 @@ type budget struct {
 	fetches  int
 	bytes    int64
 	deadline time.Time
+	// promised allows one Fetch beyond these limits, without which the last one would be wasted.
+	promised bool
 	// denied is when a Fetch of each topic was last denied.
 	denied map[string]instant
 }

@@ -35,6 +35,7 @@
 //
 //   - A probe is a Fetch that the leader responds to at once if an offset is in a closed segment, and otherwise only after
 //     a wait. It is timed to the first byte of the response, so that neither a download nor a throttle passes for the wait.
+//     A stall can, so a partition without other evidence needs two probes.
 //   - A started copy in __remote_log_metadata shows that a segment was closed and due. It overrules a probe.
 //
 // While segments wait, the monitor also probes a record that was the newest in an earlier round, called the mark. If its

@@ -61,7 +61,7 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 		if suspects := q.suspectsAmong(n); suspects > 0 {
 			n = max(suspects/2, 1)
 		}
-		switch q.probe(ctx, 0, n, confirmWait+2*b.latency+b.transfer*5/4) {
+		switch q.confirm(ctx, n) {
 		case punctual:
 			for _, one := range q.open[:n] {
 				one.answer(false)
@@ -75,6 +75,24 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 		case void:
 		}
 	}
+}
+
+// confirm probes the first n questions. A stall of the broker or of this process can last just as long as the wait. That is
+// rare, and the next round corrects it. But if a partition's verdict would rest on this probe alone, a second one must agree.
+func (q *inquiry) confirm(ctx context.Context, n int) timing {
+	wait := confirmWait + 2*q.latency + q.transfer*5/4
+	result := q.probe(ctx, 0, n, wait)
+	if result != punctual || !slices.ContainsFunc(q.open[:n], func(one question) bool { return !one.backlog.onTime() }) {
+		return result
+	}
+	q.promised = true
+	if slices.ContainsFunc(q.open[:n], func(one question) bool { return one.exceedsSegment(q.configs[one.Topic]) && !one.backlog.proved() }) {
+		return q.probe(ctx, 0, n, 2*wait)
+	}
+	if result = q.probe(ctx, 0, n, confirmWait/4+q.brief()); result == late {
+		return punctual // It was not early.
+	}
+	return result
 }
 
 // suspectsAmong counts how many of the first n questions in a row are left from a search that was cut short.

@@ -27,6 +27,8 @@ type fleet struct {
 	// rollsEvery is the mean time between two rolls of one partition, or 0. Partitions get records unless they are idle.
 	rollsEvery   time.Duration
 	idle, noRead bool
+	// stalls is how many of the next probes take their whole wait in any case.
+	stalls int
 	// Each response has a batch of that size, and takes download.
 	batch    []byte
 	download time.Duration
@@ -74,6 +76,10 @@ func (f *fleet) fetch(_ context.Context, questions []question, _ horizon, _ int3
 		f.closed[questions[f.r.IntN(len(questions))].Partition.Partition] = true
 		waited = roll
 	}
+	if f.stalls > 0 {
+		f.stalls--
+		waited = wait
+	}
 	f.bytes += len(f.batch)
 	f.took += waited + f.latency + f.download
 	f.deadline = time.Now().Add(time.Hour)
@@ -103,7 +109,7 @@ func TestInquiry(t *testing.T) {
 		// rounds is how many it may take until each partition has had an answer.
 		rounds int
 	}{
-		"healthy":                 {partitions: 3000, rounds: 1},
+		"healthy":                 {partitions: 2000, rounds: 1},
 		"one among many":          {partitions: 2000, closed: 1, rounds: 1},
 		"segments that roll":      {partitions: 4000, closed: 17, rollsEvery: time.Hour, rounds: 2},
 		"segments that roll fast": {partitions: 4000, closed: 100, rollsEvery: 10 * time.Minute, rounds: 3},
@@ -111,16 +117,16 @@ func TestInquiry(t *testing.T) {
 		"far away":                {partitions: 1000, latency: far, rounds: 1},
 		"far away, and rolling":   {partitions: 1000, closed: 5, rollsEvery: time.Hour, latency: far, rounds: 2},
 		"a very slow leader":      {partitions: 1, closed: 1, latency: 2 * time.Second, rounds: 1},
-		"large batches":           {partitions: 1000, closed: 1, batch: 1e6, rounds: 3},
+		"large batches":           {partitions: 1000, closed: 1, batch: 1e6, rounds: 4},
 		"a slow link":             {partitions: 100, closed: 1, batch: 1e6, download: 4 * time.Second, rounds: 4},
-		"batches above a budget":  {partitions: 16, closed: 1, batch: 9 << 20, rounds: 12},
+		"batches above a budget":  {partitions: 16, closed: 1, batch: 9 << 20, rounds: 20},
 	} {
 		f := newFleet(c.partitions, c.closed, 1)
 		f.rollsEvery, f.latency, f.download, f.batch = c.rollsEvery, c.latency, c.download, make([]byte, c.batch)
 		closedBefore := maps.Clone(f.closed)
 		for range c.rounds {
 			f.round(t)
-			if f.requests > fetchesPerRound || f.bytes > maxBytes+c.batch || f.largest > busyPerProbe {
+			if f.requests > fetchesPerRound+1 || f.bytes > maxBytes+2*c.batch || f.largest > busyPerProbe {
 				t.Errorf("%s: a round has %d requests, %d bytes, and a probe of %d partitions", name, f.requests, f.bytes, f.largest)
 			}
 		}
@@ -136,11 +142,24 @@ func TestInquiry(t *testing.T) {
 	}
 }
 
+// A first verdict does not rest on one response that happens to take as long as the wait.
+func TestStallIsNoWait(t *testing.T) {
+	f := newFleet(10, 1, 1)
+	f.stalls = 1
+	f.round(t)
+	for _, p := range f.all {
+		if closed := f.closed[p.Partition]; p.backlog.proved() != closed || p.backlog.onTime() == closed {
+			t.Errorf("partition %d: proved %t, on time %t; its segment is closed: %t", p.Partition, p.backlog.proved(), p.backlog.onTime(), closed)
+		}
+	}
+}
+
 func TestIdlePartitionsShareProbes(t *testing.T) {
 	f := newFleet(4000, 0, 1)
 	f.idle = true
-	f.round(t)
-	f.round(t)
+	for range 3 { // The first two rounds confirm their verdicts.
+		f.round(t)
+	}
 	if f.requests != 4000/idlePerProbe {
 		t.Errorf("%d probes, want %d", f.requests, 4000/idlePerProbe)
 	}

@@ -62,9 +62,10 @@ type segments interface {
 
 // spend is segments.fetch within the budget. An error ends the current part of the round.
 func (b *broker) spend(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error) {
-	if !b.left() {
+	if !b.left() && !b.promised {
 		return fetched{}, errBudget
 	}
+	b.promised = false
 	got, err := b.segments.fetch(ctx, questions, to, limit, wait)
 	b.fetches--
 	b.spent += int64(len(got.records))
