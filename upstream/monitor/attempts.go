@@ -23,6 +23,8 @@ const (
 	attemptsTime = 5 * time.Second
 	// attemptsDeniedFor is the pause after a denied read. Brokers log each denial, so the pause also lasts while all is well.
 	attemptsDeniedFor = 10 * time.Minute
+	// maxFirstCopy is how long several copies of a leader may run before they count as hanging, if none has ever finished.
+	maxFirstCopy = 15 * time.Minute
 	// clockError is how far a broker's clock may be behind before its copies contradict a probe.
 	clockError = instant(10_000)
 )
@@ -119,7 +121,7 @@ func (p *Partition) mayBeLate(c topicConfig) bool {
 	if !c.known() || c.copyDisabled || l.First == l.LogEnd {
 		return false
 	}
-	return !l.onTime() && (p.seemsClosed(c) || p.readDenied || p.largeBatch) || l.proved() && l.Wait.Delay.State != delayOver
+	return !l.onTime() && (p.seemsClosed(c) || p.readDenied || l.LargeBatch > 0) || l.proved() && l.Wait.Delay.State != delayOver
 }
 
 // addAttempts adds the partition's latest copies. A started copy proves that the segment is closed and due, whatever the
@@ -188,7 +190,7 @@ func (l *backlog) copyEvidence() overdue.Evidence {
 	case failing && running <= a.patience():
 		return overdue.Evidence{Cause: overdue.CopiesFail, Failed: a.Failed}
 	case a.Outcome != remotemetadata.Running || l.Seen-instant(a.Last) <= l.After:
-	case w.AllLong || running <= 2*w.Others:
+	case w.AllLong && running <= maxFirstCopy, running <= 2*w.Others:
 		return overdue.Evidence{For: running}
 	case running > 2*a.Usual:
 		return overdue.Evidence{Cause: overdue.CopyHangs, For: running}

@@ -42,6 +42,8 @@ type backlog struct {
 	Asked, Seen instant
 	Growth      int64
 	Advanced    bool
+	// LargeBatch is the size of the first pending batch if it may be why the leader does not delay a probe, or 0.
+	LargeBatch int
 	// After is how long a segment may be due.
 	After instant
 	// NotDue is the last time at which the segment was certainly not due, or 0. Exempt is the last one at which the topic's
@@ -151,6 +153,7 @@ func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 func (l *backlog) elect(p *Partition) {
 	l.Leader = p.Leader
 	l.Elected = l.Seen
+	l.LargeBatch = 0
 	l.LogEnd = min(l.LogEnd, p.End) // The new leader may lack the records above the high watermark.
 	if l.Wait != nil {
 		l.Wait.segment = segment{ClosedBy: l.Wait.ClosedBy, Due: l.Wait.Due}
@@ -162,6 +165,7 @@ func (l *backlog) elect(p *Partition) {
 // advance moves on to the segment of another offset. NotDue stays valid, since a later segment is never due earlier.
 func (l *backlog) advance(first int64) {
 	l.First = first
+	l.LargeBatch = 0
 	if first >= l.LogEnd {
 		l.NotDue = max(l.NotDue, l.Asked)
 	}
@@ -215,6 +219,7 @@ func (l *backlog) prove(at instant) {
 // refute records that no segment waits at a time.
 func (l *backlog) refute(at instant) {
 	l.NotDue = max(l.NotDue, at)
+	l.LargeBatch = 0
 	l.Wait = nil
 }
 

@@ -100,6 +100,7 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 			if l.needsMark() {
 				marks = append(marks, markQuestion(p, clock))
 			}
+		case l.LargeBatch > b.belowFetchMax && !p.exceedsSegment(c): // Another probe would only use up the others' bytes.
 		case l.Wait == nil && l.Seen-l.NotDue < l.probeEvery():
 		case l.Wait != nil && l.Advanced && l.keepsMark() && l.needsMark():
 			// A proof of the first segment ends with its upload, which can be in every round. That of the mark lasts.

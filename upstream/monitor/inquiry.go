@@ -154,13 +154,15 @@ func (q *inquiry) answerEnded(ctx context.Context, i int) {
 	q.open = q.open[1:]
 	q.suspects = nil
 	ended := func() bool { return q.batch <= q.belowFetchMax || one.exceedsSegment(q.configs[one.Topic]) }
+	var longer []byte
 	if !ended() {
-		q.bytesAt(ctx, one.Partition, one.offset, 2*int64(q.batch))
+		q.promised = true
+		longer = q.bytesAt(ctx, one.Partition, one.offset, 2*int64(q.batch))
 	}
 	if ended() {
 		one.answer(true)
-	} else if q.left() {
-		one.largeBatch = true
+	} else if len(longer) > 0 && one.offset == one.backlog.First {
+		one.backlog.LargeBatch = q.batch
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 )
 
 // fleet is a leader of many partitions, whose probes take simulated time.
@@ -32,6 +33,8 @@ type fleet struct {
 	// Each response has a batch of that size, and takes download.
 	batch    []byte
 	download time.Duration
+	// The partitions below oversized have a batch of 3 MB instead, which is above fetch.max.bytes.
+	oversized int32
 
 	// These count one round.
 	took                              time.Duration
@@ -65,6 +68,9 @@ func (f *fleet) fetch(_ context.Context, questions []question, _ horizon, _ int3
 		}
 		f.denials += len(topics)
 		return fetched{failed: failed}, nil
+	}
+	if questions[0].Partition.Partition < f.oversized {
+		return fetched{records: make([]byte, 3e6)}, nil
 	}
 	waited := wait
 	for _, q := range questions {
@@ -150,6 +156,23 @@ func TestStallIsNoWait(t *testing.T) {
 	for _, p := range f.all {
 		if closed := f.closed[p.Partition]; p.backlog.proved() != closed || p.backlog.onTime() == closed {
 			t.Errorf("partition %d: proved %t, on time %t; its segment is closed: %t", p.Partition, p.backlog.proved(), p.backlog.onTime(), closed)
+		}
+	}
+}
+
+func TestOversizedBatchesDoNotStarveOthers(t *testing.T) {
+	f := newFleet(6, 0, 1)
+	f.oversized, f.belowFetchMax = 2, leastFetchMax-1
+	for round := range 10 {
+		f.round(t)
+		for _, p := range f.all {
+			want := overdue.Verdict{State: overdue.OnTime}
+			if p.Partition < f.oversized {
+				want = overdue.Without(overdue.LargeBatch)
+			}
+			if got := p.verdictBy(f.configs[p.Topic]); got != want && round >= 3 {
+				t.Fatalf("round %d, partition %d: %+v, want %+v", round, p.Partition, got, want)
+			}
 		}
 	}
 }

@@ -34,7 +34,7 @@ type Partition struct {
 	// inSync is the size of the ISR.
 	inSync, leaderEpoch int32
 	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
-	hasLogEnd, belowMinISR, readDenied, throttled, largeBatch bool
+	hasLogEnd, belowMinISR, readDenied, throttled bool
 	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64

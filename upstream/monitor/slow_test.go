@@ -194,3 +194,16 @@ func TestLongCopiesDoNotHang(t *testing.T) {
 		wantOutcome(t, "a copy that hangs among them", all[2], "overdue copy_hangs")
 	}
 }
+
+// If no copy of a leader has ever finished, only time tells slow copies from hanging ones.
+func TestAllCopiesHang(t *testing.T) {
+	p := newPool(5, 10, func(_ int, l *leader) { l.storage = hangs })
+	for round := range 40 {
+		switch all := p.round(30); round {
+		case 10:
+			wantOutcome(t, "after 5 minutes", all[0], "overdue")
+		case 39:
+			wantOutcome(t, "after 20 minutes", all[0], "overdue copy_hangs")
+		}
+	}
+}

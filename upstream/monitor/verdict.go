@@ -42,7 +42,7 @@ func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 		return overdue.Verdict{State: overdue.OnTime}
 	case p.readDenied:
 		return overdue.Without(overdue.NoRead)
-	case p.largeBatch:
+	case l.LargeBatch > 0:
 		return overdue.Without(overdue.LargeBatch)
 	case p.throttled:
 		return overdue.Without(overdue.Throttled)
