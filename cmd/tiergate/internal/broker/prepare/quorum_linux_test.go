@@ -218,6 +218,14 @@ func TestADynamicQuorum(t *testing.T) {
 	}
 }
 
+// The commands that make a voter name a directory five times, so they are among the longest.
+func TestALongCommandIsKeptIfEverythingFits(t *testing.T) {
+	text := "first\n" + commandIndent + strings.Repeat("x", 2*maxTerminationLine) + "\nlast\n"
+	if got := shorten(text, ""); got != text {
+		t.Errorf("got\n%s", got)
+	}
+}
+
 func TestTheAddressOfANewVoter(t *testing.T) {
 	for settings, want := range map[string]string{
 		"listeners=C://new:9093":                                  "new:9093",

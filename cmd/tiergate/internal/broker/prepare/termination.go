@@ -14,7 +14,7 @@ import (
 const (
 	// maxTerminationMessage is what the kubelet keeps in a pod of six containers, which share 12 KiB.
 	maxTerminationMessage = 2048
-	// maxTerminationLine keeps one long command from displacing the steps after it.
+	// maxTerminationLine keeps one long command from displacing the steps after it, if not all of them fit.
 	maxTerminationLine = 600
 )
 
@@ -60,6 +60,9 @@ func (r *report) wayOutText() string {
 // shorten fits a text into a termination message. It never cuts a command, since a part of one could do harm.
 // essential is a part of the text that is always kept.
 func shorten(text, essential string) string {
+	if len(text) <= maxTerminationMessage {
+		return text
+	}
 	const rest = "... The container's log has the rest.\n"
 	before, after, _ := strings.Cut(text, essential)
 	room := maxTerminationMessage - len(rest) - len(essential)
