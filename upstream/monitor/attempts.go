@@ -167,12 +167,12 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 	}
 }
 
-// patience is how long after an attempt the next one may come, if they keep failing.
-func (a attempts) patience() time.Duration { return max(overdue.After, 2*a.Period) }
+// maxPause is how long after an attempt the next one may come, if they keep failing.
+func (a attempts) maxPause() time.Duration { return max(overdue.After, 2*a.Period) }
 
 // recent reports whether the leader is still at work on the segment.
 func (a attempts) recent(now instant) bool {
-	return a.Last != 0 && (a.Outcome == remotemetadata.Running || now.sub(instant(a.Last)) <= a.patience())
+	return a.Last != 0 && (a.Outcome == remotemetadata.Running || now.sub(instant(a.Last)) <= a.maxPause())
 }
 
 // copyEvidence returns what the attempts show, if they have lasted. Single copies may fail while others finish.
@@ -187,7 +187,7 @@ func (l *backlog) copyEvidence() overdue.Evidence {
 	failing := repeated || a.Outcome == remotemetadata.Failed
 	switch {
 	case a.Last == 0 || l.Seen-instant(a.Since) <= l.After || !l.knowsAttempts():
-	case failing && running <= a.patience():
+	case failing && running <= a.maxPause():
 		return overdue.Evidence{Cause: overdue.CopiesFail, Failed: a.Failed}
 	case a.Outcome != remotemetadata.Running || l.Seen-instant(a.Last) <= l.After:
 	case w.AllLong && running <= maxFirstCopy, running <= 2*w.Others:

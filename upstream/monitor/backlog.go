@@ -85,7 +85,7 @@ type segment struct {
 	// 0 until then.
 	ClosedBy, Due instant
 	Delay         delay
-	Hold          hold
+	Hold          blocker // The handover of 1.2.0 has this field by its name.
 	// Attempts are those of the metadata topic, as of the time Read.
 	Attempts attempts
 	Read     instant

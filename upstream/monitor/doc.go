@@ -14,7 +14,7 @@
 //	  DescribeLogDirs              for all of its partitions; other brokers get it too, for their space
 //	  ListOffsets                  the log end, where records may hide above the high watermark
 //	  Fetch                        which pending segments are closed (evidence.go, inquiry.go, probe.go)
-//	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, hold.go)
+//	  ListOffsets, Fetch           what holds back a closed segment that may be late (delay.go, blocker.go)
 //	__remote_log_metadata  what is new in it, and more while a partition may be late (attempts.go)
 //	from each leader:
 //	  Fetch                        one batch for its age, for each partition whose -6 has changed (oldest.go)

@@ -30,7 +30,7 @@ func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func
 
 	waiting := where(partitions, func(p *Partition) bool { return p.backlog.proved() })
 	b.findDelays(ctx, waiting)
-	b.findHolds(ctx, where(waiting, func(p *Partition) bool { return !p.backlog.onTime() && p.backlog.Wait.Due != 0 }))
+	b.findBlockers(ctx, where(waiting, func(p *Partition) bool { return !p.backlog.onTime() && p.backlog.Wait.Due != 0 }))
 }
 
 // proveByAppends stands in for the probes that are denied. An append applies the config, so it shows what that suggests.

@@ -14,9 +14,9 @@ import (
 // transactionsTime bounds the search for the coordinators' view of open transactions.
 const transactionsTime = 3 * time.Second
 
-// hold is what keeps a leader from copying a closed segment. A leader copies only segments that end at or below the last
+// blocker is what keeps a leader from copying a closed segment. A leader copies only segments that end at or below the last
 // stable offset, which is never above the high watermark. Source: RLMCopyTask.candidateLogSegments.
-type hold struct {
+type blocker struct {
 	// By is the horizon that stands in the segment, at Offset. It is logEnd if none is known to.
 	By     horizon
 	Offset int64
@@ -28,8 +28,8 @@ type hold struct {
 	TransactionalID string
 }
 
-// findHolds finds out whether the high watermark or the last stable offset is in the segments that wait.
-func (b *broker) findHolds(ctx context.Context, partitions []*Partition) {
+// findBlockers finds out whether the high watermark or the last stable offset is in the segments that wait.
+func (b *broker) findBlockers(ctx context.Context, partitions []*Partition) {
 	partitions = where(partitions, func(p *Partition) bool { return p.backlog.Wait.Hold.Passed != lastStable })
 	if len(partitions) == 0 {
 		return
@@ -37,7 +37,7 @@ func (b *broker) findHolds(ctx context.Context, partitions []*Partition) {
 	b.readLogEnds(ctx, partitions)
 	var frozen []question
 	for _, p := range partitions {
-		frozen = p.askHold(frozen, highWatermark, p.End, p.backlog.LogEnd)
+		frozen = p.askBlocker(frozen, highWatermark, p.End, p.backlog.LogEnd)
 	}
 	b.ask(ctx, frozen, highWatermark)
 
@@ -49,21 +49,21 @@ func (b *broker) findHolds(ctx context.Context, partitions []*Partition) {
 	stable, _ := b.segments.ends(ctx, partitions, lastStable) // Without them, what was found before stays.
 	for i, offset := range stable {
 		if offset.Known() {
-			open = partitions[i].askHold(open, lastStable, offset.Offset, partitions[i].End)
+			open = partitions[i].askBlocker(open, lastStable, offset.Offset, partitions[i].End)
 		}
 	}
 	b.ask(ctx, open, lastStable)
 }
 
-// askHold adds the question whether a horizon, which is at offset, is in the segment. It needs no probe if the answer is
+// askBlocker adds the question whether a horizon, which is at offset, is in the segment. It needs no probe if the answer is
 // known, or if the horizon has reached next, which is known to be beyond the segment.
-func (p *Partition) askHold(questions []question, by horizon, offset, next int64) []question {
+func (p *Partition) askBlocker(questions []question, by horizon, offset, next int64) []question {
 	l, h := &p.backlog, &p.backlog.Wait.Hold
 	answer := func(passed bool) {
 		if passed {
-			*h = hold{Passed: by}
+			*h = blocker{Passed: by}
 		} else {
-			*h = hold{By: by, Offset: offset, Passed: by - 1}
+			*h = blocker{By: by, Offset: offset, Passed: by - 1}
 		}
 	}
 	switch {
@@ -73,7 +73,7 @@ func (p *Partition) askHold(questions []question, by horizon, offset, next int64
 	case offset <= l.First:
 		answer(false)
 	case !p.readDenied:
-		*h = hold{Passed: h.Passed}
+		*h = blocker{Passed: h.Passed}
 		questions = append(questions, question{p, l.First, answer})
 	}
 	return questions
@@ -93,7 +93,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	ctx, cancel := context.WithTimeout(ctx, transactionsTime)
 	defer cancel()
 
-	held := map[int64][]*hold{}
+	held := map[int64][]*blocker{}
 	var producers []int64
 	for id, partitions := range byLeader {
 		for i, state := range lookup.Producers(ctx, m.node(id), idsOf(partitions)) {
@@ -115,9 +115,9 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	}
 }
 
-// evidence returns the cause that the hold proves, if any. isOverdue says that the segment has waited too long,
+// evidence returns the cause that the blocker proves, if any. isOverdue says that the segment has waited too long,
 // so that a transaction which began in it is no short one.
-func (h hold) evidence(p *Partition, c topicConfig, isOverdue bool) overdue.Evidence {
+func (h blocker) evidence(p *Partition, c topicConfig, isOverdue bool) overdue.Evidence {
 	now := p.backlog.Seen
 	switch {
 	case h.By == highWatermark && p.belowMinISR:
