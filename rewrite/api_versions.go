@@ -182,7 +182,7 @@ func (v *Conversation) offered(r versionRow) (top int16, keep bool) {
 		}
 		return r.max, true
 	}
-	b := bearerOf(r.key)
+	b := addressAPIOf(r.key)
 	if v.rules.Addresses == nil || b == nil || r.max <= b.known {
 		return r.max, true
 	}

@@ -88,7 +88,7 @@ func (v *Conversation) Request(key, version int16) (request, response Treatment,
 	case codec.KeyListOffsets:
 		return v.listOffsetsTreatment(version), Opaque, nil
 	}
-	b := bearerOf(key)
+	b := addressAPIOf(key)
 	switch {
 	case v.rules.Addresses == nil || b == nil || version < b.firstWith:
 		return Opaque, Opaque, nil
@@ -173,7 +173,7 @@ func (v *Conversation) Stream(key, version int16) *Stream {
 }
 
 func (v *Conversation) stream(key, version int16) Stream {
-	return Stream{layout: bearerOf(key).stream, version: version, rules: v.latest, scratch: v.scratch}
+	return Stream{layout: addressAPIOf(key).stream, version: version, rules: v.latest, scratch: v.scratch}
 }
 
 // Response changes a complete response whose treatment is not Opaque. The result is either frame itself, possibly
@@ -185,7 +185,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 		out, err = v.apiVersions(version, frame)
 		return out, nil, err
 	}
-	if bearerOf(key).stream == nil {
+	if addressAPIOf(key).stream == nil {
 		return v.Front(key, version, frame, 0)
 	}
 	a := v.scratch.begin(v.latest)
@@ -208,7 +208,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 // responses with this treatment have addresses at their end or in every element, so front must hold the whole
 // response. Their size is in proportion to the request or to the list of brokers.
 func (v *Conversation) Front(key, version int16, front []byte, more int64) (out []byte, unmapped []int32, err error) {
-	b := bearerOf(key)
+	b := addressAPIOf(key)
 	enc := codec.EncodingOf(version, b.firstFlexible)
 	a := v.scratch.begin(v.latest)
 	if v.refused != nil {

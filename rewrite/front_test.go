@@ -23,7 +23,7 @@ import (
 func eachFronted(t *testing.T, run func(t *testing.T, key, version int16)) {
 	t.Helper()
 	eachRewritten(t, func(t *testing.T, key, version int16) {
-		if bearerOf(key).edits != nil {
+		if addressAPIOf(key).edits != nil {
 			run(t, key, version)
 		}
 	})
@@ -72,7 +72,7 @@ func TestFrontCutAtEachByte(t *testing.T) {
 // The front of a Metadata response ends with its brokers, or with the controller's id where
 // nodes are hidden, however large the topics are.
 func TestFrontOfMetadataEndsBeforeTopics(t *testing.T) {
-	for version := int16(0); version <= bearerOf(codec.KeyMetadata).known; version++ {
+	for version := int16(0); version <= addressAPIOf(codec.KeyMetadata).known; version++ {
 		r := kmsg.NewPtrMetadataResponse()
 		r.Version, r.ControllerID = version, 2
 		r.Brokers = append(r.Brokers, kmsg.MetadataResponseBroker{NodeID: 2, Host: "b", Port: 9092})

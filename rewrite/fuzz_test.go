@@ -31,7 +31,7 @@ func FuzzShareFetch(f *testing.F)       { fuzzWalk(f, codec.KeyShareFetch) }
 func FuzzShareAcknowledge(f *testing.F) { fuzzWalk(f, codec.KeyShareAcknowledge) }
 
 func fuzzWalk(f *testing.F, key int16) {
-	b := bearerOf(key)
+	b := addressAPIOf(key)
 	for version := b.firstWith; version <= b.known; version++ {
 		random := newFiller(uint64(version))
 		seeds := 0

@@ -19,7 +19,7 @@ import (
 func eachStreamed(t *testing.T, run func(t *testing.T, key, version int16)) {
 	t.Helper()
 	eachRewritten(t, func(t *testing.T, key, version int16) {
-		if bearerOf(key).stream != nil {
+		if addressAPIOf(key).stream != nil {
 			run(t, key, version)
 		}
 	})

@@ -9,9 +9,9 @@ import "tiergate/codec"
 // ApiVersions.
 const none = -1
 
-// bearer is an address API: its response carries broker addresses from some version on.
+// addressAPI is an API whose response carries broker addresses from some version on.
 // CONTRIBUTING.md has the steps for a new API or version.
-type bearer struct {
+type addressAPI struct {
 	// firstWith is the first version whose response carries an address.
 	firstWith int16
 	// known is the last version that is handled: responses from firstWith to known
@@ -25,7 +25,7 @@ type bearer struct {
 	stream *streamLayout
 }
 
-// bearers are all APIs whose responses carry broker addresses, at their keys. A test
+// addressAPIs are all APIs whose responses carry broker addresses, at their keys. A test
 // holds the list against the message definitions of the newest Kafka (definitions_test.go
 // in internal/e2e). Sources: the message JSON of each API (clients/src/main/resources/
 // common/message); KIP-951 for the node endpoints of Produce and Fetch, KIP-932 for the
@@ -42,7 +42,7 @@ type bearer struct {
 // An API with neither edits nor stream is capped below its first version with addresses. The other APIs are
 // rewritten up to known, and capped there. A lower cap would break clients: a client that sees transaction.version
 // 2 among the features in ApiVersions relies on Produce version 12 (KIP-890).
-var bearers = [...]*bearer{
+var addressAPIs = [...]*addressAPI{
 	codec.KeyProduce:          {firstWith: 10, known: 13, firstFlexible: 9, edits: produceAddresses},
 	codec.KeyFetch:            {firstWith: 16, known: 18, firstFlexible: 12, stream: &fetchLayout},
 	codec.KeyMetadata:         {firstWith: 0, known: 13, firstFlexible: 9, edits: metadataAddresses},
@@ -53,16 +53,16 @@ var bearers = [...]*bearer{
 	codec.KeyShareAcknowledge: {firstWith: 0, known: 2, firstFlexible: 0, edits: shareAcknowledgeAddresses},
 }
 
-// bearerOf returns the entry of an API whose responses carry addresses, or nil.
-func bearerOf(key int16) *bearer {
-	if key < 0 || int(key) >= len(bearers) {
+// addressAPIOf returns the entry of an API whose responses carry addresses, or nil.
+func addressAPIOf(key int16) *addressAPI {
+	if key < 0 || int(key) >= len(addressAPIs) {
 		return nil
 	}
-	return bearers[key]
+	return addressAPIs[key]
 }
 
 // rewrites reports whether a response of this version is rewritten.
-func (b *bearer) rewrites(version int16) bool {
+func (b *addressAPI) rewrites(version int16) bool {
 	return (b.edits != nil || b.stream != nil) && version >= b.firstWith && version <= b.known
 }
 
@@ -83,7 +83,7 @@ type AddressBearer struct {
 // AddressBearers returns every API whose responses carry broker addresses, by key.
 func AddressBearers() []AddressBearer {
 	var all []AddressBearer
-	for key, b := range bearers {
+	for key, b := range addressAPIs {
 		if b != nil {
 			all = append(all, AddressBearer{
 				Key: int16(key), FirstWith: b.firstWith, Known: b.known, FirstFlexible: b.firstFlexible,

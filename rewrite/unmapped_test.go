@@ -148,7 +148,7 @@ func TestUnmappedNodes(t *testing.T) {
 
 // body is a response frame without its header.
 func body(frame []byte, key, version int16) []byte {
-	off, err := codec.ResponseBody(frame, codec.EncodingOf(version, bearerOf(key).firstFlexible))
+	off, err := codec.ResponseBody(frame, codec.EncodingOf(version, addressAPIOf(key).firstFlexible))
 	if err != nil {
 		panic(err)
 	}
@@ -164,7 +164,7 @@ func TestUnmappedNodesStreamed(t *testing.T) {
 			f := newFiller(uint64(key))
 			rnd := rand.New(rand.NewPCG(3, uint64(mode)))
 			for range 100 {
-				version := bearerOf(key).known
+				version := addressAPIOf(key).known
 				in := f.response(t, key, version)
 				frame := frameOf(in, codec.Flexible)
 				nodes := fleet{host: "proxy.example.com", growth: 4096}

@@ -44,7 +44,7 @@ func TestEachRewritten(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Fatalf("got  %q\nwant %q", got, want)
 	}
-	if known := bearerOf(codec.KeyProduce).known; known > codec.ProduceKnown {
+	if known := addressAPIOf(codec.KeyProduce).known; known > codec.ProduceKnown {
 		t.Errorf("the table has Produce %d, codec.ProduceKnown is %d: compare ProduceRequest.json and raise it", known, codec.ProduceKnown)
 	}
 }
@@ -126,7 +126,7 @@ func TestAddresslessIsUntouched(t *testing.T) {
 		{"ShareFetch without endpoints", 78, 1, "00000000 0000 00 00007530 01 01 00"},
 		{"ShareAcknowledge without endpoints", 79, 1, "00000000 0000 00 01 01 00"},
 	} {
-		enc := codec.EncodingOf(c.version, bearerOf(c.key).firstFlexible)
+		enc := codec.EncodingOf(c.version, addressAPIOf(c.key).firstFlexible)
 		frame := append(codec.AppendNoTags([]byte{0, 0, 0, 0, 0, 0, 0, 7}, enc), unhex(t, c.body)...)
 		codec.PutSize(frame)
 		want := bytes.Clone(frame)
@@ -239,7 +239,7 @@ func TestWalksRefuseImpossibleLengths(t *testing.T) {
 		{"what follows the end", 78, 2, "00000000 0000 00 00000000 01 01 00 00", "ShareFetch v2 response: end of the response: at byte 23: 1 bytes left over"},
 		{"header tags", 60, 0, "", "DescribeCluster v0 response: at byte 8: varint cut short"},
 	} {
-		enc := codec.EncodingOf(c.version, bearerOf(c.key).firstFlexible)
+		enc := codec.EncodingOf(c.version, addressAPIOf(c.key).firstFlexible)
 		frame := []byte{0, 0, 0, 0, 0, 0, 0, 7}
 		if c.body != "" {
 			frame = append(codec.AppendNoTags(frame, enc), unhex(t, c.body)...)
