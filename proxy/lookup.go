@@ -281,7 +281,7 @@ func (s *session) proceed() ([]byte, error) {
 func (s *session) endLookup(response []byte) []byte {
 	s.countResponse(s.lookup.version, response)
 	s.lookup = nil
-	s.serve()
+	s.markServed()
 	return response
 }
 

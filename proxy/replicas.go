@@ -137,7 +137,7 @@ func (s *session) serveReplica(request *replica.ListOffsets, frame []byte) {
 			return nil, err
 		}
 		s.countResponse(codec.RequestVersion(frame), response)
-		s.serve()
+		s.markServed()
 		return response, nil
 	})
 }

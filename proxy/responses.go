@@ -39,7 +39,7 @@ func (s responseHandler) open(head []byte) (part, error) {
 		e = s.exchanges.oldest()
 	}
 	if e == nil || e.key != apiVersionsKey && e.handling != handleLookup {
-		s.serve()
+		s.markServed()
 	}
 	if e != nil && e.authenticated() {
 		s.seen.authenticated = true

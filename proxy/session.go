@@ -274,8 +274,8 @@ func (s *session) watch() error {
 	return s.responses.watch()
 }
 
-// serve marks the session as served.
-func (s *session) serve() {
+// markServed records that a response has begun.
+func (s *session) markServed() {
 	if !s.seen.served {
 		s.seen.served = true
 		s.client.EndOnClose()
