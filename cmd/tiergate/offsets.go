@@ -39,8 +39,8 @@ With --json, each line is an object with the keys topic, partition, leader, log_
 		`The object "errors" maps the key of each failed offset to its error. ` +
 		`If the pending records are unknown, records_pending is null, and errors has the reason. ` +
 		`"computed" is true if the leader does not serve -6. ` +
-		`--watch and --check add state, cause, finding, next_step, oldest_pending, bytes_pending (an estimate), local_bytes, ` +
-		`overdue and overdue_seconds, where they are known.
+		`--watch and --check add state, cause, finding, next_step, next (the steps and their commands), oldest_pending, bytes_pending (an estimate), ` +
+		`local_bytes, overdue and overdue_seconds, where they are known.
 
 Examples:
 

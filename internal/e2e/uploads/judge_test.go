@@ -23,6 +23,9 @@ type claim struct {
 	Seconds float64 `json:"overdue_seconds"`
 	// PendingBytes is an estimate.
 	PendingBytes float64 `json:"bytes_pending"`
+	Next         []struct {
+		Command string `json:"command"`
+	} `json:"next"`
 	// basis is the period in which tiergate has read the offsets.
 	basis span
 }

@@ -19,7 +19,7 @@ import (
 
 // repair does what the reports of `tiergate offsets` say. Only the last two have watched long enough for too_slow, and for a
 // transaction without a coordinator.
-func (tb *table) repair(report, ofSlow, ofHanging string) {
+func (tb *table) repair(report, ofSlow, ofHanging look) {
 	tb.T.Logf("the remedies:\n%s\n%s\n%s", report, ofSlow, ofHanging)
 	tb.repairStorage()
 	tb.run(tb.commandsFor(ofHanging, overdue.OpenTransaction)...)
@@ -81,17 +81,18 @@ func (tb *table) repairStorage() {
 	}
 }
 
-// commandsFor returns the commands in a report's paragraph on a cause.
-func (tb *table) commandsFor(report string, cause overdue.Cause) (commands []string) {
-	_, paragraph, _ := strings.Cut(report, "\nCause "+string(cause))
-	paragraph, _, _ = strings.Cut(paragraph, "\n\n")
-	for line := range strings.Lines(paragraph) {
-		if command, indented := strings.CutPrefix(line, "    "); indented {
-			commands = append(commands, strings.TrimSpace(command))
+// commandsFor returns the commands of the steps that a check has for the partitions with a cause.
+func (tb *table) commandsFor(check look, cause overdue.Cause) (commands []string) {
+	for _, r := range tb.rows {
+		c := check.latest(r)
+		for _, step := range c.Next {
+			if c.Cause == cause && step.Command != "" && !slices.Contains(commands, step.Command) {
+				commands = append(commands, step.Command)
+			}
 		}
 	}
 	if len(commands) == 0 {
-		tb.T.Fatalf("no command for %s in\n%s", cause, report)
+		tb.T.Fatalf("no command for %s in\n%s", cause, check)
 	}
 	return commands
 }

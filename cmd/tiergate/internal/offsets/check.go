@@ -26,7 +26,7 @@ const (
 )
 
 const (
-	// checkRetries is how long a look reads partitions with errors again. It is short, since another look follows.
+	// checkRetries is how long a round reads partitions with errors again. It is short, since another round follows.
 	checkRetries = time.Second
 	// progressEvery is the least time between two notes on what a check waits for.
 	progressEvery = 15 * time.Second
@@ -34,30 +34,30 @@ const (
 
 // check prints the verdict, and returns it as an exit code.
 func (c *Options) check(ctx context.Context, client *bootstrap.Client, out, stderr io.Writer) error {
-	l, err := c.lookUntilSettled(ctx, client, stderr)
+	rd, err := c.repeatUntilSettled(ctx, client, stderr)
 	if err != nil {
 		return err
 	}
 	words := out
 	if c.JSON {
-		l.watched = true
-		if err := l.printJSON(out); err != nil {
+		rd.watched = true
+		if err := rd.printJSON(out, c.tools()); err != nil {
 			return err
 		}
 		words = stderr
 	}
-	if _, err := io.WriteString(words, l.report(terminal.SizeOf(words), c.tools(), withCommands)); err != nil {
+	if _, err := io.WriteString(words, rd.report(terminal.SizeOf(words), c.tools(), withCommands)); err != nil {
 		return err
 	}
-	if code := l.exitCode(); code != program.ExitOK {
-		return &program.Exit{Code: code, Err: l.reasons()}
+	if code := rd.exitCode(); code != program.ExitOK {
+		return &program.Exit{Code: code, Err: rd.reasons()}
 	}
 	return nil
 }
 
-// lookUntilSettled returns the first look that no later one would improve, or the last one before the timeout. It fails
-// only if the first look does.
-func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client, stderr io.Writer) (last *look, _ error) {
+// repeatUntilSettled returns the first round that no later one would improve, or the last one before the timeout. It fails
+// only if the first round does.
+func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Client, stderr io.Writer) (last *round, _ error) {
 	deadline := time.Now().Add(c.timeout())
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -74,9 +74,9 @@ func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client
 		case err != nil:
 			waitsFor = "the brokers: " + err.Error()
 		default:
-			l := verdicts.look(ctx, table, c.lookTime())
-			if ctx.Err() == nil || last == nil || l.exitCode() == exitLate { // A look that was cut short knows less.
-				last = l
+			rd := verdicts.addVerdicts(ctx, table, c.roundTime())
+			if ctx.Err() == nil || last == nil || rd.exitCode() == exitLate { // A round that was cut short knows less.
+				last = rd
 			}
 			if waitsFor = last.waitsFor(); waitsFor == "" {
 				return errSettled
@@ -100,14 +100,14 @@ func (c *Options) lookUntilSettled(ctx context.Context, client *bootstrap.Client
 	return last, err
 }
 
-// waitsFor says what a later look can add. It is empty if a partition is overdue, or if the verdict will stay as it is.
-func (l *look) waitsFor() string {
-	open := rowsWith(l.rows, (*partitionRow).awaitsVerdict)
+// waitsFor says what a later round can add. It is empty if a partition is overdue, or if the verdict will stay as it is.
+func (rd *round) waitsFor() string {
+	open := rowsWith(rd.rows, (*partitionRow).awaitsVerdict)
 	switch {
-	case l.exitCode() == exitLate:
+	case rd.exitCode() == exitLate:
 	case len(open) > 0:
 		return fmt.Sprintf("a verdict on %s, such as %s: %s", countPartitions(len(open)), open[0].place(), open[0].finding())
-	case errors.Is(l.hidden.Unlisted, errNotSearched):
+	case errors.Is(rd.hidden.Unlisted, errNotSearched):
 		return "the search for hidden topics"
 	}
 	return ""
@@ -115,12 +115,12 @@ func (l *look) waitsFor() string {
 
 // exitCode is 0 only if there are tiered partitions, and none can be overdue. Disks do not count: their space needs
 // an ACL of its own, so 0 could not vouch for them.
-func (l *look) exitCode() int {
-	uploads, _ := l.tally()
+func (rd *round) exitCode() int {
+	uploads, _ := rd.tally()
 	switch {
 	case uploads.Count(overdue.Overdue) > 0:
 		return exitLate
-	case uploads.Count(overdue.Unknown) > 0, l.hidden.Any(), !slices.ContainsFunc(l.rows, (*partitionRow).tiered):
+	case uploads.Count(overdue.Unknown) > 0, rd.hidden.Any(), !slices.ContainsFunc(rd.rows, (*partitionRow).tiered):
 		return exitCannotTell
 	}
 	return program.ExitOK

@@ -54,8 +54,8 @@ func (c *Options) timeout() time.Duration {
 	return defaultTimeout
 }
 
-// lookTime bounds the requests for one table. A check must have time for several.
-func (c *Options) lookTime() time.Duration {
+// roundTime bounds the requests for one table. A check must have time for several.
+func (c *Options) roundTime() time.Duration {
 	if c.Check {
 		return min(c.timeout(), defaultTimeout)
 	}
@@ -72,7 +72,7 @@ func (c *Options) tools() tools {
 // List requests the offsets and prints them. software is the version that is sent to brokers.
 func (c *Options) List(ctx context.Context, software string, out, stderr io.Writer) error {
 	client, err := bootstrap.Open(ctx, c.BootstrapServers, c.Flags,
-		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.lookTime(), Forwards: c.Forwards})
+		bootstrap.Options{ClientID: "tiergate-offsets", Software: software, Timeout: c.roundTime(), Forwards: c.Forwards})
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 		return err
 	}
 	if c.JSON {
-		err = table.printJSON(out)
+		err = table.printJSON(out, c.tools())
 	} else {
 		_, err = io.WriteString(out, table.text(table.rows, size))
 	}
@@ -112,9 +112,9 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 	}
 	fmt.Fprint(stderr, table.notes())
 	if !c.JSON && size != (terminal.Size{}) {
-		l := c.newJudge(client).look(ctx, table, glanceTime)
-		text := "\n" + l.report(size, c.tools(), withCommands)
-		if l.waitsFor() != "" {
+		rd := c.newJudge(client).addVerdicts(ctx, table, glanceTime)
+		text := "\n" + rd.report(size, c.tools(), withCommands)
+		if rd.waitsFor() != "" {
 			text += "\n" + size.Wrap("To wait for a verdict on every partition, add --check.")
 		}
 		if _, err := io.WriteString(out, text); err != nil {
@@ -127,9 +127,9 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 	return &program.Exit{Code: program.ExitIncomplete, Err: table.reasons()}
 }
 
-// request returns the table, within lookTime.
+// request returns the table, within roundTime.
 func (c *Options) request(ctx context.Context, client *bootstrap.Client, retryFor time.Duration) (*offsetTable, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.lookTime())
+	ctx, cancel := context.WithTimeout(ctx, c.roundTime())
 	defer cancel()
 	table, err := requestOffsets(ctx, client, c.Topic, retryFor)
 	if err != nil {

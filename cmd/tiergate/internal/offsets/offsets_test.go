@@ -68,7 +68,7 @@ z               0       1           unreachable           unreachable           
 	}
 
 	out.Reset()
-	if err := table.printJSON(&out); err != nil {
+	if err := table.printJSON(&out, kafka); err != nil {
 		t.Fatal(err)
 	}
 	want = `{"topic":"a","partition":0,"leader":0,"log_start":0,"local_log_start":0,"latest_tiered":null,"earliest_pending_upload":null,"end":0,"records_pending":0}
@@ -91,7 +91,7 @@ z               0       1           unreachable           unreachable           
 		t.Errorf("unreachable: got %q", got)
 	}
 	wantOld := "older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version 11: node 0 at kafka-0:9092 (Kafka 3.8, ListOffsets up to 8).\n" +
-		"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. " +
+		"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT. " +
 		"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic"
 	if got := table.olderBrokers(); got != wantOld {
 		t.Errorf("got\n%s\nwant\n%s", got, wantOld)

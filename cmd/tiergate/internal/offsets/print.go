@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/number"
 	"tiergate/internal/overdue"
@@ -178,11 +179,12 @@ type partitionJSON struct {
 	Cause          overdue.Cause     `json:"cause,omitempty"`
 	Finding        string            `json:"finding,omitempty"`
 	NextStep       string            `json:"next_step,omitempty"`
+	Next           []next.Step       `json:"next,omitempty"`
 	Errors         map[string]string `json:"errors,omitempty"`
 }
 
-// printJSON writes one JSON object per line.
-func (t *offsetTable) printJSON(w io.Writer) error {
+// printJSON writes one JSON object per line. A line has the remedy for its partition alone, so that it needs no other line.
+func (t *offsetTable) printJSON(w io.Writer, kafka tools) error {
 	out := json.NewEncoder(w)
 	for _, r := range t.rows {
 		line := partitionJSON{
@@ -202,7 +204,7 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 			line.OldestPending = &r.oldest
 		}
 		if t.watched {
-			line.addVerdict(r)
+			line.addVerdict(r, kafka)
 		}
 		if why := r.unknown(); why != "" {
 			line.Errors["records_pending"] = why.Error()
@@ -219,7 +221,7 @@ func (t *offsetTable) printJSON(w io.Writer) error {
 	return nil
 }
 
-func (line *partitionJSON) addVerdict(r *partitionRow) {
+func (line *partitionJSON) addVerdict(r *partitionRow, kafka tools) {
 	state := r.verdict.State
 	if due, known := r.verdict.Time(); known && state != overdue.CopyDisabled {
 		line.Overdue, line.OverdueSeconds = new(state == overdue.Overdue), new(due.Seconds())
@@ -232,6 +234,7 @@ func (line *partitionJSON) addVerdict(r *partitionRow) {
 	line.Finding = r.finding()
 	if r.needsAction() {
 		line.NextStep = r.verdict.Cause.NextStep()
+		line.Next = kafka.remedy([]*partitionRow{r})
 	}
 }
 

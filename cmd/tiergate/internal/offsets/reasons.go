@@ -59,10 +59,10 @@ func (t *offsetTable) olderBrokers() string {
 	}
 	var names, hopeless []string
 	for _, id := range slices.Sorted(maps.Keys(old)) {
-		l := old[id]
+		rd := old[id]
 		name := fmt.Sprintf("node %d at %s (Kafka %s, ListOffsets up to %d)",
-			id, l.address, check.Release(l.release, l.listOffsets), l.listOffsets)
-		if l.listOffsets < codec.ListOffsetsLocal {
+			id, rd.address, check.Release(rd.release, rd.listOffsets), rd.listOffsets)
+		if rd.listOffsets < codec.ListOffsetsLocal {
 			hopeless = append(hopeless, name)
 		} else {
 			names = append(names, name)
@@ -72,7 +72,7 @@ func (t *offsetTable) olderBrokers() string {
 	if len(names) > 0 {
 		texts = append(texts,
 			fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-				"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-server HOST:PORT. "+
+				"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT. "+
 				"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
 				codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
 	}

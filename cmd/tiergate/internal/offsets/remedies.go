@@ -9,14 +9,13 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/lookup"
 	"tiergate/internal/overdue"
-	"tiergate/internal/program"
 	"tiergate/internal/survey"
 )
 
@@ -28,25 +27,6 @@ const (
 	stdin     = "/dev/stdin"
 )
 
-// step is a sentence, and the commands that do what it says.
-type step struct {
-	text     string
-	commands []string
-}
-
-// stepsText gives each command a line of its own. Only commands are indented by four spaces, and they are never
-// wrapped, so that they can be copied.
-func stepsText(steps []step, size terminal.Size) string {
-	var text strings.Builder
-	for _, s := range steps {
-		text.WriteString(size.Wrap(program.Printable(s.text)))
-		for _, command := range s.commands {
-			text.WriteString("    " + command + "\n")
-		}
-	}
-	return text.String()
-}
-
 // tools writes the commands of the remedies. tiergate runs none of them.
 type tools struct {
 	shell.Kafka
@@ -55,7 +35,7 @@ type tools struct {
 }
 
 // remedy returns the steps for rows with the same cause. They cover the first rows.
-func (t tools) remedy(rows []*partitionRow) (steps []step) {
+func (t tools) remedy(rows []*partitionRow) (steps []next.Step) {
 	switch rows[0].verdict.Cause {
 	case overdue.CopyHangs:
 		steps = t.moveLeaders(rows)
@@ -67,8 +47,8 @@ func (t tools) remedy(rows []*partitionRow) (steps []step) {
 		steps = t.raiseQuota(rows)
 	case overdue.CopiesFail: // Only the leader's log says why.
 	}
-	if t.lacksLogin && slices.ContainsFunc(steps, func(s step) bool { return len(s.commands) > 0 }) {
-		steps = append(steps, step{text: "Kafka's tools need a properties file for TLS and SASL. " +
+	if t.lacksLogin && slices.ContainsFunc(steps, func(s next.Step) bool { return s.Command != "" }) {
+		steps = append(steps, next.Step{Do: next.Fix, Text: "Kafka's tools need a properties file for TLS and SASL. " +
 			"If you give one to tiergate with --command-config, these commands have it too."})
 	}
 	return steps
@@ -105,7 +85,7 @@ func findSuccessors(ctx context.Context, client *bootstrap.Client, rows []*parti
 	}
 }
 
-func (t tools) moveLeaders(rows []*partitionRow) (steps []step) {
+func (t tools) moveLeaders(rows []*partitionRow) (steps []next.Step) {
 	if movable := rowsWith(rows, func(r *partitionRow) bool { return r.successor != nil }); len(movable) > 0 {
 		some := movable[:min(len(movable), maxMoves)]
 		what := "these leaders to replicas that are"
@@ -116,11 +96,12 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []step) {
 			others := slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return id == *r.successor })
 			return slices.Insert(others, 0, *r.successor)
 		}
-		steps = slices.Concat([]step{
-			{"This moves " + what + " in sync and intact. It copies no data:", []string{t.elect(some, successorFirst)}},
+		steps = slices.Concat([]next.Step{
+			{Do: next.Run, Text: "This moves " + what + " in sync and intact. It copies no data:", Command: t.elect(some, successorFirst)},
 			{
-				"After the uploads have resumed, this restores the order of the replicas, and lets the first one lead:",
-				[]string{t.elect(some, func(r *partitionRow) []int32 { return r.replicas })},
+				Do:      next.After,
+				Text:    "After the uploads have resumed, this restores the order of the replicas, and lets the first one lead:",
+				Command: t.elect(some, func(r *partitionRow) []int32 { return r.replicas }),
 			},
 		}, leftOut(len(some), len(movable)))
 	}
@@ -131,7 +112,7 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []step) {
 		}
 	}
 	if len(stuck) > 0 {
-		steps = append(steps, step{text: "No other replica of " + terminal.Listed(stuck) + " is known to be in sync and intact. " +
+		steps = append(steps, next.Step{Do: next.Fix, Text: "No other replica of " + terminal.Listed(stuck) + " is known to be in sync and intact. " +
 			"Run tiergate replicas before you move or restart the leader."})
 	}
 	return steps
@@ -149,28 +130,32 @@ func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) st
 }
 
 // leftOut says if commands cover only some of the partitions.
-func leftOut(covered, all int) []step {
+func leftOut(covered, all int) []next.Step {
 	if covered == all {
 		return nil
 	}
-	return []step{{text: fmt.Sprintf("These commands cover %d of the partitions. Afterwards, run tiergate again for the others.", covered)}}
+	text := fmt.Sprintf("These commands cover %d of the partitions. Afterwards, run tiergate again for the others.", covered)
+	return []next.Step{{Do: next.Again, Text: text}}
 }
 
 // endTransactions prints an abort only for a transaction that no coordinator knows. Any other one may still be committed,
 // as by a job that is restored from its checkpoint, and the abort would then lose its records without an error.
-func (t tools) endTransactions(rows []*partitionRow) (steps []step) {
+func (t tools) endTransactions(rows []*partitionRow) []next.Step {
 	const tool = "kafka-transactions.sh"
-	known := step{text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
+	known := next.Step{Do: next.Run, Text: "Do not abort a transaction that its coordinator knows, because a job that is restored can still commit it. " +
 		"Otherwise the coordinator aborts it after its timeout. This shows the transaction and that timeout:"}
-	find := step{text: "No coordinator has shown this transaction to tiergate, which needs DESCRIBE on its transactional id. This shows the producer:"}
-	abort := step{text: "Run this as a user who may describe all transactional ids. It aborts the transaction only if find-hanging lists it, " +
-		"which takes 15 minutes without a write. Its records in this partition are then lost to read_committed consumers:"}
+	find := next.Step{Do: next.Run, Text: "No coordinator has shown this transaction to tiergate, " +
+		"which needs DESCRIBE on its transactional id. This shows the producer:"}
+	abort := next.Step{Do: next.Delete, Text: "Run this as a user who may describe all transactional ids. " +
+		"It aborts the transaction only if find-hanging lists it, which takes 15 minutes without a write. " +
+		"Its records in this partition are then lost to read_committed consumers:"}
+	var describes, finds, aborts []string
 	some := rows[:min(len(rows), maxExamples)]
 	for _, r := range some {
 		if id := r.verdict.TransactionalID; id != "" {
 			// With "=", an id that begins with a dash is not taken for a flag.
-			if describe := t.Command(tool, "describe", "--transactional-id="+id); !slices.Contains(known.commands, describe) {
-				known.commands = append(known.commands, describe)
+			if describe := t.Command(tool, "describe", "--transactional-id="+id); !slices.Contains(describes, describe) {
+				describes = append(describes, describe)
 			}
 			continue
 		}
@@ -180,14 +165,13 @@ func (t tools) endTransactions(rows []*partitionRow) (steps []step) {
 		start := strconv.FormatInt(r.verdict.Offset, 10)
 		// The sixth column is StartOffset.
 		listed := run("find-hanging") + " | " + shell.Line("awk", "{print} $6 == \""+start+"\" {found = 1} END {exit !found}")
-		find.commands = append(find.commands, run("describe-producers"))
-		abort.commands = append(abort.commands, t.OnTopic(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
+		finds = append(finds, run("describe-producers"))
+		aborts = append(aborts, t.OnTopic(r.Topic, r.topicID, listed+" && "+run("abort", "--start-offset", start)))
 	}
-	steps = slices.DeleteFunc([]step{known, find, abort}, func(s step) bool { return len(s.commands) == 0 })
-	return append(steps, leftOut(len(some), len(rows))...)
+	return slices.Concat(known.WithCommands(describes), find.WithCommands(finds), abort.WithCommands(aborts), leftOut(len(some), len(rows)))
 }
 
-func (t tools) showReplicas(rows []*partitionRow) []step {
+func (t tools) showReplicas(rows []*partitionRow) []next.Step {
 	var missing []int32
 	for _, r := range rows {
 		missing = append(missing, slices.DeleteFunc(slices.Clone(r.replicas), func(id int32) bool { return slices.Contains(r.inSync, id) })...)
@@ -196,10 +180,10 @@ func (t tools) showReplicas(rows []*partitionRow) []step {
 	if len(missing) > 0 {
 		text = "The replicas that are out of sync are on " + nodeList(missing) + ". " + text
 	}
-	return []step{{text, []string{t.Command("kafka-topics.sh", "--describe", "--under-min-isr-partitions")}}}
+	return []next.Step{{Do: next.Run, Text: text, Command: t.Command(shell.TopicsTool, "--describe", "--under-min-isr-partitions")}}
 }
 
-func (t tools) raiseQuota(rows []*partitionRow) []step {
+func (t tools) raiseQuota(rows []*partitionRow) []next.Step {
 	var leaders []int32
 	for _, r := range rows {
 		if !slices.Contains(leaders, r.leader) {
@@ -207,21 +191,22 @@ func (t tools) raiseQuota(rows []*partitionRow) []step {
 		}
 	}
 	none := strconv.FormatInt(math.MaxInt64, 10)
-	show := step{text: "This shows the leader's quota. " + none + " means that it has none:"}
-	raise := step{text: "This lifts the quota, so uploads compete with clients for the network. " +
+	show := next.Step{Do: next.Run, Text: "This shows the leader's quota. " + none + " means that it has none:"}
+	raise := next.Step{Do: next.Run, Text: "This lifts the quota, so uploads compete with clients for the network. " +
 		"To undo it later, set the old number if the command above showed DYNAMIC_BROKER_CONFIG, " +
 		"and otherwise remove the setting with --delete-config. To set a limit, use another number:"}
+	var shows, raises []string
 	for _, id := range leaders[:min(len(leaders), maxExamples)] {
 		configs := func(args ...string) string {
 			return t.Command("kafka-configs.sh", append([]string{"--entity-type", "brokers", "--entity-name", strconv.Itoa(int(id))}, args...)...)
 		}
 		r := rows[slices.IndexFunc(rows, func(r *partitionRow) bool { return r.leader == id })]
-		show.commands = append(show.commands, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
-		raise.commands = append(raise.commands, t.OnTopic(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
+		shows = append(shows, configs("--describe", "--all")+" | "+shell.Line("grep", copyQuota))
+		raises = append(raises, t.OnTopic(r.Topic, r.topicID, configs("--alter", "--add-config", copyQuota+"="+none)))
 	}
-	steps := []step{show, raise}
+	steps := slices.Concat(show.WithCommands(shows), raise.WithCommands(raises))
 	if len(leaders) > maxExamples {
-		steps = append(steps, step{text: "Do the same for " + nodeList(leaders[maxExamples:]) + "."})
+		steps = append(steps, next.Step{Do: next.Fix, Text: "Do the same for " + nodeList(leaders[maxExamples:]) + "."})
 	}
 	return steps
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/internal/number"
 	"tiergate/internal/overdue"
@@ -31,28 +32,28 @@ const (
 )
 
 // report returns the verdict: the headline, and then each group of partitions that are not simply on time.
-func (l *look) report(size terminal.Size, kafka tools, shown detail) string {
+func (rd *round) report(size terminal.Size, kafka tools, shown detail) string {
 	var text strings.Builder
-	text.WriteString(size.Wrap(l.headline() + "\n" + l.disks.nearlyFull() + l.hiddenText()))
-	for _, g := range l.groups() {
+	text.WriteString(size.Wrap(rd.headline() + "\n" + rd.disks.nearlyFull() + rd.hiddenText()))
+	for _, g := range rd.groups() {
 		if shown == oneLineEach {
 			text.WriteString(size.Wrap(g.line()))
 			continue
 		}
 		text.WriteString("\n" + size.Wrap(g.text()))
 		if shown == withCommands && g.needsAction {
-			text.WriteString(stepsText(kafka.remedy(g.rows), size))
+			text.WriteString(next.Printer{Size: size}.Text(kafka.remedy(g.rows)))
 		}
 	}
-	if shown != withCommands && slices.ContainsFunc(l.rows, (*partitionRow).needsAction) {
+	if shown != withCommands && slices.ContainsFunc(rd.rows, (*partitionRow).needsAction) {
 		text.WriteString(size.Wrap("For more, replace --watch with --check."))
 	}
 	return text.String()
 }
 
 // headline says whether uploads are overdue, how much waits, and how full the disks are.
-func (l *look) headline() string {
-	uploads, partitions := l.tally()
+func (rd *round) headline() string {
+	uploads, partitions := rd.tally()
 	late, unknown := uploads.Count(overdue.Overdue), uploads.Count(overdue.Unknown)
 	var sentences []string
 	if late > 0 {
@@ -62,14 +63,14 @@ func (l *look) headline() string {
 		doubt := overdue.Doubt(unknown)
 		sentences = append(sentences, strings.ToUpper(doubt[:1])+doubt[1:]+".")
 	}
-	anyTiered := slices.ContainsFunc(l.rows, (*partitionRow).tiered)
+	anyTiered := slices.ContainsFunc(rd.rows, (*partitionRow).tiered)
 	switch {
 	case len(sentences) > 0:
 	case partitions == 0:
 		sentences = append(sentences, "No listed partition uploads to remote storage.")
 	case !anyTiered:
 		sentences = append(sentences, "No listed partition is known to upload to remote storage.")
-	case l.hidden.Any():
+	case rd.hidden.Any():
 		sentences = append(sentences, "It is unknown whether partitions of hidden topics are overdue.")
 	default:
 		sentences = append(sentences, "No partition is overdue.")
@@ -77,7 +78,7 @@ func (l *look) headline() string {
 	if n := uploads.Count(overdue.OnTime); late == 0 && n > 0 && anyTiered {
 		sentences = append(sentences, share(n, partitions)+" on time.")
 	}
-	return strings.Join(slices.Concat(sentences, l.backlog(), l.disks.fullest()), " ")
+	return strings.Join(slices.Concat(sentences, rd.backlog(), rd.disks.fullest()), " ")
 }
 
 // share returns a text such as "2 of 407 partitions are".
@@ -97,10 +98,10 @@ func countPartitions(n int) string {
 }
 
 // backlog returns a sentence on the bytes that are not uploaded yet, if any are known.
-func (l *look) backlog() []string {
+func (rd *round) backlog() []string {
 	var bytes int64
 	var atLeast string
-	for _, r := range l.rows {
+	for _, r := range rd.rows {
 		switch {
 		case r.untiered(), r.is(overdue.CopyDisabled):
 		case r.pendingBytes == nil:
@@ -115,11 +116,11 @@ func (l *look) backlog() []string {
 	return []string{atLeast + number.Bytes(bytes) + " are not uploaded yet."}
 }
 
-func (l *look) hiddenText() (text string) {
-	if topics := l.hidden.Topics; len(topics) > 0 {
+func (rd *round) hiddenText() (text string) {
+	if topics := rd.hidden.Topics; len(topics) > 0 {
 		text = "These topics are hidden, and need DESCRIBE to be checked: " + program.Printable(terminal.Listed(topics)) + ".\n"
 	}
-	switch err := l.hidden.Unlisted; {
+	switch err := rd.hidden.Unlisted; {
 	case errors.Is(err, errNotSearched):
 		text += fmt.Sprintf("ACLs may hide topics, and %v.\n", err)
 	case err != nil:
@@ -137,8 +138,8 @@ type group struct {
 
 // groups returns the partitions with a cause, those that are overdue without one, and those in the other states
 // except on time.
-func (l *look) groups() (groups []group) {
-	rows := slices.SortedStableFunc(slices.Values(l.rows), func(a, b *partitionRow) int {
+func (rd *round) groups() (groups []group) {
+	rows := slices.SortedStableFunc(slices.Values(rd.rows), func(a, b *partitionRow) int {
 		return cmp.Compare(b.verdict.Due, a.verdict.Due)
 	})
 	troubled := rowsWith(rows, (*partitionRow).needsAction)

@@ -4,15 +4,19 @@
 package offsets
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
+	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
 	"tiergate/codec"
@@ -38,14 +42,14 @@ func late(e overdue.Evidence) overdue.Verdict {
 	return overdue.Verdict{State: overdue.Overdue, Due: 18 * time.Minute, Evidence: e}
 }
 
-func lookOf(rows ...*partitionRow) *look { return &look{offsetTable: &offsetTable{rows: rows}} }
+func roundOf(rows ...*partitionRow) *round { return &round{offsetTable: &offsetTable{rows: rows}} }
 
 func TestReportOfEveryCauseAndState(t *testing.T) {
 	frozen := judged("ledger", 0, 1, overdue.Verdict{
 		State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.BelowMinISR, InSync: 1, MinInSync: 2, Offset: 500},
 	})
 	frozen.inSync = []int32{1}
-	l := lookOf(frozen,
+	rd := roundOf(frozen,
 		judged("audit", 0, 1, late(overdue.Evidence{Cause: overdue.CopiesFail, Failed: 36})),
 		judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: 18 * time.Minute})),
 		judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120, TransactionalID: "-a'; rm \x1b[2J"})),
@@ -57,15 +61,44 @@ func TestReportOfEveryCauseAndState(t *testing.T) {
 		judged("lazy", 0, 3, overdue.Verdict{State: overdue.Delayed}),
 		judged("off", 0, 3, overdue.Verdict{State: overdue.CopyDisabled}),
 		judged("good", 0, 3, overdue.Verdict{State: overdue.OnTime}))
-	l.disks = disks{Disks: overdue.Disks{Unknown: []int32{3}, Known: []overdue.Disk{
+	rd.disks = disks{Disks: overdue.Disks{Unknown: []int32{3}, Known: []overdue.Disk{
 		{Node: 4, Path: "/data\n    rm", UsableBytes: 1 << 30, TotalBytes: 100 << 30},
 		{Node: 2, Path: "/data", UsableBytes: 19 << 30, TotalBytes: 100 << 30},
 	}}}
-	got := l.report(terminal.Size{}, kafka, withCommands)
+	got := rd.report(terminal.Size{}, kafka, withCommands)
 	want, err := os.ReadFile("testdata/report.txt")
 	testkit.Must(t, err)
 	if got != string(want) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+// A script can run the steps of one line without reading the others.
+func TestEachLineOfJSONHasItsOwnSteps(t *testing.T) {
+	table := offsetTable{watched: true, rows: []*partitionRow{
+		judged("orders", 0, 1, late(overdue.Evidence{Cause: overdue.CopyHangs})),
+		judged("clicks", 0, 2, late(overdue.Evidence{Cause: overdue.CopyHangs})),
+		judged("refunds", 0, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 77})),
+		judged("good", 0, 3, overdue.Verdict{State: overdue.OnTime}),
+	}}
+	var out bytes.Buffer
+	testkit.Must(t, table.printJSON(&out, kafka))
+	lines := json.NewDecoder(&out)
+	for _, want := range [][]next.Verb{{next.Run, next.After}, {next.Run, next.After}, {next.Run, next.Delete}, nil} {
+		var line partitionJSON
+		testkit.Must(t, lines.Decode(&line))
+		var got []next.Verb
+		for _, s := range line.Next {
+			got = append(got, s.Do)
+			for _, r := range table.rows {
+				if strings.Contains(s.Command, r.Topic) != (r.Topic == line.Topic) {
+					t.Errorf("a step for %s has the command %s", line.Topic, s.Command)
+				}
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s has the steps %v, want %v", line.Topic, got, want)
+		}
 	}
 }
 
@@ -85,34 +118,34 @@ func TestExitCodes(t *testing.T) {
 		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoRead}, 5, false},
 		{late(overdue.Evidence{}), 4, false},
 	} {
-		l := lookOf(good, judged("other", 0, 1, c.verdict))
-		l.disks.Known = []overdue.Disk{{Node: 1, Path: "/data", UsableBytes: 1, TotalBytes: 100}}
-		text := l.report(terminal.Size{}, kafka, withCommands)
-		if l.exitCode() != c.code || (l.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
+		rd := roundOf(good, judged("other", 0, 1, c.verdict))
+		rd.disks.Known = []overdue.Disk{{Node: 1, Path: "/data", UsableBytes: 1, TotalBytes: 100}}
+		text := rd.report(terminal.Size{}, kafka, withCommands)
+		if rd.exitCode() != c.code || (rd.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
 			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {
-			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, l.exitCode(), c.code, l.waitsFor(), text)
+			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, rd.exitCode(), c.code, rd.waitsFor(), text)
 		}
 	}
 }
 
 // outage has 200 late partitions of 40 topics. The only one with another cause and another leader has waited least.
-func outage(cause overdue.Cause) *look {
-	l := lookOf()
+func outage(cause overdue.Cause) *round {
+	rd := roundOf()
 	for i := range int32(200) {
 		topic := fmt.Sprintf("com.example.orders.payments.settled.v%d", i/5)
-		l.rows = append(l.rows, judged(topic, i%5, 1+i%2, late(overdue.Evidence{Cause: cause, For: time.Hour, Failed: 3})))
+		rd.rows = append(rd.rows, judged(topic, i%5, 1+i%2, late(overdue.Evidence{Cause: cause, For: time.Hour, Failed: 3})))
 	}
-	l.rows[199].leader = 3
-	l.rows = append(l.rows, judged("rare", 0, 1, overdue.Verdict{State: overdue.Overdue, Due: 3 * time.Minute}))
-	return l
+	rd.rows[199].leader = 3
+	rd.rows = append(rd.rows, judged("rare", 0, 1, overdue.Verdict{State: overdue.Overdue, Due: 3 * time.Minute}))
+	return rd
 }
 
 func TestReportOfAnOutageIsShortAndHidesNothing(t *testing.T) {
 	for _, cause := range overdue.Causes() {
-		l := outage(cause)
-		text := l.report(terminal.Size{}, kafka, withCommands)
+		rd := outage(cause)
+		text := rd.report(terminal.Size{}, kafka, withCommands)
 		wanted := []string{"201 of 201 partitions", "Cause " + string(cause) + ", 200", "node 1 (100), node 2 (99), node 3 (1)", "rare-0 on node 1"}
-		for _, r := range l.rows[:200] {
+		for _, r := range rd.rows[:200] {
 			wanted = append(wanted, r.Topic+" (5)")
 		}
 		for _, want := range wanted {
@@ -127,11 +160,11 @@ func TestReportOfAnOutageIsShortAndHidesNothing(t *testing.T) {
 }
 
 func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
-	one := lookOf(judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: time.Hour})))
-	two := lookOf(one.rows[0], judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120})))
+	one := roundOf(judged("orders", 17, 2, late(overdue.Evidence{Cause: overdue.CopyHangs, For: time.Hour})))
+	two := roundOf(one.rows[0], judged("payments", 3, 1, late(overdue.Evidence{Cause: overdue.OpenTransaction, Offset: 5120})))
 	two.rows[1].computed = true
 	for _, c := range []struct {
-		l    *look
+		rd   *round
 		size terminal.Size
 		want string
 	}{
@@ -141,8 +174,8 @@ func TestWatchFitsTheVerdictIntoItsScreen(t *testing.T) {
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 24}, `Cause copy_hangs: .*Cause not known: rare-0 .*TOPIC`},
 		{outage(overdue.CopyHangs), terminal.Size{Columns: 80, Rows: 5}, `201 of 201 partitions are overdue`},
 	} {
-		c.l.watched = true
-		got := c.l.screen("now\n\n", c.size, kafka)
+		c.rd.watched = true
+		got := c.rd.screen("now\n\n", c.size, kafka)
 		if room(c.size, got) < 0 || !regexp.MustCompile("(?s)"+c.want).MatchString(got) {
 			t.Errorf("%v: want %s within the screen, got\n%s", c.size, c.want, got)
 		}
@@ -186,7 +219,7 @@ func TestDiskOfAStoppedBrokerIsUnknown(t *testing.T) {
 	testkit.Must(t, err)
 	table.nodes = []int32{0, 1}
 
-	got := strings.Join((&Options{}).newJudge(client).look(t.Context(), table, time.Minute).disks.fullest(), " ")
+	got := strings.Join((&Options{}).newJudge(client).addVerdicts(t.Context(), table, time.Minute).disks.fullest(), " ")
 	if want := "The fullest disk is node 0's, at 70 %. The disk space of node 2 is not known, because that broker is down."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

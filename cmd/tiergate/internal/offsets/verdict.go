@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// sideTime bounds each request that only adds to a verdict, so that a silent broker does not hold up a look.
+	// sideTime bounds each request that only adds to a verdict, so that a silent broker does not hold up a round.
 	sideTime = 3 * time.Second
 	// hiddenEvery is the time between two searches for hidden topics. Each search makes every broker list all its logs.
 	hiddenEvery = 10 * time.Minute
 )
 
-// look is a table with its verdicts.
-type look struct {
+// round is a table with its verdicts.
+type round struct {
 	*offsetTable
 	disks disks
 	// hidden are the selected topics that the table lacks because of ACLs.
@@ -56,15 +56,15 @@ func (c *Options) newJudge(client *bootstrap.Client) *judge {
 // Settings implements overdue.Configured.
 func (j *judge) Settings() overdue.Settings { return j.settings }
 
-// look adds the verdicts to a table. What takes longer than wait stays unknown.
-func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *look {
+// addVerdicts completes a round. What takes longer than wait stays unknown.
+func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Duration) *round {
 	if id := j.ClusterID(); j.tracker == nil || id != j.clusterID {
 		j.tracker, j.clusterID = monitor.NewTracker(j), id
 		j.hidden, j.searched = survey.Hidden{}, time.Time{}
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	l := &look{offsetTable: t}
+	rd := &round{offsetTable: t}
 	var others sync.WaitGroup
 	others.Go(func() { j.findHidden(limited, topicsOf(t.rows)) })
 
@@ -84,9 +84,9 @@ func (j *judge) look(ctx context.Context, t *offsetTable, wait time.Duration) *l
 	}
 	findSuccessors(ctx, j.Client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
-	l.disks = disks{*j.settings.Disks, t.downNodes()}
-	l.hidden = j.hidden
-	return l
+	rd.disks = disks{*j.settings.Disks, t.downNodes()}
+	rd.hidden = j.hidden
+	return rd
 }
 
 func (j *judge) findHidden(ctx context.Context, seen []string) {
@@ -135,7 +135,7 @@ func (r *partitionRow) is(state overdue.State) bool {
 // needsAction reports whether the partition is overdue, or has the cause for that already.
 func (r *partitionRow) needsAction() bool { return r.is(overdue.Overdue) || r.verdict.Cause != "" }
 
-// awaitsVerdict reports whether a later look can give the partition the verdict that it lacks.
+// awaitsVerdict reports whether a later round can give the partition the verdict that it lacks.
 func (r *partitionRow) awaitsVerdict() bool {
 	return r.is(overdue.Unknown) && r.verdict.Gap.Closes() && !r.lacksConfig() && !slices.ContainsFunc(r.cells[:], cell.hopeless)
 }

@@ -25,10 +25,10 @@ const firstWait = time.Second
 // watch prints a table again and again until ctx ends. A failure is printed in its place.
 func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr io.Writer) error {
 	verdicts := c.newJudge(client)
-	wait := min(firstWait, c.lookTime())
+	wait := min(firstWait, c.roundTime())
 	var clusterID, recreated string
 	return terminal.Watch(ctx, c.Every, func() error {
-		table, err := c.request(ctx, client, c.lookTime()/2)
+		table, err := c.request(ctx, client, c.roundTime()/2)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -39,11 +39,11 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			}
 		}
 		clusterID = client.ClusterID()
-		var l *look
+		var rd *round
 		if err == nil {
 			table.watched = true
-			l = verdicts.look(ctx, table, wait)
-			wait = c.lookTime()
+			rd = verdicts.addVerdicts(ctx, table, wait)
+			wait = c.roundTime()
 		}
 		size, head := terminal.SizeOf(w), terminal.WatchHead(c.Every)+recreated
 		switch {
@@ -51,11 +51,11 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 			_, err = fmt.Fprintln(stderr, err)
 		case c.JSON:
 			fmt.Fprint(w, strings.TrimSuffix(size.Clear(), "\n"))
-			err = table.printJSON(w)
+			err = table.printJSON(w, c.tools())
 		case err != nil:
 			_, err = fmt.Fprint(w, size.Clear()+size.Wrap(head+err.Error()))
 		default:
-			_, err = fmt.Fprint(w, size.Clear()+l.screen(size.Wrap(head), size, c.tools()))
+			_, err = fmt.Fprint(w, size.Clear()+rd.screen(size.Wrap(head), size, c.tools()))
 		}
 		return err
 	})
@@ -64,21 +64,21 @@ func (c *Options) watch(ctx context.Context, client *bootstrap.Client, w, stderr
 // screen returns a heading, the verdict, the table and the notes. The verdict has as much detail as leaves room for one
 // partition. The table begins with overdue partitions, and then the largest backlog. It has as many partitions as fit, and
 // the sum of the others.
-func (l *look) screen(head string, size terminal.Size, kafka tools) string {
+func (rd *round) screen(head string, size terminal.Size, kafka tools) string {
 	backlog := func(r *partitionRow) float64 {
 		if n, known := r.progress().Pending(); known {
 			return float64(n)
 		}
 		return 0.5 // sort before the partitions without a backlog
 	}
-	rows := slices.SortedStableFunc(slices.Values(l.rows), func(a, b *partitionRow) int {
+	rows := slices.SortedStableFunc(slices.Values(rd.rows), func(a, b *partitionRow) int {
 		return cmp.Or(cmp.Compare(b.verdict.By(), a.verdict.By()), cmp.Compare(backlog(b), backlog(a)))
 	})
-	notes := legend + l.notes()
-	if older := l.olderBrokers(); older != "" {
+	notes := legend + rd.notes()
+	if older := rd.olderBrokers(); older != "" {
 		notes += "note: " + older + "\n"
 	}
-	table := func(shown int) string { return "\n" + l.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) }
+	table := func(shown int) string { return "\n" + rd.text(rows[:shown], size) + size.Wrap(rest(rows[shown:])) }
 	type layout struct {
 		shown detail
 		notes string
@@ -89,7 +89,7 @@ func (l *look) screen(head string, size terminal.Size, kafka tools) string {
 	}
 	least := min(len(rows), 1)
 	for _, try := range append(layouts, layout{oneLineEach, notes}) {
-		above := head + l.report(size, kafka, try.shown)
+		above := head + rd.report(size, kafka, try.shown)
 		for n := min(len(rows), room(size, above)); n >= least; n-- {
 			if text := above + table(n) + size.Wrap(try.notes); room(size, text) >= 0 {
 				return text
@@ -97,7 +97,7 @@ func (l *look) screen(head string, size terminal.Size, kafka tools) string {
 		}
 	}
 	// The verdict matters more than the table.
-	lines := slices.Collect(strings.Lines(head + l.report(size, kafka, oneLineEach) + table(least)))
+	lines := slices.Collect(strings.Lines(head + rd.report(size, kafka, oneLineEach) + table(least)))
 	return strings.Join(lines[:min(len(lines), max(size.Rows-1, 1))], "")
 }
 

@@ -67,14 +67,14 @@ func TestWatchFitsATerminal(t *testing.T) {
 	}
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellFailed, err: kerr.NotLeaderForPartition}
 	size := terminal.Size{Columns: 80, Rows: 24}
-	got := (&look{offsetTable: table}).screen("now\n\n", size, tools{})
+	got := (&round{offsetTable: table}).screen("now\n\n", size, tools{})
 	want := regexp.MustCompile(`(?s)^now\n\nIt is unknown whether 100 partitions are overdue\.\n.*\n\n +PENDING +RECORDS +BYTES\nTOPIC [^\n]* OVERDUE\n` +
 		`com\.[^\n]*v2 +99 +123456789000 +99 +unknown +unknown\n[^\n]* 98 .*` +
 		`Too narrow for LOG START, .*\nand \d\d more partitions, with [,\d]+ records pending; unknown for 1\nnote: [^\n]* are offsets[^\n]*\n$`)
 	if !size.Fits(got) || size.Room(got) != 0 || !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
-	if got := (&look{offsetTable: table}).screen("", terminal.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
+	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); strings.Count(got, "\ncom.") != 100 || !strings.Contains(got, "LOG START") {
 		t.Errorf("a pipe gets\n%s", got)
 	}
 }
@@ -84,7 +84,7 @@ func TestWatchNamesOlderBrokers(t *testing.T) {
 	table := &offsetTable{watched: true, rows: []*partitionRow{row("clicks", 0, 1, 0, 0, -1, 0, 1000)}}
 	table.rows[0].server.listOffsets = 8
 	table.rows[0].cells[columnPendingUpload] = cell{state: cellUnsupported}
-	if got := (&look{offsetTable: table}).screen("", terminal.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
+	if got := (&round{offsetTable: table}).screen("", terminal.Size{}, tools{}); !strings.Contains(got, "Run tiergate in front of them") {
 		t.Errorf("got\n%s", got)
 	}
 }
