@@ -38,13 +38,13 @@ func (c *CheckCmd) Help() string {
 		`Only a line with "PROBLEM" changes the exit code. If the terminal is too small, some details are left out. ` +
 		`Output to a pipe is always complete.
 
-With --bootstrap-server it checks only the brokers.
+With --bootstrap-servers it checks only the brokers.
 
 With --json it prints an object with the keys ok, clusters (name, addresses, brokers, replication), problems, insecure, warnings and notes.
 
 Examples:
 
-    tiergate check --bootstrap-server kafka:9092
+    tiergate check --bootstrap-servers kafka:9092
     tiergate check --config tiergate.yaml && tiergate serve --config tiergate.yaml
 
 Exit codes:

@@ -28,7 +28,7 @@ func (c *InitCmd) Help() string {
 
 Example:
 
-    tiergate init --bootstrap-server kafka:9092 > tiergate.yaml
+    tiergate init --bootstrap-servers kafka:9092 > tiergate.yaml
 
 Exit codes:
 
@@ -40,7 +40,7 @@ Exit codes:
 // Validate is called by kong.
 func (c *InitCmd) Validate() error {
 	if len(c.BootstrapServers) == 0 {
-		return errors.New("want the brokers (--bootstrap-server HOST:PORT)")
+		return errors.New("want the brokers (--bootstrap-servers HOST:PORT)")
 	}
 	return nil
 }

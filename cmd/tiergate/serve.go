@@ -51,7 +51,7 @@ func (c *ServeCmd) Help() string {
 		`The map of addresses is printed first. tiergate also starts while a cluster ` +
 		`cannot be reached: /readyz reports it, and tiergate keeps trying.
 
-With --bootstrap-server, tiergate uses the configuration that "tiergate init" would print: ` +
+With --bootstrap-servers, tiergate uses the configuration that "tiergate init" would print: ` +
 		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
 		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need. ` +
 		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off. ` +
@@ -62,7 +62,7 @@ At the first signal /readyz returns 503, no further client is accepted, and requ
 
 Examples:
 
-    tiergate serve --bootstrap-server kafka:9092
+    tiergate serve --bootstrap-servers kafka:9092
     tiergate serve --config tiergate.yaml
     tiergate serve --config tiergate.yaml --dry-run
     tiergate serve --config tiergate.yaml --trace 10.0.0.7
@@ -70,7 +70,7 @@ Examples:
 Exit codes:
 
     0   stopped by a signal after all requests finished; or the dry run found no error
-    1   the configuration is invalid, an address cannot be bound, or --bootstrap-server cannot be reached
+    1   the configuration is invalid, an address cannot be bound, or --bootstrap-servers cannot be reached
     3   stopped before all requests finished: drain_timeout expired, or a second signal arrived
     64  invalid command line`
 }

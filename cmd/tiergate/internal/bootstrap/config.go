@@ -120,7 +120,7 @@ func (c *Cluster) parse(at Ports, login string) (*config.Config, error) {
 	}
 	cfg, err := config.Parse("the configuration of the flags", []byte(text))
 	if err != nil && strings.Contains(err.Error(), "tiergate itself listens there") {
-		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-server %s: name the brokers, or %s",
+		return nil, fmt.Errorf("the new tiergate would listen on a port of --bootstrap-servers %s: name the brokers, or %s",
 			strings.Join(c.servers, ","), OtherPorts)
 	}
 	return cfg, err

@@ -41,13 +41,13 @@ func NewSource(flag, argument string, cluster Flags, at Ports, features Features
 	case flag != "" && argument != "":
 		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
 	case s.File == "" && len(s.BootstrapServers) == 0:
-		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-server HOST:PORT)")
+		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-servers HOST:PORT)")
 	case s.File != "" && (len(s.BootstrapServers) > 0 || len(s.ConnectTo) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
 	case s.File != "" && s.NoMonitor:
-		return s, errors.New("--no-monitor works only with --bootstrap-server: in a configuration file, remove the key monitor")
+		return s, errors.New("--no-monitor works only with --bootstrap-servers: in a configuration file, remove the key monitor")
 	case s.File != "" && s.AnyListOffsetsVersion:
-		return s, errors.New("--any-list-offsets-version works only with --bootstrap-server: in a configuration file, set any_list_offsets_version: true")
+		return s, errors.New("--any-list-offsets-version works only with --bootstrap-servers: in a configuration file, set any_list_offsets_version: true")
 	}
 	return s, nil
 }
