@@ -111,7 +111,7 @@ func labelsCell(labels map[string]map[string]bool) string {
 }
 
 // metricsTable is the table of all metrics of tiergate's own on a page. Those of the upload
-// monitor are in docs/monitor.md.
+// monitor are described by hand.
 func metricsTable(page string) string {
 	type metric struct {
 		kind, help string

@@ -99,7 +99,7 @@ phases:
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
 # or more. The bounds for small requests are tighter, and lie just beyond the measured confidence intervals.
-# docs/performance-detail.md has the goals.
+# CONTRIBUTING.md has the goals.
 bounds:
   - {text: 'bulk throughput', target: tiergate, figure: throughput, by: ratio, best_of: [haproxy, nginx], at_least: 0.7,
      workloads: [down-1MiB-1, down-1MiB-16, up-1MiB-1, up-1MiB-16, down-64MiB-4, down-64KiB-16, up-64KiB-16]}

@@ -104,7 +104,7 @@ phases:
       - {name: java-tls-consume, kind: consumer-perf-test, tls: true, records: 500000, record_size: 1000, partitions: 6, targets: [haproxy, tiergate]}
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
-# or more. docs/performance-detail.md has the goals.
+# or more. CONTRIBUTING.md has the goals.
 bounds:
   - {text: 'throughput', target: tiergate, workloads: [produce, consume, raw-fetch], figure: throughput, by: ratio, against: haproxy, at_least: 0.75}
   - {text: 'CPU per GB', target: tiergate, workloads: [produce, produce-one], figure: cpu_per_gb, by: ratio, best_of: [haproxy, haproxy-splice], at_most: 1.5}

@@ -53,7 +53,7 @@ phases:
       - {name: lookups-paced, kind: pending-upload, topic: storm, clients: 64, every: 6s, timestamp: -5, targets: [latest-tiered]}
 
 # A bound is where a regression begins: about a third beyond what is measured, since medians of two runs differ by a tenth
-# or more. docs/performance-detail.md has the goals.
+# or more. CONTRIBUTING.md has the goals.
 bounds:
   - {text: p50 of -6 through tiergate beside the plain -5, target: tiergate, workload: lookups, figure: p50, by: ratio, against: latest-tiered, at_most: 2.5}
   - {text: p50 of -6 through tiergate beside the plain -5 with pauses, target: tiergate, workload: lookups-paced, figure: p50, by: ratio, against: latest-tiered, at_most: 2.7}
