@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"reflect"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -305,16 +306,30 @@ func bodyOf(n int) func(*net.TCPConn) {
 // What many sessions keep that none of them collects, one read's worth each of a stream
 // that is not taken, is bounded too: those in which nothing moves are closed.
 func TestManySmallBacklogs(t *testing.T) {
-	const limit = 1 << 20
+	const limit, sleepers = 1 << 20, 60
 	j := &journal{}
-	s := newServer(t, newBroker(t, bodyOf(8<<20)).dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.MaxBufferedBytes, o.MaxPipes = limit, -1 })
-	for range 60 {
+	var dialed atomic.Int32
+	respond := bodyOf(8 << 20)
+	b := newBroker(t, func(c *net.TCPConn) {
+		dialed.Add(1)
+		respond(c)
+	})
+	s := newServer(t, b.dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.MaxBufferedBytes, o.MaxPipes = limit, -1 })
+	for range sleepers {
 		c := connect(t, s)
 		_ = c.SetReadBuffer(4 << 10)
 		mustWrite(t, c, request(30, 1, 1))
 	}
 	j.awaitLine(t, "session closed: max_buffered_bytes is reached", "reason=buffer_full")
-	await(t, "what is kept is below the limit", func() bool { return s.account.total.Load() <= limit })
+	// A sleeper is active until its socket buffers are full, and until then it can displace a reader that pauses.
+	awaitOnLoop(t, s, "each sleeper is closed or stands still, and what is kept is below the limit", func(l *loop) bool {
+		for se := range l.sessions {
+			if !se.client.HasUnsent() {
+				return false
+			}
+		}
+		return dialed.Load() == sleepers && s.account.total.Load() <= limit
+	})
 	c := connect(t, s)
 	mustWrite(t, c, request(30, 1, 1))
 	if got := mustRead(t, c); len(got) != 8<<20+8 {
