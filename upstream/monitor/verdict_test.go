@@ -185,9 +185,11 @@ type history struct {
 	age    instant
 	// changed is the time of the last event, and configured that of the last change of what is due.
 	changed, configured instant
-	// causes has the last time at which each cause was true, and uploaded is the time of the last upload.
+	// causes has the last time at which each cause may be named, and uploaded is the time of the last upload.
 	causes   map[overdue.Cause]instant
 	uploaded instant
+	// interrupted has the times at which a restart of the leader has ended a copy.
+	interrupted []instant
 }
 
 func (h *history) event(t *testing.T) {
@@ -195,6 +197,10 @@ func (h *history) event(t *testing.T) {
 	switch r.IntN(18) {
 	case 0:
 		h.restartMonitor()
+		// Two restarts that the monitor has not seen leave the same records as two timeouts on Kafka 3.9.
+		if n := len(h.interrupted); n >= 2 && h.interrupted[n-2] > h.uploaded {
+			h.causes[overdue.CopiesFail] = max(h.causes[overdue.CopiesFail], h.interrupted[n-1]+2*(h.interrupted[n-1]-h.interrupted[n-2]))
+		}
 	case 1:
 		h.upgradeMonitor(t)
 	case 2:
@@ -206,6 +212,9 @@ func (h *history) event(t *testing.T) {
 		h.local = h.pending
 	case 5:
 		restart := r.IntN(2) == 0
+		if restart && h.copying != 0 {
+			h.interrupted = append(h.interrupted, h.now)
+		}
 		h.elect(restart)
 		if !restart {
 			h.rollSeparately(h.pending + r.IntN(len(h.segments)-h.pending))
@@ -269,7 +278,7 @@ var seeds = flag.Uint64("seeds", 400, "how many random histories to play")
 
 func TestRandomHistories(t *testing.T) {
 	seen, healthy, healthyUnknown := map[string]int{}, 0, 0
-	all := []uint64{689, 916, 1390, 1497, 1511, 1610} // These change a delay or restart the leader during an outage.
+	all := []uint64{689, 693, 916, 1390, 1497, 1511, 1610} // These change a delay or restart the leader during an outage.
 	for seed := range *seeds {
 		all = append(all, seed)
 	}
@@ -287,7 +296,7 @@ func TestRandomHistories(t *testing.T) {
 			if h.pending != pending {
 				h.uploaded = h.now
 			}
-			h.causes[h.cause()] = h.now
+			h.causes[h.cause()] = max(h.causes[h.cause()], h.now)
 			v := h.round().Verdict()
 			if fault := h.fault(v); fault != "" {
 				t.Errorf("seed %d, round %d: %s: %+v\nthe truth is %v, %s; now %d\n%+v\n%+v\n%+v", seed, round, fault, v, h.truth(), h.cause(), h.now, h.config, h.last.backlog, h.last.backlog.Wait)
