@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
+
+	"tiergate/internal/testkit/fixture"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -243,20 +245,7 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// eventually waits until is says yes.
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	ctx := testContext(t)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("not within %v: %s", deadline, what)
-		}
-	}
-}
+var eventually = fixture.Await
 
 // server is a loopback listener that accepts and keeps connections open.
 type server struct {

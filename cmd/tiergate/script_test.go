@@ -127,23 +127,20 @@ func scriptHTTP(ts *testscript.TestScript, _ bool, args []string) {
 	status, url, pattern := args[0], args[1], regexp.MustCompile(args[2])
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	last := ""
-	for tick := time.NewTicker(20 * time.Millisecond); ctx.Err() == nil; <-tick.C {
+	ts.Check(kafka.Poll(ctx, fmt.Sprintf("%s and %q from %s", status, pattern, url), func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		ts.Check(err)
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
-			last = err.Error()
-			continue
+			return err
 		}
+		defer resp.Body.Close()
 		body, _ := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
-		last = fmt.Sprintf("%d %s", resp.StatusCode, body)
-		if strconv.Itoa(resp.StatusCode) == status && pattern.Match(body) {
-			return
+		if strconv.Itoa(resp.StatusCode) != status || !pattern.Match(body) {
+			return fmt.Errorf("%d %s", resp.StatusCode, body)
 		}
-	}
-	ts.Fatalf("%s: want %s and %q, last seen: %s", url, status, pattern, last)
+		return nil
+	}))
 }
 
 func scriptListen(ts *testscript.TestScript, _ bool, args []string) {

@@ -6,6 +6,7 @@ package testkit
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"tiergate/internal/lab/cluster"
@@ -23,4 +24,15 @@ func Must(tb testing.TB, err error) {
 func Await(tb testing.TB, ctx context.Context, what string, cond func(context.Context) error) {
 	tb.Helper()
 	Must(tb, cluster.Poll(ctx, what, cond))
+}
+
+// AwaitTrue is Await for a condition that gives no reason.
+func AwaitTrue(tb testing.TB, ctx context.Context, what string, holds func() bool) {
+	tb.Helper()
+	Await(tb, ctx, what, func(context.Context) error {
+		if !holds() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 }

@@ -4,7 +4,6 @@
 package fault
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -15,7 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"tiergate/loadtest/kafka"
+	"tiergate/internal/testkit/fixture"
 )
 
 // patience is how long a test waits for an event.
@@ -199,19 +198,7 @@ func fills(t *testing.T, conn net.Conn) int {
 	}
 }
 
-func await(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if kafka.Poll(ctx, what, func(context.Context) error {
-		if !cond() {
-			return errors.New("not yet")
-		}
-		return nil
-	}) != nil {
-		t.Fatalf("timeout: %s", what)
-	}
-}
+var await = fixture.Await
 
 // begin starts a fault, which must not depend on the connections.
 func begin(t *testing.T, f Fault) {

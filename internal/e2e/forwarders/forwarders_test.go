@@ -5,7 +5,6 @@ package forwarders
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os/exec"
@@ -31,7 +30,7 @@ func TestBehindHAProxy(t *testing.T) {
 	testkit.Must(t, r.CreateTopic(ctx, "both", 1, 2, tiered))
 	proxies := map[string]proxy{routed: r.serve(t, routed), ended: r.serve(t, ended)}
 	for _, p := range proxies {
-		await(t, "node 2 is served", func() bool { return p.served(ctx, 2) })
+		testkit.AwaitTrue(t, t.Context(), "node 2 is served", func() bool { return p.served(ctx, 2) })
 	}
 
 	t.Run("two addresses lead to one broker", r.testWrongBroker)
@@ -59,7 +58,7 @@ func TestBehindHAProxy(t *testing.T) {
 	r.Node(1).Kill()
 	for listener, p := range proxies {
 		t.Run("all brokers are down/"+listener, func(t *testing.T) {
-			await(t, "/readyz returns 503", func() bool {
+			testkit.AwaitTrue(t, t.Context(), "/readyz returns 503", func() bool {
 				_, err := p.Get(ctx, "/readyz")
 				return err != nil && strings.HasPrefix(err.Error(), "503")
 			})
@@ -91,7 +90,7 @@ func (p proxy) testAlert(t *testing.T) {
 		return value
 	}
 	failures := func() float64 { return metric("node_dial_failures_total", `node="2"`) }
-	await(t, "node 2 is missing", func() bool { return metric("missing_nodes") == 1 })
+	testkit.AwaitTrue(t, t.Context(), "node 2 is missing", func() bool { return metric("missing_nodes") == 1 })
 
 	before := failures()
 	for range clients {
@@ -119,16 +118,6 @@ func (p proxy) served(ctx context.Context, node int) bool {
 	defer conn.Close()
 	_, err = conn.Request(ctx, kmsg.NewPtrApiVersionsRequest())
 	return err == nil
-}
-
-func await(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	testkit.Await(t, t.Context(), what, func(context.Context) error {
-		if !is() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
 }
 
 func wantCommand(t *testing.T, code int, text string, args ...string) {

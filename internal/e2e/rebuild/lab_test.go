@@ -6,7 +6,6 @@
 package rebuild
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
@@ -112,12 +112,7 @@ func (l *lab) add(topics ...rebuildlab.Topic) {
 
 func (l *lab) awaitTrue(what string, done func() bool) {
 	l.T.Helper()
-	l.Await(what, func(context.Context) error {
-		if !done() {
-			return fmt.Errorf("not yet")
-		}
-		return nil
-	})
+	testkit.AwaitTrue(l.T, l.Ctx, what, done)
 }
 
 func (l *lab) started(p *cluster.Command, err error) *cluster.Command {
