@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/addresses"
 	"tiergate/rewrite"
 )
 
@@ -50,27 +51,6 @@ func fill(v reflect.Value) {
 		v.SetInt(1)
 	case reflect.Uint8, reflect.Uint16, reflect.Uint32:
 		v.SetUint(1)
-	}
-}
-
-// advertise replaces host and port of every structure that has a node id, a host and a
-// port, or is in one that has a node id.
-func advertise(v reflect.Value) {
-	switch v.Kind() {
-	case reflect.Slice:
-		for i := range v.Len() {
-			advertise(v.Index(i))
-		}
-	case reflect.Struct:
-		if host, port := v.FieldByName("Host"), v.FieldByName("Port"); host.IsValid() && port.IsValid() {
-			host.SetString(proxied.Host)
-			port.SetInt(int64(proxied.FirstPort + 1))
-		}
-		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
-				advertise(v.Field(i))
-			}
-		}
 	}
 }
 
@@ -114,7 +94,9 @@ func conformingFor(t *testing.T, key, version int16) conforming {
 			if err != nil || resp.ReadFrom(c.came[off:]) != nil {
 				t.Fatalf("%s: kmsg does not read its own response", c.name)
 			}
-			advertise(reflect.ValueOf(resp).Elem())
+			for _, a := range addresses.In(resp) {
+				a.Replace(proxied.Host, int32(proxied.FirstPort+1))
+			}
 			c.want = responseFrame(1, resp)
 		}
 	}

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/addresses"
 )
 
 // filler fills the structures of kmsg with random values: every field, every nested
@@ -187,65 +189,42 @@ type rewritten struct {
 }
 
 // advertise replaces the addresses in a response of kmsg, which is the slow and simple
-// way to do what this package does: every structure with a host and a port, but for empty
-// hosts, belongs to the node id beside it or around it.
+// way to do what this package does.
 func (f fleet) advertise(r kmsg.Response) rewritten {
 	var done rewritten
-	f.advertiseIn(reflect.ValueOf(r).Elem(), -1, &done)
+	for _, a := range brokersIn(r) {
+		host, port, mapped := f.Advertised(a.NodeID)
+		if !mapped && !a.Fenced {
+			done.unmapped = append(done.unmapped, a.NodeID)
+		}
+		if !a.Fenced {
+			done.observed = append(done.observed, fmt.Sprintf("%d at %q %d", a.NodeID, a.Host, a.Port))
+		}
+		a.Replace(host, port)
+		if !mapped {
+			refuseCoordinator(a.Structure())
+		}
+	}
 	return done
 }
 
-func (f fleet) advertiseIn(v reflect.Value, nodeID int32, done *rewritten) {
-	switch v.Kind() {
-	case reflect.Slice:
-		for i := range v.Len() {
-			f.advertiseIn(v.Index(i), nodeID, done)
-		}
-	case reflect.Struct:
-		if ofControllers(v) {
-			return
-		}
-		if id := v.FieldByName("NodeID"); id.IsValid() {
-			nodeID = int32(id.Int())
-		}
-		host, port := v.FieldByName("Host"), v.FieldByName("Port")
-		if host.IsValid() && port.IsValid() && host.String() != "" {
-			newHost, newPort, mapped := f.Advertised(nodeID)
-			if !mapped && !fenced(v) {
-				done.unmapped = append(done.unmapped, nodeID)
-			}
-			if !fenced(v) {
-				done.observed = append(done.observed, fmt.Sprintf("%d at %q %d", nodeID, host.String(), port.Int()))
-			}
-			port.SetInt(int64(newPort))
-			host.SetString(newHost)
-			if !mapped {
-				refuseCoordinator(v)
-			}
-		}
-		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
-				f.advertiseIn(v.Field(i), nodeID, done)
-			}
-		}
+// brokersIn returns the addresses of a response, except for empty hosts and for controllers.
+func brokersIn(r kmsg.Response) []addresses.Address {
+	if ofControllers(reflect.ValueOf(r).Elem()) {
+		return nil
 	}
+	return slices.DeleteFunc(addresses.In(r), func(a addresses.Address) bool { return a.Host == "" })
 }
 
 // refuseCoordinator replaces a coordinator by an error. It leaves other structures of kmsg alone.
-func refuseCoordinator(v reflect.Value) {
+func refuseCoordinator(structure any) {
 	text := hiddenCoordinator
-	switch c := v.Addr().Interface().(type) {
+	switch c := structure.(type) {
 	case *kmsg.FindCoordinatorResponse:
 		c.NodeID, c.Host, c.Port, c.ErrorCode, c.ErrorMessage = -1, "", -1, 15, &text
 	case *kmsg.FindCoordinatorResponseCoordinator:
 		c.NodeID, c.Host, c.Port, c.ErrorCode, c.ErrorMessage = -1, "", -1, 15, &text
 	}
-}
-
-// fenced says that a structure of kmsg names a fenced broker.
-func fenced(v reflect.Value) bool {
-	field := v.FieldByName("IsFenced")
-	return field.IsValid() && field.Bool()
 }
 
 // ofControllers says that a structure of kmsg names controllers, whose addresses stay.

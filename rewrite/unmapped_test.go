@@ -67,42 +67,17 @@ func (f fleet) hideIn(r kmsg.Response) (unmapped []int32) {
 	return unmapped
 }
 
-// kept is a fleet that leaves the addresses of unmapped nodes alone: the oracle of
+// keepIn leaves the addresses of unmapped nodes alone: the oracle of
 // UnmappedPassthrough.
 func (f fleet) keepIn(r kmsg.Response) (unmapped []int32) {
-	var walk func(v reflect.Value, nodeID int32)
-	walk = func(v reflect.Value, nodeID int32) {
-		switch v.Kind() {
-		case reflect.Slice:
-			for i := range v.Len() {
-				walk(v.Index(i), nodeID)
-			}
-		case reflect.Struct:
-			if ofControllers(v) {
-				return
-			}
-			if id := v.FieldByName("NodeID"); id.IsValid() {
-				nodeID = int32(id.Int())
-			}
-			host, port := v.FieldByName("Host"), v.FieldByName("Port")
-			if host.IsValid() && port.IsValid() && host.String() != "" {
-				newHost, newPort, mapped := f.Advertised(nodeID)
-				switch {
-				case mapped:
-					host.SetString(newHost)
-					port.SetInt(int64(newPort))
-				case !fenced(v):
-					unmapped = append(unmapped, nodeID)
-				}
-			}
-			for i := range v.NumField() {
-				if v.Type().Field(i).IsExported() {
-					walk(v.Field(i), nodeID)
-				}
-			}
+	for _, a := range brokersIn(r) {
+		switch host, port, mapped := f.Advertised(a.NodeID); {
+		case mapped:
+			a.Replace(host, port)
+		case !a.Fenced:
+			unmapped = append(unmapped, a.NodeID)
 		}
 	}
-	walk(reflect.ValueOf(r).Elem(), -1)
 	return unmapped
 }
 

@@ -10,7 +10,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/testkit/addresses"
 )
 
 // recorder wraps the client's side of connections. It decodes every response, and records each
@@ -178,28 +179,9 @@ func (c *recordedConn) response(frame []byte) {
 		c.recorder.fault("%s v%d cannot be decoded: %v", name, resp.GetVersion(), err)
 		return
 	}
-	c.scan(name, reflect.ValueOf(resp).Elem())
-}
-
-// scan finds every structure with a host and a port.
-func (c *recordedConn) scan(name string, v reflect.Value) {
-	switch v.Kind() {
-	case reflect.Slice:
-		if v.Type().Elem().Kind() == reflect.Uint8 {
-			return
-		}
-		for i := range v.Len() {
-			c.scan(name, v.Index(i))
-		}
-	case reflect.Struct:
-		host, port := v.FieldByName("Host"), v.FieldByName("Port")
-		if host.IsValid() && port.IsValid() && host.String() != "" {
-			c.recorder.see(name, net.JoinHostPort(host.String(), fmt.Sprint(port.Interface())))
-		}
-		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
-				c.scan(name, v.Field(i))
-			}
+	for _, a := range addresses.In(resp) {
+		if a.Host != "" {
+			c.recorder.see(name, a.String())
 		}
 	}
 }

@@ -5,14 +5,12 @@ package e2e
 
 import (
 	"context"
-	"fmt"
-	"net"
 	"reflect"
-	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/testkit/addresses"
 	"tiergate/internal/testkit/recorder"
 	"tiergate/loadtest/kafka"
 )
@@ -70,8 +68,8 @@ func testControllersStay(t *testing.T, ctx context.Context, s *rig) {
 	}
 }
 
-// addressesTold decodes every response that clients got, counts the addresses in them,
-// and returns the number of responses.
+// advertisedAddresses counts the brokers' addresses in all responses that clients got, and returns the number of responses.
+// It leaves out the controllers, and the port -1 or 0 of a coordinator that was not found.
 func advertisedAddresses(t *testing.T, r *recorder.Recorder, advertised map[string]int) (responses int) {
 	t.Helper()
 	for _, session := range r.Sessions() {
@@ -87,52 +85,12 @@ func advertisedAddresses(t *testing.T, r *recorder.Recorder, advertised map[stri
 				t.Errorf("%v: %v", e, err)
 				continue
 			}
-			hostPorts(reflect.ValueOf(resp), func(addr string) { advertised[addr]++ })
-		}
-	}
-	return responses
-}
-
-// hostPorts calls f for every structure in v that has a Host and a Port, whatever API it
-// is of: brokers, coordinators, node endpoints. Nodes that are none (port -1 or 0, as in
-// a response that found no coordinator) do not count.
-func hostPorts(v reflect.Value, f func(addr string)) {
-	switch v.Kind() {
-	case reflect.Pointer:
-		if !v.IsNil() {
-			hostPorts(v.Elem(), f)
-		}
-	case reflect.Slice:
-		for i := range v.Len() {
-			hostPorts(v.Index(i), f)
-		}
-	case reflect.Struct:
-		host, port := v.FieldByName("Host"), v.FieldByName("Port")
-		if host.IsValid() && host.Kind() == reflect.String && port.IsValid() && port.CanInt() && port.Int() > 0 {
-			f(net.JoinHostPort(host.String(), strconv.FormatInt(port.Int(), 10)))
-		}
-		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
-				hostPorts(v.Field(i), f)
+			for _, a := range addresses.In(resp) {
+				if a.Port > 0 && e.Key() != int16(kmsg.DescribeQuorum) {
+					advertised[a.String()]++
+				}
 			}
 		}
 	}
-}
-
-func TestHostPortsFindsEveryKindOfAddress(t *testing.T) {
-	f := func(resp kmsg.Response, want ...string) {
-		t.Helper()
-		var got []string
-		hostPorts(reflect.ValueOf(resp), func(addr string) { got = append(got, addr) })
-		if fmt.Sprint(got) != fmt.Sprint(want) {
-			t.Errorf("%T: got %v, want %v", resp, got, want)
-		}
-	}
-	f(&kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{Host: "a", Port: 1}, {Host: "b", Port: 2}}}, "a:1", "b:2")
-	f(&kmsg.FindCoordinatorResponse{Host: "c", Port: 3}, "c:3")
-	f(&kmsg.FindCoordinatorResponse{Coordinators: []kmsg.FindCoordinatorResponseCoordinator{{Host: "d", Port: 4}, {Port: -1}}}, "d:4")
-	f(&kmsg.FetchResponse{Brokers: []kmsg.FetchResponseBroker{{Host: "::1", Port: 5}}}, "[::1]:5")
-	f(&kmsg.ProduceResponse{Brokers: []kmsg.ProduceResponseBroker{{Host: "e", Port: 6}}}, "e:6")
-	f(&kmsg.DescribeClusterResponse{Brokers: []kmsg.DescribeClusterResponseBroker{{Host: "f", Port: 7}}}, "f:7")
-	f(&kmsg.HeartbeatResponse{})
+	return responses
 }
