@@ -20,7 +20,6 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
-	"tiergate/internal/lab/replication"
 )
 
 var (
@@ -48,17 +47,17 @@ func TestStorage(t *testing.T) {
 }
 
 // storage gives the broker's downloads a fault, until the test ends.
-func (l *lab) storage(f replication.Fault) {
+func (l *lab) storage(f cluster.CopyFault) {
 	l.T.Helper()
-	l.Must(l.Storage.Set(l.node, f))
-	l.T.Cleanup(func() { l.Storage.Set(l.node, replication.Fault{}) })
+	l.Must(l.Storage.SetDownloads(l.node, f))
+	l.T.Cleanup(func() { l.Storage.SetDownloads(l.node, cluster.CopyFault{}) })
 }
 
 func (l *lab) downloads() int {
 	l.T.Helper()
-	all, err := l.Storage.Downloads(l.node)
+	n, err := l.Storage.Downloads(l.node)
 	l.Must(err)
-	return len(all)
+	return n
 }
 
 // remove takes the topics from the rebuilt node, so that they can be moved there again.
@@ -79,7 +78,7 @@ func (l *lab) remove(topics ...rebuildlab.Topic) {
 }
 
 func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
-	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
+	l.storage(cluster.CopyFault{Delay: 300 * time.Millisecond})
 	var p *cluster.Command
 	if with {
 		p = l.stepIn()
@@ -87,7 +86,7 @@ func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
 	stop := l.unharmed()
 	l.move(many)
 	if stop(); with {
-		l.storage(replication.Fault{})
+		l.storage(cluster.CopyFault{})
 		l.skips(l.stepOut(p, 0), many.Partitions*9/10)
 	}
 	l.remove(many)
@@ -95,7 +94,7 @@ func slowStorage(l *lab, many rebuildlab.Topic, with bool) {
 
 // interrupted sends one Ctrl-C while replicas skip.
 func interrupted(l *lab, many rebuildlab.Topic) {
-	l.storage(replication.Fault{Delay: 400 * time.Millisecond})
+	l.storage(cluster.CopyFault{Delay: 400 * time.Millisecond})
 	p, before, logged := l.stepIn(), l.downloads(), l.logLength()
 	stop := l.unharmed()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, many))
@@ -117,7 +116,7 @@ func (l *lab) logLength() int {
 
 // silentStorage lets each download after the first skip fail after 10 s, as a plug-in's timeout does.
 func silentStorage(l *lab, name string, with bool) {
-	moved, silent := small(name, 8), replication.Fault{Delay: 10 * time.Second, Fails: true}
+	moved, silent := small(name, 8), cluster.CopyFault{Delay: 10 * time.Second, Fails: true}
 	l.ready(moved)
 	if !with {
 		l.storage(silent)
@@ -127,7 +126,7 @@ func silentStorage(l *lab, name string, with bool) {
 		l.drop(moved)
 		return
 	}
-	l.storage(replication.Fault{Delay: 300 * time.Millisecond})
+	l.storage(cluster.CopyFault{Delay: 300 * time.Millisecond})
 	p, before := l.stepIn(), l.downloads()
 	stop := l.unharmed()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved))
@@ -136,7 +135,7 @@ func silentStorage(l *lab, name string, with bool) {
 	l.Must(l.AwaitISR(l.Ctx, l.node, name))
 	stop()
 	l.T.Logf("%d downloads", l.downloads()-before)
-	l.storage(replication.Fault{})
+	l.storage(cluster.CopyFault{})
 	// A download that began during the fault would make tiergate's last read fail, and rightly so.
 	time.Sleep(silent.Delay) //nolint:forbidigo // The delayed downloads must end first.
 	l.skips(l.stepOut(p, 0), 1)
@@ -159,7 +158,7 @@ func (l *lab) kinds(name string) []rebuildlab.Topic {
 func killsAndFreezes(l *lab) {
 	const delay = 200 * time.Millisecond
 	moved, counts := l.kinds("kills"), map[string]int{}
-	l.storage(replication.Fault{Delay: delay})
+	l.storage(cluster.CopyFault{Delay: delay})
 	for i := range *kills {
 		signal := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP}[i%2]
 		p, nth, logged := l.stepIn(), l.downloads()+1+i/2%6, l.logLength()
@@ -212,9 +211,9 @@ func draw(seed uint64, moved []rebuildlab.Topic) (events []event) {
 			events = append(events, event{after, name, do})
 		}
 	}
-	maybe("slow storage", func(l *lab, _ *cluster.Command) { l.storage(replication.Fault{Delay: 700 * time.Millisecond}) })
+	maybe("slow storage", func(l *lab, _ *cluster.Command) { l.storage(cluster.CopyFault{Delay: 700 * time.Millisecond}) })
 	maybe("silent storage", func(l *lab, _ *cluster.Command) {
-		l.storage(replication.Fault{Delay: 3 * time.Second, Fails: true})
+		l.storage(cluster.CopyFault{Delay: 3 * time.Second, Fails: true})
 	})
 	leader, fetchers := int32(1+random.IntN(2)), strconv.Itoa(1+int(seed%2))
 	maybe("election", func(l *lab, _ *cluster.Command) { l.Must(l.Elect(l.Ctx, leader, rebuildlab.Names(moved...)...)) })
@@ -261,7 +260,7 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 	if with {
 		p = l.stepIn()
 	}
-	l.storage(replication.Fault{Delay: 200 * time.Millisecond})
+	l.storage(cluster.CopyFault{Delay: 200 * time.Millisecond})
 	stop, logged := l.unharmed(), l.logLength()
 	l.Must(l.Reassign(l.Ctx, []int32{l.node}, moved...))
 	began, mayStop := time.Now(), false
@@ -272,7 +271,7 @@ func history(l *lab, events []event, moved []rebuildlab.Topic, with bool) {
 		mayStop = mayStop || slices.Contains([]string{syscall.SIGKILL.String(), syscall.SIGSTOP.String(), "firewall"}, e.name)
 	}
 	time.Sleep(time.Until(began.Add(5 * time.Second))) //nolint:forbidigo // The storage stays slow for a fixed time.
-	l.storage(replication.Fault{})
+	l.storage(cluster.CopyFault{})
 	stopped := l.awaitSyncOrFailure(logged, moved)
 	if len(stopped) > 0 {
 		if l.T.Logf("the broker has stopped fetching %v", stopped); !with || !mayStop {

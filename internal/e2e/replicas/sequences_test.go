@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
@@ -62,8 +63,8 @@ func (c *pair) sequence(random *rand.Rand) {
 			steps = append(steps, step{at, name, begin}, step{at + lasts, "end of " + name, end})
 		}
 	}
-	for _, fault := range []replication.Fault{{Delay: 400 * time.Millisecond}, {Delay: 3 * time.Second, Fails: true}, {Fails: true}} {
-		draw(fmt.Sprintf("storage %+v", fault), func() { c.Must(c.storage.Set(2, fault)) }, func() { c.Must(c.storage.Set(2, replication.Fault{})) })
+	for _, fault := range []cluster.CopyFault{{Delay: 400 * time.Millisecond}, {Delay: 3 * time.Second, Fails: true}, {Fails: true}} {
+		draw(fmt.Sprintf("storage %+v", fault), func() { c.Must(c.storage.SetDownloads(2, fault)) }, func() { c.Must(c.storage.SetDownloads(2, cluster.CopyFault{})) })
 	}
 	restarts, lacksRights := false, false
 	rights := func(user string, rights ...kadm.ACLOperation) {

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
@@ -32,7 +33,7 @@ import (
 // have rights only on the topics whose names begin with granted.
 type pair struct {
 	*lab
-	storage *replication.Storage
+	storage *cluster.Copies
 }
 
 const granted = "granted-"
@@ -55,10 +56,10 @@ func launchPair(t *testing.T) *pair {
 		Version: kafka.Kafka41, Mode: replication.Requested, Protocol: "SASL_PLAINTEXT", Properties: properties,
 		UpstreamYAML: fmt.Sprintf("sasl: {mechanism: PLAIN, username: tiergate, password_file: %q}", password),
 		BeforeLaunch: func(o *kafka.Options) (err error) {
-			if c.storage, err = replication.NewStorage(t.Context(), o.Version, dir); err != nil {
+			if c.storage, err = cluster.NewCopies(t.Context(), o.Version, dir); err != nil {
 				return err
 			}
-			return c.storage.Install(&o.Nodes[1])
+			return c.storage.Install(o.Nodes[1])
 		},
 	})
 	c.Must(security.AllowCluster(c.Ctx, c.Kafka(), "broker", kadm.OpClusterAction))
@@ -179,11 +180,11 @@ func restartWithoutEpochs(c *pair) {
 }
 
 func (c *pair) downloads() int {
-	all, err := c.storage.Downloads(2)
+	n, err := c.storage.Downloads(2)
 	if err != nil {
 		c.T.Error(err)
 	}
-	return len(all)
+	return n
 }
 
 // waits is what the writes to a partition have waited for.
@@ -221,16 +222,16 @@ func (c *pair) writeOn(p *partition, downloads func() int) (stop func() waits) {
 }
 
 // addWith adds broker 2 to partitions while its storage has a fault, until meanwhile returns, and writes to another topic.
-func (c *pair) addWith(fault replication.Fault, all []*partition, meanwhile func()) waits {
+func (c *pair) addWith(fault cluster.CopyFault, all []*partition, meanwhile func()) waits {
 	bystander := c.plain(granted + "bystander")
-	c.Must(c.storage.Set(2, fault))
+	c.Must(c.storage.SetDownloads(2, fault))
 	var last atomic.Int64 // of the downloads with the fault
 	last.Store(math.MaxInt32)
 	stop := c.writeOn(bystander, func() int { return min(c.downloads(), int(last.Load())) })
 	c.reassign(all, 1, 2)
 	meanwhile()
 	last.Store(int64(c.downloads()))
-	c.Must(c.storage.Set(2, replication.Fault{}))
+	c.Must(c.storage.SetDownloads(2, cluster.CopyFault{}))
 	c.awaitEach(all)
 	most := stop()
 	skipped := slices.DeleteFunc(slices.Clone(all), func(p *partition) bool { return c.segments(2, p)[0] != 130 })
@@ -259,7 +260,7 @@ func slowStorage(c *pair) {
 	all := c.backlog(n)
 	// One burst has at most three builds, of two downloads each. A write needs two Fetches.
 	const bursts = 2 * 3 * 2
-	most := c.addWith(replication.Fault{Delay: 300 * time.Millisecond}, all, func() { c.awaitEach(all) })
+	most := c.addWith(cluster.CopyFault{Delay: 300 * time.Millisecond}, all, func() { c.awaitEach(all) })
 	if alone := c.mode == replication.Off; alone != (most.downloads > bursts) {
 		c.T.Errorf("a write waited for %d downloads; want more than %d only with Kafka alone", most.downloads, bursts)
 	}
@@ -267,7 +268,7 @@ func slowStorage(c *pair) {
 
 func silentStorage(c *pair) {
 	all, before := c.backlog(8), c.downloads()
-	most := c.addWith(replication.Fault{Delay: 10 * time.Second, Fails: true}, all, func() {
+	most := c.addWith(cluster.CopyFault{Delay: 10 * time.Second, Fails: true}, all, func() {
 		c.Await("three downloads", func(context.Context) error {
 			if n := c.downloads() - before; n < 3 {
 				return fmt.Errorf("%d have begun", n)

@@ -52,7 +52,7 @@ type Lab struct {
 	// Flags are those that tiergate needs beside the broker's file.
 	Flags []string
 	// Storage is nil without Options.FaultyStorage.
-	Storage *replication.Storage
+	Storage *cluster.Copies
 
 	options Options
 	dir     string
@@ -123,10 +123,10 @@ func (l *Lab) launch(ctx context.Context) (err error) {
 	}
 	options.Nodes[0].Role = kafka.RoleCombined
 	if o.FaultyStorage {
-		if l.Storage, err = replication.NewStorage(ctx, o.Version, l.dir); err != nil {
+		if l.Storage, err = cluster.NewCopies(ctx, o.Version, l.dir); err != nil {
 			return err
 		}
-		if err := l.Storage.Install(&options.Nodes[len(options.Nodes)-1]); err != nil {
+		if err := l.Storage.Install(options.Nodes[len(options.Nodes)-1]); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.StandardOpenOption;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Executors;
@@ -18,35 +19,50 @@ import javax.management.MBeanServer;
 import javax.management.ObjectName;
 import org.apache.kafka.server.log.remote.storage.*;
 
-/** Kafka's LocalTieredStorage, whose copies of a partition wait or fail as a file says. It also writes out Kafka's metrics of copies. */
-public class FaultyCopies implements RemoteStorageManager {
+/**
+ * Kafka's LocalTieredStorage, whose copies of a segment and downloads of an index wait or fail as files say.
+ * It also writes out Kafka's metrics of copies.
+ */
+public class FaultyStorage implements RemoteStorageManager {
     private final LocalTieredStorage storage = new LocalTieredStorage();
     private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor();
     private Path dir;
+    private Object node;
 
     public void configure(Map<String, ?> configs) {
         storage.configure(configs);
         dir = Path.of((String) configs.get("faults.dir"));
-        timer.scheduleWithFixedDelay(() -> answer("metrics." + configs.get("broker.id")), 0, 500, TimeUnit.MILLISECONDS);
+        node = configs.get("broker.id");
+        timer.scheduleWithFixedDelay(() -> answer("metrics." + node), 0, 500, TimeUnit.MILLISECONDS);
     }
 
     public Optional<RemoteLogSegmentMetadata.CustomMetadata> copyLogSegmentData(RemoteLogSegmentMetadata segment, LogSegmentData data) throws RemoteStorageException {
-        Path fault = dir.resolve(segment.topicIdPartition().topicPartition().toString());
+        suffer(dir.resolve("copies." + segment.topicIdPartition().topicPartition()), "copy");
+        return storage.copyLogSegmentData(segment, data);
+    }
+
+    public InputStream fetchIndex(RemoteLogSegmentMetadata segment, IndexType type) throws RemoteStorageException {
+        suffer(dir.resolve("downloads." + node), "download");
+        return storage.fetchIndex(segment, type);
+    }
+
+    /** Waits, and then may fail, as a file says. If the file exists, a second file gets a line for the attempt. */
+    private void suffer(Path fault, String action) throws RemoteStorageException {
         try {
             String[] words = Files.readString(fault).split(" "); // milliseconds, whether it fails, and whether only once
+            Files.writeString(Path.of(fault + ".begun"), action + "\n", StandardOpenOption.CREATE, StandardOpenOption.APPEND);
             if (Boolean.parseBoolean(words[2])) {
                 Files.delete(fault);
             }
             Thread.sleep(Long.parseLong(words[0]));
             if (Boolean.parseBoolean(words[1])) {
-                throw new RemoteStorageException("the test lets this copy fail");
+                throw new RemoteStorageException("the test lets this " + action + " fail");
             }
         } catch (NoSuchFileException e) {
-            // The partition has no fault.
+            // There is no fault.
         } catch (IOException | InterruptedException e) {
             throw new RemoteStorageException(e);
         }
-        return storage.copyLogSegmentData(segment, data);
     }
 
     /** Replaces a request for the metrics with a line for each of them: its topic, its name and its value. */
@@ -69,10 +85,6 @@ public class FaultyCopies implements RemoteStorageManager {
         } catch (IOException | JMException e) {
             e.printStackTrace();
         }
-    }
-
-    public InputStream fetchIndex(RemoteLogSegmentMetadata segment, IndexType type) throws RemoteStorageException {
-        return storage.fetchIndex(segment, type);
     }
 
     public InputStream fetchLogSegment(RemoteLogSegmentMetadata segment, int start) throws RemoteStorageException {
