@@ -36,13 +36,12 @@ type groupAhead struct {
 	name
 	Committed int64 `json:"committed"`
 	End       int64 `json:"end"`
-	// ResetTo is the highest offset from which the group skips nothing. It is nil if that is unknown.
+	// ResetTo is the highest offset from which the group is certain to skip nothing. It is nil if that is unknown.
 	ResetTo *int64 `json:"reset_to"`
 
 	of *judgment
-	// epoch is that of recovery.Commit. unfinished is the first offset that the group may not have processed.
-	epoch      int32
-	unfinished int64
+	// epoch is that of recovery.Commit.
+	epoch int32
 }
 
 func (g groupAhead) commit() recovery.Commit {
@@ -52,6 +51,26 @@ func (g groupAhead) commit() recovery.Commit {
 // lacksBranches reports whether the reset depends on uploads that have not been read.
 func (g groupAhead) lacksBranches() bool {
 	return g.of.branches == nil && g.of.facts.Remote.NeedsBranches(g.commit())
+}
+
+// mayKeepOtherHistory reports whether --accept-loss lets Kafka elect a log that contradicts remote storage: the local
+// one, or that of another replica, which a restore then no longer waits for.
+func (j *judgment) mayKeepOtherHistory() bool {
+	f := j.facts
+	if !f.Restore || !f.AcceptLoss || f.Remote.Knowledge != recovery.Known {
+		return false
+	}
+	if j.Action == recovery.Restore {
+		return len(f.Others) > 0
+	}
+	lacksRemoteLog := []recovery.State{recovery.Short, recovery.Diverged, recovery.EpochsMissing, recovery.Unreadable}
+	return j.Action == recovery.None && slices.Contains(lacksRemoteLog, j.State)
+}
+
+// concernsGroups reports whether the groups of a partition are checked. If another history is kept, the resets that
+// other runs have printed must be replaced.
+func (j *judgment) concernsGroups() bool {
+	return j.Action == recovery.Restore && !j.isAbandoned() || j.mayKeepOtherHistory()
 }
 
 // groupSearch collects the offsets of all groups in the restored partitions. It goes on after an error.
@@ -86,8 +105,11 @@ func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead
 		if resume == c.Committed {
 			continue
 		}
-		if !c.lacksBranches() {
-			c.ResetTo = new(min(resume, c.unfinished))
+		switch {
+		case c.of.mayKeepOtherHistory():
+			c.ResetTo = new(int64(0))
+		case len(c.of.facts.Successors()) == 0:
+			c.ResetTo = &resume
 		}
 		ahead = append(ahead, c)
 	}
@@ -99,7 +121,7 @@ func (g *gatherer) commits(ctx context.Context, all judgments) ([]groupAhead, er
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	s := &groupSearch{site: g.site, restored: map[lookup.Partition]*judgment{}, types: map[string]string{}}
-	for _, j := range all.where(func(j *judgment) bool { return j.Action == recovery.Restore && !j.isAbandoned() }) {
+	for _, j := range all.where((*judgment).concernsGroups) {
 		if n := len(s.topics); n == 0 || s.topics[n-1].Topic != j.Topic {
 			s.topics = append(s.topics, kmsg.OffsetFetchRequestGroupTopic{Topic: j.Topic, TopicID: j.topicID})
 		}
@@ -167,7 +189,7 @@ func (s *groupSearch) readOffsets(ctx context.Context, groups []string) {
 					s.fail(kerr.ErrorForCode(p.ErrorCode))
 					continue
 				}
-				s.add(groupAhead{Group: g.Group, name: name{topic, p.Partition}, Committed: p.Offset, epoch: p.LeaderEpoch, unfinished: p.Offset})
+				s.add(groupAhead{Group: g.Group, name: name{topic, p.Partition}, Committed: p.Offset, epoch: p.LeaderEpoch})
 			}
 		}
 	}
@@ -210,7 +232,7 @@ func (s *groupSearch) readShareOffsets(ctx context.Context, group string) {
 					read[id] = true
 					// The stored start offset lags behind the records that were acknowledged after it.
 					reached := p.StartOffset + int64(max(p.DeliveryCompleteCount, 0))
-					s.add(groupAhead{Group: group, name: nameOf(id), Committed: reached, epoch: -1, unfinished: p.StartOffset})
+					s.add(groupAhead{Group: group, name: nameOf(id), Committed: reached, epoch: -1})
 				} else if p.ErrorCode != kerr.NotCoordinator.Code {
 					cause = cmp.Or(cause, kerr.ErrorForCode(p.ErrorCode))
 				}

@@ -39,7 +39,7 @@ func (r *run) recoverLogs(ctx context.Context) error {
 	if err := r.carryOut(ctx, all); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(all, func(j *judgment) bool { return j.Action == recovery.Restore }) {
+	if slices.ContainsFunc(all, (*judgment).concernsGroups) {
 		r.findGroupsAhead(ctx)
 	}
 	return ctx.Err()

@@ -63,7 +63,7 @@ func (res *result) sumJudgments(all judgments) {
 		}
 	}
 	res.BeyondRemote = all.beyondRemote()
-	res.GroupsComplete = len(res.Restored) > 0 && res.groupsErr == nil
+	res.GroupsComplete = slices.ContainsFunc(all, (*judgment).concernsGroups) && res.groupsErr == nil
 }
 
 // beyondRemote counts what only the disk has of the tiered partitions without a leader. It returns nil if that is unknown.

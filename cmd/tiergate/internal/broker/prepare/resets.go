@@ -6,67 +6,75 @@ package prepare
 import (
 	"fmt"
 	"slices"
-	"time"
 
-	"tiergate/cmd/tiergate/internal/broker/recovery"
 	"tiergate/cmd/tiergate/internal/next"
+	"tiergate/cmd/tiergate/internal/terminal"
 )
 
 // resetSteps reset the groups that would miss records. Groups with the same text are next to each other.
 func (r *report) resetSteps() []next.Step {
 	const (
 		stop   = "Stop them now. When the partitions have leaders, reset them:"
-		beyond = "These groups have committed offsets beyond the new end, and would miss new records. "
+		replay = "So they READ THE WHOLE PARTITION AGAIN. "
 	)
-	var atEnd, unsure, earlier, replaying []next.Step
+	var atEnd, earlier, unproven, chosen []next.Step
+	var deferred []groupAhead
 	for _, g := range r.result.Groups {
 		if g.ResetTo == nil {
-			continue // openGroupsStep covers it.
+			deferred = append(deferred, g)
+			continue
 		}
 		s := next.Step{Do: next.After, Command: r.resetCommand(g)}
 		switch {
+		case g.of.mayKeepOtherHistory():
+			s.Text = "Because of --accept-loss, it is unknown which records these groups will find. " + replay +
+				"RUN NO OTHER RESET of them in these partitions, whichever run has printed it. " + stop
+			chosen = append(chosen, s)
 		case g.replays():
-			s.Text = "These share groups would miss records. Kafka's tool cannot set their offset, so they READ THE WHOLE PARTITION AGAIN. " + stop
-			replaying = append(replaying, s)
+			s.Text = "These groups would miss records, and their commits do not show which of the restored records they have read. " + replay +
+				"If you are sure that no broker has led with an empty or short log, docs/after-recovery.md has a reset that repeats less. " + stop
+			unproven = append(unproven, s)
 		case *g.ResetTo < g.End:
 			s.Text = "These groups may have read other records than the partition now has at the same offsets, " +
 				"as after an early start or an unclean election. They go back to where the two histories part. " + stop
 			earlier = append(earlier, s)
-		case g.mayHideBranch():
-			s.Text = beyond + "Their commits have no leader epoch. So if a broker has led with an empty or short log, " +
-				"use --to-earliest in place of the offset or the time. " + stop
-			unsure = append(unsure, s)
 		default:
-			s.Text = beyond + stop
+			s.Text = "These groups have committed offsets beyond the new end, and would miss new records. " + stop
 			atEnd = append(atEnd, s)
 		}
 	}
-	return slices.Concat(atEnd, unsure, earlier, replaying)
+	return slices.Concat(atEnd, earlier, unproven, chosen, deferredSteps(deferred))
 }
 
-// mayHideBranch reports whether the group may have read a lost history that was never uploaded, and so has left no trace.
-// That takes an election.
-func (g groupAhead) mayHideBranch() bool {
-	return g.epoch < 0 && slices.ContainsFunc(g.of.facts.Remote.Epochs, func(e recovery.Epoch) bool { return e.Epoch > 0 })
+// deferredSteps name the groups whose resets depend on the log of a broker that is still stopped.
+func deferredSteps(groups []groupAhead) []next.Step {
+	if len(groups) == 0 {
+		return nil
+	}
+	var names []string
+	var nodes []int32
+	for _, g := range groups {
+		names = append(names, g.Group)
+		nodes = append(nodes, g.of.facts.Successors()...)
+	}
+	nodes = next.SortedNodes(nodes)
+	return []next.Step{{Do: next.After, Nodes: nodes, Text: fmt.Sprintf(
+		"These groups may miss records, so stop them now: %s. Their resets depend on the logs of %s, where this command prints them. "+
+			"If it prints none there, check the groups with docs/after-recovery.md.", terminal.Listed(slices.Compact(names)), nodeNames(nodes))}}
 }
 
-// replays reports whether a share group must go back to the log start. Its tool takes a time and no offset, and a time
-// that is safe is known only for the end of the remote log.
-func (g groupAhead) replays() bool {
-	return g.Type == shareGroup && (*g.ResetTo < g.End || g.of.remote.MaxTimestamp < 0)
-}
+// replays reports whether a group goes back to the log start. A share group always does, since it commits no leader epoch.
+func (g groupAhead) replays() bool { return *g.ResetTo <= g.of.facts.Remote.Start() }
 
 func (r *report) resetCommand(g groupAhead) string {
 	tool, topicFlag := "kafka-consumer-groups.sh", "--topic"
-	to := []string{"--to-offset", fmt.Sprint(*g.ResetTo)}
 	switch g.Type {
 	case streamsGroup:
 		tool, topicFlag = "kafka-streams-groups.sh", "--input-topic"
 	case shareGroup:
-		// The time finds a restored record. A later one could skip new records, since producers choose the timestamps.
 		tool = "kafka-share-groups.sh"
-		to = []string{"--to-datetime", time.UnixMilli(g.of.remote.MaxTimestamp).UTC().Format("2006-01-02T15:04:05.000Z")}
 	}
+	to := []string{"--to-offset", fmt.Sprint(*g.ResetTo)}
 	if g.replays() {
 		to = []string{"--to-earliest"}
 	}

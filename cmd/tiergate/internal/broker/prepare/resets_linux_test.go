@@ -67,18 +67,19 @@ func TestNoResetSkipsARecord(t *testing.T) {
 		hasBranch  bool
 		want, text string
 	}{
-		"beyond the end":            {at: position{consumerGroup, 450, 4, 0}, want: "--to-offset 400", text: "new records. Stop"},
-		"at the end":                {at: position{consumerGroup, 400, 4, 0}},
-		"without an offset":         {at: position{consumerGroup, -1, -1, 0}},
-		"another history":           {at: position{consumerGroup, 450, 1, 0}, want: "--to-offset 200", text: "histories part"},
-		"the same below the end":    {at: position{consumerGroup, 300, 1, 0}, want: "--to-offset 200"},
-		"a streams group":           {at: position{streamsGroup, 450, 1, 0}, want: "--to-offset 200"},
-		"no epoch":                  {at: position{consumerGroup, 450, -1, 0}, want: "--to-offset 400", text: "use --to-earliest"},
-		"no epoch below the end":    {at: position{consumerGroup, 300, -1, 0}},
-		"no epoch on a branch":      {at: position{consumerGroup, 450, -1, 0}, hasBranch: true, want: "--to-offset 200"},
-		"a share group":             {at: position{shareGroup, 450, 0, 0}, want: "--to-datetime 1970-01-20T16:13:20.000Z"},
-		"a share group on a branch": {at: position{shareGroup, 450, 0, 0}, hasBranch: true, want: "--to-earliest", text: "WHOLE PARTITION"},
-		"unacknowledged records":    {at: position{shareGroup, 390, 0, 20}, want: "--to-earliest"},
+		"beyond the end":           {at: position{consumerGroup, 450, 4, 0}, want: "--to-offset 400", text: "new records. Stop"},
+		"at the end":               {at: position{consumerGroup, 400, 4, 0}},
+		"without an offset":        {at: position{consumerGroup, -1, -1, 0}},
+		"another history":          {at: position{consumerGroup, 450, 1, 0}, want: "--to-offset 200", text: "histories part"},
+		"the same below the end":   {at: position{consumerGroup, 300, 1, 0}, want: "--to-offset 200"},
+		"a streams group":          {at: position{streamsGroup, 450, 1, 0}, want: "--to-offset 200"},
+		"no epoch":                 {at: position{consumerGroup, 450, -1, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
+		"an epoch without uploads": {at: position{consumerGroup, 450, 6, 0}, want: "--to-earliest"},
+		"no epoch below the end":   {at: position{consumerGroup, 300, -1, 0}},
+		"no epoch on a branch":     {at: position{consumerGroup, 300, -1, 0}, hasBranch: true, want: "--to-earliest"},
+		"a share group":            {at: position{shareGroup, 450, 0, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
+		"a share group at the end": {at: position{shareGroup, 400, 0, 0}},
+		"unacknowledged records":   {at: position{shareGroup, 390, 0, 20}, want: "--to-earliest"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, _, records := lostScene(t)
@@ -101,7 +102,7 @@ func TestNoResetSkipsARecord(t *testing.T) {
 
 func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
 	s, _, _ := lostScene(t)
-	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	s.hasGroup(position{consumerGroup, 300, -1, 0})
 	respond := s.change
 	s.change = func(node int32, request kmsg.Request, response kmsg.Response) {
 		respond(node, request, response)
@@ -110,9 +111,45 @@ func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
 		}
 	}
 
-	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null}],"groups_complete":false`, atX)
+	s.expect(t.Context(), 0, `"groups_complete":false`, atX)
 	if steps := s.lastResult().Next; len(s.resets()) > 0 || !strings.HasPrefix(steps[0].Text, "STILL OPEN") {
 		t.Errorf("got %+v", steps)
+	}
+}
+
+// Node 2 is the last leader, and is still stopped. The operator may yet keep its history.
+func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.isr = []int32{2}
+	s.hasGroup(position{consumerGroup, 450, 4, 0})
+
+	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null}]`, atX)
+	namesGroup := func(s next.Step) bool {
+		return strings.Contains(s.Text, "billing. Their resets depend on the logs of node 2")
+	}
+	if steps := s.lastResult().Next; len(s.resets()) > 0 || !slices.ContainsFunc(steps, namesGroup) {
+		t.Errorf("got %+v", steps)
+	}
+}
+
+// Another run may have printed a reset to offset 400, which would skip records of the history that is kept.
+func TestAnAcceptedLossReplacesTheResets(t *testing.T) {
+	for name, change := range map[string]func(*scene){
+		"the local history": func(s *scene) {
+			s.hasLongerLog()
+			s.write(s.dirs[0]+"/orders-0/leader-epoch-checkpoint", []byte("0\n2\n1 50\n6 200\n"))
+		},
+		"that of an unchecked broker": func(s *scene) { s.Checked = nil },
+	} {
+		s, _, _ := lostScene(t)
+		change(s)
+		s.AcceptLoss = []string{"orders:0"}
+		s.hasGroup(position{consumerGroup, 450, 4, 0})
+		s.run(t.Context())
+		got := s.resets()
+		if len(got) != 1 || !strings.Contains(got[0].Command, "--to-earliest") || !strings.Contains(got[0].Text, "RUN NO OTHER RESET") {
+			t.Errorf("%s: got %+v", name, s.lastResult().Next)
+		}
 	}
 }
 

@@ -52,6 +52,7 @@
 // # An uncommitted tail
 //
 // Neither rule protects records above a replica's high watermark, once a later leader has written at their offsets.
+// Until then they are protected: the mark on the disk lags, so they look like committed records that the leader has lost.
 //
 // # A healthy cluster always starts
 //

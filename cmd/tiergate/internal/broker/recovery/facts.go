@@ -208,12 +208,20 @@ func (f Facts) hasOwnRecords() bool {
 	case Absent, Empty:
 		return false
 	case Short:
-		return f.Local.hasRecords() && max(f.Local.FirstRecord, f.Local.LogStart) < f.Remote.Start()
+		return f.hasExpiredRecords()
 	case Diverged, EpochsMissing:
+		if f.remoteReplacesTail() {
+			return f.hasExpiredRecords()
+		}
 		return f.Local.hasRecords() || f.Local.End > f.Remote.End
 	case Complete, Longer, Unreadable, Unverified:
 	}
 	return true
+}
+
+// hasExpiredRecords reports whether the local log has records below the start of the remote log.
+func (f Facts) hasExpiredRecords() bool {
+	return f.Local.hasRecords() && max(f.Local.FirstRecord, f.Local.LogStart) < f.Remote.Start()
 }
 
 // restores reports whether the local log is replaced by the remote log.

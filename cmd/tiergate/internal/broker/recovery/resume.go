@@ -53,36 +53,53 @@ func (h History) has(epoch int32) bool {
 }
 
 // NeedsBranches reports whether the result of Resume for a commit depends on the branches.
-func (h History) NeedsBranches(c Commit) bool { return c.Offset > h.Start() && !h.has(c.Epoch) }
-
-// Resume returns the offset from which a group must read the history. That is c.Offset if the group needs no reset.
-func (h History) Resume(c Commit, branches Branches) int64 {
-	if c.Epoch < 0 {
-		return h.resumeWithoutEpoch(c.Offset, branches)
-	}
-
-	// Kafka's consumers truncate to the same offset. Source: SubscriptionState.maybeCompleteValidation.
-	resume := h.sharedWith(EpochEnd{Epoch: c.Epoch, End: c.Offset})
-	// If the history lacks the group's epoch, the group may have left it even earlier.
-	lastShared := h.epochAt(h.sharedWith(EpochEnd{Epoch: c.Epoch, End: h.End}) - 1)
-	for epoch, b := range branches {
-		if lastShared < epoch && epoch <= c.Epoch {
-			resume = min(resume, b.From)
-		}
-	}
-	return resume
+func (h History) NeedsBranches(c Commit) bool {
+	return c.Offset > h.Start() && !h.has(c.Epoch) && h.couldHaveCommit(c)
 }
 
-// resumeWithoutEpoch cannot tell which history the group has read. So it assumes the worst, unless only h reaches the offset.
-func (h History) resumeWithoutEpoch(offset int64, branches Branches) int64 {
-	resume := min(offset, h.End)
-	isDoubtful := offset > h.End
-	for _, b := range branches {
-		resume = min(resume, b.From)
-		isDoubtful = isDoubtful || offset <= b.End
+// Resume returns the offset from which a group must read the history. That is c.Offset if nothing calls for a reset.
+//
+// Only an epoch that the history has proves what the group has read. Any other group may have read a history that was
+// never uploaded, and has left no trace of where it parts. If such a group needs a reset, it goes back to the start.
+func (h History) Resume(c Commit, branches Branches) int64 {
+	switch {
+	case c.Offset <= h.Start():
+		return c.Offset
+	case h.has(c.Epoch):
+		// Kafka's consumers truncate to the same offset. Source: SubscriptionState.maybeCompleteValidation.
+		return h.sharedWith(EpochEnd{Epoch: c.Epoch, End: c.Offset})
+	case h.couldHaveCommit(c) && !h.mayBeOnBranch(c, branches):
+		return c.Offset
 	}
-	if !isDoubtful {
-		return offset
+	return h.Start()
+}
+
+// couldHaveCommit reports whether a reader of the history can make a commit whose epoch the history lacks. An epoch
+// without records has only the offset at which it was elected.
+func (h History) couldHaveCommit(c Commit) bool {
+	if c.Epoch < 0 {
+		return c.Offset <= h.End
 	}
-	return resume
+	return c.Offset == h.sharedWith(EpochEnd{Epoch: c.Epoch, End: h.End})
+}
+
+// mayBeOnBranch reports whether a reader of a known branch can make such a commit too.
+func (h History) mayBeOnBranch(c Commit, branches Branches) bool {
+	hasParted, isReached := false, c.Epoch >= 0
+	for epoch, b := range branches {
+		if c.Epoch < 0 || h.epochAt(c.Offset-1) < epoch && epoch <= c.Epoch {
+			hasParted = hasParted || b.From < c.Offset
+			isReached = isReached || c.Offset <= b.End
+		}
+	}
+	return hasParted && isReached
+}
+
+// Successors returns the stopped brokers that Kafka can elect, if it cannot elect this one. Their logs decide which history
+// the partition has, and only a run there sees them.
+func (f Facts) Successors() []int32 {
+	if f.AffectsElection() {
+		return nil
+	}
+	return f.others(func(r Replica) bool { return !r.Running && r.Claim != NoClaim })
 }

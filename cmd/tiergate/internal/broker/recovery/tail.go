@@ -30,6 +30,17 @@ func (f Facts) hasAbandonedTail(r Replica) bool {
 	return r.Superseded && epoch >= 0 && r.Committed.Epoch == epoch && r.Committed.End >= r.HighWatermark
 }
 
+// remoteReplacesTail reports whether remote storage has all committed records of the local log, and newer ones in place
+// of the rest.
+func (f Facts) remoteReplacesTail() bool {
+	local, remote := f.Local, f.Remote
+	offset, forked := local.Fork(remote.History)
+	// The two logs must be seen to agree below that offset.
+	isCompared := offset > max(local.Start(), remote.Start())
+	isUncommitted := local.HighWatermark > 0 && local.HighWatermark <= offset
+	return forked && isCompared && isUncommitted && remote.epochAt(offset) > local.LastEpoch()
+}
+
 // hasAbandonedTail reports whether a leader has all committed records of the log, and newer ones in place of the rest.
 func (l Local) hasAbandonedTail(leader *Leader) bool {
 	// If the log lacks the epoch of the response, the two can part anywhere below it.
