@@ -28,73 +28,82 @@ import (
 // must leave everything to Kafka. One partition uploads nothing, and the other uploads the successor's records.
 func TestACrashNeedsNoHold(t *testing.T) {
 	stand.NeedAll(t)
-	const crashed, successor, committedEnd, tail = 2, 3, 3, 4
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, successor, map[string]string{"broker.session.timeout.ms": "20000"})
-			orders, unsent := c.writeOrders([]int32{crashed, successor}, committedEnd), partition{"unsent", 0}
-			c.createTopic(unsent.Topic, map[string]string{"remote.storage.enable": "true"}, []int32{crashed, successor})
-			c.appendRecords(originalLabel, 0, committedEnd, []partition{unsent})
-			both := []partition{orders, unsent}
-			c.awaitCheckpoint(crashed, both, committedEnd)
-
-			c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGSTOP))
-			c.appendUncommitted(crashed, both, tail)
-			c.Node(crashed).Kill()
-			c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGCONT))
-			c.awaitFenced(crashed)
-			c.Await("the successor's logs", func(context.Context) error {
-				if ends := c.listOffsets(c.view(), both, codec.LatestTimestamp); len(ends) < len(both) {
-					return fmt.Errorf("the ends are %v", ends)
-				}
-				return nil
-			})
-			// The follower's last Fetch can have brought it the first record of a tail.
-			for p, end := range c.listOffsets(c.view(), both, codec.LatestTimestamp) {
-				if end >= committedEnd+tail {
-					t.Fatalf("the successor has the whole tail of %s", p)
-				}
-				c.appendRecords(newerLabel, end, 9, []partition{p})
-			}
-			c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, 7)
-			want := c.readAll(c.view(), both)
-
-			op := newOperator(c, both)
-			wantNoHold := func(node int32) {
+			c := launch(t, version, 3, map[string]string{"broker.session.timeout.ms": "20000"})
+			c.move(metadataPartition, survivor)
+			op := newOperator(c, nil)
+			c.crashWithATail("restored", func(node int32) {
 				before := c.logFiles(node)
 				if res := op.prepare(node, "--restore"); res.HeldBack || res.Latched {
 					t.Errorf("node %d is held back: %v", node, res.Rows)
 					op.undo(node)
 				}
 				c.wantLogFiles(node, before)
-			}
-			wantNoHold(crashed)
-			c.stop(successor)
-			c.start(crashed)
-			c.Await("the replicas of the crashed leader", func(ctx context.Context) error {
-				rows := lookup.Rows([]lookup.Partition{lookup.Partition(orders), lookup.Partition(unsent)}, codec.LatestTimestamp)
-				ends, err := lookup.ListOffsets(ctx, broker(c.client, crashed), lookup.AnyReplica, rows)
-				if err == nil && (ends[0].Offset != committedEnd+tail || ends[1].Offset != committedEnd+tail) {
-					return fmt.Errorf("the ends are %v", ends)
-				}
-				return err
 			})
-			wantNoHold(successor)
-			c.start(successor)
-
-			c.awaitFullISRs(both)
-			for range 2 {
-				c.Await("all committed records", func(context.Context) error {
-					for p, got := range c.readAll(c.view(), both) {
-						if got.err != nil || len(got.uncommitted) != 9 || !maps.Equal(got.uncommitted, want[p].uncommitted) {
-							return fmt.Errorf("%s has %s, want %s: %w", p, got.records(), want[p].records(), got.err)
-						}
-					}
-					return nil
-				})
-				c.passLeadership(both)
-			}
+			c.crashWithATail("kafka-alone", func(int32) {})
 		})
+	}
+}
+
+// crashWithATail plays the crash with two new topics, and checks that both replicas end with the successor's records.
+func (c *lab) crashWithATail(name string, beforeStart func(node int32)) {
+	const crashed, successor, committedEnd, tail = 2, 3, 3, 4
+	orders, unsent := partition{name + ".orders", 0}, partition{name + ".unsent", 0}
+	configs := c.smallSegments()
+	configs["remote.storage.enable"] = "true"
+	c.createTopic(orders.Topic, configs, []int32{crashed, successor})
+	c.createTopic(unsent.Topic, map[string]string{"remote.storage.enable": "true"}, []int32{crashed, successor})
+	both := []partition{orders, unsent}
+	c.appendRecords(originalLabel, 0, committedEnd, both)
+	c.awaitCheckpoint(crashed, both, committedEnd)
+
+	c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGSTOP))
+	c.appendUncommitted(crashed, both, tail)
+	c.Node(crashed).Kill()
+	c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGCONT))
+	c.awaitFenced(crashed)
+	c.Await("the successor's logs", func(context.Context) error {
+		if ends := c.listOffsets(c.view(), both, codec.LatestTimestamp); len(ends) < len(both) {
+			return fmt.Errorf("the ends are %v", ends)
+		}
+		return nil
+	})
+	// The follower's last Fetch can have brought it the first record of a tail.
+	for p, end := range c.listOffsets(c.view(), both, codec.LatestTimestamp) {
+		if end >= committedEnd+tail {
+			c.T.Fatalf("the successor has the whole tail of %s", p)
+		}
+		c.appendRecords(newerLabel, end, 9, []partition{p})
+	}
+	c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, 7)
+	want := c.readAll(c.view(), both)
+
+	beforeStart(crashed)
+	c.stop(successor)
+	c.start(crashed)
+	c.Await("the replicas of the crashed leader", func(ctx context.Context) error {
+		rows := lookup.Rows([]lookup.Partition{lookup.Partition(orders), lookup.Partition(unsent)}, codec.LatestTimestamp)
+		ends, err := lookup.ListOffsets(ctx, broker(c.client, crashed), lookup.AnyReplica, rows)
+		if err == nil && (ends[0].Offset != committedEnd+tail || ends[1].Offset != committedEnd+tail) {
+			return fmt.Errorf("the ends are %v", ends)
+		}
+		return err
+	})
+	beforeStart(successor)
+	c.start(successor)
+
+	c.awaitFullISRs(both)
+	for range 2 {
+		c.Await("all committed records", func(context.Context) error {
+			for p, got := range c.readAll(c.view(), both) {
+				if got.err != nil || len(got.uncommitted) != 9 || !maps.Equal(got.uncommitted, want[p].uncommitted) {
+					return fmt.Errorf("%s has %s, want %s: %w", p, got.records(), want[p].records(), got.err)
+				}
+			}
+			return nil
+		})
+		c.passLeadership(both)
 	}
 }
 
