@@ -50,14 +50,14 @@ func TestUncleanElection(t *testing.T) {
 		b.awaitUploads(t, ctx, 200)
 		b.compare(t, ctx, "one replica", noCause)
 
-		must(t, syscall.Kill(b.cluster.Node(1).PID(), syscall.SIGSTOP))
+		must(t, cluster.Signal(syscall.SIGSTOP, b.cluster.Node(1)))
 		b.paused[1] = true
 		must(t, b.cluster.Node(2).Start(ctx))
 		b.elect(t, ctx, electUnclean, 2)
 		b.awaitTasks(t, ctx, electedPartitions, looked)
 		b.compare(t, ctx, "unclean election", noCause)
 
-		must(t, syscall.Kill(b.cluster.Node(1).PID(), syscall.SIGCONT))
+		must(t, cluster.Signal(syscall.SIGCONT, b.cluster.Node(1)))
 		b.paused[1] = false
 		b.elect(t, ctx, electPreferred, 1)
 		b.awaitTasks(t, ctx, electedPartitions, looked)

@@ -69,13 +69,7 @@ func (l *lab) runPrinted(res result, text string) {
 
 func (l *lab) awaitFenced(nodes ...int32) {
 	l.T.Helper()
-	l.Await("brokers to be fenced", func(ctx context.Context) error {
-		m, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, l.client.Broker(1))
-		if err == nil && slices.ContainsFunc(m.Brokers, func(b kmsg.MetadataResponseBroker) bool { return slices.Contains(nodes, b.NodeID) }) {
-			err = errors.New("one is still listed")
-		}
-		return err
-	})
+	l.Must(cluster.AwaitFenced(l.Ctx, l.client.Broker(1), nodes...))
 }
 
 func (l *lab) committed(group, topic string) int64 {
@@ -200,9 +194,7 @@ func TestWholeClusterStarts(t *testing.T) {
 	want := written.read()
 	written.start = written.end
 	for _, wiped := range []bool{false, true} {
-		for _, n := range l.Brokers() {
-			n.Kill()
-		}
+		cluster.Kill(l.Brokers()...)
 		if wiped {
 			l.Must(l.Node(3).Wipe(l.Ctx))
 		}

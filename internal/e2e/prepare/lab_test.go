@@ -56,12 +56,9 @@ func newLab(t *testing.T) *lab {
 }
 
 func properties(brokers int) map[string]string {
-	p := kafka.Undisturbed()
-	for _, key := range []string{"rlmm.config.remote.log.metadata.topic", "offsets.topic", "transaction.state.log"} {
-		p[key+".replication.factor"] = strconv.Itoa(brokers)
-	}
+	p := cluster.Properties(brokers)
 	maps.Copy(p, map[string]string{
-		"rlmm.config.remote.log.metadata.topic.min.isr": "1", "auto.leader.rebalance.enable": "false",
+		"offsets.topic.replication.factor": strconv.Itoa(brokers), "transaction.state.log.replication.factor": strconv.Itoa(brokers),
 		"remote.log.manager.copier.thread.pool.size": "16", "replica.fetch.backoff.ms": "250", "replica.fetch.wait.max.ms": "100",
 	})
 	return p
@@ -87,13 +84,7 @@ func launch(t *testing.T, version string, brokers int, changes ...func(*lab, *ka
 func (l *lab) use(c *replication.Cluster) {
 	l.Cluster, l.remote = c, cmp.Or(l.remote, c.RemoteDir())
 	l.T.Cleanup(c.Close)
-	l.T.Cleanup(func() {
-		for _, n := range c.Brokers() {
-			if l.T.Failed() {
-				l.T.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
-			}
-		}
-	})
+	stand.LogBrokersOnFailure(l.T, c.Kafka())
 	for dir := filepath.Dir(c.RemoteDir()); strings.HasPrefix(filepath.Base(dir), "tiergate-"); dir = filepath.Dir(dir) {
 		l.Must(os.Chmod(dir, 0o755))
 	}

@@ -58,11 +58,10 @@ func launch(parent, t *testing.T, version string, l layout) *lab {
 	c := &lab{Base: stand.NewBase(parent), layout: l, dir: parent.TempDir()}
 	c.T = t
 	began := time.Now()
-	brokers, err := kafka.Launch(c.Ctx, c.options(version))
+	var err error
+	c.Cluster, err = cluster.Launch(c.Ctx, c.options(version))
 	c.Must(err)
 	c.patience = max(30*time.Second, time.Since(began)*2/3)
-	c.Cluster, err = cluster.New(brokers)
-	c.Must(err)
 	parent.Cleanup(c.Close)
 	defer c.killAll()
 
@@ -226,20 +225,10 @@ func (c *lab) replaceVolumes(ids ...int32) {
 }
 
 func (c *lab) signal(signal syscall.Signal, nodes ...*kafka.Node) {
-	for _, n := range nodes {
-		pid := n.PID()
-		if pid == 0 {
-			c.T.Fatalf("node %d has ended:\n%s", n.NodeID(), n.LogTail())
-		}
-		c.Must(syscall.Kill(pid, signal))
-	}
+	c.Must(cluster.Signal(signal, nodes...))
 }
 
-func (c *lab) killAll() {
-	for _, n := range c.Nodes() {
-		n.Kill()
-	}
-}
+func (c *lab) killAll() { cluster.Kill(c.Nodes()...) }
 
 // spawn starts a node without the wait of Node.Start, which would also request elections.
 func (c *lab) spawn(n *kafka.Node) {

@@ -4,16 +4,15 @@
 package recovery
 
 import (
-	"errors"
 	"maps"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
@@ -78,9 +77,8 @@ func scratchDir(t *testing.T) string {
 }
 
 func brokerProperties() map[string]string {
-	p := kafka.Undisturbed()
+	p := cluster.Properties(1)
 	p["broker.session.timeout.ms"] = "30000"
-	p["auto.leader.rebalance.enable"] = "false"
 	p["log.cleaner.enable"] = "false"
 	p["log.retention.check.interval.ms"] = "1000"
 	p["remote.log.manager.copier.thread.pool.size"] = "16"
@@ -89,7 +87,6 @@ func brokerProperties() map[string]string {
 	p["remote.log.manager.task.interval.ms"] = "1000"
 	p["replica.fetch.backoff.ms"] = "500"
 	p["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
-	p["rlmm.config.remote.log.metadata.topic.min.isr"] = "1"
 	p["transaction.state.log.num.partitions"] = "1"
 	// A run can outlast the timeout of the open transaction. Its later scenes would then get abort markers that their
 	// controls did not get.
@@ -109,16 +106,13 @@ func broker(client *kgo.Client, node int32) *kgo.Broker { return client.SeedBrok
 // start starts nodes at the same time. It does nothing for a node that runs.
 func (c *lab) start(nodes ...int32) {
 	c.T.Helper()
-	errs := make([]error, len(nodes))
-	var started sync.WaitGroup
-	for i, id := range nodes {
-		if !c.Node(id).Running() {
-			started.Go(func() { errs[i] = c.Node(id).Start(c.Ctx) })
-		}
-	}
 	began := time.Now()
-	started.Wait()
-	c.Must(errors.Join(errs...))
+	c.Must(cluster.Together(nodes, func(id int32) error {
+		if c.Node(id).Running() {
+			return nil
+		}
+		return c.Node(id).Start(c.Ctx)
+	}))
 	if took := time.Since(began); took > time.Second {
 		c.startTime = took
 	}

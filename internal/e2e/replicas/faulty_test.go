@@ -97,9 +97,8 @@ func (f *faulty) loseStorage(id int32) (restore func()) {
 
 // freeze stops a broker's process until thaw is called.
 func (f *faulty) freeze(id int32) (thaw func()) {
-	pid := f.Node(id).PID()
-	f.Must(syscall.Kill(pid, syscall.SIGSTOP))
-	return func() { f.Must(syscall.Kill(pid, syscall.SIGCONT)) }
+	f.Must(cluster.Signal(syscall.SIGSTOP, f.Node(id)))
+	return func() { f.Must(cluster.Signal(syscall.SIGCONT, f.Node(id))) }
 }
 
 // limitConsumers gives the lookups on a follower's connections a consumer quota, until lift is called.

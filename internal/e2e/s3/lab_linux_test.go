@@ -48,7 +48,7 @@ type lab struct {
 func launch(t *testing.T) *lab {
 	l := &lab{Base: stand.NewBase(t)}
 	l.launchServer()
-	properties := kafka.Undisturbed()
+	properties := cluster.Properties(2)
 	maps.Copy(properties, map[string]string{
 		"remote.log.storage.manager.class.name": "io.aiven.kafka.tieredstorage.RemoteStorageManager",
 		"remote.log.storage.manager.class.path": l.installPlugin(version),
@@ -58,25 +58,15 @@ func launch(t *testing.T) *lab {
 		"rsm.config.storage.bucket":             bucket,
 		"rsm.config.storage.access.key":         accessKey,
 		"rsm.config.storage.secret.key":         secretKey,
-
-		"rlmm.config.remote.log.metadata.topic.replication.factor": "2",
-		"rlmm.config.remote.log.metadata.topic.min.isr":            "1",
-		"auto.leader.rebalance.enable":                             "false",
 	})
 	var err error
-	l.Cluster, err = cluster.New(stand.Brokers(t, kafka.Options{
+	l.Cluster, err = cluster.Launch(l.Ctx, kafka.Options{
 		Version: version, TieredStorage: kafka.TieredStorageOn, Properties: properties, JVM: stand.QuietJava(),
 		Nodes: []kafka.NodeOptions{{NodeID: steady}, {NodeID: replaced, Role: kafka.RoleBroker}},
-	}))
+	})
 	l.Must(err)
 	t.Cleanup(l.Close)
-	t.Cleanup(func() {
-		for _, n := range l.Brokers() {
-			if t.Failed() {
-				t.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
-			}
-		}
-	})
+	stand.LogBrokersOnFailure(t, l.Kafka())
 	l.InstallCommands(l.Jars(), t.TempDir())
 	return l
 }

@@ -6,14 +6,10 @@ package clientrecovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -142,7 +138,7 @@ func (c *pair) listen(b *broker) map[string]string {
 
 // start starts brokers at the same time, each at the address that it has now.
 func (c *pair) start(ctx context.Context, brokers ...*broker) error {
-	return together(brokers, func(b *broker) error {
+	return cluster.Together(brokers, func(b *broker) error {
 		for name, value := range c.listen(b) {
 			if err := b.SetProperty(name, value); err != nil {
 				return err
@@ -156,26 +152,7 @@ func (c *pair) start(ctx context.Context, brokers ...*broker) error {
 func (c *pair) stop(ctx context.Context, brokers ...*broker) error {
 	c.stopping.Store(true)
 	defer c.stopping.Store(false)
-	return together(brokers, func(b *broker) error { return b.Stop(ctx) })
-}
-
-func together[T any](all []T, action func(T) error) error {
-	errs := make([]error, len(all))
-	var group sync.WaitGroup
-	for i, one := range all {
-		group.Go(func() { errs[i] = action(one) })
-	}
-	group.Wait()
-	return errors.Join(errs...)
-}
-
-// signal sends a signal to a broker that is running.
-func (b *broker) signal(signal syscall.Signal) error {
-	pid := b.PID()
-	if pid == 0 {
-		return fmt.Errorf("node %d has ended:\n%s", b.NodeID(), b.LogTail())
-	}
-	return syscall.Kill(pid, signal)
+	return cluster.Together(brokers, func(b *broker) error { return b.Stop(ctx) })
 }
 
 // Request sends a request to one broker. A client with retries might choose a broker that is frozen.
@@ -183,29 +160,6 @@ func (b *broker) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	return cluster.Address(b.Address()).Request(ctx, request)
-}
-
-// await waits until the broker's metadata of all topics meets a condition.
-func (b *broker) await(ctx context.Context, what string, condition func(*kmsg.MetadataResponse) error) error {
-	return cluster.Poll(ctx, what, func(ctx context.Context) error {
-		request := kmsg.NewPtrMetadataRequest()
-		request.Version = 9
-		response, err := b.Request(ctx, request)
-		if err != nil {
-			return err
-		}
-		return condition(response.(*kmsg.MetadataResponse))
-	})
-}
-
-// awaitFenced waits until node 1 no longer lists node 2.
-func (c *pair) awaitFenced(ctx context.Context) error {
-	return c.one.await(ctx, "node 2 to be fenced", func(metadata *kmsg.MetadataResponse) error {
-		if slices.ContainsFunc(metadata.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == 2 }) {
-			return errors.New("node 1 lists it")
-		}
-		return nil
-	})
 }
 
 // unregister removes node 2 from the cluster for good. The node must be down.

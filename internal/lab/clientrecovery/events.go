@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -173,7 +174,7 @@ func swapAcross(change func(*proxy, context.Context) error) func(context.Context
 		if err := s.cluster.start(ctx, s.cluster.one); err != nil {
 			return err
 		}
-		if err := together(s.proxies, func(p *proxy) error { return change(p, ctx) }); err != nil {
+		if err := cluster.Together(s.proxies, func(p *proxy) error { return change(p, ctx) }); err != nil {
 			return err
 		}
 		return s.cluster.start(ctx, s.cluster.two)
@@ -222,7 +223,7 @@ func rollingRestart(ctx context.Context, s *scene) error {
 
 func kill(ctx context.Context, s *scene) error {
 	s.cluster.two.Kill()
-	if err := s.cluster.awaitFenced(ctx); err != nil {
+	if err := cluster.AwaitFenced(ctx, s.cluster.one, 2); err != nil {
 		return err
 	}
 	if _, err := s.awaitClients(ctx, absence); err != nil {
@@ -240,14 +241,14 @@ func freeze(ctx context.Context, s *scene) error {
 
 // whileFrozen freezes node 2, calls action once the node is fenced, and lets the node continue.
 func (s *scene) whileFrozen(ctx context.Context, action func() error) error {
-	if err := s.cluster.two.signal(syscall.SIGSTOP); err != nil {
+	if err := cluster.Signal(syscall.SIGSTOP, s.cluster.two.Node); err != nil {
 		return err
 	}
-	err := s.cluster.awaitFenced(ctx)
+	err := cluster.AwaitFenced(ctx, s.cluster.one, 2)
 	if err == nil {
 		err = action()
 	}
-	return errors.Join(err, s.cluster.two.signal(syscall.SIGCONT))
+	return errors.Join(err, cluster.Signal(syscall.SIGCONT, s.cluster.two.Node))
 }
 
 func bootstrap(ctx context.Context, s *scene) error {

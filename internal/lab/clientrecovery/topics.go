@@ -34,11 +34,11 @@ func (c *pair) createTopics(ctx context.Context, replicas int, names ...string) 
 
 // restoreLeaders waits until all replicas of the topics are in sync, and the preferred replicas lead.
 func (c *pair) restoreLeaders(ctx context.Context, topics ...string) error {
-	return together(c.brokers(), func(b *broker) error {
+	return cluster.Together(c.brokers(), func(b *broker) error {
 		if !b.Running() {
 			return nil
 		}
-		return b.await(ctx, "the preferred leaders", func(metadata *kmsg.MetadataResponse) error {
+		return cluster.AwaitMetadata(ctx, b, "the preferred leaders", func(metadata *kmsg.MetadataResponse) error {
 			all, err := partitionsOf(metadata, topics)
 			if err != nil {
 				return err
@@ -81,7 +81,7 @@ func (c *pair) emptyNodeTwo(ctx context.Context, topics ...string) error {
 	if err := cluster.Reassign(ctx, c.Admin(), request); err != nil {
 		return fmt.Errorf("reassign the partitions: %w", err)
 	}
-	return c.one.await(ctx, "the reassignment", func(metadata *kmsg.MetadataResponse) error {
+	return cluster.AwaitMetadata(ctx, c.one, "the reassignment", func(metadata *kmsg.MetadataResponse) error {
 		all, err := partitionsOf(metadata, topics)
 		if slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return slices.Contains(p.Replicas, 2) }) {
 			return errors.New("node 2 still has a replica")

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -81,7 +82,7 @@ func rotateNames(ctx context.Context, s *scene) error {
 
 func reloadHosts(ctx context.Context, s *scene) error {
 	s.delays.Store(&delays{response: inFlight})
-	err := together(s.proxies, func(p *proxy) error {
+	err := cluster.Together(s.proxies, func(p *proxy) error {
 		p.hosts = p.entrance.names(1)
 		return p.reload(ctx)
 	})
@@ -98,7 +99,7 @@ func staleMetadata(ctx context.Context, s *scene) error {
 		return err
 	}
 
-	err := together(s.routes, func(r route) error {
+	err := cluster.Together(s.routes, func(r route) error {
 		client, err := kgo.NewClient(s.franzOptions(r, staleClientID)...)
 		if err != nil {
 			return err
@@ -117,7 +118,7 @@ func staleMetadata(ctx context.Context, s *scene) error {
 }
 
 func restartProxies(ctx context.Context, s *scene) error {
-	return together(s.proxies, func(p *proxy) error {
+	return cluster.Together(s.proxies, func(p *proxy) error {
 		if err := p.gate.Stop(); err != nil {
 			return err
 		}

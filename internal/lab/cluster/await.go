@@ -22,6 +22,29 @@ func Poll(ctx context.Context, what string, cond func(context.Context) error) er
 	return kafka.Poll(ctx, what, cond)
 }
 
+// AwaitMetadata waits until a broker's metadata of all topics meets a condition.
+func AwaitMetadata(ctx context.Context, broker kmsg.Requestor, what string, cond func(*kmsg.MetadataResponse) error) error {
+	return Poll(ctx, what, func(ctx context.Context) error {
+		resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, AtVersion(broker, 9))
+		if err != nil {
+			return err
+		}
+		return cond(resp)
+	})
+}
+
+// AwaitFenced waits until a broker lists none of the nodes.
+func AwaitFenced(ctx context.Context, broker kmsg.Requestor, nodes ...int32) error {
+	return AwaitMetadata(ctx, broker, fmt.Sprintf("the nodes %v to be fenced", nodes), func(resp *kmsg.MetadataResponse) error {
+		for _, b := range resp.Brokers {
+			if slices.Contains(nodes, b.NodeID) {
+				return fmt.Errorf("node %d is still listed", b.NodeID)
+			}
+		}
+		return nil
+	})
+}
+
 // partitions returns the metadata of all partitions of the topics, by topic.
 func (c *Cluster) partitions(ctx context.Context, topics []string) (map[string][]kmsg.MetadataResponseTopicPartition, error) {
 	req := kmsg.NewPtrMetadataRequest()

@@ -8,6 +8,9 @@
 package cluster
 
 import (
+	"context"
+	"strconv"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/loadtest/kafka"
@@ -18,6 +21,30 @@ type Cluster struct {
 	*kafka.Cluster
 
 	client *kgo.Client
+}
+
+// Properties returns the properties of brokers whose leaders change only by Elect, or when a broker stops. The metadata of
+// remote segments has that many replicas, so that it can survive a wiped broker, and stays writable while one is left.
+func Properties(metadataReplicas int) map[string]string {
+	p := kafka.Undisturbed()
+	p["auto.leader.rebalance.enable"] = "false"
+	p["rlmm.config.remote.log.metadata.topic.replication.factor"] = strconv.Itoa(metadataReplicas)
+	p["rlmm.config.remote.log.metadata.topic.min.isr"] = "1"
+	return p
+}
+
+// Launch is kafka.Launch and New. The caller must Close the cluster, unless there is an error.
+func Launch(ctx context.Context, options kafka.Options) (*Cluster, error) {
+	brokers, err := kafka.Launch(ctx, options)
+	if err != nil {
+		return nil, err
+	}
+	c, err := New(brokers)
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
 }
 
 // New adds a client to brokers. Close closes the brokers too, also after an error.

@@ -79,12 +79,15 @@ func (p *Command) Wait(ctx context.Context) (int, error) {
 	return p.cmd.ProcessState.ExitCode(), nil
 }
 
-// ReadResult decodes the last line of tiergate with --json, which has ended.
-func (p *Command) ReadResult(into any) error {
-	for line := range strings.Lines(p.Output()) {
+// DecodeResult decodes the result in the output of a broker tool that ran with --json.
+func DecodeResult(output string, into any) error {
+	for line := range strings.Lines(output) {
 		if strings.HasPrefix(line, `{"event":"result"`) {
 			return json.Unmarshal([]byte(line), into)
 		}
 	}
-	return fmt.Errorf("tiergate has printed no result:\n%s", p.Output())
+	return fmt.Errorf("tiergate has printed no result:\n%s", output)
 }
+
+// ReadResult is DecodeResult for a command that has ended.
+func (p *Command) ReadResult(into any) error { return DecodeResult(p.Output(), into) }

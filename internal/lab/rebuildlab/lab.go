@@ -134,12 +134,7 @@ func (l *Lab) launch(ctx context.Context) (err error) {
 		return err
 	}
 	maps.Copy(options.Properties, o.Properties)
-	brokers, err := kafka.Launch(ctx, options)
-	if err != nil {
-		return err
-	}
-	if l.Cluster, err = cluster.New(brokers); err != nil {
-		brokers.Close()
+	if l.Cluster, err = cluster.Launch(ctx, options); err != nil {
 		return err
 	}
 	l.client, err = l.Client(kgo.ProducerBatchMaxBytes(BatchBytes), kgo.MaxBufferedBytes(64<<20), kgo.ProduceRequestTimeout(kafka.WaitTimeout))

@@ -140,12 +140,8 @@ func (c *Cluster) launch(ctx context.Context) error {
 			return err
 		}
 	}
-	launched, err := kafka.Launch(ctx, options)
-	if err != nil {
+	if c.Cluster, err = cluster.Launch(ctx, options); err != nil {
 		return fmt.Errorf("%w\ntiergate of node 1 logged:\n%s", err, c.Gate(1).LogTail())
-	}
-	if c.Cluster, err = cluster.New(launched); err != nil {
-		return err
 	}
 	for id, p := range c.proxies {
 		if err := p.gate.AwaitReady(ctx, kafka.WaitTimeout); err != nil {
@@ -157,14 +153,9 @@ func (c *Cluster) launch(ctx context.Context) error {
 
 // properties are those of every broker, unless Options.Properties override them.
 func properties(brokers int) map[string]string {
-	p := kafka.Undisturbed()
+	p := cluster.Properties(brokers)
 	p["inter.broker.listener.name"] = Listener
-	// The metadata of remote segments must survive a wiped broker, and be writable while it is down.
-	p["rlmm.config.remote.log.metadata.topic.replication.factor"] = strconv.Itoa(brokers)
-	p["rlmm.config.remote.log.metadata.topic.min.isr"] = "1"
 	p["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
-	// Leaders change only by Elect, or when a broker stops.
-	p["auto.leader.rebalance.enable"] = "false"
 	return p
 }
 

@@ -5,17 +5,16 @@ package logstates
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -57,11 +56,13 @@ func (s StateLog) Tiered() bool {
 func Build(ctx context.Context, c *kafka.Cluster, prefix string, states []State) ([]StateLog, error) {
 	logs := make([]StateLog, len(states))
 	stages := 0
+	var indexes []int
 	for i, s := range states {
+		indexes = append(indexes, i)
 		logs[i].State = s
 		stages = max(stages, len(s.Stages))
 	}
-	err := each(logs, func(i int) (err error) {
+	err := cluster.Together(indexes, func(i int) (err error) {
 		topic := fmt.Sprintf("%s%02d-%s", prefix, i, topicName(states[i].Name))
 		logs[i].Log, err = Create(ctx, c, topic, states[i].Configs)
 		return err
@@ -75,22 +76,11 @@ func Build(ctx context.Context, c *kafka.Cluster, prefix string, states []State)
 				return nil, err
 			}
 		}
-		if err := each(logs, func(i int) error { return logs[i].run(ctx, stage) }); err != nil {
+		if err := cluster.Together(logs, func(s StateLog) error { return s.run(ctx, stage) }); err != nil {
 			return nil, err
 		}
 	}
 	return logs, AwaitSettled(ctx, logs)
-}
-
-// each calls f for the index of every log at the same time and returns all errors together.
-func each(logs []StateLog, f func(int) error) error {
-	errs := make([]error, len(logs))
-	var running sync.WaitGroup
-	for i := range logs {
-		running.Go(func() { errs[i] = f(i) })
-	}
-	running.Wait()
-	return errors.Join(errs...)
 }
 
 // run runs one stage, if the state has it.
@@ -107,8 +97,7 @@ func (s StateLog) run(ctx context.Context, stage int) error {
 // AwaitSettled waits until every log is in its state, as it must be before anything is
 // compared: after a restart the broker reads its remote log metadata in the background.
 func AwaitSettled(ctx context.Context, logs []StateLog) error {
-	return each(logs, func(i int) error {
-		s := logs[i]
+	return cluster.Together(logs, func(s StateLog) error {
 		return s.Await(ctx, fmt.Sprintf("log state %q", s.State.Name), func(k kafka.Lookups, d Disk) error {
 			if k.Last.Offset != s.End {
 				return fmt.Errorf("the log ends at %d, not %d", k.Last.Offset, s.End)

@@ -6,11 +6,10 @@ package stand
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"strings"
 	"testing"
 	"time"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit"
 	"tiergate/loadtest/kafka"
 )
@@ -61,13 +60,7 @@ func (b *Base) limited() (context.Context, context.CancelFunc) {
 // DecodeResult decodes the result in the output of a broker tool that ran with --json.
 func (b *Base) DecodeResult(output string, into any) {
 	b.T.Helper()
-	for line := range strings.Lines(output) {
-		if strings.HasPrefix(line, `{"event":"result"`) {
-			b.Must(json.Unmarshal([]byte(line), into))
-			return
-		}
-	}
-	b.T.Fatalf("tiergate has printed no result:\n%s", output)
+	b.Must(cluster.DecodeResult(output, into))
 }
 
 // QuietJava returns Java options that save CPU time, mostly by logging only warnings. The launcher waits for a line of

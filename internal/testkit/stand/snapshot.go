@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"tiergate/internal/lab/cluster"
 	"tiergate/loadtest/kafka"
 )
 
@@ -38,9 +39,7 @@ func (b *Base) Save(c *kafka.Cluster, s Snapshot) {
 // Rewind kills all nodes, and puts a snapshot back.
 func (b *Base) Rewind(c *kafka.Cluster, s Snapshot) {
 	b.T.Helper()
-	for _, n := range c.Nodes() {
-		n.Kill()
-	}
+	cluster.Kill(c.Nodes()...)
 	for live, saved := range s.copies(c) {
 		b.Must(os.RemoveAll(live))
 		b.CopyFiles(saved, live)

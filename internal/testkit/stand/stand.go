@@ -75,6 +75,18 @@ func Brokers(tb testing.TB, options kafka.Options) *kafka.Cluster {
 	return c
 }
 
+// LogBrokersOnFailure shows the end of the brokers' logs if the test fails. Call it after Cleanup has been given the
+// cluster's Close, which removes the logs.
+func LogBrokersOnFailure(tb testing.TB, c *kafka.Cluster) {
+	tb.Cleanup(func() {
+		for _, n := range c.Brokers() {
+			if tb.Failed() {
+				tb.Logf("--- log of broker %d\n%s", n.NodeID(), n.LogTail())
+			}
+		}
+	})
+}
+
 // Gate is a tiergate process of a test.
 type Gate struct {
 	*gate.Gate
