@@ -29,7 +29,7 @@ func (s *cipherSuites) parse(text string) error {
 	}
 	for _, name := range names {
 		if ciphersuite.Lookup(name) == nil {
-			return fmt.Errorf("%q is unknown or not supported, like all suites with DHE or CBC_SHA384; want %s", name, wantCipherSuites)
+			return fmt.Errorf("%q is misspelled or not supported (no suite with DHE or CBC_SHA384 is supported); want %s", name, wantCipherSuites)
 		}
 	}
 	*s = cipherSuites(strings.Join(names, ", "))

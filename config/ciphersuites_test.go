@@ -18,7 +18,7 @@ func TestCipherSuites(t *testing.T) {
 		"cipher_suites: " + cbc:                                  "so only TLS 1.2 is used",
 		"cipher_suites: TLS_AES_256_GCM_SHA384":                  "all of them are enabled",
 		"cipher_suites: " + cbc + ", min_version: 1.3":           "which min_version requires",
-		"cipher_suites: [default, TLS_DHE_RSA_WITH_AES_128_CCM]": "is unknown or not supported",
+		"cipher_suites: [default, TLS_DHE_RSA_WITH_AES_128_CCM]": "is misspelled or not supported",
 	} {
 		var got string
 		if c, err := Parse("f", []byte(file(keys))); err != nil {

@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -84,12 +85,34 @@ func ExplainTLS(with Peer, err error) error {
 		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
 			"a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file"
 	case strings.Contains(text, "no cipher suite supported by both"):
-		text = "the client offers no cipher suite that this listener accepts and that fits its certificate; see cipher_suites"
+		text = "the client offers no cipher suite that this listener accepts and that fits its certificate; see cipher_suites" + offeredSuites(text)
 	case strings.Contains(text, "unsupported versions"), strings.Contains(text, "unsupported protocol version"),
 		strings.Contains(text, "older than TLS 1.3"):
-		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version", with)
+		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version, or cipher_suites has no suite of its versions", with)
 	}
 	return &explainedError{text, err}
+}
+
+// maxOfferedSuites limits a log line, because a client can offer thousands.
+const maxOfferedSuites = 8
+
+// offeredSuites names the cipher suites whose ids an error of crypto/tls lists, as in "client offered: [c027 ff]".
+func offeredSuites(text string) string {
+	_, list, found := strings.Cut(text, "client offered: [")
+	if !found {
+		return ""
+	}
+	var names []string
+	for hex := range strings.FieldsSeq(strings.TrimSuffix(list, "]")) {
+		if len(names) == maxOfferedSuites {
+			names = append(names, "...")
+			break
+		}
+		if id, err := strconv.ParseUint(hex, 16, 16); err == nil {
+			names = append(names, tls.CipherSuiteName(uint16(id)))
+		}
+	}
+	return " (client offered: " + strings.Join(names, ", ") + ")"
 }
 
 // errKeyUpdates explains a limit of crypto/tls (maxUselessRecords) that no setting lifts. Once Java has read

@@ -156,13 +156,21 @@ func TestTLSWords(t *testing.T) {
 			"old version", &tls.Config{RootCAs: ca.Pool(), ServerName: "10.0.0.1", MaxVersion: tls.VersionTLS12},
 			&tls.Config{Certificates: []tls.Certificate{good}, MinVersion: tls.VersionTLS13},
 			"the broker finds no TLS version or cipher that both support (alert: protocol version not supported)",
-			"the client does not offer min_version or a later TLS version",
+			"the client does not offer min_version or a later TLS version, or cipher_suites has no suite of its versions",
+		},
+		{
+			"no common suite",
+			&tls.Config{MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256}},
+			&tls.Config{Certificates: []tls.Certificate{good}},
+			"the broker finds no TLS version or cipher that both support (alert: handshake failure)",
+			"the client offers no cipher suite that this listener accepts and that fits its certificate; see cipher_suites " +
+				"(client offered: TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256)",
 		},
 		{
 			"old broker", &tls.Config{RootCAs: ca.Pool(), ServerName: "10.0.0.1", MinVersion: tls.VersionTLS13},
 			&tls.Config{Certificates: []tls.Certificate{good}, MaxVersion: tls.VersionTLS12},
 			"the broker finds no TLS version or cipher that both support (alert: protocol version not supported)",
-			"the client does not offer min_version or a later TLS version",
+			"the client does not offer min_version or a later TLS version, or cipher_suites has no suite of its versions",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -50,6 +50,7 @@ func ExplainTLSAs(names login.Names) func(error) error {
 		"no host at all (it has no subject alternative names)", "its common name only,",
 		"within handshake_timeout", "in time",
 		"min_version or a later TLS version", "TLS 1.2 or later",
+		"or cipher_suites has", "or ssl.cipher.suites has",
 	)
 	return func(err error) error { return reworded{words.Replace(ExplainTLS(err).Error()), err} }
 }
