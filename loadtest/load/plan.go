@@ -22,6 +22,9 @@ func Plan(o Options) (string, error) {
 	for _, c := range s.Clusters {
 		fmt.Fprintf(&b, "cluster %s: %s\n", c.Name, c.words())
 		if d := s.demandOn(c.Name, s.Topics); c.Kind == ClusterExisting && d.bytes > 0 {
+			if o.WriteLimit > 0 && float64(o.WriteLimit) < d.bytes {
+				return "", fmt.Errorf("--write-limit is too small: the run needs at least %s on cluster %s", number.Bytes(d.bytes), c.Name)
+			}
 			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, number.Bytes(d.bytes))
 		}
 	}

@@ -41,7 +41,7 @@ phases:
 	f("empty", "", "s.yaml: empty file: want the keys name, targets and phases")
 	f("broken", "name: [", `s.yaml:2:1: invalid YAML: a value is missing, or a bracket above is not closed`)
 	f("nothing in it", "about: x\n",
-		`s.yaml: name: want letters, digits, ".", "_" and "-", from 1 to 60`,
+		`s.yaml: name: want letters, digits, ".", "_" and "-", from 1 to 60 characters`,
 		"s.yaml: targets: want at least one target",
 		"s.yaml: phases: want at least one phase")
 	f("misspelt", strings.Replace(ok, "workloads", "worklods", 1), `s.yaml:5:5: phases[0].worklods: unknown key: did you mean "workloads"?`)

@@ -22,7 +22,7 @@ type validator struct {
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,60}$`)
 
-const wantPlainName = `letters, digits, ".", "_" and "-", from 1 to 60`
+const wantPlainName = `letters, digits, ".", "_" and "-", from 1 to 60 characters`
 
 // named reports an unknown name.
 func (v *validator) named(path, name, what string, known func(string) bool) {
