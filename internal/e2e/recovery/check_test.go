@@ -13,14 +13,18 @@ import (
 
 // finish runs the commands that the output gave for the time when all brokers run.
 func (op *operator) finish() {
-	var checks []string
+	var checks, resets []string
 	for _, line := range op.after {
-		if strings.HasPrefix(line, "tiergate replicas ") {
+		switch {
+		case strings.HasPrefix(line, "tiergate replicas "):
 			checks = append(checks, line)
-		} else {
+		case strings.Contains(line, " --reset-offsets "):
+			resets = append(resets, line)
+		default:
 			op.runCommand(line)
 		}
 	}
+	op.runResets(resets)
 	for _, line := range checks {
 		op.check(line)
 	}

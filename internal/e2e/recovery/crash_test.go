@@ -58,10 +58,10 @@ func (c *lab) crashWithATail(name string, beforeStart func(node int32)) {
 	c.appendRecords(originalLabel, 0, committedEnd, both)
 	c.awaitCheckpoint(crashed, both, committedEnd)
 
-	c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGSTOP))
+	c.Must(cluster.Signal(syscall.SIGSTOP, c.Node(successor)))
 	c.appendUncommitted(crashed, both, tail)
 	c.Node(crashed).Kill()
-	c.Must(syscall.Kill(c.Node(successor).PID(), syscall.SIGCONT))
+	c.Must(cluster.Signal(syscall.SIGCONT, c.Node(successor)))
 	c.awaitFenced(crashed)
 	c.Await("the successor's logs", func(context.Context) error {
 		if ends := c.listOffsets(c.view(), both, codec.LatestTimestamp); len(ends) < len(both) {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -156,16 +157,21 @@ func (c *lab) writeHistory(slots []*slot) donors {
 	d.stopped = c.copyDirectory(spare, emptyDonor)
 
 	c.awaitOffsets(all, codec.LatestTieredTimestamp, remoteEnd-1)
+	if stand.All() {
+		c.commitReaders(slots)
+	}
 	c.loseReplicas(slots)
 	return d
 }
 
-func (c *lab) smallSegments() map[string]string {
+func (c *lab) smallSegments() map[string]string { return c.segmentsOf(segmentBytes) }
+
+func (c *lab) segmentsOf(bytes int) map[string]string {
 	segmentKey := "segment.bytes"
 	if kafka.AtLeast(c.version, 4, 1) {
 		segmentKey = "internal.segment.bytes"
 	}
-	return map[string]string{segmentKey: strconv.Itoa(segmentBytes), "segment.index.bytes": "1024", "retention.ms": "-1"}
+	return map[string]string{segmentKey: strconv.Itoa(bytes), "segment.index.bytes": "1024", "retention.ms": "-1"}
 }
 
 func (c *lab) createTopics(slots []*slot) {

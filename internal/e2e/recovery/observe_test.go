@@ -27,6 +27,8 @@ type outcome struct {
 	turns []turn
 	// segments are the base offsets of the original segments that remote storage still has.
 	segments []int64
+	// positions are those of the groups before the first turn. They are empty without -all.
+	positions map[string]position
 }
 
 // turn is what one leader did.
@@ -131,7 +133,7 @@ func (o *observer) abortOpenTransaction(partitions []partition) {
 func (o *observer) observe(partitions []partition) map[partition]*outcome {
 	outcomes := map[partition]*outcome{}
 	for _, p := range partitions {
-		outcomes[p] = &outcome{}
+		outcomes[p] = &outcome{positions: map[string]position{}}
 	}
 	for number := range replicaNodes {
 		if number > 0 {

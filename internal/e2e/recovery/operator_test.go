@@ -90,6 +90,8 @@ type operator struct {
 	overruled map[partition]bool
 	// abortPrinted are the partitions in which `tiergate replicas` has found a hanging transaction.
 	abortPrinted map[partition]bool
+	// reset are the groups whose printed resets have run.
+	reset map[subscription]bool
 	// diary has what the operator saw and did for each partition.
 	diary map[partition][]string
 	// controller is the node that a step has started as a controller only, or nil. controllerStarts counts those steps.
@@ -101,7 +103,7 @@ func newOperator(c *lab, partitions []partition) *operator {
 	return &operator{
 		lab: c, partitions: partitions, latest: map[int32]result{},
 		chosen: map[partition]bool{}, overruled: map[partition]bool{}, abortPrinted: map[partition]bool{},
-		diary: map[partition][]string{},
+		reset: map[subscription]bool{}, diary: map[partition][]string{},
 	}
 }
 
@@ -172,7 +174,7 @@ func (op *operator) prepare(node int32, flags ...string) result {
 		op.note(row.partition, fmt.Sprintf("prepare on node %d: %s", node, row))
 	}
 	for _, s := range res.Next {
-		if s.Do == "after" && !slices.Contains(op.after, s.Command) {
+		if s.Do == "after" && s.Command != "" && !slices.Contains(op.after, s.Command) {
 			op.after = append(op.after, s.Command)
 		}
 	}

@@ -169,7 +169,8 @@ func TestTable(t *testing.T) {
 	}
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			tb := &table{lab: launch(t, version, spare, nil), slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
+			c := launch(t, version, spare, map[string]string{"offsets.topic.num.partitions": "1"})
+			tb := &table{lab: c, slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
 			tb.donors = tb.writeHistory(tb.slots)
 			total := tally{}
 			for _, sc := range scenes {
@@ -200,6 +201,7 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 	outcomes := tb.conclude(followed, op.finish)
 
 	verdicts := tally{}
+	var judgments []judgment
 	for _, tc := range cases {
 		got := outcomes[tc.partition]
 		j := judgment{
@@ -220,6 +222,10 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 			t.Logf("%s: %s\n%s\nThe operator:\n  %s", tc.partition, tc, why, strings.Join(op.diary[tc.partition], "\n  "))
 		}
 		verdicts[fmt.Sprint(sc.name, tc)] = v
+		judgments = append(judgments, j)
+	}
+	if stand.All() {
+		op.judgeGroups(judgments)
 	}
 
 	t.Log(verdicts)
@@ -260,7 +266,14 @@ func (tb *table) conclude(promised map[partition]bool, finish func()) map[partit
 	finish()
 	clear(o.stuck) // A repair may have brought them back.
 	o.awaitFullISRs(partitions)
+	var positions map[subscription]position
+	if stand.All() {
+		positions = tb.positions(partitions)
+	}
 	outcomes := o.observe(partitions)
+	for s, at := range positions {
+		outcomes[s.partition].positions[s.group] = at
+	}
 	tb.T.Logf("each replica has had its turn, after %s", time.Since(began).Round(time.Second))
 	return outcomes
 }

@@ -130,3 +130,31 @@ func TestVerdict(t *testing.T) {
 		})
 	}
 }
+
+func TestSkipFault(t *testing.T) {
+	older := reader{history: olderLabel}
+	at := func(offset, end int64) *outcome {
+		o := outcomeUpTo(end)
+		o.positions = map[string]position{older.group(): {offset: offset, end: end}}
+		return o
+	}
+	for name, c := range map[string]struct {
+		disk           state
+		got, alone     *outcome
+		wasReset, want bool
+	}{
+		"a reset to the parting":     {disk: absent, got: at(2, remoteEnd), alone: at(lostEnd, 0), wasReset: true},
+		"a reset to the end":         {disk: absent, got: at(remoteEnd, remoteEnd), alone: at(lostEnd, 0), wasReset: true, want: true},
+		"a restore without a reset":  {disk: absent, got: at(lostEnd, remoteEnd), alone: at(lostEnd, 0), want: true},
+		"records that Kafka loses":   {disk: complete, got: at(8, 8), alone: at(8, 2)},
+		"records that Kafka returns": {disk: complete, got: at(8, 8), alone: at(8, 3), want: true},
+	} {
+		j := judgment{
+			testCase: testCase{slot: &slot{crossing: nothing}, states: [3]state{c.disk, absent, absent}},
+			outcome:  c.got, control: func() *outcome { return c.alone },
+		}
+		if got := j.skipFault(older, c.wasReset); (got != "") != c.want {
+			t.Errorf("%s: got %q, want a fault: %t", name, got, c.want)
+		}
+	}
+}
