@@ -252,17 +252,25 @@ func (q *quorum) directoryID(m *member) string {
 	return regexp.MustCompile(`directory.id=(\S+)`).FindStringSubmatch(string(meta))[1]
 }
 
-// voters returns the directory id of each voter, as the quorum's leader has them.
-func (q *quorum) voters(ctx context.Context) (map[int32]string, error) {
+func quorumRequest() *kmsg.DescribeQuorumRequest {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{
 		{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)},
 	}
-	resp, err := req.RequestWith(ctx, q.client)
+	return req
+}
+
+func isFromLeader(resp *kmsg.DescribeQuorumResponse) bool {
+	return resp.ErrorCode == 0 && resp.Topics[0].Partitions[0].ErrorCode == 0
+}
+
+// voters returns the directory id of each voter, as the quorum's leader has them.
+func (q *quorum) voters(ctx context.Context) (map[int32]string, error) {
+	resp, err := quorumRequest().RequestWith(ctx, q.client)
 	if err != nil {
 		return nil, err
 	}
-	if resp.ErrorCode != 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+	if !isFromLeader(resp) {
 		return nil, fmt.Errorf("no leader: %+v", resp)
 	}
 	voters := map[int32]string{}
