@@ -80,10 +80,13 @@ func (l *lab) committed(group, topic string) int64 {
 	return offset.At
 }
 
+// commit includes the leader epoch, as Java's consumer does. The topic must have had only one leader.
 func (l *lab) commit(group, topic string, offset int64) {
 	l.T.Helper()
+	starts, err := l.Admin().ListStartOffsets(l.Ctx, topic)
+	l.Must(cmp.Or(err, starts.Error()))
 	offsets := kadm.Offsets{}
-	offsets.AddOffset(topic, 0, offset, -1)
+	offsets.AddOffset(topic, 0, offset, starts[topic][0].LeaderEpoch)
 	l.Await("a committed offset", func(ctx context.Context) error { return l.Admin().CommitAllOffsets(ctx, group, offsets) })
 }
 
@@ -133,6 +136,10 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 	res := l.prepare(3, 0, "--restore", "--checked=2,3")
 	if got := find(res.Restored, lost.name); got.End != 9 || !strings.Contains(held, "--restore") {
 		t.Fatalf("got %+v", res)
+	}
+	// Only a broker that Kafka can elect prints the resets.
+	if !slices.ContainsFunc(res.Next, func(s step) bool { return strings.Contains(s.Command, "--reset-offsets") }) {
+		res = l.prepare(2, 0, "--restore", "--checked=2,3")
 	}
 	// An election by hand lets node 3 lead alone, whichever broker was fenced last.
 	l.Must(l.Node(3).Start(l.Ctx))
@@ -298,7 +305,7 @@ func groupsAreReset(l *lab) {
 	if got := l.committed("streaming", p.name); got != 9 {
 		l.T.Errorf("the streams group was reset to %d, want 9", got)
 	}
-	// The reset goes back to a restored record, so the group may read any of those again.
+	// The reset goes back to the log start, so the group reads the restored records again.
 	if got := readShared(11); !strings.Contains(got, "Offset:9") || !strings.Contains(got, "Offset:10") {
 		l.T.Errorf("after its reset, the share group has read\n%s\nwant the offsets 9 and 10", got)
 	}
