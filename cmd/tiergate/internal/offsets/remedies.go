@@ -123,10 +123,10 @@ func (t tools) moveLeaders(rows []*partitionRow) (steps []next.Step) {
 func (t tools) elect(rows []*partitionRow, order func(*partitionRow) []int32) string {
 	plan, list := shell.Plan{Version: 1}, shell.Plan{}
 	for _, r := range rows {
-		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r)})
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index, Replicas: order(r), TopicID: r.topicID})
 		list.Partitions = append(list.Partitions, shell.Assignment{Topic: r.Topic, Partition: r.Index})
 	}
-	return t.OnTopic(rows[0].Topic, rows[0].topicID, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
+	return t.OnTopicsOf(plan, plan.PipeTo(t.Reassign(stdin, "--execute"))+" && "+list.PipeTo(t.Elect("preferred", stdin)))
 }
 
 // leftOut says if commands cover only some of the partitions.

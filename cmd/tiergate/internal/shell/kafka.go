@@ -7,6 +7,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
 	"tiergate/internal/program"
 )
@@ -38,10 +41,35 @@ func (k Kafka) Command(tool string, args ...string) string {
 // OnTopic returns a command that runs only if a topic still has its id, and otherwise says that it has not run. On another
 // machine, the same address can lead to another cluster, and a topic can be created again.
 func (k Kafka) OnTopic(topic string, id [16]byte, command string) string {
-	line := "TopicId: " + base64.RawURLEncoding.EncodeToString(id[:])
-	hasID := k.Command(TopicsTool, "--describe", "--topic", topic) + " | " + Line("grep", "-q", line)
+	hasID := k.describe(topic) + " | " + Line("grep", "-q", idLabel+encodeID(id))
 	return Require(hasID, "no topic with that id was found") + " && " + command
 }
+
+// OnTopicsOf is OnTopic for all topics of a plan. It needs only one call of Kafka's tool, which takes seconds.
+func (k Kafka) OnTopicsOf(plan Plan, command string) string {
+	var topics, ids []string
+	for _, p := range plan.Partitions {
+		if !slices.Contains(topics, p.Topic) {
+			topics = append(topics, p.Topic)
+			ids = append(ids, encodeID(p.TopicID))
+		}
+	}
+	if len(topics) == 1 {
+		return k.OnTopic(topics[0], plan.Partitions[0].TopicID, command)
+	}
+	count := Line("grep", "-cE", idLabel+"("+strings.Join(ids, "|")+")")
+	hasIDs := k.describe(strings.Join(topics, "|")) + " | " + count + " | " + Line("grep", "-qx", strconv.Itoa(len(ids)))
+	return Require(hasIDs, "not all topics with those ids were found") + " && " + command
+}
+
+// describe prints one line with idLabel for each topic whose name matches a regular expression.
+func (k Kafka) describe(pattern string) string {
+	return k.Command(TopicsTool, "--describe", "--topic", pattern)
+}
+
+const idLabel = "TopicId: "
+
+func encodeID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // SetConfig changes the config of a topic. settings has the form key=value,key=value.
 func (k Kafka) SetConfig(topic, settings string) string {
@@ -69,6 +97,8 @@ type Assignment struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
 	Replicas  []int32 `json:"replicas,omitempty"`
+	// TopicID is only for OnTopicsOf.
+	TopicID [16]byte `json:"-"`
 }
 
 // Write returns the lines that write the plan into a file.

@@ -17,7 +17,7 @@ func (r *report) resetSteps() []next.Step {
 		stop   = "Stop them now. When the partitions have leaders, reset them:"
 		replay = "So they READ THE WHOLE PARTITION AGAIN. "
 	)
-	var atEnd, earlier, unproven, chosen []next.Step
+	var atEnd, earlier, forked, unproven, chosen []next.Step
 	var deferred []groupAhead
 	for _, g := range r.result.Groups {
 		if g.ResetTo == nil {
@@ -30,8 +30,11 @@ func (r *report) resetSteps() []next.Step {
 			s.Text = "Because of --accept-loss, it is unknown which records these groups will find. " + replay +
 				"RUN NO OTHER RESET of them in these partitions, whichever run has printed it. " + stop
 			chosen = append(chosen, s)
+		case g.replays() && len(g.of.branches) > 0:
+			s.Text = "These partitions have lost another history, which these groups may have read. " + replay + stop
+			forked = append(forked, s)
 		case g.replays():
-			s.Text = "These groups would miss records, and their commits do not show which of the restored records they have read. " + replay +
+			s.Text = "These groups may miss records, and their commits do not show which of the restored records they have read. " + replay +
 				"If you are sure that no broker has led with an empty or short log, docs/after-recovery.md has a reset that repeats less. " + stop
 			unproven = append(unproven, s)
 		case *g.ResetTo < g.End:
@@ -43,7 +46,7 @@ func (r *report) resetSteps() []next.Step {
 			atEnd = append(atEnd, s)
 		}
 	}
-	return slices.Concat(atEnd, earlier, unproven, chosen, deferredSteps(deferred))
+	return slices.Concat(atEnd, earlier, forked, unproven, chosen, deferredSteps(deferred))
 }
 
 // deferredSteps name the groups whose resets depend on the log of a broker that is still stopped.

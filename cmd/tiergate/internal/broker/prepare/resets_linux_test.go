@@ -76,7 +76,7 @@ func TestNoResetSkipsARecord(t *testing.T) {
 		"no epoch":                 {at: position{consumerGroup, 450, -1, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
 		"an epoch without uploads": {at: position{consumerGroup, 450, 6, 0}, want: "--to-earliest"},
 		"no epoch below the end":   {at: position{consumerGroup, 300, -1, 0}},
-		"no epoch on a branch":     {at: position{consumerGroup, 300, -1, 0}, hasBranch: true, want: "--to-earliest"},
+		"no epoch on a branch":     {at: position{consumerGroup, 300, -1, 0}, hasBranch: true, want: "--to-earliest", text: "lost another history"},
 		"a share group":            {at: position{shareGroup, 450, 0, 0}, want: "--to-earliest", text: "WHOLE PARTITION"},
 		"a share group at the end": {at: position{shareGroup, 400, 0, 0}},
 		"unacknowledged records":   {at: position{shareGroup, 390, 0, 20}, want: "--to-earliest"},

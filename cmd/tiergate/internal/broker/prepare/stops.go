@@ -15,7 +15,7 @@ import (
 // This file has the steps that concern running brokers: their elections, and their stops.
 
 // electionsPerCommand keeps a command below the length that a shell accepts as one argument.
-const electionsPerCommand = 300
+const electionsPerCommand = 200
 
 // electionSteps elect the running replicas that have most records. An unclean election takes the first live replica of
 // the assignment, so the running replicas in front of the right one are stopped for it.
@@ -34,7 +34,8 @@ func (r *report) electionSteps() []next.Step {
 			elections[key] = &election{inFront: next.SortedNodes(inFront)}
 		}
 		elections[key].winners = append(elections[key].winners, j.Nodes[0])
-		elections[key].partitions = append(elections[key].partitions, shell.Assignment{Topic: j.Topic, Partition: j.Index})
+		partition := shell.Assignment{Topic: j.Topic, Partition: j.Index, TopicID: r.topicIDs[j.Topic]}
+		elections[key].partitions = append(elections[key].partitions, partition)
 	}
 	var steps []next.Step
 	if stopped := stoppedOthers(longer); len(stopped) > 0 {
@@ -54,8 +55,9 @@ func (r *report) electionSteps() []next.Step {
 		}
 		elect := fmt.Sprintf("Of the running brokers, elect the one with the longest log (%s):", nodeNames(next.SortedNodes(e.winners)))
 		for some := range slices.Chunk(e.partitions, electionsPerCommand) {
-			line := shell.Plan{Partitions: some}.PipeTo(r.kafka.Elect("unclean", "/dev/stdin"))
-			steps = append(steps, next.Step{Do: next.Run, Text: elect, Command: r.onTopic(some[0].Topic, line)})
+			plan := shell.Plan{Partitions: some}
+			line := plan.PipeTo(r.kafka.Elect("unclean", "/dev/stdin"))
+			steps = append(steps, next.Step{Do: next.Run, Text: elect, Command: r.kafka.OnTopicsOf(plan, line)})
 		}
 		if len(e.inFront) > 0 {
 			steps = append(steps, next.Step{Do: next.Resume, Nodes: e.inFront, Text: fmt.Sprintf("Start %s again.", nodeNames(e.inFront))})
@@ -122,7 +124,8 @@ func (r *report) stopSteps() []next.Step {
 	leading = slices.DeleteFunc(leading, func(node int32) bool { return slices.Contains(short, node) })
 	if nodes := next.SortedNodes(leading); len(nodes) > 0 {
 		steps = append(steps, next.Step{Do: next.Stop, Nodes: nodes, Text: fmt.Sprintf("To keep the records, stop %s before producers write, "+
-			"so that this broker's turn comes first. To give the records up instead, add --discard-local with the topics' names.", nodeNames(nodes))})
+			"so that this broker's turn comes first. To give the records up instead, add --discard-local with the topics' names. "+
+			`If no disk was lost, first see "If a broker has only crashed" in docs/restore.md.`, nodeNames(nodes))})
 	}
 	return steps
 }

@@ -16,7 +16,7 @@ const (
 	// stdin carries every plan. If a plan were a file that could not be written, the tool would run an older one.
 	stdin = "/dev/stdin"
 	// partitionsPerCommand keeps a command below the length that a shell accepts as one argument.
-	partitionsPerCommand = 150
+	partitionsPerCommand = 125
 )
 
 // tools writes the commands of the repairs. Each is one line, and only a reassignment does harm if it is repeated later.
@@ -31,7 +31,7 @@ type move struct {
 func planOf(moves []move) shell.Plan {
 	plan := shell.Plan{Version: 1}
 	for _, m := range moves {
-		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: m.Topic, Partition: m.Partition.Partition, Replicas: m.to})
+		plan.Partitions = append(plan.Partitions, shell.Assignment{Topic: m.Topic, Partition: m.Partition.Partition, Replicas: m.to, TopicID: m.TopicID})
 	}
 	return plan
 }
@@ -39,7 +39,8 @@ func planOf(moves []move) shell.Plan {
 // reassign returns the commands that start a reassignment.
 func (t tools) reassign(moves []move) (commands []string) {
 	for some := range slices.Chunk(moves, partitionsPerCommand) {
-		commands = append(commands, t.OnTopic(some[0].Topic, some[0].TopicID, planOf(some).PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
+		plan := planOf(some)
+		commands = append(commands, t.OnTopicsOf(plan, plan.PipeTo(t.Reassign(stdin, "--execute", "--additional"))))
 	}
 	return commands
 }
@@ -55,17 +56,20 @@ func (t tools) verify(moves []move) (commands []string) {
 // elect returns the commands for a preferred election.
 func (t tools) elect(partitions []*survey.Partition) (commands []string) {
 	for some := range slices.Chunk(partitions, partitionsPerCommand) {
-		commands = append(commands, t.OnTopic(some[0].Topic, some[0].TopicID, t.preferredElection(some)))
+		commands = append(commands, t.OnTopicsOf(listOf(some), t.preferredElection(some)))
 	}
 	return commands
 }
 
 func (t tools) preferredElection(partitions []*survey.Partition) string {
-	var list shell.Plan
+	return listOf(partitions).PipeTo(t.Elect("preferred", stdin))
+}
+
+func listOf(partitions []*survey.Partition) (list shell.Plan) {
 	for _, p := range partitions {
-		list.Partitions = append(list.Partitions, shell.Assignment{Topic: p.Topic, Partition: p.Partition})
+		list.Partitions = append(list.Partitions, shell.Assignment{Topic: p.Topic, Partition: p.Partition, TopicID: p.TopicID})
 	}
-	return list.PipeTo(t.Elect("preferred", stdin))
+	return list
 }
 
 // reorderAndElect returns the commands that change the order of the replicas, and let the first one lead. If the order stayed

@@ -45,12 +45,17 @@ func run(t *testing.T, command, topics, failing string) string {
 	return strings.Join(strings.Fields(string(out)), " ")
 }
 
+// describing returns a body of kafka-topics.sh that gives an id to each topic of its pattern.
+func describing(id string) string {
+	return `echo "$*" | tr '|' '\n' | sed 's/.*/Topic: t	TopicId: ` + id + `	PartitionCount: 1/'`
+}
+
 func TestCommandsInTheWrongPlace(t *testing.T) {
 	r := reportOfAll()
 	for _, one := range r.rows {
 		one.of.TopicID = [16]byte{0xff, 1}
 	}
-	const right, other = `echo "Topic: t	TopicId: _wEAAAAAAAAAAAAAAAAAAA	PartitionCount: 1"`, `echo "Topic: t	TopicId: AAAAAAAAAAAAAAAAAAAAAQ"`
+	right, other := describing("_wEAAAAAAAAAAAAAAAAAAA"), describing("AAAAAAAAAAAAAAAAAAAAAQ")
 	guarded := 0
 	for _, s := range r.steps() {
 		if s.Command == "" {
@@ -87,7 +92,7 @@ func TestCommandsQuoteTheirArguments(t *testing.T) {
 		p.TopicID = [16]byte{}
 	}
 	for _, s := range r.steps() {
-		if s.Command != "" && run(t, s.Command, `[ "$4" = "my client.properties" ] && echo TopicId: AAAAAAAAAAAAAAAAAAAAAA`, "") == "" {
+		if s.Command != "" && run(t, s.Command, `[ "$4" = "my client.properties" ] && `+describing("AAAAAAAAAAAAAAAAAAAAAA"), "") == "" {
 			t.Errorf("%s\ndoes nothing", s.Command)
 		}
 	}

@@ -1,0 +1,40 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package shell
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// A function stands in for Kafka's tool. It prints the ids in the order of the topics a, b and c.
+func TestEveryTopicOfAPlanMustHaveItsID(t *testing.T) {
+	plan := Plan{Partitions: []Assignment{
+		{Topic: "a", TopicID: [16]byte{1}}, {Topic: "b", TopicID: [16]byte{0xf8}}, {Topic: "a", Partition: 1, TopicID: [16]byte{1}},
+		{Topic: "c", TopicID: [16]byte{3}},
+	}}
+	command := strings.ReplaceAll(Kafka{Bootstrap: "kafka-1:9092"}.OnTopicsOf(plan, "echo elected"), TopicsTool, "topics")
+	const refusal = "NOT RUN: not all topics with those ids were found\n"
+	for name, c := range map[string]struct {
+		ids  []byte
+		want string
+	}{
+		"all are the same":     {[]byte{1, 0xf8, 3}, "elected\n"},
+		"the first one is new": {[]byte{9, 0xf8, 3}, refusal},
+		"the last one is new":  {[]byte{1, 0xf8, 9}, refusal},
+		"the last one is gone": {[]byte{1, 0xf8}, refusal},
+		"the tool prints none": {nil, refusal},
+	} {
+		tool := `topics() { [ "$5" = "a|b|c" ] || return; `
+		for _, id := range c.ids {
+			tool += fmt.Sprintf("echo 'Topic: t\tTopicId: %s\tPartitionCount: 2'; ", encodeID([16]byte{id}))
+		}
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", tool+"}\n"+command).CombinedOutput()
+		if string(out) != c.want || (err != nil) != (c.want == refusal) {
+			t.Errorf("%s: got %q, %v; want %q", name, out, err, c.want)
+		}
+	}
+}
