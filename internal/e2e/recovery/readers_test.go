@@ -133,7 +133,7 @@ func (op *operator) runResets(lines []string) {
 		}
 		hasRun[kind] = true
 		run := op.Shell(line)
-		if got, _ := op.committed(group).Lookup(p.Topic, p.Index); got != want {
+		if got, _ := op.committed(group).Lookup(p.Topic, p.Index); got.At != want.At || got.LeaderEpoch != want.LeaderEpoch {
 			op.T.Errorf("%s has committed %+v, want %+v: %s", line, got, want, abridged(run.String()))
 		}
 	}
