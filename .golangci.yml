@@ -144,7 +144,7 @@ linters:
             - pkg: github.com/panjf2000/gnet
     exhaustive:
       default-signifies-exhaustive: false
-      ignore-types: ['^github.com/twmb/franz-go', '^reflect\.Kind$'] # other people's lists, of which we treat some
+      ignore-types: ['^github.com/twmb/franz-go', '^reflect\.Kind$', '^regexp/syntax\.Op$'] # other people's lists, of which we treat some
     forbidigo:
       analyze-types: true
       forbid:

@@ -13,7 +13,9 @@ import (
 // A function stands in for Kafka's tool. It prints the ids in the order of the topics a, b and c.
 func TestEveryTopicOfAPlanMustHaveItsID(t *testing.T) {
 	plan := Plan{Partitions: []Assignment{
-		{Topic: "a", TopicID: [16]byte{1}}, {Topic: "b", TopicID: [16]byte{0xf8}}, {Topic: "a", Partition: 1, TopicID: [16]byte{1}},
+		{Topic: "a", TopicID: [16]byte{1}},
+		{Topic: "b", TopicID: [16]byte{0xf8}},
+		{Topic: "a", Partition: 1, TopicID: [16]byte{1}},
 		{Topic: "c", TopicID: [16]byte{3}},
 	}}
 	command := strings.ReplaceAll(Kafka{Bootstrap: "kafka-1:9092"}.OnTopicsOf(plan, "echo elected"), TopicsTool, "topics")
