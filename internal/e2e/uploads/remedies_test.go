@@ -17,6 +17,28 @@ import (
 	"tiergate/internal/overdue"
 )
 
+// lookForRemedies checks only the topics whose remedies a first look prints. Among all rows, a look can reach its budget
+// before it has got to these.
+func (tb *table) lookForRemedies() (l look) {
+	causes := map[string]overdue.Cause{
+		"open-transaction": overdue.OpenTransaction, "hangs": overdue.CopyHangs, "below-min-isr": overdue.BelowMinISR,
+	}
+	var flags []string
+	for topic := range causes {
+		flags = append(flags, "--topic", topic)
+	}
+	tb.Await("the causes with remedies", func(context.Context) error {
+		l = tb.check(operator, flags...)
+		for topic, want := range causes {
+			if got := l.latest(tb.rowOf(topic)); got.Cause != want {
+				return fmt.Errorf("%s has %v, want %s", topic, got, want)
+			}
+		}
+		return nil
+	})
+	return l
+}
+
 // repair does what the reports of `tiergate offsets` say. Only the last two have watched long enough for too_slow, and for a
 // transaction without a coordinator.
 func (tb *table) repair(report, ofSlow, ofHanging look) {

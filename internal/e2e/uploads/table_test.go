@@ -70,7 +70,7 @@ func (tb *table) play() {
 	tb.show(slices.Concat(running, looks)...)
 	tb.show(distant...)
 
-	tb.repair(tb.check(operator), slow(), hanging())
+	tb.repair(tb.lookForRemedies(), slow(), hanging())
 	tb.awaitVerdicts("the way back", running, (*row).repaired)
 	tb.awaitVerdictsOf(busy, "the way back at the default interval", []*observer{byDefault}, (*row).repaired)
 	tb.awaitHeadline(server, `No problem found`)
