@@ -55,7 +55,7 @@ func TestCheckOfAHungCopy(t *testing.T) {
 	testkit.Must(t, cluster.MoveLeader("orders", 0, 0))
 	testkit.Must(t, cluster.StartCopy("orders", 0, 18*time.Minute))
 	wantCheck(t, cluster, exitLate, `^1 of 7 partitions is overdue, by \d\d minutes\. (?s:.*)\n\nCause copy_hangs, 1 partition:\n`+
-		`  orders-0 on node 0: one copy has been running for \d\d minutes\.\nMove the .*\n.* to node 1, .*\n    .*"replicas":\[1,0,2\].*\n`+
+		`  orders-0 on node 0: one copy has been running for \d\d minutes\.\nMove the .*\nNext:\n1\. .* to node 1, .*\n    .*"replicas":\[1,0,2\].*\n`+
 		`.*\n    .*"replicas":\[0,1,2\]`)
 	wantCheck(t, cluster, program.ExitOK, `^No partition is overdue\.`, "--topic", "payments")
 
