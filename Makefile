@@ -108,7 +108,7 @@ test-tools: .cache/tools/$(GOTESTSUM)/gotestsum
 
 unit unit-quick unit-unraced: export TIERGATE_TEST_LOADTEST := $(CURDIR)/bin/test/tiergate-loadtest
 unit unit-quick unit-unraced unit-root race real-main test-shapes seeds: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/test/tiergate
-real-serial real-paired real-older real-followers real-load real-versions real-tables clients soak matrix faults: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
+real-serial real-paired real-older real-followers real-load real-versions real-tables real-repeats clients soak matrix faults: export TIERGATE_TEST_BINARY := $(CURDIR)/bin/tiergate
 
 # The summary names every test that failed or was skipped, and a run in which no test ran fails.
 # -count 1 is needed because Go's cache of results does not know the binary. `make vet` has the checks of -vet.
@@ -165,25 +165,30 @@ real-main: test-tools ## -6 in front of an older broker, compared with a native 
 real-rest: ## the other tests with real brokers but for clients; needs gcc, Python 3 and root too
 	@.ci/steps real-serial real-paired
 
-# .ci/run sets SKIP_LONG, which leaves out the long targets that begin with real-, and the table of key stores in
-# `make identity`. The suites of prepare, rebuild and replicas stay, since that code changes a broker's data.
-REST = -skip $(MAIN_JOB)$(if $(SKIP_LONG),'|$(OLDER_TESTS)|$(FOLLOWER_TESTS)|$(LOAD_TESTS)|$(VERSION_TESTS)|$(TABLE_TESTS)|$(UPGRADE_TESTS)|$(STORE_TESTS)')
-STORE_TESTS := ^TestBrokerIsTheOracle$$/^stores
+# .ci/run sets SKIP_LONG, which leaves these tests to the night and the release check. The suites of prepare, rebuild and
+# replicas stay, since that code changes a broker's data.
+LONG = $(OLDER_TESTS) $(FOLLOWER_TESTS) $(LOAD_TESTS) $(VERSION_TESTS) $(TABLE_TESTS) $(WHOLE_TESTS) $(REPEAT_TESTS) $(STORE_TESTS) $(UPLOAD_TESTS)
+REST = -skip $(MAIN_JOB)$(if $(SKIP_LONG),'|$(subst $() ,|,$(LONG))')
+# `make identity` and `make test-uploads` run these with the rest of their suites.
+STORE_TESTS  := ^TestBrokerIsTheOracle$$/^stores
+UPLOAD_TESTS := ^TestUploadsOfRealBrokers$$
 
 # internal/e2e runs two clusters at a time by itself, and its package load needs all cores.
 real-serial: build test-tools
 	@$(GOTEST) -timeout 1h -p 1 $(REST) ./internal/e2e ./internal/e2e/load
 
-# The tests of every other package mostly wait for brokers. In reverse order the longest starts first.
+# The tests of every other package mostly wait for brokers. The longest starts first, so that it does not run alone at the end.
 REAL_JOBS ?= 2
 # The release check sets SKIP_SUITES to the packages that its long parts run whole.
 UNPAIRED = $(subst $() ,|,$(addprefix /,load matrix releases shapes $(SKIP_SUITES)))
 real-paired: build test-tools
-	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $(REST) $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e($(UNPAIRED))?$$' | sort -r)
+	@$(GOTEST) -timeout 1h -p $(REAL_JOBS) $(REST) ./internal/e2e/replicas $$($(GO) list ./internal/e2e/... | grep -Ev '/e2e($(UNPAIRED))?$$' | sort -r)
 
-# SKIP_LONG leaves the client in Rust to `make matrix`, because it takes minutes to compile.
+# SKIP_LONG leaves these to `make matrix`. The client in Rust takes minutes to compile. The others use a library
+# that CI tests in other versions.
+LONG_CLIENTS := ^TestMatrix$$/./^(rskafka|kafka-clients_(3|4.1)|kafka-python_2|connect-|flink-)
 clients: build test-tools ## every client with one broker version; needs Node.js and Rust besides what real needs
-	@$(GOTEST) -timeout 40m $(if $(SKIP_LONG),-skip '^TestMatrix$$/./^rskafka') ./internal/e2e/matrix
+	@$(GOTEST) -timeout 40m $(if $(SKIP_LONG),-skip '$(LONG_CLIENTS)') ./internal/e2e/matrix
 
 lint-go:
 	nice -n 10 $(GO) run $(GOLANGCI) run --build-tags previous
@@ -206,8 +211,11 @@ vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its datab
 	@.ci/vuln
 
 # With SKIP_LONG, the single steps take only the first and the last release.
-previous: ## the Go API, tiergate upgrade and the admin port, against all releases; needs the git history, HAProxy and nginx
-	@SKIP_LONG= .ci/steps previous-api previous-upgrade previous-admin
+previous: ## the Go API, tiergate upgrade, the admin port and helm upgrade, against all releases; needs the git history, HAProxy, nginx and micromamba
+	@SKIP_LONG= .ci/steps previous-api previous-upgrade previous-admin previous-chart
+
+previous-chart: .cache/deploy/installed image-root
+	IMAGE_ROOT=$(IMAGE_ROOT) PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/test_deploy.py --pattern test_upgrade.py
 
 previous-api previous-upgrade previous-admin:
 	@.ci/previous $(@:previous-%=%)
@@ -264,16 +272,17 @@ ci-packages: ## installs the Debian packages that CI needs, as root
 ##@ Long tests, for the night and for a release
 
 OLDER_TESTS    := ^(TestKafka36|TestTieredOffsetsBesideTheLeader|TestRandomHistoriesBesideTheLeader|TestUncleanElection|TestTieredOffsetsBesideLatestTiered)$$
-FOLLOWER_TESTS := ^TestFollowers$$/^(3.9|4.0|4.3|4.4)_|^TestCostComparesBothPaths$$
+FOLLOWER_TESTS := ^(TestFollowers|TestCostComparesBothPaths)$$
 LOAD_TESTS     := ^(TestEveryWayToRealBrokers|TestPerfTests|TestOwnClusterWithoutTieredStorage)$$
 VERSION_TESTS  := ^(TestKafka39|TestThreeNodesOneKilled)$$|^TestIsolatedController$$/^4.3
 TABLE_TESTS    := ^TestOlderBrokers$$/^random_histories$$|^TestFaults$$/^4.1$$/^a_random_history$$
-UPGRADE_TESTS  := ^TestWholeCluster$$/^(upgrade|4.3.0)$$
+WHOLE_TESTS    := ^TestWholeCluster$$/^(upgrade|4.3.0)$$|^TestWholeCluster$$/^4.1.1$$/^(tools|disturbed)$$
+REPEAT_TESTS   := ^TestReusedAddressAndFrozenBroker$$|^TestKafka43Long$$/^(freshness|differential)$$|^TestS3$$/^S3_is_down$$
 
 real-older: build test-tools ## -5 and -6 from the metadata topic, beside the memory of 3.6 and 3.8 brokers
 	@$(GOTEST) -timeout 1h -p 1 -run '$(OLDER_TESTS)' ./internal/e2e ./internal/e2e/oldbrokers
 
-real-followers: build test-tools ## replicas of 3.9, 4.0, 4.3 and 4.4 through tiergate
+real-followers: build test-tools ## replicas of 3.9, 4.0, 4.1, 4.3 and 4.4 through tiergate
 	@$(GOTEST) -timeout 1h -p 1 -run '$(FOLLOWER_TESTS)' ./internal/e2e/follower
 
 real-load: build test-tools ## the load test on real brokers
@@ -286,6 +295,9 @@ real-versions: build test-tools ## -6 in front of 3.9, an isolated controller of
 
 real-tables: build test-tools ## random histories of replicas, and a cluster's upgrade from 4.1 to 4.3 while clients work
 	@$(GOTEST) -timeout 1h -p 1 -run '$(TABLE_TESTS)|^TestWholeCluster$$' ./internal/e2e/replicas ./internal/e2e/wholecluster
+
+real-repeats: build test-tools ## real clients while brokers move and freeze, more comparisons with a native broker, and an outage of S3
+	@$(GOTEST) -timeout 1h -p 1 -run '^TestS3$$|$(REPEAT_TESTS)' ./internal/e2e ./internal/e2e/clientrecovery ./internal/e2e/s3
 
 test-uploads: build ## the verdicts on late uploads and their causes, on three versions; 30 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/uploads -args -all

@@ -4,6 +4,7 @@
 """Installs the charts of earlier releases on a real API server, and upgrades them to today's."""
 
 import json
+import os
 import subprocess
 import sys
 import unittest
@@ -15,6 +16,9 @@ from tools import CHART, ROOT, Object, blocks, releases
 
 TESTDATA = Path(__file__).parent / "testdata"
 FIRST, *LATER = releases()
+# CI sets SKIP_LONG, and leaves the releases between the first and the last to `make previous`.
+if os.environ.get("SKIP_LONG"):
+    LATER = LATER[-1:]
 KINDS = "configmaps,services,deployments,poddisruptionbudgets,hpa,networkpolicies,servicemonitors"
 MONITOR = "config: {monitor: {}}"
 
@@ -58,7 +62,7 @@ class UpgradeTest(ServerTest):
                     self.shell.run("helm uninstall tiergate -n kafka --ignore-not-found")
 
     def test_examples(self) -> None:
-        for release in releases():
+        for release in (FIRST, *LATER):
             self.assert_upgrade_changes_nothing(release, "gateway", "{}")
             self.assert_upgrade_changes_nothing(release, "gateway-sni", MONITOR)
 
