@@ -58,12 +58,14 @@ func (k Kafka) OnTopicsOf(plan Plan, command string) string {
 		return k.OnTopic(topics[0], plan.Partitions[0].TopicID, command)
 	}
 	count := Line("grep", "-cE", idLabel+"("+strings.Join(ids, "|")+")")
-	hasIDs := k.describe(strings.Join(topics, "|")) + " | " + count + " | " + Line("grep", "-qx", strconv.Itoa(len(ids)))
+	hasIDs := k.describe(topics...) + " | " + count + " | " + Line("grep", "-qx", strconv.Itoa(len(ids)))
 	return Require(hasIDs, "not all topics with those ids were found") + " && " + command
 }
 
-// describe prints one line with idLabel for each topic whose name matches a regular expression.
-func (k Kafka) describe(pattern string) string {
+// describe prints one line with idLabel for each topic. The tool takes a regular expression, and stops at the first
+// match that the user may not describe, so a dot must not match other topics.
+func (k Kafka) describe(topics ...string) string {
+	pattern := strings.ReplaceAll(strings.Join(topics, "|"), ".", "[.]")
 	return k.Command(TopicsTool, "--describe", "--topic", pattern)
 }
 

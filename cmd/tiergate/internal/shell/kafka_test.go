@@ -40,3 +40,16 @@ func TestEveryTopicOfAPlanMustHaveItsID(t *testing.T) {
 		}
 	}
 }
+
+func TestADotInATopicMatchesOnlyADot(t *testing.T) {
+	k := Kafka{Bootstrap: "kafka-1:9092"}
+	plan := Plan{Partitions: []Assignment{{Topic: "pay.eu.v1"}, {Topic: "a-b"}}}
+	for command, want := range map[string]string{
+		k.OnTopic("pay.eu.v1", [16]byte{1}, "true"): "--topic 'pay[.]eu[.]v1' ",
+		k.OnTopicsOf(plan, "true"):                  "--topic 'pay[.]eu[.]v1|a-b' ",
+	} {
+		if !strings.Contains(command, want) {
+			t.Errorf("%s lacks %s", command, want)
+		}
+	}
+}
