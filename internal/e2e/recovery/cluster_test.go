@@ -81,6 +81,7 @@ func brokerProperties() map[string]string {
 	p["broker.session.timeout.ms"] = "30000"
 	p["log.cleaner.enable"] = "false"
 	p["log.retention.check.interval.ms"] = "1000"
+	p["offsets.topic.num.partitions"] = "1"
 	p["remote.log.manager.copier.thread.pool.size"] = "16"
 	p["remote.log.manager.expiration.thread.pool.size"] = "16"
 	p["remote.log.manager.thread.pool.size"] = "16"

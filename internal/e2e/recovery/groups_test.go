@@ -27,7 +27,7 @@ func TestALoadingCoordinator(t *testing.T) {
 	}
 
 	const lost, offsetsBytes = 2, 60_000_000
-	c := launch(t, kafka.Kafka41, lost, map[string]string{"offsets.topic.num.partitions": "1"})
+	c := launch(t, kafka.Kafka41, lost, nil)
 	orders := c.writeOrders([]int32{lost}, remoteEnd+1)
 	c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, remoteEnd-1)
 	offsets := partition{"__consumer_offsets", 0}

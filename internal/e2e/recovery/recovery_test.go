@@ -169,7 +169,7 @@ func TestTable(t *testing.T) {
 	}
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, spare, map[string]string{"offsets.topic.num.partitions": "1"})
+			c := launch(t, version, spare, nil)
 			tb := &table{lab: c, slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
 			tb.donors = tb.writeHistory(tb.slots)
 			total := tally{}

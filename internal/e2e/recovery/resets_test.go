@@ -31,7 +31,7 @@ func TestResetsSkipNoRecord(t *testing.T) {
 
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, 3, map[string]string{"offsets.topic.num.partitions": "1"})
+			c := launch(t, version, 3, nil)
 			c.move(metadataPartition, survivor)
 			c.createTopic("__consumer_offsets", map[string]string{"cleanup.policy": "compact"}, []int32{survivor})
 			configs := c.smallSegments()
