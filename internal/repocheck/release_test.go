@@ -148,6 +148,8 @@ func TestStepsInTheBackground(t *testing.T) {
 	}{
 		{script: ".ci/steps a --background=b,c --wait d", made: "a b c d", shows: `(?m)^c +\d+ s  passed \(in the background\)`},
 		{script: ".ci/steps --background=a --background=b", made: "a b", shows: `(?m)^b .* passed`},
+		{script: ".ci/steps --beside=a,b --background=c", made: "a b c", shows: `(?m)^b .* passed`},
+		{script: ".ci/steps --beside=bad,a", made: "a", shows: "from make bad:\nthe cause\n=== FAILED: bad\n$", fails: true},
 		{script: ".ci/steps --background=bad,a", made: "a", shows: "from make bad:\nthe cause\n=== FAILED: bad\n$", fails: true},
 		{script: ".ci/steps --background=a bad", made: "a", shows: "=== FAILED: bad\n$", fails: true},
 		{script: "touch fail-a; .ci/steps --background=a", made: "a", shows: "NOT CHECKED"},
