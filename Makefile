@@ -149,8 +149,11 @@ unit-root: test-tools
 # are too slow under it.
 RACE = $$($(GO) list ./... | grep -e ^tiergate/proxy -e ^tiergate/upstream -e ^tiergate/cache$$ -e ^tiergate/cmd/ -e /internal/identity -e /internal/redirect -e /internal/replica$$ -e /internal/survey -e /internal/lockout -e /internal/lab/sim -e /loadtest/fault | grep -v /broker/recovery)
 
+# The race detector slows these tests of proxy down most. With SKIP_LONG, only `make test` and `make stress` run them.
+LONG_RACES := ^TestEveryVersionIsConverted$$/^1[0-9]+_partitions,_up_to_version_[89]$$|^TestKeyUpdates(AreReadInPieces|ThatAreRead)$$|^TestCutStreamedResponses$$
+
 race: test-tools ## the Go-only tests of what has goroutines, under the race detector
-	@CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m -p 3 $(LONGEST) $(RACE)
+	@CGO_ENABLED=1 $(GOTEST) $(AS_USER) -race -timeout 20m -p 3 $(if $(SKIP_LONG),-skip '$(LONG_RACES)') $(LONGEST) $(RACE)
 
 # This suite makes its own network namespace, which the user of `make race` may not do.
 race-root: test-tools ## the redirect with the real kernel, under the race detector; needs root, iproute2 and nftables
@@ -365,6 +368,7 @@ STRESS := -tags stress -count 1 -timeout 60m -run 'Asleep|CutAtRandom|ManySessio
 stress: ## the largest tests at full size, with and without the race detector
 	$(GO) test $(STRESS)
 	CGO_ENABLED=1 $(GO) test -race -pgo=off $(STRESS)
+	CGO_ENABLED=1 $(GO) test -race -pgo=off -count 1 -run '$(LONG_RACES)' ./proxy
 	TIERGATE_HANDOVERS=20 TIERGATE_CONNECTIONS=10000 $(GO) test -pgo=$(PGO) -count 1 -run UpgradeWithoutOutage ./cmd/tiergate
 
 # A guest is a release of Debian and an architecture. bullseye has Linux 5.10, and bookworm has 6.1.
