@@ -469,7 +469,7 @@ microbench: ## Go benchmarks of the cores
 
 ##@ Releases and generated files
 
-release-check: ## CI, the measurements, long tests and dist; takes about 6 hours, and resumes; PARTS selects some
+release-check: ## CI, the measurements, long tests and dist; takes about 8 hours, and resumes; PARTS selects some
 	.ci/release $(PARTS)
 
 # A release binary does not depend on the folder that it was built in.
