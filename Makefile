@@ -394,11 +394,11 @@ guest-packages:
 soak: build ## 40 minutes with faults on real brokers, and whether operators see each of them
 	cd deploy/monitoring && $(GO) test -tags soak -count 1 -timeout 1h -v ./soak
 
-matrix: build ## every client with every broker version and kind of listener; writes docs/clients.md
-	$(GO) test -timeout 3h -v ./internal/e2e/matrix -args -matrix -doc $(CURDIR)/docs/clients.md
+matrix: build ## every client with every broker version and kind of listener; writes bin/clients.md
+	$(GO) test -timeout 3h -v ./internal/e2e/matrix -args -matrix -doc $(CURDIR)/bin/clients.md
 
-abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes docs/abuse.md
-	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --doc docs/abuse.md
+abuse: build ## attacks while 50 clients use the proxy, beside HAProxy; writes bin/abuse
+	bin/tiergate-loadtest abuse --strict --tiergate bin/tiergate --out bin/abuse
 
 day: build ## the faults of a day in 45 minutes on three brokers
 	bin/tiergate-loadtest run day-of-faults --out bin/day
@@ -411,8 +411,8 @@ test-all: ## vet, unit, test-shapes, real and clients; needs gcc, Python 3, Node
 real: ## real-main and real-rest
 	@.ci/steps real-main real-rest
 
-faults: build ## every client while leaders move, a broker is killed and tiergate restarts; writes docs/clients.md
-	$(GO) test -timeout 1h -v -run TestFaults ./internal/e2e/matrix -args -matrix -doc $(CURDIR)/docs/clients.md
+faults: build ## every client while leaders move, a broker is killed and tiergate restarts; writes bin/clients.md
+	$(GO) test -timeout 1h -v -run TestFaults ./internal/e2e/matrix -args -matrix -doc $(CURDIR)/bin/clients.md
 
 instances: build ## three tiergates behind HAProxy are killed, added and restarted; 3 minutes
 	bin/tiergate-loadtest run instances --out bin/instances
@@ -431,17 +431,14 @@ node: node-images ## a shell on a Kubernetes node in which pods run; needs root
 
 ##@ Measurements
 
-# What runs write: the tables, which docs/performance.md summarizes.
-DETAIL := docs/performance-detail.md
+bench: build ## beside HAProxy, nginx and io.Copy; writes bin/bench
+	bin/tiergate-loadtest run bench --out bin/bench
 
-bench: build ## beside HAProxy, nginx and io.Copy; writes docs/performance-detail.md
-	bin/tiergate-loadtest run bench --out bin/bench --doc $(DETAIL)
+load: build ## maximum and half load on a real broker, beside HAProxy and nginx; writes bin/load
+	bin/tiergate-loadtest run maximum-and-half --out bin/load
 
-load: build ## maximum and half load on a real broker, beside HAProxy and nginx; writes docs/performance-detail.md
-	bin/tiergate-loadtest run maximum-and-half --out bin/load --doc $(DETAIL)
-
-storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes docs/performance-detail.md
-	bin/tiergate-loadtest run pending-upload-storm --out bin/storm --doc $(DETAIL)
+storm: build ## -6 of 1,000 partitions from 64 clients, beside native brokers; writes bin/storm
+	bin/tiergate-loadtest run pending-upload-storm --out bin/storm
 
 tuning: build ## what each part of the scheduler tuning saves, beside a build without it
 	for part in follow_need slow_sysmon yield; do \

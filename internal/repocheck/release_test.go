@@ -47,8 +47,7 @@ func TestVersionsAgree(t *testing.T) {
 // toyRepository has the scripts of .ci, a binary and two suites. Its make targets only note their names, but for
 // rebuild and identity, which look like those of real suites.
 const toyRepository = `cp -R "$ROOT/.ci" .
-	mkdir -p deploy/package docs proxy cmd/tiergate internal/e2e/{rebuild,identity}
-	ln -s "$(type -P true)" deploy/package/describe
+	mkdir -p deploy docs proxy cmd/tiergate internal/e2e/{rebuild,identity}
 	printf '%s\n' made 'fail-*' .cache >.gitignore
 	echo 'module tiergate' >go.mod
 	echo 'package proxy' >proxy/a.go
@@ -103,6 +102,11 @@ func TestReleaseCheckResumes(t *testing.T) {
 		{before: "sed -i.old '2s/$/ -all/' Makefile" + commit, made: `ci-packages rebuild recovery-3\S+ vuln dist`},
 		{before: "echo >>proxy/a.go", fails: true},
 		{before: "true" + commit, made: `ci-packages rebuild identity recovery-3\S+ vuln dist`},
+		{before: "echo >docs/a.md", shows: "commit these changes first", fails: true},
+		{
+			before:    `printf 'identity: figures\nfigures:\n\t@echo >>docs/a.md\n' >>Makefile` + commit,
+			arguments: "identity rebuild", made: "ci-packages identity", shows: "changed while identity ran:\n M docs/a.md", fails: true,
+		},
 	} {
 		made, output, err := inToyRepository(t, dir, step.before+"\n.ci/release "+step.arguments)
 		if (err != nil) != step.fails || !regexp.MustCompile("^"+step.made+"$").MatchString(made) || !strings.Contains(output, step.shows) {
