@@ -39,6 +39,9 @@
 // but the follower starts at the end of whichever segment it finds. So its first Fetch after the build is checked
 // too, and it is rewound if it began elsewhere.
 //
+// No leader epoch may begin at X. After an unclean election, the last remote segment can reach beyond X, with records
+// that the partition has lost. A follower would start at the end of that segment, and so miss the new records below it.
+//
 // # The skipped records stay findable (metadata.go)
 //
 // A replica that has skipped finds its older records only through one partition of __remote_log_metadata. If that
@@ -71,6 +74,7 @@
 // also saves the lookups, and L once whenever its time is up. If it succeeds at L, it is rewound while its log is
 // still empty, and tries X for the last time. With KIP-1023 it cannot start at L if that is S;
 // it is rewound then, since a follower does not use KIP-1023 with a leader whose log ends at 0.
+// The time at X is 10 s, and doubles up to 80 s while the follower fails at L too. The last try has 3 s.
 //
 // # Moving (move.go)
 //
@@ -87,6 +91,12 @@
 //
 // Builds and lookups hold up the whole fetcher thread. A build that would not fit into 1.5 s since the last Fetch is
 // put off at its request for the start, when the follower has dropped nothing yet. Slow lookups are followed by a rest.
+// After a burst of builds, the thread fetches for half as long. After a slow build that fails, the next one waits three
+// times as long, and at most 5 minutes.
+//
+// The lookup for aborted transactions is a Fetch, which a consumer quota throttles by muting the connection (conn.go).
+// If that lasts more than half a second, the connection is closed, since a new one is not muted. No replica then skips
+// for ten times as long as the throttle, and at most for 10 minutes.
 //
 // # Two tiergates on one path
 //

@@ -102,6 +102,25 @@
 // UnifiedLog.maybeIncrementLogStartOffset, LogLoader.load and
 // LeaderEpochFileCache.truncateFromStart.
 //
+// # Examples
+//
+// These are the responses of real brokers to a read_uncommitted consumer, each as offset/epoch:
+//
+//	State of the log                tiered  -2        -4        -5        -1        -6       rule
+//	not tiered, with records        no      0/0       0/0       none      25000/6   none     2
+//	empty                           yes     0/0       0/0       none      0/0       none     2
+//	only the active segment         yes     0/0       0/0       none      400/4     0/0      2
+//	uploaded, and still local       yes     0/0       0/0       9785/0    10000/2   9786/0   3
+//	uploaded, local copies deleted  yes     0/0       9786/0    9785/0    10000/2   9786/0   3
+//	everything uploaded             yes     0/0       10000/2   9999/0    10000/2   none     3
+//	result begins a later epoch     yes     0/0       25000/8   24999/6   25020/8   25000/8  3
+//	deleted beyond the uploads      yes     25010/8   25010/8   24919/-1  25020/8   25010/8  3
+//	all records deleted             yes     25040/10  25040/10  25019/-1  25040/10  none     3
+//	remote storage switched off     no      0/0       0/0       none      10000/0   none     2
+//	copying off, leader restarted   yes     0/0       0/0       none      10000/2   0/0      2
+//
+// The last row does not apply to Kafka 4.4, whose leader still knows its uploads in that state. Rule 3 then applies.
+//
 // # Races
 //
 // Offsets move while the lookups run. Below, local is the result of -4, start that of -2, tier that of -5, and last
@@ -164,4 +183,19 @@
 // runs a second, inner machine that derives -5 from the topic __remote_log_metadata (see older.go). A client's
 // request for -5 needs only that second machine. The derived -5 differs from the native one in two ways: it returns
 // OFFSET_NOT_AVAILABLE whenever -1 does, and it is not limited to the offsets that the client may read.
+//
+// The derived -5 is what a leader has just after RemoteLogManager.findHighestRemoteOffset, which runs with its first
+// copy task. In four cases, a broker of Kafka 3.9 or later would return something else:
+//
+//   - The leader has just started, and its first copy task has not run yet. The broker returns none.
+//   - The topic has remote.log.copy.disable=true, and the leader has restarted. Up to Kafka 4.3, the broker returns
+//     none.
+//   - DeleteRecords has removed all uploaded records and their epochs, and the leader has not restarted since. The
+//     broker returns the old offset without an epoch, and the derived -5 is none. The result of -6 is the same.
+//   - An unclean election has removed uploaded records, and the previous leader has become leader again without a
+//     restart. The broker returns the old offset.
+//
+// After an unclean election, Kafka 3.6 can count an offset as uploaded although its log lacks that offset, or has
+// another record there. Kafka 3.7 and later limit the offset to the end of its epoch in the log, and so does the
+// machine.
 package pendingupload

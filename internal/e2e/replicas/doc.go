@@ -7,12 +7,60 @@
 // elections, overlapping uploads, the roll-out, and SASL_SSL with PLAIN.
 //
 // TestFaults and TestHistoriesWithFaults add outages of remote storage, killed processes, quotas and
-// unclean elections. With replica_bootstrap: off they show Kafka's own defects, for which
-// docs/kafka-defects.md has recipes. Most of that runs only with -all.
+// unclean elections. With replica_bootstrap: off they show Kafka's own defects, which
+// docs/kafka-defects.md describes. Most of that runs only with -all.
 //
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.
 //
 // TestReplacedDisks and TestEveryDiskInTurn replace one disk after another, with tiergate prepare and without. The first
 // also runs each repair that tiergate replicas prints, including that of an early start. TestRemoteLogFaults has a
 // replica that was built after retention, and a topic whose tiering was turned off and on.
+//
+// # Reproducing Kafka's defects by hand
+//
+// Each recipe needs brokers with tiered storage, and __remote_log_metadata on a broker that stays up. Create a topic
+// with one partition on the brokers 1 and 2, remote.storage.enable=true, retention.ms=-1 and segment.bytes=1048576.
+// Write uncompressed batches of 100 records of 2,500 bytes, so that four batches fill a segment. Where a step says
+// "delete locally", set local.retention.ms=1 until the earliest local offset is the log end, and then set it
+// back to -2.
+//
+// A failed download loses remote data:
+//
+//  1. Write 1,200 records, and delete locally. Change the leader twice, and write 1,600 more.
+//  2. Take remote storage away from broker 3, and add it as a replica. Wait until its log starts at 1200.
+//  3. Make broker 2 the leader. Broker 3 joins the ISR.
+//  4. Give broker 3 its remote storage back, and make it the leader. The log start rises, and the first remote segments
+//     are deleted.
+//
+// A truncation loses remote data:
+//
+//  1. Write 1,200 records, and stop broker 2. Write 1,200 more, and delete locally.
+//  2. Add broker 3 as a replica, and wait until it is in sync. Stop it, and broker 1.
+//  3. Start broker 2, elect it uncleanly, and write a record. Start broker 3: it joins the ISR with the log start 1200.
+//  4. Make broker 3 the leader. The records below 1200 are gone, and their remote segments are deleted.
+//
+// Remote reads deliver lost records:
+//
+//  1. Write 100 records, and stop broker 2. Write 400 more, and wait until the first segment is uploaded.
+//     Stop broker 1.
+//  2. Start broker 2, and elect it uncleanly. Write one batch of 900 KB, which starts a segment at 100. Delete locally.
+//  3. Read from offset 0: the offsets from 100 on have the lost records.
+//
+// Aborted records are delivered (Kafka 4.4.0 with follower.fetch.last.tiered.offset.enable=true):
+//
+//  1. Write 1,200 records, and delete locally. Write 1,600 more.
+//  2. Begin a transaction, write 3 small records in it, and flush. Write 200 records with the first producer, which
+//     starts a segment at 2803.
+//  3. Abort the transaction, and wait until the segments below 2803 are uploaded.
+//  4. Stop broker 2, wipe and format its disk, and start it. When it is in the ISR, make it the leader.
+//  5. Read with isolation.level=read_committed: 3,003 records instead of 3,000.
+//
+// Turning remote storage off and on loses local records:
+//
+//  1. Write 1,300 records, and wait until the segments below 1200 are uploaded.
+//  2. Set remote.storage.enable=false and remote.log.delete.on.disable=true. Wait until the remote segments are
+//     deleted.
+//  3. Set remote.storage.enable=true. Write 600 more records, and wait for the next upload. All 1,900 records can still
+//     be read.
+//  4. Restart the leader. The log start rises to 1200.
 package replicas

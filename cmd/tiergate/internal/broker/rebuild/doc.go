@@ -12,4 +12,20 @@
 //	the run and its end         run.go, verify.go, lost.go; dryrun.go for --dry-run
 //	the result                  collect.go, result.go
 //	what people see             display.go, text.go
+//
+// # When it gives up
+//
+// Every second, the watch compares the ends of the broker's logs with those of their leaders. A download is the
+// broker's read of a replica's leader epochs from remote storage. The times are for a replica.lag.time.max.ms of 30 s,
+// and scale with the leaders' value between 9 and 60 s, so that tiergate is gone before a replica would leave the ISR.
+//
+//   - If a download fails, or keeps an in-sync replica behind for 5 s, no replica skips for a minute. The pause doubles
+//     each time, up to an hour.
+//   - If a replica that is skipping or waiting to skip makes no progress for 15 s, and no other completes a skip, it is
+//     left to Kafka for 15 s. If there is still no progress 5 s later, the redirect ends. A replica that has dropped
+//     its log gets a minute.
+//   - If an in-sync replica is behind for 10 s, the redirect ends, whatever the cause. It stays during a download,
+//     because its end would not free the fetcher.
+//   - The redirect also ends if an in-sync replica returns no offsets for 20 s, if the broker dials a leader for 3 s
+//     and no Fetch gets through, if a test connection fails, or if a certificate is about to expire.
 package rebuild
