@@ -196,7 +196,7 @@ func TestExpiredFetchOfAFollowerIsHidden(t *testing.T) {
 		held, release := l.holdFirst(t, codec.KeyMetadata)
 		s := newServerWithoutTicks(t, b.dial, rewrite.Rules{})
 		c, req := connect(t, s), fetchRequest(2, 17, 400)
-		req.Rack = strings.Repeat("r", padding)
+		req.UnknownTags.Set(9, make([]byte, padding))
 		mustWrite(t, c, append(frameOfRequest(req, 6), fetchOf(2, 17, 0)...))
 		await(t, "the lookup has arrived", held)
 		tickAfter(t, s, replicaTimeout+time.Second)

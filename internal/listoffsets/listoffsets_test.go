@@ -163,9 +163,10 @@ func TestConvertResponse(t *testing.T) {
 
 func TestInvalidResponse(t *testing.T) {
 	whole := responseFrame(response(11))
-	longName := response(11)
-	longName.Topics[0].Topic = strings.Repeat("t", 1<<15)
-	invalid := [][]byte{append(bytes.Clone(whole), 0), responseFrame(longName)}
+	name := func(s string) []byte { return codec.AppendString(nil, codec.Flexible, s) }
+	longName := bytes.Replace(whole, name("orders"), name(strings.Repeat("t", 1<<15)), 1) // kmsg refuses to write it.
+	codec.PutSize(longName)
+	invalid := [][]byte{append(bytes.Clone(whole), 0), longName}
 	for n := range whole {
 		invalid = append(invalid, whole[:n])
 	}

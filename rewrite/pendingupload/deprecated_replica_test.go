@@ -4,6 +4,7 @@
 package pendingupload
 
 import (
+	"bytes"
 	"runtime"
 	"slices"
 	"strings"
@@ -285,12 +286,15 @@ func TestReplicaPartitionsBeyondTheLimitGetEarliestLocal(t *testing.T) {
 
 // Any client can claim to be a replica, and a topic's name can fill its request.
 func TestReplicaKeepsALongNameOnce(t *testing.T) {
-	name := strings.Repeat("t", 1<<20)
+	name := func(s string) []byte { return codec.AppendString(nil, codec.Flexible, s) }
 	var wanted []partitionRequest
 	for i := range int32(MaxReplicaPartitions) {
-		wanted = append(wanted, pending(name, i))
+		wanted = append(wanted, pending("orders", i))
 	}
-	r, err := ParseRequest(encodeRequest(listOffsetsRequest(0, 2, wanted...), nil, 7))
+	frame := encodeRequest(listOffsetsRequest(0, 2, wanted...), nil, 7)
+	frame = bytes.Replace(frame, name("orders"), name(strings.Repeat("t", 1<<20)), 1) // kmsg refuses to write it.
+	codec.PutSize(frame)
+	r, err := ParseRequest(frame)
 	if err != nil {
 		t.Fatal(err)
 	}
