@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"net/netip"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -171,4 +172,16 @@ func TestBrokerListIsNotThatOfAnotherCluster(t *testing.T) {
 	if theirs.metadataRequests() == 0 {
 		t.Error("the other cluster got no request, so nothing was tested")
 	}
+}
+
+// kgo refuses to write such a name. The service client is shared, and must go on.
+func TestLongNameFailsOnlyItsLookup(t *testing.T) {
+	k := newKafka(t)
+	k.set("false", "local")
+	c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs()}, newClock().now)
+	long := strings.Repeat("t", 1<<15)
+	if got := c.ResolveRemoteStorage(testContext(t), []string{long})[long]; got != unavailable {
+		t.Errorf("the status is %v, want %v", got, unavailable)
+	}
+	wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"local"}), statuses{"local": disabled})
 }

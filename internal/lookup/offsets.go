@@ -13,6 +13,10 @@ import (
 	"tiergate/codec"
 )
 
+// listOffsetsTimeoutMillis is how long a broker may search remote storage, as with the default of
+// remote.list.offsets.request.timeout.ms. kgo adds it to its own wait for the response.
+const listOffsetsTimeoutMillis = 30_000
+
 // ErrTooOld is a broker whose ListOffsets lacks the timestamp. It would search for a record of that time.
 var ErrTooOld = errors.New("the broker is too old to report this offset")
 
@@ -37,6 +41,7 @@ type EpochStart struct {
 func ListOffsets(ctx context.Context, broker kmsg.Requestor, replica int32, rows []Row) ([]Offset, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = replica
+	req.TimeoutMillis = listOffsetsTimeoutMillis
 	var needed int16
 	for _, topic := range byTopic(rows) {
 		t := kmsg.ListOffsetsRequestTopic{Topic: topic[0].Topic}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 // FetchFront is how much of the response to a Fetch lookup is needed, in bytes: room for 1,000 aborted transactions.
@@ -61,7 +62,11 @@ func (c *conn) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	case req.Key() == codec.KeyFetch && board.paused(c.follower.pause(Failed), now()):
 		return nil, errPaused
 	}
-	frame, err := c.send(ctx, kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)).AppendRequest(nil, req, 0))
+	request, err := lookup.RequestFrame(kmsg.NewRequestFormatter(kmsg.FormatterClientID(c.clientID)), req)
+	if err != nil {
+		return nil, err
+	}
+	frame, err := c.send(ctx, request)
 	if err != nil {
 		return nil, err
 	}

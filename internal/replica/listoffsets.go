@@ -144,8 +144,10 @@ func (f *Follower) Serve(ctx context.Context, send RoundTrip, l *ListOffsets) ([
 		}
 	}
 	resp.Version = l.req.Version
-	frame := resp.AppendTo(make([]byte, codec.ResponseFixedLen+1)) // no tags in the header
-	codec.PutSize(frame)
+	frame, err := lookup.ResponseFrame(resp, codec.Flexible)
+	if err != nil {
+		return nil, err
+	}
 	codec.PutResponseCorrelationID(frame, l.correlationID)
 	return frame, leader.muted
 }

@@ -105,8 +105,10 @@ func (r *Reader) learn(ctx context.Context) error {
 		return err
 	}
 	r.listOffsets, _ = kversion.FromApiVersionsResponse(resp.(*kmsg.ApiVersionsResponse)).LookupMaxKeyVersion(codec.KeyListOffsets)
-	frame := resp.AppendTo(make([]byte, codec.ResponseFixedLen))
-	codec.PutSize(frame)
+	frame, err := lookup.ResponseFrame(resp, codec.Classic)
+	if err != nil {
+		return err
+	}
 	return r.talk.Learn(resp.GetVersion(), frame)
 }
 
@@ -115,7 +117,11 @@ type proxied struct{ *Reader }
 
 func (r proxied) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	req.SetVersion(codec.ListOffsetsPendingUpload)
-	step, frame, exchange, err := r.talk.ClientListOffsets(kmsg.NewRequestFormatter().AppendRequest(nil, req, 0))
+	request, err := lookup.RequestFrame(kmsg.NewRequestFormatter(), req)
+	if err != nil {
+		return nil, err
+	}
+	step, frame, exchange, err := r.talk.ClientListOffsets(request)
 	switch {
 	case err != nil:
 		return nil, err
@@ -210,8 +216,5 @@ func (r *Reader) send(ctx context.Context, frame []byte) ([]byte, error) {
 	if resp.GetVersion() != version {
 		return nil, fmt.Errorf("the broker does not support %s version %d any more", codec.KeyName(key), version)
 	}
-	out := codec.AppendNoTags(make([]byte, codec.ResponseFixedLen, len(frame)), codec.Flexible)
-	out = resp.AppendTo(out)
-	codec.PutSize(out)
-	return out, nil
+	return lookup.ResponseFrame(resp, codec.Flexible)
 }
