@@ -334,7 +334,7 @@ func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTo
 	if err != nil {
 		return topic, err
 	}
-	starts, err := topic.offsets(ctx, client, codec.EarliestTimestamp)
+	starts, err := topic.starts(ctx, client)
 	if err != nil {
 		return topic, err
 	}
@@ -372,10 +372,13 @@ func (r *tieredReader) poll(ctx context.Context, client *kgo.Client) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if errs := fetches.Errors(); len(errs) > 0 {
-			// These are the errors that kgo does not retry, such as data loss, a deleted offset or a revoked
-			// permission.
-			return fmt.Errorf("partition %d: %w", errs[0].Partition, r.cluster.plain(errs[0].Err))
+		for _, e := range fetches.Errors() {
+			// kgo does not retry a topic's errors, such as data loss, a deleted offset or a revoked permission.
+			if e.Topic != "" {
+				return fmt.Errorf("partition %d: %w", e.Partition, r.cluster.plain(e.Err))
+			}
+			// It retries those of the whole client, such as a refused login. What was read stays true.
+			r.cluster.opts.Logger.Debug("reader of tiered offsets waits", "error", e.Err)
 		}
 		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 			for records := p.Records; len(records) > 0; {
@@ -459,18 +462,18 @@ func (r *tieredReader) verify(ctx context.Context, client *kgo.Client, topic met
 // by themselves.
 func (r *tieredReader) verifyOnce(ctx context.Context, client *kgo.Client, topic metadataTopic) (described bool, err error) {
 	requested := r.cluster.now()
-	// A request ends only when all brokers have responded. The timeout keeps a broker that is down from delaying
+	// The ends are used only when all leaders have responded. The timeout keeps a silent broker from delaying
 	// the others' responses until they are too old.
 	brief, cancel := context.WithTimeout(ctx, 2*verifyEvery)
 	defer cancel()
 	now, err := describeMetadataTopic(brief, client)
-	if err == nil && now != topic {
+	if err == nil && (now.id != topic.id || now.partitions != topic.partitions) {
 		return true, errors.New("the topic was created anew or has more partitions: it is read again from its start")
 	}
 	if err != nil {
 		return false, nil
 	}
-	ends, _ := topic.offsets(brief, client, codec.LatestTimestamp)
+	ends := now.ends(brief, client)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for source, end := range ends {

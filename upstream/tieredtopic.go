@@ -6,6 +6,9 @@ package upstream
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +22,18 @@ import (
 type metadataTopic struct {
 	id         [16]byte
 	partitions int
+	// byLeader has the partitions of each leader. Those without a leader are under -1.
+	byLeader map[int32][]lookup.Partition
+}
+
+func newMetadataTopic(described kmsg.MetadataResponseTopic) metadataTopic {
+	m := metadataTopic{id: described.TopicID, partitions: len(described.Partitions), byLeader: map[int32][]lookup.Partition{}}
+	for _, p := range described.Partitions {
+		if p.Partition >= 0 && int(p.Partition) < m.partitions { // The reader uses the number as an index.
+			m.byLeader[p.Leader] = append(m.byLeader[p.Leader], lookup.Partition{Topic: codec.RemoteLogMetadata, Index: p.Partition})
+		}
+	}
+	return m
 }
 
 // describeMetadataTopic sends its request to any broker. It needs DESCRIBE on the topic, which READ implies.
@@ -35,39 +50,51 @@ func describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTop
 			return metadataTopic{}, fmt.Errorf("topic %s: %w", codec.RemoteLogMetadata, err)
 		}
 		if len(t.Partitions) > 0 {
-			return metadataTopic{id: t.TopicID, partitions: len(t.Partitions)}, nil
+			return newMetadataTopic(t), nil
 		}
 	}
 	return metadataTopic{}, fmt.Errorf("topic %s: the Metadata response describes no partition of it", codec.RemoteLogMetadata)
 }
 
-// offsets requests the offset at a timestamp from the leaders of all partitions. The result lacks the partitions
-// whose leader returned no offset. If one leader fails, the error is that leader's, and the result still has the
-// partitions of the other leaders.
-func (m metadataTopic) offsets(ctx context.Context, client *kgo.Client, timestamp int64) (map[int32]int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = codec.RemoteLogMetadata
-	for i := range int32(m.partitions) { //nolint:gosec // a broker gave fewer
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = i, timestamp
-		t.Partitions = append(t.Partitions, p)
+// starts returns the first offset of each partition, by partition. The result lacks the partitions whose leader
+// returned no offset.
+func (m metadataTopic) starts(ctx context.Context, client *kgo.Client) (map[int32]int64, error) {
+	return metadataOffsets(ctx, client, slices.Concat(slices.Collect(maps.Values(m.byLeader))...), codec.EarliestTimestamp)
+}
+
+// ends is like starts, but leaves out the partitions of a leader that fails. Each leader gets one request of its own.
+// kgo would dial a dead leader again and again, and hold back the responses of the others until ctx ends.
+func (m metadataTopic) ends(ctx context.Context, client *kgo.Client) map[int32]int64 {
+	var (
+		mu         sync.Mutex
+		ends       = make(map[int32]int64, m.partitions)
+		requesting sync.WaitGroup
+	)
+	for leader, partitions := range m.byLeader {
+		if leader < 0 {
+			continue
+		}
+		requesting.Go(func() {
+			got, _ := metadataOffsets(ctx, client.Broker(int(leader)), partitions, codec.LatestTimestamp)
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(ends, got)
+		})
 	}
-	req.Topics = append(req.Topics, t)
-	resp, err := req.RequestWith(ctx, client) // both: kgo joins the responses of all leaders
+	requesting.Wait()
+	return ends
+}
+
+func metadataOffsets(ctx context.Context, from kmsg.Requestor, partitions []lookup.Partition, timestamp int64) (map[int32]int64, error) {
+	got, err := lookup.ListOffsets(ctx, from, lookup.Consumer, lookup.Rows(partitions, timestamp))
 	if err != nil {
-		err = fmt.Errorf("offsets of %s: %w", codec.RemoteLogMetadata, err)
+		return nil, fmt.Errorf("offsets of %s: %w", codec.RemoteLogMetadata, err)
 	}
-	if resp == nil {
-		return nil, err
-	}
-	offsets := make(map[int32]int64, m.partitions)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if t.Topic == codec.RemoteLogMetadata && p.ErrorCode == 0 && p.Offset >= 0 && p.Partition >= 0 && int(p.Partition) < m.partitions {
-				offsets[p.Partition] = p.Offset
-			}
+	offsets := make(map[int32]int64, len(got))
+	for i, offset := range got {
+		if offset.Known() {
+			offsets[partitions[i].Index] = offset.Offset
 		}
 	}
-	return offsets, err
+	return offsets, nil
 }
