@@ -162,8 +162,9 @@ func (s *scene) dial(ctx context.Context, r route, address string) (net.Conn, er
 
 // retriable is a connection that reports EOF as a reset while a broker shuts down.
 //
-// Such a broker also closes connections that have had no response yet, and franz-go then fails its records on any route.
-// kgo.AlwaysRetryEOF would also hide a tiergate that closes connections in this way while the broker is down.
+// Such a broker also closes connections that have had no response yet. franz-go retries that for a minute, and only once
+// a broker has responded to it. Otherwise it fails its records on any route. kgo.AlwaysRetryEOF would also hide a
+// tiergate that keeps closing connections in this way while the broker is down.
 type retriable struct {
 	net.Conn
 	stopping *atomic.Bool
