@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 )
 
 // ownClientID marks the requests of the simulation's own producer. They are neither
@@ -103,6 +105,9 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if hasLongString(key, version, frame[body:]) {
+		return nil, lookup.ErrLongString // kfake would panic when it repeats the string in its response.
+	}
 	if string(clientID) != ownClientID {
 		c.cluster.count(c.nodeID, key, version, frame)
 	}
@@ -136,6 +141,25 @@ func (c *conn) request(frame []byte) ([]byte, error) {
 	c.pending = append(c.pending, o)
 	c.mu.Unlock()
 	return frame, nil
+}
+
+// hasLongString reports whether the body of a request has a string that kmsg can read, but cannot write.
+func hasLongString(key, version int16, body []byte) bool {
+	if len(body) <= math.MaxInt16 {
+		return false
+	}
+	request := kmsg.RequestForKey(key)
+	request.SetVersion(version)
+	if !request.IsFlexible() || request.ReadFrom(body) != nil {
+		return false
+	}
+	if produce, ok := request.(*kmsg.ProduceRequest); ok {
+		for i := range produce.Topics {
+			produce.Topics[i].Partitions = nil // They have no strings, and copying their records would slow load tests down.
+		}
+	}
+	_, err := lookup.RequestFrame(kmsg.NewRequestFormatter(), request)
+	return err != nil
 }
 
 // lowered returns the frame that kfake gets in place of a ListOffsets of version 11:

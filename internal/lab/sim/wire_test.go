@@ -4,16 +4,20 @@
 package sim_test
 
 import (
+	"bytes"
 	"encoding/hex"
 	"errors"
 	"io"
+	"math"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/lab/sim"
 )
 
 // wire is a client that sends exactly what it is given.
@@ -110,4 +114,30 @@ func listOffsets(version int16, timestamp int64, at ...position) *kmsg.ListOffse
 		request.Topics = append(request.Topics, t)
 	}
 	return request
+}
+
+// The demo's brokers are simulated, so a panic of kfake would end the demo.
+func TestLongNameClosesOneConnection(t *testing.T) {
+	c := start(t, sim.Options{Brokers: 1, Topics: sim.SampleTopics()})
+	name := func(s string) []byte { return codec.AppendString(nil, codec.Flexible, s) }
+	for _, request := range []kmsg.Request{
+		&kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: new("short")}}},
+		&kmsg.ProduceRequest{Version: 9, Acks: 1, Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "short", Partitions: []kmsg.ProduceRequestTopicPartition{{}}},
+		}},
+		listOffsets(10, -1, position{"short", 0}),
+	} {
+		for _, length := range []int{math.MaxInt16 + 1, math.MaxInt16} {
+			frame := kmsg.NewRequestFormatter().AppendRequest(nil, request, 1)
+			frame = bytes.Replace(frame, name("short"), name(strings.Repeat("t", length)), 1)
+			codec.PutSize(frame)
+			w := dial(t, c.Addresses()[0])
+			if _, err := w.nc.Write(frame); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := w.frame(); (err != nil) != (length > math.MaxInt16) {
+				t.Errorf("%s with a name of %d bytes: got the error %v", kmsg.NameForKey(request.Key()), length, err)
+			}
+		}
+	}
 }
