@@ -17,13 +17,23 @@ const unmappedPort = 1
 // different ports. Where it can be, the port at index n is n+1.
 var refusingPorts = [...]int32{12, 2, 3, 4, 5, 6, 14, 8, 16, 10, 18}
 
+// portKeeper is a Nodes that remembers the refusing ports, and so can keep them apart.
+type portKeeper interface {
+	// RefusingPort returns the port that only this node has. A new node gets preferred, unless another node has it.
+	RefusingPort(nodeID, preferred int32) int32
+}
+
 // refusingPort returns the port that is advertised for a node that has none at the proxy. A client that tries it fails at once.
 // An ordinary port could belong to another proxy or to a broker, and records would reach the wrong cluster.
 //
-// The port depends on the node, because librdkafka up to 2.8 takes two nodes with the same address for one
-// (rd_kafka_broker_update), and can then abort.
-func refusingPort(nodeID int32) int32 {
-	return refusingPorts[uint32(nodeID)%uint32(len(refusingPorts))]
+// librdkafka up to 2.8 takes two nodes with the same address for one (rd_kafka_broker_update), and can then abort.
+// There are more ids than ports, so only a portKeeper can prevent that for all ids.
+func (r *Rules) refusingPort(nodeID int32) int32 {
+	port := refusingPorts[uint32(nodeID)%uint32(len(refusingPorts))]
+	if keeper, ok := r.Nodes.(portKeeper); ok {
+		return keeper.RefusingPort(nodeID, port)
+	}
+	return port
 }
 
 // PortRange advertises nodes at consecutive ports of one host: node FirstNodeID at

@@ -31,8 +31,6 @@ type addressEdits struct {
 	// dropEndpoints replaces the node endpoints with an empty array. The endpoints are only a hint, so clients work
 	// without them.
 	dropEndpoints bool
-	// provisional says that a node's port is not bound yet, so the result must not be remembered.
-	provisional bool
 	// cursor and stream read the response, and out has room for the changed one, or is nil. They
 	// are here so that they need not be allocated for each response.
 	cursor codec.Cursor
@@ -59,7 +57,6 @@ type brokerList struct {
 	came, went []byte
 	named      []codec.Node
 	unmapped   []int32
-	refused    []int32
 }
 
 // maxBrokerList is the longest list that is remembered, in bytes: about 500 brokers.
@@ -81,14 +78,15 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 	a.replace(codec.ResponseFixedLen, codec.ResponseFixedLen+len(l.came), l.went)
 	a.named = append(a.named, l.named...)
 	a.unmapped = append(a.unmapped, l.unmapped...)
-	a.refused = append(a.refused, l.refused...)
 	return true
 }
 
-// keep remembers the first n bytes of front and their rewritten form, which is at the start of out.
+// keep remembers the first n bytes of front and their rewritten form, which is at the start of out. A list with an
+// address that refuses connections is not remembered: the node may get its port, and a portKeeper must see that the
+// node is still advertised.
 func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, out []byte) {
 	went := out[codec.ResponseFixedLen : len(out)-(len(front)-n)]
-	if l == nil || len(a.edits) == 0 || a.provisional || max(n, len(went)) > maxBrokerList {
+	if l == nil || len(a.edits) == 0 || len(a.refused) > 0 || max(n, len(went)) > maxBrokerList {
 		return
 	}
 	l.rules, l.version = a.rules, version
@@ -96,7 +94,6 @@ func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, o
 	l.went = append(l.went[:0], went...)
 	l.named = append(l.named[:0], a.named...)
 	l.unmapped = append(l.unmapped[:0], a.unmapped...)
-	l.refused = append(l.refused[:0], a.refused...)
 }
 
 // maxScratch is how many nodes a Scratch keeps memory for, about 100 bytes each.
@@ -164,9 +161,7 @@ func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 	if mapped && port != unmappedPort {
 		return host, port, fateReplaced
 	}
-	if mapped {
-		a.provisional = true
-	} else {
+	if !mapped {
 		a.unmapped = append(a.unmapped, nodeID)
 		switch a.rules.Unmapped {
 		case UnmappedHide:
@@ -177,7 +172,7 @@ func (a *addressEdits) of(nodeID int32) (host string, port int32, f fate) {
 		}
 	}
 	if port == unmappedPort {
-		port = refusingPort(nodeID)
+		port = a.rules.refusingPort(nodeID)
 	}
 	a.refused = append(a.refused, nodeID)
 	return host, port, fateRefused

@@ -38,7 +38,7 @@ type Addresses interface {
 	// Advertised returns the host and port of a node. mapped is false when the node
 	// has no port of its own; host and port are then an address that refuses connections,
 	// so that no broker address leaks. A mapped node may have port 1 until its own port
-	// is bound. No other result may change. In place of port 1, clients get a port from 1 to 19.
+	// is bound. No other result may change. In place of port 1, clients get an unused port below 1024.
 	Advertised(nodeID int32) (host string, port int32, mapped bool)
 	// Growth returns by how many bytes the addresses of one response can grow when they are rewritten. A response
 	// that is too large to be collected is given that much extra room.
@@ -98,6 +98,7 @@ type Rules struct {
 	Addresses Addresses
 	// Unmapped is what becomes of nodes that Addresses has no address for.
 	Unmapped Unmapped
-	// Nodes learns the real addresses before they are replaced; may be nil.
+	// Nodes learns the real addresses before they are replaced; may be nil. If it is a portKeeper, it also chooses the
+	// ports that refuse connections.
 	Nodes Nodes
 }

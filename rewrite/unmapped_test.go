@@ -201,7 +201,7 @@ func testHiddenCoordinator(t *testing.T, rules *Rules, wantUnmapped ...int32) {
 	}
 }
 
-// Only the coordinator's own new address ends a session, also if the list of brokers was not parsed again.
+// Only the coordinator's own new address ends a session, also if the same list of brokers comes again.
 func TestOutdatedCoordinator(t *testing.T) {
 	brokers := &kmsg.MetadataResponse{Version: 9}
 	for id := range int32(3) {

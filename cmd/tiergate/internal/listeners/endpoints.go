@@ -53,7 +53,7 @@ func Endpoints(of config.NamedCluster, to Dialer, tls *certs.Store, fallbacks *F
 		if !l.IsDirect() {
 			rules.Addresses = Addresses(l)
 			rules.Unmapped = l.UnmappedNodes
-			rules.Nodes = to
+			rules.Nodes = nodeKeeper{to, &refusing}
 		}
 		for _, s := range sockets(l) {
 			e := proxy.Endpoint{

@@ -78,7 +78,7 @@ func TestEndpoints(t *testing.T) {
 		Addresses: rewrite.PortRange{
 			Host: "2001:db8::7", FirstNodeID: 100, FirstPort: 9200, Count: 3,
 		},
-		Nodes: to,
+		Nodes: nodeKeeper{to, &refusing},
 	}
 	direct := rewrite.Rules{PendingUpload: rewrite.PendingUploadAlways}
 	want := []struct {
@@ -113,15 +113,15 @@ func TestEndpointsOfEveryKind(t *testing.T) {
 	tls := certificates(t, c)
 	one, two := &dialed{}, &dialed{}
 	inRange := rewrite.Rules{
-		Unmapped: rewrite.UnmappedHide, Nodes: one,
+		Unmapped: rewrite.UnmappedHide, Nodes: nodeKeeper{one, &refusing},
 		Addresses: rewrite.PortRange{Host: "h", FirstPort: 9200, Count: 2},
 	}
 	byAddress := rewrite.Rules{
-		Unmapped: rewrite.UnmappedPassthrough, Nodes: one,
+		Unmapped: rewrite.UnmappedPassthrough, Nodes: nodeKeeper{one, &refusing},
 		Addresses: rewrite.NewNodeTable(map[int32]rewrite.Address{5: {Host: "2001:db8::5", Port: 92}, 3: {Host: "10.0.0.3", Port: 9203}}),
 	}
 	names := rewrite.Rules{
-		PendingUpload: rewrite.PendingUploadOff, Nodes: two,
+		PendingUpload: rewrite.PendingUploadOff, Nodes: nodeKeeper{two, &refusing},
 		Addresses: rewrite.NodeNames{Before: "b", After: ".two.example.com", Port: 443},
 	}
 	want := []struct {
