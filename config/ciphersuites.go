@@ -4,6 +4,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -64,5 +65,24 @@ func (d *decoder) cipherSuites(path string, suites cipherSuites, oldest TLSVersi
 		d.Note(path, "has no suite of TLS 1.3, so only TLS 1.2 is used; to keep TLS 1.3, add default or TLS_AES_128_GCM_SHA256")
 	case named < all:
 		d.Note(path, "names only some suites of TLS 1.3, but all of them are enabled: Go cannot switch single ones off")
+	}
+}
+
+// serverKey checks that the server of the tls block at path can use its key, which is nil after a fault. If only one
+// version of TLS fails, all clients may be using the other, so that is a note.
+func (d *decoder) serverKey(path string, t *ListenerTLS, key *tls.Certificate) {
+	if key == nil || d.Faulty[path+".cipher_suites"] || d.Faulty[path+".min_version"] {
+		return
+	}
+	oldest := uint16(tls.VersionTLS12)
+	if t.MinVersion == TLSVersion13 {
+		oldest = tls.VersionTLS13
+	}
+	switch err := ciphersuite.CheckKey(*key, parse.List(string(t.CipherSuites)), oldest); {
+	case err == nil:
+	case err.OtherWorks:
+		d.Note(path+".cert_file", err.Error())
+	default:
+		d.Fault(path+".cert_file", "%v", err)
 	}
 }

@@ -63,10 +63,11 @@ func (d *decoder) listenerTLS(path string, t *ListenerTLS) {
 	if d.Missing(path + ".cert_file") {
 		d.Fault(path+".cert_file", "missing: want %s", wantCertFile)
 	}
-	d.firstKey(path, d.keyPair(path, &t.TLSPasswords, KeyPair{t.CertFile, t.KeyFile, t.KeyAlias}))
+	key := d.firstKey(path, d.keyPair(path, &t.TLSPasswords, KeyPair{t.CertFile, t.KeyFile, t.KeyAlias}))
 	d.authorities(path, "client_ca_file", &t.TLSPasswords, t.ClientCAFile)
 	d.revocations(path, t)
 	d.cipherSuites(path, t.CipherSuites, t.MinVersion)
+	d.serverKey(path, t, key)
 	if d.Faulty[path+".client_auth"] || d.Faulty[path+".client_ca_file"] {
 		return
 	}

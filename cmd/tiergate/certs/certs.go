@@ -72,6 +72,8 @@ type material struct {
 	lives  []Life
 	// warnings are logged after a reload. At the start they are among the notes of the configuration.
 	warnings []string
+	// failing says why one version of TLS does not work with the key, or is nil. It is reported as the warnings are.
+	failing error
 }
 
 func (m *material) warn(text string) { m.warnings = append(m.warnings, text) }
@@ -269,6 +271,9 @@ func (s *Store) reload(src *source) {
 	s.log.Info("TLS files were reloaded; new connections use them", attrs...)
 	for _, text := range m.warnings {
 		s.log.Warn("a part of a TLS file is not used", "for", src.name, "error", text)
+	}
+	if m.failing != nil {
+		s.log.Warn("the new certificate does not work with a version of TLS that no client has used so far", "for", src.name, "error", m.failing)
 	}
 }
 

@@ -330,7 +330,7 @@ func TestConfigurations(t *testing.T) {
 		return fmt.Sprintf("%x %x", b.Broker("")("kafka-0").CipherSuites, b.Listener("clients")().CipherSuites)
 	}
 	f("  tls: {cipher_suites: "+cbc+"}\n", listenerBlock, suites, "[c027] []")
-	f("  tls: {}\n", "    tls: {cert_file: tls.crt, key_file: tls.key, cipher_suites: "+cbc+"}\n", suites, "[] [c027]")
+	f("  tls: {}\n", "    tls: {cert_file: tls.crt, key_file: tls.key, cipher_suites: TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256}\n", suites, "[] [c023]")
 	f("", listenerBlock, client, "NoClientCert, authorities false, from TLS 1.2, ALPN [], tickets true")
 	f("", "    tls: {cert_file: tls.crt, key_file: tls.key, client_ca_file: ca.pem, min_version: \"1.3\"}\n", client,
 		"RequireAndVerifyClientCert, authorities true, from TLS 1.3, ALPN [], tickets true")

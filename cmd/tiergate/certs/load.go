@@ -6,6 +6,7 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"time"
 
@@ -39,6 +40,14 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 		return nil, err
 	}
 	pair := m.first(keys)
+	used := versionsUsedAt(name)
+	if err := ciphersuite.CheckKey(pair, parse.List(string(t.CipherSuites)), c.MinVersion); err != nil {
+		// If no client uses the version that fails, refusing the files would only let the certificate expire.
+		if !err.OtherWorks || used.of(err.Version).Load() {
+			return nil, fmt.Errorf("%q: %w", t.CertFile, err)
+		}
+		m.failing = err
+	}
 	c.Certificates = []tls.Certificate{pair}
 	m.leaf = pair.Leaf
 	m.lives = []Life{chainLife(name, pair)}
@@ -58,6 +67,7 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 		m.warnings = append(m.warnings, lists.Outdated(time.Now())...)
 		c.VerifyConnection = func(state tls.ConnectionState) error { return lists.Check(state.VerifiedChains, time.Now()) }
 	}
+	used.watch(c)
 	switch t.ClientAuth {
 	case config.ClientAuthRequire:
 		c.ClientAuth = tls.RequireAndVerifyClientCert

@@ -69,3 +69,20 @@ func Apply(c *tls.Config, names []string) {
 		c.MinVersion = tls.VersionTLS13
 	}
 }
+
+// OfVersion returns the names of those named suites that belong to one version, TLS 1.2 or 1.3. So Apply switches the
+// other version off. No names stand for Default.
+func OfVersion(names []string, version uint16) []string {
+	if len(names) == 0 {
+		names = []string{Default}
+	}
+	ids, tls13 := split(names)
+	if version == tls.VersionTLS13 {
+		ids = tls13
+	}
+	var kept []string
+	for _, id := range ids {
+		kept = append(kept, tls.CipherSuiteName(id))
+	}
+	return kept
+}
