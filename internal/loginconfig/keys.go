@@ -5,6 +5,7 @@ package loginconfig
 
 import (
 	"cmp"
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"tiergate/config"
+	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/strictyaml"
 	"tiergate/internal/input/textfile"
 	"tiergate/upstream/login"
@@ -89,7 +91,11 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 		return b
 	}
 	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
-	b.list("cipher_suites", t.CipherSuites)
+	if slices.Equal(t.CipherSuites, ciphersuite.OfVersion(nil, tls.VersionTLS13)) {
+		b.set("min_version", string(config.TLSVersion13))
+	} else {
+		b.list("cipher_suites", t.CipherSuites)
+	}
 	if t.Insecure {
 		b.text += "    insecure_skip_verify: true\n"
 		t = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}

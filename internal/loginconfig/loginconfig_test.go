@@ -78,3 +78,21 @@ func TestTokenFileIsNotCopied(t *testing.T) {
 		t.Errorf("%s (%v), want\n%s", got, err, want)
 	}
 }
+
+// The configuration enables the same versions of TLS as the properties.
+func TestEnabledProtocolsAreExported(t *testing.T) {
+	for protocols, want := range map[string]string{
+		"TLSv1.3":         "  tls:\n    min_version: \"1.3\"\n",
+		"TLSv1.2,TLSv1.3": "  tls: {}\n",
+		"TLSv1.2":         "  tls:\n    cipher_suites: [\"TLS_ECDHE_",
+	} {
+		l, err := login.FromMap(map[string]string{"security.protocol": "SSL", "ssl.enabled.protocols": protocols})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, _, err := Export(l, t.TempDir())
+		if err != nil || !strings.HasPrefix(got, want) || strings.Contains(got, "TLS_AES_") {
+			t.Errorf("%s: %s (%v), want\n%s", protocols, got, err, want)
+		}
+	}
+}

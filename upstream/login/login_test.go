@@ -4,6 +4,7 @@
 package login
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -390,6 +391,36 @@ func TestCipherSuitesOfProperties(t *testing.T) {
 		}
 		if got := fmt.Sprintf("%x, ignored %v, %d warnings", l.TLS.Config().CipherSuites, ignored, len(l.TLS.Warnings)); got != want {
 			t.Errorf("%s: got %s, want %s", suites, got, want)
+		}
+	}
+}
+
+func TestEnabledProtocols(t *testing.T) {
+	const ofTLS12, ofTLS13 = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"
+	for _, test := range []struct{ protocols, suites, want string }{
+		{"TLSv1.2, TLSv1.3", "", "TLS 1.2 to TLS 1.3, ignored [], 0 warnings"},
+		{"TLSv1.3", "", "TLS 1.3 to TLS 1.3, ignored [], 0 warnings"},
+		{"TLSv1.2,TLSv1.1,TLSv1", "", "TLS 1.2 to TLS 1.2, ignored [], 0 warnings"},
+		{"TLSv1.1", "", "TLS 1.2 to TLS 1.3, ignored [ssl.enabled.protocols], 0 warnings"},
+		{"TLSv1.3", ofTLS12 + "," + ofTLS13, "TLS 1.3 to TLS 1.3, ignored [], 0 warnings"},
+		{"TLSv1.2", ofTLS12 + "," + ofTLS13, "TLS 1.2 to TLS 1.2, ignored [], 0 warnings"},
+		{"TLSv1.2,TLSv1.3", ofTLS12, "TLS 1.2 to TLS 1.2, ignored [], 0 warnings"},
+		{"TLSv1.2", "TLS_DHE_RSA_WITH_AES_128_GCM_SHA256," + ofTLS13, "TLS 1.3 to TLS 1.3, ignored [], 2 warnings"},
+		{"TLSv1.3", ofTLS12, "ssl.cipher.suites has no suite of TLS 1.3, which ssl.enabled.protocols requires"},
+	} {
+		text := "security.protocol=SSL\nssl.enabled.protocols=" + test.protocols
+		if test.suites != "" {
+			text += "\nssl.cipher.suites=" + test.suites
+		}
+		l, ignored, err := FromProperties(filepath.Join(files(t, text), "client.properties"))
+		got := fmt.Sprint(err)
+		if err == nil {
+			c := l.TLS.Config()
+			got = fmt.Sprintf("%s to %s, ignored %v, %d warnings",
+				tls.VersionName(c.MinVersion), tls.VersionName(cmp.Or(c.MaxVersion, tls.VersionTLS13)), ignored, len(l.TLS.Warnings))
+		}
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%+v: got %s", test, got)
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 
-	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
@@ -228,32 +227,12 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
 	p.cipherSuites(&t)
+	faults = append(faults, p.enabledProtocols(&t))
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, given := p[identification]
 	algorithm := p.take(identification)
 	t.AnyHost = given && algorithm == "" || strings.EqualFold(algorithm, "none") // the second is librdkafka's
 	return &t, errors.Join(faults...)
-}
-
-// cipherSuites takes the suites that crypto/tls has. If it has none of them, the key is left, and so is reported as
-// ignored. That includes the expressions of OpenSSL, which librdkafka has under the same key.
-func (p javaProperties) cipherSuites(t *TLS) {
-	const key = "ssl.cipher.suites"
-	var unknown []string
-	for _, name := range parse.List(p[key]) {
-		if ciphersuite.Lookup(name) == nil {
-			unknown = append(unknown, name)
-		} else {
-			t.CipherSuites = append(t.CipherSuites, name)
-		}
-	}
-	if len(t.CipherSuites) == 0 {
-		return
-	}
-	p.take(key)
-	if len(unknown) > 0 {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: unsupported suites are left out: %q", key, unknown))
-	}
 }
 
 // sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.

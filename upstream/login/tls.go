@@ -34,6 +34,7 @@ type TLS struct {
 	// Insecure accepts every certificate.
 	Insecure bool
 	// CipherSuites are the names of the offered suites, as in ssl.cipher.suites. Default: those of crypto/tls.
+	// A version of TLS is off if none of its suites is named, which is how ssl.enabled.protocols takes effect.
 	CipherSuites []string
 	// Warnings say which entries of the files are not used.
 	Warnings []string
