@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/limits"
 	"tiergate/rewrite"
 )
 
@@ -37,4 +39,27 @@ func TestUnconvertedRequestsDoNotAllocate(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A relayed request is the client's own, and the broker may have to search remote storage for it. So lookup_timeout
+// does not apply.
+func TestRelayedRequestHasNoLookupTimeout(t *testing.T) {
+	f, s, client, broker := oneSession(t, 1<<20, func(o *Options) { o.Endpoints[0].Rules = &rewrite.Rules{AnyListOffsetsVersion: true} })
+	client.arrive(frameOfRequest(&kmsg.ApiVersionsRequest{Version: 3}, 0))
+	f.round()
+	broker.read(1 << 20)
+	broker.arrive(responseFrame(0, versionsResponse(3, 11)))
+	f.round()
+	client.read(1 << 20)
+
+	native := &oldBroker{max: 11, logs: map[string][]*tierlog.Log{"t": {partlyUploaded()}}}
+	req := native.offsetsRequest(2, -6)
+	client.arrive(frameOfRequest(req, 1))
+	f.round()
+	relayed := broker.read(1 << 20)
+	tickOn(f, s, 3*limits.LookupTimeout)
+	resp, _ := native.respond(relayed)
+	broker.arrive(resp)
+	f.round()
+	compare(t, "the late response", client.read(1<<20), native.native(req, 1))
 }
