@@ -11,8 +11,8 @@
 // TestFaults has the same clients produce and consume, both ways at the same time, while leaders
 // move, a broker is killed and tiergate restarts.
 //
-// `make matrix` runs it whole and writes docs/clients.md. Without the flag -matrix one broker
+// `make matrix` runs it whole and writes bin/clients.md. Without the flag -matrix one broker
 // version runs. To run a part again and keep the rest of the document:
 //
-//	go test -timeout 3h -v -run 'TestMatrix/4.1.1/kafkajs' ./internal/e2e/matrix -args -matrix -doc $PWD/docs/clients.md
+//	go test -timeout 3h -v -run 'TestMatrix/4.1.1/kafkajs' ./internal/e2e/matrix -args -matrix -doc $PWD/bin/clients.md
 package matrix

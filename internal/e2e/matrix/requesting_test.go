@@ -60,13 +60,21 @@ func (p manualPage) examples(t *testing.T) []example {
 	const librdkafka, kafkaText = "API version not supported", "The version of API is not supported"
 	output, java := p.block(t, "Start the proxy", "text"), p.block(t, "Java", "java")
 	olderJava := strings.Replace(java, "earliestPendingUpload()", "forTimestamp(-6)", 1)
+	// Without the comparison, KafkaJS prints the end of the empty partition, as the page warns.
+	kafkaJS := p.block(t, "KafkaJS", "js")
+	withoutComparison := strings.Replace(kafkaJS, "BigInt(offset) >= BigInt(end)", "offset === '-1'", 1)
+	const reading = "Read the pending records"
 	return []example{
 		{"kafka-clients", "", "PendingUpload.java", java, output, ""},
 		{"kafka-clients", kafka.Kafka39, "PendingUpload.java", olderJava, output, kafkaText},
 		{"confluent-kafka", "", "pending_upload.py", p.block(t, "Python", "python"), output, librdkafka},
 		{"github.com/twmb/franz-go", "", "main.go", p.block(t, "franz-go", "go"), output, ""},
 		{"github.com/IBM/sarama", "", "main.go", p.block(t, "Sarama", "go"), output, kafkaText},
+		{"github.com/segmentio/kafka-go", "", "main.go", p.block(t, "kafka-go", "go"), output, "Unsupported Version"},
+		{"kafkajs", "", "pending-upload.mjs", kafkaJS, output, kafkaText},
+		{"kafkajs", "", "trap.mjs", withoutComparison, strings.Replace(output, "no offset", "0", 1), kafkaText},
 		{"kcat", "", "example.sh", p.block(t, "kcat", "sh"), p.block(t, "kcat", "text"), librdkafka},
+		{"kcat", "", "read.sh", p.block(t, reading, "sh"), p.block(t, reading, "text"), librdkafka},
 	}
 }
 
@@ -124,7 +132,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 	withFlag, withoutFlag := s.serve(t, page.block(t, "Start the proxy", "sh")), s.bootstrap[shape{"rewriting", "plain"}]
 
 	for _, e := range page.examples(t) {
-		t.Run(strings.TrimSpace(e.client+" "+e.version), func(t *testing.T) {
+		t.Run(strings.TrimSpace(e.client+" "+e.version)+" "+e.file, func(t *testing.T) {
 			client := findClient(t, e.client, e.version)
 			want := sortedLines(s.adapt(e.output, ""))
 			bootstrap := withFlag

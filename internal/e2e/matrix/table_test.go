@@ -4,6 +4,7 @@
 package matrix
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -118,14 +119,36 @@ func save(file string, cells any, mark, text string) error {
 	if err != nil {
 		return err
 	}
-	document, err := os.ReadFile(*doc)
-	if err != nil {
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, saved, 0o644), writeSection(*doc, mark, text))
+}
+
+// writeSection puts text between the marks of a document. It adds the file and the marks if they are missing.
+func writeSection(file, mark, text string) error {
+	document, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if document, err = load.Insert(document, mark, text); err != nil {
-		return fmt.Errorf("%s: %w", *doc, err)
+	if begin := "<!-- loadtest " + mark + ": begin -->"; !bytes.Contains(document, []byte(begin)) {
+		document = fmt.Appendf(document, "%s\n<!-- loadtest %s: end -->\n\n", begin, mark)
 	}
-	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, saved, 0o644), os.WriteFile(*doc, document, 0o644))
+	if document, err = load.Insert(document, mark, text); err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, document, 0o644))
+}
+
+func TestDocumentIsCreated(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "bin", "clients.md")
+	must(t, writeSection(file, "matrix", "first"))
+	must(t, writeSection(file, "faults", "other"))
+	must(t, writeSection(file, "matrix", "second"))
+	got, err := os.ReadFile(file)
+	must(t, err)
+	const want = "<!-- loadtest matrix: begin -->\nsecond\n<!-- loadtest matrix: end -->\n\n" +
+		"<!-- loadtest faults: begin -->\nother\n<!-- loadtest faults: end -->\n\n"
+	if string(got) != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
 }
 
 func TestText(t *testing.T) {
