@@ -20,6 +20,9 @@
 // Schedule, to continue after the events of other connections. Afterwards the owner calls Watch, or Pause if it cannot
 // use more bytes now. Back-pressure comes from not reading: the TCP window closes, and the sender waits.
 //
+// gnet registers a socket for reading, for writing or for both, and a paused socket needs neither. So on Linux, this
+// package calls epoll_ctl on gnet's epoll instance itself. Without that descriptor, paused sockets cause useless events.
+//
 // # Who owns the bytes
 //
 // Read fills the caller's slice. If the socket does not take all bytes, Write keeps a copy of the rest, WriteOwned

@@ -1,8 +1,6 @@
 // SPDX-FileCopyrightText: the tiergate authors
 // SPDX-License-Identifier: Apache-2.0
 
-// Package host deals with the process and its environment: the binary, the Go runtime, the limits of the machine, and
-// the service manager. It knows nothing of Kafka or the configuration.
 package host
 
 import (

@@ -32,7 +32,7 @@ const (
 // SlowSysmon has the Go runtime's monitor thread (sysmon) wake up every 8 to 18 ms.
 //
 // An event loop waits in a system call. sysmon takes the processor (P) of such a thread away, and then
-// wakes up every 20 µs for as long as it finds more to take. docs/gnet.md has what that costs.
+// wakes up every 20 µs for as long as it finds more to take.
 // Go has no setting for it, so the thread gets a large timer slack (prctl(2)).
 //
 // It must run before anything else starts threads. sysmon stays as it is in a binary that is linked with
