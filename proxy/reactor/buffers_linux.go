@@ -5,6 +5,8 @@ package reactor
 
 import (
 	"math"
+	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,8 +30,21 @@ func largestSettableBuffer() int {
 	if setReceiveBuffer(fd, math.MaxInt32) != nil {
 		return 0
 	}
-	size, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+	size, _ := receiveBufferSize(fd)
 	return size
+}
+
+// receiveBufferSize returns SO_RCVBUF. A flow calls it about once for each MiB, and it never blocks, so it bypasses
+// Go's scheduler.
+func receiveBufferSize(fd int) (int, error) {
+	var size int32
+	length := uint32(unsafe.Sizeof(size))
+	_, _, errno := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_RCVBUF,
+		uintptr(unsafe.Pointer(&size)), uintptr(unsafe.Pointer(&length)), 0) //nolint:gosec // the kernel fills both
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(size), nil
 }
 
 // setReceiveBuffer sets the size of a receive buffer, and leaves the kernel free to enlarge it.
@@ -52,7 +67,7 @@ func limitReceiveBuffer(fd, limit, settable int) (room int) {
 	if limit > settable {
 		return 0
 	}
-	size, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+	size, err := receiveBufferSize(fd)
 	if err != nil {
 		return 0
 	}
