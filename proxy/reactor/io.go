@@ -13,6 +13,15 @@ import (
 // ErrClosed is returned by a read after the peer has closed its direction.
 var ErrClosed = errors.New("closed by the peer")
 
+// isErrno is errors.Is for EAGAIN and EINTR. Many reads find nothing, and errors.Is would compare their errors by
+// reflection.
+func isErrno(err error, want unix.Errno) bool {
+	if errno, ok := err.(unix.Errno); ok { //nolint:errorlint // Wrapped errors follow below.
+		return errno == want
+	}
+	return err != nil && errors.Is(err, want)
+}
+
 // Read fills p from the connection. It returns 0 and a nil error if no bytes are available now. After ErrClosed or any
 // other error, nothing more can be read.
 func (c *Conn) Read(p []byte) (int, error) {
@@ -29,7 +38,7 @@ func (c *Conn) readRaw(p []byte) (int, error) {
 	for {
 		c.loop.counts.Reads++
 		n, err := c.loop.sys.Receive(c.fd, p)
-		if errors.Is(err, unix.EINTR) {
+		if isErrno(err, unix.EINTR) {
 			continue
 		}
 		if n, err = c.received("read", n, err); n > 0 {
@@ -79,7 +88,7 @@ func (c *Conn) Peek(p []byte) (int, error) {
 	for {
 		c.loop.counts.Reads++
 		n, err := c.peekOnce(p)
-		if errors.Is(err, unix.EINTR) {
+		if isErrno(err, unix.EINTR) {
 			continue
 		}
 		n, err = c.received("read", n, err)
@@ -117,7 +126,7 @@ func (c *Conn) received(call string, n int, err error) (int, error) {
 		return 0, ErrClosed
 	case err == nil:
 		return n, nil
-	case errors.Is(err, unix.EAGAIN):
+	case isErrno(err, unix.EAGAIN):
 		c.readable = false
 		return 0, nil
 	default:
@@ -197,8 +206,8 @@ func (c *Conn) push(p []byte, send func(fd int, p []byte) (int, error)) (done in
 				c.writable = false
 				return done
 			}
-		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.EAGAIN):
+		case isErrno(err, unix.EINTR):
+		case isErrno(err, unix.EAGAIN):
 			c.writable = false
 			return done
 		default:

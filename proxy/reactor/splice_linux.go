@@ -3,11 +3,7 @@
 
 package reactor
 
-import (
-	"errors"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // Splice moves up to limit bytes from a plaintext connection to c inside the kernel. It has the effect of a Read and a
 // Write. c must have no unsent bytes. Bytes that c does not take stay in a pipe, and count as unsent. If no pipe is
@@ -44,10 +40,10 @@ func (c *Conn) spliceTo(p *pipe, limit int) (n int, refused bool, err error) {
 	for {
 		c.loop.counts.Splices++
 		n, err = c.loop.sys.Splice(c.fd, p.write, limit)
-		if errors.Is(err, unix.EINTR) {
+		if isErrno(err, unix.EINTR) {
 			continue
 		}
-		if errors.Is(err, unix.EAGAIN) && p.filled > 0 {
+		if isErrno(err, unix.EAGAIN) && p.filled > 0 {
 			return 0, false, nil // The pipe may be full, so the socket may still be readable.
 		}
 		if err != nil && c.loop.pipes.spliceRefused(err) {
@@ -78,8 +74,8 @@ func (c *Conn) flushPipe() {
 			if p.filled > 0 && c.interest&InterestWrite == 0 {
 				c.writable = false
 			}
-		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.EAGAIN):
+		case isErrno(err, unix.EINTR):
+		case isErrno(err, unix.EAGAIN):
 			c.writable = false
 		case c.loop.pipes.spliceRefused(err):
 			c.unpipe()
@@ -104,7 +100,7 @@ func (c *Conn) unpipe() {
 		switch {
 		case err == nil && n > 0:
 			p.filled -= n
-		case !errors.Is(err, unix.EINTR):
+		case !isErrno(err, unix.EINTR):
 			c.Abandon()
 			return
 		}
