@@ -309,7 +309,7 @@ PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' 
 
 seeds: test-tools ## the property tests, and the comparison with a native broker, with fresh seeds
 	@RAPID_SEED=0 RAPID_CHECKS=5000 $(GOTEST) -timeout 1h $$($(PROPERTIES))
-	$(GO) test -pgo=off -count 1 -run '^TestRandomHistories$$' ./upstream/monitor -args -seeds 2500
+	$(GO) test -pgo=off -count 1 -run '^TestRandom(Histories|Leaders)$$' ./upstream/monitor -timeout 1h -args -seeds 2500 -leaders 2500
 	@$(GOTEST) -timeout 30m -run '^TestKafka43Long$$/differential' ./internal/e2e -args -seed 0
 
 prepare: build ## tiergate prepare on other versions and protocols, with faults and 1,000 partitions

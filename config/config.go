@@ -127,6 +127,8 @@ type Monitor struct {
 	Interval Duration `yaml:"interval"`
 	// OverdueAfter is how long a closed segment may be due for upload before its partition is overdue.
 	OverdueAfter Duration `yaml:"overdue_after"`
+	// FetchBudget is the least that the monitor may fetch from each leader in 30 seconds.
+	FetchBudget Size `yaml:"fetch_budget"`
 	// MaxPartitions bounds the monitored partitions, with SeriesPartition.
 	MaxPartitions int `yaml:"max_partitions"`
 }
@@ -135,6 +137,7 @@ func (m *Monitor) setDefaults() {
 	m.Series = SeriesPartition
 	m.Interval = Duration(30 * time.Second)
 	m.OverdueAfter = Duration(overdue.After)
+	m.FetchBudget = overdue.FetchBudget
 	m.MaxPartitions = 2000
 }
 

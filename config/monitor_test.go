@@ -12,9 +12,9 @@ import (
 func TestMonitor(t *testing.T) {
 	for block, want := range map[string]*Monitor{
 		"":              nil,
-		"monitor: {}\n": {Series: SeriesPartition, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), MaxPartitions: 2000},
-		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Series: SeriesPartition, Interval: Duration(10 * time.Second), OverdueAfter: Duration(2 * time.Minute), MaxPartitions: 2000},
-		"monitor: {exclude_topics: [a], series: topic}\n":  {ExcludeTopics: []TopicPattern{"a"}, Series: SeriesTopic, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), MaxPartitions: 2000},
+		"monitor: {}\n": {Series: SeriesPartition, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
+		"monitor: {topics: [a, \"b-*\"], interval: 10s}\n": {Topics: []TopicPattern{"a", "b-*"}, Series: SeriesPartition, Interval: Duration(10 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
+		"monitor: {exclude_topics: [a], series: topic}\n":  {ExcludeTopics: []TopicPattern{"a"}, Series: SeriesTopic, Interval: Duration(30 * time.Second), OverdueAfter: Duration(2 * time.Minute), FetchBudget: 8 << 20, MaxPartitions: 2000},
 	} {
 		c, err := Parse("f", []byte(secured("", "")+block))
 		if err != nil {
@@ -25,6 +25,8 @@ func TestMonitor(t *testing.T) {
 	}
 	wantFaults(t, secured("", "")+"monitor: {series: topic, max_partitions: 5}\n",
 		`f:6:42: monitor.max_partitions: has no effect with series: topic, which monitors all partitions: remove it`)
+	wantFaults(t, secured("", "")+"monitor: {fetch_budget: 1MiB}\n",
+		`f:6:25: monitor.fetch_budget: invalid size 1MiB: want at least 8MiB, because each probe can return a whole batch`)
 	wantFaults(t, secured("", "")+"monitor: {overdue_after: 5s}\n",
 		`f:6:26: monitor.overdue_after: invalid time 5s: want at least 30s, because brokers look for closed segments only that often`)
 	wantFaults(t, secured("", "")+"monitor: {interval: 1ms}\n",

@@ -129,6 +129,10 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 			d.Fault(strictyaml.Join(c.path, "monitor.overdue_after"), "invalid time %v: want at least %v, because brokers look for closed segments only that often",
 				after, overdue.LeastAfter)
 		}
+		if m.FetchBudget < overdue.FetchBudget {
+			d.Fault(strictyaml.Join(c.path, "monitor.fetch_budget"), "invalid size %v: want at least %v, because each probe can return a whole batch",
+				m.FetchBudget, Size(overdue.FetchBudget))
+		}
 		if path := strictyaml.Join(c.path, "monitor.max_partitions"); m.Series == SeriesTopic && d.Given(path) {
 			d.Fault(path, "has no effect with series: topic, which monitors all partitions: remove it")
 		}

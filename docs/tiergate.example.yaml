@@ -149,6 +149,7 @@ tiering:
 #   series: partition                   # or topic, for large clusters
 #   interval: 30s
 #   overdue_after: 2m                   # raise it if healthy copies take longer
+#   fetch_budget: 8MiB                  # for each leader in 30 s
 #   max_partitions: 2000
 
 # Several clusters: a list instead of the keys above. Each element has these keys and a name.

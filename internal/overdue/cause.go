@@ -82,6 +82,9 @@ const (
 	NotProbed
 	// Throttled is NotProbed because of a quota.
 	Throttled
+	// NoBytes and NoTime are NotProbed because the leader's budget of bytes, or that of time and requests, is used up.
+	NoBytes
+	NoTime
 	// NoAge: a closed segment waits, but it is not known since when. That ends within After.
 	NoAge
 	// BehindTransaction is NoAge while the last stable offset is in the segment. The transaction may be a short one.
@@ -96,6 +99,9 @@ const (
 
 // Closes reports whether further looks can close the gap, without a change of the cluster.
 func (g Gap) Closes() bool { return g != NoConfig && g != NoRead }
+
+// IsBudget reports whether the gap is due to a budget of tiergate.
+func (g Gap) IsBudget() bool { return g == NoBytes || g == NoTime }
 
 // Finding says what was seen of a partition, such as "one copy has been running for 18 minutes". It is empty if the
 // partition is on time.
@@ -160,6 +166,12 @@ func (v Verdict) ofGap() string {
 		return "the leader's segments have not been probed yet"
 	case Throttled:
 		return "the leader's segments have not been probed yet, because a quota throttles tiergate's Fetch requests"
+	case NoBytes:
+		return "the leader's batches are so large that probes have used up its budget of bytes: " +
+			"grant READ on __remote_log_metadata, or raise monitor.fetch_budget (--fetch-budget of tiergate offsets)"
+	case NoTime:
+		return "the leader has more partitions or closed segments than its budget of time allows to probe in one round: " +
+			"if that lasts, select fewer topics, or run tiergate closer to the brokers"
 	case NoAge:
 		if v.Due < 2*time.Second {
 			return "a closed segment waits, and it is not known yet for how long"

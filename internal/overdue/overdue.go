@@ -17,10 +17,14 @@ import (
 // looks for closed segments every 30 seconds, and then needs time to copy them. LeastAfter is the lowest limit that can be set.
 const After, LeastAfter = 2 * time.Minute, 30 * time.Second
 
+// FetchBudget is the default, and the least, of the bytes of records that may be fetched from each leader in 30 seconds.
+const FetchBudget = 8 << 20
+
 // Settings change how verdicts are made. The zero value has the defaults.
 type Settings struct {
-	// After replaces the constant of that name.
-	After time.Duration
+	// After and FetchBudget replace the constants of those names.
+	After       time.Duration
+	FetchBudget int64
 	// NoAges leaves out the timestamps of pending records, each of which costs a batch.
 	NoAges bool
 	// Disks tells a tracker which brokers there are, and gets their disks. It may be nil.
@@ -59,6 +63,8 @@ type Verdict struct {
 	Due time.Duration
 	// Gap is what is missing if the state is Unknown.
 	Gap Gap
+	// Sought is true if an overdue partition has no cause, but further looks may show one.
+	Sought bool
 	// Evidence has the cause. A partition can have one before it is known for how long a segment has waited.
 	Evidence
 }

@@ -25,6 +25,8 @@ type Copies struct {
 	Broker, Failed int32
 	Period         time.Duration
 	Outcome        Outcome
+	// Silent is true if an attempt of the series has ended without a record, so the last one may have done so too.
+	Silent bool
 	// Usual is how long the partition's recent successful copies took at most, or 0.
 	Usual time.Duration
 	// Size is that of the segment in bytes. The partition's last successful copy had TookSize bytes, and took Took, or 0.
@@ -69,10 +71,12 @@ func (c *Copies) start(r *remoterecord.Record) {
 	case r.Broker != c.Broker:
 		c.Failed = 0
 		c.Period = 0
+		c.Silent = false
 	default:
 		c.Period = time.Duration(r.Event-c.Last) * time.Millisecond
 		if c.Outcome == Running {
 			c.Failed++
+			c.Silent = true
 		}
 	}
 	c.Start, c.End = r.Start, r.End

@@ -90,13 +90,13 @@ func TestTail(t *testing.T) {
 	c.fetches = 0
 	c.attempt(1, 130)
 	c.records = append(c.records, c.records[len(c.records)-1], nil)
-	f("another one, its repetition and a tombstone", Copies{Since: 100_000, Last: 130_000, Broker: 1, Failed: 1, Period: 30 * time.Second})
+	f("another one, its repetition and a tombstone", Copies{Since: 100_000, Last: 130_000, Broker: 1, Failed: 1, Period: 30 * time.Second, Silent: true})
 	if c.fetches != 3 {
 		t.Errorf("%d records were fetched, want only the 3 new ones", c.fetches)
 	}
 
 	c.attempt(1, 160, tierlog.DeleteSegmentStarted, tierlog.DeleteSegmentFinished)
-	f("a recorded failure", Copies{Since: 100_000, Last: 160_000, Broker: 1, Failed: 3, Period: 30 * time.Second, Outcome: Failed})
+	f("a recorded failure", Copies{Since: 100_000, Last: 160_000, Broker: 1, Failed: 3, Period: 30 * time.Second, Outcome: Failed, Silent: true})
 	c.attempt(2, 190)
 	f("a new leader", Copies{Since: 100_000, Last: 190_000, Broker: 2})
 	c.attempt(2, 4000, tierlog.CopySegmentFinished)

@@ -63,7 +63,7 @@ func (m *Monitor) findAttempts(ctx context.Context, all []*Partition) {
 	default:
 		m.attemptsAfter = time.Time{}
 	}
-	m.addCopies(all, func(p *Partition) (remotemetadata.Copies, bool) { return m.tail.Copies(p.metadataID()) })
+	m.addCopies(all, instantOf(m.opts.Now()), func(p *Partition) (remotemetadata.Copies, bool) { return m.tail.Copies(p.metadataID()) })
 }
 
 func (p *Partition) metadataID() remotemetadata.ID {
@@ -71,7 +71,7 @@ func (p *Partition) metadataID() remotemetadata.ID {
 }
 
 // addCopies adds the latest copies of each partition, and compares each running copy with the others of its leader.
-func (m *Monitor) addCopies(all []*Partition, copiesOf func(*Partition) (remotemetadata.Copies, bool)) {
+func (m *Monitor) addCopies(all []*Partition, now instant, copiesOf func(*Partition) (remotemetadata.Copies, bool)) {
 	// Copies are alike if their sizes have the same power of two.
 	type kind struct {
 		leader int32
@@ -81,12 +81,16 @@ func (m *Monitor) addCopies(all []*Partition, copiesOf func(*Partition) (remotem
 	took, long := map[kind][]time.Duration{}, map[int32]int{}
 	for _, p := range all {
 		copies, ok := copiesOf(p)
+		p.copyTime = instant(copies.Took.Milliseconds())
+		if copies.Outcome == remotemetadata.Finished && copies.Broker == p.Leader {
+			p.copied = instant(copies.Last) + p.copyTime
+		}
 		if copies.Took > 0 {
 			k := kindOf(copies.Broker, copies.TookSize)
 			took[k] = append(took[k], copies.Took)
 		}
 		if c := m.configs[p.Topic]; ok && c.known() && !c.copyDisabled && p.backlog.First < p.backlog.LogEnd {
-			p.addAttempts(copies)
+			p.addAttempts(copies, now)
 		}
 		if p.backlog.copyIsLong() {
 			long[p.Leader]++
@@ -95,11 +99,11 @@ func (m *Monitor) addCopies(all []*Partition, copiesOf func(*Partition) (remotem
 	for _, times := range took {
 		slices.Sort(times)
 	}
-	for _, p := range where(all, func(p *Partition) bool { return p.backlog.copyIsLong() }) {
+	for _, p := range where(all, func(p *Partition) bool { return p.backlog.Wait != nil && p.backlog.Wait.Attempts.runs() }) {
 		w := p.backlog.Wait
 		times := took[kindOf(p.Leader, w.Attempts.Size)]
 		w.Others = 0
-		w.AllLong = long[p.Leader] > 1 && len(times) == 0 && w.Attempts.Usual == 0
+		w.AllLong = long[p.Leader] > 1 && (len(times) == 0 || len(times) == 1 && times[0] > p.backlog.After.sub(0)/2) && w.Attempts.Usual == 0
 		if len(times) > 1 { // One long copy may have hung.
 			w.Others = times[(len(times)-1)/2]
 		}
@@ -112,7 +116,7 @@ func (l *backlog) copyIsLong() bool {
 		return false
 	}
 	a := l.Wait.Attempts
-	return a.Last != 0 && a.Outcome == remotemetadata.Running && a.Failed == 0 && l.Seen-instant(a.Last) > l.After/2
+	return a.runs() && a.Failed == 0 && l.Seen-instant(a.Last) > l.After/2
 }
 
 // mayBeLate reports whether a copy that was started long ago would add to what is known.
@@ -121,12 +125,12 @@ func (p *Partition) mayBeLate(c topicConfig) bool {
 	if !c.known() || c.copyDisabled || l.First == l.LogEnd {
 		return false
 	}
-	return !l.onTime() && (p.seemsClosed(c) || p.readDenied || l.LargeBatch > 0) || l.proved() && l.Wait.Delay.State != delayOver
+	return !l.onTime() && (l.Wait != nil || p.exceedsSegment(c) || p.readDenied || l.LargeBatch > 0) || l.proved() && l.Wait.Delay.State != delayOver
 }
 
 // addAttempts adds the partition's latest copies. A started copy proves that the segment is closed and due, whatever the
-// configs, the producers' clocks and the probes say.
-func (p *Partition) addAttempts(copies remotemetadata.Copies) {
+// configs, the producers' clocks and the probes say. It may have started at any time up to now.
+func (p *Partition) addAttempts(copies remotemetadata.Copies, now instant) {
 	l := &p.backlog
 	if copies.Outcome == remotemetadata.Finished && copies.End >= l.First && p.LatestTiered < 0 {
 		// The leader has just started, and does not know of this upload yet.
@@ -143,7 +147,7 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 			l.NotDue = min(l.NotDue, l.Exempt) // A slow response has passed for the wait of a probe.
 		}
 		if !l.proved() {
-			l.prove(l.Seen)
+			l.prove(now)
 		}
 	}
 	if !l.proved() {
@@ -154,6 +158,7 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 	w.Read = l.Seen
 	if own {
 		w.Attempts = attempts(copies)
+		l.openUpTo(copies.End)
 	}
 	// If a delay was set after the last attempt, the segment is no longer due.
 	delayed := w.Delay.Applied && w.Delay.State == delayLasts
@@ -163,16 +168,40 @@ func (p *Partition) addAttempts(copies remotemetadata.Copies) {
 		began = instant(copies.Last)
 	}
 	if covered && began+clockError >= earliest && (w.Due != 0 || !delayed && w.Attempts.recent(l.Seen)) {
-		w.Due = min(cmp.Or(w.Due, l.Seen), max(began, earliest))
+		w.Due = min(cmp.Or(w.Due, now), max(began, earliest))
 	}
 }
 
 // maxPause is how long after an attempt the next one may come, if they keep failing.
 func (a attempts) maxPause() time.Duration { return max(overdue.After, 2*a.Period) }
 
+func (a attempts) runs() bool { return a.Last != 0 && a.Outcome == remotemetadata.Running }
+
 // recent reports whether the leader is still at work on the segment.
 func (a attempts) recent(now instant) bool {
-	return a.Last != 0 && (a.Outcome == remotemetadata.Running || now.sub(instant(a.Last)) <= a.maxPause())
+	return a.runs() || a.Last != 0 && now.sub(instant(a.Last)) <= a.maxPause()
+}
+
+// failedBefore reports whether attempts have failed, and the last of those began before a time.
+func (a attempts) failedBefore(at instant) bool {
+	failure := a.Last
+	if a.runs() {
+		failure -= a.Period.Milliseconds()
+	}
+	return a.Failed > 0 && instant(failure) < at
+}
+
+// after leaves out the failures of an outage, which has ended when the leader's uploads resumed.
+func (a attempts) after(resumed instant) attempts {
+	switch {
+	case !a.failedBefore(resumed):
+		return a
+	case !a.runs() || a.Silent && instant(a.Last) < resumed:
+		return attempts{}
+	}
+	a.Failed = 0
+	a.Since = a.Last
+	return a
 }
 
 // copyEvidence returns what the attempts show, if they have lasted. Single copies may fail while others finish.
@@ -187,7 +216,7 @@ func (l *backlog) copyEvidence() overdue.Evidence {
 	failing := repeated || a.Outcome == remotemetadata.Failed
 	switch {
 	case a.Last == 0 || l.Seen-instant(a.Since) <= l.After || !l.knowsAttempts():
-	case failing && running <= a.maxPause():
+	case failing && running <= a.maxPause(), a.Outcome == remotemetadata.Failed && w.OthersFinish:
 		return overdue.Evidence{Cause: overdue.CopiesFail, Failed: a.Failed}
 	case a.Outcome != remotemetadata.Running || l.Seen-instant(a.Last) <= l.After:
 	case w.AllLong && running <= maxFirstCopy, running <= 2*w.Others:

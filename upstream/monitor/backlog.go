@@ -38,10 +38,14 @@ type backlog struct {
 	// is above End, the high watermark, while records wait for their replicas.
 	First, End, LogEnd int64
 	// The offsets of the latest round were requested between Asked and Seen. Growth is how far LogEnd has moved in that
-	// round. Advanced is true if First has moved.
-	Asked, Seen instant
-	Growth      int64
-	Advanced    bool
+	// round, and Upload how far uploads have moved First. WasBehind is true if the partition was behind
+	// until then. Uploaded is the last round with an upload.
+	Asked, Seen, Uploaded instant
+	Growth, Upload        int64
+	WasBehind             bool
+	// Answered is the last round in which a probe has answered a question, or a time before the first round. PutOff is the
+	// round in which a search was put off since, or 0. Aged is the last round that has requested an age.
+	Answered, PutOff, Aged instant
 	// LargeBatch is the size of the first pending batch if it may be why the leader does not delay a probe, or 0.
 	LargeBatch int
 	// After is how long a segment may be due.
@@ -68,13 +72,10 @@ type wait struct {
 	// Mark is an offset that was in the active segment, or had just arrived, at the time Marked. Probing it shows the next roll.
 	Mark   int64
 	Marked instant
-	Pace   pace
 	// Delays is true if the topic delayed uploads in the last round. A segment that is not known to be due is not due before
 	// Released, the last round with a delay or the first one without.
 	Delays   bool
 	Released instant
-	// Queued is the time up to which the leader counts as catching up on other partitions.
-	Queued instant
 }
 
 // segment is what is known of the segment of the first pending record. It begins again with each upload.
@@ -90,14 +91,11 @@ type segment struct {
 	Attempts attempts
 	Read     instant
 	// Others is how long the leader's copies of that size usually take, or 0. AllLong is true if none is known to have
-	// finished, and another one has been running for long too.
+	// finished quickly, and another one has been running for long too.
 	Others  time.Duration
 	AllLong bool
-}
-
-// held reports whether something other than the speed of copies has kept the segment waiting.
-func (s *segment) held() bool {
-	return s.Hold.By != logEnd || s.Delay.Applied || s.Attempts.Failed > 0
+	// OthersFinish is true while the leader uploads other segments. The next attempt may then wait long for a thread.
+	OthersFinish bool
 }
 
 // inherited returns a copy that the next round may change, while others read the last round.
@@ -123,6 +121,7 @@ func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 	}
 	if l.Seen == 0 || p.End < l.End || first < l.First {
 		*l = backlog{First: first, End: p.End, LogEnd: p.End, Asked: asked, Seen: now, After: overdueAfter, Leader: p.Leader, LeaderEpoch: p.leaderEpoch}
+		l.Answered = now - overdueAfter
 		return
 	}
 	l.After = overdueAfter
@@ -135,18 +134,19 @@ func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 	if l.Wait != nil {
 		l.noteOpen(sample{l.LogEnd, l.Asked})
 	}
-	l.Advanced = first > l.First
-	held := l.Wait != nil && l.Wait.held()
-	if l.Advanced {
+	l.WasBehind = l.behind()
+	l.Upload = 0
+	if first > l.First && first == p.LatestTiered+1 { // DeleteRecords moves First too.
+		l.Upload = first - l.First
+		l.Uploaded = now
+	}
+	if first > l.First {
 		l.advance(first)
 	}
 	l.End = p.End
 	l.Asked, l.Seen = asked, now
 	l.Growth = 0
 	l.extend(p.End)
-	if l.Advanced && l.Wait != nil && first == p.LatestTiered+1 { // DeleteRecords moves First too.
-		l.Wait.Pace.move(sample{l.LogEnd - first, now}, l.Growth, held)
-	}
 }
 
 // elect keeps the times of the last leader, since the records have been waiting all the same.
@@ -157,7 +157,6 @@ func (l *backlog) elect(p *Partition) {
 	l.LogEnd = min(l.LogEnd, p.End) // The new leader may lack the records above the high watermark.
 	if l.Wait != nil {
 		l.Wait.segment = segment{ClosedBy: l.Wait.ClosedBy, Due: l.Wait.Due}
-		l.Wait.Queued = 0
 		l.Wait.Mark = min(l.Wait.Mark, p.End-1)
 	}
 }
@@ -173,11 +172,7 @@ func (l *backlog) advance(first int64) {
 	if w == nil {
 		return
 	}
-	for _, s := range w.Open {
-		if s.Offset <= first {
-			l.NotDue = max(l.NotDue, s.At)
-		}
-	}
+	l.openUpTo(first)
 	for len(w.Closed) > 0 && w.Closed[0].Offset <= first {
 		w.Closed = w.Closed[1:]
 	}
@@ -185,6 +180,15 @@ func (l *backlog) advance(first int64) {
 	if len(w.Closed) > 0 {
 		w.ClosedBy = w.Closed[0].At
 		w.Proved = w.Closed[len(w.Closed)-1].At > l.Elected
+	}
+}
+
+// openUpTo dates the segment by an offset that is known to be in it.
+func (l *backlog) openUpTo(offset int64) {
+	for _, s := range l.Wait.Open {
+		if s.Offset <= offset {
+			l.NotDue = max(l.NotDue, s.At)
+		}
 	}
 }
 
@@ -202,13 +206,18 @@ func (l *backlog) proved() bool { return l.Wait != nil && l.Wait.Proved }
 // onTime reports whether the segment has certainly not been due for longer than After.
 func (l *backlog) onTime() bool { return l.NotDue != 0 && l.Seen-l.NotDue <= l.After }
 
+// behind reports whether a closed segment may have been due for more than half of the limit.
+func (l *backlog) behind() bool {
+	return l.Wait != nil && l.Seen-l.NotDue > l.After/2 && (l.Wait.Due != 0 || !l.Wait.Delays)
+}
+
 // probeEvery returns the least time between two probes of the partition. By default, that is less than the interval.
 func (l *backlog) probeEvery() instant { return min(l.After/4, 25_000) }
 
 // prove records that the segment was closed by a time.
 func (l *backlog) prove(at instant) {
 	if l.Wait == nil {
-		l.Wait = &wait{Mark: l.LogEnd - 1, Marked: l.Seen, Pace: pace{Backlogs: []sample{{l.LogEnd - l.First, l.Seen}}}}
+		l.Wait = &wait{Mark: l.LogEnd - 1, Marked: l.Seen}
 	}
 	l.Wait.Proved = true
 	if l.Wait.ClosedBy == 0 || at < l.Wait.ClosedBy {
@@ -268,18 +277,6 @@ func (l *backlog) markActive() {
 func (l *backlog) moveMark() {
 	l.Wait.Mark = l.LogEnd - 1
 	l.Wait.Marked = l.Seen
-}
-
-// trend returns how the backlog develops. A long pause is part of the pace only if copies take that long.
-func (l *backlog) trend() direction {
-	p, pause := &l.Wait.Pace, paceWindow
-	if p.Steady && !l.Wait.held() {
-		pause = pauseAfter(p.Gap)
-	}
-	if l.Seen-p.Moved > pause {
-		return level
-	}
-	return p.Direction
 }
 
 // noteOpen adds a sample, and drops those that are too old to prove anything.

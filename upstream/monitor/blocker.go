@@ -37,7 +37,7 @@ func (b *broker) findBlockers(ctx context.Context, partitions []*Partition) {
 	b.readLogEnds(ctx, partitions)
 	var frozen []question
 	for _, p := range partitions {
-		frozen = p.askBlocker(frozen, highWatermark, p.End, p.backlog.LogEnd)
+		frozen = b.askBlocker(frozen, p, highWatermark, p.End, p.backlog.LogEnd)
 	}
 	b.ask(ctx, frozen, highWatermark)
 
@@ -49,7 +49,7 @@ func (b *broker) findBlockers(ctx context.Context, partitions []*Partition) {
 	stable, _ := b.segments.ends(ctx, partitions, lastStable) // Without them, what was found before stays.
 	for i, offset := range stable {
 		if offset.Known() {
-			open = partitions[i].askBlocker(open, lastStable, offset.Offset, partitions[i].End)
+			open = b.askBlocker(open, partitions[i], lastStable, offset.Offset, partitions[i].End)
 		}
 	}
 	b.ask(ctx, open, lastStable)
@@ -57,7 +57,7 @@ func (b *broker) findBlockers(ctx context.Context, partitions []*Partition) {
 
 // askBlocker adds the question whether a horizon, which is at offset, is in the segment. It needs no probe if the answer is
 // known, or if the horizon has reached next, which is known to be beyond the segment.
-func (p *Partition) askBlocker(questions []question, by horizon, offset, next int64) []question {
+func (b *broker) askBlocker(questions []question, p *Partition, by horizon, offset, next int64) []question {
 	l, h := &p.backlog, &p.backlog.Wait.Hold
 	answer := func(passed bool) {
 		if passed {
@@ -72,22 +72,20 @@ func (p *Partition) askBlocker(questions []question, by horizon, offset, next in
 		answer(true)
 	case offset <= l.First:
 		answer(false)
-	case !p.readDenied:
+	case !b.isDenied(p.Topic):
 		*h = blocker{Passed: h.Passed}
-		questions = append(questions, question{p, l.First, answer})
+		questions = append(questions, question{Partition: p, offset: l.First, answer: answer, likely: len(questions) == 0})
 	}
 	return questions
 }
 
 // findTransactions asks the coordinators since when the transactions that hold segments back have been open.
 func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
-	byLeader := map[int32][]*Partition{}
-	for _, p := range all {
-		if w := p.backlog.Wait; p.Err == nil && w != nil && w.Hold.By == lastStable && !w.Hold.Asked {
-			byLeader[p.Leader] = append(byLeader[p.Leader], p)
-		}
-	}
-	if len(byLeader) == 0 {
+	all = where(all, func(p *Partition) bool {
+		w := p.backlog.Wait
+		return p.Err == nil && w != nil && w.Hold.By == lastStable && !w.Hold.Asked
+	})
+	if len(all) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, transactionsTime)
@@ -95,7 +93,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 
 	held := map[int64][]*blocker{}
 	var producers []int64
-	for id, partitions := range byLeader {
+	for id, partitions := range byLeader(all) {
 		for i, state := range lookup.Producers(ctx, m.node(id), idsOf(partitions)) {
 			h := &partitions[i].backlog.Wait.Hold
 			h.Asked = ctx.Err() == nil

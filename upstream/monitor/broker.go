@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/firstbyte"
 	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 	"tiergate/internal/tieredoffsets"
 )
 
@@ -29,8 +29,12 @@ type broker struct {
 	reader   *tieredoffsets.Reader
 	storage  RemoteStorage
 	uploads  Uploads
-	// lastFetched is the partition whose age was requested last. The next round begins after it.
-	lastFetched topicPartition
+	// partitions are the tiered ones that the broker leads in this round.
+	partitions []*Partition
+	// pilot is nil unless batches are large. No search for one begins before pilotAfter, and none in
+	// __remote_log_metadata before metadataAfter.
+	pilot                     *question
+	pilotAfter, metadataAfter instant
 	// configs are those of the monitored topics. They are not changed.
 	configs map[string]topicConfig
 	// sizesDenied is true if the last DescribeLogDirs was denied. The next one is not sent before sizesAfter.
@@ -45,24 +49,30 @@ type broker struct {
 	belowFetchMax int
 	// suspects have a closed segment among them, which the budget did not allow to find.
 	suspects map[identity]bool
-	// throttled is true if a quota has throttled the last Fetch.
-	throttled bool
+	// agesLackBytes is true once the budget of bytes has left a partition without its age.
+	agesLackBytes bool
 	// failed is true if the last round got no offsets from the broker.
 	failed bool
 }
 
 func newBroker(id int32) *broker {
 	b := &broker{id: id, belowFetchMax: leastFetchMax - 1}
-	b.denied = map[string]instant{}
+	b.least = overdue.FetchBudget
 	b.segments = b
 	return b
 }
 
 // node sends requests to one broker.
 type node struct {
-	*kgo.Broker
+	connection
 	requests prometheus.Counter
 	clock    *firstbyte.Clock
+}
+
+// connection is a kgo.Broker, except in tests.
+type connection interface {
+	kmsg.Requestor
+	RetriableRequest(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 }
 
 // node returns a broker for the requests of this round. That of the last round may be invalid.
@@ -70,12 +80,12 @@ func (m *Monitor) node(id int32) node {
 	if m.clocks[id] == nil {
 		m.clocks[id] = &firstbyte.Clock{}
 	}
-	return node{m.opts.Client.Broker(int(id)), m.metrics.requests, m.clocks[id]}
+	return node{m.connect(id), m.metrics.requests, m.clocks[id]}
 }
 
 func (n node) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	n.requests.Inc()
-	return lookup.Reconnecting{Requestor: n.Broker}.Request(n.clock.In(ctx), req)
+	return lookup.Reconnecting{Requestor: n.connection}.Request(n.clock.In(ctx), req)
 }
 
 // silence is a Client that avoids brokers that do not respond.

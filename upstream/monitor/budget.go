@@ -5,9 +5,11 @@ package monitor
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
+
+	"tiergate/internal/denial"
+	"tiergate/internal/overdue"
 )
 
 // These budgets hold for each leader. docs/monitor.md says what they mean for its operator.
@@ -22,49 +24,47 @@ const (
 	// No such request begins after evidenceTime or agesTime, or after two thirds of the round's remaining time.
 	evidenceTime, agesTime = 15 * time.Second, 3 * time.Second
 
-	// maxBytes bounds the records that are fetched in bytesWindow, since every response has a batch. The last two responses
-	// can exceed it, and later rounds make up for that. Ages leave half of it to the verdicts.
-	maxBytes    = 8 << 20
-	bytesWindow = instant(30_000)
+	// A leader's records that are fetched in bytesWindow are limited to the configured budget, or to one in writesPerByte of
+	// the bytes that its producers write. The last responses can exceed that, and later rounds make up for it.
+	bytesWindow   = instant(30_000)
+	writesPerByte = 100
+	// batchesForSearches is a budget, in batches, that pays for the searches of a healthy leader.
+	batchesForSearches = 48
+	// shortestRound is the least share of bytesWindow from which a rate of writes is computed.
+	shortestRound = 1.0 / 6
 
-	// Brokers log each denial. So a topic without READ is left alone for deniedFor, except that one of these topics is
-	// tried after every retryDeniedAfter without a denial.
-	deniedFor, retryDeniedAfter = instant(10 * 60_000), instant(25_000)
+	deniedFor = instant(denial.Pause / time.Millisecond)
 )
 
 // budget is what the monitor may still request of a leader.
 type budget struct {
 	// round is the time of the current round.
 	round instant
-	// spent are the recent bytes. They leak away at the rate that maxBytes allows.
-	spent int64
+	// spent are the recent bytes. They leak away at the rate that limit allows, which is at least least.
+	spent, limit, least int64
 	// These limit the current part of the round.
 	fetches  int
 	bytes    int64
 	deadline time.Time
 	// promised allows one Fetch beyond these limits, without which the last one would be wasted.
 	promised bool
-	// denied is when a Fetch of each topic was last denied.
-	denied map[string]instant
+	// broken is true if the last Fetch has failed, and throttled if a quota was the reason.
+	broken, throttled bool
+	// denied are the topics without READ.
+	denied denial.Topics
 }
 
 // beginRound gives back the bytes and the denials for the time that has passed.
-func (b *budget) beginRound(now instant) {
-	passed := min(max(now-b.round, 0), deniedFor)
-	b.spent = max(b.spent-maxBytes*int64(passed)/int64(bytesWindow), 0)
-	b.round = now
-
-	maps.DeleteFunc(b.denied, func(_ string, at instant) bool { return now-at >= deniedFor })
-	var oldest string
-	for topic, at := range b.denied {
-		if now-at < retryDeniedAfter {
-			return
-		}
-		if oldest == "" || at < b.denied[oldest] {
-			oldest = topic
-		}
+func (b *budget) beginRound(now instant, partitions []*Partition) {
+	passed := float64(min(max(now-b.round, 1), deniedFor)) / float64(bytesWindow)
+	var written float64
+	for _, p := range partitions {
+		written += float64(p.backlog.Growth) * p.recordBytes()
 	}
-	delete(b.denied, oldest)
+	b.limit = max(b.least, int64(written/writesPerByte/max(passed, shortestRound)))
+	b.spent -= int64(min(float64(b.limit)*passed, float64(b.spent)))
+	b.round = now
+	b.denied.BeginRound(now.time())
 }
 
 // allow begins a part of a round.
@@ -74,19 +74,39 @@ func (b *budget) allow(ctx context.Context, fetches int, bytes int64, limit time
 	}
 	b.fetches = fetches
 	b.bytes = bytes
+	b.broken = false
 	b.deadline = time.Now().Add(limit)
 }
 
 // left reports whether another Fetch may begin.
 func (b *budget) left() bool {
-	return b.fetches > 0 && b.spent < b.bytes && time.Now().Before(b.deadline)
+	return !b.broken && b.fetches > 0 && b.spent < b.bytes && time.Now().Before(b.deadline)
 }
 
-func (b *budget) isDenied(topic string) bool { return b.denied[topic] != 0 }
+// lack says why questions may be open.
+func (b *budget) lack() overdue.Gap {
+	switch {
+	case b.throttled:
+		return overdue.Throttled
+	case b.broken || b.left():
+		return overdue.NotProbed
+	case b.spent >= b.bytes:
+		return overdue.NoBytes
+	}
+	return overdue.NoTime
+}
+
+func (b *budget) isDenied(topic string) bool { return b.denied.Paused(topic) }
 
 // groupSize returns how many of the first questions one probe may have.
 func groupSize(questions []question) int {
 	n := min(len(questions), idlePerProbe)
+	if likely := slices.IndexFunc(questions[1:n], func(q question) bool { return q.likely }); likely >= 0 {
+		n = 1 + likely
+	}
+	if l := &questions[0].backlog; l.PutOff != 0 && l.onTime() {
+		n = min(n, busyPerProbe/2) // A smaller group is less likely to have a closed segment again.
+	}
 	if busy := slices.IndexFunc(questions[:n], question.busy); busy >= 0 {
 		return min(n, max(busy, busyPerProbe))
 	}

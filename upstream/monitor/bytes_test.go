@@ -65,7 +65,7 @@ func TestThrottledProbeProvesNothing(t *testing.T) {
 	})
 	leader := b.brokers[0]
 	leader.segments = leader
-	leader.allow(t.Context(), fetchesPerRound, maxBytes, time.Hour)
+	leader.allow(t.Context(), fetchesPerRound, documentedBytes, time.Hour)
 	if _, err := leader.spend(t.Context(), []question{{Partition: b.Partitions()[0]}}, logEnd, 1, confirmWait); !errors.Is(err, errThrottled) || leader.left() {
 		t.Errorf("%v, and further requests: %t; want %v, and none", err, leader.left(), errThrottled)
 	}

@@ -60,7 +60,7 @@ func TestCauseIsLoggedAndExported(t *testing.T) {
 	b.update("t", func(l *tierlog.Log) { l.Upload(1) })
 	b.cluster.ResetRequests()
 	b.after(time.Second)
-	b.wantSummary("__remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
+	b.wantSummary("the topic __remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
 	b.wantSeries(map[string]float64{"topic_partitions_overdue copy_hangs t": absent})
 	if n := b.cluster.RequestsOf(kmsg.Fetch); n != 0 {
 		t.Errorf("%d Fetch requests, although all is uploaded", n)

@@ -6,6 +6,7 @@ package monitor
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -14,23 +15,33 @@ import (
 
 // gather collects the evidence that a leader has about its partitions. clock is that of the rounds.
 func (b *broker) gather(ctx context.Context, partitions []*Partition, clock func() time.Time) {
-	b.beginRound(instantOf(clock()))
-	b.allow(ctx, fetchesPerRound, maxBytes, evidenceTime)
 	partitions = where(partitions, func(p *Partition) bool { return p.Err == nil && !p.untiered() })
+	b.partitions = partitions
+	b.beginRound(instantOf(clock()), partitions)
+	b.allow(ctx, fetchesPerRound, b.limit, evidenceTime)
 	b.readLogEnds(ctx, where(partitions, (*Partition).mayHideRecords))
+	if b.pilot != nil && b.left() {
+		b.tryPilot(ctx, *b.pilot)
+	}
+
+	// The cause of a late partition comes before the next healthy one.
+	isLate := func(p *Partition) bool { return p.backlog.proved() && !p.backlog.onTime() && p.backlog.Wait.Due != 0 }
+	late := map[*Partition]bool{}
+	for _, p := range partitions {
+		late[p] = isLate(p)
+	}
+	b.findBlockers(ctx, where(partitions, isLate))
+
 	questions := b.questions(partitions, clock)
 	b.ask(ctx, questions, logEnd)
 	b.ask(ctx, b.followUps(questions, clock), logEnd)
-
 	for _, p := range partitions {
-		p.throttled = b.throttled
+		p.unprobed = b.lack()
 		p.readDenied = b.isDenied(p.Topic)
 		p.proveByAppends(b.configs[p.Topic])
 	}
-
-	waiting := where(partitions, func(p *Partition) bool { return p.backlog.proved() })
-	b.findDelays(ctx, waiting)
-	b.findBlockers(ctx, where(waiting, func(p *Partition) bool { return !p.backlog.onTime() && p.backlog.Wait.Due != 0 }))
+	b.findDelays(ctx, where(partitions, func(p *Partition) bool { return p.backlog.proved() }))
+	b.findBlockers(ctx, where(partitions, func(p *Partition) bool { return isLate(p) && !late[p] }))
 }
 
 // proveByAppends stands in for the probes that are denied. An append applies the config, so it shows what that suggests.
@@ -84,12 +95,37 @@ func (b *broker) readLogEnds(ctx context.Context, partitions []*Partition) {
 	}
 }
 
-// questions returns the probes of a round. Partitions that probably have a closed segment come first. Idle ones follow,
-// because few probes cover them, and then the others, beginning with the oldest evidence.
+// class orders the questions that have waited about equally long. Few probes cover the idle partitions.
+type class uint8
+
+const (
+	likelyClosed class = iota
+	idle
+	busy
+	mark
+)
+
+// questions returns the probes of a round. A search that was cut short goes on first. Then those come first that have waited
+// longest for an answer, in steps of half the limit, so that none starves.
 func (b *broker) questions(partitions []*Partition, clock func() time.Time) []question {
-	var suspects, likely, idle, busy, marks []question
+	type ranked struct {
+		question
+		class class
+		steps instant
+	}
+	if slices.ContainsFunc(partitions, func(p *Partition) bool { return p.backlog.Upload > 0 && b.suspects[p.identity()] }) {
+		b.suspects = nil // That was probably the closed segment.
+	}
+	var all []ranked
 	for _, p := range partitions {
 		l, c := &p.backlog, b.configs[p.Topic]
+		add := func(q question, of class) {
+			steps := (l.Seen - l.Answered) / (l.After / 2)
+			if b.suspects[p.identity()] {
+				steps, of = math.MaxInt64, busy
+			}
+			all = append(all, ranked{q, of, steps})
+		}
 		l.noteDelay(c)
 		switch {
 		case c.copyDisabled:
@@ -98,27 +134,30 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 		case l.First == l.LogEnd || !c.known() || b.isDenied(p.Topic):
 		case l.proved():
 			if l.needsMark() {
-				marks = append(marks, markQuestion(p, clock))
+				add(markQuestion(p, clock), mark)
 			}
-		case l.LargeBatch > b.belowFetchMax && !p.exceedsSegment(c): // Another probe would only use up the others' bytes.
-		case l.Wait == nil && l.Seen-l.NotDue < l.probeEvery():
-		case l.Wait != nil && l.Advanced && l.keepsMark() && l.needsMark():
+		case l.LargeBatch > b.belowFetchMax && !p.exceedsSegment(c) && b.pilot == nil: // Another probe would only use up the others' bytes.
+		case l.Wait == nil && l.Seen-max(l.NotDue, l.PutOff) < l.probeEvery():
+		case l.Wait != nil && l.Uploaded > l.Answered && l.keepsMark() && l.needsMark():
 			// A proof of the first segment ends with its upload, which can be in every round. That of the mark lasts.
-			likely = append(likely, markQuestion(p, clock))
-		case b.suspects[p.identity()]:
-			suspects = append(suspects, firstQuestion(p, clock))
-		case p.seemsClosed(c):
-			likely = append(likely, firstQuestion(p, clock))
+			add(markQuestion(p, clock), likelyClosed)
+		case l.behind() || p.exceedsSegment(c):
+			add(firstQuestion(p, clock), likelyClosed)
 		case p.busy():
-			busy = append(busy, firstQuestion(p, clock))
+			add(firstQuestion(p, clock), busy)
 		default:
-			idle = append(idle, firstQuestion(p, clock))
+			add(firstQuestion(p, clock), idle)
 		}
 	}
-	for _, list := range [][]question{likely, idle, busy} {
-		slices.SortStableFunc(list, func(a, b question) int { return cmp.Compare(a.backlog.NotDue, b.backlog.NotDue) })
+	slices.SortStableFunc(all, func(a, b ranked) int {
+		return cmp.Or(cmp.Compare(b.steps, a.steps), cmp.Compare(a.class, b.class), cmp.Compare(a.backlog.Answered, b.backlog.Answered))
+	})
+	questions := make([]question, len(all))
+	for i, one := range all {
+		questions[i] = one.question
+		questions[i].likely = one.class == likelyClosed && (i == 0 || all[i-1].class != likelyClosed)
 	}
-	return slices.Concat(suspects, likely, idle, busy, marks)
+	return questions
 }
 
 // followUps asks for the first pending record where a mark was probed in its place, and has proved nothing.
@@ -128,12 +167,10 @@ func (b *broker) followUps(asked []question, clock func() time.Time) (questions 
 			questions = append(questions, firstQuestion(q.Partition, clock))
 		}
 	}
+	if len(questions) > 0 {
+		questions[0].likely = true
+	}
 	return questions
-}
-
-// seemsClosed guesses whether a partition has a closed segment. It only decides where to look.
-func (p *Partition) seemsClosed(c topicConfig) bool {
-	return p.backlog.Wait != nil || p.exceedsSegment(c)
 }
 
 // exceedsSegment estimates whether more bytes are pending than one segment takes.
@@ -146,7 +183,8 @@ func (p *Partition) exceedsSegment(c topicConfig) bool {
 // each bound takes the time that is certain.
 func firstQuestion(p *Partition, clock func() time.Time) question {
 	l := &p.backlog
-	return question{p, l.First, func(closed bool) {
+	return question{Partition: p, offset: l.First, answer: func(closed bool) {
+		l.Answered, l.PutOff = l.Seen, 0
 		if closed {
 			l.prove(instantOf(clock()))
 		} else {
@@ -157,7 +195,8 @@ func firstQuestion(p *Partition, clock func() time.Time) question {
 
 func markQuestion(p *Partition, clock func() time.Time) question {
 	l := &p.backlog
-	return question{p, l.Wait.Mark, func(closed bool) {
+	return question{Partition: p, offset: l.Wait.Mark, answer: func(closed bool) {
+		l.Answered, l.PutOff = l.Seen, 0
 		if closed {
 			l.markClosed(instantOf(clock()))
 		} else {

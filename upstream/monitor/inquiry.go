@@ -10,15 +10,28 @@ import (
 )
 
 const (
-	// A search may miss a closed segment, so it waits only briefly. A confirmation waits long enough for a busy broker.
+	// A search may miss a closed segment, so it waits only briefly. A confirmation waits long enough for a busy broker, but
+	// only half as long if the leader's partitions would not fit into a round otherwise.
 	searchWait  = 20 * time.Millisecond
 	confirmWait = 500 * time.Millisecond
 	maxWait     = 8 * time.Second
-	// timerError is how much too early a broker's timer may fire.
+	// secondWait is the share of a confirmation's wait that its second probe gets. Two stalls in a row are rare enough.
+	secondWait = 0.25
+	// confirmShare is the share of evidenceTime for the first probes of confirmations. Second probes and searches get the rest.
+	confirmShare = 2.0 / 3
+	// A response is early below earlyShare of the wait, which no timer explains. It is punctual from timerError before the end
+	// of the wait, by which a broker's timer may be early, up to jitter times the wait.
+	earlyShare = 0.9
 	timerError = 10 * time.Millisecond
+	// jitter is the factor by which a round trip, a download or a wait may take longer than expected.
+	jitter = 1.25
+	// pilotTries bounds the probes that check the pilot at the end of an inquiry.
+	pilotTries = 3
 	// leastFetchMax is the lowest fetch.max.bytes that a broker accepts.
 	leastFetchMax = 1024
 )
+
+func scale(d time.Duration, by float64) time.Duration { return time.Duration(float64(d) * by) }
 
 // timing is when the response to a probe began.
 type timing uint8
@@ -42,21 +55,31 @@ type inquiry struct {
 	*broker
 	to   horizon
 	open []question
-	// slack lengthens the waits after the leader has been slow.
-	slack time.Duration
+	// ended were early together with the pilot. They get their answer once the pilot's segment is shown to be still active.
+	ended []question
+	// wait is that of a confirmation on a nearby leader. slack lengthens all waits after the leader has been slow.
+	wait, slack time.Duration
 	// quickest is the shortest time in which the leader has responded.
 	quickest time.Duration
-	// batch is the size of the batch in the last response.
-	batch int
+	// batch is the size of the batch in the last response. hadPilot is true if that probe began with the pilot.
+	batch    int
+	hadPilot bool
 }
 
-// ask answers as many questions as the budget allows, in their order. It is quickest if those that have ended come first.
+// ask answers as many questions as the budget allows, in their order.
 func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
-	q := inquiry{broker: b, to: to, open: slices.Clone(questions), quickest: b.latency}
-	if len(questions) > 0 && questions[0].seemsClosed(b.configs[questions[0].Topic]) {
-		q.takeEnded(ctx)
+	groups := 0
+	for rest := questions; len(rest) > 0; rest = rest[groupSize(rest):] {
+		groups++
 	}
+	q := inquiry{broker: b, to: to, open: slices.Clone(questions), quickest: b.latency}
+	q.wait = min(max(scale(evidenceTime, confirmShare/float64(max(groups, 1))), confirmWait/2), confirmWait)
 	for len(q.open) > 0 && b.left() {
+		if q.open[0].likely {
+			q.open[0].likely = false
+			q.takeEnded(ctx)
+			continue
+		}
 		n := groupSize(q.open)
 		if suspects := q.suspectsAmong(n); suspects > 0 {
 			n = max(suspects/2, 1)
@@ -69,10 +92,17 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 			}
 			q.open = q.open[n:]
 		case early:
-			q.search(ctx, n)
-		case late:
-			q.slack = min(2*q.slack+confirmWait/2, maxWait)
-		case void:
+			if !q.putOff(n) {
+				q.search(ctx, n)
+			}
+		case late, void:
+		}
+	}
+	for try := 0; len(q.ended) > 0 && try < pilotTries && !b.broken; try++ {
+		q.promised = true
+		if q.confirm(ctx, 0) == early {
+			b.pilot = nil
+			return
 		}
 	}
 }
@@ -80,19 +110,45 @@ func (b *broker) ask(ctx context.Context, questions []question, to horizon) {
 // confirm probes the first n questions. A stall of the broker or of this process can last just as long as the wait. That is
 // rare, and the next round corrects it. But if a partition's verdict would rest on this probe alone, a second one must agree.
 func (q *inquiry) confirm(ctx context.Context, n int) timing {
-	wait := confirmWait + 2*q.latency + q.transfer*5/4
+	// Twice the round trip and a download keep a slow link from passing for the wait.
+	wait := q.wait + 2*q.latency + scale(q.transfer, jitter)
 	result := q.probe(ctx, 0, n, wait)
-	if result != punctual || !slices.ContainsFunc(q.open[:n], func(one question) bool { return !one.backlog.onTime() }) {
-		return result
+	if result == punctual && q.hadPilot {
+		for _, one := range q.ended {
+			one.answer(true)
+		}
+		q.ended = nil
 	}
-	q.promised = true
-	if slices.ContainsFunc(q.open[:n], func(one question) bool { return one.exceedsSegment(q.configs[one.Topic]) && !one.backlog.proved() }) {
-		return q.probe(ctx, 0, n, 2*wait)
+	if result == punctual && slices.ContainsFunc(q.open[:n], func(one question) bool { return !one.backlog.onTime() }) {
+		q.promised = true
+		if slices.ContainsFunc(q.open[:n], func(one question) bool { return one.exceedsSegment(q.configs[one.Topic]) && !one.backlog.proved() }) {
+			result = q.probe(ctx, 0, n, 2*wait) // The sizes contradict the first probe.
+		} else if result = q.probe(ctx, 0, n, scale(q.wait, secondWait)+q.brief()); result == late {
+			result = punctual // It was not early.
+		}
 	}
-	if result = q.probe(ctx, 0, n, confirmWait/4+q.brief()); result == late {
-		return punctual // It was not early.
+	if result == late {
+		q.slowDown(confirmWait / 2)
 	}
 	return result
+}
+
+// slowDown doubles the slack, and adds a first step, so that a few probes reach the pace of any link.
+func (q *inquiry) slowDown(step time.Duration) { q.slack = min(2*q.slack+step, maxWait) }
+
+// putOff leaves the first n questions to a later round, if a search would cost the bytes of other groups. On a healthy leader,
+// the closed segment is uploaded by then. It does so once, and again for as long as the partitions are on time.
+func (q *inquiry) putOff(n int) bool {
+	urgent := func(one question) bool { return one.behind() || one.backlog.PutOff != 0 && !one.backlog.onTime() }
+	ample := q.pilot != nil || q.limit > batchesForSearches*int64(q.batch)
+	if ample || len(q.partitions) <= busyPerProbe || q.to != logEnd || slices.ContainsFunc(q.open[:n], urgent) {
+		return false
+	}
+	for _, one := range q.open[:n] {
+		one.backlog.PutOff = one.backlog.Seen
+	}
+	q.open = q.open[n:]
+	return true
 }
 
 // suspectsAmong counts how many of the first n questions in a row are left from a search that was cut short.
@@ -122,7 +178,7 @@ func (q *inquiry) search(ctx context.Context, n int) {
 		case result == void:
 			return
 		case middle == high: // An early response has taken longer than the wait.
-			q.slack = min(2*q.slack+searchWait, maxWait)
+			q.slowDown(searchWait)
 			return
 		default:
 			low, certain = middle, false
@@ -135,7 +191,7 @@ func (q *inquiry) search(ctx context.Context, n int) {
 }
 
 // brief returns the wait of a search, which is just long enough to tell an early response.
-func (q *inquiry) brief() time.Duration { return searchWait + q.quickest*5/4 }
+func (q *inquiry) brief() time.Duration { return searchWait + scale(q.quickest, jitter) }
 
 // takeEnded probes single partitions for as long as their segments have ended. In an outage, all have.
 func (q *inquiry) takeEnded(ctx context.Context) {
@@ -153,8 +209,16 @@ func (q *inquiry) answerEnded(ctx context.Context, i int) {
 	copy(q.open[1:], q.open[:i])
 	q.open = q.open[1:]
 	q.suspects = nil
+	if q.hadPilot {
+		q.ended = append(q.ended, one)
+		return
+	}
 	ended := func() bool { return q.batch <= q.belowFetchMax || one.exceedsSegment(q.configs[one.Topic]) }
 	var longer []byte
+	if !ended() && q.pilot != nil && q.pilot.identity() != one.identity() { // The pilot is new, and spares the longer response.
+		q.open = slices.Insert(q.open, 0, one)
+		return
+	}
 	if !ended() {
 		q.promised = true
 		longer = q.bytesAt(ctx, one.Partition, one.offset, 2*int64(q.batch))
@@ -166,26 +230,40 @@ func (q *inquiry) answerEnded(ctx context.Context, i int) {
 	}
 }
 
-// probe asks the open questions from low to high at once. It drops the questions of partitions that fail.
+// probe asks the open questions from low to high at once. After a large batch, it looks for a pilot.
 func (q *inquiry) probe(ctx context.Context, low, high int, wait time.Duration) timing {
+	var questions []question
+	questions, q.hadPilot = q.piloted(q.open[low:high])
+	result := q.time(ctx, questions, wait)
+	if result != void && q.batch > smallBatch {
+		q.findPilot(ctx, q.batch)
+	}
+	return result
+}
+
+// time sends a probe. It drops the questions of partitions that fail, and a pilot that does.
+func (q *inquiry) time(ctx context.Context, questions []question, wait time.Duration) timing {
 	wait = min(wait+q.slack, maxWait)
-	got, err := q.spend(ctx, q.open[low:high], q.to, 1, wait)
+	got, err := q.spend(ctx, questions, q.to, 1, wait)
 	if err != nil || len(got.failed) > 0 {
 		q.open = slices.DeleteFunc(q.open, func(one question) bool { return got.failed[one.Partition] != nil || q.isDenied(one.Topic) })
+		if q.hadPilot && got.failed[q.pilot.Partition] != nil {
+			q.pilot, q.ended = nil, nil
+		}
 		return void
 	}
 	q.batch = len(got.records)
-	q.transfer = max(got.transfer, q.transfer/2)
+	q.transfer = max(got.transfer, q.transfer/2) // One slow download is forgotten after a few others.
 	switch {
-	case got.waited < wait*9/10:
+	case got.waited < scale(wait, earlyShare):
 		q.quickest = min(q.quickest, got.waited)
 		return early
-	case got.waited < wait-timerError, got.waited > wait*5/4+q.latency:
+	case got.waited < wait-timerError, got.waited > scale(wait, jitter)+q.latency:
 		return late
 	case got.transfer > wait && wait < maxWait: // On such a link, another leader's response can delay the first byte as long.
 		return late
 	}
-	if wait >= confirmWait {
+	if wait >= confirmWait/2 {
 		q.belowFetchMax = max(q.belowFetchMax, q.batch)
 	}
 	return punctual

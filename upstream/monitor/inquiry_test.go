@@ -57,6 +57,8 @@ func newFleet(partitions, closed, topics int) *fleet {
 
 func (*fleet) ends(context.Context, []*Partition, horizon) ([]lookup.Offset, error) { return nil, nil }
 
+func (*fleet) metadataLogs(context.Context) ([]*Partition, error) { return nil, nil }
+
 func (f *fleet) fetch(_ context.Context, questions []question, _ horizon, _ int32, wait time.Duration) (fetched, error) {
 	f.requests++
 	f.largest = max(f.largest, len(questions))
@@ -74,7 +76,7 @@ func (f *fleet) fetch(_ context.Context, questions []question, _ horizon, _ int3
 	}
 	waited := wait
 	for _, q := range questions {
-		if f.closed[q.Partition.Partition] {
+		if f.closed[q.Partition.Partition] && q.offset == q.backlog.First {
 			waited = 0
 		}
 	}
@@ -112,14 +114,14 @@ func TestInquiry(t *testing.T) {
 	for name, c := range map[string]struct {
 		partitions, closed, batch     int
 		rollsEvery, latency, download time.Duration
-		// rounds is how many it may take until each partition has had an answer.
+		// rounds is how many it may take until each partition is on time, or has a proved closed segment.
 		rounds int
 	}{
-		"healthy":                 {partitions: 2000, rounds: 1},
-		"one among many":          {partitions: 2000, closed: 1, rounds: 1},
+		"healthy":                 {partitions: 4000, rounds: 1},
+		"one among many":          {partitions: 4000, closed: 1, rounds: 1},
 		"segments that roll":      {partitions: 4000, closed: 17, rollsEvery: time.Hour, rounds: 2},
 		"segments that roll fast": {partitions: 4000, closed: 100, rollsEvery: 10 * time.Minute, rounds: 3},
-		"an outage":               {partitions: 4000, closed: 4000, rounds: 4000/fetchesPerRound + 1},
+		"an outage":               {partitions: 4000, closed: 4000, rounds: 9},
 		"far away":                {partitions: 1000, latency: far, rounds: 1},
 		"far away, and rolling":   {partitions: 1000, closed: 5, rollsEvery: time.Hour, latency: far, rounds: 2},
 		"a very slow leader":      {partitions: 1, closed: 1, latency: 2 * time.Second, rounds: 1},
@@ -132,7 +134,7 @@ func TestInquiry(t *testing.T) {
 		closedBefore := maps.Clone(f.closed)
 		for range c.rounds {
 			f.round(t)
-			if f.requests > fetchesPerRound+1 || f.bytes > maxBytes+2*c.batch || f.largest > busyPerProbe {
+			if f.requests > documentedFetches+1 || f.bytes > documentedBytes+2*c.batch || f.largest > documentedProbe {
 				t.Errorf("%s: a round has %d requests, %d bytes, and a probe of %d partitions", name, f.requests, f.bytes, f.largest)
 			}
 		}
@@ -140,7 +142,7 @@ func TestInquiry(t *testing.T) {
 			if p.backlog.proved() {
 				return !f.closed[p.Partition]
 			}
-			return p.backlog.NotDue == 0 || closedBefore[p.Partition]
+			return !p.backlog.onTime() || closedBefore[p.Partition]
 		})
 		if len(wrong) > 0 {
 			t.Errorf("%s: %d partitions have no answer, or a wrong one", name, len(wrong))
@@ -183,8 +185,8 @@ func TestIdlePartitionsShareProbes(t *testing.T) {
 	for range 3 { // The first two rounds confirm their verdicts.
 		f.round(t)
 	}
-	if f.requests != 4000/idlePerProbe {
-		t.Errorf("%d probes, want %d", f.requests, 4000/idlePerProbe)
+	if f.requests != 4000/documentedIdleProbe {
+		t.Errorf("%d probes, want %d", f.requests, 4000/documentedIdleProbe)
 	}
 }
 
@@ -204,8 +206,8 @@ func TestDenialsPauseProbesAndAges(t *testing.T) {
 	f.noRead = false
 	f.round(t)
 	f.round(t)
-	if len(f.denied) > rounds {
-		t.Errorf("%d topics are still left alone", len(f.denied))
+	if len(f.denied.All()) > 0 {
+		t.Errorf("%d topics are still left alone", len(f.denied.All()))
 	}
 }
 
@@ -216,7 +218,7 @@ func TestAgesLeaveBytesForVerdicts(t *testing.T) {
 		f.round(t)
 		f.readAges(t.Context(), f.all)
 		unknown := where(f.all, func(p *Partition) bool { return !p.backlog.onTime() })
-		if len(unknown) > 0 || f.bytes > maxBytes/2+len(f.batch) {
+		if len(unknown) > 0 || f.bytes > documentedBytes/2+len(f.batch) {
 			t.Errorf("%d partitions are unknown after %d bytes", len(unknown), f.bytes)
 		}
 	}

@@ -299,7 +299,12 @@ func (l *leader) fetch(_ context.Context, questions []question, to horizon, limi
 	return got, nil
 }
 
-func (l *leader) ends(_ context.Context, _ []*Partition, of horizon) ([]lookup.Offset, error) {
+func (*leader) metadataLogs(context.Context) ([]*Partition, error) { return nil, nil }
+
+func (l *leader) ends(_ context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error) {
+	if len(partitions) == 0 {
+		return nil, nil
+	}
 	return []lookup.Offset{{Offset: l.end(of)}}, nil
 }
 
@@ -332,10 +337,10 @@ func roundOf(leaders []*leader) (all []*Partition) {
 		byPartition[p] = l
 		m.configs["t"] = l.seen
 	}
-	m.addCopies(where(all, func(p *Partition) bool { return p.Err == nil }), func(p *Partition) (remotemetadata.Copies, bool) {
+	m.addCopies(where(all, func(p *Partition) bool { return p.Err == nil }), leaders[0].now, func(p *Partition) (remotemetadata.Copies, bool) {
 		return byPartition[p].copies, !byPartition[p].noMetadata
 	})
-	findQueues(all)
+	m.findPaces(all)
 	for _, p := range all {
 		p.verdict = p.verdictBy(m.configs["t"])
 		if p.Err == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/denial"
 	"tiergate/internal/firstbyte"
 	"tiergate/internal/overdue"
 	"tiergate/internal/remotemetadata"
@@ -87,17 +88,21 @@ type Monitor struct {
 	// settings are those of Options.Client, or the defaults.
 	settings overdue.Settings
 	metrics  *metrics
+	client   *sparing
 
 	// Only the goroutine of Start uses these.
 	topics     []string
 	discovered time.Time
-	absent     error // configured topics that the cluster does not list
+	// undescribable are the topics that have lost DESCRIBE.
+	undescribable denial.Topics
+	absent        error // configured topics that the cluster does not list
 	// unselected are all entries of Options.Topics that select no topic, whether they are absent or unmatched.
 	unselected []string
 	brokers    map[int32]*broker
 	// clocks outlive the brokers, as the connections do that report to them.
-	clocks map[int32]*firstbyte.Clock
-	nodes  []int32 // of the last broker list
+	clocks  map[int32]*firstbyte.Clock
+	nodes   []int32 // of the last broker list
+	connect func(node int32) connection
 	// segments replaces those of the brokers in tests.
 	segments func(*broker) segments
 	// restored is the history of another process, until a round has partitions.
@@ -108,8 +113,8 @@ type Monitor struct {
 	failing       bool
 	cut           bool // the limit was logged
 	// What was logged, and is not logged again while it lasts.
-	unmatched, unreadable []string
-	withoutSizes          bool
+	unmatched, unreadable       []string
+	withoutSizes, agesLackBytes bool
 	// surveyed is when the last survey of replicas began, and lastSurveyed its last topic.
 	surveyed     time.Time
 	lastSurveyed string
@@ -158,6 +163,8 @@ func newMonitor(opts Options) *Monitor {
 		m.settings = client.Settings()
 	}
 	m.settings.After = cmp.Or(m.settings.After, overdue.After)
+	m.client = &sparing{opts: &m.opts}
+	m.connect = func(node int32) connection { return opts.Client.Broker(int(node)) }
 	m.metrics = newMetrics(m)
 	return m
 }

@@ -502,7 +502,7 @@ func testNotDescribed(t *testing.T, end *kerr.Error, after time.Duration) {
 		}
 	}
 	code.Store(int32(end.Code))
-	b.clock = b.clock.Add(after)
+	b.clock = b.clock.Add(max(after, 30*time.Second)) // A denied topic is not requested in every round.
 	b.rounds(1)
 	b.clock = b.clock.Add(discoverEvery)
 	b.rounds(1)

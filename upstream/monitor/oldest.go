@@ -10,10 +10,11 @@ import (
 	"slices"
 	"time"
 
-	"tiergate/internal/lookup"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/lookup"
+	"tiergate/internal/overdue"
 )
 
 // errNoRecord is a response to Fetch without the record, for example because it was deleted.
@@ -60,19 +61,25 @@ func (b *broker) timesAt(ctx context.Context, p *Partition, offset int64) (_ bat
 // readFirstBatch fetches the timestamps of the first pending batch, unless they are known.
 func (b *broker) readFirstBatch(ctx context.Context, p *Partition) {
 	if s := &p.stall; !s.Fetched && p.Pending() > 0 && b.left() {
-		b.lastFetched = topicPartition{p.Topic, p.Partition}
+		p.backlog.Aged = p.backlog.Seen
 		s.FirstBatch, s.Fetched = b.timesAt(ctx, p, s.First)
 	}
 }
 
-// readAges sets the timestamp of each partition's first pending record. Partitions take turns at the budget.
+// readAges sets the timestamp of each partition's first pending record. Partitions take turns at the budget. They leave half
+// of it to the verdicts, or an eighth if those have a pilot.
 func (b *broker) readAges(ctx context.Context, partitions []*Partition) {
-	b.allow(ctx, agesPerRound, maxBytes/2, agesTime)
-	first := 1 + slices.IndexFunc(partitions, func(p *Partition) bool { return b.lastFetched == topicPartition{p.Topic, p.Partition} })
-	for _, p := range slices.Concat(partitions[first:], partitions[:first]) {
+	left := b.limit / 2
+	if b.pilot != nil {
+		left = b.limit / 8
+	}
+	b.allow(ctx, agesPerRound, b.limit-left, agesTime)
+	byTurn := func(a, b *Partition) int { return cmp.Compare(a.backlog.Aged, b.backlog.Aged) }
+	for _, p := range slices.SortedStableFunc(slices.Values(partitions), byTurn) {
 		if p.Pending() > 0 {
 			b.readFirstBatch(ctx, p)
 			p.Oldest = p.stall.FirstBatch.First.time()
+			b.agesLackBytes = b.agesLackBytes || !p.stall.Fetched && b.lack() == overdue.NoBytes
 		}
 	}
 }

@@ -3,18 +3,22 @@
 
 package monitor
 
-import "slices"
-
-const (
-	// paceWindow is the time over which backlogs are compared, and sampleEvery the least time between two of them.
-	paceWindow, sampleEvery = instant(2 * 60_000), instant(10_000)
-	// minFall is how long a backlog must have been falling. A leader copies in bursts, also under a quota that is too low.
-	minFall = instant(25_000)
-	// maxPause bounds the time without an upload after which a backlog no longer counts as falling or growing.
-	maxPause = instant(30 * 60_000)
+import (
+	"cmp"
+	"math"
+	"slices"
 )
 
-// direction says how a backlog develops while copies finish.
+const (
+	// leastSpan is how long a total must have been falling or growing. A leader copies in bursts, also under a quota.
+	leastSpan = instant(60_000)
+	// A direction ends after a pause without uploads, which is between these limits.
+	leastPause, maxPause = instant(2 * 60_000), instant(30 * 60_000)
+	// copyThreads is the default of remote.log.manager.copier.thread.pool.size. That many copies can finish together.
+	copyThreads = 10
+)
+
+// direction says how a leader's backlog develops while copies finish.
 type direction int8
 
 const (
@@ -23,78 +27,179 @@ const (
 	growing
 )
 
-// pace follows the uploads of a partition that has further closed segments. It compares the backlogs just after uploads,
-// because the backlog of any partition grows between two of them.
+// pace follows the total backlog of a leader while some of its partitions are behind. Single partitions say little: a copy
+// thread stays with one until its segments are uploaded (RLMCopyTask.copyLogSegmentsToRemote), so that backlog falls while
+// all others grow. The partitions of a leader share its pace, which is never changed after its round.
 type pace struct {
-	// Backlogs has the pending records after recent uploads. The first sample is at least paceWindow old, or it is from
-	// the first upload. Before that, it is from the beginning of the wait. Rounds share the slice, so it is never
-	// changed.
-	Backlogs []sample
-	// Moved is the time of the last upload, and Gap the time since the one before it. Steady is true if Gap was no surprise.
-	Moved, Gap instant
-	Steady     bool
-	Direction  direction
+	Leader int32
+	// Total adds up what was written and subtracts what was uploaded, so partitions that come or go do not move it. It counts
+	// bytes, or records if sizes are unknown. Totals has its values after recent uploads. They can differ by Noise although the
+	// speeds are equal.
+	Total, Noise int64
+	Totals       []sample
+	// Queue is true if Totals include partitions that were on time.
+	Queue bool
+	// Moved is the time of the last upload. Longest is the longest recent time between two. Uploads have had no break since
+	// Resumed. Outage is true if the copies of several partitions had failed until then.
+	Moved, Longest, Resumed instant
+	Outage                  bool
+	// Direction holds for Pause after the time Decided.
+	Direction      direction
+	Decided, Pause instant
 }
 
 // pauseAfter returns how long the next upload may take, if the last one took gap.
-func pauseAfter(gap instant) instant { return min(max(2*gap, paceWindow), maxPause) }
+func pauseAfter(gap instant) instant { return min(max(2*gap, leastPause), maxPause) }
 
-// move adds the backlog after an upload. A round sees an upload late, so differences up to its writes mean nothing.
-// held says that the time since the last upload was not spent on copying.
-func (p *pace) move(now sample, writes int64, held bool) {
-	first := p.Moved == 0
-	gap := now.At - max(p.Moved, p.Backlogs[len(p.Backlogs)-1].At)
-	p.Steady = gap <= paceWindow || !held && gap <= pauseAfter(p.Gap)
-	for len(p.Backlogs) > 1 && now.At-p.Backlogs[1].At >= paceWindow {
-		p.Backlogs = p.Backlogs[1:]
-	}
-	before, last := p.Backlogs[0], p.Backlogs[len(p.Backlogs)-1]
-	switch {
-	case !first && now.Offset < before.Offset-writes && now.At-before.At >= minFall:
-		p.Direction = falling
-	case p.Steady && !first && now.Offset > before.Offset+writes && now.Offset >= last.Offset-writes:
-		p.Direction = growing
-	default:
-		p.Direction = level
-	}
-	p.Moved = now.At
-	p.Gap = gap
-	switch {
-	case first: // The wait has begun between two uploads, when any backlog is higher than just after one.
-		p.Backlogs = []sample{now}
-	case !p.Steady: // What piled up in an outage says nothing about the speed of copies.
-		p.Backlogs = []sample{now}
-	case now.At-last.At >= sampleEvery:
-		p.Backlogs = slices.Concat(p.Backlogs, []sample{now})
-	}
-}
-
-// findQueues finds the partitions whose leader is catching up on others. A leader has few copy threads, and each stays with
-// a partition until all its segments are uploaded (RLMCopyTask.copyLogSegmentsToRemote). So the others have to wait.
-func findQueues(all []*Partition) {
-	waiting := where(all, func(p *Partition) bool { return p.Err == nil && p.backlog.Wait != nil })
-	growth, pause := map[int32]float64{}, map[int32]instant{}
-	for _, p := range waiting {
-		l, pace := &p.backlog, &p.backlog.Wait.Pace
-		if from := pace.Backlogs[0]; l.Seen > from.At {
-			growth[p.Leader] += float64(l.LogEnd-l.First-from.Offset) * max(p.recordBytes(), 1) / float64(l.Seen-from.At)
+// findPaces gives each partition the pace of its leader, or none if no partition of that leader is behind.
+func (m *Monitor) findPaces(all []*Partition) {
+	tiered := where(all, func(p *Partition) bool { return p.Err == nil && !p.untiered() && !m.configs[p.Topic].copyDisabled })
+	for leader, partitions := range byLeader(tiered) {
+		var next *pace
+		if slices.ContainsFunc(partitions, (*Partition).behind) {
+			next = lastPace(leader, partitions)
+			next.follow(partitions, m.configs)
 		}
-		if l.trend() == falling && !l.onTime() { // A short burst of uploads keeps no other partition waiting for long.
-			pause[p.Leader] = max(pause[p.Leader], pauseAfter(pace.Gap))
-		}
-	}
-	for _, p := range waiting {
-		// The pause bridges the time until the backlogs of the threads' next partitions are known to fall.
-		if l := &p.backlog; pause[p.Leader] > 0 && growth[p.Leader] < 0 && l.trend() != falling {
-			l.Wait.Queued = l.Seen + pause[p.Leader]
+		for _, p := range partitions {
+			p.pace = next
 		}
 	}
 }
 
-// mayBeQueued reports whether the partition has nothing against it but that it has had no turn at a copy thread, or has
-// only just got one.
-func (l *backlog) mayBeQueued() bool {
-	w := l.Wait
-	hasPace := w.Pace.Moved > w.Pace.Backlogs[0].At && l.Seen-w.Pace.Moved <= pauseAfter(w.Pace.Gap)
-	return l.Seen <= w.Queued && !hasPace && w.Hold.Passed == lastStable && w.Attempts.Failed == 0
+// lastPace returns a copy of the leader's pace, or a new one.
+func lastPace(leader int32, partitions []*Partition) *pace {
+	last := &pace{Leader: leader}
+	for _, p := range partitions {
+		if p.pace != nil && p.pace.Leader == leader && p.pace.Moved >= last.Moved {
+			last = p.pace
+		}
+	}
+	return new(*last)
+}
+
+// follow adds a round.
+func (t *pace) follow(partitions []*Partition, configs map[string]topicConfig) {
+	now := partitions[0].backlog.Seen
+	slowest := slices.MaxFunc(partitions, func(a, b *Partition) int { return cmp.Compare(a.copyTime, b.copyTime) })
+	longest := leastPause + slowest.copyTime // A longer time without uploads is a break.
+	if slices.ContainsFunc(partitions, func(p *Partition) bool { return p.backlog.WasBehind && p.backlog.Upload > 0 }) {
+		t.noteUpload(now, longest)
+	}
+	t.recall(now, longest, partitions)
+
+	late := where(partitions, (*Partition).behind)
+	failed := where(late, func(p *Partition) bool { return p.backlog.Wait.Attempts.failedBefore(t.Resumed) })
+	t.Outage = t.Outage || len(failed) > 1
+	for _, p := range late {
+		w := p.backlog.Wait
+		w.OthersFinish = now-t.Moved <= max(t.Pause, longest)
+		if w.OthersFinish && t.Outage {
+			w.Attempts = w.Attempts.after(t.Resumed)
+		}
+	}
+	t.add(now, where(partitions, func(p *Partition) bool { return !p.stuck() }), configs)
+}
+
+// add adds the writes and uploads of a round to the total.
+func (t *pace) add(now instant, partitions []*Partition, configs map[string]topicConfig) {
+	behind := int64(len(where(partitions, (*Partition).behind)))
+	// In a queue, the backlog passes from one partition to the next, so all count. Without one, those that are on time would
+	// only add the noise of their active segments.
+	queue := behind > 1 && slices.ContainsFunc(partitions, (*Partition).lacksThread)
+	var written, uploaded, segment int64
+	for _, p := range partitions {
+		l, c := &p.backlog, configs[p.Topic]
+		if !p.behind() && (!queue || c.delays()) {
+			continue
+		}
+		size := max(p.recordBytes(), 1)
+		upload := int64(float64(l.Upload) * size)
+		written += int64(float64(l.Growth) * size)
+		uploaded += upload
+		segment = max(segment, min(upload, cmp.Or(c.segmentBytes, upload)))
+	}
+	t.Total += written - uploaded
+	if t.Moved == now && uploaded > 0 {
+		if t.Queue && behind == 1 { // The totals of all partitions would hide the direction of the last one.
+			t.Totals, t.Noise = nil, 0
+		}
+		t.Queue = queue || t.Queue && behind > 1
+		// A round sees an upload late, and finds the other threads anywhere in their copies.
+		t.Noise = max(t.Noise, written+(min(behind, copyThreads)-1)*segment)
+		t.compare(now)
+	}
+}
+
+// noteUpload records an upload of a partition that was behind.
+func (t *pace) noteUpload(now, longest instant) {
+	gap := now - cmp.Or(t.Moved, now)
+	if gap > pauseAfter(t.Longest) { // What piled up in an outage says nothing about the speed of copies.
+		t.Totals = nil
+	}
+	t.Noise = int64(float64(t.Noise) * math.Exp2(-float64(gap)/float64(leastSpan))) // Half of it is forgotten in that time.
+	if gap > longest || t.Moved == 0 {
+		t.Resumed = now
+		t.Outage = false
+	}
+	t.Longest = max(gap, t.Longest-gap)
+	t.Moved = now
+}
+
+// recall adds the copies that __remote_log_metadata shows, as far back as they have had no break.
+func (t *pace) recall(now, longest instant, partitions []*Partition) {
+	since := cmp.Or(t.Resumed, now)
+	copied := where(partitions, func(p *Partition) bool { return p.copied != 0 && p.copied < since })
+	slices.SortFunc(copied, func(a, b *Partition) int { return cmp.Compare(b.copied, a.copied) })
+	for _, p := range copied {
+		if since-p.copied > longest {
+			return
+		}
+		since = p.copied
+		t.Resumed = since
+		t.Moved = max(t.Moved, since)
+	}
+}
+
+// compare looks back for a total from which the current one differs by more than Noise, without a return in between.
+func (t *pace) compare(now instant) {
+	for len(t.Totals) > 1 && now-t.Totals[0].At > maxPause {
+		t.Totals = t.Totals[1:]
+	}
+	lowest, highest := true, true
+	later, gap := now, instant(0)
+	for _, earlier := range slices.Backward(t.Totals) {
+		lowest = lowest && t.Total < earlier.Offset
+		highest = highest && t.Total > earlier.Offset
+		gap = max(gap, later-earlier.At)
+		later = earlier.At
+		if now-earlier.At >= leastSpan && (lowest && earlier.Offset-t.Total > t.Noise || highest && t.Total-earlier.Offset > t.Noise) {
+			t.Direction = direction(cmp.Compare(t.Total, earlier.Offset)) //nolint:gosec // It is -1 or 1.
+			t.Decided = now
+			t.Pause = pauseAfter(gap)
+			break
+		}
+	}
+	t.Totals = thin(slices.Concat(t.Totals, []sample{{t.Total, now}}))
+}
+
+// trend returns how the backlog of the partition's leader develops.
+func (p *Partition) trend() direction {
+	if t := p.pace; t != nil && p.backlog.Seen-t.Decided <= t.Pause {
+		return t.Direction
+	}
+	return level
+}
+
+func (p *Partition) behind() bool { return p.backlog.behind() }
+
+// lacksThread reports whether the partition is behind, and may have had no copy thread for that long.
+func (p *Partition) lacksThread() bool {
+	l := &p.backlog
+	return l.behind() && !l.Wait.Attempts.runs() && l.Seen-l.Uploaded > l.After/2 && (l.NotDue == 0 || l.Seen-l.Wait.ClosedBy > l.After/2)
+}
+
+// stuck reports whether something other than the speed of copies keeps the partition's segment waiting.
+func (p *Partition) stuck() bool {
+	l := &p.backlog
+	return l.Wait != nil && (l.Wait.Hold.By != logEnd || l.copyEvidence().Cause != "")
 }

@@ -34,7 +34,11 @@ type Partition struct {
 	// inSync is the size of the ISR.
 	inSync, leaderEpoch int32
 	// These flags hold for one round. hasLogEnd means that backlog.LogEnd was requested in it.
-	hasLogEnd, belowMinISR, readDenied, throttled bool
+	hasLogEnd, belowMinISR, readDenied bool
+	// unprobed is why the leader may have left questions open in this round.
+	unprobed overdue.Gap
+	// copyTime is how long the partition's last copy took. copied is when it finished, unless another has begun since.
+	copyTime, copied instant
 	// sized is true if size holds the size of the local log in this round.
 	sized bool
 	size  int64
@@ -43,6 +47,7 @@ type Partition struct {
 	config   upload.Topic
 	stall    stall
 	backlog  backlog
+	pace     *pace
 	kept     kept
 	verdict  overdue.Verdict
 	// refused is when describing the topic began to fail. It is zero while the topic can be described.

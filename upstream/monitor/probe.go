@@ -40,6 +40,8 @@ type question struct {
 	offset int64
 	// answer is called once, unless the question stays open.
 	answer func(ended bool)
+	// likely begins a run of questions whose segments have probably ended.
+	likely bool
 }
 
 // fetched is the response to a Fetch.
@@ -58,6 +60,8 @@ type segments interface {
 	fetch(ctx context.Context, questions []question, to horizon, limit int32, wait time.Duration) (fetched, error)
 	// ends returns the log end or the last stable offset of each partition.
 	ends(ctx context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error)
+	// metadataLogs returns the partitions of __remote_log_metadata that the broker leads.
+	metadataLogs(ctx context.Context) ([]*Partition, error)
 }
 
 // spend is segments.fetch within the budget. An error ends the current part of the round.
@@ -71,14 +75,16 @@ func (b *broker) spend(ctx context.Context, questions []question, to horizon, li
 	b.spent += int64(len(got.records))
 	b.throttled = errors.Is(err, errThrottled)
 	if b.throttled { // Applications may share the quota.
-		b.spent = max(b.spent, maxBytes)
+		b.spent = max(b.spent, b.limit)
 	}
-	if err != nil {
-		b.fetches = 0
-	}
-	for p, err := range got.failed {
-		if errors.Is(err, kerr.TopicAuthorizationFailed) {
-			b.denied[p.Topic] = b.round
+	b.broken = err != nil
+	for _, q := range questions {
+		denied := errors.Is(got.failed[q.Partition], kerr.TopicAuthorizationFailed)
+		switch {
+		case q.Topic == codec.RemoteLogMetadata && denied:
+			b.metadataAfter = b.round + deniedFor
+		case err == nil:
+			b.denied.Note(q.Topic, denied)
 		}
 	}
 	if head, ok := lookup.ReadBatchHead(got.records); ok && int64(len(got.records)) > head.Size {
@@ -179,6 +185,9 @@ func (f *fetched) read(questions []question, resp *kmsg.FetchResponse) {
 }
 
 func (b *broker) ends(ctx context.Context, partitions []*Partition, of horizon) ([]lookup.Offset, error) {
+	if len(partitions) == 0 {
+		return nil, nil
+	}
 	rows := lookup.Rows(idsOf(partitions), codec.LatestTimestamp)
 	if of == lastStable {
 		return lookup.ListOffsets(ctx, readCommitted{b.node}, lookup.Consumer, rows)

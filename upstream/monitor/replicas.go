@@ -47,7 +47,7 @@ func (m *Monitor) surveyReplicas(ctx context.Context) {
 		m.surveyed = now
 	}
 	topics := m.nextTopics(sizes)
-	partitions, _ := survey.Take(ctx, m.opts.Client, topics,
+	partitions, _ := survey.Take(ctx, m.client, slices.DeleteFunc(slices.Clone(topics), m.undescribable.Paused),
 		survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc}) // the round reports topics that fail
 	all := map[string]topicReplicas{}
 	for topic, last := range m.replicas {

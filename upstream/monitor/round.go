@@ -19,6 +19,8 @@ import (
 // round requests everything once. The error is the first of its faults.
 func (m *Monitor) round(ctx context.Context) error {
 	began := m.opts.Now()
+	m.client.beginRound(began)
+	m.undescribable.BeginRound(began)
 	var undiscovered error
 	if m.discovered.IsZero() || began.Sub(m.discovered) >= discoverEvery {
 		undiscovered = m.discover(ctx)
@@ -100,22 +102,19 @@ type offsetsOf func(b *broker, partitions []*Partition) (asked, seen time.Time, 
 
 // fill collects what the leaders know of the partitions, and returns the log directories of all brokers.
 func (m *Monitor) fill(ctx context.Context, all []*Partition, offsets offsetsOf) (dirs []LogDir) {
-	byLeader := map[int32][]*Partition{}
+	led := byLeader(where(all, func(p *Partition) bool { return p.Err == nil }))
 	for _, id := range m.nodes {
-		byLeader[id] = nil
-	}
-	for _, p := range all {
-		if p.Err == nil {
-			byLeader[p.Leader] = append(byLeader[p.Leader], p)
+		if led[id] == nil { // A broker that leads nothing still has disks.
+			led[id] = nil
 		}
 	}
 	maps.DeleteFunc(m.brokers, func(id int32, _ *broker) bool {
-		_, listed := byLeader[id]
+		_, listed := led[id]
 		return !listed
 	})
 	var brokers sync.WaitGroup
 	slots := make(chan struct{}, brokersAtOnce)
-	for id, partitions := range byLeader {
+	for id, partitions := range led {
 		b := m.broker(id)
 		brokers.Go(func() {
 			// A broker that failed last time may be silent for the whole round, so it takes no slot. Probes wait on
@@ -141,12 +140,21 @@ func (m *Monitor) fill(ctx context.Context, all []*Partition, offsets offsetsOf)
 	return dirs
 }
 
+func byLeader(partitions []*Partition) map[int32][]*Partition {
+	led := map[int32][]*Partition{}
+	for _, p := range partitions {
+		led[p.Leader] = append(led[p.Leader], p)
+	}
+	return led
+}
+
 // broker returns a broker that is ready for a round.
 func (m *Monitor) broker(id int32) *broker {
 	b := m.brokers[id]
 	if b == nil {
 		b = newBroker(id)
-		b.storage, b.uploads = m.opts.RemoteStorage, m.opts.Uploads
+		b.least = max(b.least, m.settings.FetchBudget)
+		b.storage, b.uploads = m.client, m.opts.Uploads
 		b.reader = tieredoffsets.New(b, b.storage, b.uploads)
 		if m.segments != nil {
 			b.segments = m.segments(b)
@@ -183,28 +191,31 @@ func (m *Monitor) read(ctx context.Context, b *broker, partitions []*Partition, 
 
 // readAges comes after the verdicts, which need the budget more.
 func (m *Monitor) readAges(ctx context.Context, all []*Partition) {
-	byLeader := map[int32][]*Partition{}
-	for _, p := range where(all, func(p *Partition) bool { return p.Err == nil && !m.settings.NoAges }) {
-		byLeader[p.Leader] = append(byLeader[p.Leader], p)
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*agesTime)
 	defer cancel()
 	var leaders sync.WaitGroup
-	for id, partitions := range byLeader {
+	for id, partitions := range byLeader(where(all, func(p *Partition) bool { return p.Err == nil && !m.settings.NoAges })) {
 		b := m.brokers[id]
 		leaders.Go(func() { b.readAges(ctx, partitions) })
 	}
 	leaders.Wait()
 }
 
-// noteRights logs the permissions that leaders have newly denied.
+// noteRights logs the permissions that leaders have newly denied, and a budget that is too small for the ages.
 func (m *Monitor) noteRights() {
-	denied, withoutSizes := map[string]instant{}, false
+	var topics []string
+	withoutSizes := false
 	for _, b := range m.brokers {
-		maps.Copy(denied, b.denied)
+		topics = append(topics, b.denied.All()...)
 		withoutSizes = withoutSizes || b.sizesDenied
+		if b.agesLackBytes && !m.agesLackBytes {
+			m.agesLackBytes = true
+			m.opts.Logger.Info("the ages of some pending records wait for the budget of bytes, because batches are large: "+
+				"to get them sooner, raise monitor.fetch_budget", "leader", b.id)
+		}
 	}
-	topics := slices.Sorted(maps.Keys(denied))
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
 	if added := without(topics, m.unreadable); len(added) > 0 {
 		m.opts.Logger.Warn("the upload monitor has no age of pending records: grant READ on the topics to the service client",
 			"topics", len(added), "first", added[0])

@@ -158,7 +158,7 @@ func TestWaitingForAThreadIsCatchingUp(t *testing.T) {
 	}
 }
 
-// If the leader's backlog grows, a partition that waits for a thread is overdue.
+// If the leader's backlog grows, no partition is catching up, not even the one whose own backlog falls.
 func TestWaitingForAThreadInVain(t *testing.T) {
 	p := newPool(10, 1, func(i int, l *leader) {
 		l.copyTime = 10 * second
@@ -170,8 +170,8 @@ func TestWaitingForAThreadInVain(t *testing.T) {
 	for range 20 {
 		all = p.round(20)
 	}
-	wantOutcome(t, "the partition with the thread", all[0], "catching_up")
-	wantOutcome(t, "another one", all[9], "overdue")
+	wantOutcome(t, "the partition with the thread", all[0], "overdue too_slow")
+	wantOutcome(t, "another one", all[9], "overdue too_slow")
 }
 
 // Each partition closes a segment every 10 minutes, and its copy takes 200 s.

@@ -21,6 +21,8 @@ type saved struct {
 	// Segment is that of Bounds.Wait, where gob leaves it out because it is embedded.
 	Segment segment
 	Kept    kept
+	// LeaderPace is set for one of the partitions that share it.
+	LeaderPace *pace
 	// Backlog is only read.
 	Backlog estimates
 }
@@ -44,10 +46,15 @@ func (e estimates) bounds() backlog {
 // Save returns the history of the partitions, for Restore in another process.
 func (m *Monitor) Save() []byte {
 	var all []saved
+	paces := map[*pace]bool{}
 	for _, p := range m.Partitions() {
 		s := saved{Topic: p.Topic, TopicID: p.topicID, Partition: p.Partition, Stall: p.stall, Bounds: p.backlog, Kept: p.kept}
 		if w := p.backlog.Wait; w != nil {
 			s.Segment = w.segment
+		}
+		if !paces[p.pace] {
+			paces[p.pace] = true
+			s.LeaderPace = p.pace
 		}
 		all = append(all, s)
 	}
@@ -77,7 +84,7 @@ func (m *Monitor) Restore(state []byte) error {
 			s.Bounds = s.Backlog.bounds()
 		}
 		m.restored = append(m.restored, &Partition{
-			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Bounds, kept: s.Kept,
+			Topic: s.Topic, Partition: s.Partition, topicID: s.TopicID, stall: s.Stall, backlog: s.Bounds, pace: s.LeaderPace, kept: s.Kept,
 		})
 	}
 	return nil

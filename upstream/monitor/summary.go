@@ -90,12 +90,11 @@ func (m *Monitor) Summary() Summary {
 			"look for timestamps in the future", some(kept)))
 	}
 	if len(undecided) > 0 {
-		// A partition with a cause says most.
-		first := undecided[max(slices.IndexFunc(undecided, func(p *Partition) bool { return p.verdict.Cause != "" }), 0)]
+		first := mostTelling(undecided)
 		s.Doubts = append(s.Doubts, fmt.Sprintf("%s: %s: %s", overdue.Doubt(len(undecided)), first.name(), first.verdict.Finding()))
 	}
 	if found.singleReplica {
-		s.Doubts = append(s.Doubts, "__remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
+		s.Doubts = append(s.Doubts, "the topic __remote_log_metadata has a single replica: if that disk is lost, brokers cannot find the uploaded segments")
 	}
 	longestRound := max(m.opts.Interval, minRoundTime) + attemptsTime + transactionsTime + 2*agesTime + surveyTime
 	age := m.opts.Now().Sub(s.At)
@@ -105,6 +104,13 @@ func (m *Monitor) Summary() Summary {
 		s.Doubts = append(s.Doubts, "the upload monitor has not finished a round for "+number.Duration(age))
 	}
 	return s
+}
+
+// mostTelling returns an unknown partition that has a cause, or else one that names a budget, or else the first.
+func mostTelling(unknown []*Partition) *Partition {
+	withCause := where(unknown, func(p *Partition) bool { return p.verdict.Cause != "" })
+	overBudget := where(unknown, func(p *Partition) bool { return p.verdict.Gap.IsBudget() })
+	return slices.Concat(withCause, overBudget, unknown[:1])[0]
 }
 
 // withoutProgress explains partitions by the error of the first one.

@@ -121,6 +121,7 @@ func (m *Monitor) discover(ctx context.Context) error {
 			continue
 		}
 		listed[*t.Topic] = true
+		m.undescribable.Note(*t.Topic, false)
 		if !t.IsInternal && m.matches(*t.Topic) {
 			names = append(names, *t.Topic)
 		}
@@ -139,7 +140,7 @@ func (m *Monitor) discover(ctx context.Context) error {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	storage := m.opts.RemoteStorage.ResolveRemoteStorage(ctx, names)
+	storage := m.client.ResolveRemoteStorage(ctx, names)
 	names = slices.DeleteFunc(names, func(topic string) bool { return storage[topic] == codec.RemoteStorageDisabled })
 	m.noteUnmatched(names, listed)
 	configs := m.readConfigs(ctx, names)
@@ -165,7 +166,7 @@ func (m *Monitor) metadata(ctx context.Context, topics []string) (*kmsg.Metadata
 // fails, the last ones stay: alerts must not end because of that.
 func (m *Monitor) readConfigs(ctx context.Context, topics []string) map[string]topicConfig {
 	began := instantOf(m.opts.Now())
-	all, err := lookup.TopicConfigs(ctx, counted{m.opts.Client, m.metrics.requests}, topics, remoteStorageEnable, copyLagTime, copyLagBytes,
+	all, err := lookup.TopicConfigs(ctx, counted{m.client, m.metrics.requests}, topics, remoteStorageEnable, copyLagTime, copyLagBytes,
 		localRetentionTime, localRetentionBytes, retentionTime, retentionBytes, copyDisable, segmentTime, segmentBytes, minInSyncReplicas)
 	if err != nil {
 		m.opts.Logger.Debug("the configured copy lags cannot be read", "error", err)
@@ -247,7 +248,7 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 	if len(m.topics) == 0 {
 		return nil, nil // a request without topics would be one for all
 	}
-	resp, err := m.metadata(ctx, m.topics)
+	resp, err := m.metadata(ctx, slices.DeleteFunc(slices.Clone(m.topics), m.undescribable.Paused))
 	if err != nil {
 		return nil, fmt.Errorf("leaders of partitions: %w", err)
 	}
@@ -256,10 +257,14 @@ func (m *Monitor) locate(ctx context.Context) ([]*Partition, error) {
 	}
 	var all []*Partition
 	refused := map[string]error{}
+	for _, topic := range m.undescribable.All() {
+		refused[topic] = kerr.TopicAuthorizationFailed
+	}
 	for _, t := range resp.Topics {
 		if t.Topic == nil || t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 			continue // it was deleted
 		}
+		m.undescribable.Note(*t.Topic, t.ErrorCode == kerr.TopicAuthorizationFailed.Code)
 		if t.ErrorCode != 0 {
 			refused[*t.Topic] = kerr.ErrorForCode(t.ErrorCode)
 			continue

@@ -32,6 +32,7 @@ func NewTracker(client Client) *Tracker {
 // needs DESCRIBE_CONFIGS and READ on the tiered topics. It completes the samples with sizes and ages.
 func (t *Tracker) Update(ctx context.Context, samples []overdue.Sample, began, ended time.Time) []overdue.Verdict {
 	m := t.m
+	m.client.beginRound(began)
 	t.refreshConfigs(ctx, samples)
 	all, sampleOf := make([]*Partition, len(samples)), map[*Partition]*overdue.Sample{}
 	for i, s := range samples {

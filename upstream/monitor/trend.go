@@ -26,6 +26,7 @@ func inherit(all, last []*Partition) {
 			p.Trend = old.Trend
 			p.stall = old.stall
 			p.backlog = old.backlog.inherited()
+			p.pace = old.pace
 			p.kept = old.kept
 		}
 	}

@@ -139,21 +139,22 @@ func (m *Monitor) logDisks(dirs []LogDir, t *troubles) {
 
 // logUndecided logs partitions for which the alerts on overdue uploads cannot fire although they have offsets.
 func (m *Monitor) logUndecided(all []*Partition, found findings, t *troubles) {
-	first := slices.IndexFunc(all, func(p *Partition) bool {
+	unknown := where(all, func(p *Partition) bool {
 		// Some partition of a large cluster always waits for its next upload, and that doubt ends by itself.
 		gap := p.verdict.Gap
 		return p.Err == nil && p.verdict.State == overdue.Unknown && gap != overdue.NoAge && gap != overdue.BehindTransaction
 	})
 	switch {
-	case first >= 0 && t.undecidedSince.IsZero():
+	case len(unknown) > 0 && t.undecidedSince.IsZero():
 		t.undecidedSince = found.at
-	case first >= 0 && !t.undecided && found.at.Sub(t.undecidedSince) > m.settings.After:
+	case len(unknown) > 0 && !t.undecided && found.at.Sub(t.undecidedSince) > m.settings.After:
 		t.undecided = true
+		first := mostTelling(unknown)
 		m.opts.Logger.Warn("the upload monitor cannot tell whether some partitions are overdue",
-			"first", all[first].name(), "cause", all[first].verdict.Finding())
-	case first < 0 && !t.undecided:
+			"first", first.name(), "cause", first.verdict.Finding())
+	case len(unknown) == 0 && !t.undecided:
 		t.undecidedSince = time.Time{}
-	case first < 0 && !slices.ContainsFunc(all, (*Partition).faulty):
+	case len(unknown) == 0 && !slices.ContainsFunc(all, (*Partition).faulty):
 		t.undecidedSince, t.undecided = time.Time{}, false
 		m.opts.Logger.Info("the upload monitor can tell again whether partitions are overdue")
 	}

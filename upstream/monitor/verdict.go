@@ -4,6 +4,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -15,7 +16,7 @@ import (
 func (m *Monitor) judge(ctx context.Context, all []*Partition) {
 	m.findAttempts(ctx, all)
 	m.findTransactions(ctx, all)
-	findQueues(all)
+	m.findPaces(all)
 	for _, p := range all {
 		p.verdict = p.verdictBy(m.configs[p.Topic])
 	}
@@ -44,10 +45,10 @@ func (p *Partition) verdictBy(c topicConfig) overdue.Verdict {
 		return overdue.Without(overdue.NoRead)
 	case l.LargeBatch > 0:
 		return overdue.Without(overdue.LargeBatch)
-	case p.throttled:
-		return overdue.Without(overdue.Throttled)
+	case l.PutOff != 0 && p.unprobed == overdue.NotProbed:
+		return overdue.Without(overdue.NoBytes)
 	}
-	return overdue.Without(overdue.NotProbed)
+	return overdue.Without(cmp.Or(p.unprobed, overdue.NotProbed))
 }
 
 // verdictOnClosed is the verdict on a partition whose first pending record is in a closed segment.
@@ -63,30 +64,37 @@ func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 		v.State = overdue.Overdue
 	case l.onTime():
 		return overdue.Verdict{State: overdue.OnTime, Due: v.Due}
-	case w.Due == 0 && w.Delay.State <= delaySeemsToLast:
+	case w.Due == 0 && c.delays() && w.Delay.State <= delaySeemsToLast:
 		return overdue.Verdict{State: overdue.Delayed}
-	case w.Due == 0:
+	case w.Due == 0 && c.delays():
 		return overdue.Without(overdue.NoEndOfDelay)
 	case w.Hold.By == lastStable:
 		v.Gap = overdue.BehindTransaction
+	case l.NotDue != 0 && w.ClosedBy-l.NotDue > l.After/2 && p.unprobed.IsBudget(): // Probes in between would have dated it.
+		v.Gap = p.unprobed
 	}
 
 	v.Evidence = w.Hold.evidence(p, c, isOverdue)
 	if v.Cause == "" && !v.Frozen {
 		v.Evidence = l.copyEvidence()
 	}
-	switch trend := l.trend(); {
-	case v.Cause != "":
-	case trend == falling:
+	trend := p.trend()
+	uploads := trend != level && l.Seen-l.Uploaded <= p.pace.Pause
+	queued := w.Hold.Passed == lastStable && w.Attempts.Failed == 0
+	switch {
+	case v.Cause != "" || v.Frozen:
+	case trend == falling && uploads:
 		return overdue.Verdict{State: overdue.CatchingUp}
-	case trend == growing && isOverdue:
-		v.Evidence = overdue.Evidence{Cause: overdue.TooSlow}
 	case l.copyIsUsual():
 		return overdue.Verdict{State: overdue.CatchingUp, Evidence: overdue.Evidence{For: l.Seen.sub(instant(w.Attempts.Last))}}
-	case l.mayBeQueued() && l.knowsAttempts():
+	case trend == falling && queued && l.knowsAttempts():
 		return overdue.Verdict{State: overdue.CatchingUp, Evidence: overdue.Evidence{Queued: true}}
-	case l.mayBeQueued():
+	case trend == falling && queued:
 		return overdue.Without(overdue.MayBeQueued)
+	case trend == growing && isOverdue && (uploads || queued && l.knowsAttempts()):
+		v.Evidence = overdue.Evidence{Cause: overdue.TooSlow}
+	case isOverdue:
+		v.Sought = w.Hold.Passed != lastStable || w.Attempts.Last != 0 || p.pace != nil && l.Seen-p.pace.Moved <= leastPause
 	}
 	return v
 }

@@ -53,50 +53,27 @@ func (tb *table) startCheck(u user, flags ...string) (wait func() look) {
 	return sync.OnceValue(func() look { return <-result })
 }
 
-// lookAtOnce requires each user's first look to name the causes without watching. The rows with a delay get a look of
-// their own: their segments are read, and with the probes of all other rows that exceeds the leader's budget of bytes.
+// lookAtOnce requires each user's first look at all rows to name the causes without watching. A leader can begin a copy
+// long after the segment was closed, and a busy machine can cut a look short, so a new look may be needed.
 func (tb *table) lookAtOnce() (looks []*observer) {
-	var plain, delayed []*row
-	for _, r := range tb.rows {
-		if r.lag > 0 {
-			delayed = append(delayed, r)
-		} else {
-			plain = append(plain, r)
-		}
-	}
 	for _, u := range users {
-		looks = append(looks, tb.awaitCauses(u, plain))
-		if len(delayed) > 0 {
-			looks = append(looks, tb.awaitCauses(u, delayed))
-		}
+		var l look
+		tries := 0
+		tb.Await("the causes at a first look", func(context.Context) error {
+			tries++
+			l = tb.check(u, "--timeout", "10s")
+			var errs []error
+			for _, r := range tb.rows {
+				if got := l.latest(r); !r.atOnce(u, got) {
+					errs = append(errs, fmt.Errorf("%s says of %s: %v", l.name, r.topic, got))
+				}
+			}
+			return errors.Join(errs...)
+		})
+		tb.T.Logf("look %d, %v", tries, l)
+		looks = append(looks, l.observer)
 	}
 	return looks
-}
-
-// awaitCauses returns the first look that names the causes of rows. A leader can begin a copy long after the segment was
-// closed, and a busy machine can cut a look short, so a new look may be needed.
-func (tb *table) awaitCauses(u user, rows []*row) *observer {
-	flags := []string{"--timeout", "10s"}
-	if len(rows) < len(tb.rows) {
-		for _, r := range rows {
-			flags = append(flags, "--topic", r.topic)
-		}
-	}
-	var l look
-	tries := 0
-	tb.Await("the causes at a first look", func(context.Context) error {
-		tries++
-		l = tb.check(u, flags...)
-		var errs []error
-		for _, r := range rows {
-			if got := l.latest(r); !r.atOnce(u, got) {
-				errs = append(errs, fmt.Errorf("%s says of %s: %v", l.name, r.topic, got))
-			}
-		}
-		return errors.Join(errs...)
-	})
-	tb.T.Logf("look %d, %v", tries, l)
-	return l.observer
 }
 
 // atOnce accepts a first look that has not watched. Only a started copy proves how long a segment has waited, and only

@@ -17,37 +17,24 @@ import (
 	"tiergate/internal/overdue"
 )
 
-// lookForRemedies checks only the topics whose remedies a first look prints. Among all rows, a look can reach its budget
-// before it has got to these.
-func (tb *table) lookForRemedies() (l look) {
-	causes := map[string]overdue.Cause{
-		"open-transaction": overdue.OpenTransaction, "hangs": overdue.CopyHangs, "below-min-isr": overdue.BelowMinISR,
-	}
-	var flags []string
-	for topic := range causes {
-		flags = append(flags, "--topic", topic)
-	}
-	tb.Await("the causes with remedies", func(context.Context) error {
-		l = tb.check(operator, flags...)
-		for topic, want := range causes {
-			if got := l.latest(tb.rowOf(topic)); got.Cause != want {
-				return fmt.Errorf("%s has %v, want %s", topic, got, want)
-			}
+// wantEveryCause requires that one look at all topics has gone on until it could name the cause of each overdue row.
+func (tb *table) wantEveryCause(l look) {
+	for _, r := range tb.rows {
+		// The only segment of that row closes late, so the look may end before it is overdue.
+		if got := l.latest(r); r.state == overdue.Overdue && got.Cause != r.cause && (r.topic != "quiet-fails" || got.State != overdue.OnTime) {
+			tb.T.Errorf("%s says of %s: %v", l.name, r.topic, got)
 		}
-		return nil
-	})
-	return l
+	}
 }
 
-// repair does what the reports of `tiergate offsets` say. Only the last two have watched long enough for too_slow, and for a
-// transaction without a coordinator.
-func (tb *table) repair(report, ofSlow, ofHanging look) {
-	tb.T.Logf("the remedies:\n%s\n%s\n%s", report, ofSlow, ofHanging)
+// repair does what the report of `tiergate offsets` says.
+func (tb *table) repair(report look) {
+	tb.T.Logf("the remedies:\n%s", report)
 	tb.repairStorage()
-	tb.run(tb.commandsFor(ofHanging, overdue.OpenTransaction)...)
 	tb.run(tb.commandsFor(report, overdue.OpenTransaction)...)
 	tb.restoreJob()
-	tb.run(tb.commandsFor(ofSlow, overdue.TooSlow)...)
+	tb.Must(cluster.SetBrokerConfig(tb.Ctx, tb.Admin(), copyQuota, "1000000000", recovering))
+	tb.run(tb.commandsFor(report, overdue.TooSlow)...)
 
 	move := tb.commandsFor(report, overdue.CopyHangs)
 	if len(move) != 2 {

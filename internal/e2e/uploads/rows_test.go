@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	// steady is the controller, and leads most rows. throttled has a quota for copies. stopped is down during the trouble.
-	steady, throttled, stopped int32 = 1, 2, 3
+	// steady is the controller, and leads most rows. throttled and recovering have a quota for copies, under which the
+	// backlog of one grows and that of the other falls. stopped is down during the trouble.
+	steady, throttled, stopped, recovering int32 = 1, 2, 3, 4
 	// A segment holds ten batches of one record.
 	batchBytes, perSegment = 100_000, 10
 	day                    = 24 * time.Hour
@@ -95,7 +96,7 @@ func rowsOf(version string) []*row {
 		{topic: "too-slow", replicas: []int32{throttled}, during: then(write(35*perSegment, 0), keepWriting(0)), state: overdue.Overdue, cause: overdue.TooSlow},
 		{topic: "busy", during: keepWriting(0), state: overdue.OnTime},
 		{topic: "backfill", during: keepWriting(30 * day), state: overdue.OnTime},
-		{topic: "catches-up", replicas: []int32{throttled}, configs: untiered, before: write(130*perSegment, 365*day), during: switchOn, state: overdue.CatchingUp},
+		{topic: "catches-up", replicas: []int32{recovering}, configs: untiered, before: write(130*perSegment, 365*day), during: switchOn, state: overdue.CatchingUp},
 
 		{topic: "switched-on-fails", configs: untiered, before: three, fault: fails, during: switchOn, state: overdue.Overdue, cause: overdue.CopiesFail},
 		{topic: "switched-on", configs: untiered, before: write(3*perSegment+1, 5*day), during: switchOn, state: overdue.OnTime},

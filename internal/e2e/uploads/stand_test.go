@@ -56,7 +56,7 @@ func (u user) String() string {
 	return u.name + " without"
 }
 
-// table is three brokers with all rows, the oracle, and those whom it judges.
+// table is four brokers with all rows, the oracle, and those whom it judges.
 type table struct {
 	*cluster.Cluster
 	stand.Base
@@ -128,6 +128,7 @@ func (tb *table) launch(version string, copyInterval time.Duration) {
 		Nodes: []kafka.NodeOptions{
 			{NodeID: steady, Listeners: listeners},
 			{NodeID: throttled, Role: kafka.RoleBroker, Listeners: listeners},
+			{NodeID: recovering, Role: kafka.RoleBroker, Listeners: listeners},
 			{NodeID: stopped, Role: kafka.RoleBroker, Listeners: listeners},
 		},
 	}))

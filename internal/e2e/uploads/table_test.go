@@ -23,8 +23,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// The quota allows one copy every 4 s, which two rows share.
-const copyQuota, copyBytesPerSecond = "remote.log.manager.copy.max.bytes.per.second", "250000"
+// The quota allows one copy every 8 s.
+const copyQuota, copyBytesPerSecond = "remote.log.manager.copy.max.bytes.per.second", "125000"
 
 // Every cause of late uploads happens at the same time as its healthy twins, and is then repaired as tiergate advises.
 // All that tiergate says meanwhile is compared with the segment files.
@@ -51,8 +51,7 @@ func (tb *table) play() {
 	tb.awaitVerdicts("a healthy cluster", early, (*row).atFirst)
 
 	tb.beginTrouble()
-	slow := tb.startCheck(operator, "--topic", "too-slow", "--timeout", kafka.WaitTimeout.String())
-	hanging := tb.startCheck(operator, "--topic", "hanging-transaction", "--timeout", kafka.WaitTimeout.String())
+	whole := tb.startCheck(operator, "--timeout", kafka.WaitTimeout.String())
 	distant, awaitDistant := tb.watchFromAfar(), tb.checkFromAfar()
 	running := append(slices.Clone(early), tb.watch("late watch", reader), tb.watch("late watch", nonReader))
 	tb.awaitVerdicts("uploads that stand still", running, func(r *row, u user, c claim) bool { return r.cause == overdue.TooSlow || r.inTrouble(u, c) })
@@ -70,7 +69,8 @@ func (tb *table) play() {
 	tb.show(slices.Concat(running, looks)...)
 	tb.show(distant...)
 
-	tb.repair(tb.lookForRemedies(), slow(), hanging())
+	tb.wantEveryCause(whole())
+	tb.repair(whole())
 	tb.awaitVerdicts("the way back", running, (*row).repaired)
 	tb.awaitVerdictsOf(busy, "the way back at the default interval", []*observer{byDefault}, (*row).repaired)
 	tb.awaitHeadline(server, `No problem found`)
@@ -93,6 +93,7 @@ func (tb *table) prepare() {
 
 func (tb *table) beginTrouble() {
 	tb.Must(cluster.SetBrokerConfig(tb.Ctx, tb.Admin(), copyQuota, copyBytesPerSecond, throttled))
+	tb.Must(cluster.SetBrokerConfig(tb.Ctx, tb.Admin(), copyQuota, copyBytesPerSecond, recovering))
 	tb.Must(tb.Node(stopped).Stop(tb.Ctx))
 	tb.Must(tb.eachRow(func(r *row) error {
 		if len(r.replicas) > 1 {

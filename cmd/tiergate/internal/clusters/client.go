@@ -142,9 +142,10 @@ func newMonitor(of config.NamedCluster, to *upstream.Cluster, log *slog.Logger, 
 	if err != nil {
 		return nil, err
 	}
+	settings := overdue.Settings{After: time.Duration(of.Monitor.OverdueAfter), FetchBudget: int64(of.Monitor.FetchBudget)}
 	return monitor.New(monitor.Options{
 		Topics: texts(of.Monitor.Topics), ExcludeTopics: texts(of.Monitor.ExcludeTopics), Uploads: UploadsOf(of.EarliestPendingUpload, to),
-		Client: monitorClient{client, overdue.Settings{After: time.Duration(of.Monitor.OverdueAfter)}}, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
+		Client: monitorClient{client, settings}, Interval: time.Duration(of.Monitor.Interval), MaxPartitions: of.Monitor.MaxPartitions,
 		ByTopic: of.Monitor.Series == config.SeriesTopic, RemoteStorage: to, Logger: log, Registerer: metrics,
 	})
 }

@@ -75,7 +75,11 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 			waitsFor = "the brokers: " + err.Error()
 		default:
 			rd := verdicts.addVerdicts(ctx, table, c.roundTime())
-			if ctx.Err() == nil || last == nil || rd.exitCode() == exitLate { // A round that was cut short knows less.
+			turnsLate := rd.exitCode() == exitLate && (last == nil || last.exitCode() != exitLate)
+			if turnsLate { // The operator should not wait for that news.
+				noted = time.Time{}
+			}
+			if ctx.Err() == nil || last == nil || turnsLate { // A round that was cut short knows less.
 				last = rd
 			}
 			if waitsFor = last.waitsFor(); waitsFor == "" {
@@ -100,10 +104,15 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 	return last, err
 }
 
-// waitsFor says what a later round can add. It is empty if a partition is overdue, or if the verdict will stay as it is.
+// waitsFor says what a later round can add. It is empty if the verdict and its causes will stay as they are.
 func (rd *round) waitsFor() string {
 	open := rowsWith(rd.rows, (*partitionRow).awaitsVerdict)
+	sought := rowsWith(rd.rows, (*partitionRow).awaitsCause)
+	uploads, _ := rd.tally()
 	switch {
+	case rd.exitCode() == exitLate && len(sought) > 0:
+		return fmt.Sprintf("the causes: %s; not decided: %s, such as %s: %s",
+			uploads.Trouble(), countPartitions(len(sought)), sought[0].place(), sought[0].finding())
 	case rd.exitCode() == exitLate:
 	case len(open) > 0:
 		return fmt.Sprintf("a verdict on %s, such as %s: %s", countPartitions(len(open)), open[0].place(), open[0].finding())

@@ -16,6 +16,8 @@ import (
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/cmd/tiergate/internal/shell"
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/denial"
+	"tiergate/internal/input/parse"
 	"tiergate/internal/overdue"
 	"tiergate/internal/program"
 	"tiergate/upstream/login"
@@ -34,14 +36,31 @@ type Options struct {
 	BootstrapServers []string      `required:"" short:"b" aliases:"bootstrap-server" placeholder:"HOST:PORT" help:"Brokers, or tiergate's bootstrap address."`
 	Topic            []string      `placeholder:"TOPIC" short:"t" help:"Topics to list, by name or with * and ?; may be repeated. Default: all except internal topics."`
 	JSON             bool          `name:"json" help:"Print one JSON object per line, one line per partition."`
-	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits until there is a verdict."`
+	Check            bool          `help:"Print only whether uploads are late, and say so with the exit code. This waits for the verdicts and their causes."`
 	Timeout          time.Duration `placeholder:"TIME" help:"Timeout of the whole command (30s); with --watch, of each table. With --check, the default is a minute more than --overdue-after."`
 	Watch            bool          `help:"Keep printing the offsets until Ctrl-C. This adds overdue uploads, sizes in bytes, and the age of the first record that is not uploaded yet."`
 	Every            time.Duration `default:"5s" help:"Time between two tables with --watch, and between two rounds with --check (${default})."`
 	OverdueAfter     time.Duration `placeholder:"TIME" help:"How long a closed segment may be due for upload before its partition is overdue (2m). Raise it if healthy copies take longer."`
+	FetchBudget      budget        `placeholder:"SIZE" help:"Records that may be fetched from each leader in 30 s (8MiB). Raise it if verdicts or ages are missing because batches are large."`
 
 	bootstrap.Forwards `embed:""`
 	login.Flags        `embed:"" group:"Connecting with TLS and SASL"`
+
+	// denied are the topics without DESCRIBE_CONFIGS.
+	denied denial.Topics
+}
+
+// budget is the value of --fetch-budget.
+type budget int64
+
+// UnmarshalText accepts the sizes of the configuration.
+func (b *budget) UnmarshalText(text []byte) error {
+	n, err := parse.Size(string(text))
+	if err != nil || n < overdue.FetchBudget {
+		return fmt.Errorf("invalid size %q: want at least 8MiB, in bytes or with the unit KiB, MiB or GiB", text)
+	}
+	*b = budget(n)
+	return nil
 }
 
 func (c *Options) timeout() time.Duration {
@@ -131,7 +150,8 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 func (c *Options) request(ctx context.Context, client *bootstrap.Client, retryFor time.Duration) (*offsetTable, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.roundTime())
 	defer cancel()
-	table, err := requestOffsets(ctx, client, c.Topic, retryFor)
+	c.denied.BeginRound(time.Now())
+	table, err := requestOffsets(ctx, client, &c.denied, c.Topic, retryFor)
 	if err != nil {
 		return nil, client.Explain(err)
 	}

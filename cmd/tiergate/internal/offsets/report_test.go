@@ -117,6 +117,7 @@ func TestExitCodes(t *testing.T) {
 		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NotProbed}, 5, true},
 		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoRead}, 5, false},
 		{late(overdue.Evidence{}), 4, false},
+		{overdue.Verdict{State: overdue.Overdue, Due: time.Hour, Sought: true}, 4, true},
 	} {
 		rd := roundOf(good, judged("other", 0, 1, c.verdict))
 		rd.disks.Known = []overdue.Disk{{Node: 1, Path: "/data", UsableBytes: 1, TotalBytes: 100}}
@@ -124,6 +125,19 @@ func TestExitCodes(t *testing.T) {
 		if rd.exitCode() != c.code || (rd.waitsFor() != "") != c.waits || strings.Contains(text, "2 of 2") ||
 			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {
 			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, rd.exitCode(), c.code, rd.waitsFor(), text)
+		}
+	}
+}
+
+func TestCheckGoesOnUntilTheCausesAreKnown(t *testing.T) {
+	hung := judged("hung", 0, 1, late(overdue.Evidence{Cause: overdue.CopyHangs, For: time.Hour}))
+	for gap, waits := range map[overdue.Gap]bool{
+		overdue.NoBytes: true, overdue.NoTime: true, overdue.NoAge: true, overdue.BehindTransaction: true,
+		overdue.NoOffsets: false, overdue.NoRead: false, overdue.MayBeQueued: false,
+	} {
+		rd := roundOf(hung, judged("other", 0, 1, overdue.Without(gap)))
+		if got := rd.waitsFor(); rd.exitCode() != exitLate || strings.Contains(got, "1 partition is overdue") != waits {
+			t.Errorf("%s: exit code %d, and it waits for %q", rd.rows[1].finding(), rd.exitCode(), got)
 		}
 	}
 }

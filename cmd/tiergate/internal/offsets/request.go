@@ -17,6 +17,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/codec"
+	"tiergate/internal/denial"
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
 	"tiergate/internal/tieredoffsets"
@@ -26,8 +27,8 @@ import (
 const minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
 
 // requestOffsets returns the table of some topics, or of all. Partitions with errors that may pass, as after a change
-// of the leader, are read again for up to retryFor.
-func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []string, retryFor time.Duration) (*offsetTable, error) {
+// of the leader, are read again for up to retryFor. denied are the topics whose configs are not requested.
+func requestOffsets(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, topics []string, retryFor time.Duration) (*offsetTable, error) {
 	topics, err := expand(ctx, client, topics)
 	if err != nil {
 		return nil, err
@@ -39,8 +40,8 @@ func requestOffsets(ctx context.Context, client *bootstrap.Client, topics []stri
 	t.began = time.Now()
 	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
 	eachLeader(t.rows, func(rows []*partitionRow) {
-		if readLeader(ctx, client, rows) {
-			retry(ctx, client, rows, time.Now().Add(retryFor))
+		if readLeader(ctx, client, denied, rows) {
+			retry(ctx, client, denied, rows, time.Now().Add(retryFor))
 		}
 	})
 	t.ended = time.Now()
@@ -101,7 +102,7 @@ func eachLeader(rows []*partitionRow, read func([]*partitionRow)) {
 }
 
 // readLeader fills in the offsets of one leader's partitions. It returns false if the leader cannot be reached.
-func readLeader(ctx context.Context, client *bootstrap.Client, rows []*partitionRow) (reached bool) {
+func readLeader(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, rows []*partitionRow) (reached bool) {
 	ctx = bootstrap.Patient(ctx)
 	id, leader := rows[0].leader, rows[0].server
 	fail := func(err error) {
@@ -121,7 +122,7 @@ func readLeader(ctx context.Context, client *bootstrap.Client, rows []*partition
 	}
 	leader.release = versions.VersionGuess()
 	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
-	configs := newConfigs(brokerOf(client, id))
+	configs := newConfigs(denial.Configs{Requestor: brokerOf(client, id), Denied: denied})
 	if err := readColumns(ctx, tieredoffsets.New(brokerOf(client, id), configs, nil), rows); err != nil {
 		fail(err)
 		return true
@@ -165,7 +166,7 @@ func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*part
 }
 
 // retry reads rows again from their current leaders, for as long as they have errors that may pass.
-func retry(ctx context.Context, client *bootstrap.Client, rows []*partitionRow, until time.Time) {
+func retry(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, rows []*partitionRow, until time.Time) {
 	for pause := minPause; time.Until(until) > pause; pause = min(2*pause, maxPause) {
 		rows = rowsWith(rows, func(r *partitionRow) bool {
 			return slices.ContainsFunc(r.cells[:], func(c cell) bool { return c.state == cellFailed && !c.hopeless() })
@@ -182,7 +183,7 @@ func retry(ctx context.Context, client *bootstrap.Client, rows []*partitionRow, 
 			failed[r.Partition] = r
 		}
 		eachLeader(rowsWith(current.rows, func(r *partitionRow) bool { return failed[r.Partition] != nil }), func(again []*partitionRow) {
-			if !readLeader(ctx, client, again) || ctx.Err() != nil {
+			if !readLeader(ctx, client, denied, again) || ctx.Err() != nil {
 				return // The earlier error says more than a timeout.
 			}
 			for _, r := range again {

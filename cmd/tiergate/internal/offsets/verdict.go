@@ -49,7 +49,7 @@ type judge struct {
 
 func (c *Options) newJudge(client *bootstrap.Client) *judge {
 	// Only --watch and JSON show the ages.
-	settings := overdue.Settings{After: c.OverdueAfter, NoAges: !c.Watch && !c.JSON, Disks: &overdue.Disks{}}
+	settings := overdue.Settings{After: c.OverdueAfter, FetchBudget: int64(c.FetchBudget), NoAges: !c.Watch && !c.JSON, Disks: &overdue.Disks{}}
 	return &judge{Client: client, patterns: c.Topic, settings: settings}
 }
 
@@ -138,6 +138,14 @@ func (r *partitionRow) needsAction() bool { return r.is(overdue.Overdue) || r.ve
 // awaitsVerdict reports whether a later round can give the partition the verdict that it lacks.
 func (r *partitionRow) awaitsVerdict() bool {
 	return r.is(overdue.Unknown) && r.verdict.Gap.Closes() && !r.lacksConfig() && !slices.ContainsFunc(r.cells[:], cell.hopeless)
+}
+
+// awaitsCause reports whether a later round can name a cause that is still missing. It leaves out the gaps that last until
+// the cluster changes.
+func (r *partitionRow) awaitsCause() bool {
+	v := r.verdict
+	soon := []overdue.Gap{overdue.NotProbed, overdue.NoBytes, overdue.NoTime, overdue.NoAge, overdue.BehindTransaction}
+	return v.Sought || r.awaitsVerdict() && v.Cause == "" && slices.Contains(soon, v.Gap)
 }
 
 // lacksConfig reports whether the pending records stay unknown because the topic's config may not be read.
