@@ -452,6 +452,11 @@ profile-gain: build ## what the compiler's profile saves for -6, small requests 
 	bin/tiergate-loadtest run loadtest/profile-gain.yaml --out bin/profile-gain
 	bin/tiergate-loadtest run loadtest/profile-gain-frames.yaml --out bin/profile-gain-frames
 
+producer-cost: build ## CPU time for producers on a real broker, beside HAProxy and the tiergate binary BASELINE; OPTIONS go to the run
+	@[ -n '$(BASELINE)' ] || { echo 'set BASELINE to the tiergate binary to compare with'; exit 1; }
+	install -m 755 '$(BASELINE)' bin/baseline
+	bin/tiergate-loadtest run loadtest/producer-cost.yaml --out bin/producer-cost $(OPTIONS)
+
 replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestCostOfTheWay ./internal/e2e/replicas -args -cost 9 -baseline '$(BASELINE)'
 
