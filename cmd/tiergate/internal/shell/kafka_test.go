@@ -53,3 +53,27 @@ func TestADotInATopicMatchesOnlyADot(t *testing.T) {
 		}
 	}
 }
+
+// A function stands in for Kafka's tool. A plan with a single topic has the same guard.
+func TestATopicMustHaveItsID(t *testing.T) {
+	k, id := Kafka{Bootstrap: "kafka-1:9092"}, [16]byte{0xf8, 15: 1}
+	plan := Plan{Partitions: []Assignment{{Topic: "a", TopicID: id}, {Topic: "a", Partition: 1, TopicID: id}}}
+	describes := func(id [16]byte) string {
+		return fmt.Sprintf("echo 'Topic: a\tTopicId: %s\tPartitionCount: 2'", encodeID(id))
+	}
+	const refusal = "NOT RUN: no topic with that id was found\n"
+	for name, c := range map[string]struct{ tool, want string }{
+		"the same id":           {describes(id), "changed\n"},
+		"another id":            {describes([16]byte{9}), refusal},
+		"the last byte differs": {describes([16]byte{0xf8, 15: 2}), refusal},
+		"the tool fails":        {"return 1", refusal},
+	} {
+		for _, command := range []string{k.OnTopic("a", id, "echo changed"), k.OnTopicsOf(plan, "echo changed")} {
+			script := `topics() { [ "$5" = a ] || return; ` + c.tool + "; }\n" + strings.ReplaceAll(command, TopicsTool, "topics")
+			out, err := exec.CommandContext(t.Context(), "sh", "-c", script).CombinedOutput()
+			if string(out) != c.want || (err != nil) != (c.want == refusal) {
+				t.Errorf("%s: got %q, %v; want %q", name, out, err, c.want)
+			}
+		}
+	}
+}
