@@ -137,8 +137,8 @@ func restoreBelowMinimumISR(t *testing.T, version string) {
 	if got := find(res.Restored, lost.name); got.End != 9 || !strings.Contains(held, "--restore") {
 		t.Fatalf("got %+v", res)
 	}
-	// Only a broker that Kafka can elect prints the resets.
-	if !slices.ContainsFunc(res.Next, func(s step) bool { return strings.Contains(s.Command, "--reset-offsets") }) {
+	// The resets of a broker that Kafka cannot elect are only a fallback.
+	if !slices.ContainsFunc(res.Next, func(s step) bool { return s.Do == "after" && strings.Contains(s.Command, "--reset-offsets") }) {
 		res = l.prepare(2, 0, "--restore", "--checked=2,3")
 	}
 	// An election by hand lets node 3 lead alone, whichever broker was fenced last.

@@ -39,22 +39,22 @@ type lab struct {
 	startTime time.Duration
 }
 
-// launch starts the nodes from the survivor to last. properties override those of the table.
-func launch(t *testing.T, version string, last int32, properties map[string]string) *lab {
+// launch starts the nodes from the survivor to last. properties override those of the table, and jvm are further flags.
+func launch(t *testing.T, version string, last int32, properties map[string]string, jvm ...string) *lab {
 	t.Helper()
 	nodes := []kafka.NodeOptions{{NodeID: survivor}}
 	for id := survivor + 1; id <= last; id++ {
 		nodes = append(nodes, kafka.NodeOptions{NodeID: id, Role: kafka.RoleBroker})
 	}
-	return launchNodes(t, version, nodes, properties)
+	return launchNodes(t, version, nodes, properties, jvm...)
 }
 
-func launchNodes(t *testing.T, version string, nodes []kafka.NodeOptions, properties map[string]string) *lab {
+func launchNodes(t *testing.T, version string, nodes []kafka.NodeOptions, properties map[string]string, jvm ...string) *lab {
 	t.Helper()
 	c := &lab{Base: stand.NewBase(t), version: version, dir: scratchDir(t)}
 	options := kafka.Options{
-		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(), JVM: stand.QuietJava(),
-		Nodes: nodes,
+		Version: version, TieredStorage: kafka.TieredStorageOn, Dir: c.dir, Properties: brokerProperties(),
+		JVM: append(stand.QuietJava(), jvm...), Nodes: nodes,
 	}
 	maps.Copy(options.Properties, properties)
 	c.Cluster = stand.Brokers(t, options)

@@ -33,21 +33,31 @@ func TestACrashNeedsNoHold(t *testing.T) {
 			c := launch(t, version, 3, map[string]string{"broker.session.timeout.ms": "20000"})
 			c.move(metadataPartition, survivor)
 			op := newOperator(c, nil)
-			c.crashWithATail("restored", func(node int32) {
+			c.crashWithATail("restored", func(node int32, lost map[partition]int64) {
 				before := c.logFiles(node)
-				if res := op.prepare(node, "--restore"); res.HeldBack || res.Latched {
+				op.printed(node, "--restore")
+				res := op.prepare(node, "--restore")
+				if res.HeldBack || res.Latched {
 					t.Errorf("node %d is held back: %v", node, res.Rows)
 					op.undo(node)
 				}
 				c.wantLogFiles(node, before)
+				stated := map[partition]int64{}
+				for _, row := range res.Dropped {
+					stated[row.partition] += row.Records
+				}
+				if !maps.Equal(stated, lost) {
+					t.Errorf("node %d says that a start drops %+v, want %v", node, res.Dropped, lost)
+				}
 			})
-			c.crashWithATail("kafka-alone", func(int32) {})
+			c.crashWithATail("kafka-alone", func(int32, map[partition]int64) {})
 		})
 	}
 }
 
 // crashWithATail plays the crash with two new topics, and checks that both replicas end with the successor's records.
-func (c *lab) crashWithATail(name string, beforeStart func(node int32)) {
+// beforeStart gets the number of records that each partition loses.
+func (c *lab) crashWithATail(name string, beforeStart func(node int32, lost map[partition]int64)) {
 	const crashed, successor, committedEnd, tail = 2, 3, 3, 4
 	orders, unsent := partition{name + ".orders", 0}, partition{name + ".unsent", 0}
 	configs := c.smallSegments()
@@ -70,16 +80,18 @@ func (c *lab) crashWithATail(name string, beforeStart func(node int32)) {
 		return nil
 	})
 	// The follower's last Fetch can have brought it the first record of a tail.
+	lost := map[partition]int64{}
 	for p, end := range c.listOffsets(c.view(), both, codec.LatestTimestamp) {
 		if end >= committedEnd+tail {
 			c.T.Fatalf("the successor has the whole tail of %s", p)
 		}
+		lost[p] = committedEnd + tail - end
 		c.appendRecords(newerLabel, end, 9, []partition{p})
 	}
 	c.awaitOffsets([]partition{orders}, codec.LatestTieredTimestamp, 7)
 	want := c.readAll(c.view(), both)
 
-	beforeStart(crashed)
+	beforeStart(crashed, lost)
 	c.stop(successor)
 	c.start(crashed)
 	c.Await("the replicas of the crashed leader", func(ctx context.Context) error {
@@ -90,7 +102,7 @@ func (c *lab) crashWithATail(name string, beforeStart func(node int32)) {
 		}
 		return err
 	})
-	beforeStart(successor)
+	beforeStart(successor, lost)
 	c.start(successor)
 
 	c.awaitFullISRs(both)

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,11 +28,12 @@ import (
 
 // TestCrashesUnderLoad kills one, two or all brokers of twelve partitions, while producers write with acks=all and acks=1.
 // Each broker leads some partitions, and follows others. No disk is lost, so no run may hold a broker back.
+// The restores must announce each truncation that a broker logs after its start.
 func TestCrashesUnderLoad(t *testing.T) {
 	stand.NeedAll(t)
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, replicaNodes[2], smallCluster)
+			c := launch(t, version, replicaNodes[2], smallCluster, logTruncations...)
 			c.move(metadataPartition, survivor)
 			l := c.startLoad()
 			defer l.stop()
@@ -40,6 +42,7 @@ func TestCrashesUnderLoad(t *testing.T) {
 			}
 			l.stop()
 			l.wantAcknowledged()
+			l.wantTruncationsStated()
 		})
 	}
 }
@@ -49,6 +52,8 @@ type load struct {
 	*operator
 	// stop waits for the last responses. It may be called again.
 	stop func()
+	// stated are the truncations that the restores have announced, and logged are those that the starts have caused.
+	stated, logged map[string]bool
 
 	mu sync.Mutex
 	// acknowledged are the records with acks=all, by offset. written counts those with acks=1.
@@ -70,6 +75,8 @@ func (c *lab) startLoad() *load {
 	}
 
 	l := &load{operator: newOperator(c, partitions), acknowledged: map[partition]map[int64]string{}, written: map[partition]int{}}
+	l.stated = map[string]bool{}
+	l.logged = map[string]bool{}
 	common := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(time.Second), kgo.DisableIdempotentWrite()}
 	allAcks := c.newClient(common...)
 	leaderAck := c.newClient(append(common, kgo.RequiredAcks(kgo.LeaderAck()))...)
@@ -142,9 +149,13 @@ func (l *load) crash(random *rand.Rand, victims int) {
 	stopped := slices.Clone(nodes[:victims])
 	random.Shuffle(victims, func(a, b int) { stopped[a], stopped[b] = stopped[b], stopped[a] })
 	l.T.Logf("the nodes %v were killed, and return in the order %v", nodes[:victims], stopped)
+	// Running replicas truncate too, at every election under load. That is no cost of a start.
+	beforeStart := map[int32]int{}
 	for _, node := range stopped {
+		beforeStart[node] = len(l.brokerLog(node))
 		for _, flags := range [][]string{{"--protect"}, {"--restore", "--checked=2,3,4"}} {
 			res := l.prepare(node, flags...)
+			l.noteStated(res)
 			if !res.HeldBack {
 				continue
 			}
@@ -156,6 +167,11 @@ func (l *load) crash(random *rand.Rand, victims int) {
 		l.startBroker(node)
 	}
 	l.awaitFullISRs(l.partitions)
+	for node, size := range beforeStart {
+		for _, match := range truncation.FindAllStringSubmatch(l.brokerLog(node)[size:], -1) {
+			l.logged[fmt.Sprintf("node %d: %s at %s", node, match[1], match[2])] = true
+		}
+	}
 }
 
 // balance gives each broker partitions to lead, and waits until it has saved a high watermark for all of its replicas.
@@ -187,6 +203,41 @@ func (l *load) killWithATail(node int32, followers []int32) {
 		l.Must(cluster.Signal(syscall.SIGCONT, l.Node(follower)))
 	}
 	l.awaitFenced(node)
+}
+
+// logTruncations has the logger before Kafka 4.1, and the later one.
+var logTruncations = []string{
+	"-Dorg.slf4j.simpleLogger.log.kafka.log.UnifiedLog=info",
+	"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.storage.internals.log.UnifiedLog=info",
+}
+
+var truncation = regexp.MustCompile(`partition=(tiered-[^,]+),.* Truncating to offset (\d+)`)
+
+func (l *load) brokerLog(node int32) string {
+	content, err := os.ReadFile(l.Node(node).LogPath())
+	l.Must(err)
+	return string(content)
+}
+
+// noteStated leaves out a log that the run has set aside, as it does if uploads have replaced the tail. Kafka never sees it.
+func (l *load) noteStated(res result) {
+	for _, row := range res.Dropped {
+		isSetAside := slices.ContainsFunc(row.Files, func(file string) bool { return strings.Contains(file, "/tiergate-kept-") })
+		if isSetAside {
+			l.T.Logf("node %d has set %s aside, with %d records from offset %d on", row.Node, row.partition, row.Records, row.Start)
+			continue
+		}
+		l.stated[fmt.Sprintf("node %d: %s at %d", row.Node, row.partition, row.Start)] = true
+	}
+}
+
+// wantTruncationsStated compares the announced drops with the brokers' logs.
+func (l *load) wantTruncationsStated() {
+	l.T.Logf("the starts have truncated %d logs, and the restores have announced %d", len(l.logged), len(l.stated))
+	if len(l.logged) == 0 || !maps.Equal(l.logged, l.stated) {
+		l.T.Errorf("the starts have truncated\n%q\nbut the restores have announced\n%q",
+			slices.Sorted(maps.Keys(l.logged)), slices.Sorted(maps.Keys(l.stated)))
+	}
 }
 
 // wantAcknowledged reads each partition from each of its replicas.

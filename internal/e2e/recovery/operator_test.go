@@ -28,6 +28,9 @@ type result struct {
 	BeyondRemote *int64 `json:"records_beyond_remote"`
 	Latched      bool   `json:"latched"`
 	Undo         *step  `json:"undo"`
+
+	Dropped []droppedRow `json:"dropped"`
+	Groups  []groupRow   `json:"groups_ahead"`
 }
 
 // mayHave returns how many records the broker may have beyond remote storage.

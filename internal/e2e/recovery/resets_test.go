@@ -54,19 +54,9 @@ func TestResetsSkipNoRecord(t *testing.T) {
 
 			c.loseDisks(2)
 			c.start(3)
-			c.Await("an unclean election", func(context.Context) error {
-				if err := c.requestElections(kadm.ElectLiveReplica, both[1:]); err != nil || c.view().leader(unclean) != 3 {
-					return fmt.Errorf("node 3 does not lead: %w", err)
-				}
-				return nil
-			})
+			c.electUncleanly(3, both[1:])
 			c.start(2)
-			c.Await("the early leader", func(context.Context) error {
-				if err := c.requestElections(kadm.ElectLiveReplica, both[:1]); err != nil || c.view().leader(early) != 2 {
-					return fmt.Errorf("node 2 does not lead: %w", err)
-				}
-				return nil
-			})
+			c.electUncleanly(2, both[:1])
 			c.appendRecords("early", 0, remoteEnd+1, both[:1])
 			c.appendRecords("unclean", forkOffset, remoteEnd+1, both[1:])
 			c.awaitOffsets(both, codec.LatestTieredTimestamp, remoteEnd-1)
@@ -74,6 +64,13 @@ func TestResetsSkipNoRecord(t *testing.T) {
 			c.loseDisks(2, 3)
 			op := newOperator(c, both)
 			op.followProcedure(mostRecordsFirst, []int32{3, 2})
+			for node, res := range op.latest {
+				for _, row := range res.Groups {
+					if row.ShorterTo != nil {
+						t.Errorf("node %d offers %s the offset %d of %s, which skips records", node, row.Group, *row.ShorterTo, row.partition)
+					}
+				}
+			}
 			c.Await("leaders", func(context.Context) error {
 				if ends := c.listOffsets(c.view(), both, codec.LatestTimestamp); ends[early] != remoteEnd || ends[unclean] != remoteEnd {
 					return fmt.Errorf("the ends are %v: %w", ends, c.requestElections(kadm.ElectPreferredReplica, both))

@@ -16,6 +16,9 @@ import (
 // Indent begins a line that is to be copied. Such a line is never wrapped.
 const Indent = "    "
 
+// noteIndent is shorter than Indent, since a note is not to be copied.
+const noteIndent = "  "
+
 // Step is one thing that the operator does next. The text output and --json have the same steps.
 type Step struct {
 	Do   Verb   `json:"do"`
@@ -27,6 +30,10 @@ type Step struct {
 	Configs []string `json:"configs,omitempty"`
 	// Command is one line for a shell. If it changes a topic, it comes from shell.Kafka.OnTopic.
 	Command string `json:"command,omitempty"`
+	// Note is about the command alone, whereas several steps in a row can share their text.
+	Note string `json:"note,omitempty"`
+	// Files are the paths that a Save is to copy.
+	Files []string `json:"files,omitempty"`
 	// Flags are to be added to tiergate prepare: all of them, or for Choose one of them.
 	Flags []string `json:"flags,omitempty"`
 }
@@ -47,6 +54,8 @@ const (
 	Format  Verb = "format"
 	Start   Verb = "start"
 	After   Verb = "after"
+	// Fallback is After, but only if none of the brokers in Nodes will ever return.
+	Fallback Verb = "fallback"
 	// Wait has a command that is repeated until it reports completion, or else a text that says what to wait for.
 	Wait Verb = "wait"
 	// Controller has a command that does not return until the step that stops it.
@@ -91,6 +100,9 @@ func (p Printer) Text(steps []Step) string {
 		if i == 0 || s.Text != steps[i-1].Text {
 			number++
 			out.WriteString(p.Size.Wrap(fmt.Sprintf("%d. %s", number, program.Printable(s.Text))))
+		}
+		if s.Note != "" {
+			out.WriteString(p.Size.Wrap(noteIndent + program.Printable(s.Note)))
 		}
 		if s.Command != "" {
 			out.WriteString(Indent + s.Command + "\n")

@@ -79,6 +79,8 @@ type PartitionDir struct {
 	Dir *Dir
 	// Moving: Kafka is copying it to another log directory, or only that copy is left.
 	Moving bool
+	// Replaced is the path to which Replace has moved the old directory, or "".
+	Replaced string
 	// copies are all directories of the partition that Open has found.
 	copies []entry
 }

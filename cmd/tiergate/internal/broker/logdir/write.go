@@ -96,7 +96,14 @@ func (d *Dir) Add(l Log) (*PartitionDir, error) {
 
 // Replace renames a stopped broker's partition directory so that Kafka deletes it, and puts the directory of l in its place.
 func (pd *PartitionDir) Replace(l Log) error {
-	return pd.Dir.add(l, func() error { return pd.Dir.rename(pd.String(), deletedName(pd.Partition, "")) })
+	return pd.Dir.add(l, func() error {
+		aside := deletedName(pd.Partition, "")
+		if err := pd.Dir.rename(pd.String(), aside); err != nil {
+			return err
+		}
+		pd.Replaced = filepath.Join(pd.Dir.Path, aside)
+		return nil
+	})
 }
 
 func (d *Dir) add(l Log, makeRoom func() error) (err error) {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,8 +19,12 @@ import (
 	"tiergate/internal/lookup"
 )
 
-// groupsPerRequest bounds one OffsetFetch.
-const groupsPerRequest = 100
+const (
+	// groupsPerRequest bounds one OffsetFetch.
+	groupsPerRequest = 100
+	// shorterResetTimeout bounds the search for another history, by which a shorter reset prolongs the outage.
+	shorterResetTimeout = 30 * time.Second
+)
 
 // The types of groups that have offsets, as ListGroups names their protocols.
 const (
@@ -38,6 +43,13 @@ type groupAhead struct {
 	End       int64 `json:"end"`
 	// ResetTo is the highest offset from which the group is certain to skip nothing. It is nil if that is unknown.
 	ResetTo *int64 `json:"reset_to"`
+	// FallbackTo takes the place of an unknown ResetTo if the stopped brokers that Kafka can elect never return.
+	FallbackTo *int64 `json:"fallback_reset_to"`
+	// MaxRepeated is the most records that the group reads again after that reset.
+	MaxRepeated int64 `json:"max_repeated"`
+	// ShorterTo repeats nothing, but skips records if the partition has had another history. It is nil unless the
+	// reset goes to the log start, and nothing shows such a history.
+	ShorterTo *int64 `json:"shorter_reset_to"`
 
 	of *judgment
 	// epoch is that of recovery.Commit.
@@ -51,6 +63,39 @@ func (g groupAhead) commit() recovery.Commit {
 // lacksBranches reports whether the reset depends on uploads that have not been read.
 func (g groupAhead) lacksBranches() bool {
 	return g.of.branches == nil && g.of.facts.Remote.NeedsBranches(g.commit())
+}
+
+// mayResumeAtEnd reports whether the group gets a shorter reset, provided that the partition has no branches. The tool
+// for share groups cannot set an offset.
+func (g groupAhead) mayResumeAtEnd() bool {
+	return g.Type != shareGroup && !g.of.mayKeepOtherHistory() && g.of.facts.Remote.MayHaveReadAll(g.commit())
+}
+
+// awaitsShorterReset reports whether a shorter reset depends on uploads that have not been read. A run that holds the
+// broker back prints no resets.
+func (g groupAhead) awaitsShorterReset() bool {
+	return g.of.branches == nil && !g.of.postponed && g.mayResumeAtEnd()
+}
+
+// target returns the offset of the printed reset.
+func (g groupAhead) target() int64 { return *cmp.Or(g.ResetTo, g.FallbackTo) }
+
+// withReset completes a group that must resume at an offset.
+func (g groupAhead) withReset(resume int64) groupAhead {
+	g.MaxRepeated = g.of.facts.Remote.Repeats(g.commit(), resume)
+	switch {
+	case g.of.mayKeepOtherHistory():
+		g.ResetTo = new(int64(0))
+		g.MaxRepeated = g.Committed // The log that will lead is unknown, and so are its start and its end.
+	case len(g.of.facts.Successors()) == 0:
+		g.ResetTo = &resume
+	default:
+		g.FallbackTo = &resume
+	}
+	if hasOneHistory := g.of.branches != nil && len(g.of.branches) == 0; hasOneHistory && g.mayResumeAtEnd() {
+		g.ShorterTo = new(g.End)
+	}
+	return g
 }
 
 // mayKeepOtherHistory reports whether --accept-loss lets Kafka elect a log that contradicts remote storage: the local
@@ -88,32 +133,34 @@ type groupSearch struct {
 // groupsAhead returns the groups that would miss records of a restored partition.
 func (g *gatherer) groupsAhead(ctx context.Context, all judgments) ([]groupAhead, error) {
 	commits, err := g.commits(ctx, all)
-	unread := map[*judgment]bool{}
-	for _, c := range commits {
-		if c.lacksBranches() {
-			unread[c.of] = true
-		}
-	}
-	if len(unread) > 0 {
-		reader := &metadataReader{site: g.site, maxSegments: maxSegments, own: g.own}
-		err = cmp.Or(err, reader.readBranches(ctx, slices.Collect(maps.Keys(unread))))
-	}
+	err = cmp.Or(err, g.addBranches(ctx, commits, groupAhead.lacksBranches))
+
+	optional, cancel := withSpareTime(ctx, shorterResetTimeout)
+	defer cancel()
+	_ = g.addBranches(optional, commits, groupAhead.awaitsShorterReset) // Without a shorter reset, the check is still complete.
 
 	ahead := []groupAhead{}
 	for _, c := range commits {
-		resume := c.of.facts.Remote.Resume(c.commit(), c.of.branches)
-		if resume == c.Committed {
-			continue
+		if resume := c.of.facts.Remote.Resume(c.commit(), c.of.branches); resume != c.Committed {
+			ahead = append(ahead, c.withReset(resume))
 		}
-		switch {
-		case c.of.mayKeepOtherHistory():
-			c.ResetTo = new(int64(0))
-		case len(c.of.facts.Successors()) == 0:
-			c.ResetTo = &resume
-		}
-		ahead = append(ahead, c)
 	}
 	return ahead, err
+}
+
+// addBranches reads the earlier uploads of the partitions in which a commit needs them.
+func (g *gatherer) addBranches(ctx context.Context, commits []groupAhead, needs func(groupAhead) bool) error {
+	unread := map[*judgment]bool{}
+	for _, c := range commits {
+		if needs(c) {
+			unread[c.of] = true
+		}
+	}
+	if len(unread) == 0 {
+		return nil
+	}
+	reader := &metadataReader{site: g.site, maxSegments: maxSegments, own: g.own}
+	return reader.readBranches(ctx, slices.Collect(maps.Keys(unread)))
 }
 
 // commits returns the offsets of all groups in the restored partitions, in order.

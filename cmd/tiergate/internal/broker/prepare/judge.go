@@ -55,6 +55,8 @@ type judgment struct {
 	failed bool
 	// keptIn is where the old directories went.
 	keptIn []string
+	// drops are what the broker's start costs the replicas.
+	drops []dropped
 }
 
 // isAbandoned reports whether the run did not get to the action.
@@ -384,7 +386,8 @@ func (g *gatherer) judgeFollowers(ctx context.Context, loader *logdir.Loader, al
 	return slices.DeleteFunc(all, func(j *judgment) bool {
 		// A presumed leader responds only once there is a quorum. It is in sync, so it has all committed records.
 		awaitsQuorum := j.presumed && j.Problem == recovery.SilentReplica
-		return j.Action == recovery.None && (j.Problem == recovery.NoProblem || awaitsQuorum)
+		isHarmless := j.Problem == recovery.NoProblem && j.ownDrop().IsEmpty() && !j.followsUncompared()
+		return j.Action == recovery.None && (isHarmless || awaitsQuorum)
 	})
 }
 

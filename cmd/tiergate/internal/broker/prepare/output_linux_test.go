@@ -177,6 +177,13 @@ var outputCases = map[string]struct {
 		s.hasController(clusterNoQuorum, combined)
 		s.down[2] = false
 	}},
+	"restore-drops":         {change: (*scene).hasCrashedWithATail},
+	"restore-drops-of-peer": {change: func(s *scene) { s.hasTakenOver(400) }},
+	"restore-reset":         {change: func(s *scene) { s.hasGroup(position{consumerGroup, 450, -1, 0}) }},
+	"restore-fallback": {change: func(s *scene) {
+		s.isr = []int32{2}
+		s.hasGroup(position{consumerGroup, 450, 4, 0})
+	}},
 	"restore-last-broker": {code: 2, change: (*scene).hasShortLastBroker},
 
 	"pod-no-quorum-election": {code: 2, change: func(s *scene) {

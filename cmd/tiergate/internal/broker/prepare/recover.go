@@ -54,6 +54,7 @@ func (r *run) carryOut(ctx context.Context, all judgments) error {
 		}
 		return nil
 	}
+	r.gatherer.findDrops(ctx, all)
 	if err := r.latchForWriting(all); err != nil {
 		return err
 	}

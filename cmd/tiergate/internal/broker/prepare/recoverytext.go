@@ -263,7 +263,7 @@ func (r *report) changesText() string {
 		for _, path := range j.keptIn {
 			keptIn = append(keptIn, filepath.Dir(path))
 		}
-		if j.facts.AcceptLoss && j.Action == recovery.None {
+		if j.isLeftToKafka() {
 			accepted = append(accepted, j.String())
 		}
 	}
@@ -297,13 +297,13 @@ func (r *report) changesText() string {
 }
 
 func (r *report) stepsText() string {
-	flags := func(s next.Step) string {
+	below := func(s next.Step) string {
 		if s.Do == next.Choose || s.Do == next.Again && r.options.inPod() {
 			return r.flagsText(s.Flags)
 		}
-		return ""
+		return filesText(s.Files)
 	}
-	text := next.Printer{Below: flags}.Text(r.result.Next) // The display wraps the whole result.
+	text := next.Printer{Below: below}.Text(r.result.Next) // The display wraps the whole result.
 	hasCommands := slices.ContainsFunc(r.result.Next, func(s next.Step) bool { return s.Command != "" })
 	if hasCommands && r.kafka.CommandConfig != r.options.CommandConfig {
 		text += "client.properties stands for a file with your TLS and SASL settings for that listener.\n"

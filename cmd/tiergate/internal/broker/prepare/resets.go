@@ -4,49 +4,99 @@
 package prepare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
 )
 
+// resetKind says why a group is reset to its offset. The steps have this order.
+type resetKind int
+
+const (
+	resetToEnd resetKind = iota
+	resetToFork
+	resetAfterBranch
+	resetWithShorter
+	resetUnproven
+	resetAfterChoice
+)
+
+const (
+	replayText   = "So they READ THE WHOLE PARTITION AGAIN. "
+	unprovenText = "These groups may miss records, and their commits do not show which of the restored records they have read. " + replayText
+)
+
+var resetTexts = map[resetKind]string{
+	resetToEnd: "These groups have committed offsets beyond the new end, and would miss new records. ",
+	resetToFork: "These groups may have read other records than the partition now has at the same offsets, " +
+		"as after an early start or an unclean election. They go back to where the two histories part. ",
+	resetAfterBranch: "These partitions have lost another history, which these groups may have read. " + replayText,
+	resetWithShorter: unprovenText + "The shorter reset is right ONLY IF no broker has led the partition with an empty or short log, " +
+		"as after an early start or an unclean election. Otherwise it can skip records. ",
+	resetUnproven: unprovenText +
+		"If you are sure that no broker has led with an empty or short log, docs/after-recovery.md has a reset that repeats less. ",
+	resetAfterChoice: "Because of --accept-loss, it is unknown which records these groups will find. " + replayText +
+		"RUN NO OTHER RESET of them in these partitions, whichever run has printed it. ",
+}
+
+func (g groupAhead) resetKind() resetKind {
+	switch {
+	case g.of.mayKeepOtherHistory():
+		return resetAfterChoice
+	case g.replays() && len(g.of.branches) > 0:
+		return resetAfterBranch
+	case g.ShorterTo != nil:
+		return resetWithShorter
+	case g.replays():
+		return resetUnproven
+	case g.target() < g.End:
+		return resetToFork
+	}
+	return resetToEnd
+}
+
 // resetSteps reset the groups that would miss records. Groups with the same text are next to each other.
 func (r *report) resetSteps() []next.Step {
-	const (
-		stop   = "Stop them now. When the partitions have leaders, reset them:"
-		replay = "So they READ THE WHOLE PARTITION AGAIN. "
-	)
-	var atEnd, earlier, forked, unproven, chosen []next.Step
-	var deferred []groupAhead
-	for _, g := range r.result.Groups {
-		if g.ResetTo == nil {
-			deferred = append(deferred, g)
+	groups := slices.Clone(r.result.Groups)
+	slices.SortStableFunc(groups, func(a, b groupAhead) int { return cmp.Compare(a.resetKind(), b.resetKind()) })
+
+	var steps, fallbacks []next.Step
+	for _, g := range groups {
+		s := next.Step{
+			Do: next.After, Note: g.repeatsText(), Command: r.resetCommand(g),
+			Text: resetTexts[g.resetKind()] + "Stop the groups now. When the partitions have leaders, reset them:",
+		}
+		if g.ResetTo != nil {
+			steps = append(steps, s)
 			continue
 		}
-		s := next.Step{Do: next.After, Command: r.resetCommand(g)}
-		switch {
-		case g.of.mayKeepOtherHistory():
-			s.Text = "Because of --accept-loss, it is unknown which records these groups will find. " + replay +
-				"RUN NO OTHER RESET of them in these partitions, whichever run has printed it. " + stop
-			chosen = append(chosen, s)
-		case g.replays() && len(g.of.branches) > 0:
-			s.Text = "These partitions have lost another history, which these groups may have read. " + replay + stop
-			forked = append(forked, s)
-		case g.replays():
-			s.Text = "These groups may miss records, and their commits do not show which of the restored records they have read. " + replay +
-				"If you are sure that no broker has led with an empty or short log, docs/after-recovery.md has a reset that repeats less. " + stop
-			unproven = append(unproven, s)
-		case *g.ResetTo < g.End:
-			s.Text = "These groups may have read other records than the partition now has at the same offsets, " +
-				"as after an early start or an unclean election. They go back to where the two histories part. " + stop
-			earlier = append(earlier, s)
-		default:
-			s.Text = "These groups have committed offsets beyond the new end, and would miss new records. " + stop
-			atEnd = append(atEnd, s)
-		}
+		// --checked does not tell a broker whose turn will come from one that is gone for good.
+		s.Do = next.Fallback
+		s.Nodes = next.SortedNodes(g.of.facts.Successors())
+		s.Text = fmt.Sprintf(`Take this step ONLY IF %s WILL NEVER RETURN, and see "If a broker will never return" in docs/restore.md. %s`,
+			strings.ToUpper(nodeNames(s.Nodes)), s.Text)
+		fallbacks = append(fallbacks, s)
 	}
-	return slices.Concat(atEnd, earlier, forked, unproven, chosen, deferredSteps(deferred))
+	slices.SortStableFunc(fallbacks, func(a, b next.Step) int { return slices.Compare(a.Nodes, b.Nodes) })
+
+	deferred := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g groupAhead) bool { return g.ResetTo != nil })
+	return slices.Concat(steps, deferredSteps(deferred), fallbacks)
+}
+
+// repeatsText says what a reset costs. Remote storage tells only offsets, of which some can be markers of transactions.
+func (g groupAhead) repeatsText() string {
+	if g.MaxRepeated == 0 {
+		return fmt.Sprintf("%s reads no record of %s again.", g.Group, g.id())
+	}
+	text := fmt.Sprintf("%s reads up to %s of %s again.", g.Group, countRecords(g.MaxRepeated), g.id())
+	if g.ShorterTo != nil {
+		text += fmt.Sprintf(" The shorter reset repeats none: write --to-offset %d in place of --to-earliest.", *g.ShorterTo)
+	}
+	return text
 }
 
 // deferredSteps name the groups whose resets depend on the log of a broker that is still stopped.
@@ -67,7 +117,7 @@ func deferredSteps(groups []groupAhead) []next.Step {
 }
 
 // replays reports whether a group goes back to the log start. A share group always does, since it commits no leader epoch.
-func (g groupAhead) replays() bool { return *g.ResetTo <= g.of.facts.Remote.Start() }
+func (g groupAhead) replays() bool { return g.target() <= g.of.facts.Remote.Start() }
 
 func (r *report) resetCommand(g groupAhead) string {
 	tool, topicFlag := "kafka-consumer-groups.sh", "--topic"
@@ -77,7 +127,7 @@ func (r *report) resetCommand(g groupAhead) string {
 	case shareGroup:
 		tool = "kafka-share-groups.sh"
 	}
-	to := []string{"--to-offset", fmt.Sprint(*g.ResetTo)}
+	to := []string{"--to-offset", fmt.Sprint(g.target())}
 	if g.replays() {
 		to = []string{"--to-earliest"}
 	}

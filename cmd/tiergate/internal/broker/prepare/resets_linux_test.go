@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -100,16 +101,21 @@ func TestNoResetSkipsARecord(t *testing.T) {
 	}
 }
 
-func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
-	s, _, _ := lostScene(t)
-	s.hasGroup(position{consumerGroup, 300, -1, 0})
+// refusesEarlierUploads lets the second read of the metadata topic fail.
+func (s *scene) refusesEarlierUploads(err *kerr.Error) {
 	respond := s.change
 	s.change = func(node int32, request kmsg.Request, response kmsg.Response) {
 		respond(node, request, response)
 		if resp, ok := response.(*kmsg.FetchResponse); ok && s.sent[kmsg.OffsetFetch] > 0 {
-			resp.Topics[0].Partitions[0].ErrorCode = kerr.TopicAuthorizationFailed.Code
+			resp.Topics[0].Partitions[0].ErrorCode = err.Code
 		}
 	}
+}
+
+func TestNoResetWithoutTheEarlierUploads(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasGroup(position{consumerGroup, 300, -1, 0})
+	s.refusesEarlierUploads(kerr.TopicAuthorizationFailed)
 
 	s.expect(t.Context(), 0, `"groups_complete":false`, atX)
 	if steps := s.lastResult().Next; len(s.resets()) > 0 || !strings.HasPrefix(steps[0].Text, "STILL OPEN") {
@@ -123,13 +129,59 @@ func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	s.isr = []int32{2}
 	s.hasGroup(position{consumerGroup, 450, 4, 0})
 
-	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null}]`, atX)
+	s.expect(t.Context(), 0, `"committed":450,"end":400,"reset_to":null,"fallback_reset_to":400,`, atX)
 	namesGroup := func(s next.Step) bool {
 		return strings.Contains(s.Text, "billing. Their resets depend on the logs of node 2")
 	}
-	if steps := s.lastResult().Next; len(s.resets()) > 0 || !slices.ContainsFunc(steps, namesGroup) {
+	resets := s.resets()
+	isFallback := len(resets) == 1 && resets[0].Do == next.Fallback && slices.Equal(resets[0].Nodes, []int32{2})
+	if steps := s.lastResult().Next; !isFallback || !slices.ContainsFunc(steps, namesGroup) {
 		t.Errorf("got %+v", steps)
 	}
+}
+
+// The restored log has the offsets 50 to 399, and ends in epoch 4.
+func TestWhatAResetRepeats(t *testing.T) {
+	const all, shorter = `350,"shorter_reset_to":null`, `350,"shorter_reset_to":400`
+	for name, c := range map[string]struct {
+		at        position
+		hasBranch bool
+		want      string
+	}{
+		"a known epoch":               {at: position{consumerGroup, 450, 4, 0}, want: `0,"shorter_reset_to":null`},
+		"a known fork":                {at: position{consumerGroup, 450, 1, 0}, want: `0,"shorter_reset_to":null`},
+		"no epoch":                    {at: position{consumerGroup, 450, -1, 0}, want: shorter},
+		"a later epoch":               {at: position{consumerGroup, 450, 6, 0}, want: shorter},
+		"a later epoch below the end": {at: position{consumerGroup, 300, 6, 0}, want: `250,"shorter_reset_to":null`},
+		"a lost epoch":                {at: position{consumerGroup, 450, 2, 0}, want: all},
+		"uploads of another history":  {at: position{consumerGroup, 450, -1, 0}, hasBranch: true, want: all},
+		"a share group":               {at: position{shareGroup, 450, 0, 0}, want: all},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, _, records := lostScene(t)
+			s.hasGroup(c.at)
+			if c.hasBranch {
+				s.hasDeletedBranch(records)
+			}
+			s.expect(t.Context(), 0, `"max_repeated":`+c.want, atX)
+		})
+	}
+}
+
+// The search for another history would outlast --timeout, and the restore would then keep its latch.
+func TestAShorterResetCausesNoHold(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.Timeout = 3 * time.Second
+	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	s.refusesEarlierUploads(kerr.NotLeaderForPartition) // The reader repeats this request for seconds.
+	s.expect(t.Context(), 0, `"shorter_reset_to":null}],"groups_complete":true`, atX)
+}
+
+func TestNoShorterResetWithoutTheEarlierUploads(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.hasGroup(position{consumerGroup, 450, -1, 0})
+	s.refusesEarlierUploads(kerr.TopicAuthorizationFailed)
+	s.expect(t.Context(), 0, `"reset_to":50,"fallback_reset_to":null,"max_repeated":350,"shorter_reset_to":null}],"groups_complete":true`, atX)
 }
 
 // Another run may have printed a reset to offset 400, which would skip records of the history that is kept.

@@ -76,6 +76,9 @@ type result struct {
 	// finished means that no error or signal has cut the run short.
 	finished bool
 
+	// Dropped is nil unless a restore lets the broker start. It is empty only if all logs were compared.
+	Dropped []dropped `json:"dropped"`
+
 	// These are of partitions without a leader.
 	StartOrder     int          `json:"start_order"`
 	BeyondRemote   *int64       `json:"records_beyond_remote"`
@@ -182,6 +185,13 @@ func (r *run) finish(end string) {
 	}
 	res.postponed = r.postponed
 	r.sumLatch()
+	if r.options.Restore && r.judged && !res.HeldBack {
+		res.Dropped = r.judgments.dropped()
+		// Without a quorum, the next leaders do not respond.
+		if len(res.Dropped) == 0 && (r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka)) {
+			res.Dropped = nil
+		}
+	}
 	res.Cluster = r.clusterState()
 	if r.disk.used {
 		res.Disk = "used"

@@ -118,6 +118,15 @@ func endOf(ctx context.Context, err error) (string, error) {
 	return endFailed, err
 }
 
+// withSpareTime limits work that only informs. That work gets at most a quarter of what is left of --timeout, whose end
+// would hold the broker back.
+func withSpareTime(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if deadline, exists := ctx.Deadline(); exists {
+		limit = min(limit, time.Until(deadline)/4)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
 // uncanceled drops an error that only repeats that the run was stopped.
 func uncanceled(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {

@@ -228,6 +228,7 @@ func (r *report) stepsToStart() []next.Step {
 	if r.result.groupsErr != nil {
 		steps = append(steps, r.openGroupsStep())
 	}
+	steps = append(steps, r.saveSteps()...)
 	if r.formatCommand != "" {
 		steps = append(steps, r.formatStep())
 	}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"tiergate/internal/lookup"
 )
 
@@ -56,19 +54,10 @@ func TestALastLeaderIsHeldOnlyForCommittedRecords(t *testing.T) {
 			t.Run(fmt.Sprint(name, " ", uploads), func(t *testing.T) {
 				s, metadata, _ := lostScene(t)
 				metadata.end = uploads
-				s.hasLongerLog()
-				s.write(s.dirs[0]+"/orders-0/leader-epoch-checkpoint", []byte("0\n3\n1 50\n4 200\n7 400\n"))
-				s.down[2] = false
-				s.end = 405
-				s.epochs = s.epochs[:2]
+				s.hasTakenOver(c.highWatermark)
 				if c.tailEpoch > 4 {
 					s.epochs = append(s.epochs, lookup.EpochStart{Epoch: c.tailEpoch, Offset: 400})
 				}
-				on(s, func(node int32, _ kmsg.Request, r *kmsg.FetchResponse) {
-					if node == 2 {
-						r.Topics[0].Partitions[0].HighWatermark = c.highWatermark
-					}
-				})
 				s.expect(t.Context(), c.code, fmt.Sprintf(`"latched":%t`, c.code != 0), "400: 1 50, 4 200, 7 400")
 			})
 		}

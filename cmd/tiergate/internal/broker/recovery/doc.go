@@ -53,6 +53,8 @@
 //
 // Neither rule protects records above a replica's high watermark, once a later leader has written at their offsets.
 // Until then they are protected: the mark on the disk lags, so they look like committed records that the leader has lost.
+// After an unclean election, the records of the last 5 seconds before the crash can pass for such a tail.
+// Kafka may have acknowledged a tail with acks=1, so the caller reports it (Drop).
 //
 // # A healthy cluster always starts
 //

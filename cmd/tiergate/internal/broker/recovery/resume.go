@@ -74,6 +74,23 @@ func (h History) Resume(c Commit, branches Branches) int64 {
 	return h.Start()
 }
 
+// Repeats returns how many offsets of the history a group may have read already, if it goes back to resume. Not every
+// offset is a record, so that is an upper bound of the records that it reads again.
+func (h History) Repeats(c Commit, resume int64) int64 {
+	read := min(c.Offset, h.End)
+	if h.has(c.Epoch) {
+		read = h.sharedWith(EpochEnd{Epoch: c.Epoch, End: c.Offset})
+	}
+	return max(read-max(resume, h.Start()), 0)
+}
+
+// MayHaveReadAll reports whether a commit that Resume sends back to the start can be that of a group which has read the
+// whole history, and then lost records. If the partition never had another history, the group can resume at the end.
+// An epoch that the history lacks, and that is below its last one, shows that there was another.
+func (h History) MayHaveReadAll(c Commit) bool {
+	return c.Offset > h.End && (c.Epoch < 0 || c.Epoch > h.LastEpoch())
+}
+
 // couldHaveCommit reports whether a reader of the history can make a commit whose epoch the history lacks. An epoch
 // without records has only the offset at which it was elected.
 func (h History) couldHaveCommit(c Commit) bool {
