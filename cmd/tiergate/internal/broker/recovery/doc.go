@@ -6,6 +6,10 @@
 //
 // X is the offset after the last upload. The local log is what Kafka will have after it has loaded the directory.
 //
+// The remote log consists of the segments in __remote_log_metadata whose copy has finished, and whose deletion has not
+// begun. tiered.Segments.Log follows their newest leader epoch back, which leaves out a history that an unclean election
+// has lost.
+//
 // # How a start loses records
 //
 //  1. A leader deletes the remote segments that are older than its first leader epoch, or below its log start. A leader
