@@ -91,6 +91,20 @@ func droppedOf(j *judgment, node int32, drop recovery.Drop) dropped {
 	return dropped{name: nameOf(j.Partition), Node: node, Start: drop.From, End: drop.End, Records: drop.End - drop.From}
 }
 
+// allDropped returns result.Dropped.
+func (r *run) allDropped() []dropped {
+	if !r.options.Restore || !r.judged || r.result.HeldBack {
+		return nil
+	}
+	rows := append(r.judgments.dropped(), r.earlierDrops...)
+	// Without a quorum, the next leaders do not respond.
+	hasUncompared := r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka)
+	if len(rows) == 0 && hasUncompared {
+		return nil
+	}
+	return rows
+}
+
 // dropped returns the drops of all partitions, with the paths that their files have after the run.
 func (all judgments) dropped() []dropped {
 	rows := []dropped{}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -46,6 +47,33 @@ func (s *scene) hasTakenOver(highWatermark int64) {
 	on(s, func(node int32, _ kmsg.Request, r *kmsg.FetchResponse) {
 		if node == 2 {
 			r.Topics[0].Partitions[0].HighWatermark = highWatermark
+		}
+	})
+}
+
+// replacesLog lets the leader be so far ahead that --replace takes the local log away.
+func (s *scene) replacesLog() {
+	s.Replace = true
+	s.metadataLog().replicas = []int32{1, 2}
+	s.metadataLog().isr = []int32{1, 2}
+	s.down[2] = false
+	s.local, s.pending, s.end = 1500, 2000, 2100
+}
+
+// losesAnotherLeader adds a partition that loses its leader while the run waits for an upload. The run then judges again.
+// That partition has no remote segment, so the exit code is 2, but the broker is not held back.
+func (s *scene) losesAnotherLeader() {
+	s.Wait = time.Minute
+	s.metadataLog().replicas = []int32{1, 2}
+	s.metadataLog().isr = []int32{1, 2}
+	s.down[2] = false
+	other := usualLog()
+	other.topicID = [16]byte{2}
+	other.pending = 0
+	s.logs[lookup.Partition{Topic: "payments"}] = other
+	on(s, func(_ int32, _ kmsg.Request, r *kmsg.ListOffsetsResponse) {
+		if slices.ContainsFunc(r.Topics, func(t kmsg.ListOffsetsResponseTopic) bool { return t.Topic == "payments" }) {
+			other.leader = -1
 		}
 	})
 }
@@ -90,12 +118,11 @@ func TestWhatAStartDrops(t *testing.T) {
 			s.AcceptLoss = []string{"orders"}
 			on(s, func(_ int32, _ kmsg.Request, r *kmsg.OffsetForLeaderEpochResponse) { r.Topics = nil })
 		})},
-		"a replaced log": {want: whole, change: crashed(func(s *scene) {
-			s.Replace = true
-			s.metadataLog().replicas = []int32{1, 2}
-			s.metadataLog().isr = []int32{1, 2}
-			s.down[2] = false
-			s.local, s.pending, s.end = 1500, 2000, 2100
+		"a replaced log":               {want: whole, change: crashed((*scene).replacesLog)},
+		"a tail and a second judgment": {want: whole, code: 2, change: crashed((*scene).losesAnotherLeader)},
+		"a replaced log and a second judgment": {want: whole, code: 2, change: crashed(func(s *scene) {
+			s.replacesLog()
+			s.losesAnotherLeader()
 		})},
 		"uploads in its place": {want: "node 3, 200 to 210: 10", change: func(s *scene) {
 			s.hasShortLog()

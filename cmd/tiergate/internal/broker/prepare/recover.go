@@ -25,6 +25,9 @@ func (r *run) recoverLogs(ctx context.Context) error {
 	for _, c := range r.candidates {
 		finished[c.Partition] = c.why == ""
 	}
+	// A log that was set aside or replaced is not found again, but its records are still dropped.
+	moved := r.judgments.where(func(j *judgment) bool { return j.Action == recovery.SetAside || finished[j.Partition] })
+	r.earlierDrops = append(r.earlierDrops, moved.dropped()...)
 	r.judgments = slices.DeleteFunc(r.judgments, func(j *judgment) bool { return !j.done || j.Action != recovery.Restore })
 	for _, j := range r.judgments {
 		finished[j.Partition] = true

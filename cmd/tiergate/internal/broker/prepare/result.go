@@ -185,13 +185,7 @@ func (r *run) finish(end string) {
 	}
 	res.postponed = r.postponed
 	r.sumLatch()
-	if r.options.Restore && r.judged && !res.HeldBack {
-		res.Dropped = r.judgments.dropped()
-		// Without a quorum, the next leaders do not respond.
-		if len(res.Dropped) == 0 && (r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka)) {
-			res.Dropped = nil
-		}
-	}
+	res.Dropped = r.allDropped()
 	res.Cluster = r.clusterState()
 	if r.disk.used {
 		res.Disk = "used"

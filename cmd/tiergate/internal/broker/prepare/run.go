@@ -34,6 +34,8 @@ type run struct {
 	// judgments are the replicas that could lose records at the broker's start. judged means that none is missing.
 	judgments judgments
 	judged    bool
+	// earlierDrops are those of the judgments that a second look at the cluster has superseded.
+	earlierDrops []dropped
 	// latched means that the run has found a latch, and lifted that it has removed one, or would have in a dry run.
 	latched, lifted bool
 	// postponed means that the run changes no log, because a restore holds the broker back.
