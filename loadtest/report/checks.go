@@ -67,6 +67,8 @@ func (c Checked) words() string {
 	switch {
 	case math.IsNaN(c.Value):
 		return "not measured"
+	case c.doubt != "":
+		return fmt.Sprintf("%s: %s", CannotTell, c.doubt)
 	case c.Verdict == CannotTell && !c.Held:
 		return string(CannotTell) + ", median missed"
 	case c.Verdict == Held:
@@ -109,7 +111,7 @@ func (r *Run) verifiedTable() Table {
 
 func (r *Run) marksTable() Table {
 	t := Table{Detail: true, Head: []string{"from", "until", "kind", "target", "event"}}
-	for _, m := range r.Marks {
+	for _, m := range r.faultMarks() {
 		until := ""
 		if !m.Until.IsZero() {
 			until = clock(m.Until.Sub(r.Started).Seconds())
@@ -122,7 +124,7 @@ func (r *Run) marksTable() Table {
 // markCounts has how many events there were of each kind.
 func (r *Run) markCounts() Table {
 	counts := map[[2]string]int{}
-	for _, m := range r.Marks {
+	for _, m := range r.faultMarks() {
 		counts[[2]string{m.Kind, cmp.Or(m.Target, "all")}]++
 	}
 	t := Table{Head: []string{"kind", "target", "number"}}

@@ -4,6 +4,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,6 +36,7 @@ const (
 	// Same: the runs have enough rounds to show a change, and their medians differ by no more than the margin.
 	Same Tendency = "same"
 	// Undecided: the runs have too few rounds to show any change, or to tell the difference of their medians from chance.
+	// It is also the tendency of a figure whose turns were too short, or did not go as the scenario says.
 	Undecided Tendency = "too few rounds"
 )
 
@@ -60,6 +62,8 @@ type Change struct {
 	starved bool
 	// needed is the estimated number of rounds that would decide an Undecided change.
 	needed int
+	// doubt is set if the turns of either run do not show the figure.
+	doubt doubt
 }
 
 // Comparison compares two runs.
@@ -69,13 +73,16 @@ type Comparison struct {
 	Failures []string
 	// Notes describe differences that make the runs hard to compare. They are sentences without a full stop.
 	Notes []string
+
+	// incomplete is set if either run has not done all that its scenario says.
+	incomplete bool
 }
 
 // Compare compares run b with the earlier run a. A target with a baseline is compared by its
 // ratio to the baseline in the same round, and CPU time by its ratio to that of the clients. Memory, and targets
 // without a baseline, are compared by absolute figures.
 func Compare(a, b *Run) Comparison {
-	c := Comparison{Notes: notes(a, b)}
+	c := Comparison{Notes: notes(a, b), incomplete: a.Result.Outcome == Incomplete || b.Result.Outcome == Incomplete}
 	if b.Result.Outcome == Failed {
 		c.Failures = slices.Clone(b.Result.Reasons)
 	}
@@ -97,7 +104,18 @@ func Compare(a, b *Run) Comparison {
 
 // judged returns the changes that can be regressions.
 func (c Comparison) judged() []Change {
-	return slices.DeleteFunc(slices.Clone(c.Changes), func(change Change) bool { return change.Context })
+	return slices.DeleteFunc(slices.Clone(c.Changes), func(change Change) bool { return change.Context || change.doubt != "" })
+}
+
+// doubted returns the number of changes that could be regressions, if their turns showed them.
+func (c Comparison) doubted() int {
+	n := 0
+	for _, change := range c.Changes {
+		if !change.Context && change.doubt != "" {
+			n++
+		}
+	}
+	return n
 }
 
 // Regressions returns the changes that are worse and not due to the brokers or the machine.
@@ -126,6 +144,7 @@ func changes(a, b *Run, target, workload string) []Change {
 	saturated := slices.Contains(a.saturated(), w.Phase) || slices.Contains(b.saturated(), w.Phase)
 	for _, f := range b.Target(target).compared(workload) {
 		change := Change{Target: target, Workload: workload, Figure: f, Context: context}
+		change.doubt = cmp.Or(a.doubtAbout(workload, target, beside), b.doubtAbout(workload, target, beside))
 		change.starved = saturated && !w.Paced && w.Operation == OperationRecords
 		first, second := a.Target(target).values(workload, f), b.Target(target).values(workload, f)
 		firstRatios, divisor := a.relative(target, beside, workload, f)
@@ -233,6 +252,8 @@ func (c *Change) decide(limit float64) {
 	n, m := c.A.Rounds, c.B.Rounds
 	differs := c.Ratio > c.margin() || c.Ratio < 1/c.margin()
 	switch {
+	case c.doubt != "":
+		c.Tendency = Undecided
 	case chanceOf(c.againstWorse, n, m) <= limit:
 		c.Tendency = Worse
 	case chanceOf(c.againstBetter, n, m) <= limit:
@@ -273,6 +294,7 @@ func notes(a, b *Run) []string {
 		if len(side.has.saturated()) > 0 {
 			found = append(found, fmt.Sprintf("the machine was the limit in the %s run, in %s", side.word, side.has.saturatedWords()))
 		}
+		found = append(found, side.has.shortfalls(side.word)...)
 		for i := range side.has.Targets {
 			t := &side.has.Targets[i]
 			other := side.lacks.Target(t.Name)
@@ -289,6 +311,27 @@ func notes(a, b *Run) []string {
 	}
 	if a.Result.Outcome == Failed {
 		found = append(found, "the first run failed its verification")
+	}
+	return found
+}
+
+// shortfalls says what a run has not measured. word is "first" or "second".
+func (r *Run) shortfalls(word string) []string {
+	var found []string
+	for i := range r.Targets {
+		for _, w := range r.Targets[i].Workloads {
+			d := r.doubtAboutPhase(&r.Targets[i], w.Phase)
+			note := fmt.Sprintf("the %s run cannot tell the figures of phase %s (%s)", word, w.Phase, d)
+			if d != "" && !slices.Contains(found, note) {
+				found = append(found, note)
+			}
+		}
+	}
+	if r.Result.Outcome == Incomplete {
+		reasons, _ := atMost(r.Result.Reasons, mostReasons, "reasons")
+		for _, reason := range reasons {
+			found = append(found, fmt.Sprintf("the %s run is incomplete: %s", word, reason))
+		}
 	}
 	return found
 }
@@ -313,7 +356,7 @@ func (c Comparison) Text() string {
 	return b.String()
 }
 
-// headline is the result in a sentence. It says "no regression" only if the rounds suffice for every figure.
+// headline is the result in a sentence. It says "no regression" only if both runs are complete, and can tell every figure.
 func (c Comparison) headline() string {
 	switch regressions := len(c.Regressions()); {
 	case len(c.Failures) > 0:
@@ -322,6 +365,10 @@ func (c Comparison) headline() string {
 		return count(regressions, "regression") + " that chance does not explain."
 	case len(c.Changes) == 0:
 		return "The runs have no figure in common."
+	case c.doubted() > 0:
+		return fmt.Sprintf("No regression is proven, but the runs cannot tell %d of %s.", c.doubted(), count(c.doubted()+len(c.judged()), "figure"))
+	case c.incomplete:
+		return "No regression is proven, but a run is incomplete."
 	case len(c.judged()) == 0:
 		return "The runs have only figures in common that show the brokers and the machine."
 	case len(c.open()) > 0:
@@ -373,6 +420,8 @@ func (c *Change) row() []string {
 	}
 	tendency := string(c.Tendency)
 	switch {
+	case c.doubt != "":
+		tendency = string(CannotTell)
 	case c.Tendency == Undecided && c.Context:
 		tendency = "not counted"
 	case c.Tendency == Undecided && c.needed > 0:

@@ -223,7 +223,7 @@ func TestCompareOnASaturatedMachine(t *testing.T) {
 	before := single(TargetExternal, 100, 102, 104, 106, 108, 110)
 	after := single(TargetExternal, 70, 72, 74, 76, 78, 80)
 	for busy, regressed := range map[float64]bool{0.5: true, 0.95: false} {
-		after.Targets[0].Turns = []Turn{{Phase: "main", Round: 1, MachineBusy: busy}}
+		after.Targets[0].Turns = []Turn{{Phase: "main", Round: 1, Seconds: 1, MachineBusy: busy}}
 		if c := Compare(before, after); c.Regressed() != regressed {
 			t.Errorf("the machine was %v busy:\n%s", busy, c.Text())
 		}

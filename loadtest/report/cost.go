@@ -112,14 +112,14 @@ func (c cost) latency() string {
 	return fmt.Sprintf("added %s to the median latency", FigureP50.Text(added))
 }
 
-// cpu says how much CPU time the proxy used, or is empty if that is unknown or the turns were too short. At a low rate,
+// cpu says how much CPU time the proxy used, or is empty if that is unknown or the turns do not show it. At a low rate,
 // the time per GB is mostly that of an idle process, so the share of a core says more.
 func (c cost) cpu() string {
 	w := cmp.Or(c.saturating, c.timed)
 	_, figure := w.work()
 	s := c.proxy.Spread(w.Name, figure)
 	switch {
-	case !s.Known(), slices.Contains(c.run.brief(), w.Phase):
+	case !s.Known(), c.turnsDoubt(w) != "":
 		return ""
 	case w.Paced:
 		return fmt.Sprintf("used %s %% of a core", decimal(100*c.proxy.cores(w.Phase)))
@@ -149,8 +149,8 @@ func (c cost) doubt(w *Workload, s Spread, even float64) string {
 	switch {
 	case slices.Contains(c.run.throttled(), w.Name):
 		return "a broker throttled the clients"
-	case slices.Contains(c.run.brief(), w.Phase):
-		return "its turns were too short"
+	case c.turnsDoubt(w) != "":
+		return string(c.turnsDoubt(w))
 	case slices.Contains(c.run.saturated(), w.Phase):
 		return "its own machine was the limit"
 	case s.Interval == nil:
@@ -161,13 +161,18 @@ func (c cost) doubt(w *Workload, s Spread, even float64) string {
 	return ""
 }
 
-// source names the workloads behind the sentence, with the ranges of their figures.
+func (c cost) turnsDoubt(w *Workload) doubt {
+	return c.run.doubtAbout(w.Name, c.proxy.Name, c.proxy.Baseline)
+}
+
+// source names the workloads behind the sentence, with the ranges of their figures. It leaves out a workload whose turns
+// do not show the cost, because the true figure may be far outside the range.
 func (c cost) source() string {
 	var parts []string
-	if c.timed != nil {
+	if c.timed != nil && c.turnsDoubt(c.timed) == "" {
 		parts = append(parts, fmt.Sprintf("Added latency of workload %s: %s.", c.timed.Name, c.added().explained(FigureP50.Text)))
 	}
-	if c.saturating != nil {
+	if c.saturating != nil && c.turnsDoubt(c.saturating) == "" {
 		parts = append(parts, fmt.Sprintf("Throughput of workload %s: %s.", c.saturating.Name, c.share(c.saturating).explained(percent)))
 	}
 	return strings.Join(parts, " ")

@@ -31,7 +31,15 @@
 // Failed means that a record was lost, duplicated although the scenario does not allow it, out
 // of order or corrupt, that an offset was wrong, that an operation failed after retries, or that
 // a bound of the scenario does not hold. Incomplete means that no check failed, but something
-// was not measured. Only Passed proves anything.
+// was not measured, or was cut short. Only Passed proves anything.
+//
+// # Statistics
+//
+// The confidence interval of a ratio is that of the sign test. A difference is significant if its interval excludes "no
+// difference". Compare uses the Mann-Whitney test with the Bonferroni correction, so that it has 95 % confidence for all
+// figures together. A machine's speed varies, so Compare divides the proxy's CPU time by that of the clients, except in
+// Kafka's perf tests. If the load test's own machine was the bottleneck, the margin for the CPU time of workloads that
+// send records at full speed is 25 %.
 //
 // # Plots
 //

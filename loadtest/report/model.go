@@ -34,7 +34,7 @@ type Run struct {
 	// Rounds is the largest planned number of rounds of a phase.
 	Rounds  int      `json:"rounds"`
 	Targets []Target `json:"targets"`
-	// Marks are the faults, in the order of At.
+	// Marks are the faults and other events, in the order of At.
 	Marks []Mark `json:"marks,omitempty"`
 	// Bounds are the scenario's bounds on the figures; see Check.
 	Bounds []Bound `json:"bounds,omitempty"`
@@ -255,12 +255,13 @@ type Counts struct {
 	Throttled int64 `json:"throttled,omitempty"`
 }
 
-// Mark is a fault or another event that plots show.
+// Mark is a fault or another event.
 type Mark struct {
 	At time.Time `json:"at"`
 	// Until is when it ended; zero for an instant event.
 	Until time.Time `json:"until,omitzero"`
-	// Kind is a fault.Kind, or another single word.
+	// Kind is a fault.Kind, or another single word. Two kinds describe the turn whose Start is At. "partial" says that the
+	// turn has lacked a fault or has ended early, and "slowed" that the write limit has slowed its producers down.
 	Kind string `json:"kind"`
 	// Text describes the event and its outcome in one line.
 	Text string `json:"text"`
@@ -373,7 +374,7 @@ type Result struct {
 	Outcome Outcome `json:"outcome"`
 	// Reasons are sentences without a full stop, the worst first.
 	Reasons []string `json:"reasons,omitempty"`
-	// Bounds has what was measured for each of Run.Bounds. Outcome depends on the values, not on the verdicts.
+	// Bounds has what was measured for each of Run.Bounds. A verdict that is open only by chance does not change Outcome.
 	Bounds []Measured `json:"bounds,omitempty"`
 }
 

@@ -265,7 +265,7 @@ func (r *Run) ratiosTable(names []string) Table {
 				return none, false // The ratio is 1 by construction.
 			}
 			s := c.of(row.target.Name, row.target.Baseline, row.workload, c.figure)
-			return s.estimate(c.show), s.Known()
+			return r.comparedCell(row, s, c.show)
 		})
 	}
 	// The baseline need not have every workload.

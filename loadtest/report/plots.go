@@ -87,7 +87,7 @@ func (s *sequence) add(x, y float64) {
 // plots returns all plots of the run.
 func (r *Run) plots() plots {
 	p := plots{Bands: []band{}, Groups: []plotGroup{}}
-	for _, m := range r.Marks {
+	for _, m := range r.faultMarks() {
 		from := m.At.Sub(r.Started).Seconds()
 		b := band{From: from, Until: from, Kind: m.Kind}
 		if !m.Until.IsZero() {

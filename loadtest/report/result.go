@@ -25,6 +25,9 @@ type Checked struct {
 	Interval *Interval
 	// Verdict takes the noise of the rounds into account, which Held does not.
 	Verdict Verdict
+
+	// doubt is set if the turns cannot decide the bound, whatever Value is.
+	doubt doubt
 }
 
 // Check measures a bound.
@@ -33,6 +36,17 @@ func (r *Run) Check(b Bound) Checked {
 		b.Against = r.best(b.Workload, b.Figure, b.BestOf)
 	}
 	other := cmp.Or(b.AgainstWorkload, b.Workload)
+	c := r.measure(b, other)
+	d := cmp.Or(r.doubtAbout(b.Workload, b.Target), r.doubtAbout(other, b.Against))
+	if !math.IsNaN(c.Value) && d.leavesOpen(c) {
+		c.doubt = d
+		c.Verdict = CannotTell
+	}
+	return c
+}
+
+// measure compares a bound with the rounds. other is the workload of b.Against.
+func (r *Run) measure(b Bound, other string) Checked {
 	if b.paired() {
 		compare := divide
 		if b.By == ByDifference {
@@ -70,6 +84,9 @@ func (r *Run) unpaired(b Bound, other string) float64 {
 func (c Checked) String() string {
 	if math.IsNaN(c.Value) {
 		return fmt.Sprintf("%s: not measured, want %s", c.Text, c.wanted())
+	}
+	if c.doubt != "" {
+		return fmt.Sprintf("%s: %s (%s), want %s", c.Text, CannotTell, c.doubt, c.wanted())
 	}
 	text := fmt.Sprintf("%s: %s, want %s", c.Text, c.show(c.Value), c.wanted())
 	if c.Interval != nil {
@@ -121,7 +138,7 @@ func Evaluate(r *Run) Result {
 	for _, b := range r.Bounds {
 		c := r.Check(b)
 		bounds = append(bounds, c.measured())
-		if !c.Held && math.IsNaN(c.Value) {
+		if math.IsNaN(c.Value) || c.doubt != "" {
 			open = append(open, c.String())
 		} else if !c.Held {
 			wrong = append(wrong, c.String())

@@ -151,12 +151,20 @@ func (r *Run) mainFigures() Table {
 		if w.Paced && s.Known() {
 			return none, false // The ratio is 1 by construction.
 		}
-		return s.estimate(ratioText), s.Known()
+		return r.comparedCell(row, s, ratioText)
 	})
 	table.column("p50 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP50) })
 	table.column("p99 ms", rows, func(row row) (string, bool) { return row.target.cell(row.workload, FigureP99) })
 	table.Title = strings.TrimSpace("Medians over rounds. " + table.Title)
 	return table
+}
+
+// comparedCell shows how a row compares with its baseline, unless the turns cannot tell.
+func (r *Run) comparedCell(row row, s Spread, show func(float64) string) (text string, known bool) {
+	if s.Known() && r.doubtAbout(row.workload, row.target.Name, row.target.Baseline) != "" {
+		return string(CannotTell), true
+	}
+	return s.estimate(show), s.Known()
 }
 
 // relativeHead is the heading of the work of each row, divided by that of its baseline.

@@ -54,14 +54,15 @@ func (r *Run) brief() []string {
 	var phases []string
 	for _, names := range r.phases() {
 		phase := r.any(names[0]).Phase
-		short := func(t *Target) bool {
-			return t.medianTurn(phase, func(turn Turn) float64 { return turn.Seconds }) < shortestTurn.Seconds()
-		}
-		if find(r.Targets, short) != nil {
+		if find(r.Targets, func(t *Target) bool { return t.brief(phase) }) != nil {
 			phases = append(phases, phase)
 		}
 	}
 	return phases
+}
+
+func (t *Target) brief(phase string) bool {
+	return t.medianTurn(phase, func(turn Turn) float64 { return turn.Seconds }) < shortestTurn.Seconds()
 }
 
 // saturation is the share of busy CPU time from which the machine is the limit. It is below 1, because clients and proxy
