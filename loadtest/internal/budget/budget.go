@@ -3,9 +3,12 @@
 
 // Package budget keeps a load test from filling the disks of a cluster that it did not start.
 //
-// A budget is a number of bytes for the whole run. Deleting a topic gives nothing back, because a broker keeps the files
-// for log.segment.delete.delay.ms, and no request shows when they are gone. All replicas count against the fullest disk,
-// because the controller chooses their places, and because brokers may share a disk.
+// A budget is the number of bytes that a run may have on the disks at one time. All replicas count against the fullest
+// disk, because the controller chooses their places, and because brokers may share a disk.
+//
+// A broker keeps the files of a deleted topic for log.segment.delete.delay.ms, and no request lists them. So a deleted
+// topic counts until that delay has passed and the free space of every broker shows that the room is back. If the free
+// space of a broker is unknown, deleted topics count for the whole run.
 package budget
 
 import (
@@ -32,6 +35,8 @@ const (
 type Request struct {
 	// Need is the least with which the run can work.
 	Need int64
+	// Peak is the most of Need that is on the disks at one time. 0 stands for all of it.
+	Peak int64
 	// Limit is the value of --write-limit, or 0.
 	Limit int64
 	// Replicas is the highest replication factor of the run's topics, at least 1.
@@ -49,6 +54,11 @@ type Budget struct {
 
 	taken  atomic.Int64
 	halted atomic.Bool
+
+	// deleted has the deleted topics whose delay has not passed, the oldest first. overdue is what the other deleted
+	// topics still count. Only the goroutine that calls Deleted and Await uses these fields.
+	deleted []deletion
+	overdue int64
 }
 
 // New returns the budget for a request, or an error that tells the user why the request does not fit. The budget calls
@@ -59,9 +69,13 @@ func New(room Room, request Request, halt func(error)) (*Budget, error) {
 	if !b.allows(b.limit) {
 		return nil, fmt.Errorf("--write-limit is %s, which is more than half of the free space: %s", b.size(b.limit), room)
 	}
-	if request.Need > b.limit {
-		return nil, fmt.Errorf("the run needs to write %s, but its limit is %s (%s): %s; %s",
-			b.size(request.Need), number.Bytes(b.limit), b.origin, room, b.remedy())
+	need, what := request.Need, "to write"
+	if b.SeesAllDisks() && request.Peak > 0 && request.Peak < need {
+		need, what = request.Peak, "room at one time for"
+	}
+	if need > b.limit {
+		return nil, fmt.Errorf("the run needs %s %s, but its limit is %s (%s): %s; %s",
+			what, b.size(need), number.Bytes(b.limit), b.origin, room, b.remedy(need))
 	}
 	return b, nil
 }
@@ -92,9 +106,9 @@ func (b *Budget) allows(limit int64) bool {
 }
 
 // remedy says how a run that does not fit can work.
-func (b *Budget) remedy() string {
+func (b *Budget) remedy(need int64) string {
 	const shorten = "shorten the run with --phase, --rounds or --duration"
-	enough := (b.request.Need + mebibyte - 1) / mebibyte
+	enough := (need + mebibyte - 1) / mebibyte
 	if !b.allows(enough * mebibyte) {
 		return "free some space, or " + shorten
 	}
