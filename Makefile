@@ -290,7 +290,7 @@ real-followers: build test-tools ## replicas of 3.9, 4.0, 4.1, 4.3 and 4.4 throu
 
 real-load: build test-tools ## the load test on real brokers
 	@$(GOTEST) -timeout 1h -p 1 -run '$(LOAD_TESTS)' ./internal/e2e/load
-	@$(GO) test -pgo=off -count 1 -timeout 30m -run '^TestSmallDisks$$' ./internal/e2e/load -args -all
+	@$(GO) test -pgo=off -count 1 -timeout 30m -run '^Test(SoakOn)?SmallDisks$$' ./internal/e2e/load -args -all
 
 real-versions: build test-tools ## -6 in front of 3.9, an isolated controller of 4.3, the launcher of brokers, and every version of ListOffsets
 	@$(GOTEST) -timeout 1h -p 1 -run '$(VERSION_TESTS)' ./internal/e2e ./internal/e2e/wholecluster

@@ -105,6 +105,9 @@ func disturbance(before, after state) bool {
 // snapshot "to" began.
 type window struct{ from, to int }
 
+// keptSnapshots covers the longest time that a request can be in flight.
+const keptSnapshots = int(exchangeTimeout/snapshotEvery) + 2
+
 // truth compares -6 offsets with snapshots of the brokers' own state.
 type truth struct {
 	tiered  bool
@@ -135,8 +138,8 @@ func (t *truth) snapshot(s []state, shaken bool) {
 		keep = min(keep, w.from)
 	}
 	for n := range t.states {
-		// Requests in flight may have been sent after an earlier snapshot, so a few are kept.
-		if n < keep-10 {
+		// Requests in flight may have been sent after an earlier snapshot, so some are kept.
+		if n < keep-keptSnapshots {
 			delete(t.states, n)
 			delete(t.shaken, n)
 		}
@@ -157,7 +160,7 @@ func (t *truth) window(sent, begun, partitions int) []offsets {
 func (t *truth) compare(w window, list []offsets) {
 	before, after := t.states[w.from], t.states[w.to]
 	if before == nil || after == nil {
-		return // A request that took more than ten snapshots is neither compared nor counted.
+		return // No request lasts as long as keptSnapshots.
 	}
 	shaken := false
 	for n := w.from + 1; n <= w.to; n++ {

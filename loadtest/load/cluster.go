@@ -55,6 +55,13 @@ type cluster struct {
 	// that a workload without a fixed rate gets for each turn, beyond its least allowance.
 	budget *budget.Budget
 	bonus  int64
+	// reuses is set if the room of deleted topics is used again, which makes leastBonus possible in every turn.
+	reuses     bool
+	leastBonus int64
+	// charged has what each topic has taken from the budget, without the records of shared topics.
+	charged map[string]int64
+	// deleteDelay is how long the brokers keep the files of a deleted topic.
+	deleteDelay time.Duration
 	// defaultReplicas is the default.replication.factor of an existing cluster, or 0 if it is unknown.
 	defaultReplicas int
 }
@@ -91,7 +98,7 @@ const dialTimeout = 5 * time.Second
 
 // startCluster starts brokers with the given listeners for targets.
 func startCluster(ctx context.Context, spec Cluster, listeners []listenerFor, log *slog.Logger) (*cluster, error) {
-	c := &cluster{spec: spec, topics: make(map[string]*sharedTopic), remaining: make(map[string]error)}
+	c := &cluster{spec: spec, topics: make(map[string]*sharedTopic), remaining: make(map[string]error), charged: make(map[string]int64)}
 	var err error
 	switch spec.Kind {
 	case ClusterReal:
@@ -262,6 +269,7 @@ func (c *cluster) createTopic(ctx context.Context, t Topic) error {
 		return err
 	}
 	c.remaining[t.Name] = nil
+	c.charged[t.Name] = int64(t.Partitions) * partitionOverhead
 	return kafka.AwaitLeaders(ctx, c.admin, names, partitions)
 }
 
@@ -294,6 +302,10 @@ func (c *cluster) deleteTopics(ctx context.Context, names ...string) {
 	deleted, err := kadm.NewClient(c.admin).DeleteTopics(ctx, names...)
 	for _, name := range names {
 		if why := cmp.Or(err, deleted[name].Err); why == nil || errors.Is(why, kerr.UnknownTopicOrPartition) {
+			if c.reuses {
+				c.budget.Deleted(c.charged[name], c.deleteDelay)
+			}
+			delete(c.charged, name)
 			delete(c.remaining, name)
 		} else if _, created := c.remaining[name]; created {
 			c.remaining[name] = why
@@ -302,7 +314,7 @@ func (c *cluster) deleteTopics(ctx context.Context, names ...string) {
 }
 
 // deleteRemaining deletes the topics that this run has left on an existing cluster, even if ctx is canceled. It returns
-// a sentence for each topic that could not be deleted.
+// a sentence for each topic that could not be deleted, and one with the remedy.
 func (c *cluster) deleteRemaining(ctx context.Context) []string {
 	if c.spec.Kind != ClusterExisting {
 		return nil
@@ -311,6 +323,9 @@ func (c *cluster) deleteRemaining(ctx context.Context) []string {
 	var stay []string
 	for _, name := range slices.Sorted(maps.Keys(c.remaining)) {
 		stay = append(stay, fmt.Sprintf("topic %s of cluster %s was not deleted: %v", name, c.spec.Name, c.remaining[name]))
+	}
+	if len(stay) > 0 {
+		stay = append(stay, "to delete the topics that this run has left, run: "+c.deleteCommand(c.undeleted()))
 	}
 	return stay
 }

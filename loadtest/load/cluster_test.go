@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +18,6 @@ import (
 
 	"tiergate/internal/lab/sim"
 	"tiergate/loadtest/fault"
-	"tiergate/loadtest/report"
 )
 
 // lines collects what a run says, and calls f once a second of a turn.
@@ -118,20 +116,5 @@ func TestLeadersOfOtherTopicsStay(t *testing.T) {
 		if _, why := u.fault(&FaultAt{Kind: fault.KindLeaderMove, Topic: topic}); why != want {
 			t.Errorf("leader-move of %s: %q, want %q", topic, why, want)
 		}
-	}
-}
-
-// A run that is made shorter than its faults names them, and is complete all the same.
-func TestAFaultAfterTheEnd(t *testing.T) {
-	progress := &lines{f: func() {}}
-	u := &turn{
-		runner: &runner{Options: Options{Progress: progress}, report: &report.Run{}},
-		phase:  &Phase{Duration: Duration(time.Second), Faults: []FaultAt{{At: Duration(time.Hour), Kind: fault.KindLeaderMove, Topic: "shared"}}},
-		target: &target{spec: Target{Name: "direct"}, cluster: &cluster{topics: map[string]*sharedTopic{"shared": {}}}},
-	}
-	u.startFaults(t.Context(), time.Now()).end()
-	const want = "direct: fault leader-move did not begin: the measured time ended before it (at: 1h0m0s)"
-	if got := strings.Join(progress.said, "\n"); got != want || len(u.report.Missing) > 0 {
-		t.Errorf("said %q, missing %q, want %q and nothing", got, u.report.Missing, want)
 	}
 }

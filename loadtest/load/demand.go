@@ -25,12 +25,18 @@ const (
 	turnStartup = time.Second
 	// leastAllowance is the least that a workload without a fixed rate gets for one turn.
 	leastAllowance = 512 << 10
+	// slowestRate is the fewest records a second to which a workload is slowed down, so that a pause of 100 ms still shows.
+	slowestRate = 10
+	// slowestTransaction is the longest time that a producer may need for a transaction because it is slowed down.
+	slowestTransaction = 10 * time.Second
 )
 
 // demand is what a scenario writes to one cluster, before replication.
 type demand struct {
 	// bytes is the least with which the scenario can work. It is a float, because a rate may be of any size.
 	bytes float64
+	// deleted is the part of bytes that goes to topics which are deleted at the end of their turn.
+	deleted float64
 	// unbounded is the number of turns of workloads that write as much as they are allowed to.
 	unbounded int
 	// replicas has the replication factors of the topics, which may be clusterDefault.
@@ -55,20 +61,25 @@ func (s *Scenario) demandOn(cluster string, topics []Topic) demand {
 func (s *Scenario) demandOfPhases(cluster string, phases []Phase) demand {
 	var d demand
 	for _, p := range phases {
-		seconds := float64((p.Rounds+p.Counting)*s.turns(&p)) * p.turnSeconds()
-		for _, t := range s.Topics {
-			d.bytes += float64(t.Flow) * seconds * float64(t.RecordSize+recordOverhead)
-		}
+		d.bytes += s.flowDuring(float64((p.Rounds+p.Counting)*s.turns(&p)) * p.turnSeconds())
 		for _, t := range s.Targets {
 			if t.Cluster != cluster || !slices.Contains(p.Targets, t.Name) {
 				continue
 			}
 			for _, w := range p.workloadsOn(t.Name) {
-				d.addWorkload(&p, &w)
+				d.addWorkload(&p, &w, p.Rounds+p.Counting)
 			}
 		}
 	}
 	return d
+}
+
+// flowDuring returns what the flows of all shared topics write in some seconds.
+func (s *Scenario) flowDuring(seconds float64) (bytes float64) {
+	for _, t := range s.Topics {
+		bytes += float64(t.Flow) * seconds * float64(t.RecordSize+recordOverhead)
+	}
+	return bytes
 }
 
 // turnSeconds returns the planned time of a turn.
@@ -76,24 +87,33 @@ func (p *Phase) turnSeconds() float64 {
 	return turnStartup.Seconds() + time.Duration(p.WarmUp).Seconds() + time.Duration(p.Duration).Seconds()
 }
 
-// addWorkload adds all rounds of a workload on one target.
-func (d *demand) addWorkload(p *Phase, w *Workload) {
-	rounds := p.Rounds + p.Counting
+// demandOfTurn returns what the workloads of one turn write.
+func (p *Phase) demandOfTurn(target string) demand {
+	var d demand
+	for _, w := range p.workloadsOn(target) {
+		d.addWorkload(p, &w, 1)
+	}
+	return d
+}
+
+// addWorkload adds some rounds of a workload on one target.
+func (d *demand) addWorkload(p *Phase, w *Workload, rounds int) {
 	var turn float64
 	switch {
 	case w.Kind == WorkloadTiering:
 		changes := 1 + p.turnSeconds()/freshThrough.Seconds()
-		turn = float64(w.Clients) * changes * partitionOverhead
+		d.bytes += float64(rounds) * float64(w.Clients) * changes * partitionOverhead
 	case !w.Kind.produces():
 		return
 	case w.unbounded():
-		turn = float64(w.Partitions)*partitionOverhead + float64(w.leastRecords())*float64(w.Clients)*float64(w.recordCost())
+		turn = float64(w.Partitions)*partitionOverhead + float64(w.leastRecords(p))*float64(w.Clients)*float64(w.recordCost())
 		d.unbounded += rounds
 	default:
 		records := float64(w.Clients)*w.warmUpRecords(p) + w.Rate*time.Duration(p.Duration).Seconds()
 		turn = float64(w.Partitions)*partitionOverhead + records*float64(w.recordCost())
 	}
 	d.bytes += float64(rounds) * turn
+	d.deleted += float64(rounds) * turn
 	d.replicas = append(d.replicas, w.Replicas)
 }
 
@@ -110,8 +130,14 @@ func (w *Workload) recordCost() int64 {
 }
 
 // leastRecords returns the smallest allowance of a producer. Its warm-up must have room for a whole transaction.
-func (w *Workload) leastRecords() int64 {
-	return max(leastAllowance/w.recordCost()/int64(w.Clients), warmUpDivisor*int64(w.Transaction+1))
+func (w *Workload) leastRecords(p *Phase) int64 {
+	least := max(leastAllowance/w.recordCost()/int64(w.Clients), warmUpDivisor*int64(w.Transaction+1))
+	if !p.hasEvents() {
+		return least
+	}
+	rate := max(slowestRate/float64(w.Clients), float64(w.Transaction)/slowestTransaction.Seconds())
+	// The second half is for the warm-up, the head start and the reserve.
+	return max(least, int64(2*rate*time.Duration(p.Duration).Seconds()))
 }
 
 // warmUpRecords returns how many records a producer with a rate may send before the measured time.
@@ -140,15 +166,22 @@ func (r *runner) limitWrites(ctx context.Context, c *cluster, topics []Topic) er
 		return ctx.Err()
 	}
 
-	request := budget.Request{Need: int64(min(d.bytes, 1<<62)), Limit: int64(r.WriteLimit), Replicas: c.mostReplicas(d, len(nodes))}
+	windows := r.Scenario.windows(c.spec.Name, c.deleteDelay)
+	request := budget.Request{
+		Need: wholeBytes(d.bytes), Peak: wholeBytes(d.peak(windows)), Limit: int64(r.WriteLimit), Replicas: c.mostReplicas(d, len(nodes)),
+	}
 	halt := func(reason error) { r.halt(haltError{fmt.Errorf("cluster %s: %w", c.spec.Name, reason)}) }
 	if c.budget, err = budget.New(room, request, halt); err != nil {
 		return err
 	}
 	r.remark("on cluster %s, %s", c.spec.Name, c.budget)
+	r.planReuse(c, d, windows)
 	r.watching.Go(func() { c.budget.Watch(ctx, r.Progress.Say) })
 	return nil
 }
+
+// wholeBytes converts a size that may be too large for an integer.
+func wholeBytes(size float64) int64 { return int64(min(size, 1<<62)) }
 
 // divideBudgets sets the bonus of each cluster for the first of the remaining phases. What earlier phases have not used
 // goes to the later ones, and all turns of a phase get the same.
@@ -158,10 +191,15 @@ func (r *runner) divideBudgets(remaining []Phase) {
 		if c.budget == nil || d.unbounded == 0 {
 			continue
 		}
-		// A tenth is kept for producers with a rate, which write more if a turn ends late.
-		surplus := max(0, c.budget.Left()-int64(d.bytes))
-		c.bonus = surplus / 10 * 9 / int64(d.unbounded)
+		c.bonus = max(d.bonus(c.budget.Left()), c.leastBonus)
 	}
+}
+
+// bonus divides what the demand leaves of some bytes among its turns of unbounded workloads. A tenth is kept for
+// producers with a rate, which write more if a turn ends late.
+func (d demand) bonus(bytes int64) int64 {
+	surplus := max(0, bytes-wholeBytes(d.bytes))
+	return surplus / 10 * 9 / int64(d.unbounded)
 }
 
 // mostReplicas returns the highest replication factor of a demand. An unknown default counts as one on every broker.

@@ -93,7 +93,7 @@ func TestFullSpeedStaysWithinATenthOfTheDisk(t *testing.T) {
 	for _, keys := range []string{"kind: produce, clients: 3", "kind: produce-consume", "kind: produce-consume, transaction: 300"} {
 		t.Run(keys, func(t *testing.T) {
 			w := startWatched(t, 80<<20)
-			r, err := w.run(t, Options{}, "phases: [{name: p, rounds: 3, warm_up: 1h, duration: 1h, workloads: [{partitions: 2, in_flight: 500, "+keys+"}]}]")
+			r, err := w.run(t, Options{}, "phases: [{name: p, rounds: 3, may_end_early: true, warm_up: 1h, duration: 1h, workloads: [{partitions: 2, in_flight: 500, "+keys+"}]}]")
 			if err != nil || r.Result.Outcome != report.Passed {
 				t.Fatalf("%v\n%s", err, report.Text(r))
 			}
@@ -130,7 +130,7 @@ func TestLateStartStaysWithinThePlan(t *testing.T) {
 
 func TestRefusalNamesALimitThatWorks(t *testing.T) {
 	const keys = `topics: [{name: shared, records: 2000}]
-phases: [{name: p, duration: 1h, workloads: [{kind: produce, partitions: 1, in_flight: 100}]}]`
+phases: [{name: p, duration: 1h, may_end_early: true, workloads: [{kind: produce, partitions: 1, in_flight: 100}]}]`
 	w := startWatched(t, 10<<20)
 	_, err := w.run(t, Options{}, keys)
 	if written, names := w.seen(); err == nil || written > 0 || len(names) > 0 {

@@ -22,7 +22,11 @@
 //     (see bounds.go).
 //
 // On an existing cluster, every write is taken from a budget first. demand.go plans the writes, and allowance.go divides
-// the rest of the budget among the turns of producers without a fixed rate.
+// the rest of the budget among the turns of producers without a fixed rate. reuse.go plans a run that is long enough to
+// use the room of its deleted topics again.
+//
+// A run passes only if it has done all that its scenario says. schedule.go counts the faults that were played, and
+// account.go compares each turn with its plan.
 //
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
 // only codec, upstream/login, internal/loginconfig, internal/lookup and the parsers in internal/input.

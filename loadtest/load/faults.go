@@ -6,11 +6,9 @@ package load
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"tiergate/loadtest/fault"
@@ -33,61 +31,6 @@ func (s *Scenario) relayedSides(t Target) map[Side]bool {
 		}
 	}
 	return sides
-}
-
-// faults are the running faults of a turn.
-type faults struct {
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-}
-
-// startFaults starts the faults of the phase at their times after start.
-func (u *turn) startFaults(ctx context.Context, start time.Time) *faults {
-	ctx, cancel := context.WithCancel(ctx)
-	f := &faults{cancel: cancel}
-	for i := range u.phase.Faults {
-		spec := &u.phase.Faults[i]
-		if _, why := u.fault(spec); why != "" {
-			u.note(fmt.Sprintf("fault %s is left out on target %s: %s", spec.Kind, u.target.spec.Name, why))
-			continue
-		}
-		f.wg.Go(func() { u.repeat(ctx, spec, start) })
-	}
-	return f
-}
-
-// end ends the faults and waits until they are undone.
-func (f *faults) end() {
-	if f != nil {
-		f.cancel()
-		f.wg.Wait()
-	}
-}
-
-// repeat runs a fault at its times. A fault that would outlast the turn is not started.
-func (u *turn) repeat(ctx context.Context, spec *FaultAt, start time.Time) {
-	stop := make(chan struct{})
-	random := rand.New(rand.NewPCG(u.number, uint64(spec.At)))
-	for at := spec.At; at == spec.At || at+spec.For < u.phase.Duration; at += spec.Every {
-		late := Duration(random.Float64() * float64(spec.Within))
-		if !pause(ctx, stop, time.Until(start.Add(time.Duration(at+late)))) {
-			if at == spec.At {
-				u.Progress.Say("%s: fault %s did not begin: the measured time ended before it (at: %s)", u.target.spec.Name, spec.Kind, at)
-			}
-			return
-		}
-		f, _ := u.fault(spec)
-		u.Progress.Say("%s: fault %s begins", u.target.spec.Name, spec.Kind)
-		mark, err := fault.Play(ctx, f, time.Duration(spec.For))
-		mark.Target, mark.Text = u.target.spec.Name, oneLine(mark.Text)
-		u.mark(mark)
-		if err != nil && ctx.Err() == nil {
-			u.note(oneLine(fmt.Sprintf("target %s: %v", mark.Target, err)))
-		}
-		if spec.Every == 0 {
-			return
-		}
-	}
 }
 
 // revive starts the brokers that are still down after the faults, so that all records can be read back. It notes them

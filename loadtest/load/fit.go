@@ -98,6 +98,7 @@ func (r *runner) fitTopic(ctx context.Context, c *cluster, t *Topic) error {
 	if err != nil {
 		return err
 	}
+	c.deleteDelay = max(c.deleteDelay, l.deleteDelay())
 	if t.Replicas == clusterDefault && l.ReplicationFactor > 0 && c.spec.Kind == ClusterExisting {
 		c.defaultReplicas = int(l.ReplicationFactor)
 		r.remark("topics have %s, the default of cluster %s", several(int(l.ReplicationFactor), "replica"), c.spec.Name)

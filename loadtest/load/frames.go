@@ -196,7 +196,7 @@ func (j *framesJob) figures(w *watch, r *report.Round) map[report.Figure]float64
 	return f
 }
 
-// reportCounts adds the system calls and events of a counting turn to the figures of the matching measured round.
+// reportCounts adds the system calls, the events and the verification of a counting turn to the matching measured round.
 func (u *turn) reportCounts(w *watch, t *report.Target) {
 	for _, j := range u.jobs {
 		for _, m := range j.measured() {
@@ -209,7 +209,14 @@ func (u *turn) reportCounts(w *watch, t *report.Target) {
 			if m.workload.ByBytes() {
 				units = float64(counted.Bytes()) / 1e9
 			}
-			if to == nil || units == 0 {
+			if to == nil {
+				continue
+			}
+			to.Counts.Add(m.counts)
+			to.Counts.Errors += counted.Counts.Errors
+			u.reportFindings(m)
+			if units == 0 {
+				u.note(fmt.Sprintf("%s, %s: no operation ended in round %d", t.Name, m.workload.Name, u.round))
 				continue
 			}
 			if to.Figures == nil {

@@ -302,6 +302,9 @@ func (j *recordsJob) verify(ctx context.Context) error {
 func (j *recordsJob) close(ctx context.Context) {
 	for _, p := range j.producers {
 		p.client.Close()
+		if p.allowance != nil {
+			j.cluster.charged[j.topic] += p.allowance.taken * j.spec.recordCost()
+		}
 	}
 	for _, c := range j.consumers {
 		c.client.Close()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -60,6 +61,16 @@ func (l limits) largestBatch() Size {
 		limit = min(limit, segment)
 	}
 	return Size(limit)
+}
+
+// deleteDelay returns how long the brokers keep the files of the topic after its deletion.
+func (l limits) deleteDelay() time.Duration {
+	const key = "file.delete.delay.ms"
+	if l.text(key) == "" {
+		return defaultDeleteDelay
+	}
+	const longest = 365 * 24 * time.Hour // The config may be too large for a Duration.
+	return time.Duration(min(l.number(key), longest.Milliseconds())) * time.Millisecond
 }
 
 // checkACLs returns an error that names the ACLs which the user lacks for a topic that does not exist yet. CREATE is

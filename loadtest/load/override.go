@@ -57,9 +57,6 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	for i := range c.Phases {
 		p := &c.Phases[i]
 		p.Workloads = slices.Clone(p.Workloads)
-		if o.Duration > 0 && !p.givenWork() {
-			p.Duration = Duration(o.Duration)
-		}
 		if o.Rounds > 0 {
 			p.Rounds = o.Rounds
 			p.Counting = min(p.Counting, o.Rounds)
@@ -72,6 +69,7 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 		return nil, nil, err
 	}
 	missing = append(missing, c.withoutPerfTests()...)
+	missing = append(missing, c.overrideDurations(Duration(o.Duration))...)
 	if err := c.servable(); err != nil {
 		return nil, nil, err
 	}
@@ -86,6 +84,20 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 		return true
 	})
 	return &c, missing, nil
+}
+
+// overrideDurations applies Options.Duration. It returns a note for each phase whose faults no longer fit.
+func (s *Scenario) overrideDurations(d Duration) (notes []string) {
+	for i := range s.Phases {
+		p := &s.Phases[i]
+		if d <= 0 || p.givenWork() {
+			continue
+		}
+		if note := p.setDuration(d); note != "" && s.turns(p) > 0 {
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }
 
 // measures reports whether the run has all targets that a bound needs. Of the targets in best_of, one is enough.

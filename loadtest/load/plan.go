@@ -22,10 +22,14 @@ func Plan(o Options) (string, error) {
 	for _, c := range s.Clusters {
 		fmt.Fprintf(&b, "cluster %s: %s\n", c.Name, c.words())
 		if d := s.demandOn(c.Name, s.Topics); c.Kind == ClusterExisting && d.bytes > 0 {
-			if o.WriteLimit > 0 && float64(o.WriteLimit) < d.bytes {
-				return "", fmt.Errorf("--write-limit is too small: the run needs at least %s on cluster %s", number.Bytes(d.bytes), c.Name)
+			peak := d.peak(s.windows(c.Name, defaultDeleteDelay))
+			if o.WriteLimit > 0 && float64(o.WriteLimit) < peak {
+				return "", fmt.Errorf("--write-limit is too small: the run needs at least %s on cluster %s", number.Bytes(peak), c.Name)
 			}
-			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, number.Bytes(d.bytes))
+			fmt.Fprintf(&b, "cluster %s: the run needs a write limit of at least %s\n", c.Name, number.Bytes(peak))
+			if peak < d.bytes {
+				fmt.Fprintf(&b, "cluster %s: if its free space is unknown, deleted topics count too, and the run needs %s\n", c.Name, number.Bytes(d.bytes))
+			}
 		}
 	}
 	for _, t := range s.Targets {

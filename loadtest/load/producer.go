@@ -189,7 +189,8 @@ func (p *producer) one(ctx context.Context, stop <-chan struct{}, pace *pace) *s
 	if !ok {
 		return nil
 	}
-	if !p.allowance.take(ctx, stop, pace) || p.budget.Take(p.spec.recordCost()) != nil {
+	due, ok = p.allowance.slowDown(ctx, stop, pace, due)
+	if !ok || !p.allowance.take(ctx, stop, pace) || p.budget.Take(p.spec.recordCost()) != nil {
 		p.refused = true
 		return nil
 	}

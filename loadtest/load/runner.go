@@ -18,6 +18,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"tiergate/config"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/internal/budget"
@@ -212,9 +214,12 @@ func (r *runner) close() error {
 	for _, c := range r.clusters {
 		for _, t := range c.topics {
 			errs = append(errs, t.close())
+			if err := t.flowFailure(); err != nil {
+				r.note(oneLine(fmt.Sprintf("the flow of topic %s: %v", t.spec.Name, err)))
+			}
 		}
 		for _, stays := range c.deleteRemaining(r.Now) {
-			r.Progress.Say("%s", stays)
+			r.remark("%s", stays)
 		}
 	}
 	for _, t := range r.targets {
@@ -289,7 +294,11 @@ func (r *runner) prepare(ctx context.Context) error {
 
 // createTopics fits the scenario to a cluster, and creates the shared topics there.
 func (r *runner) createTopics(ctx context.Context, c *cluster) error {
+	existing := r.lookForLeftovers(ctx, c)
 	topics, err := r.fit(ctx, c)
+	if errors.Is(err, kerr.TopicAlreadyExists) && len(existing) > 0 {
+		err = c.alreadyExist(existing)
+	}
 	if err == nil {
 		err = r.limitWrites(ctx, c, topics)
 	}
@@ -324,7 +333,7 @@ func (r *runner) next() uint64 {
 func (r *runner) phase(ctx context.Context, p *Phase) error {
 	var targets []*target
 	for _, t := range r.targets {
-		if slices.Contains(p.Targets, t.spec.Name) && len(p.workloadsOn(t.spec.Name)) > 0 {
+		if p.hasTurnOn(t.spec.Name) {
 			targets = append(targets, t)
 		}
 	}
@@ -364,6 +373,11 @@ func (r *runner) stopFrames(ctx context.Context, targets ...*target) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// hasTurnOn reports whether a target takes part in the phase.
+func (p *Phase) hasTurnOn(target string) bool {
+	return slices.Contains(p.Targets, target) && len(p.workloadsOn(target)) > 0
 }
 
 // workloadsOn returns the workloads that run on a target.

@@ -116,6 +116,11 @@ type Phase struct {
 	Duration  Duration   `yaml:"duration" default:"10s"`
 	Workloads []Workload `yaml:"workloads"`
 	Faults    []FaultAt  `yaml:"faults"`
+	// MayEndEarly lets the run pass although the write limit of an existing cluster has ended turns early.
+	MayEndEarly bool `yaml:"may_end_early"`
+
+	// lacksFaults is set if Options.Duration leaves no time for some faults.
+	lacksFaults bool
 }
 
 // Workload describes what a group of clients does.

@@ -24,9 +24,10 @@ type sharedTopic struct {
 	starts, ends map[int32]int64
 
 	// These fields belong to the flow, which is the producer of Topic.Flow and, on a simulated cluster, the uploads.
-	stop    chan struct{}
-	flowing errgroup.Group
-	giveUp  func() // ends a flow that does not come to an end by itself
+	stop     chan struct{}
+	flowing  errgroup.Group
+	giveUp   func() // ends a flow that does not come to an end by itself
+	producer *producer
 }
 
 // createShared creates a topic, fills it, and starts its flow.
@@ -160,6 +161,7 @@ func (t *sharedTopic) flow(c *cluster) error {
 	}
 	p.budget = c.budget
 	p.burst = 1
+	t.producer = p
 	t.flowing.Go(func() error {
 		defer p.client.Close()
 		return p.run(ctx, t.stop, newPace(time.Now(), float64(t.spec.Flow), 0, 1))
@@ -187,6 +189,14 @@ func (t *sharedTopic) close() error {
 		return fmt.Errorf("flow of topic %s: %w", t.spec.Name, err)
 	}
 	return nil
+}
+
+// flowFailure returns the error of the first record of the flow that has failed, or nil.
+func (t *sharedTopic) flowFailure() error {
+	if t.producer == nil {
+		return nil
+	}
+	return t.producer.failure()
 }
 
 // localStarts returns the first offsets that are on the brokers' disks.

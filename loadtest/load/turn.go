@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -32,11 +33,18 @@ type turn struct {
 	began                   time.Time     // when it began; set before begun is closed
 	// endWarmUp and endMeasuredTime end these parts early. They are set before the jobs run.
 	endWarmUp, endMeasuredTime context.CancelFunc
+	// wholeWarmUp and wholeDuration are set if these parts have lasted as long as planned.
+	wholeWarmUp, wholeDuration bool
+	// slowed is set if a producer has waited, so that its allowance lasts for the whole turn.
+	slowed atomic.Bool
 }
 
 func (r *runner) turn(ctx context.Context, p *Phase, t *target, round int) error {
 	u := &turn{runner: r, phase: p, target: t, round: round, counting: round > p.Rounds, begun: make(chan struct{})}
 	r.Progress.Say("phase %s, round %d of %d, target %s", p.Name, round, p.Rounds+p.Counting, t.spec.Name)
+	if err := u.awaitRoom(ctx); err != nil {
+		return err
+	}
 	if err := u.setTarget(ctx); err != nil {
 		return err
 	}
@@ -126,6 +134,7 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 				return err
 			}
 		}
+		u.wholeWarmUp = u.phase.WarmUp == 0 || warmUp.Err() == nil
 		if err := w.first(ctx, running); err != nil || ctx.Err() != nil {
 			return err
 		}
@@ -133,12 +142,21 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 		u.began = w.start
 		close(u.begun)
 		u.faults = u.startFaults(running, w.start)
-		return w.wait(measuredTime, running, time.Duration(u.phase.Duration))
+		err := w.wait(measuredTime, running, time.Duration(u.phase.Duration))
+		u.wholeDuration = err == nil && measuredTime.Err() == nil
+		if u.wholeDuration && len(u.phase.Faults) > 0 {
+			w.extend(measuredTime, running, u.faults.done)
+		}
+		return err
 	}
 	err := wait()
 	w.finish()
-	if measuredTime.Err() != nil && ctx.Err() == nil {
-		u.remark("turns of phase %s ended early, to stay within the limit on writes; for longer turns, raise --write-limit", u.phase.Name)
+	why := endedByLoad
+	switch {
+	case ctx.Err() != nil:
+		why = endedByRun
+	case measuredTime.Err() != nil:
+		why = endedByLimit
 	}
 	u.faults.end()
 	u.revive()
@@ -147,6 +165,10 @@ func (u *turn) play(ctx context.Context) (*watch, error) {
 	jobErr := finishWithin(finishTimeout, ended, giveUp)
 	done()
 	w.close()
+	if jobErr != nil {
+		why = endedByRun
+	}
+	u.account(why)
 	if errors.Is(err, errLoadEnded) || ctx.Err() != nil {
 		err = nil // jobErr has the reason, or the run was interrupted and is reported so far
 	}
@@ -205,7 +227,7 @@ func (u *turn) reportTurn(w *watch) {
 				u.remark("%s fell behind its rate, so its throughput is what was offered, and its latency shows the "+
 					"backlog", m.workload.Name)
 			}
-			if len(u.phase.Faults) > 0 {
+			if u.faults.hadEffect() {
 				m.meter.addPause(&round)
 			}
 			if t.Workload(m.workload.Name) == nil {
@@ -214,10 +236,15 @@ func (u *turn) reportTurn(w *watch) {
 			}
 			into := t.Workload(m.workload.Name)
 			into.Rounds = append(into.Rounds, round)
-			for _, note := range m.notes {
-				u.Progress.Say("%s, round %d, %s: %s", u.target.spec.Name, u.round, m.workload.Name, note)
-				u.found = append(u.found, []string{u.target.spec.Name, strconv.Itoa(u.round), m.workload.Name, note})
-			}
+			u.reportFindings(m)
 		}
+	}
+}
+
+// reportFindings lists the first faults that the verification of a workload has found.
+func (u *turn) reportFindings(m *measured) {
+	for _, note := range m.notes {
+		u.Progress.Say("%s, round %d, %s: %s", u.target.spec.Name, u.round, m.workload.Name, note)
+		u.found = append(u.found, []string{u.target.spec.Name, strconv.Itoa(u.round), m.workload.Name, note})
 	}
 }

@@ -132,6 +132,7 @@ func (v *validator) phaseFaults(path string, p *Phase) {
 	}
 	v.need(rule{path + ".counting", p.Counting <= p.Rounds, "0 to the number of rounds"})
 	v.need(rule{path + ".duration", p.Duration > 0, "a time above 0"})
+	v.need(rule{path + ".may_end_early", !p.MayEndEarly || !p.hasEvents(), "false, or a phase without faults, group-churn and tiering-changes"})
 	v.need(rule{path + ".workloads", len(p.Workloads) > 0, "at least one workload"})
 	for i := range p.Workloads {
 		v.workloadFaults(fmt.Sprintf("%s.workloads[%d]", path, i), p, &p.Workloads[i])

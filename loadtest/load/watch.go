@@ -172,6 +172,16 @@ func (w *watch) wait(ctx, running context.Context, d time.Duration) error {
 	}
 }
 
+// extend goes on measuring until done is closed, or until ctx or a job ends.
+func (w *watch) extend(ctx, running context.Context, done <-chan struct{}) {
+	planned := time.Duration(w.turnOf.phase.Duration)
+	ctx, cancel := stopContext(ctx, done)
+	defer cancel()
+	for next := planned.Truncate(time.Second) + time.Second; pause(ctx, running.Done(), time.Until(w.start.Add(next))); next += time.Second {
+		w.second(planned, next)
+	}
+}
+
 // second is called after each second.
 func (w *watch) second(d, elapsed time.Duration) {
 	u := w.turnOf

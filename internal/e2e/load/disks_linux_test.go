@@ -172,6 +172,58 @@ phases:
 	})
 }
 
+// keepSegments links the segments of the run's topics until the test ends, so that deleting them frees no space.
+func (d smallDisk) keepSegments(t *testing.T) {
+	var wg sync.WaitGroup
+	t.Cleanup(wg.Wait)
+	wg.Go(func() {
+		for tick := time.Tick(100 * time.Millisecond); t.Context().Err() == nil; <-tick {
+			segments, _ := filepath.Glob(filepath.Join(string(d), "load-*", "*.log"))
+			for _, segment := range segments {
+				// This fails if the link exists already, or if the segment has gone.
+				_ = os.Link(segment, filepath.Join(string(d), "kept-"+filepath.Base(filepath.Dir(segment))))
+			}
+		}
+	})
+}
+
+// These runs plan to write more than their limit and more than half of the disk, but not at one time.
+func TestSoakOnSmallDisks(t *testing.T) {
+	stand.NeedAll(t)
+	s := startSecured(t, kafka.TieredStorageOn, "3", onSmallDisk...)
+	must(t, security.AllowCluster(t.Context(), s.Cluster, "operator", kadm.OpDescribe))
+	s.allow(t, "operator", kadm.OpDelete)
+	disk := diskOf(s.Node(1))
+	soak := func(t *testing.T, phase, workload string) string {
+		must(t, disk.leave(100*mebibyte))
+		return s.write(t, "soak.yaml", fmt.Sprintf(`name: soak
+targets: [{kind: tiergate}]
+phases: [{name: p, %s, workloads: [{kind: produce, partitions: 2, in_flight: 1000, %s}]}]`, phase, workload))
+	}
+
+	t.Run("the room does not come back", func(t *testing.T) {
+		file := soak(t, "rounds: 100, duration: 2s", `rate: 300, configs: {file.delete.delay.ms: "0"}`)
+		disk.keepSegments(t)
+		lowest := disk.lowestDuring(t, func() {
+			s.run(t, "operator", file).want(t, 1, "the room of deleted topics has not come back")
+		})
+		if lowest < 90*mebibyte {
+			t.Error("the run took more than a tenth of the free space")
+		}
+	})
+
+	t.Run("the room comes back", func(t *testing.T) {
+		file := soak(t, "rounds: 12, duration: 11s", `rate: 140, configs: {remote.storage.enable: "true"}`)
+		s.run(t, "load", file, "--write-limit", "14MiB").want(t, 1, `the run needs to write 2\d\.\d MiB`)
+		lowest := disk.lowestDuring(t, func() {
+			s.run(t, "operator", file, "--write-limit", "14MiB").want(t, 0, "on the disks at one time", "Passed")
+		})
+		if lowest < 85*mebibyte {
+			t.Error("the run took more than its limit")
+		}
+	})
+}
+
 // allowTenant gives the user "tenant" ACLs for its own topics, groups and transactional ids, and for nothing else.
 func (s *secured) allowTenant(t *testing.T) {
 	prefixed := func() *kadm.ACLBuilder {

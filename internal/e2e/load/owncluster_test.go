@@ -22,7 +22,7 @@ func (s *secured) scenario(t *testing.T, topics, keys string) string {
 	return s.write(t, "mine.yaml", fmt.Sprintf(`name: mine
 topics: [%s]
 targets: [{kind: tiergate}]
-phases: [{name: p, duration: 2s, workloads: [{kind: produce, partitions: 1, in_flight: 3000, %s}]}]
+phases: [{name: p, duration: 2s, may_end_early: true, workloads: [{kind: produce, partitions: 1, in_flight: 3000, %s}]}]
 `, topics, keys))
 }
 
@@ -55,6 +55,18 @@ func TestOwnCluster(t *testing.T) {
 	t.Run("full batches", func(t *testing.T) {
 		file := s.scenario(t, "{name: load-shared, records: 3000}", "replicas: -1, linger: 100ms")
 		s.run(t, "load", file).want(t, 0, "at most 1000012 bytes", "Passed")
+	})
+
+	// This user cannot read the free space. At full speed, the limit would end the turn long before the fault.
+	t.Run("a late fault", func(t *testing.T) {
+		file := s.write(t, "late.yaml", `name: late
+targets: [{kind: tiergate}]
+phases:
+  - name: p
+    duration: 4s
+    workloads: [{kind: produce, partitions: 1, in_flight: 500, configs: {remote.storage.enable: "true"}}]
+    faults: [{at: 3s, kind: proxy-restart}]`)
+		s.run(t, "load", file, "--write-limit", "1MiB").want(t, 0, "fault proxy-restart begins", "Passed", "longest pause", "were slowed down")
 	})
 
 	t.Run("compression", func(t *testing.T) {

@@ -32,5 +32,6 @@ phases:
     rounds: 6
     warm_up: 500ms
     duration: 1500ms
+    may_end_early: true # Few clusters have room for 24 s at full speed within the default write limit.
     workloads:
       - {name: maximum, kind: produce-consume, partitions: 6, in_flight: 2000}

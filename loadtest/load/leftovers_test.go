@@ -1,0 +1,35 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package load
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/lab/tierlog"
+)
+
+func TestLeftoversAreNamedAndStay(t *testing.T) {
+	w := startWatched(t, 10<<30)
+	for _, name := range []string{"team.a", "team.w-direct-9f3c52ab77e10001", "team.orders-eu-1", "load-w-direct-9f3c52ab77e10001"} {
+		if err := w.AddTopics(sim.Topic{Name: name, Partitions: []*tierlog.Log{tierlog.New(0)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.Kfake().ControlKey(kmsg.DeleteTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		t.Errorf("the run deletes %+v", req)
+		return nil, nil, false
+	})
+	r, err := w.run(t, Options{Prefix: "team."}, "topics: [{name: a}, {name: b}]\nphases: [{name: p, workloads: [{kind: produce}]}]")
+	command := "kafka-topics.sh --bootstrap-server " + w.Addresses()[0] + " --delete --topic "
+	if err == nil || !strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS") || !strings.Contains(err.Error(), command+`'team\.a'`) {
+		t.Errorf("error %v, want one with the remedy", err)
+	}
+	if notes := strings.Join(r.Notes, "\n"); !strings.HasSuffix(notes, command+`'team\.w-direct-9f3c52ab77e10001'`) {
+		t.Errorf("the notes lack the remedy:\n%s", notes)
+	}
+}
