@@ -104,10 +104,11 @@ func (c *ClientRecoveryCmd) Run(stop program.Stop, env *Env) error {
 	if err != nil {
 		return err
 	}
-	options.Dir, err = logFolder(c.Out, env)
+	out, err := openOutput(c.Out, env)
 	if err != nil {
 		return err
 	}
+	options.Dir = out.logs
 	options.Binary, err = c.binary(stop.Soon, options.Dir)
 	if err != nil {
 		return err
@@ -123,5 +124,5 @@ func (c *ClientRecoveryCmd) Run(stop program.Stop, env *Env) error {
 		r.Missing = []string{"the run ended before all events were played"}
 		r.Result = report.Evaluate(r)
 	}
-	return write(r, c.Out, "", env, runErr)
+	return out.write(r, "", runErr)
 }

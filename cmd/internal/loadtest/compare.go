@@ -19,7 +19,8 @@ type CompareCmd struct {
 // Help returns the text for --help.
 func (c *CompareCmd) Help() string {
 	return `Compares every figure that both reports have, and reports a regression only if chance is ruled out for all figures together. ` +
-		`If the runs have too few rounds for that, it says how many they need. Most scenarios need six or more.
+		`If the runs have too few rounds for that, it says how many they need. Most scenarios need six or more. ` +
+		`It cannot tell the figures of a phase whose turns were too short, or did not go as the scenario says.
 
 Example:
 
@@ -27,7 +28,7 @@ Example:
 
 Exit codes:
 
-    0   no regression is proven, possibly for lack of rounds
+    0   no regression is proven, possibly for lack of rounds, or because a run is incomplete
     1   a report could not be read
     2   a regression is proven, or the verification of the later run failed
     64  invalid command line`

@@ -93,7 +93,11 @@ func (c *FollowerCmd) Run(stop program.Stop, env *Env) error {
 	if runErr != nil {
 		faults = []string{runErr.Error()}
 	}
-	return write(tables(env, "follower", began, faults, results), c.Out, "", env, runErr)
+	r := tables(env, "follower", began, faults, results)
+	if runErr != nil && !hasResult(r) && holdsResult(c.Out) {
+		return runErr
+	}
+	return write(r, c.Out, "", env, runErr)
 }
 
 // measure returns the tables that --only selects; after an error, those that it has so far.

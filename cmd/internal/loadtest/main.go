@@ -43,7 +43,9 @@ func Main(linked string) {
 	raw.Main()
 	info, _ := debug.ReadBuildInfo()
 	stop, done := program.StopAtSignals()
+	stop, unhook := stopAtHangup(stop)
 	code := run(os.Args[1:], stop, &Env{Out: os.Stdout, Err: os.Stderr, Version: program.Version(linked, info)})
+	unhook()
 	done()
 	os.Exit(code)
 }

@@ -79,6 +79,8 @@ func TestCommandLine(t *testing.T) {
 	f("version", 0, "tiergate-loadtest v1 go", "")
 	f("run", 64, "", "expected \"<scenario>\"")
 	f("run quick --rounds=-1", 64, "", "invalid --rounds=-1: want a number above 0")
+	f("run quick -b kafka-0:9092", 64, "", "use --cluster kafka-0:9092")
+	f("run --bootstrap-server kafka-0:9092", 64, "", "use --cluster kafka-0:9092")
 	f("run quick --duration fast", 64, "", "--duration")
 	f("run nothing.yaml", 1, "", "no such file")
 	f("run quick --dry-run --target x", 1, "", `scenario quick has no target "x"`)

@@ -4,9 +4,8 @@
 package loadtest
 
 import (
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"tiergate/internal/input/parse"
@@ -22,16 +21,18 @@ type RunCmd struct {
 	Cluster     string `help:"Overrides the scenario's clusters: real (started here; needs Java 17 and Maven), sim (simulated in this process), or HOST:PORT,... of an existing cluster." placeholder:"real|sim|HOST:PORT"`
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
 	Forwards    loginconfig.Forwards `embed:""`
-	WriteLimit  string               `help:"The most that the run writes to an existing cluster, before replication, such as 2GiB. With its replicas, it may be up to half of the free space of the fullest disk. Default: a tenth of that space, or 40MiB if the space is unknown." placeholder:"SIZE"`
+	WriteLimit  string               `help:"The most that the run has on the disks of an existing cluster, before replication, such as 2GiB. With its replicas, it may be up to half of the free space of the fullest disk. Default: a tenth of that space, or 40MiB if the space is unknown." placeholder:"SIZE"`
 	Prefix      string               `help:"Begins the names of the run's topics, groups and transactional ids. Default: load-." placeholder:"TEXT"`
 	Target      []string             `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
-	Duration    time.Duration        `help:"Overrides the measured time of every phase." placeholder:"TIME"`
+	Duration    time.Duration        `help:"Overrides the measured time of every phase. If that leaves no time for a fault, the run is incomplete." placeholder:"TIME"`
 	Rounds      int                  `help:"Overrides the rounds of every phase." placeholder:"N"`
 	Phase       []string             `help:"Run only the phases whose names begin like this. May be repeated." placeholder:"NAME"`
 	Out         string               `help:"Directory for report.json, report.html and report.md, and the configurations and logs of the started processes. The run creates it. Default: bin/load, below the working directory." default:"bin/load" placeholder:"DIR"`
 	Profile     bool                 `help:"Also record CPU profiles of tiergate, for \"go tool pprof\": DIR/loadtest-logs/TARGET/PHASE-ROUND.pprof. Recording takes CPU time itself."`
 	DryRun      bool                 `help:"Only check the scenario and the flags, and print what a run would do."`
 	Doc         string               `help:"Also write the result, bounds and verification of a complete run into this Markdown file, between its marks." placeholder:"FILE" type:"existingfile"`
+	// BootstrapServers only catches the flag of tiergate's commands, to say what it is called here.
+	BootstrapServers string `short:"b" aliases:"bootstrap-server" hidden:""`
 
 	// writeLimit is WriteLimit in bytes, or 0. Validate sets it.
 	writeLimit load.Size
@@ -47,7 +48,7 @@ With --cluster and real brokers, "quick" runs the scenario quick-cluster. It tak
 Before it writes to an existing cluster, the run says how much it will write at most, and how much space the fullest disk has. ` +
 		`It refuses a scenario that does not fit, and stops if a disk fills up meanwhile. Reading the free space needs the ACL DESCRIBE on the cluster.
 
-Ctrl-C ends the run and reports the results so far, after verification. A second Ctrl-C stops at once, without verification.
+Ctrl-C ends the run and reports the results so far, after verification. So do SIGTERM and SIGHUP. A second Ctrl-C stops at once, without verification.
 
 Examples:
 
@@ -56,22 +57,24 @@ Examples:
     tiergate-loadtest run quick --cluster kafka-0:9092 --connect-to kafka-0:9092=127.0.0.1:19092
     tiergate-loadtest run quick --cluster kafka-0:9092 --prefix team-a. --write-limit 2GiB
     tiergate-loadtest run maximum-and-half --target direct --target tiergate --rounds 2
-    tiergate-loadtest run endurance --duration 2m
+    tiergate-loadtest run endurance --duration 6m
     tiergate-loadtest run bench --phase down-1MiB-16 --phase ping --target tiergate --target haproxy
     tiergate-loadtest run mine.yaml --dry-run
     tiergate-loadtest run mine.yaml --cluster kafka-0:9092 --out /tmp/report
 
 Exit codes:
 
-    0   all phases ran, every record was verified, and every bound of the scenario is met
+    0   all turns and faults were played, every record was verified, and every bound of the scenario is met
     1   the scenario is invalid or does not fit the write limit, or the run could not start, or failed
-    2   a record was lost, duplicated, out of order or corrupt, a response was wrong, a bound is missed, or a measurement is missing
+    2   a record was lost, duplicated, out of order or corrupt, a response was wrong, or a bound is missed; or a turn, a fault or a measurement is missing or was cut short
     64  invalid command line`
 }
 
 // Validate is called by kong when the flags are parsed.
 func (c *RunCmd) Validate() error {
 	switch {
+	case c.BootstrapServers != "":
+		return errors.New("-b and --bootstrap-server are not flags of this command: use --cluster " + c.BootstrapServers)
 	case c.Duration < 0:
 		return fmt.Errorf("invalid --duration=%v: want a time above 0", c.Duration)
 	case c.Rounds < 0:
@@ -108,7 +111,7 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
 		ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
 	}
-	plan, err := load.Plan(o) // also for a real run: one that is refused must not replace the logs of the last one
+	plan, err := load.Plan(o) // also for a real run, which must not create its directory if it is refused
 	if err != nil {
 		return err
 	}
@@ -116,9 +119,12 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 		_, err := fmt.Fprintf(env.Out, "%s\nNothing was started. A run writes to %s.\n", plan, c.Out)
 		return err
 	}
-	if o.Folder, err = logFolder(c.Out, env); err != nil {
+	out, err := openOutput(c.Out, env)
+	if err != nil {
 		return err
 	}
+	o.Folder = out.logs
+	defer surviveBrokenPipe()()
 	shown := newProgress(env.Err)
 	o.Progress = shown
 	r, runErr := load.Run(stop.Soon, o)
@@ -129,18 +135,5 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	if runErr != nil || r.Interrupted {
 		c.Doc = "" // an incomplete run does not replace a complete one
 	}
-	return write(r, c.Out, c.Doc, env, runErr)
-}
-
-// logFolder creates the directory of the report, and an empty subdirectory for configurations and logs.
-func logFolder(out string, env *Env) (string, error) {
-	folder, err := reportFolder(out, env)
-	if err != nil {
-		return "", err
-	}
-	logs := filepath.Join(folder, "loadtest-logs") // It is replaced, so its name must be unlikely to exist.
-	if err := os.RemoveAll(logs); err != nil {
-		return "", err
-	}
-	return logs, os.Mkdir(logs, 0o750)
+	return out.write(r, c.Doc, runErr)
 }

@@ -14,4 +14,18 @@
 //
 // Wherever tiergate ends a session, abandons a connection or refuses a client, the harmless situation that looks most
 // like the fault must leave clients alone. twins.go has those events.
+//
+// The routes are direct, through a nodes listener, and through an sni listener. The sni listener, the event "name" and
+// the harmless events need unshare. The others run without it, with --listener nodes.
+//
+// A run passes if all these conditions are met:
+//
+//   - Every client behind tiergate catches up within a minute, and no record fails, is lost or is duplicated.
+//   - The longest pause of such a client is at most 2 s longer than that of the same client on the direct route. If the
+//     direct client is stuck, the slowest direct client that caught up counts instead.
+//   - In the harmless events, tiergate ends no session, and the brokers get at most 1.1 times as many connections as from
+//     direct clients. The event proxy-restart is exempt.
+//
+// Clients choose brokers at random. So if a pause is too long, the event is repeated up to three times (--extra-rounds),
+// and the longest pauses of all rounds are compared.
 package clientrecovery

@@ -1,0 +1,56 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package loadtest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"tiergate/internal/lab/sim"
+	"tiergate/internal/testkit"
+	"tiergate/loadtest/report"
+)
+
+// existing starts a simulated cluster, and returns it with the arguments that run a scenario of this duration on it.
+func existing(t *testing.T, out, duration string) (c *sim.Cluster, args []string) {
+	t.Helper()
+	c, err := sim.New(sim.Options{Brokers: 1})
+	testkit.Must(t, err)
+	t.Cleanup(c.Close)
+	file := filepath.Join(t.TempDir(), "s.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte(`name: s
+topics: [{name: shared}]
+targets: [{kind: direct}]
+phases: [{name: p, duration: `+duration+`, workloads: [{kind: produce, rate: 50, partitions: 1, in_flight: 100}]}]`), 0o600))
+	return c, []string{"run", file, "--cluster", c.Addresses()[0], "--out", out}
+}
+
+func TestLastResultStaysUntilThereIsANewOne(t *testing.T) {
+	out := t.TempDir()
+	c, args := existing(t, out, "500ms")
+	log := filepath.Join(out, logsName, "earlier.log")
+	f := func(free int64, wantCode int, wantOutcome report.Outcome, wantKept bool) {
+		t.Helper()
+		c.SetDisk(0, sim.Disk{UsableBytes: free, TotalBytes: 1 << 40})
+		code, _, errs := command(t, args...)
+		r, err := report.ReadFile(filepath.Join(out, "report.json"))
+		testkit.Must(t, err)
+		_, err = os.Stat(log)
+		said := strings.Contains(errs, "keeps the report and the logs of an earlier run")
+		if code != wantCode || r.Result.Outcome != wantOutcome || (err == nil) != wantKept || said != wantKept {
+			t.Fatalf("exit code %d, outcome %s, earlier log: %v\n%s", code, r.Result.Outcome, err, errs)
+		}
+		if _, err := os.Stat(filepath.Join(out, newLogsName)); (err == nil) != wantKept {
+			t.Errorf("the directory for new logs: %v", err)
+		}
+		testkit.Must(t, os.WriteFile(log, nil, 0o600))
+	}
+	const full, empty = 1000, 1 << 30
+	f(full, 1, report.Incomplete, false)
+	f(empty, 0, report.Passed, false)
+	f(full, 1, report.Passed, true)
+	f(empty, 0, report.Passed, false)
+}

@@ -1,0 +1,54 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+//go:build unix
+
+package loadtest
+
+import (
+	"bufio"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tiergate/internal/testkit"
+	"tiergate/loadtest/report"
+)
+
+// A closed terminal sends SIGHUP, and ends the reader of the output too.
+func TestHangupCleansUp(t *testing.T) {
+	// Under nohup, the child would inherit that the signal is ignored. It does not inherit a handler.
+	_, unhook := signal.NotifyContext(t.Context(), syscall.SIGHUP)
+	defer unhook()
+	out := t.TempDir()
+	c, args := existing(t, out, "5m")
+	cmd := exec.CommandContext(t.Context(), "tiergate-loadtest", args...)
+	progress, err := cmd.StderrPipe()
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
+	lines := bufio.NewScanner(progress)
+	for lines.Scan() && !strings.HasPrefix(lines.Text(), "phase p") {
+		t.Log(lines.Text())
+	}
+	testkit.Must(t, progress.Close())
+	testkit.Must(t, cmd.Process.Signal(syscall.SIGHUP))
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {
+		t.Fatalf("%v, want exit code 2", err)
+	}
+
+	r, err := report.ReadFile(filepath.Join(out, "report.json"))
+	testkit.Must(t, err)
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Addresses()...))
+	testkit.Must(t, err)
+	defer client.Close()
+	topics, err := kadm.NewClient(client).ListTopics(t.Context())
+	if err != nil || len(topics) > 0 || !r.Interrupted {
+		t.Errorf("topics %v (%v), interrupted: %v", topics.Names(), err, r.Interrupted)
+	}
+}
