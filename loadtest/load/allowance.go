@@ -37,7 +37,8 @@ func (u *turn) allowance(w *Workload) *allowance {
 }
 
 // take reports whether one more record may be sent. When the share of the warm-up is used, take ends the warm-up, and
-// waits until the measured time begins. The records that pace has made due until then are left out.
+// waits until the measured time begins. The records that pace has made due until then are left out, also if the
+// producer is so far behind that the measured time has begun already.
 func (a *allowance) take(ctx context.Context, stop <-chan struct{}, pace *pace) bool {
 	if a == nil {
 		return true
@@ -45,16 +46,18 @@ func (a *allowance) take(ctx context.Context, stop <-chan struct{}, pace *pace) 
 	if a.usedUp() {
 		return false
 	}
-	if a.taken == a.warmUp && !a.turn.hasBegun() {
-		a.turn.endWarmUp()
-		select {
-		case <-a.turn.begun:
-			pace.skipTo(a.turn.began)
-		case <-stop:
-			return false
-		case <-ctx.Done():
-			return false
+	if a.taken == a.warmUp {
+		if !a.turn.hasBegun() {
+			a.turn.endWarmUp()
+			select {
+			case <-a.turn.begun:
+			case <-stop:
+				return false
+			case <-ctx.Done():
+				return false
+			}
 		}
+		pace.skipTo(a.turn.began)
 	}
 	a.taken++
 	return true

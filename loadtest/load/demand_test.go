@@ -128,6 +128,24 @@ func TestLateStartStaysWithinThePlan(t *testing.T) {
 	}
 }
 
+// A producer that waits for its first response has not used up the warm-up's share when the measured time begins.
+func TestBacklogOfALateStartStaysWithinThePlan(t *testing.T) {
+	w := startWatched(t, 10<<30)
+	var once sync.Once
+	w.Kfake().ControlKey(kmsg.Produce.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+		delay := 30 * time.Millisecond
+		once.Do(func() { delay = 2 * time.Second })
+		w.Kfake().SleepControl(func() { pause(t.Context(), nil, delay) })
+		return nil, nil, false
+	})
+	r, err := w.run(t, Options{}, `phases: [{name: p, duration: 1s, workloads: [{kind: produce, rate: 100, partitions: 1, in_flight: 10}]}]`)
+	wantOutcome(t, r, err, report.Passed)
+	round := r.Target("direct").Workload("produce").Round(1)
+	if early := float64(round.Counts.Sent) - 100*round.Seconds; early > 110 {
+		t.Errorf("%.0f records were due before the measured time, want those of one second", early)
+	}
+}
+
 func TestRefusalNamesALimitThatWorks(t *testing.T) {
 	const keys = `topics: [{name: shared, records: 2000}]
 phases: [{name: p, duration: 1h, may_end_early: true, workloads: [{kind: produce, partitions: 1, in_flight: 100}]}]`
