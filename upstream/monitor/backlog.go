@@ -76,6 +76,8 @@ type wait struct {
 	// Released, the last round with a delay or the first one without.
 	Delays   bool
 	Released instant
+	// Pace is only written by Save. Releases up to 1.3.0 need one sample in it when they take over.
+	Pace struct{ Backlogs []sample }
 }
 
 // segment is what is known of the segment of the first pending record. It begins again with each upload.

@@ -49,8 +49,10 @@ func (m *Monitor) Save() []byte {
 	paces := map[*pace]bool{}
 	for _, p := range m.Partitions() {
 		s := saved{Topic: p.Topic, TopicID: p.topicID, Partition: p.Partition, Stall: p.stall, Bounds: p.backlog, Kept: p.kept}
-		if w := p.backlog.Wait; w != nil {
+		s.Bounds = s.Bounds.inherited()
+		if l, w := &s.Bounds, s.Bounds.Wait; w != nil {
 			s.Segment = w.segment
+			w.Pace.Backlogs = []sample{{l.LogEnd - l.First, l.Seen}}
 		}
 		if !paces[p.pace] {
 			paces[p.pace] = true

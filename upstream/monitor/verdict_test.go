@@ -410,3 +410,32 @@ func TestHistoryOfRelease(t *testing.T) {
 		t.Errorf("overdue by %v, want 10m", got)
 	}
 }
+
+// 1.2.0 and 1.3.0 read the first sample of a waiting partition's pace without a check, so a way back must find one.
+func TestHistoryForEarlierRelease(t *testing.T) {
+	l := smallSegments()
+	l.storage = fails
+	l.run(5, 10, 0)
+	var all []struct {
+		Bounds struct {
+			Wait *struct{ Pace struct{ Backlogs []sample } }
+		}
+	}
+	if err := gob.NewDecoder(bytes.NewReader((&Monitor{partitions: []*Partition{l.last}}).Save())).Decode(&all); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := all[0].Bounds.Wait.Pace.Backlogs, (sample{100, l.now}); len(got) != 1 || got[0] != want {
+		t.Errorf("samples %v, want only %v", got, want)
+	}
+}
+
+// A reload or an upgrade in the middle of a recovery raises no alarm.
+func TestPaceIsHandedOver(t *testing.T) {
+	l := smallSegments()
+	l.copyTime = 20 * second
+	l.run(1, 800, 0)
+	l.run(5, 0, 0)
+	l.upgradeMonitor(t)
+	l.pass(0, hundred, 0)
+	wantOutcome(t, "the first round of the next process", l.round(), "catching_up")
+}
