@@ -4,12 +4,14 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
-	"syscall"
+	"os"
 	"time"
 
 	"tiergate/internal/identity"
@@ -44,15 +46,21 @@ const (
 	SendProxyV2 SendProxy = 2
 )
 
-// arrival is a connection between accept and its session.
+// arrival is a connection between accept and its session. Other goroutines than its own use only conn and cancel.
 type arrival struct {
 	endpoint *endpoint
 	conn     net.Conn
+	// cancel ends the arrival's waits for other handshakes, and records why.
+	cancel context.CancelCauseFunc
 	// peer is the client's address, as the PROXY protocol tells it where it is used;
 	// local is the address that the client connected to.
 	peer, local net.Addr
-	// prefix are bytes that were read behind a PROXY protocol header.
+	// prefix are bytes that were read, and that belong to the next step: the TLS handshake, or the session.
 	prefix []byte
+	// secured is set once the TLS handshake is complete.
+	secured *clientHandshake
+	// ready is when the wait for the first request began.
+	ready time.Time
 	// socket is what the session gets.
 	socket reactor.Socket
 	// subject is the client's, and certificate what the broker gets, where the endpoint has Identities.
@@ -60,208 +68,203 @@ type arrival struct {
 	certificate *tls.Certificate
 }
 
-// admit gives an accepted connection to a loop, after its PROXY protocol header and its
-// TLS handshake where the endpoint has those.
+// admit makes an accepted connection pending, and starts its goroutine.
 func (e *endpoint) admit(a *arrival) {
+	s := e.server
 	if e.ProxyProtocol == ProxyProtocolOff { // else the client is not known yet
-		if err := e.server.admission.precheck(a.peer); err != nil {
+		if err := s.admission.precheck(a.peer); err != nil {
 			resetConn(a.conn)
-			e.refuse(a, err)
+			a.refuse(err)
 			return
 		}
 	}
 	if conn, ok := a.conn.(*net.TCPConn); ok {
-		// NoDelay is Go's default. A peer that left already makes this fail; its session
-		// will find out.
+		// NoDelay is Go's default. A peer that left already makes this fail; the first read will find out.
 		_ = conn.SetKeepAliveConfig(tcp.ClientKeepAlive())
 	}
-	if e.TLS == nil && e.ProxyProtocol == ProxyProtocolOff {
-		var err error
-		a.socket, err = reactor.Detach(a.conn, nil)
-		e.assign(a, err)
+	// The server ends this context through pending.close.
+	ctx, cancel := context.WithCancelCause(context.Background())
+	a.cancel = cancel
+	if err := s.pending.enter(s.ctx, a); err != nil {
+		dismiss(err, a)
+		a.refuse(err)
 		return
 	}
-	ctx, cancel := context.WithCancelCause(e.server.ctx)
-	receive := func() {
-		e.receive(ctx, a)
-		cancel(nil)
-	}
-	if !e.server.pending.enter(ctx, a, cancel) || !e.server.receiving(receive) {
-		cancel(nil)
-		e.server.pending.leave(a)
-		resetConn(a.conn)
+	if !s.receiving(func() { a.receive(ctx) }) {
+		s.pending.leave(a)
+		dismiss(errStopping, a)
 	}
 }
 
-// receive prepares an arrival for its session, off the loops. All steps together may take ClientHandshakeTimeout.
-func (e *endpoint) receive(ctx context.Context, a *arrival) {
-	ctx, cancel := context.WithTimeout(ctx, e.server.opts.Load().ClientHandshakeTimeout)
-	defer cancel()
-	conn := a.conn
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })
-	defer stop()
-	err := e.server.recovered(func() error { return a.negotiate(ctx) })
-	e.server.pending.leave(a)
+// dismiss closes pending connections at once, so that their descriptors are free. Their goroutines report why.
+func dismiss(why error, arrivals ...*arrival) {
+	for _, a := range arrivals {
+		if !errors.Is(why, errIdle) {
+			resetOn(a.conn)
+		}
+		a.cancel(why)
+		_ = a.conn.Close()
+	}
+}
+
+// receive waits for an arrival's first request, off the loops, and then gives the connection to a loop.
+func (a *arrival) receive(ctx context.Context) {
+	s := a.endpoint.server
+	defer a.cancel(nil)
+	err := s.recovered(func() error { return a.prepare(ctx) })
 	if err != nil {
-		if cause := context.Cause(ctx); errors.Is(cause, errManyPending) || errors.Is(cause, errLargePending) {
-			err = cause
-		}
-		if ctx.Err() != nil {
-			resetOn(conn)
-		}
-		_ = conn.Close()
+		_ = a.conn.Close()
+		s.pending.leave(a)
+		a.refuse(cmp.Or(context.Cause(ctx), err))
+		return
 	}
-	e.assign(a, err)
+	if err = a.becomeSession(); err != nil {
+		a.socket.Reset()
+		a.refuse(err)
+		return
+	}
+	l := s.pick()
+	l.post(func() { newSession(l, a) })
 }
 
-// negotiate reads the PROXY protocol header and runs the TLS handshake. On success a.socket has
-// the descriptor, and a.conn is closed.
+// becomeSession counts a pending connection as a session instead, if the limits allow that.
+func (a *arrival) becomeSession() error {
+	s := a.endpoint.server
+	err := s.admit(a.peer)
+	s.pending.leave(a) // only now, because admit may wait while the descriptor is open
+	if err != nil {
+		return err
+	}
+	if !s.pending.yieldDescriptor(shareOf(a.peer)) {
+		s.admission.leave(a.peer)
+		return fmt.Errorf("%w: connections that have sent no request yet use the remaining descriptors", errTooManySessions)
+	}
+	return nil
+}
+
+// prepare takes the steps between accept and the session. On success a.socket has the descriptor, and a.conn is closed.
+func (a *arrival) prepare(ctx context.Context) error {
+	if a.endpoint.TLS != nil || a.endpoint.ProxyProtocol != ProxyProtocolOff {
+		if err := a.negotiate(ctx); err != nil {
+			return err
+		}
+	}
+	a.ready = time.Now()
+	a.endpoint.server.pending.update(a, func(w *wait) { w.ready = a.ready })
+	if err := a.awaitFirstByte(); err != nil {
+		return err
+	}
+	return a.detach(ctx)
+}
+
+// detach prepares the socket and the certificate for the session.
+func (a *arrival) detach(ctx context.Context) (err error) {
+	if a.secured == nil {
+		a.socket, err = reactor.Detach(a.conn, nil)
+		return err
+	}
+	if err = a.secured.issueCertificate(ctx); err != nil {
+		resetOn(a.conn)
+		return err
+	}
+	a.socket, err = reactor.Detach(a.conn, a.secured.layer)
+	return err
+}
+
+// negotiate reads the PROXY protocol header and runs the TLS handshake. Both together may take ClientHandshakeTimeout.
 func (a *arrival) negotiate(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, a.endpoint.server.opts.Load().ClientHandshakeTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = a.conn.SetReadDeadline(time.Unix(1, 0)) })
+	defer func() {
+		stop()
+		if ctx.Err() != nil {
+			resetOn(a.conn)
+			err = cmp.Or(err, ctx.Err())
+		}
+	}()
 	if a.endpoint.ProxyProtocol != ProxyProtocolOff {
 		if err := a.readHeader(); err != nil {
 			return fmt.Errorf("PROXY protocol: %w", err)
 		}
 	}
 	if a.endpoint.TLS == nil {
-		a.socket, err = reactor.Detach(a.conn, nil)
-		return err
+		return nil
 	}
 	if err := a.awaitFirstByte(); err != nil {
 		return err
 	}
-	a.followReload()
-	c := &handshakeConn{Conn: a.conn, a: a, ctx: ctx}
-	defer c.releaseSlot()
-	if err := c.takeSlot(); err != nil {
-		return err
-	}
-	config, identities := a.endpoint.TLS(), a.endpoint.Identities
-	if identities != nil {
-		config = identities.Guard(config, &a.subject)
-	}
-	a.socket, err = handshake(ctx, c, a.prefix, PeerClient, config)
-	a.prefix = nil
-	if err != nil || identities == nil {
-		return err
-	}
-	// The slot is still taken, so MaxHandshakes bounds the issuing too.
-	if a.certificate, err = identities.Certificate(a.subject); err != nil {
-		a.socket.Reset()
-	}
-	return err
+	return a.secure(ctx)
 }
 
-// awaitFirstByte waits for the client's first byte and keeps it: a client that has sent nothing yet
-// costs no more than a goroutine.
+// awaitFirstByte waits for the first byte of the handshake or of the first request, and keeps it. After a handshake, only
+// plaintext counts, so that the close_notify of a health check is not taken for a request.
 func (a *arrival) awaitFirstByte() error {
-	if len(a.prefix) > 0 {
-		return nil
-	}
-	first, err := a.more(make([]byte, 0, 1), 1)
-	switch {
-	case err == nil:
+	if len(a.prefix) == 0 {
+		read := a.read
+		if a.secured != nil {
+			read = a.secured.plaintext.Read
+		}
+		first := make([]byte, 1)
+		if n, err := read(first); n == 0 {
+			return a.explainSilence(err)
+		}
 		a.prefix = first
-		return nil
-	case peerClosed(err):
+	}
+	a.followReload()
+	return nil
+}
+
+// explainSilence returns why no first byte has come.
+func (a *arrival) explainSilence(err error) error {
+	var failed *os.SyscallError
+	switch {
+	case peerClosed(err), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &failed):
 		return errSilent
+	case a.secured != nil:
+		return brokenTLS{err}
 	}
 	return fmt.Errorf("waiting for the client's first bytes: %w", err)
 }
 
-// followReload gives a client that has been silent during a reload the new certificates and the new broker.
+// brokenTLS is an error of crypto/tls between the handshake and the first request.
+type brokenTLS struct{ error }
+
+// explain returns the reason and the error that a session would report.
+func (b brokenTLS) explain() (reason, error) {
+	switch {
+	case reactor.IsAlert(b.error):
+		return reasonTLS, ExplainTLS(PeerClient, b.error)
+	case tooManyKeyUpdates(b.error):
+		return reasonKeyUpdates, fmt.Errorf("from the client: %w", errKeyUpdates)
+	}
+	return reasonMalformed, fmt.Errorf("from the client: %w: %w", reactor.ErrTLS, b.error)
+}
+
+// followReload gives a client that has been silent during a reload the new certificates and the new broker, if it speaks
+// the same protocols.
 func (a *arrival) followReload() {
-	now := a.endpoint.socket.endpoint.Load()
-	if now.TLS != nil && now.ProxyProtocol == a.endpoint.ProxyProtocol {
+	old, now := a.endpoint, a.endpoint.socket.endpoint.Load()
+	if (now.TLS == nil) != (old.TLS == nil) || now.ProxyProtocol != old.ProxyProtocol {
+		return
+	}
+	if a.secured == nil || a.verifiedFor(now) {
 		a.endpoint = now
 	}
+}
+
+// verifiedFor reports whether a handshake that is complete also holds for the endpoint of a later reload. If it does
+// not, the reload treats the client's session like those that were open before.
+func (a *arrival) verifiedFor(next *endpoint) bool {
+	if next.route != a.endpoint.route || (next.Identities == nil) != (a.endpoint.Identities == nil) {
+		return false
+	}
+	return next.Identities == nil || next.Identities.Allows(a.subject)
 }
 
 // read waits for bytes of the client.
 func (a *arrival) read(b []byte) (int, error) {
 	return a.endpoint.server.pending.awaiting(a, a.conn.Read, b)
-}
-
-// handshakeConn is the connection of an arrival during its TLS handshake. It holds a handshake slot while it
-// computes, and releases the slot while it waits for the client. Otherwise a few clients that stop in mid-handshake
-// would lock all others out.
-type handshakeConn struct {
-	net.Conn
-	a     *arrival
-	ctx   context.Context
-	slots *handshakeSlots // not nil while it has a slot
-	// signed is true once the client was sent something. Most of the computation is then done.
-	signed bool
-}
-
-// Write is called by crypto/tls once the certificate's signature is computed.
-func (c *handshakeConn) Write(b []byte) (int, error) {
-	c.signed = true
-	return c.Conn.Write(b)
-}
-
-// Close is called by crypto/tls. If the handshake timed out or tiergate is stopping, Close resets the connection,
-// so that the client tries again.
-func (c *handshakeConn) Close() error {
-	if c.ctx.Err() != nil {
-		resetOn(c.Conn)
-	}
-	return c.Conn.Close()
-}
-
-// Read gives the slot back until bytes are there.
-func (c *handshakeConn) Read(b []byte) (int, error) {
-	c.releaseSlot()
-	n, err := c.a.read(b)
-	if slotErr := c.takeSlot(); slotErr != nil {
-		return n, slotErr
-	}
-	return n, err
-}
-
-// SyscallConn is for reactor.Detach.
-func (c *handshakeConn) SyscallConn() (syscall.RawConn, error) {
-	raw, ok := c.Conn.(syscall.Conn)
-	if !ok {
-		return nil, fmt.Errorf("connection of type %T has no descriptor", c.Conn)
-	}
-	return raw.SyscallConn()
-}
-
-func (c *handshakeConn) takeSlot() error {
-	slots := &c.a.endpoint.server.pending.slots
-	queue := &slots.beginning
-	if c.signed {
-		queue = &slots.signed
-	}
-	if err := slots.take(c.ctx, queue, shareOf(c.a.peer)); err != nil {
-		return err
-	}
-	c.slots = slots
-	return nil
-}
-
-func (c *handshakeConn) releaseSlot() {
-	if c.slots != nil {
-		c.slots.give()
-		c.slots = nil
-	}
-}
-
-// assign gives the socket to the next loop, or refuses the client for err.
-func (e *endpoint) assign(a *arrival, err error) {
-	if err == nil {
-		err = e.server.admit(a.peer)
-		if err != nil {
-			a.socket.Reset()
-		}
-	}
-	if err != nil {
-		e.refuse(a, err)
-		return
-	}
-	a.conn = nil
-	l := e.server.pick()
-	l.post(func() { newSession(l, a) })
 }
 
 // resetConn resets a connection that gets no session. A client mistakes an ordinary close before the first response
@@ -279,10 +282,20 @@ func resetOn(c net.Conn) {
 }
 
 // refuse counts a connection that got no session, and logs the reason at a limited rate.
-func (e *endpoint) refuse(a *arrival, err error) {
-	why := refusalHandshake
+func (a *arrival) refuse(err error) {
+	e, why := a.endpoint, refusalHandshake
+	var broken brokenTLS
 	switch {
-	case e.server.ctx.Err() != nil:
+	case e.server.ctx.Err() != nil, errors.Is(err, errStopping):
+		return
+	case errors.Is(err, errNoRequest):
+		a.countEnded(reasonNoRequest, noRequestWithin(e.server.opts.Load().FirstRequestTimeout))
+		return
+	case errors.Is(err, errIdle):
+		a.countEnded(reasonIdle, nil)
+		return
+	case errors.As(err, &broken):
+		a.countEnded(broken.explain())
 		return
 	case errors.Is(err, errSilent):
 		e.server.log.Debug("connection closed before sending any data", "listener", e.Listener, "client", a.peer.String())
@@ -291,7 +304,7 @@ func (e *endpoint) refuse(a *arrival, err error) {
 		why = refusalSessions
 	case errors.Is(err, errTooManyOfClient):
 		why = refusalClient
-	case errors.Is(err, errManyPending), errors.Is(err, errLargePending):
+	case errors.Is(err, errManyPending), errors.Is(err, errManySilent), errors.Is(err, errLargePending):
 		why = refusalPending
 	case tcp.LocalShortage(err):
 		why = refusalShortage
@@ -306,19 +319,23 @@ func (e *endpoint) refuse(a *arrival, err error) {
 	}
 }
 
+// countEnded reports a connection that ended before its first request for a reason that sessions have too. It counts as
+// a session that was opened and ended, so that each reason has one metric and one message.
+func (a *arrival) countEnded(why reason, err error) {
+	e, m := a.endpoint, a.endpoint.server.metrics
+	count := m.acquire(e.Listener)
+	count.opened.Inc()
+	m.release(count)
+	m.ended.WithLabelValues(why.String()).Inc()
+
+	serverName := ""
+	if a.secured != nil {
+		serverName = a.secured.plaintext.ConnectionState().ServerName
+	}
+	if why.isError() {
+		e.warnEnd(a.peer, a.subject, e.brokerName(serverName), why, err)
+	}
+}
+
 // errSilent is nearly always a health check.
 var errSilent = errors.New("connection closed before sending any data")
-
-// handshake runs a TLS handshake over c, off the loops, and detaches the socket from c. It always closes c. prefix
-// holds the bytes that were already read from c.
-func handshake(ctx context.Context, c net.Conn, prefix []byte, with Peer, config *tls.Config) (reactor.Socket, error) {
-	side := tls.Server
-	if with == PeerBroker {
-		side = tls.Client
-	}
-	layer, err := reactor.Handshake(ctx, c, prefix, side, config)
-	if err != nil {
-		return reactor.Socket{}, fmt.Errorf("TLS handshake: %w", ExplainTLS(with, err))
-	}
-	return reactor.Detach(c, layer)
-}

@@ -206,7 +206,7 @@ func TestLocalShortage(t *testing.T) {
 		c, err := net.Dial("tcp", p.address)
 		if err == nil {
 			_ = c.SetDeadline(time.Now().Add(patience))
-			err = ending(t, c)
+			err = endingOfBegun(t, c)
 			c.Close()
 		}
 		if !errors.Is(err, syscall.ECONNRESET) {

@@ -47,7 +47,7 @@ var refusals = []string{
 // others out, and a health check, which has one connection, is always served. IPv6 addresses are grouped by their
 // /64, because a client can choose any address in it. Such an address or group is called a share.
 //
-// Dormant sessions make room before all others, and for a client of any address.
+// Dormant sessions make room before all others, also for a client of their own address: see mayDisplace.
 type admission struct {
 	mu sync.Mutex
 	// max limits all sessions, and maxPerClient those of one address. 0 means no limit.
@@ -77,10 +77,14 @@ func (a *admission) bound(most, mostPerClient int) {
 func (a *admission) precheck(peer net.Addr) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.full() && len(a.dormant) == 0 && !a.claims(shareOf(peer)) {
-		return a.tooMany()
+	share := shareOf(peer)
+	if !a.full() || a.claims(share) {
+		return nil
 	}
-	return nil
+	if _, n := a.mostDormant(share); n > 0 {
+		return nil
+	}
+	return a.tooMany()
 }
 
 func (a *admission) full() bool { return a.max > 0 && a.open >= a.max }
@@ -168,6 +172,13 @@ func (a *admission) sessions() int {
 	return a.open
 }
 
+// sessionsOf returns how many sessions a share has.
+func (a *admission) sessionsOf(share netip.Addr) int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.shares[share]
+}
+
 // limit returns the largest number of sessions, or 0 if there is no limit.
 func (a *admission) limit() int {
 	a.mu.Lock()
@@ -189,7 +200,7 @@ func (s *Server) admit(peer net.Addr) error {
 	}
 	// The first attempt may only find that the chosen sessions have woken since the last tick.
 	for range 2 {
-		s.displaceDormant()
+		s.displaceDormant(shareOf(peer))
 		if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
 			return err
 		}
@@ -227,16 +238,18 @@ func idlest(all []candidate, n int) []candidate {
 
 // Descriptors that are not for sessions.
 const (
-	// ownDescriptors are for the admin port (64), the service client and files.
+	// ownDescriptors are for the admin port (64), the service client, files, and newcomerDescriptors.
 	ownDescriptors = 150
-	// Pipes may use 1/pipePart of all descriptors, and connections without a session 1/pendingPart.
+	// newcomerDescriptors let clients wait for their first byte while sessions use all of their descriptors.
+	newcomerDescriptors = 32
+	// Pipes may use 1/pipePart of all descriptors, and handshakes 1/pendingPart.
 	pipePart, pendingPart = 16, 8
 )
 
-// share divides the descriptors that the process may have: it returns how many sessions there
-// can be, and bounds pipes and connections without a session.
-func (o *Options) share() (sessions int) {
-	all := o.MaxDescriptors
+// share divides the descriptors that the process may have. It bounds pipes and handshakes. It returns how many sessions
+// there can be, and how many descriptors sessions and pending connections have together.
+func (o *Options) share() (sessions, descriptors int) {
+	all, reserved := o.MaxDescriptors, newcomerDescriptors
 	if o.MaxPipes > 0 {
 		o.MaxPipes = min(o.MaxPipes, max(1, all/pipePart/2))
 		all -= 2 * o.MaxPipes
@@ -244,8 +257,10 @@ func (o *Options) share() (sessions int) {
 	if slices.ContainsFunc(o.Endpoints, func(e Endpoint) bool { return e.TLS != nil || e.ProxyProtocol != ProxyProtocolOff }) {
 		o.MaxPendingConnections = min(o.MaxPendingConnections, max(1, o.MaxDescriptors/pendingPart))
 		all -= o.MaxPendingConnections
+		reserved = max(reserved, o.MaxPendingConnections)
 	}
-	return max(1, (all-ownDescriptors-o.Loops*reactor.PollerDescriptors-len(o.Endpoints))/2)
+	sessions = max(1, (all-ownDescriptors-o.Loops*reactor.PollerDescriptors-len(o.Endpoints))/2)
+	return sessions, 2*sessions + reserved
 }
 
 // paced waits until AcceptRate allows one more connection. Later connections wait in the kernel's accept queue

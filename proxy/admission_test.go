@@ -91,7 +91,7 @@ func TestSessionsAreSharedBehindABalancer(t *testing.T) {
 	}
 	served(t, from("10.0.0.2"))
 	before := testutil.ToFloat64(s.metrics.refused.WithLabelValues(refusalSessions))
-	_ = ending(t, from("10.0.0.1"))
+	_ = endingOfBegun(t, from("10.0.0.1"))
 	await(t, "the refusal", func() bool { return testutil.ToFloat64(s.metrics.refused.WithLabelValues(refusalSessions)) == before+1 })
 }
 

@@ -22,7 +22,7 @@ import (
 // request would make the kernel drop them.
 func TestDrainWaitsForTheSendQueue(t *testing.T) {
 	s := newServerWithoutTicks(t, newBroker(t, bodyOf(200_000)).dial, rewrite.Rules{}, func(o *Options) { o.LingerTimeout = time.Hour })
-	c := connect(t, s)
+	c := begin(t, connect(t, s))
 	_ = c.SetReadBuffer(64 << 10)
 	awaitSession(t, s, "the send buffer takes the response", func(se *session) bool {
 		return unix.SetsockoptInt(se.client.State().Descriptor, unix.SOL_SOCKET, unix.SO_SNDBUF, 1<<20) == nil

@@ -100,14 +100,17 @@ func (s *session) serverName() string {
 const maxServerName = 255
 
 // brokerName says which broker the session is for.
-func (s *session) brokerName() string {
-	switch name := s.serverName(); {
-	case s.endpoint.DialName == nil:
-		return s.endpoint.Broker
-	case name == "":
-		return s.endpoint.Broker + ": none"
+func (s *session) brokerName() string { return s.endpoint.brokerName(s.serverName()) }
+
+// brokerName says which broker a client with a server name gets.
+func (e *endpoint) brokerName(serverName string) string {
+	switch {
+	case e.DialName == nil:
+		return e.Broker
+	case serverName == "":
+		return e.Broker + ": none"
 	default:
-		return s.endpoint.Broker + ": " + name[:min(len(name), maxServerName)]
+		return e.Broker + ": " + serverName[:min(len(serverName), maxServerName)]
 	}
 }
 
@@ -223,10 +226,10 @@ func (l *brokerLink) noteClose(err error) error {
 // brokerHandshake runs the TLS handshake with a broker, as the client where identities are passed on.
 func (e *endpoint) brokerHandshake(ctx context.Context, c net.Conn, name string, certificate *tls.Certificate) (reactor.Socket, error) {
 	if e.Identities == nil {
-		return handshake(ctx, c, nil, PeerBroker, e.BrokerTLS(name))
+		return handshakeAndDetach(ctx, c, PeerBroker, e.BrokerTLS(name))
 	}
 	config, presented := identity.Present(e.BrokerTLS(name), certificate)
-	socket, err := handshake(ctx, c, nil, PeerBroker, config)
+	socket, err := handshakeAndDetach(ctx, c, PeerBroker, config)
 	if err != nil {
 		return socket, e.explainStandIn(err)
 	}

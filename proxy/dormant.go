@@ -9,22 +9,10 @@ import (
 	"time"
 )
 
-// A session is dormant if its client has sent no request yet, or if it is stuck in the middle of a frame. A broker keeps
-// such a connection for 10 minutes, and some clients rely on that: Sarama connects long before its first request, and
-// never replaces that connection. So dormant sessions get as much time, but they are the first to be closed when
-// sessions or memory run out.
-const (
-	// silentFor is how long a client may take for its first request before the next tick finds its session dormant. It
-	// is short, because a flood that takes all sessions in less time keeps the other clients of its address out.
-	silentFor = 500 * time.Millisecond
-	// stuckFor is the time without minProgress after which a session is stuck.
-	stuckFor = 30 * time.Second
-)
-
-// silent reports whether the client could have sent its first request, and has not.
-func (s *session) silent() bool {
-	return !s.requests.begun && s.requests.stall == stallNone && s.loop.now.Sub(s.times.dialed) >= silentFor
-}
+// stuckFor is the time without minProgress after which a session is stuck, and counts as dormant. A broker keeps such a
+// connection for 10 minutes, so it gets as much time. But it is the first to be closed when sessions or memory run out,
+// and a drain does not wait for it.
+const stuckFor = 30 * time.Second
 
 // stuck reports whether a peer has occupied memory for stuckFor without making progress.
 func (s *session) stuck() bool {
@@ -36,10 +24,29 @@ func (s *session) stuck() bool {
 	return false
 }
 
+// endIfStuck ends a leaving session that would only use up DrainTimeout. That includes a client that has stopped within a
+// streamed request, although it occupies no memory.
+func (s *session) endIfStuck() {
+	if s.state != stateOpen {
+		return
+	}
+	now := s.loop.now
+	for _, f := range []*flow{&s.requests, &s.responses} {
+		// These calls notice the progress since the last tick.
+		f.stuck(now)
+		f.unread(now)
+	}
+	stopped := s.requests.frame.left > 0 && s.requests.flowing() && s.requests.drained() && !s.awaitsResponse() &&
+		now.Sub(s.times.lastActive) >= stuckFor
+	if stopped || s.stuck() {
+		s.end(reasonDrained, nil)
+	}
+}
+
 // noteDormancy brings s.dormant and the count in admission up to date.
 func (s *session) noteDormancy() {
 	was := s.dormant
-	s.dormant = s.state == stateOpen && (s.silent() || s.stuck())
+	s.dormant = s.state == stateOpen && s.stuck()
 	switch {
 	case s.dormant && !was:
 		s.loop.server.admission.countDormant(shareOf(s.peer), 1)
@@ -58,23 +65,27 @@ func (a *admission) countDormant(share netip.Addr, by int) {
 	}
 }
 
-// mostDormant returns the share with the most dormant sessions, and how many of them to close. n is 0 if no session is
-// dormant.
-func (a *admission) mostDormant() (share netip.Addr, n int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+// mostDormant returns the share with the most dormant sessions that a newcomer may displace, and how many of them to
+// close. n is 0 if there is none. a.mu is locked.
+func (a *admission) mostDormant(newcomer netip.Addr) (share netip.Addr, n int) {
+	own := a.shares[newcomer]
 	for other, count := range a.dormant {
-		if count > n {
+		if count > n && mayDisplace(newcomer, own, other, a.shares[other]) {
 			share, n = other, count
 		}
+	}
+	if n > 0 && share != newcomer {
+		n = min(n, a.shares[share]-own)
 	}
 	return share, min(n, max(1, a.max/batch))
 }
 
-// displaceDormant ends some dormant sessions, if there are any. They are of the share that has the most, so that a flood
-// from one address displaces only itself.
-func (s *Server) displaceDormant() {
-	share, n := s.admission.mostDormant()
+// displaceDormant ends some dormant sessions for a newcomer, if there are any. They are of the share that has the most,
+// so that a flood from one address displaces only itself.
+func (s *Server) displaceDormant(newcomer netip.Addr) {
+	s.admission.mu.Lock()
+	share, n := s.admission.mostDormant(newcomer)
+	s.admission.mu.Unlock()
 	if n == 0 {
 		return
 	}
@@ -85,7 +96,7 @@ func (s *Server) displaceDormant() {
 		return se.dormant && shareOf(se.peer) == share
 	}
 	s.closeSessions(eligible, func(all []candidate) []candidate { return idlest(all, n) }, reasonDormant, func(*session) error {
-		return fmt.Errorf("the session has had no request, or is stuck in a frame: the limit is %d (max_sessions, or what ulimit -n allows)",
+		return fmt.Errorf("the session is stuck in a frame: the limit is %d (max_sessions, or what ulimit -n allows)",
 			s.admission.limit())
 	})
 }

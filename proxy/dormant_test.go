@@ -5,15 +5,14 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
-	"net/netip"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"tiergate/codec"
 	"tiergate/rewrite"
 )
 
@@ -40,7 +39,11 @@ func TestPausesThatABrokerAllows(t *testing.T) {
 		s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{})
 		c := connect(t, s)
 		mustWrite(t, c, frame[:sent])
-		awaitSession(t, s, "it has come", func(se *session) bool { return se.state == stateOpen && len(se.requests.carry) == sent })
+		if sent == 0 {
+			waiting(t, s, 1)
+		} else {
+			awaitSession(t, s, "it has come", func(se *session) bool { return se.state == stateOpen && len(se.requests.carry) == sent })
+		}
 		tickAfter(t, s, 0)
 		tickAfter(t, s, brokerIdleTimeout)
 		mustWrite(t, c, frame[sent:])
@@ -64,66 +67,90 @@ func TestClientHandshakeTimeout(t *testing.T) {
 	}
 }
 
-// At the limit, silent sessions make room even for their own address, as behind a NAT. Sessions in use do not.
-func TestSilentSessionsAreDisplacedFirst(t *testing.T) {
-	cert, pool := testCert(t)
-	for name, secure := range map[string]bool{"plaintext": false, "TLS": true} {
-		t.Run(name, func(t *testing.T) {
-			j := &journal{}
-			s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, loggingTo(j), func(o *Options) {
-				o.MaxSessions = 4
-				if secure {
-					tlsFor(cert)(o)
-				}
-			})
-			open := func(from string) net.Conn {
-				c := dialFrom(t, s, from)
-				if !secure {
-					return c
-				}
-				client := tlsClient(c, pool)
-				if err := client.Handshake(); err != nil {
-					t.Fatal(err)
-				}
-				return client
+// stick returns a connection that is served, and has then stopped within the head of a request.
+func stick(t *testing.T, s *Server, from string) net.Conn {
+	t.Helper()
+	c := dialFrom(t, s, from)
+	served(t, c)
+	mustWrite(t, c, request(30, 1, 1)[:3])
+	awaitOnLoop(t, s, "the bytes have come", func(l *loop) bool {
+		for se := range l.sessions {
+			if se.peer.String() == c.LocalAddr().String() {
+				return len(se.requests.carry) == 3
 			}
-			used, alone := open("127.0.0.1"), open("127.0.0.2")
-			open("127.0.0.1")
-			open("127.0.0.1")
-			served(t, used)
-			awaitOpen(t, s, 4)
-			refused(t, s, "127.0.0.1", refusalSessions) // No tick has found a silent session yet.
-
-			tickAfter(t, s, time.Minute)
-			served(t, open("127.0.0.1"))
-			j.awaitLine(t, "this unused session makes room for a new client", "reason=displaced", "client=127.0.0.1:")
-			served(t, alone) // Its address had fewer silent sessions.
-			tickAfter(t, s, time.Minute)
-			served(t, open("127.0.0.1"))
-
-			refused(t, s, "127.0.0.1", refusalSessions)
-			served(t, used)
-			served(t, alone)
-		})
-	}
+		}
+		return false
+	})
+	return c
 }
 
 func TestSessionThatHasWokenIsNotDisplaced(t *testing.T) {
 	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.MaxSessions = 1 })
-	c := connect(t, s)
-	awaitOpen(t, s, 1)
+	c := stick(t, s, "127.0.0.1")
+	tickAfter(t, s, 0)
 	tickAfter(t, s, time.Minute)
-	served(t, c)
+	mustWrite(t, c, request(30, 1, 1)[3:])
+	wantEcho(t, c, 1)
+	tickAfter(t, s, time.Minute)
 	refused(t, s, "127.0.0.1", refusalSessions)
 	served(t, c)
 }
 
+// A stuck session makes no room for an address that has more sessions than its own.
+func TestStuckSessionOfASmallerAddressStays(t *testing.T) {
+	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.MaxSessions = 3 })
+	stuck := stick(t, s, "127.0.0.2")
+	served(t, connect(t, s))
+	served(t, connect(t, s))
+	tickAfter(t, s, 0)
+	tickAfter(t, s, time.Minute)
+	refused(t, s, "127.0.0.1", refusalSessions)
+
+	served(t, dialFrom(t, s, "127.0.0.3"))
+	_ = ending(t, stuck)
+}
+
+// A drain does not wait for a client that has stopped in a request, but it does wait for one that has only paused.
+func TestDrainEndsStuckSessions(t *testing.T) {
+	for name, frame := range map[string][]byte{
+		"collected": request(codec.KeyListOffsets, 11, 1, make([]byte, 100)...),
+		"streamed":  request(30, 1, 1, make([]byte, 100)...),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{})
+			pauseAt := func(now time.Duration, sessions int) net.Conn {
+				c := connect(t, s)
+				served(t, c)
+				tickAfter(t, s, now)
+				mustWrite(t, c, frame[:50])
+				awaitOnLoop(t, s, "the bytes have come", func(l *loop) bool {
+					begun := 0
+					for se := range l.sessions {
+						begun += int(min(1, se.requests.frame.left))
+					}
+					return begun == sessions
+				})
+				tickAfter(t, s, now)
+				return c
+			}
+			stuck, paused := pauseAt(0, 1), pauseAt(70*time.Second, 2)
+
+			drained := make(chan error, 1)
+			go func() { drained <- s.Drain(t.Context()) }()
+			_ = ending(t, stuck)
+			awaitSessions(t, s, 1)
+			tickAfter(t, s, 71*time.Second+stuckFor)
+			_ = ending(t, paused)
+			if err := <-drained; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
 func TestStuckSessionIsDisplaced(t *testing.T) {
 	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, func(o *Options) { o.MaxSessions = 1 })
-	stuck := connect(t, s)
-	served(t, stuck)
-	mustWrite(t, stuck, []byte{0, 0, 0})
-	awaitSession(t, s, "it has come", func(se *session) bool { return len(se.requests.carry) == 3 })
+	stuck := stick(t, s, "127.0.0.1")
 	tickAfter(t, s, 0)
 	refused(t, s, "127.0.0.1", refusalSessions)
 
@@ -152,9 +179,10 @@ func (w watchedBroker) ClosedAtOnce(err error) error {
 	return err
 }
 
-// A broker that closes a connection after connections.max.idle.ms is healthy. A forwarder that closes it at once is not.
+// A broker that closes a connection after connections.max.idle.ms is healthy, and so is HAProxy with its usual 50 s.
+// A forwarder that closes it at once is not.
 func TestBrokerClosesASilentSession(t *testing.T) {
-	for after, want := range map[time.Duration]int32{0: 1, brokerIdleTimeout: 0} {
+	for after, want := range map[time.Duration]int32{0: 1, 50 * time.Second: 0, brokerIdleTimeout: 0} {
 		closing := make(chan struct{})
 		b := newBroker(t, func(*net.TCPConn) { <-closing })
 		var refusals atomic.Int32
@@ -165,7 +193,7 @@ func TestBrokerClosesASilentSession(t *testing.T) {
 			}
 			return watchedBroker{c.(*net.TCPConn), &refusals}, nil
 		}, rewrite.Rules{})
-		c := connect(t, s)
+		c := begin(t, connect(t, s))
 		awaitOpen(t, s, 1)
 		tickAfter(t, s, after)
 		close(closing)
@@ -174,50 +202,5 @@ func TestBrokerClosesASilentSession(t *testing.T) {
 		if got := refusals.Load(); got != want || errors.Is(err, syscall.ECONNRESET) != (want == 1) {
 			t.Errorf("a close after %v: %d refusals, want %d; the client saw %v", after, got, want, err)
 		}
-	}
-}
-
-// A client that begins its handshake after a reload gets the new certificate and the new broker.
-func TestSilentClientFollowsAReload(t *testing.T) {
-	before, _ := testCert(t)
-	after, pool := testCert(t)
-	b := newEcho(t)
-	s := newServer(t, refuse, rewrite.Rules{}, tlsFor(before))
-	c := connect(t, s)
-	waiting(t, s, 1)
-
-	e := endpointAt(s.Addr(0).String(), "another", b.dial)
-	e.TLS = func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{after}} }
-	if err := s.Reconfigure(Options{Endpoints: []Endpoint{e}}); err != nil {
-		t.Fatal(err)
-	}
-	served(t, tlsClient(c, pool))
-}
-
-// If old silent connections of many addresses take all places, a client that opens several at once keeps them.
-func TestNewPendingConnectionsGoLast(t *testing.T) {
-	const places = 64
-	p := pendingOf(places, 1)
-	enter := func(host byte, since time.Time) *arrival {
-		a := &arrival{peer: net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 1))}
-		p.tryEnter(a, func(error) {})
-		p.waits(a, since, 0)
-		return a
-	}
-	oldest := enter(1, time.Now().Add(-time.Hour))
-	for host := range byte(places / 2) {
-		enter(2+host, time.Now().Add(-time.Minute))
-	}
-
-	justNow := time.Now().Add(time.Hour) // It stays new, however slow the test is.
-	for range places/floodPart - 1 {
-		enter(200, justNow)
-	}
-	if got := p.victims()[0]; got != oldest {
-		t.Errorf("%v is displaced first, want the oldest connection", got.peer)
-	}
-	flood := enter(200, justNow)
-	if got := p.victims()[0]; got.peer.String() != flood.peer.String() {
-		t.Errorf("%v is displaced first, want a connection of the flood", got.peer)
 	}
 }

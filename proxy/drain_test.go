@@ -81,7 +81,7 @@ func TestDrainResetsBeforeTheFirstResponse(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			j := &journal{}
 			s := newServer(t, c.dial, rewrite.Rules{}, loggingTo(j))
-			client := connect(t, s)
+			client := begin(t, connect(t, s))
 			for _, frame := range c.sent {
 				mustWrite(t, client, frame)
 				_ = mustRead(t, client)
@@ -106,7 +106,7 @@ func TestDrainFinishesWhatIsUnderWay(t *testing.T) {
 	b := newBroker(t, held(resp))
 	j := &journal{}
 	s := newServer(t, b.dial, rewrite.Rules{}, loggingTo(j))
-	idle, busy := connect(t, s), connect(t, s)
+	idle, busy := connect(t, s), begin(t, connect(t, s))
 	mustWrite(t, idle, request(3, 1, 1))
 	checkResponse(t, idle, 1, 3_000_000)
 	awaitOnLoop(t, s, "both sessions are open", func(l *loop) bool {
@@ -195,7 +195,7 @@ func TestDrainDoesNotWaitForClientsThatStay(t *testing.T) {
 // Drain does not wait for a broker that is being dialed.
 func TestDrainWhileDialing(t *testing.T) {
 	s := newServer(t, untilCanceled, rewrite.Rules{})
-	c := connect(t, s)
+	c := begin(t, connect(t, s))
 	awaitSessions(t, s, 1)
 	if err := s.Drain(context.Background()); err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func TestDrainRefusesLateArrivals(t *testing.T) {
 	case err == nil:
 		t.Cleanup(func() { c.Close() })
 		_ = c.SetDeadline(time.Now().Add(patience))
-		_ = ending(t, c)
+		_ = endingOfBegun(t, c)
 	case !errors.Is(err, syscall.ECONNRESET): // the reset may be there before Dial looks
 		t.Fatal(err)
 	}
@@ -279,7 +279,7 @@ func TestCloseWaitsForLateDials(t *testing.T) {
 	}, rewrite.Rules{})
 	busy := make(chan struct{})
 	s.loops[0].post(func() { <-busy })
-	c := connect(t, s)
+	c := begin(t, connect(t, s))
 	await(t, "the client is accepted", func() bool { return s.next.Load() == 1 })
 	closed := make(chan struct{})
 	go func() {
@@ -369,7 +369,7 @@ func TestPanicCostsOneSession(t *testing.T) {
 	healthy := connect(t, s)
 	mustWrite(t, healthy, request(30, 1, 1))
 	mustRead(t, healthy)
-	_ = ending(t, connect(t, s))
+	_ = endingOfBegun(t, connect(t, s))
 	j.awaitLine(t, "WARN session closed: a defect of the proxy", "a defect in Dial")
 	ill := connect(t, s)
 	mustWrite(t, ill, request(3, 1, 1))

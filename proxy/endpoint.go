@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
 	"tiergate/rewrite"
 )
@@ -97,15 +98,7 @@ func (e *endpoint) acceptFailed(err error) {
 // totals of each session.
 func (e *endpoint) logEnd(s *session, why reason, err error) {
 	if why.isError() && !reported(err) {
-		if n, ok := e.warnings.allow(); ok {
-			fields := []any{
-				"listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(), "error", err, "suppressed", n,
-			}
-			if subject := s.subject.String(); subject != "" {
-				fields = append(fields, "subject", subject)
-			}
-			e.server.log.Warn("session closed: "+why.sentence(), fields...)
-		}
+		e.warnEnd(s.peer, s.subject, s.brokerName(), why, err)
 	}
 	if e.server.log.Enabled(context.Background(), slog.LevelDebug) {
 		e.server.log.Debug("session ended", "listener", e.Listener, "client", s.peer.String(), "broker", s.brokerName(), "reason", why.String(),
@@ -113,6 +106,19 @@ func (e *endpoint) logEnd(s *session, why reason, err error) {
 			"age", s.loop.now.Sub(s.times.opened).Round(time.Second).String(), "requests", s.requests.input.frames,
 			"request_bytes", s.requests.input.bytes, "response_bytes", s.responses.input.bytes)
 	}
+}
+
+// warnEnd logs the error that has ended a client's connection, at a limited rate.
+func (e *endpoint) warnEnd(client net.Addr, subject identity.Subject, broker string, why reason, err error) {
+	n, ok := e.warnings.allow()
+	if !ok {
+		return
+	}
+	fields := []any{"listener", e.Listener, "client", client.String(), "broker", broker, "reason", why.String(), "error", err, "suppressed", n}
+	if name := subject.String(); name != "" {
+		fields = append(fields, "subject", name)
+	}
+	e.server.log.Warn("session closed: "+why.sentence(), fields...)
 }
 
 // logStall writes one line for a session whose client or broker has read nothing for longStall.

@@ -22,8 +22,9 @@ const (
 	silentResponse = 500 * time.Millisecond
 	// silentHandshake is the same for its TLS handshake.
 	silentHandshake = 1500 * time.Millisecond
-	// slowRefusal is how long a forwarder may take to close a connection for which it finds no broker.
-	slowRefusal = time.Minute
+	// slowRefusal is how long a close counts as a forwarder's refusal, if the client has stopped before its first request
+	// could be passed on. It is far below the idle timeouts of forwarders, such as the usual 50 s of HAProxy.
+	slowRefusal = 5 * time.Second
 	// maxFailovers is how often a session tries another broker.
 	maxFailovers = 3
 	// maxRepeated bounds the bytes of the requests that are kept.

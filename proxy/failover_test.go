@@ -109,7 +109,7 @@ func TestBrokerIsNotReplaced(t *testing.T) {
 			})
 			var reports atomic.Int32
 			s := newServerWithoutTicks(t, inTurn(&reports, b, newEcho(t)), rewrite.Rules{})
-			client := connect(t, s)
+			client := begin(t, connect(t, s))
 			mustWrite(t, client, tc.requests...)
 			for range tc.responses {
 				wantEcho(t, client, 1)

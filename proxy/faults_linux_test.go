@@ -100,7 +100,7 @@ func TestFailedLoopLeavesTheRotation(t *testing.T) {
 	busy := make(chan struct{})
 	s.loops[1].post(func() { <-busy })
 	last.Stop()
-	queued := connect(t, s)
+	queued := begin(t, connect(t, s))
 	await(t, "a client is given to the loop that is about to fail", func() bool { return s.next.Load() == 3 })
 	close(busy)
 	_ = ending(t, lost)
@@ -141,7 +141,7 @@ func TestRegistrationFails(t *testing.T) {
 		c, err := net.Dial("tcp", s.Addr(0).String())
 		if err == nil {
 			_ = c.SetDeadline(time.Now().Add(patience))
-			err = ending(t, c)
+			err = endingOfBegun(t, c)
 			c.Close()
 		}
 		j.awaitLine(t, want, "no space left on device")

@@ -4,9 +4,7 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -14,248 +12,41 @@ import (
 	"time"
 )
 
-// These errors say why a connection without a session was closed to make room for others.
-var (
-	errManyPending = errors.New("max_pending_connections is reached, " +
-		"and this was the oldest incomplete handshake of the address with the most")
-	errLargePending = errors.New("incomplete handshakes take too much memory, and this client had sent the most")
+const (
+	// slotsPerProcessor bounds the handshakes that are computed at once, whatever MaxHandshakes allows. More would not
+	// finish any sooner. They would wait in Go's scheduler, which serves clients that have left too, and the oldest first.
+	slotsPerProcessor = 2
+	// overloadFor is how long the newest handshakes go first after a client has given up. It exceeds the 30 s of Java's
+	// socket.connection.setup.timeout.max.ms, so that it lasts from one wave of retries to the next.
+	overloadFor = time.Minute
+	// maxRound bounds the addresses of one round, which new addresses could otherwise prolong forever.
+	maxRound = 4096
 )
 
-// maxPendingBytes bounds what the clients of all pending connections have sent: crypto/tls keeps
-// up to 64 KiB of an incomplete message, and 256 KiB of certificates. Usual are 2 KiB, and some
-// more with client certificates.
-const maxPendingBytes = 32 << 20
-
-// minWait is how long a client that has begun to send may keep the proxy waiting, in total, before a newcomer may
-// take its place. It allows for several round trips. Without it, no handshake would finish while more clients
-// arrive than there are places.
-const minWait = time.Second
-
-// pending tracks the connections that have no session yet, because their PROXY protocol header or TLS handshake is
-// incomplete. Anybody can open such connections and then stop, so these rules apply:
+// handshakeSlots bounds the handshakes that are worked on at once, and decides which is next.
 //
-//   - Each connection costs a goroutine and 15 to 40 KiB, so their number is limited. At the limit, a newcomer
-//     displaces a connection that is waiting for its client. That connection is the longest-waiting one of the
-//     client address with the most pending connections. So an attacker with one address displaces only itself. An
-//     attacker with many addresses must open max connections within minWait to displace an honest client. A
-//     new connection goes last, unless its address has a large part of all places: see weight.
-//   - If no connection is waiting for its client, the newcomer waits in the kernel's queue.
-//   - The total of bytes that the clients have sent is limited too. Above that limit, the connection that sent the
-//     most is reset.
-//   - Only the computation of a handshake takes a slot (see handshakeSlots). Waiting for a client does not.
-type pending struct {
-	slots handshakeSlots
-	// changed signals to a waiting newcomer that there may be room now.
-	changed chan struct{}
-
-	mu      sync.Mutex
-	max     int
-	all     map[*arrival]*wait
-	clients map[netip.Addr]int
-	// bytes is the total that all pending clients have sent. maxBytes is its limit.
-	bytes, maxBytes int
-}
-
-// wait is what pending knows of a connection.
-type wait struct {
-	client netip.Addr
-	// since is when the current wait for the client's bytes began. It is zero if the proxy is not waiting for the
-	// client.
-	since time.Time
-	// waited is how long earlier waits took, from the client's first bytes on.
-	waited time.Duration
-	bytes  int
-	cancel context.CancelCauseFunc
-}
-
-func newPending() *pending {
-	return &pending{
-		changed: make(chan struct{}, 1), all: map[*arrival]*wait{}, clients: map[netip.Addr]int{}, maxBytes: maxPendingBytes,
-	}
-}
-
-// bound changes the limits. Connections above them stay.
-func (p *pending) bound(most, handshakes int) {
-	p.mu.Lock()
-	p.max = most
-	p.mu.Unlock()
-	notify(p.changed)
-	p.slots.bound(handshakes)
-}
-
-// enter registers an arrival, and blocks until there is room for it. cancel is called if the arrival is later
-// displaced. enter returns false if ctx ends first.
-func (p *pending) enter(ctx context.Context, a *arrival, cancel context.CancelCauseFunc) bool {
-	waited := false
-	for !p.tryEnter(a, cancel) {
-		select {
-		case <-p.changed:
-			waited = true
-		case <-time.After(minWait): // for one that was spared until now
-		case <-ctx.Done():
-			return false
-		}
-	}
-	if waited {
-		notify(p.changed) // there may be room for another endpoint's newcomer too
-	}
-	return true
-}
-
-func (p *pending) tryEnter(a *arrival, cancel context.CancelCauseFunc) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.all) >= p.max {
-		victims := p.victims()
-		if len(victims) == 0 {
-			return false
-		}
-		for _, victim := range victims {
-			p.displace(victim, errManyPending)
-		}
-	}
-	p.all[a] = &wait{client: shareOf(a.peer), cancel: cancel}
-	p.clients[shareOf(a.peer)]++
-	return true
-}
-
-// victims returns the connections to displace next, in that order, or none if none may be displaced. Finding one
-// requires a scan of all, so each scan makes room for several newcomers.
-func (p *pending) victims() []*arrival {
-	type ranked struct {
-		arrival *arrival
-		weight  int
-		waiting time.Duration
-	}
-	now := time.Now()
-	all := make([]ranked, 0, len(p.all))
-	for a, w := range p.all {
-		waiting := now.Sub(w.since)
-		if w.since.IsZero() || w.bytes > 0 && w.waited+waiting < minWait {
-			continue
-		}
-		all = append(all, ranked{a, p.weight(w.client, w.waited+waiting), waiting})
-	}
-	slices.SortFunc(all, func(a, b ranked) int {
-		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(b.waiting, a.waiting))
-	})
-
-	victims := make([]*arrival, min(len(all), max(1, p.max/batch)))
-	for i := range victims {
-		victims[i] = all[i].arrival
-	}
-	return victims
-}
-
-// floodPart is the fraction of all places, 1/floodPart, from which on an address counts as a flood.
-const floodPart = 8
-
-// weight ranks a connection for displacement, by the number of pending connections of its address. If the places are
-// full of old silent connections, a client that opens a few at once must not displace its own. So a new connection has
-// no weight, except in a flood.
-func (p *pending) weight(client netip.Addr, waited time.Duration) int {
-	count := p.clients[client]
-	if waited < minWait && count < p.max/floodPart {
-		return 0
-	}
-	return count
-}
-
-// displace resets a connection.
-func (p *pending) displace(victim *arrival, why error) {
-	resetOn(victim.conn)
-	p.all[victim].cancel(why)
-	p.remove(victim)
-}
-
-// leave is called when an arrival is pending no more.
-func (p *pending) leave(a *arrival) {
-	p.mu.Lock()
-	p.remove(a)
-	p.mu.Unlock()
-	notify(p.changed)
-}
-
-func (p *pending) remove(a *arrival) {
-	w, known := p.all[a]
-	if !known {
-		return // another one has its place
-	}
-	delete(p.all, a)
-	p.bytes -= w.bytes
-	p.clients[w.client]--
-	if p.clients[w.client] == 0 {
-		delete(p.clients, w.client)
-	}
-}
-
-// identify is called when a header has named the client.
-func (p *pending) identify(a *arrival) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	w, known := p.all[a]
-	if !known {
-		return
-	}
-	p.remove(a)
-	w.client = shareOf(a.peer)
-	p.all[a] = w
-	p.bytes += w.bytes
-	p.clients[w.client]++
-}
-
-// awaiting runs read, which waits for the client of an arrival.
-func (p *pending) awaiting(a *arrival, read func(b []byte) (int, error), b []byte) (int, error) {
-	p.waits(a, time.Now(), 0)
-	notify(p.changed)
-	n, err := read(b)
-	p.waits(a, time.Time{}, n)
-	return n, err
-}
-
-// waits records when the wait for an arrival's client began, and adds the bytes that the client has sent. Above
-// maxBytes, it displaces the connection that has sent the most.
-func (p *pending) waits(a *arrival, since time.Time, sent int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	w, known := p.all[a]
-	if !known {
-		return
-	}
-	if w.bytes > 0 && !w.since.IsZero() {
-		w.waited += time.Since(w.since)
-	}
-	w.since = since
-	w.bytes += sent
-	p.bytes += sent
-	if p.bytes > p.maxBytes {
-		for other, o := range p.all {
-			if o.bytes > w.bytes {
-				a, w = other, o
-			}
-		}
-		p.displace(a, errLargePending)
-	}
-}
-
-// count is how many there are.
-func (p *pending) count() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.all)
-}
-
-// handshakeSlots bounds the handshakes that are worked on at once, and gives slots to client
-// addresses in rotation: one address with a thousand handshakes delays another by a few.
+// Client addresses take turns: in each round, an address gets one slot. So an address with a thousand handshakes delays
+// another by a few. Apart from that, handshakes begin in the order of their arrival, for as long as every client waits.
+// Once clients give up, that order would serve each one just before it leaves, and their retries would keep the queue
+// full forever. So the newest handshakes then go first, because their clients have the most time left.
 type handshakeSlots struct {
 	mu  sync.Mutex
 	max int
 	// free is negative if bound has lowered the limit below the number of slots in use.
 	free int
-	// beginning queues the handshakes that still need a signature, and signed those that have one. Signed
-	// handshakes go first, so that new ones cannot delay them until they time out.
-	beginning, signed queue
-	given             int
+	// beginning queues the handshakes that have had no slot yet, and continuing the others. Those go first, so that new
+	// handshakes cannot delay them until they time out.
+	beginning, continuing queue
+	given                 int
+	// overloadEnds is when handshakes begin in the order of their arrival again.
+	overloadEnds time.Time
+}
+
+// gaveUp records that a client has left before its handshake began.
+func (t *handshakeSlots) gaveUp() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.overloadEnds = time.Now().Add(overloadFor)
 }
 
 // bound changes the number of slots.
@@ -318,27 +109,51 @@ func (t *handshakeSlots) give() {
 func (t *handshakeSlots) pass() {
 	if t.free >= 0 {
 		t.given++
-		if t.given%4 == 0 && t.beginning.pass() || t.signed.pass() || t.beginning.pass() {
+		next := oldestFirst
+		if time.Now().Before(t.overloadEnds) {
+			next = newestFirst
+		}
+		if t.given%4 == 0 && t.beginning.pass(next) || t.continuing.pass(oldestFirst) || t.beginning.pass(next) {
 			return
 		}
 	}
 	t.free++
 }
 
+// order says which of the waiting handshakes is next.
+type order uint8
+
+const (
+	oldestFirst order = iota
+	newestFirst
+)
+
 // queue has handshakes that wait for a slot.
 type queue struct {
-	// waiting holds the handshakes of each address in order of arrival. next holds the addresses in the order of
-	// their turns.
+	// waiting holds the handshakes of each address in order of arrival.
 	waiting map[netip.Addr][]chan struct{}
-	next    []netip.Addr
+	// served has the addresses that have had their turn in this round.
+	served map[netip.Addr]bool
+	// due holds the waiting addresses that have not, and later those that have, both in order of arrival.
+	due, later []netip.Addr
+}
+
+// round returns the list to which a waiting address belongs.
+func (q *queue) round(client netip.Addr) *[]netip.Addr {
+	if q.served[client] {
+		return &q.later
+	}
+	return &q.due
 }
 
 func (q *queue) join(client netip.Addr) chan struct{} {
 	if q.waiting == nil {
 		q.waiting = map[netip.Addr][]chan struct{}{}
+		q.served = map[netip.Addr]bool{}
 	}
 	if len(q.waiting[client]) == 0 {
-		q.next = append(q.next, client)
+		round := q.round(client)
+		*round = append(*round, client)
 	}
 	mine := make(chan struct{})
 	q.waiting[client] = append(q.waiting[client], mine)
@@ -354,26 +169,42 @@ func (q *queue) leave(client netip.Addr, mine chan struct{}) bool {
 	q.waiting[client] = slices.Delete(q.waiting[client], i, i+1)
 	if len(q.waiting[client]) == 0 {
 		delete(q.waiting, client)
-		q.next = slices.DeleteFunc(q.next, func(c netip.Addr) bool { return c == client })
+		round := q.round(client)
+		*round = slices.DeleteFunc(*round, func(c netip.Addr) bool { return c == client })
 	}
 	return true
 }
 
-// pass gives a slot to the next client address, if one waits.
-func (q *queue) pass() bool {
-	if len(q.next) == 0 {
+// pass gives a slot to the oldest or the newest handshake whose address is due, and reports whether any was waiting.
+func (q *queue) pass(by order) bool {
+	if len(q.due) == 0 || len(q.served) >= maxRound {
+		q.due = append(q.due, q.later...)
+		q.later = nil
+		clear(q.served)
+	}
+	if len(q.due) == 0 {
 		return false
 	}
-	client := q.next[0]
-	q.next = q.next[1:]
-	close(q.waiting[client][0])
-	q.waiting[client] = q.waiting[client][1:]
-	if len(q.waiting[client]) > 0 {
-		q.next = append(q.next, client)
-	} else {
+	client, due := pop(q.due, by)
+	q.due = due
+	q.served[client] = true
+	next, others := pop(q.waiting[client], by)
+	close(next)
+	if len(others) == 0 {
 		delete(q.waiting, client)
+		return true
 	}
+	q.waiting[client] = others
+	q.later = append(q.later, client)
 	return true
+}
+
+// pop splits the first or the last element off a list.
+func pop[T any](list []T, by order) (element T, rest []T) {
+	if by == newestFirst {
+		return list[len(list)-1], list[:len(list)-1]
+	}
+	return list[0], list[1:]
 }
 
 // taken is how many handshakes are worked on.

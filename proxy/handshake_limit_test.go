@@ -8,8 +8,11 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -26,7 +29,7 @@ func waiting(t *testing.T, s *Server, n int) {
 		defer s.pending.mu.Unlock()
 		found := 0
 		for _, w := range s.pending.all {
-			if !w.since.IsZero() {
+			if !w.since.IsZero() && !w.queued {
 				found++
 			}
 		}
@@ -42,13 +45,19 @@ func TestMaxPendingConnections(t *testing.T) {
 	s := newServer(t, newEcho(t).dial, rewrite.Rules{}, tlsFor(cert), loggingTo(j), func(o *Options) {
 		o.HandshakeTimeout, o.MaxPendingConnections = time.Hour, 4
 	})
-	slow := dialFrom(t, s, "127.0.0.2") // the oldest, and the only one of its address
-	waiting(t, s, 1)
+	stall := func(from string, handshakes int) net.Conn {
+		c := dialFrom(t, s, from)
+		mustWrite(t, c, []byte{recordHandshake})
+		awaitPending(t, s, "the handshake has begun", func(p *pending) bool { return p.handshakes.total == handshakes })
+		waiting(t, s, handshakes)
+		return &begunConn{TCPConn: c.(*net.TCPConn)}
+	}
+	slow := stall("127.0.0.2", 1) // the oldest, and the only one of its address
 	var flood []net.Conn
 	for i := range 3 {
-		flood = append(flood, dialFrom(t, s, "127.0.0.3"))
-		waiting(t, s, 2+i)
+		flood = append(flood, stall("127.0.0.3", 2+i))
 	}
+	age(s.pending, minWait)
 	served(t, tlsClient(dialFrom(t, s, "127.0.0.1"), pool))
 	if err := ending(t, flood[0]); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the displaced client saw %v, want a reset", err)
@@ -99,55 +108,38 @@ func TestLongHandshakes(t *testing.T) {
 	sent(5 * 10_005)
 }
 
-// Where no connection waits for its client, a newcomer waits until one has a session.
+// Where no handshake waits for its client, a newcomer waits until one is complete, or until its own context ends.
 func TestNewcomerWaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pendingOf(1, 1)
-		a, b, c := &arrival{}, &arrival{}, &arrival{}
-		nobody := func(error) {}
-		p.enter(t.Context(), a, nobody)
-		entered := make(chan *arrival, 2)
-		for _, next := range []*arrival{b, c} {
-			go func() {
-				p.enter(t.Context(), next, nobody)
-				entered <- next
-			}()
+		p := pendingOf(1)
+		inside := arrive(t, p, 1)
+		_ = p.beginHandshake(t.Context(), inside.arrival)
+		ctx, cancel := context.WithCancel(t.Context())
+		entered := make(chan error, 2)
+		for range 2 {
+			next := arrive(t, p, 1)
+			go func() { entered <- p.beginHandshake(ctx, next.arrival) }()
 		}
-		for inside := a; inside != nil; {
-			synctest.Wait()
-			if p.all[inside] == nil || p.count() != 1 {
-				t.Fatalf("%d are pending, want the one", p.count())
-			}
-			p.leave(inside)
-			synctest.Wait()
-			select {
-			case inside = <-entered:
-			default:
-				inside = nil
-			}
+		<-time.After(time.Minute)
+		if len(entered) > 0 {
+			t.Fatal("a second handshake began where there is room for one")
 		}
-		if n := p.count(); n != 0 {
-			t.Fatalf("%d are pending, want none", n)
+		p.endHandshake(inside.arrival)
+		if err := <-entered; err != nil {
+			t.Fatal(err)
+		}
+		cancel()
+		if err := <-entered; !errors.Is(err, context.Canceled) || p.handshakes.total != 1 {
+			t.Errorf("got %v and %d handshakes, want the context's error and one", err, p.handshakes.total)
 		}
 	})
 }
 
-// The wait for room ends with the server.
-func TestNewcomerLeavesWithTheServer(t *testing.T) {
-	p := pendingOf(1, 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	p.enter(ctx, &arrival{}, func(error) {})
-	cancel()
-	if p.enter(ctx, &arrival{}, func(error) {}) {
-		t.Error("a second one entered where there is room for one")
-	}
-}
-
 // Turns are given to client addresses in rotation, in the order of each one's handshakes,
-// and one that is given up goes to the next. Three of four go to handshakes that have a signature.
+// and one that is given up goes to the next. Three of four go to handshakes that have begun.
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		slots := &pendingOf(1, 1).slots
+		slots := &pendingOf(1).slots
 		client := func(name byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, name}) }
 		if err := slots.take(t.Context(), &slots.beginning, client('a')); err != nil {
 			t.Fatal(err)
@@ -161,7 +153,7 @@ func TestTurns(t *testing.T) {
 				ctx = impatient
 			}
 			if strings.Contains(name, "signed") {
-				in = &slots.signed
+				in = &slots.continuing
 			}
 			go func() {
 				if err := slots.take(ctx, in, client(name[0])); err != nil {
@@ -183,7 +175,7 @@ func TestTurns(t *testing.T) {
 			t.Errorf("slots went to %s, want %s", got, want)
 		}
 		slots.give()
-		if slots.taken() != 0 || len(slots.beginning.waiting)+len(slots.signed.waiting)+len(slots.beginning.next)+len(slots.signed.next) != 0 {
+		if slots.taken() != 0 || len(slots.beginning.waiting)+len(slots.continuing.waiting)+len(slots.beginning.due)+len(slots.continuing.due) != 0 {
 			t.Errorf("%d slots are taken; want none, and nobody who waits: %+v", slots.taken(), slots)
 		}
 
@@ -198,31 +190,18 @@ func TestTurns(t *testing.T) {
 	})
 }
 
-func pendingOf(most, handshakes int) *pending {
-	p := newPending()
-	p.bound(most, handshakes)
-	return p
-}
-
 // A client that goes on with its handshake keeps its place although a newcomer waits for one.
 func TestHandshakeInProgressStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pendingOf(2, 1)
-		queued, client, newcomer := &arrival{}, &arrival{}, &arrival{}
-		var displaced error
-		p.enter(t.Context(), queued, func(error) {})
-		p.enter(t.Context(), client, func(why error) { displaced = why })
-		after := func(d time.Duration) func([]byte) (int, error) {
-			return func([]byte) (int, error) { <-time.After(d); return 500, nil }
+		p := pendingOf(1)
+		client, newcomer := arrive(t, p, 1), arrive(t, p, 2)
+		_ = p.beginHandshake(t.Context(), client.arrival)
+		go func() { _ = p.beginHandshake(t.Context(), newcomer.arrival) }()
+		_, _ = p.awaiting(client.arrival, func([]byte) (int, error) { <-time.After(minWait / 2); return 500, nil }, nil)
+		if client.dismissed != nil {
+			t.Errorf("the handshake was given up for a newcomer: %v", client.dismissed)
 		}
-		_, _ = p.awaiting(client, after(0), nil) // its ClientHello
-		go p.enter(t.Context(), newcomer, func(error) {})
-		synctest.Wait()                                         // there is no room
-		_, _ = p.awaiting(client, after(time.Millisecond), nil) // its Finished, a round trip later
-		if displaced != nil {
-			t.Errorf("the handshake was given up for a newcomer: %v", displaced)
-		}
-		p.leave(client)
+		p.endHandshake(client.arrival)
 		synctest.Wait()
 	})
 }
@@ -232,12 +211,11 @@ func TestDrippingClientsKeepNobodyOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		p := pendingOf(2, 1)
-		from := func(last byte) *arrival { return &arrival{peer: &net.TCPAddr{IP: net.IPv4(10, 0, 0, last)}} }
+		p := pendingOf(2)
 		drip := func([]byte) (int, error) { <-time.After(900 * time.Millisecond); return 1, nil }
 		for range 2 {
-			a := from(2)
-			p.enter(ctx, a, func(error) {})
+			a := arrive(t, p, 2).arrival
+			_ = p.beginHandshake(ctx, a)
 			go func() {
 				for ctx.Err() == nil {
 					_, _ = p.awaiting(a, drip, nil)
@@ -245,10 +223,97 @@ func TestDrippingClientsKeepNobodyOut(t *testing.T) {
 			}()
 		}
 		<-time.After(2 * time.Second)
-		if !p.enter(ctx, from(1), func(error) {}) {
+		if p.beginHandshake(ctx, arrive(t, p, 1).arrival) != nil {
 			t.Error("one address kept another one out for 8 s")
 		}
 		cancel()
 		<-time.After(time.Second) // for the reads
 	})
+}
+
+// After a client has given up, the newest handshakes go first, and addresses still take turns. An address whose
+// handshakes are always the newest gets no more than the others.
+func TestNewestGoFirstUnderOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slots := &pendingOf(1).slots
+		_ = slots.take(t.Context(), &slots.beginning, netip.Addr{})
+		given := make(chan string)
+		f := func(joining string, turns int, want string) {
+			t.Helper()
+			for name := range strings.FieldsSeq(joining) {
+				go func() {
+					_ = slots.take(t.Context(), &slots.beginning, netip.AddrFrom4([4]byte{10, 0, 0, name[0]}))
+					given <- name
+				}()
+				synctest.Wait()
+			}
+			var order []string
+			for range turns {
+				slots.give()
+				order = append(order, <-given)
+			}
+			if got := strings.Join(order, " "); got != want {
+				t.Errorf("slots went to %s, want %s", got, want)
+			}
+		}
+		slots.gaveUp()
+		f("a1 a2 a3 b1 c1", 1, "c1")
+		f("c2", 2, "b1 a3")
+		f("", 3, "a2 c2 a1")
+		<-time.After(overloadFor)
+		f("d1 d2 e1", 3, "d1 e1 d2")
+	})
+}
+
+// A simulated storm: a signature takes 80 ms, and each of 1,000 clients gives up after 10 s and tries again. It needs
+// 2 s more after its signature. In the order of arrival, nearly every signature would come too late.
+func TestStormOfHandshakesEnds(t *testing.T) {
+	const clients, signature, afterwards, timeout = 1000, 80 * time.Millisecond, 2 * time.Second, 10 * time.Second
+	for _, addresses := range []int{1, 100, clients} {
+		synctest.Test(t, func(t *testing.T) {
+			slots := &pendingOf(1).slots
+			storm, cancel := context.WithTimeout(t.Context(), 3*clients*signature/2)
+			defer cancel()
+			var served atomic.Int32
+			var all sync.WaitGroup
+			for i := range clients {
+				all.Go(func() {
+					<-time.After(time.Duration(i) * timeout / clients)
+					address := netip.AddrFrom4([4]byte{10, 0, byte(i % addresses >> 8), byte(i % addresses)})
+					for storm.Err() == nil {
+						try, cancel := context.WithTimeout(storm, timeout)
+						if slots.take(try, &slots.beginning, address) != nil {
+							slots.gaveUp()
+							cancel()
+							continue
+						}
+						<-time.After(signature)
+						slots.give()
+						<-time.After(afterwards)
+						inTime := try.Err() == nil
+						cancel()
+						if inTime {
+							served.Add(1)
+							return
+						}
+					}
+				})
+			}
+			all.Wait()
+			if served.Load() != clients {
+				t.Errorf("%d addresses: %d of %d clients were served", addresses, served.Load(), clients)
+			}
+		})
+	}
+}
+
+// MaxHandshakes is an upper limit, and the processors set another.
+func TestSlotsFollowTheProcessors(t *testing.T) {
+	loops := runtime.GOMAXPROCS(0) + 1
+	for most, want := range map[int]int{1: 1, 3: 3, 1 << 20: 2 * loops} {
+		s := unstarted(t, refuse, rewrite.Rules{}, func(o *Options) { o.Loops, o.MaxHandshakes = loops, most })
+		if got := s.pending.slots.max; got != want {
+			t.Errorf("max_handshakes %d gives %d slots, want %d", most, got, want)
+		}
+	}
 }

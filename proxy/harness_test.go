@@ -206,6 +206,7 @@ func newServerWithoutTicks(t *testing.T, dial Dial, rules rewrite.Rules, change 
 func tickAfter(t *testing.T, s *Server, d time.Duration) {
 	t.Helper()
 	onLoop(t, s.loops[0], func() { s.loops[0].tick(time.Now().Add(d)) })
+	s.pending.tick(time.Now().Add(d), s.opts.Load())
 }
 
 // hideSendQueues is for tests of exact deadlines, which a late acknowledgement would move. The
@@ -244,6 +245,38 @@ func connect(t *testing.T, s *Server) *net.TCPConn {
 	_ = c.SetDeadline(time.Now().Add(patience))
 	t.Cleanup(func() { c.Close() })
 	return c.(*net.TCPConn)
+}
+
+// begunConn is a connection whose first byte was sent ahead. So it leaves out the first byte that is written to it.
+type begunConn struct {
+	*net.TCPConn
+	skipped bool
+}
+
+func (c *begunConn) Write(b []byte) (int, error) {
+	if c.skipped {
+		return c.TCPConn.Write(b)
+	}
+	c.skipped = true
+	n, err := c.TCPConn.Write(b[1:])
+	return n + 1, err
+}
+
+// begin sends the first byte of a request ahead, so that the connection gets a session. That byte is 0 for every request
+// below 16 MiB.
+func begin(t *testing.T, c *net.TCPConn) *begunConn {
+	t.Helper()
+	mustWrite(t, c, []byte{0})
+	return &begunConn{TCPConn: c}
+}
+
+// endingOfBegun is ending for a client that begins a request, and that may have been reset before.
+func endingOfBegun(t *testing.T, c net.Conn) error {
+	t.Helper()
+	if _, err := c.Write([]byte{0}); err != nil {
+		return err
+	}
+	return ending(t, c)
 }
 
 // descriptors counts the open descriptors of this process.

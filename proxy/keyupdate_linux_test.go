@@ -149,13 +149,14 @@ func (u *updater) begin() []byte {
 	return u.record(data, head...)
 }
 
-// floodedServer starts a proxy with TLS and a session whose client can send key updates.
+// floodedServer starts a proxy with TLS and a session whose client has begun a request, and can send key updates.
 func floodedServer(t *testing.T, change ...func(*Options)) (*Server, *net.TCPConn, *updater) {
 	t.Helper()
 	cert, pool := testCert(t)
 	s := newServer(t, newEcho(t).dial, rewrite.Rules{}, append(change, tlsFor(cert), func(o *Options) { o.FirstRequestTimeout = time.Hour })...)
 	raw := connect(t, s)
 	u := newUpdater(t, raw, &tls.Config{RootCAs: pool, ServerName: "broker.test"})
+	mustWrite(t, raw, u.begin())
 	awaitSession(t, s, "the session is open", func(se *session) bool { return se.state == stateOpen })
 	return s, raw, u
 }
@@ -250,7 +251,6 @@ func TestKeyUpdatesAreReadInPieces(t *testing.T) {
 // Key updates of a client that reads do no harm, however many.
 func TestKeyUpdatesThatAreRead(t *testing.T) {
 	s, raw, u := floodedServer(t)
-	mustWrite(t, raw, u.begin())
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	const sent, pieces = 1 << 20, 64
@@ -295,4 +295,31 @@ func TestBrokenTLSRecord(t *testing.T) {
 	raw.Close()
 	awaitSessions(t, s, 0)
 	oneLine(t, j, sentenceMalformed, "TLS is broken: local error: tls: bad record MAC")
+}
+
+// Before the first request, key updates have the same limit and the same reason.
+func TestKeyUpdatesBeforeTheFirstRequest(t *testing.T) {
+	cert, pool := testCert(t)
+	j := &journal{}
+	s := newServer(t, refuse, rewrite.Rules{}, tlsFor(cert), loggingTo(j))
+	raw := connect(t, s)
+	u := newUpdater(t, raw, &tls.Config{RootCAs: pool, ServerName: "broker.test"})
+	for range 17 {
+		mustWrite(t, raw, u.update())
+	}
+	j.awaitLine(t, "WARN session closed", "reason=tls_key_updates")
+}
+
+// Before the first request, half of a TLS message counts towards maxPendingBytes.
+func TestHalfOfATLSMessageBeforeTheFirstRequest(t *testing.T) {
+	const handshake, keyUpdate, size = 22, 24, 15_000
+	cert, pool := testCert(t)
+	s := newServer(t, refuse, rewrite.Rules{}, tlsFor(cert))
+	raw := connect(t, s)
+	u := newUpdater(t, raw, &tls.Config{RootCAs: pool, ServerName: "broker.test"})
+	awaitPending(t, s, "the handshake is complete", func(p *pending) bool { return p.handshakes.total == 0 })
+	mustWrite(t, raw, u.record(handshake, append([]byte{keyUpdate, 0, 0xff, 0xff}, make([]byte, size)...)...))
+	awaitPending(t, s, "the message is counted", func(p *pending) bool { return p.bytes >= size })
+	raw.Close()
+	awaitPending(t, s, "nothing is kept", func(p *pending) bool { return p.bytes == 0 })
 }

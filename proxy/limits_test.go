@@ -48,7 +48,7 @@ func refused(t *testing.T, s *Server, from, label string) {
 	c, err := d.DialContext(context.Background(), "tcp", s.Addr(0).String())
 	if err == nil { // the reset may come before
 		_ = c.SetDeadline(time.Now().Add(patience))
-		err = ending(t, c)
+		err = endingOfBegun(t, c)
 		c.Close()
 	}
 	if !errors.Is(err, syscall.ECONNRESET) {
@@ -93,7 +93,7 @@ func TestRefusalAfterHandshakeResets(t *testing.T) {
 	cert, pool := testCert(t)
 	s := newServer(t, newEcho(t).dial, rewrite.Rules{}, tlsFor(cert), func(o *Options) { o.MaxSessionsPerClient = 1 })
 	served(t, tlsClient(connect(t, s), pool))
-	if _, err := io.Copy(io.Discard, tlsClient(connect(t, s), pool)); !errors.Is(err, syscall.ECONNRESET) {
+	if err := endingOfBegun(t, tlsClient(connect(t, s), pool)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the refused client saw %v, want a reset", err)
 	}
 	await(t, "the refusal is counted", func() bool { return testutil.ToFloat64(s.metrics.refused.WithLabelValues(refusalClient)) == 1 })
@@ -134,8 +134,11 @@ func TestIdleTimeout(t *testing.T) {
 		brokers <- err
 	})
 	j := &journal{}
-	s := newServerWithoutTicks(t, b.dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.IdleTimeout, o.FirstRequestTimeout = time.Hour, 100*time.Hour })
-	idle := connect(t, s)
+	s := newServerWithoutTicks(t, b.dial, rewrite.Rules{}, loggingTo(j), func(o *Options) {
+		o.IdleTimeout = time.Hour
+		o.FirstRequestTimeout, o.ProgressTimeout = 100*time.Hour, 100*time.Hour
+	})
+	idle := begin(t, connect(t, s))
 	awaitSession(t, s, "the session is open", func(se *session) bool { return se.state == stateOpen })
 	tickAfter(t, s, 59*time.Minute)
 	awaitSessions(t, s, 1)

@@ -489,7 +489,7 @@ func TestProgressIsMade(t *testing.T) {
 func TestFirstRequestTimeout(t *testing.T) {
 	j := &journal{}
 	s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{}, loggingTo(j), func(o *Options) { o.FirstRequestTimeout = time.Minute })
-	silent, spoken := connect(t, s), connect(t, s)
+	silent, spoken := begin(t, connect(t, s)), connect(t, s)
 	mustWrite(t, spoken, request(30, 1, 1))
 	mustRead(t, spoken)
 	awaitOnLoop(t, s, "both are open", func(l *loop) bool {

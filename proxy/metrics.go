@@ -168,7 +168,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		"TLS handshakes of clients that are being computed; those that wait for their client do not count."),
 		func() float64 { return float64(s.pending.slots.taken()) }))
 	m.pending = track(m, prometheus.NewGaugeFunc(gauge("pending_connections",
-		"Client connections that have no session yet: their PROXY protocol header or TLS handshake is not complete."),
+		"Client connections that have no session yet, because they have sent no request. That includes incomplete TLS handshakes."),
 		func() float64 { return float64(s.pending.count()) }))
 	m.unaccepted = counters("accept_failures_total",
 		"Times that no connection could be accepted, by reason; clients wait in the kernel's queue meanwhile.", "reason")

@@ -367,15 +367,16 @@ func (w *world) accept() {
 	}
 }
 
-// seat takes a place for a session. When there is none, a dormant session is ended. Without one, a session is ended of
-// an address with at least two more, one that is idle if there is one; else the newcomer gets no place.
+// seat takes a place for a session. When there is none, a dormant session is ended, of the same address or of one with
+// more sessions. Without one, a session is ended of an address with at least two more, one that is idle if there
+// is one; else the newcomer gets no place.
 func (w *world) seat(addr *net.TCPAddr) bool {
 	ip := func(a net.Addr) string { return a.(*net.TCPAddr).IP.String() }
 	count, idle, before := map[string]int{}, map[string]bool{}, map[*session]bool{}
 	largest := 0
 	var dormant []*session
 	for s := range w.loop.sessions {
-		if s.dormant && s.state == stateOpen && (s.silent() || s.stuck()) {
+		if s.dormant && s.state == stateOpen && s.stuck() {
 			dormant = append(dormant, s)
 		}
 		before[s] = s.idle()
@@ -383,6 +384,7 @@ func (w *world) seat(addr *net.TCPAddr) bool {
 		idle[ip(s.peer)] = idle[ip(s.peer)] || s.idle()
 		largest = max(largest, count[ip(s.peer)])
 	}
+	dormant = slices.DeleteFunc(dormant, func(s *session) bool { return ip(s.peer) != ip(addr) && count[ip(s.peer)] <= count[ip(addr)] })
 	limit, displaced := w.server.admission.max, 0
 	full := limit > 0 && len(before) == limit
 	var err error

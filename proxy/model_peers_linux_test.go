@@ -316,7 +316,7 @@ func (x *peer) greet(c *fakeDialed, with Peer, a modelTLS, early []byte) net.Con
 
 // greeted does the handshake of a client, and returns what its session gets.
 func (x *peer) greeted(f *fakeSystem, a modelTLS, early []byte) reactor.Socket {
-	socket, err := handshake(context.Background(), x.greet(f.connection(), PeerClient, a, early), nil, PeerClient, a.config())
+	socket, err := handshakeAndDetach(context.Background(), x.greet(f.connection(), PeerClient, a, early), PeerClient, a.config())
 	if err != nil {
 		panic(err)
 	}

@@ -241,7 +241,7 @@ func TestDialingSessionStays(t *testing.T) {
 		<-proceed
 		return b.dial(ctx)
 	}, rewrite.Rules{}, func(o *Options) { o.Loops = 2 })
-	c := connect(t, s) // on the second loop
+	c := begin(t, connect(t, s)) // on the second loop
 	awaitSessions(t, s, 1)
 	s.rebalance(1)
 	before := sessionsOfLoops(t, s)

@@ -243,7 +243,7 @@ func TestOnlyRequestsAtASparePortAreLogged(t *testing.T) {
 	wantServedBy(t, connect(t, s), ended)
 
 	awaitOnLoop(t, s, "all sessions end", func(l *loop) bool {
-		return l.count.reasons[reasonClientClosed] == 5 && l.count.reasons[reasonDial] == 1
+		return s.pending.count() == 0 && l.count.reasons[reasonDial] == 1
 	})
 	if got := log.with("node 7 is not known"); len(got) != 1 {
 		t.Errorf("logged %q, want one line", got)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -161,10 +162,11 @@ type Options struct {
 	// ClientHandshakeTimeout bounds one TLS handshake with a client. It includes the wait for the client's first byte,
 	// the PROXY protocol header and the wait for other handshakes.
 	ClientHandshakeTimeout time.Duration
-	// MaxHandshakes bounds how many TLS handshakes with clients are computed at the same time: see handshakeSlots.
+	// MaxHandshakes bounds how many TLS handshakes with clients are computed at the same time: see handshakeSlots. They
+	// are never more than two for each processor.
 	MaxHandshakes int
-	// MaxPendingConnections bounds the client connections whose PROXY protocol header or TLS
-	// handshake is incomplete: see pending.
+	// MaxPendingConnections bounds the client connections whose TLS handshake has begun and is incomplete. All connections
+	// that have sent no request yet are bounded by this number plus MaxSessions, or plus 32,768 if that is 0: see pending.
 	MaxPendingConnections int
 	// RemoteStorageTimeout bounds one lookup of remote.storage.enable. After a timeout, the status counts as
 	// unavailable.
@@ -188,9 +190,15 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// complete fills in the defaults and checks the endpoints. It returns the maximum number of sessions, or 0 if there is
-// no limit.
-func (o *Options) complete() (sessions int, err error) {
+// capacity has the limits that follow from several options.
+type capacity struct {
+	// sessions is 0 if there is no limit.
+	sessions int
+	pending  pendingLimits
+}
+
+// complete fills in the defaults, and checks the endpoints.
+func (o *Options) complete() error {
 	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, limits.MaxRequestBytes)
 	o.MaxResponseBytes = cmp.Or(o.MaxResponseBytes, limits.MaxResponseBytes)
 	o.MaxHeldBytes = cmp.Or(o.MaxHeldBytes, limits.MaxHeldBytes)
@@ -213,19 +221,25 @@ func (o *Options) complete() (sessions int, err error) {
 	for _, e := range o.Endpoints {
 		switch {
 		case e.Dial == nil && e.DialName == nil:
-			return 0, fmt.Errorf("endpoint %s: Dial is missing", e.Address)
+			return fmt.Errorf("endpoint %s: Dial is missing", e.Address)
 		case e.DialName != nil && e.TLS == nil:
-			return 0, fmt.Errorf("endpoint %s: DialName needs TLS, which tells the name", e.Address)
+			return fmt.Errorf("endpoint %s: DialName needs TLS, which tells the name", e.Address)
 		case e.Identities != nil && (e.TLS == nil || e.BrokerTLS == nil):
-			return 0, fmt.Errorf("endpoint %s: Identities needs TLS and BrokerTLS", e.Address)
+			return fmt.Errorf("endpoint %s: Identities needs TLS and BrokerTLS", e.Address)
 		}
 		if e.RemoteStorage == nil && (e.Rules == nil || e.Rules.PendingUpload != rewrite.PendingUploadOff) {
-			return 0, fmt.Errorf("endpoint %s answers -6 and needs RemoteStorage", e.Address)
+			return fmt.Errorf("endpoint %s answers -6 and needs RemoteStorage", e.Address)
 		}
 	}
-	sessions = o.MaxSessions
+	return nil
+}
+
+// capacity lowers complete options to what the descriptors allow, and returns the limits that follow.
+func (o *Options) capacity() capacity {
+	sessions, descriptors := o.MaxSessions, 0
 	if o.MaxDescriptors > 0 {
-		possible := o.share()
+		var possible int
+		possible, descriptors = o.share()
 		if sessions > possible {
 			o.Logger.Warn("limits.max_sessions is more than the file descriptors allow: "+
 				"raise ulimit -n (LimitNOFILE in systemd), or lower limits.max_sessions",
@@ -235,5 +249,10 @@ func (o *Options) complete() (sessions int, err error) {
 			sessions = possible
 		}
 	}
-	return sessions, nil
+	return capacity{sessions: sessions, pending: pendingLimits{
+		connections: o.MaxPendingConnections + cmp.Or(o.MaxSessions, limits.MaxSilentConnections),
+		handshakes:  o.MaxPendingConnections,
+		descriptors: descriptors,
+		slots:       min(o.MaxHandshakes, slotsPerProcessor*max(o.Loops, runtime.GOMAXPROCS(0))),
+	}}
 }

@@ -357,8 +357,8 @@ func TestClientPipelinesBeforeTheBrokerIsThere(t *testing.T) {
 	go func() { played <- playOn(c, script, 9) }()
 	awaitSession(t, s, "the client's bytes arrive", func(se *session) bool { return se.client.State().Readable })
 	onLoop(t, s.loops[0], func() {
-		if se := only(s.loops[0]); se.state != stateDialing || se.requests.carry != nil || se.client.Unsent() != 0 {
-			t.Errorf("the client was read before the broker connection was open: %+v", se.requests)
+		if se := only(s.loops[0]); se.state != stateDialing || len(se.requests.carry) != 1 || se.client.Unsent() != 0 {
+			t.Errorf("more than the first byte was read before the broker connection was open: %+v", se.requests)
 		}
 	})
 	close(open)

@@ -353,7 +353,7 @@ func TestClientThatDoesNotReadChangedResponses(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newServer(t, newBroker(t, c.serve).dial, rewrite.Rules{Addresses: proxied})
-			conn := connect(t, s)
+			conn := begin(t, connect(t, s))
 			_ = conn.SetReadBuffer(64 << 10)
 			awaitSession(t, s, "the session is open", func(se *session) bool { return se.state == stateOpen })
 			onLoop(t, s.loops[0], func() {

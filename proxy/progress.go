@@ -56,7 +56,7 @@ func (s *session) deadline() (why reason, err error) {
 	now, opts := s.loop.now, s.opts()
 	switch {
 	case !s.requests.begun && now.Sub(s.times.opened) >= opts.FirstRequestTimeout:
-		return reasonNoRequest, fmt.Errorf("no request within %v", opts.FirstRequestTimeout)
+		return reasonNoRequest, noRequestWithin(opts.FirstRequestTimeout)
 	case s.lookupSilent(now):
 		return reasonLookupTimeout, fmt.Errorf("no response to a lookup request within %v", opts.LookupTimeout)
 	}
@@ -71,6 +71,10 @@ func (s *session) deadline() (why reason, err error) {
 		}
 	}
 	return 0, nil
+}
+
+func noRequestWithin(timeout time.Duration) error {
+	return fmt.Errorf("%w within %v", errNoRequest, timeout)
 }
 
 // stuck reports whether the sender has stopped in the middle of a frame that the proxy is collecting, although the
@@ -189,6 +193,7 @@ func (s *session) tick() {
 	}
 	if s.leaving() {
 		s.settle()
+		s.endIfStuck()
 		if s.state != stateOpen {
 			return
 		}

@@ -158,15 +158,14 @@ func (s *Server) Reconfigure(opts Options) error {
 	opts.Logger = old.Logger
 	opts.Registerer = old.Registerer
 	opts.Inherited = nil
-	sessions, err := opts.complete()
-	if err != nil {
+	if err := opts.complete(); err != nil {
 		return err
 	}
 	next, err := s.bind(&opts)
 	if err != nil {
 		return err
 	}
-	s.limit(&opts, sessions)
+	s.limit(&opts, opts.capacity())
 	s.use(next)
 	s.settle()
 	return nil

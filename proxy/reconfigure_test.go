@@ -46,7 +46,7 @@ func TestReconfigure(t *testing.T) {
 		o.Endpoints = []Endpoint{endpointAt("127.0.0.1:0", "stays", b.dial), endpointAt("127.0.0.1:0", "moves", b.dial), endpointAt("127.0.0.1:0", "goes", b.dial)}
 	})
 	stays, moves, goes := s.Addr(0), s.Addr(1), s.Addr(2)
-	staying, moving, going, fresh := connectTo(t, stays), connectTo(t, moves), connectTo(t, goes), connectTo(t, goes)
+	staying, moving, going, fresh := connectTo(t, stays), connectTo(t, moves), connectTo(t, goes), begin(t, connectTo(t, goes))
 	served(t, staying)
 	served(t, moving)
 	served(t, going)
@@ -112,7 +112,7 @@ func TestReconfigureAddresses(t *testing.T) {
 			t.Errorf("got %x, want %x", got, want)
 		}
 	}
-	stays, fresh := connect(t, s), connect(t, s)
+	stays, fresh := begin(t, connect(t, s)), begin(t, connect(t, s))
 	awaitSessions(t, s, 2)
 	wantPort(stays, 9209)
 	reload("broker", table(9219))
@@ -219,7 +219,7 @@ func TestHandOver(t *testing.T) {
 	b := newEcho(t)
 	old := newServer(t, b.dial, rewrite.Rules{})
 	at := old.Addr(0)
-	before := connectTo(t, at)
+	before := begin(t, connectTo(t, at))
 	awaitSessions(t, old, 1)
 	next := newServer(t, b.dial, rewrite.Rules{}, func(o *Options) {
 		o.Endpoints[0].Address = at.String()
@@ -266,7 +266,7 @@ func TestHandOverEndsIdleSessions(t *testing.T) {
 	for _, waiting := range []bool{false, true} {
 		const timeout = 100 * time.Millisecond
 		s := newServer(t, b.dial, rewrite.Rules{}, func(o *Options) { o.DrainTimeout = timeout })
-		c := connect(t, s)
+		c := begin(t, connect(t, s))
 		awaitSessions(t, s, 1)
 		if waiting {
 			mustWrite(t, c, request(30, 1, 1))
@@ -309,7 +309,7 @@ func TestSeriesFollowTheListeners(t *testing.T) {
 	}
 	a := named("a", s.Addr(0).String())
 	served(t, connectTo(t, s.Addr(0)))
-	staying := connectTo(t, s.Addr(1)) // it has had no response, so a reload leaves it open
+	staying := begin(t, connectTo(t, s.Addr(1))) // it has had no response, so a reload leaves it open
 	awaitSessions(t, s, 2)
 	reload := func(endpoints ...Endpoint) {
 		t.Helper()

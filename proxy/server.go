@@ -84,15 +84,16 @@ func New(opts Options) (*Server, error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	sessions, err := opts.complete()
+	err := opts.complete()
 	if err != nil {
 		return nil, err
 	}
 	s := &Server{
 		account: account{wake: make(chan struct{}, 1)}, log: opts.Logger, tickEvery: defaultTickEvery, pace: rate.NewLimiter(rate.Inf, 1),
-		made: time.Now(), sys: kernel(), admission: newAdmission(), pending: newPending(), heavy: make(chan struct{}, opts.Loops),
+		made: time.Now(), sys: kernel(), admission: newAdmission(), heavy: make(chan struct{}, opts.Loops),
 	}
-	s.limit(&opts, sessions)
+	s.pending = newPending(&s.admission)
+	s.limit(&opts, opts.capacity())
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if s.metrics, err = newMetrics(s); err != nil {
 		return nil, err
@@ -100,13 +101,13 @@ func New(opts Options) (*Server, error) {
 	return s, nil
 }
 
-// limit puts options in force. sessions is what complete has returned.
-func (s *Server) limit(opts *Options, sessions int) {
+// limit puts options in force.
+func (s *Server) limit(opts *Options, most capacity) {
 	s.opts.Store(opts)
 	s.account.limit.Store(opts.MaxBufferedBytes)
 	s.account.look() // there may be room now
-	s.admission.bound(sessions, opts.MaxSessionsPerClient)
-	s.pending.bound(opts.MaxPendingConnections, opts.MaxHandshakes)
+	s.admission.bound(most.sessions, opts.MaxSessionsPerClient)
+	s.pending.bound(most.pending)
 	pace := rate.Inf
 	if opts.AcceptRate > 0 {
 		pace = rate.Limit(opts.AcceptRate)
@@ -256,6 +257,7 @@ func (s *Server) tick() {
 				})
 			}
 			s.warnUnmapped(now)
+			s.pending.tick(now, s.opts.Load())
 		}
 	}
 }
@@ -280,11 +282,12 @@ func (s *Server) warnRefused(call string, err error) {
 	}
 }
 
-// Drain closes the listeners, lets every exchange under way finish, and ends each
-// session as soon as it has none. It returns nil once no session is left, or ctx's
+// Drain closes the listeners, and resets the connections that have sent no request. It lets every exchange under way
+// finish, and ends each session as soon as it has none, or is stuck. It returns nil once no session is left, or ctx's
 // error when that ends first. Close must be called afterwards in both cases.
 func (s *Server) Drain(ctx context.Context) error {
 	s.unbind()
+	s.pending.close()
 	for _, l := range s.loops {
 		l.post(l.drain)
 	}
@@ -329,6 +332,7 @@ func (l *loop) drain() {
 				return
 			}
 			s.settle()
+			s.endIfStuck()
 		})
 	}
 }
@@ -339,6 +343,7 @@ func (s *Server) Close() error {
 	s.stop.Do(func() {
 		s.unbind()
 		s.cancel()
+		s.pending.close()
 		s.closing.Lock()
 		s.closed = true
 		s.closing.Unlock()

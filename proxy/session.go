@@ -108,13 +108,15 @@ type activity struct {
 // opts returns the options in force.
 func (s *session) opts() *Options { return s.loop.server.opts.Load() }
 
-// newSession takes an accepted client in and starts to dial. It owns the arrival's
-// descriptor.
+// newSession takes a client in whose first byte has come, and starts to dial. It owns the arrival's descriptor.
 func newSession(l *loop, a *arrival) {
 	e := a.endpoint
 	s := &session{
 		loop: l, endpoint: e, advertised: e, peer: a.peer, local: a.local, subject: a.subject,
 		times: activity{opened: l.now, lastActive: l.now}, conversation: rewrite.NewConversation(e.Rules),
+	}
+	if !a.ready.IsZero() && a.ready.Before(l.now) {
+		s.times.opened = a.ready // FirstRequestTimeout runs from then on.
 	}
 	s.conversation.Use(&l.scratch)
 	s.client.Open(l.reactor, a.socket, s)
@@ -144,6 +146,8 @@ func newSession(l *loop, a *arrival) {
 	s.count = l.server.metrics.acquire(e.Listener) // a reload may have retired e since the client was accepted
 	s.count.opened.Inc()
 	s.count.sessions.Inc()
+	s.requests.input.bytes = uint64(len(a.prefix))
+	l.count.bytes[PeerClient] += uint64(len(a.prefix))
 	s.account()
 	if !s.endIfRevoked() { // by a reload during its handshake
 		s.dial(a.certificate)

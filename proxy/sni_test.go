@@ -74,6 +74,7 @@ func TestServerNameInLog(t *testing.T) {
 		if err := client.Handshake(); err != nil {
 			t.Fatal(err)
 		}
+		mustWrite(t, client, request(18, 3, 1))
 		await(t, "the line", func() bool { return len(j.with("nobody there")) == 1 })
 		if got := j.with("nobody there")[0]; !strings.Contains(got, want) {
 			t.Errorf("got  %s\nwant %s in it", got, want)

@@ -133,7 +133,7 @@ func TestRefusedByTheBroker(t *testing.T) {
 					return &tls.Config{RootCAs: pool, ServerName: c.serverName}
 				}
 			})
-			client := connect(t, s)
+			client := begin(t, connect(t, s))
 			close(connected)
 			<-dialed
 			if c.server == nil {

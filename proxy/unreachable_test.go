@@ -14,7 +14,7 @@ import (
 	"tiergate/rewrite"
 )
 
-// A client whose broker cannot be reached is reset, whether it has sent something or not:
+// A client whose broker cannot be reached is reset, whether it has sent a whole request or only one byte:
 // an end of its direction would read as a wrong configuration.
 func TestUnreachableBrokerResetsTheClient(t *testing.T) {
 	for _, sends := range []bool{false, true} {
@@ -23,7 +23,7 @@ func TestUnreachableBrokerResetsTheClient(t *testing.T) {
 			<-fail
 			return nil, errors.New("nobody there")
 		}, rewrite.Rules{})
-		c := connect(t, s)
+		c := begin(t, connect(t, s))
 		if sends {
 			mustWrite(t, c, request(18, 3, 1))
 		}
@@ -47,5 +47,5 @@ func knock(t *testing.T, s *Server) {
 	}
 	t.Cleanup(func() { c.Close() })
 	_ = c.SetDeadline(time.Now().Add(patience))
-	_ = ending(t, c)
+	_ = endingOfBegun(t, c)
 }

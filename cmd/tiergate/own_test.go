@@ -64,6 +64,7 @@ clusters:
 		for _, node := range []int{1, 2} {
 			if c, err := net.Dial("tcp", at(node)); err == nil { // a reset may come first
 				_ = c.SetDeadline(time.Now().Add(time.Minute))
+				_, _ = c.Write(metadataRequest())
 				if n, err := io.Copy(io.Discard, c); n != 0 || err == nil {
 					t.Errorf("node port %d: %d bytes, %v; want a reset", node, n, err)
 				}

@@ -34,6 +34,10 @@ const (
 	DrainTimeout            = 30 * time.Second
 )
 
+// MaxSilentConnections is how many connections may wait for their first request, beyond MaxPendingConnections, if no
+// maximum of sessions is set.
+const MaxSilentConnections = 32 << 10
+
 // Defaults of upstream.Options.
 const (
 	MetadataRefresh     = 30 * time.Second

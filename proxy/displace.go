@@ -1,0 +1,123 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+const (
+	// minWait is how long a client in its TLS handshake may keep the proxy waiting, in total, before a newcomer may take
+	// its place. It allows for several round trips. Without it, no handshake would finish while more clients arrive than
+	// there are places.
+	minWait = time.Second
+	// minSilence is the same outside a handshake, where the next bytes need no round trip.
+	minSilence = 100 * time.Millisecond
+	// floodPart is the fraction of a limit, 1/floodPart, from which on an address counts as a flood.
+	floodPart = 8
+)
+
+// mayDisplace is the rule at every limit: a newcomer displaces only connections of its own share, or of a share that has
+// more connections. own and theirs count what the limit counts, without the newcomer.
+func mayDisplace(newcomer netip.Addr, own int, share netip.Addr, theirs int) bool {
+	return share == newcomer || theirs > own
+}
+
+// contest describes a limit that is reached, and the newcomer that needs room.
+type contest struct {
+	newcomer netip.Addr
+	// own is how many connections the newcomer's share had before. held returns that number for any share.
+	own  int
+	held func(netip.Addr) int
+	// among counts the connections that could make room.
+	among *tally
+	// handshakes is set at the limit of handshakes, and urgent if the newcomer cannot wait.
+	handshakes, urgent bool
+}
+
+func (p *pending) amongAll(newcomer netip.Addr, own int) contest {
+	return contest{newcomer: newcomer, own: own, held: p.held, among: &p.connections}
+}
+
+// amongHandshakes leaves sessions out of the count. Otherwise a few stalled handshakes from each of several addresses
+// would lock out every host that has many sessions.
+func (p *pending) amongHandshakes(newcomer netip.Addr) contest {
+	held := func(share netip.Addr) int { return p.handshakes.shares[share] }
+	return contest{newcomer: newcomer, own: held(newcomer), held: held, among: &p.handshakes, handshakes: true}
+}
+
+func (c *contest) mayDisplace(share netip.Addr) bool {
+	return mayDisplace(c.newcomer, c.own, share, c.held(share))
+}
+
+// spares reports whether a connection keeps its place for now.
+func (c *contest) spares(w *wait, waiting time.Duration) bool {
+	switch {
+	case w.since.IsZero():
+		return true
+	case c.urgent:
+		return false
+	case w.queued:
+		return c.handshakes || waiting < minWait
+	case w.handshake:
+		return w.waited+waiting < minWait
+	}
+	return waiting < minSilence
+}
+
+// weight ranks a connection for displacement, by the number of pending connections of its address. If the places are
+// full of old silent connections, a client that opens a few at once must not displace its own. So a new connection has
+// no weight, except in a flood.
+func (c *contest) weight(w *wait, waiting time.Duration) int {
+	count := c.among.shares[w.client]
+	if w.waited+waiting < minWait && count < c.among.total/floodPart {
+		return 0
+	}
+	return count
+}
+
+// victims removes the connections that make room for a newcomer, and returns them. They are those that have waited
+// longest, of the address with the most. So a flood from one address displaces only itself. Finding one victim requires
+// a scan of all connections, so each scan makes room for several newcomers.
+//
+// If there is no victim, the error is errSpared if waiting would help, and errManySilent otherwise.
+func (p *pending) victims(c contest) (victims []*arrival, err error) {
+	type ranked struct {
+		arrival *arrival
+		client  netip.Addr
+		weight  int
+		waiting time.Duration
+	}
+	var all []ranked
+	now := time.Now()
+	err = errManySilent
+	for a, w := range p.all {
+		waiting := now.Sub(w.since)
+		switch {
+		case c.handshakes && !w.handshake, !c.mayDisplace(w.client):
+		case c.spares(w, waiting):
+			err = errSpared
+		default:
+			all = append(all, ranked{a, w.client, c.weight(w, waiting), waiting})
+		}
+	}
+	if len(all) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(all, func(a, b ranked) int {
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(b.waiting, a.waiting))
+	})
+
+	for _, r := range all[:min(len(all), max(1, c.among.total/batch))] {
+		// Each victim makes its address smaller. The first one is always taken, although sessions may have ended meanwhile.
+		if len(victims) == 0 || c.mayDisplace(r.client) {
+			victims = append(victims, r.arrival)
+			p.remove(r.arrival)
+		}
+	}
+	return victims, nil
+}
