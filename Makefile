@@ -466,6 +466,12 @@ protect-delay: build ## how long prepare --protect delays brokers whose volumes 
 monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; 15 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -bench MonitorCost -benchtime 5x ./internal/e2e/scale
 
+connection-cost: build ## CPU time of a new connection and of a TLS handshake; 2 minutes; BASELINE may name another tiergate binary
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./internal/e2e/connections -args -baseline '$(BASELINE)'
+
+handshake-storm: build ## 1,000 TLS clients that retry, with a tenth of a core; 3 minutes; BASELINE may name another tiergate binary
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run Storm ./internal/e2e/connections -args -all -baseline '$(BASELINE)'
+
 microbench: ## Go benchmarks of the cores
 	$(GO) test -run '^$$' -bench . -benchmem ./codec/... ./rewrite/... ./proxy/...
 
