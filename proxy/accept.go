@@ -135,7 +135,7 @@ func (a *arrival) becomeSession() error {
 	if err != nil {
 		return err
 	}
-	if !s.pending.yieldDescriptor(shareOf(a.peer)) {
+	if !s.pending.yieldDescriptor(s.ctx, shareOf(a.peer)) {
 		s.admission.leave(a.peer)
 		return fmt.Errorf("%w: connections that have sent no request yet use the remaining descriptors", errTooManySessions)
 	}

@@ -35,7 +35,7 @@ type contest struct {
 	held func(netip.Addr) int
 	// among counts the connections that could make room.
 	among *tally
-	// handshakes is set at the limit of handshakes, and urgent if the newcomer cannot wait.
+	// handshakes is set at the limit of handshakes, and urgent if the newcomer has a request already.
 	handshakes, urgent bool
 }
 
@@ -95,15 +95,25 @@ func (p *pending) victims(c contest) (victims []*arrival, err error) {
 	var all []ranked
 	now := time.Now()
 	err = errManySilent
+	heaviestSpared := 0
 	for a, w := range p.all {
-		waiting := now.Sub(w.since)
+		var waiting time.Duration
+		if !w.since.IsZero() {
+			waiting = now.Sub(w.since)
+		}
 		switch {
 		case c.handshakes && !w.handshake, !c.mayDisplace(w.client):
 		case c.spares(w, waiting):
 			err = errSpared
+			heaviestSpared = max(heaviestSpared, c.weight(w, waiting))
 		default:
 			all = append(all, ranked{a, w.client, c.weight(w, waiting), waiting})
 		}
+	}
+	// A flood's connections are spared only for a moment, so others need not go in their place. In a queue of handshakes,
+	// that could take long.
+	if !c.handshakes {
+		all = slices.DeleteFunc(all, func(r ranked) bool { return r.weight < heaviestSpared })
 	}
 	if len(all) == 0 {
 		return nil, err

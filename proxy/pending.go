@@ -207,18 +207,19 @@ func (p *pending) endHandshake(a *arrival) {
 }
 
 // yieldDescriptor is called when a client has been counted as a session, which needs one descriptor more than a pending
-// connection. It reports whether that descriptor is free, if necessary after it has displaced pending connections.
-func (p *pending) yieldDescriptor(client netip.Addr) bool {
-	p.mu.Lock()
-	if p.spareDescriptors() >= 0 {
-		p.mu.Unlock()
-		return true
-	}
-	c := p.amongAll(client, p.held(client)-1)
-	c.urgent = true
-	victims, err := p.victims(c)
-	p.mu.Unlock()
-	dismiss(errManySilent, victims...)
+// connection. It reports whether that descriptor is free, if necessary after it has displaced pending connections. If the
+// proxy is working for those, it waits until they have left or are silent.
+func (p *pending) yieldDescriptor(ctx context.Context, client netip.Addr) bool {
+	err := untilRoom(ctx, p.left, errManySilent, func() ([]*arrival, error) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.spareDescriptors() >= 0 {
+			return nil, nil
+		}
+		c := p.amongAll(client, p.held(client)-1)
+		c.urgent = true
+		return p.victims(c)
+	})
 	return err == nil
 }
 

@@ -417,7 +417,7 @@ func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 			case rnd.IntN(4) == 0:
 				_ = p.sessions.enter(newcomer.peer)
 				p.leave(newcomer.arrival)
-				if p.yieldDescriptor(shareOf(newcomer.peer)) {
+				if p.yieldDescriptor(t.Context(), shareOf(newcomer.peer)) {
 					sessions = append(sessions, newcomer.peer)
 				} else {
 					p.sessions.leave(newcomer.peer)
@@ -446,6 +446,32 @@ func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 		}
 		if displaced == 0 || refusals == 0 {
 			t.Errorf("%d were displaced and %d refused, want some of each", displaced, refusals)
+		}
+	})
+}
+
+// If a flood has the last descriptors while the proxy is still busy with it, a client with a request waits for them. It
+// is not refused, and does not displace a silent connection of its own address instead.
+func TestBusyFloodKeepsNobodyOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const descriptors = 20
+		p := pendingOf(1)
+		p.bound(pendingLimits{connections: 100, descriptors: descriptors})
+		silent, speaking := arrive(t, p, 1), arrive(t, p, 1)
+		p.update(silent.arrival, func(w *wait) { w.since = time.Now() })
+		var flood *visitor
+		for range descriptors - 2 {
+			flood = arrive(t, p, 2)
+		}
+
+		_ = p.sessions.enter(speaking.peer)
+		p.leave(speaking.arrival)
+		yielded := make(chan bool, 1)
+		go func() { yielded <- p.yieldDescriptor(t.Context(), shareOf(speaking.peer)) }()
+		<-time.After(time.Minute)
+		p.update(flood.arrival, func(w *wait) { w.since = time.Now() })
+		if got := <-yielded; !got || silent.dismissed != nil || flood.dismissed == nil {
+			t.Errorf("the session has a descriptor: %v; its neighbour got %v, and the flood %v", got, silent.dismissed, flood.dismissed)
 		}
 	})
 }
