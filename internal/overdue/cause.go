@@ -171,7 +171,7 @@ func (v Verdict) ofGap() string {
 			"grant READ on __remote_log_metadata, or raise monitor.fetch_budget (--fetch-budget of tiergate offsets)"
 	case NoTime:
 		return "the leader has more partitions or closed segments than its budget of time allows to probe in one round: " +
-			"if that lasts, select fewer topics, or run tiergate closer to the brokers"
+			"if that lasts, check that the broker is not overloaded, select fewer topics, or run tiergate closer to the brokers"
 	case NoAge:
 		if v.Due < 2*time.Second {
 			return "a closed segment waits, and it is not known yet for how long"

@@ -95,6 +95,9 @@ func (b *broker) readLogEnds(ctx context.Context, partitions []*Partition) {
 	}
 }
 
+// headStart is how many steps of waiting a partition is given that uploads while it is behind.
+const headStart = 2
+
 // class orders the questions that have waited about equally long. Few probes cover the idle partitions.
 type class uint8
 
@@ -121,6 +124,9 @@ func (b *broker) questions(partitions []*Partition, clock func() time.Time) []qu
 		l, c := &p.backlog, b.configs[p.Topic]
 		add := func(q question, of class) {
 			steps := (l.Seen - l.Answered) / (l.After / 2)
+			if l.behind() && l.Seen-l.Uploaded < l.After { // Each upload ends its proof, so it needs a new one soon.
+				steps += headStart
+			}
 			if b.suspects[p.identity()] {
 				steps, of = math.MaxInt64, busy
 			}

@@ -139,6 +139,9 @@ func TestCheckGoesOnUntilTheCausesAreKnown(t *testing.T) {
 		if got := rd.waitsFor(); rd.exitCode() != exitLate || strings.Contains(got, "1 partition is overdue") != waits {
 			t.Errorf("%s: exit code %d, and it waits for %q", rd.rows[1].finding(), rd.exitCode(), got)
 		}
+		if rd.rows[1].seemsHealthy = true; rd.waitsFor() != "" {
+			t.Errorf("%s, after a verdict: it waits for %q", rd.rows[1].finding(), rd.waitsFor())
+		}
 	}
 }
 

@@ -95,6 +95,8 @@ type partitionRow struct {
 
 	// The other fields come with the verdict.
 	verdict overdue.Verdict
+	// seemsHealthy is true if the partition has had a verdict in this run, and no segment is known to have waited for long.
+	seemsHealthy bool
 	// oldest is the timestamp of the first record that is not uploaded yet, or zero.
 	oldest time.Time
 	// localBytes is the size of the leader's log, and pendingBytes an estimate. Each is nil if it is not known.

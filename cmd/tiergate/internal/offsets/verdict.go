@@ -13,6 +13,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/bootstrap"
 	"tiergate/codec"
+	"tiergate/internal/lookup"
 	"tiergate/internal/overdue"
 	"tiergate/internal/survey"
 	"tiergate/internal/upload"
@@ -40,6 +41,8 @@ type judge struct {
 	patterns []string
 	settings overdue.Settings
 	tracker  *monitor.Tracker
+	// decided are the partitions that have had a verdict.
+	decided map[lookup.Partition]bool
 	// clusterID is the cluster of the tracker's history.
 	clusterID string
 	// hidden is the result of the last search, and searched the time of the last one that has succeeded.
@@ -73,15 +76,19 @@ func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Durat
 	for i, r := range t.rows {
 		samples[i] = r.sample()
 	}
+	decided := make(map[lookup.Partition]bool, len(t.rows))
 	for i, verdict := range j.tracker.Update(limited, samples, t.began, t.ended) {
 		r := t.rows[i]
 		r.verdict = verdict
+		r.seemsHealthy = j.decided[r.Partition] && verdict.Due < cmp.Or(j.settings.After, overdue.After)/2
+		decided[r.Partition] = j.decided[r.Partition] || verdict.State != overdue.Unknown
 		r.config = samples[i].Config
 		r.oldest = samples[i].Oldest
 		r.localBytes = samples[i].LocalBytes
 		r.pendingBytes = samples[i].PendingBytes
 		r.logEnd = samples[i].LogEnd
 	}
+	j.decided = decided
 	findSuccessors(ctx, j.Client, rowsWith(t.rows, func(r *partitionRow) bool { return r.verdict.Cause == overdue.CopyHangs }))
 	others.Wait()
 	rd.disks = disks{*j.settings.Disks, t.downNodes()}
@@ -141,11 +148,12 @@ func (r *partitionRow) awaitsVerdict() bool {
 }
 
 // awaitsCause reports whether a later round can name a cause that is still missing. It leaves out the gaps that last until
-// the cluster changes.
+// the cluster changes. On a large leader, some healthy partition is always unknown for a moment, so one that has had a verdict
+// counts only if it is on its way to being overdue.
 func (r *partitionRow) awaitsCause() bool {
 	v := r.verdict
 	soon := []overdue.Gap{overdue.NotProbed, overdue.NoBytes, overdue.NoTime, overdue.NoAge, overdue.BehindTransaction}
-	return v.Sought || r.awaitsVerdict() && v.Cause == "" && slices.Contains(soon, v.Gap)
+	return v.Sought || r.awaitsVerdict() && v.Cause == "" && slices.Contains(soon, v.Gap) && !r.seemsHealthy
 }
 
 // lacksConfig reports whether the pending records stay unknown because the topic's config may not be read.
