@@ -144,7 +144,7 @@ func changes(a, b *Run, target, workload string) []Change {
 	saturated := slices.Contains(a.saturated(), w.Phase) || slices.Contains(b.saturated(), w.Phase)
 	for _, f := range b.Target(target).compared(workload) {
 		change := Change{Target: target, Workload: workload, Figure: f, Context: context}
-		change.doubt = cmp.Or(a.doubtAbout(workload, target, beside), b.doubtAbout(workload, target, beside))
+		change.doubt = cmp.Or(a.doubtAboutFigure(f, workload, target, beside), b.doubtAboutFigure(f, workload, target, beside))
 		change.starved = saturated && !w.Paced && w.Operation == OperationRecords
 		first, second := a.Target(target).values(workload, f), b.Target(target).values(workload, f)
 		firstRatios, divisor := a.relative(target, beside, workload, f)

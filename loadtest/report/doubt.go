@@ -30,19 +30,39 @@ func (r *Run) faultMarks() []Mark {
 
 // doubtAbout returns the doubt about a workload on some targets. Unknown names are ignored.
 func (r *Run) doubtAbout(workload string, targets ...string) doubt {
+	return r.firstDoubt(r.doubtAboutPhase, workload, targets)
+}
+
+// doubtAboutFigure is doubtAbout for one figure. Stalled clients do not read during the warm-up, and their measured time
+// only lasts until they have read. So its length says nothing about the memory that the stall has cost.
+func (r *Run) doubtAboutFigure(f Figure, workload string, targets ...string) doubt {
+	stalls := func(t *Target) bool { return t.Spread(workload, FigureRSSStalled).Known() }
+	isMemory := f == FigureRSSStalled || f == FigurePeakRSS || f == FigureRSS
+	if isMemory && find(r.Targets, stalls) != nil {
+		return r.firstDoubt(r.doubtFromMarks, workload, targets)
+	}
+	return r.doubtAbout(workload, targets...)
+}
+
+func (r *Run) firstDoubt(about func(t *Target, phase string) doubt, workload string, targets []string) doubt {
 	var found doubt
 	for _, name := range targets {
 		if t := r.Target(name); t != nil && t.Workload(workload) != nil {
-			found = cmp.Or(found, r.doubtAboutPhase(t, t.Workload(workload).Phase))
+			found = cmp.Or(found, about(t, t.Workload(workload).Phase))
 		}
 	}
 	return found
 }
 
 func (r *Run) doubtAboutPhase(t *Target, phase string) doubt {
-	switch {
-	case t.brief(phase):
+	if t.brief(phase) {
 		return tooShort
+	}
+	return r.doubtFromMarks(t, phase)
+}
+
+func (r *Run) doubtFromMarks(t *Target, phase string) doubt {
+	switch {
 	case r.marked(t, phase, markPartial):
 		return partial
 	case r.marked(t, phase, markSlowed):

@@ -69,6 +69,37 @@ func TestBoundsOfDoubtfulTurns(t *testing.T) {
 	f(partly, atMost(FigurePeakRSS, 1), "failed, missed")
 }
 
+// Stalled clients may read their responses in a few milliseconds, however long they have stalled.
+func TestShortTurnsShowTheMemoryOfAStall(t *testing.T) {
+	const workload = "produce-1k"
+	stalled := func(change func(*Run, *Turn), peak int64) *Run {
+		r := withTurns(func(r *Run, turn *Turn) {
+			briefly(r, turn)
+			change(r, turn)
+			turn.Process[0].Peak = peak
+		})
+		w := r.Target("tiergate").Workload(workload)
+		for i := range w.Rounds {
+			w.Rounds[i].Figures = map[Figure]float64{FigureRSSStalled: float64(peak)}
+		}
+		return r
+	}
+	f := func(change func(*Run, *Turn), figure Figure, most float64, want string) {
+		t.Helper()
+		b := Bound{Target: "tiergate", Workload: workload, Figure: figure, By: ByValue, AtMost: &most}
+		equal(t, string(figure), stalled(change, 1<<30).Check(b).words(), want)
+	}
+	f(asPlanned, FigureRSSStalled, 2<<30, "met")
+	f(asPlanned, FigureRSSStalled, 1, "missed")
+	f(asPlanned, FigurePeakRSS, 2<<30, "met")
+	f(asPlanned, FigureThroughput, 1, "cannot tell: its turns were too short")
+	f(partly, FigurePeakRSS, 2<<30, "cannot tell: a turn ended early or lacked a fault")
+
+	if c := Compare(stalled(asPlanned, 1<<30), stalled(asPlanned, 2<<30)); !c.Regressed() {
+		t.Errorf("twice the memory is no regression:\n%s", c.Text())
+	}
+}
+
 func TestShortTurnsHaveNoRatio(t *testing.T) {
 	for _, show := range []func(*Run) string{Summary, Text} {
 		if text := show(withTurns(asPlanned)); !strings.Contains(text, "0.95×") || !strings.Contains(text, "Throughput of") {

@@ -37,7 +37,7 @@ func (r *Run) Check(b Bound) Checked {
 	}
 	other := cmp.Or(b.AgainstWorkload, b.Workload)
 	c := r.measure(b, other)
-	d := cmp.Or(r.doubtAbout(b.Workload, b.Target), r.doubtAbout(other, b.Against))
+	d := cmp.Or(r.doubtAboutFigure(b.Figure, b.Workload, b.Target), r.doubtAboutFigure(b.Figure, other, b.Against))
 	if !math.IsNaN(c.Value) && d.leavesOpen(c) {
 		c.doubt = d
 		c.Verdict = CannotTell
