@@ -153,7 +153,8 @@ func (u *turn) repeat(ctx context.Context, spec *FaultAt, start time.Time) tally
 			t.problem = oneLine(fmt.Sprintf("target %s: %v", u.target.spec.Name, err))
 		}
 		t.effective = t.effective || effective
-		if ctx.Err() == nil || lasting == 0 || spec.lastsUntil(turn) {
+		// In a phase with a given amount of work, a fault that is in force when the work is done has lasted until the end.
+		if ctx.Err() == nil || lasting == 0 || spec.lastsUntil(turn) || u.phase.givenWork() {
 			t.played++
 		}
 	}

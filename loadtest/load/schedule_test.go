@@ -106,6 +106,29 @@ func TestACutWithoutConnectionsIsNotPlayed(t *testing.T) {
 	})
 }
 
+// The duration of such a phase is only a time limit, so nobody knows beforehand when its turns end.
+func TestAFaultMayOutlastAGivenWork(t *testing.T) {
+	relay, err := fault.NewRelay("127.0.0.1:0", "127.0.0.1:1", 0) // Nothing connects to it, so it dials nothing.
+	testkit.Must(t, err)
+	defer relay.Close()
+	synctest.Test(t, func(t *testing.T) {
+		for at, want := range map[time.Duration]string{
+			time.Second: "",
+			time.Minute: "phase p, target t: fault blackhole at 1m0s was played 0 of 1 time, because the measured time ended early",
+		} {
+			u := relayedTurn(relay)
+			u.phase.Workloads = []Workload{{Kind: WorkloadIdle}}
+			work, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			spec := &FaultAt{Kind: fault.KindBlackhole, Side: SideClients, Share: 1, At: Duration(at), For: Duration(time.Minute)}
+			got := u.repeat(work, spec, time.Now()).problem
+			cancel()
+			if got != want {
+				t.Errorf("at %v: %q, want %q", at, got, want)
+			}
+		}
+	})
+}
+
 func TestACutWaitsForAConnection(t *testing.T) {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
