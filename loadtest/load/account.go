@@ -34,6 +34,9 @@ func (u *turn) account(why ending) {
 		}
 	}
 	lacks(u.accountForTime(why), true)
+	for _, j := range u.jobs {
+		lacks(u.accountForChurn(j), true)
+	}
 	if u.faults != nil {
 		for _, t := range u.faults.tallies {
 			lacks(t.problem, t.cutOff)
@@ -69,6 +72,17 @@ func (u *turn) accountForTime(why ending) (problem string) {
 		return limited + "; to accept short turns, give the phase may_end_early: true"
 	}
 	return ""
+}
+
+// accountForChurn says why a job of group-churn has replaced no member. If the measured time had room for a change, that
+// is not the scenario's fault, and accountForTime reports a turn that was cut short.
+func (u *turn) accountForChurn(j job) (problem string) {
+	r, ok := j.(*recordsJob)
+	if !ok || r.group == nil || r.group.changed || r.spec.every() <= u.phase.Duration {
+		return ""
+	}
+	return fmt.Sprintf("phase %s: the members of %s never changed, because every is %s, and the measured time is %s",
+		u.phase.Name, r.spec.Name, r.spec.every(), u.phase.Duration)
 }
 
 // markTurn adds a mark that describes the whole turn: see report.Mark. A turn that has not begun is not in the report.

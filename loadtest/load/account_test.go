@@ -36,6 +36,20 @@ bounds: [{text: speed, target: direct, workload: produce, figure: rate, by: valu
 	wantOutcome(t, r, err, report.Incomplete, "turns of phase p ended early", "may_end_early", "speed: cannot tell")
 }
 
+func TestEventsThatDoNothingMakeARunIncomplete(t *testing.T) {
+	f := func(workload, faults string, outcome report.Outcome, texts ...string) {
+		t.Helper()
+		text := "phases: [{name: p, duration: 500ms, faults: [" + faults + "], workloads: [{rate: 50, partitions: 1, in_flight: 100, " + workload + "}]}]"
+		s, err := Parse("s.yaml", []byte("name: s\nclusters: [{kind: sim}]\ntargets: [{kind: tiergate}]\n"+text))
+		testkit.Must(t, err)
+		r, err := Run(t.Context(), Options{Scenario: s, Progress: newLogProgress(t, nil)})
+		wantOutcome(t, r, err, outcome, texts...)
+	}
+	f("kind: group-churn, every: 1h", "{kind: latency, latency: 5ms}, {kind: bandwidth, rate: 1MiB}", report.Incomplete,
+		"the members of group-churn never changed", "fault latency is left out", "fault bandwidth is left out", "for: 5s")
+	f("kind: group-churn, every: 200ms", "{kind: latency, latency: 5ms, for: 5s}, {kind: bandwidth, rate: 1MiB, for: 5s}", report.Passed)
+}
+
 func TestWritesLastUntilTheLastFault(t *testing.T) {
 	const faults = `
 phases:

@@ -117,7 +117,7 @@ func TestLateStartStaysWithinThePlan(t *testing.T) {
 		once.Do(func() { w.Kfake().SleepControl(func() { pause(t.Context(), nil, 4*time.Second) }) })
 		return nil, nil, false
 	})
-	r, err := w.run(t, Options{}, `phases: [{name: p, duration: 1s, workloads: [{name: g, kind: group-churn, rate: 100, partitions: 1, in_flight: 1000}]}]`)
+	r, err := w.run(t, Options{}, `phases: [{name: p, duration: 1s, workloads: [{name: g, kind: group-churn, every: 500ms, rate: 100, partitions: 1, in_flight: 1000}]}]`)
 	if err != nil || r.Result.Outcome != report.Passed {
 		t.Fatalf("%v\n%s", err, report.Text(r))
 	}

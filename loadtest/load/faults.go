@@ -118,6 +118,9 @@ func (u *turn) fault(spec *FaultAt) (f fault.Fault, why string) {
 	if len(relays) == 0 {
 		return fault.Fault{}, "its connections do not go through a relay, because this run does not control the advertised addresses of the brokers"
 	}
+	if spec.For == 0 && (spec.Kind == fault.KindLatency || spec.Kind == fault.KindBandwidth) {
+		return fault.Fault{}, `it would end as soon as it begins; give it a time, such as "for: 5s"`
+	}
 	if spec.Kind == fault.KindLatency {
 		return fault.NewLatency(time.Duration(spec.Latency), time.Duration(spec.Jitter), relays...), ""
 	}

@@ -20,6 +20,8 @@ type group struct {
 	topic   string
 	reading *reading
 	gauge   *gauge
+	// changed is set once run has replaced a member.
+	changed bool
 
 	mu      sync.Mutex
 	members []*member
@@ -59,6 +61,7 @@ func (g *group) run(ctx context.Context, stop <-chan struct{}) error {
 		if err := g.join(); err != nil {
 			return err
 		}
+		g.changed = true
 	}
 	return nil
 }
