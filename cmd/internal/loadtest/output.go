@@ -43,13 +43,17 @@ func openOutput(name string, env *Env) (*output, error) {
 	return o, os.Mkdir(o.logs, 0o750)
 }
 
-// holdsResult reports whether a directory has a report that is worth keeping. One that cannot be read may be.
+// holdsResult reports whether a directory has a report that is worth keeping. One that cannot be read may be, and so may
+// one whose report.json was moved away for "compare".
 func holdsResult(folder string) bool {
 	r, err := report.ReadFile(filepath.Join(folder, "report.json"))
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist)
+	if errors.Is(err, fs.ErrNotExist) {
+		return slices.ContainsFunc([]string{"report.html", "report.md"}, func(name string) bool {
+			_, err := os.Stat(filepath.Join(folder, name))
+			return err == nil
+		})
 	}
-	return hasResult(r)
+	return err != nil || hasResult(r)
 }
 
 // hasResult reports whether a run has measured anything.

@@ -54,3 +54,17 @@ func TestLastResultStaysUntilThereIsANewOne(t *testing.T) {
 	f(full, 1, report.Passed, true)
 	f(empty, 0, report.Passed, false)
 }
+
+func TestAReportWithoutItsJSONStays(t *testing.T) {
+	out := t.TempDir()
+	c, args := existing(t, out, "500ms")
+	c.SetDisk(0, sim.Disk{UsableBytes: 1000, TotalBytes: 1 << 40})
+	page := filepath.Join(out, "report.html")
+	testkit.Must(t, os.WriteFile(page, []byte("earlier"), 0o600))
+	code, _, errs := command(t, args...)
+	got, err := os.ReadFile(page)
+	testkit.Must(t, err)
+	if code != 1 || string(got) != "earlier" {
+		t.Errorf("exit code %d, and the page has %d bytes\n%s", code, len(got), errs)
+	}
+}
