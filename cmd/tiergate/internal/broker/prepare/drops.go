@@ -98,11 +98,18 @@ func (r *run) allDropped() []dropped {
 	}
 	rows := append(r.judgments.dropped(), r.earlierDrops...)
 	// Without a quorum, the next leaders do not respond.
-	hasUncompared := r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka)
+	hasUncompared := r.presumesFencing || slices.ContainsFunc(r.judgments, (*judgment).isLeftToKafka) || r.leavesLogsOut()
 	if len(rows) == 0 && hasUncompared {
 		return nil
 	}
 	return rows
+}
+
+// leavesLogsOut reports whether --topic or --exclude-topic keeps a log from being compared with its leader's.
+func (r *run) leavesLogsOut() bool {
+	return len(r.replicas(func(p *partition) bool {
+		return !r.options.policy().Chosen(p.Topic) && r.dirs.PartitionDir(p.Partition) != nil
+	})) > 0
 }
 
 // dropped returns the drops of all partitions, with the paths that their files have after the run.

@@ -98,18 +98,23 @@ func TestWhatAStartDrops(t *testing.T) {
 		// savesNothing means that no step says what to copy.
 		savesNothing bool
 	}{
-		"a tail":              {change: (*scene).hasCrashedWithATail, want: whole},
-		"no tail":             {change: hasTail(), want: none},
-		"a marker":            {change: hasTail(emptyRecords(405, 3), markerAt(408)), want: "node 3, 405 to 409: 3"},
-		"only a marker":       {change: hasTail(markerAt(405)), want: none},
-		"gaps":                {change: hasTail(emptyRecords(450, 2)), want: "node 3, 405 to 452: 2"},
-		"an uncountable tail": {change: crashed((*scene).hasLongerLog), want: "node 3, 405 to 410: up to 5"},
-		"a running replica":   {change: func(s *scene) { s.hasTakenOver(400) }, want: "node 2, 400 to 405: up to 5"},
-		"a dry run":           {change: crashed(func(s *scene) { s.DryRun = true }), want: whole, savesNothing: true},
-		"before every start":  {change: crashed(func(s *scene) { s.Protect = true }), want: whole, savesNothing: true},
-		"no restore":          {change: crashed((*scene).doesNotRestore), want: unknown},
-		"a hold":              {change: crashed(func(s *scene) { s.end = 405 }), want: unknown, code: 2},
-		"a discarded log":     {change: crashed(func(s *scene) { s.DiscardLocal = []string{"orders"} }), want: none},
+		"a tail":                   {change: (*scene).hasCrashedWithATail, want: whole},
+		"no tail":                  {change: hasTail(), want: none},
+		"a marker":                 {change: hasTail(emptyRecords(405, 3), markerAt(408)), want: "node 3, 405 to 409: 3"},
+		"only a marker":            {change: hasTail(markerAt(405)), want: none},
+		"gaps":                     {change: hasTail(emptyRecords(450, 2)), want: "node 3, 405 to 452: 2"},
+		"an uncountable tail":      {change: crashed((*scene).hasLongerLog), want: "node 3, 405 to 410: up to 5"},
+		"a running replica":        {change: func(s *scene) { s.hasTakenOver(400) }, want: "node 2, 400 to 405: up to 5"},
+		"a dry run":                {change: crashed(func(s *scene) { s.DryRun = true }), want: whole, savesNothing: true},
+		"before every start":       {change: crashed(func(s *scene) { s.Protect = true }), want: whole, savesNothing: true},
+		"no restore":               {change: crashed((*scene).doesNotRestore), want: unknown},
+		"a hold":                   {change: crashed(func(s *scene) { s.end = 405 }), want: unknown, code: 2},
+		"a discarded log":          {change: crashed(func(s *scene) { s.DiscardLocal = []string{"orders"} }), want: none},
+		"a topic that is left out": {want: unknown, change: crashed(func(s *scene) { s.ExcludeTopic = []string{"orders"} })},
+		"a filter that leaves no log out": {want: none, change: func(s *scene) {
+			hasTail()(s)
+			s.Topic = []string{"orders"}
+		}},
 		"an accepted loss": {want: whole, change: crashed(func(s *scene) {
 			s.end = 405
 			s.AcceptLoss = []string{"orders"}
