@@ -165,7 +165,7 @@ func TestWhatAResetRepeats(t *testing.T) {
 			res := op.prepare(follower, flags...)
 			resets := resetsOf(res, "fallback")
 			if len(resets) != 2*len(consumers) || !slices.Equal(resets, usual) || len(resetsOf(res, "after")) > 0 {
-				t.Fatalf("the follower prints %+v, and the last leader %q", res.Next, usual)
+				t.Fatalf("the follower prints %+v and %+v, and the last leader %q", res.Next, res.Optional, usual)
 			}
 
 			c.start(follower)
@@ -205,7 +205,7 @@ func TestWhatAResetRepeats(t *testing.T) {
 
 // resetsOf returns the commands of the steps with a verb that reset a group.
 func resetsOf(res result, verb string) (commands []string) {
-	for _, s := range res.Next {
+	for _, s := range slices.Concat(res.Next, res.Optional) {
 		if s.Do == verb && strings.Contains(s.Command, "--reset-offsets") {
 			commands = append(commands, s.Command)
 		}

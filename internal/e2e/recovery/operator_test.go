@@ -29,8 +29,9 @@ type result struct {
 	Latched      bool   `json:"latched"`
 	Undo         *step  `json:"undo"`
 
-	Dropped []droppedRow `json:"dropped"`
-	Groups  []groupRow   `json:"groups_ahead"`
+	Dropped  []droppedRow `json:"dropped"`
+	Groups   []groupRow   `json:"groups_ahead"`
+	Optional []step       `json:"optional_steps"`
 }
 
 // mayHave returns how many records the broker may have beyond remote storage.

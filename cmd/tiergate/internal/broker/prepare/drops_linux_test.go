@@ -156,7 +156,10 @@ func TestWhatAStartDrops(t *testing.T) {
 					}
 				}
 			}
-			saves := slices.IndexFunc(res.Next, func(s next.Step) bool { return s.Do == next.Save }) == 0
+			saves := hasStep(res.Optional, next.Save)
+			if hasStep(res.Next, next.Save) {
+				t.Errorf("a script for 1.3.0 does not know all of the steps %s", verbsOf(res.Next))
+			}
 			if code != c.code || got != c.want || saves != (strings.HasPrefix(c.want, "node") && !c.savesNothing) {
 				t.Errorf("got exit code %d and %q, want %d and %q:\n%s", code, got, c.code, c.want, out)
 			}

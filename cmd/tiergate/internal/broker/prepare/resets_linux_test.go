@@ -133,10 +133,12 @@ func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	namesGroup := func(s next.Step) bool {
 		return strings.Contains(s.Text, "billing. Their resets depend on the logs of node 2")
 	}
-	resets := s.resets()
-	isFallback := len(resets) == 1 && resets[0].Do == next.Fallback && slices.Equal(resets[0].Nodes, []int32{2})
-	if steps := s.lastResult().Next; !isFallback || !slices.ContainsFunc(steps, namesGroup) {
-		t.Errorf("got %+v", steps)
+	res := s.lastResult()
+	if len(s.resets()) > 0 || verbsOf(res.Next) != "format start after after" || !slices.ContainsFunc(res.Next, namesGroup) {
+		t.Errorf("a script that follows next gets %+v", res.Next)
+	}
+	if verbsOf(res.Optional) != "fallback" || !slices.Equal(res.Optional[0].Nodes, []int32{2}) {
+		t.Errorf("the optional steps are %+v", res.Optional)
 	}
 }
 

@@ -55,6 +55,10 @@ type result struct {
 	HeldBack bool        `json:"held_back"`
 	Excused  bool        `json:"excused"`
 	Next     []next.Step `json:"next"`
+	// Optional are the steps that need a person's decision, so a script that takes all of Next must not meet them.
+	Optional []next.Step `json:"optional_steps"`
+	// steps are those of both lists, in the order of the text.
+	steps []next.Step
 	// Release ends a hold in every state, whatever that loses. It is nil without a hold.
 	Release *next.Step   `json:"release"`
 	Disk    string       `json:"disk,omitempty"`
@@ -199,7 +203,7 @@ func (r *run) finish(end string) {
 	res.Excused = r.overridingFlag(exitCodes[res.End], nil) != ""
 
 	report := r.report()
-	res.Next = report.withQuorumSteps(report.nextSteps())
+	res.setSteps(report.withQuorumSteps(report.nextSteps()))
 	res.Release = report.releaseStep()
 	res.Undo = report.undoStep()
 	r.summary = report.text(plan)
@@ -214,6 +218,19 @@ func (r *run) finish(end string) {
 		}
 	}
 	r.display.printJSON(res)
+}
+
+func (res *result) setSteps(steps []next.Step) {
+	res.steps = steps
+	res.Next = []next.Step{}
+	res.Optional = []next.Step{}
+	for _, s := range steps {
+		if s.Do == next.Save || s.Do == next.Fallback {
+			res.Optional = append(res.Optional, s)
+		} else {
+			res.Next = append(res.Next, s)
+		}
+	}
 }
 
 // outcome returns the end that the result reports.
