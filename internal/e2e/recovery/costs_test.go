@@ -6,7 +6,6 @@ package recovery
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -92,12 +91,13 @@ func TestWhatAStartDrops(t *testing.T) {
 			if res.HeldBack || len(res.Dropped) != len(both) {
 				t.Fatalf("got %+v", res)
 			}
+			backup := t.TempDir() // The first segments of both partitions have the same name.
 			copies := map[partition][]string{}
 			for _, row := range res.Dropped {
 				if !row.Exact || row.Start != shared || row.Records != int64(len(want[row.partition])) {
 					t.Errorf("got %+v, want exactly %d records", row, len(want[row.partition]))
 				}
-				copies[row.partition] = c.copyFiles(row.Files)
+				copies[row.partition] = c.copyFiles(row.Files, backup)
 			}
 
 			c.start(crashed)
@@ -276,15 +276,11 @@ func (c *lab) readWithKcat(p partition) []string {
 	return c.labelsFrom("kcat", "-C", "-b", c.Node(survivor).Address(), "-t", p.Topic, "-e", "-X", "isolation.level=read_uncommitted")
 }
 
-// copyFiles returns the paths of the copies.
-func (c *lab) copyFiles(files []string) (copies []string) {
-	dir := c.T.TempDir()
+// copyFiles copies files into dir as the step advises, and returns the paths of the copies.
+func (c *lab) copyFiles(files []string, dir string) (copies []string) {
+	c.mustShell("cp --parents " + stand.ShellLine(append(slices.Clone(files), dir)...))
 	for _, file := range files {
-		content, err := os.ReadFile(file)
-		c.Must(err)
-		path := filepath.Join(dir, filepath.Base(file))
-		c.Must(os.WriteFile(path, content, 0o600))
-		copies = append(copies, path)
+		copies = append(copies, filepath.Join(dir, file))
 	}
 	return copies
 }

@@ -173,7 +173,9 @@ func countRecords(n int64) string {
 func (r *report) saveSteps() []next.Step {
 	const (
 		begin = "If you need the dropped records, first copy "
-		end   = " to a place outside the log directories. kafka-dump-log.sh can read the copies"
+		place = " to a place outside the log directories. "
+		names = "Partitions can have files of the same name, so keep the directories, as cp --parents does. "
+		end   = "kafka-dump-log.sh can read the copies"
 	)
 	if r.options.Protect || r.options.inPod() {
 		return nil
@@ -189,10 +191,11 @@ func (r *report) saveSteps() []next.Step {
 
 	var steps []next.Step
 	if len(files) > 0 {
-		steps = append(steps, next.Step{Do: next.Save, Nodes: []int32{r.result.Node}, Files: files, Text: begin + "these files" + end + ":"})
+		text := begin + "these files" + place + names + end + ":"
+		steps = append(steps, next.Step{Do: next.Save, Nodes: []int32{r.result.Node}, Files: files, Text: text})
 	}
 	for _, node := range slices.Sorted(maps.Keys(directories)) {
-		text := fmt.Sprintf("%sthe directories of %s on node %d%s.", begin, terminal.Listed(directories[node]), node, end)
+		text := fmt.Sprintf("%sthe directories of %s on node %d%s.", begin, terminal.Listed(directories[node]), node, place+end)
 		steps = append(steps, next.Step{Do: next.Save, Nodes: []int32{node}, Text: text})
 	}
 	return steps
