@@ -114,6 +114,15 @@ func (e *endpoint) brokerName(serverName string) string {
 	}
 }
 
+// dialFailed ends a session that has no broker. A session begins with a request, so a client at a spare port is no
+// health check, and does want that broker.
+func (s *session) dialFailed(err error) {
+	if spare, ok := errors.AsType[dialed.SparePortError](err); ok {
+		spare.Requested()
+	}
+	s.end(reasonDial, err)
+}
+
 // dialed is the end of dial. repeated are the requests that an earlier broker has got.
 func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 	switch {

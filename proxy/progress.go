@@ -177,9 +177,6 @@ func (s *session) tick() {
 		return
 	}
 	s.expireDialogue()
-	if s.ending.spareErr != nil && s.loop.now.Sub(s.times.opened) >= spareTimeout {
-		s.end(reasonDial, quietError{s.ending.spareErr})
-	}
 	if s.state != stateOpen {
 		return
 	}

@@ -172,11 +172,8 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 		return
 	}
 	if s.state == stateDialing {
-		switch {
-		case e.Failed:
+		if e.Failed {
 			s.end(reasonClientClosed, nil)
-		case s.ending.spareErr != nil:
-			s.endIfClientKnown()
 		}
 		return
 	}

@@ -21,8 +21,6 @@ type closeState struct {
 	first *reactor.Conn
 	// protocolErr says why a peer's bytes are invalid. tlsErr says why a peer's TLS ended.
 	protocolErr, tlsErr error
-	// spareErr is set while a session at a spare port waits for its client.
-	spareErr error
 	// deadline is when the session is ended by force. The zero time means never.
 	deadline time.Time
 	// moved is how many bytes had been received or acknowledged at the last tick. linger uses it to detect progress.
