@@ -150,7 +150,7 @@ func (a *arrival) prepare(ctx context.Context) error {
 		}
 	}
 	a.ready = time.Now()
-	a.endpoint.server.pending.update(a, func(w *wait) { w.ready = a.ready })
+	a.endpoint.server.pending.expectRequest(a)
 	if err := a.awaitFirstByte(); err != nil {
 		return err
 	}
@@ -286,7 +286,15 @@ func (a *arrival) refuse(err error) {
 	e, why := a.endpoint, refusalHandshake
 	var broken brokenTLS
 	switch {
-	case e.server.ctx.Err() != nil, errors.Is(err, errStopping):
+	case e.server.ctx.Err() != nil:
+		return
+	case errors.Is(err, errStopping):
+		if !a.ready.IsZero() {
+			a.countEnded(reasonDrained, nil)
+		}
+		return
+	case errors.Is(err, errRevoked):
+		a.countEnded(reasonRevoked, identity.ErrDenied)
 		return
 	case errors.Is(err, errNoRequest):
 		a.countEnded(reasonNoRequest, noRequestWithin(e.server.opts.Load().FirstRequestTimeout))

@@ -244,6 +244,43 @@ func TestIdentityIsRevoked(t *testing.T) {
 	await(t, "three revoked sessions", func() bool { return len(m.log.with("WARN", "reason=identity_revoked")) == 3 })
 }
 
+// A reload ends a client that waits after its handshake as it would end its session, and need not wait for a request.
+func TestReloadEndsVerifiedClients(t *testing.T) {
+	m := newMutualTLS(t, tls.RequireAndVerifyClientCert)
+	m.allow("CN=alice", "CN=bob")
+	alice, bob := m.connect(m.client("alice")), m.connect(m.client("bob"))
+	m.must(alice.Handshake())
+	m.must(bob.Handshake())
+	awaitPending(t, m.Server, "both clients are verified", func(p *pending) bool {
+		verified := 0
+		for _, w := range p.all {
+			if w.verifier != nil {
+				verified++
+			}
+		}
+		return verified == 2
+	})
+	m.allow("CN=alice", "CN=bob")
+	tickAfter(t, m.Server, 0)
+	waiting(t, m.Server, 2)
+
+	m.allow("CN=bob")
+	awaitEnded(t, m.Server, reasonRevoked)
+	m.log.awaitLine(t, "WARN session closed", "reason=identity_revoked", "subject=CN=alice")
+	m.wantName(alice, "")
+
+	m.endpoint.Broker = "another"
+	m.allow("CN=bob")
+	tickAfter(t, m.Server, 0)
+	waiting(t, m.Server, 1)
+	tickAfter(t, m.Server, m.opts.Load().DrainTimeout)
+	awaitEnded(t, m.Server, reasonDrained)
+	m.wantName(bob, "")
+	if got := m.dials.Load(); got != 0 {
+		t.Errorf("%d broker connections, want none", got)
+	}
+}
+
 func TestIdentitiesNeedTLS(t *testing.T) {
 	e := endpointAt("127.0.0.1:0", "broker", refuse)
 	e.Identities = identity.New(identity.Options{})

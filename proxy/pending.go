@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -11,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"tiergate/internal/identity"
 )
 
 // These errors say why a connection without a session was closed, or was not taken in.
@@ -23,6 +26,7 @@ var (
 	errStopping     = errors.New("the proxy is stopping, or no longer listens on this address")
 	errNoRequest    = errors.New("no request")
 	errIdle         = errors.New("idle")
+	errRevoked      = errors.New("revoked")
 )
 
 // errSpared says that a limit is reached, and that the connections which could make room are too young or busy.
@@ -108,7 +112,10 @@ type wait struct {
 	waited    time.Duration
 	// ready is when the wait for the first request began, or zero.
 	ready time.Time
-	bytes int
+	// verifier is the endpoint for which a complete TLS handshake holds, or nil. subject is the client's.
+	verifier *endpoint
+	subject  identity.Subject
+	bytes    int
 }
 
 func newPending(sessions *admission) *pending {
@@ -276,6 +283,16 @@ func (p *pending) identify(a *arrival) {
 	})
 }
 
+// expectRequest is called when only the first request of an arrival is missing.
+func (p *pending) expectRequest(a *arrival) {
+	p.update(a, func(w *wait) {
+		w.ready = a.ready
+		if a.secured != nil {
+			w.verifier, w.subject = a.endpoint, a.subject
+		}
+	})
+}
+
 // queueing runs take, which waits for other handshakes.
 func (p *pending) queueing(a *arrival, take func() error) error {
 	p.update(a, func(w *wait) { w.since, w.queued = time.Now(), true })
@@ -324,7 +341,7 @@ func (p *pending) tick(now time.Time, opts *Options) {
 	var queued []*arrival
 	p.mu.Lock()
 	for a, w := range p.all {
-		if why := w.deadline(now, opts); why != nil {
+		if why := cmp.Or(w.recheck(now), w.deadline(now, opts)); why != nil {
 			over[why] = append(over[why], a)
 		} else if w.queued {
 			queued = append(queued, a)
@@ -346,6 +363,22 @@ func (p *pending) tick(now time.Time, opts *Options) {
 			}
 		})
 	}
+}
+
+// recheck returns an error if a reload would have ended the session of a client whose TLS handshake is complete. Such a
+// client cannot follow that reload: see verifiedFor.
+func (w *wait) recheck(now time.Time) error {
+	next := w.socket.endpoint.Load()
+	switch {
+	case w.verifier == nil:
+	case w.verifier.route.expired(now):
+		return errStopping
+	case w.verifier.revoked(w.subject):
+		return errRevoked
+	case next.route == w.verifier.route:
+		w.verifier = next // So the subject is matched once for each reload, and not at every tick.
+	}
+	return nil
 }
 
 // deadline returns an error if a connection may wait no longer.

@@ -77,6 +77,12 @@ func awaitPending(t *testing.T, s *Server, what string, holds func(*pending) boo
 	})
 }
 
+// awaitEnded waits until one connection without a session is counted as ended.
+func awaitEnded(t *testing.T, s *Server, why reason) {
+	t.Helper()
+	await(t, "the end is counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(why.String())) == 1 })
+}
+
 // silentPoint is one of the points at which a client can fall silent before its first request.
 type silentPoint struct {
 	options []func(*Options)
@@ -212,7 +218,7 @@ func TestSilentClientsTimeOut(t *testing.T) {
 			if err := ending(t, c); errors.Is(err, syscall.ECONNRESET) != (why == reasonNoRequest) {
 				t.Errorf("%v: the client saw %v", why, err)
 			}
-			await(t, "the end is counted", func() bool { return testutil.ToFloat64(s.metrics.ended.WithLabelValues(why.String())) == 1 })
+			awaitEnded(t, s, why)
 			if why == reasonNoRequest {
 				j.awaitLine(t, "WARN session closed: the client sent no request within first_request_timeout", "broker=broker", "no request within 1m0s")
 			}
@@ -256,6 +262,9 @@ func TestSilentClientsHoldNothingUp(t *testing.T) {
 				t.Errorf("%s: the client saw %v, want a reset", name, err)
 			}
 			waiting(t, s, 0)
+			if point.ready {
+				awaitEnded(t, s, reasonDrained)
+			}
 			if warnings := j.with("WARN"); len(warnings) > 0 {
 				t.Errorf("%s: %q", name, warnings)
 			}

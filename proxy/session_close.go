@@ -99,12 +99,17 @@ func (s *session) settle() {
 // ends the session if the reload has turned Identities on, because the session's broker connection still uses
 // tiergate's own certificate.
 func (s *session) endIfRevoked() bool {
-	now := s.endpoint.socket.endpoint.Load()
-	if now == s.endpoint || now.Identities == nil || now.Identities.Allows(s.subject) {
+	if !s.endpoint.revoked(s.subject) {
 		return false
 	}
 	s.end(reasonRevoked, identity.ErrDenied)
 	return true
+}
+
+// revoked reports whether a reload has replaced e by an endpoint that does not allow a subject.
+func (e *endpoint) revoked(subject identity.Subject) bool {
+	now := e.socket.endpoint.Load()
+	return now != e && now.Identities != nil && !now.Identities.Allows(subject)
 }
 
 // gone reports whether a connection can neither be read nor written, as after a reset.
