@@ -463,8 +463,8 @@ replica-cost: build ## acks=all with tiergate and HAProxy between two brokers; B
 protect-delay: build ## how long prepare --protect delays brokers whose volumes are intact
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run TestTable/0-new ./internal/e2e/protect -args -all -timed
 
-monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; 15 minutes
-	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -bench MonitorCost -benchtime 5x ./internal/e2e/scale
+monitor-cost: build ## what a broker with 1,000 partitions and its producer feel of the monitor; fails above its bounds; 12 minutes
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -timeout 1h -run '^$$' -v -bench MonitorCost -benchtime 3x ./internal/e2e/scale
 
 connection-cost: build ## CPU time of a new connection and of a TLS handshake; 2 minutes; BASELINE may name another tiergate binary
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -run '^$$' -bench . -benchtime 11x ./internal/e2e/connections -args -baseline '$(BASELINE)'

@@ -4,217 +4,201 @@
 package scale
 
 import (
-	"cmp"
-	"context"
+	"errors"
 	"fmt"
-	"maps"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
-	"tiergate/loadtest/machine"
 )
 
-const (
-	busyTopic, busyPartitions = "orders", 1000
-	// Each tick appends one batch to each of the next appendsPerTick partitions.
-	appendsPerSecond, appendsPerTick = 3000, 30
-	// roundSeconds is the monitor's default interval, and that of Kafka's copy tasks.
-	roundSeconds = 30
-)
+// observer returns the arguments of a tiergate that looks at a broker. nil leaves the broker alone.
+type observer func(*testing.B, *busyBroker) []string
 
-// busyBroker is a real broker with Kafka's default interval between copies, and a producer that does not use tiergate.
-type busyBroker struct {
-	*kafka.Cluster
-	copies   *cluster.Copies
-	producer *kgo.Client
-}
-
-func newBusyBroker(b *testing.B) *busyBroker {
-	copies, err := cluster.NewCopies(b.Context(), kafka.Kafka41, b.TempDir())
-	must(b, err)
-	properties := kafka.Undisturbed()
-	maps.Copy(properties, copies.Properties())
-	properties["remote.log.manager.task.interval.ms"] = "30000"
-	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "50"
-	broker := &busyBroker{copies: copies, Cluster: stand.Brokers(b, kafka.Options{
-		Version: kafka.Kafka41, TieredStorage: kafka.TieredStorageOn, HeapMiB: 1024, Properties: properties,
-		JVM: append(stand.QuietJava(), "-XX:TieredStopAtLevel=4", "-XX:-UseDynamicNumberOfCompilerThreads"),
-	})}
-	must(b, broker.CreateTopic(b.Context(), busyTopic, busyPartitions, 1, map[string]string{
-		"remote.storage.enable": "true", "segment.ms": "3600000", "segment.index.bytes": "65536",
-	}))
-	broker.producer, err = broker.Client(kgo.ProducerLinger(0))
-	must(b, err)
-	b.Cleanup(broker.producer.Close)
-	return broker
-}
-
-// writeAll appends one record of some age to each partition.
-func (k *busyBroker) writeAll(b *testing.B, age func(partition int32) time.Duration) {
-	var records []*kgo.Record
-	for p := range int32(busyPartitions) {
-		records = append(records, &kgo.Record{Topic: busyTopic, Partition: p, Timestamp: time.Now().Add(-age(p))})
+func serveEvery(interval string) observer {
+	return func(b *testing.B, k *busyBroker) []string {
+		ports, err := kafka.FreePorts(1)
+		must(b, err)
+		file := filepath.Join(b.TempDir(), "monitor.yaml")
+		text := fmt.Appendf(nil, "upstream: {bootstrap_servers: [%q]}\nmonitor: {interval: %s}\nadmin: {address: %q}\n",
+			k.BootstrapServers()[0], interval, kafka.Loopback(ports[0]))
+		must(b, os.WriteFile(file, text, 0o600))
+		return []string{"serve", file}
 	}
-	must(b, k.producer.ProduceSync(b.Context(), records...).FirstErr())
 }
 
-// cpu returns the broker's CPU time without that of the JVM's compiler threads. They work in bursts for many minutes after
-// a start, which would hide the difference between two rounds.
-func (k *busyBroker) cpu() (time.Duration, error) {
-	pid := k.Brokers()[0].PID()
-	usage, err := machine.Of(pid)
-	if err != nil {
-		return 0, err
+func watch(_ *testing.B, k *busyBroker) []string {
+	return []string{"offsets", "-b", k.BootstrapServers()[0], "--watch"}
+}
+
+// triplets are three equal brokers, each a cluster of its own.
+type triplets [3]*busyBroker
+
+// BenchmarkMonitorCost reports what a broker with 1,000 partitions and its producer feel of the monitor, and of
+// `tiergate offsets --watch`. It fails above the documented bounds.
+//
+// A broker's CPU time drifts by more than the cost that is to be measured. So three brokers work at the same time: one is
+// alone, one has the monitor, and one has the command. They change roles after each round, and an operation is three rounds.
+// Each round starts new processes, so it includes the first probes and ages.
+func BenchmarkMonitorCost(b *testing.B) {
+	var brokers triplets
+	for i := range brokers {
+		brokers[i] = newBusyBroker(b)
+		brokers[i].writeAll(b, func(int32) time.Duration { return 0 })
 	}
-	threads, err := procfs.AllThreads(pid)
-	for _, thread := range threads {
-		if name, _ := thread.Comm(); strings.Contains(name, "Compiler") { // Other threads may have ended.
-			stat, err := thread.Schedstat()
-			if err != nil {
-				return 0, err
+	// The compiler needs to have seen all kinds of requests, as in a broker that has been running for a while.
+	often := serveEvery("200ms")
+	for range 10 {
+		brokers.round(b, 4, often, often, often)
+	}
+	brokers.round(b, 20, watch, watch, watch)
+	b.Run("healthy", brokers.compare)
+
+	b.Run("outage", func(b *testing.B) {
+		for _, k := range brokers {
+			for p := range int32(busyPartitions) {
+				must(b, k.copies.Set(busyTopic, p, cluster.CopyFault{Fails: true}))
 			}
-			usage.CPU -= time.Duration(stat.RunningNanoseconds)
+			k.writeAll(b, func(int32) time.Duration { return -59*time.Minute - 59*time.Second }) // This closes every segment.
 		}
-	}
-	return usage.CPU, err
+		brokers.round(b, roundSeconds, watch, watch, watch)
+		brokers.compare(b)
+	})
 }
 
-// cost is what a round has cost: the broker's CPU time for an append, on average and in the worst second, and the
-// producer's 99th percentile.
-type cost struct{ mean, worst, p99 time.Duration }
-
-// produce appends at a fixed rate. Latencies count from the time at which a record was due.
-func (k *busyBroker) produce(ctx context.Context, seconds int) (c cost, failed error) {
-	const tick = time.Second * appendsPerTick / appendsPerSecond
-	var (
-		mu        sync.Mutex
-		latencies []time.Duration
-		partition int32
-	)
-	due := time.Now()
-	before, failed := k.cpu()
-	for range seconds {
-		for range appendsPerSecond / appendsPerTick {
-			due = due.Add(tick)
-			time.Sleep(time.Until(due)) //nolint:forbidigo // The rate is fixed.
-			at := due
-			for range appendsPerTick {
-				partition = (partition + 1) % busyPartitions
-				k.producer.Produce(ctx, &kgo.Record{Topic: busyTopic, Partition: partition, Value: make([]byte, 100)}, func(_ *kgo.Record, err error) {
-					mu.Lock()
-					defer mu.Unlock()
-					latencies = append(latencies, time.Since(at))
-					failed = cmp.Or(failed, err)
-				})
-			}
+// round produces to all brokers for some seconds, during which each has its observer.
+func (brokers triplets) round(b *testing.B, seconds int, observers ...observer) (costs [3]cost) {
+	for i, observe := range observers {
+		if observe == nil {
+			continue
 		}
-		now, err := k.cpu()
-		if err != nil {
-			return c, err
-		}
-		each := (now - before) / appendsPerSecond
-		c.mean += each / time.Duration(seconds)
-		c.worst = max(c.worst, each)
-		before = now
-	}
-	if err := k.producer.Flush(ctx); err != nil {
-		return c, err
-	}
-	slices.Sort(latencies)
-	c.p99 = latencies[len(latencies)*99/100]
-	return c, failed
-}
-
-// beside produces for some seconds, during which tiergate runs with some arguments, if there are any.
-func (k *busyBroker) beside(b *testing.B, args []string, seconds int) cost {
-	if len(args) > 0 {
-		cmd := exec.CommandContext(b.Context(), stand.Binary(), args...)
+		cmd := exec.CommandContext(b.Context(), stand.Binary(), observe(b, brokers[i])...)
 		must(b, cmd.Start())
 		defer func() {
 			must(b, cmd.Process.Kill())
 			if _ = cmd.Wait(); cmd.ProcessState.Exited() {
-				b.Errorf("tiergate %s has ended by itself: %v", args, cmd.ProcessState)
+				b.Errorf("%v has ended by itself: %v", cmd, cmd.ProcessState)
 			}
 		}()
 	}
-	c, err := k.produce(b.Context(), seconds)
-	must(b, err)
-	return c
+	var failures [3]error
+	var producers sync.WaitGroup
+	for i, k := range brokers {
+		producers.Go(func() { costs[i], failures[i] = k.produce(b.Context(), seconds) })
+	}
+	producers.Wait()
+	must(b, errors.Join(failures[:]...))
+	return costs
 }
 
-// compare plays alternating rounds, and reports the medians of each kind relative to those of the broker alone.
-func (k *busyBroker) compare(b *testing.B, kinds map[string][]string) {
-	costs := map[string][]cost{}
-	order := slices.Sorted(maps.Keys(kinds))
+// compare reports the cost of each observer, relative to that of the broker that was alone in the same round.
+func (brokers triplets) compare(b *testing.B) {
+	// The broker at index shift is alone, the next has the monitor, and the one after it has the command.
+	var rounds [3][][3]cost
 	for b.Loop() {
-		for _, kind := range order {
-			costs[kind] = append(costs[kind], k.beside(b, kinds[kind], roundSeconds))
+		for shift := range rounds {
+			observers := make([]observer, 3)
+			observers[(shift+1)%3] = serveEvery("30s")
+			observers[(shift+2)%3] = watch
+			rounds[shift] = append(rounds[shift], brokers.round(b, roundSeconds, observers...))
 		}
-		order = append(order[1:], order[0])
 	}
-	b.Log(costs)
-	for name, of := range map[string]func(cost) time.Duration{
-		"mean":  func(c cost) time.Duration { return c.mean },
-		"worst": func(c cost) time.Duration { return c.worst },
-		"p99":   func(c cost) time.Duration { return c.p99 },
-	} {
-		median := func(kind string) float64 {
-			all := slices.SortedFunc(slices.Values(costs[kind]), func(a, b cost) int { return cmp.Compare(of(a), of(b)) })
-			return float64(of(all[len(all)/2])+of(all[(len(all)-1)/2])) / 2
-		}
-		for kind := range kinds {
-			if kind != "alone" {
-				b.ReportMetric(median(kind)/median("alone"), kind+"-"+name)
+	b.Log(rounds)
+
+	for i, name := range []string{"monitor", "watch"} {
+		for _, figure := range []struct {
+			name  string
+			of    func(cost) time.Duration
+			bound float64
+		}{
+			{"mean", func(c cost) time.Duration { return c.mean }, 1.05},
+			{"worst", func(c cost) time.Duration { return c.worst }, 1.5},
+			{"p99", func(c cost) time.Duration { return c.p99 }, math.Inf(1)},
+		} {
+			var ratios [3][]float64
+			for shift := range rounds {
+				for _, costs := range rounds[shift] {
+					ratios[shift] = append(ratios[shift], float64(figure.of(costs[(shift+1+i)%3]))/float64(figure.of(costs[shift])))
+				}
+			}
+			got := estimateOf(ratios)
+			b.ReportMetric(got.ratio, name+"-"+figure.name)
+			b.Logf("%s-%s: %v", name, figure.name, got)
+			if err := got.within(figure.bound); err != nil {
+				b.Errorf("%s-%s: %v", name, figure.name, err)
 			}
 		}
 	}
 }
 
-const monitorOnly = `
-upstream: {bootstrap_servers: [%q]}
-monitor: {interval: %s}
-admin: {address: "127.0.0.78:9644"}
-`
+// estimate is a ratio, and twice its standard error.
+type estimate struct{ ratio, margin float64 }
 
-// BenchmarkMonitorCost reports what a broker with 1,000 partitions and its producer feel of the monitor, and of
-// `tiergate offsets --watch`. Each round starts a new process, so it includes the first probes and ages.
-func BenchmarkMonitorCost(b *testing.B) {
-	k := newBusyBroker(b)
-	address := k.BootstrapServers()[0]
-	serve := func(interval string) []string {
-		config := filepath.Join(b.TempDir(), "monitor.yaml")
-		must(b, os.WriteFile(config, fmt.Appendf(nil, monitorOnly, address, interval), 0o600))
-		return []string{"serve", config}
-	}
-	kinds := map[string][]string{"alone": nil, "monitor": serve("30s"), "watch": {"offsets", "-b", address, "--watch"}}
+func (e estimate) String() string { return fmt.Sprintf("%.3f ± %.3f", e.ratio, e.margin) }
 
-	// The compiler needs to have seen all kinds of requests, as in a broker that has been running for a while.
-	k.writeAll(b, func(int32) time.Duration { return 0 })
-	for range 15 {
-		k.beside(b, serve("200ms"), 4)
-	}
-	k.beside(b, kinds["watch"], roundSeconds)
-	b.Run("healthy", func(b *testing.B) { k.compare(b, kinds) })
-
-	b.Run("outage", func(b *testing.B) {
-		for p := range int32(busyPartitions) {
-			must(b, k.copies.Set(busyTopic, p, cluster.CopyFault{Fails: true}))
+// estimateOf returns the geometric mean of the ratios of all shifts, in which the brokers' own differences cancel out. So
+// only the spread within each shift is noise. With one round of each shift, the margin is NaN.
+func estimateOf(ratios [3][]float64) estimate {
+	var mean, squares, n float64
+	for _, shift := range ratios {
+		var own float64
+		for _, ratio := range shift {
+			own += math.Log(ratio) / float64(len(shift))
 		}
-		k.writeAll(b, func(int32) time.Duration { return -59*time.Minute - 59*time.Second }) // This closes every segment.
-		k.beside(b, kinds["monitor"], roundSeconds)
-		delete(kinds, "watch")
-		k.compare(b, kinds)
-	})
+		for _, ratio := range shift {
+			deviation := math.Log(ratio) - own
+			squares += deviation * deviation
+			n++
+		}
+		mean += own / 3
+	}
+	ratio := math.Exp(mean)
+	return estimate{ratio, 2 * ratio * math.Sqrt(squares/(n-3)/n)}
+}
+
+// within does not judge a run whose noise could hide all the cost that the bound allows.
+func (e estimate) within(bound float64) error {
+	decided := e.margin < bound-1 || e.margin < math.Abs(e.ratio-bound)
+	switch {
+	case math.IsInf(bound, 1):
+		return nil
+	case !decided:
+		return fmt.Errorf("cannot tell whether %v is at most %v: use an idle machine, or a larger -benchtime", e, bound)
+	case e.ratio > bound:
+		return fmt.Errorf("%v is above %v", e, bound)
+	}
+	return nil
+}
+
+func TestCostIsJudged(t *testing.T) {
+	// The second broker needs a fifth more CPU time than the others.
+	own := [3]float64{1.2, 1 / 1.2, 1}
+	for _, c := range []struct {
+		cost  float64
+		noise []float64
+		want  string
+	}{
+		{1.04, []float64{0.99, 1, 1.01}, "<nil>"},
+		{1.06, []float64{0.99, 1, 1.01}, "1.060 ± 0.007 is above 1.05"},
+		{1.04, []float64{0.8, 1, 1.25}, "cannot tell whether 1.040 ± 0.155 is at most 1.05: use an idle machine, or a larger -benchtime"},
+		{2, []float64{0.8, 1, 1.25}, "2.000 ± 0.298 is above 1.05"},
+		{1, []float64{1}, "cannot tell whether 1.000 ± NaN is at most 1.05: use an idle machine, or a larger -benchtime"},
+	} {
+		var ratios [3][]float64
+		for shift := range ratios {
+			for _, noise := range c.noise {
+				ratios[shift] = append(ratios[shift], c.cost*own[shift]*noise)
+			}
+		}
+		if got := fmt.Sprint(estimateOf(ratios).within(1.05)); got != c.want {
+			t.Errorf("a cost of %v with the noise %v: got %q, want %q", c.cost, c.noise, got, c.want)
+		}
+	}
 }
