@@ -164,6 +164,8 @@ func (o *oracle) unanswered(s *site, l *siteLog, steady, due instant, v overdue.
 		return ""
 	}
 	switch {
+	case v.State == overdue.Unknown && v.Gap == overdue.NoAge && l.fault == "" && l.period() < after && due > 0:
+		// It may have had a closed segment at each probe.
 	case now-l.late > answerTime && l.fault == "" && (l.late != 0 || o.outage == 0 || now > s.outageTo+answerTime):
 		o.demands["on time"]++
 		if v.State != overdue.OnTime && (v.State != overdue.CatchingUp || due+l.due(s.now) == 0 && l.uploaded < now) {

@@ -109,7 +109,9 @@ func (t *pace) add(now instant, partitions []*Partition, configs map[string]topi
 	var written, uploaded, segment int64
 	for _, p := range partitions {
 		l, c := &p.backlog, configs[p.Topic]
-		if !p.behind() && (!queue || c.delays()) {
+		// The last upload of a partition does not count either, since the writes before it did not.
+		waits := p.behind() && (l.Wait.ClosedBy != 0 || p.exceedsSegment(c))
+		if !waits && (!queue || c.delays()) {
 			continue
 		}
 		size := max(p.recordBytes(), 1)
@@ -195,7 +197,10 @@ func (p *Partition) behind() bool { return p.backlog.behind() }
 // lacksThread reports whether the partition is behind, and may have had no copy thread for that long.
 func (p *Partition) lacksThread() bool {
 	l := &p.backlog
-	return l.behind() && !l.Wait.Attempts.runs() && l.Seen-l.Uploaded > l.After/2 && (l.NotDue == 0 || l.Seen-l.Wait.ClosedBy > l.After/2)
+	if !l.behind() || l.Wait.ClosedBy == 0 || l.Wait.Attempts.runs() {
+		return false
+	}
+	return l.Seen-l.Uploaded > l.After/2 && (l.NotDue == 0 || l.Seen-l.Wait.ClosedBy > l.After/2)
 }
 
 // stuck reports whether something other than the speed of copies keeps the partition's segment waiting.

@@ -50,7 +50,7 @@ func (o *oracle) fault(r *row, c claim) string {
 	sometime := func(holds func(truth) bool) bool { return slices.ContainsFunc(truths, holds) }
 	inTime := sometime(func(t truth) bool { return t.least <= overdue.After+tolerance })
 	late := sometime(func(t truth) bool { return t.most > overdue.After-time.Second })
-	falls := sometime(func(t truth) bool { return o.hasFallen(r, t) })
+	falls := sometime(func(t truth) bool { return o.hasFallen(r, t) || o.leaderRecovers(t) })
 
 	switch {
 	case c.Cause != "" && c.Cause != r.cause:
@@ -107,6 +107,19 @@ func longestWait(truths []truth, by time.Time) (longest time.Duration) {
 func (o *oracle) hasFallen(r *row, now truth) bool {
 	earlier := o.during(r, span{now.at.Add(-overdue.After), now.at.Add(-20 * time.Second)})
 	return slices.ContainsFunc(earlier, func(t truth) bool { return t.waiting > now.waiting })
+}
+
+// leaderRecovers reports whether the repairs have begun, and the backlog of some row of the same leader has fallen. A row
+// that waits for its turn is then catching up too.
+func (o *oracle) leaderRecovers(now truth) bool {
+	if o.repairs.IsZero() || now.at.Before(o.repairs) {
+		return false
+	}
+	return slices.ContainsFunc(o.rows, func(r *row) bool {
+		return r.state == overdue.Overdue && slices.ContainsFunc(o.during(r, span{now.at, now.at}), func(t truth) bool {
+			return t.leader == now.leader && o.hasFallen(r, t)
+		})
+	})
 }
 
 // is reports whether the claim has a state, as far as its source can show that.

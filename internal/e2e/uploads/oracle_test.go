@@ -24,6 +24,8 @@ import (
 // oracle knows which closed segments wait, and since when. It watches the files of the brokers and of remote storage,
 // and asks Kafka only who leads, and when a copy has finished. It shares no code with the monitor.
 type oracle struct {
+	// repairs is when the test began to repair the rows, or zero. Only the test's own goroutine uses it.
+	repairs time.Time
 	cluster *cluster.Cluster
 	rows    []*row
 

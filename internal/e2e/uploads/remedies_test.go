@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -30,6 +31,7 @@ func (tb *table) wantEveryCause(l look) {
 // repair does what the report of `tiergate offsets` says.
 func (tb *table) repair(report look) {
 	tb.T.Logf("the remedies:\n%s", report)
+	tb.oracle.repairs = time.Now()
 	tb.repairStorage()
 	tb.run(tb.commandsFor(report, overdue.OpenTransaction)...)
 	tb.restoreJob()
