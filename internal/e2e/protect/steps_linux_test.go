@@ -113,8 +113,6 @@ func (o *operator) bringBack(id int32) {
 func (o *operator) do(node int32, s step) {
 	switch {
 	case s.Do == "again":
-	case s.Do == "save", s.Do == "fallback":
-		// The scenes need no record that was not committed, and every broker returns.
 	case s.Do == "fix" && strings.Contains(s.Text, "IF A STOPPED CONTROLLER STILL HAS ITS DISK"):
 		// The scenes begin with such a controller, if there is one.
 	case s.Do == "fix" && strings.Contains(s.Text, "If another broker is held back too"):
