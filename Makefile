@@ -305,6 +305,10 @@ real-repeats: build test-tools ## real clients while brokers move and freeze, mo
 test-uploads: build ## the verdicts on late uploads and their causes, on three versions; 30 minutes
 	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 2h -v ./internal/e2e/uploads -args -all
 
+# OLDER names older binaries that look at the same brokers. TIMED=1 also fails on slow verdicts, and needs an idle machine.
+monitor-scale: build ## the verdicts and alerts on whole leaders: overloaded, recovering, or with 1,000 busy partitions; 25 minutes
+	TIERGATE_TEST_BINARY=$(CURDIR)/bin/tiergate $(GO) test -pgo=off -count 1 -timeout 1h -v -run '^TestMonitorAtScale$$' ./internal/e2e/scale -args -all -older '$(abspath $(OLDER))' $(if $(TIMED),-timed)
+
 PROPERTIES = $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/pgregory.net\/rapid/ {print $$1}'
 
 seeds: test-tools ## the property tests, and the comparison with a native broker, with fresh seeds
