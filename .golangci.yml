@@ -1,7 +1,7 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-# golangci-lint v2, pinned in the Makefile. Nothing is on by default: every linter here
+# golangci-lint v2, pinned in mk/ci.mk. Nothing is on by default: every linter here
 # was chosen.
 version: "2"
 

@@ -14,6 +14,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/testkit/stand"
 	"tiergate/rewrite"
 )
 
@@ -39,6 +40,9 @@ func TestEveryVersionIsConverted(t *testing.T) {
 	for _, partitions := range []int{1, largeFrame / 10} {
 		for highest := int16(8); highest <= 11; highest++ {
 			t.Run(fmt.Sprintf("%d partitions, up to version %d", partitions, highest), func(t *testing.T) {
+				if partitions > 1 && highest <= 9 {
+					stand.Tier(t, raceTier)
+				}
 				old, s := newConvertingServer(t, highest, partlyUploaded(), partitions)
 				var out, want []byte
 				for version := int16(1); version <= 11; version++ {

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/proxy/reactor"
 	"tiergate/rewrite"
 )
@@ -236,6 +237,7 @@ func TestTLSFaultBehindData(t *testing.T) {
 
 // Nor does such a client hold the loop: a read and a pump take a bounded number of bytes.
 func TestKeyUpdatesAreReadInPieces(t *testing.T) {
+	stand.Tier(t, raceTier)
 	// The most that the last read of a pump takes: 256 KiB, what one read of the socket adds, and
 	// the records that one byte of data ends.
 	const bound = tlsBudget + 5*reactor.ReadSize + 4<<10
@@ -250,6 +252,7 @@ func TestKeyUpdatesAreReadInPieces(t *testing.T) {
 
 // Key updates of a client that reads do no harm, however many.
 func TestKeyUpdatesThatAreRead(t *testing.T) {
+	stand.Tier(t, raceTier)
 	s, raw, u := floodedServer(t)
 	var sender sync.WaitGroup
 	defer sender.Wait()

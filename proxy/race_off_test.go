@@ -5,5 +5,9 @@
 
 package proxy
 
+import "tiergate/internal/testkit/stand"
+
 // shrink divides what the large tests move: nothing without the race detector.
 const shrink = 1
+
+const raceTier = stand.Quick

@@ -5,5 +5,10 @@
 
 package proxy
 
+import "tiergate/internal/testkit/stand"
+
 // shrink divides what the large tests move: the race detector makes them slower.
 const shrink = 8
+
+// raceTier is the tier of the tests that the race detector slows down most.
+const raceTier = stand.Release

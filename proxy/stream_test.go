@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/stand"
 	"tiergate/rewrite"
 )
 
@@ -124,6 +125,7 @@ func cutStreamed(key, version int16) []byte {
 // A response that ends within its structure, its size field consistent, ends its session
 // with a sentence, wherever that is: none hangs, and none is mistaken for complete.
 func TestCutStreamedResponses(t *testing.T) {
+	stand.Tier(t, raceTier)
 	for _, api := range [][2]int16{{1, 16}, {1, 17}, {1, 18}, {78, 0}, {78, 1}, {78, 2}} {
 		frame := cutStreamed(api[0], api[1])
 		cut := make(chan int, 1)

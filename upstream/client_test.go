@@ -17,6 +17,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/lab/tierlog"
+	"tiergate/internal/testkit/stand"
 )
 
 // balancer is a bootstrap server that leads to a broker of the test's choice.
@@ -110,6 +111,7 @@ func TestAllBrokersOfTheMetadataTopicMove(t *testing.T) {
 
 // What was read of __remote_log_metadata outlives a time in which no broker can be reached.
 func TestReadingOutlivesAnOutage(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	from := newMetadataLog(t, withTopic())
 	from.write(t, uploaded(1, 9), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
 	clock, log := newClock(), &logged{}

@@ -33,7 +33,7 @@ jobs:
       TARGET: ${{ matrix.target }}
       # .ci/run sets these two only when it runs all steps.
       RACED_ELSEWHERE: "1"
-      SKIP_LONG: "1"
+      TEST_TIER: ci
     steps:
       - uses: actions/checkout@v4
         with:

@@ -29,6 +29,7 @@ jobs:
     env:
       TARGET: ${{ matrix.target }}
       STRICT: "1"
+      TEST_TIER: night
     steps:
       - uses: actions/checkout@v4
         with:

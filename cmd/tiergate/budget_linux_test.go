@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"tiergate/internal/program"
+	"tiergate/internal/testkit/stand"
 )
 
 func der(v any) asn1.RawValue {
@@ -59,6 +60,7 @@ func costlyStore(parts, keys int) string {
 // Small files that have crashed a command, or kept it busy for minutes, are read or refused with 10 s of
 // processor time and 1 GiB of data. The kernel ends the process at either limit.
 func TestBudgetsOfFiles(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	if info, _ := debug.ReadBuildInfo(); slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("the race detector needs more time and memory")
 	}

@@ -25,6 +25,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
+	"tiergate/internal/testkit/stand"
 )
 
 // replaceable is a process whose last successor ends with the test.
@@ -257,6 +258,7 @@ func offeredListOffsets(t *testing.T, address string) int16 {
 // Connections that are opened while a new client has yet to read __remote_log_metadata are offered -6
 // after a reload and after an upgrade: without it they would never have it.
 func TestUploadsStayKnown(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	cluster := startSim(t, sim.Options{Brokers: 1, Version: sim.Kafka38, Kfake: []kfake.Opt{kfake.SeedTopics(1, codec.RemoteLogMetadata)}})
 	s := startReplaceable(t, newServing(t))

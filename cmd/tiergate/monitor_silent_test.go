@@ -12,11 +12,13 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
+	"tiergate/internal/testkit/stand"
 )
 
 // After the first timeout, every scrape has the partitions of the other leaders. For clicks-0, of
 // which nothing is uploaded, each -6 needs the topic's config from some broker.
 func TestMonitorWithASilentBroker(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	var silent atomic.Bool
 	wake := make(chan struct{})
 	defer close(wake)

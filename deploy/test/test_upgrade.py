@@ -16,8 +16,8 @@ from tools import CHART, ROOT, Object, blocks, releases
 
 TESTDATA = Path(__file__).parent / "testdata"
 FIRST, *LATER = releases()
-# CI sets SKIP_LONG, and leaves the releases between the first and the last to `make previous`.
-if os.environ.get("SKIP_LONG"):
+# CI leaves the releases between the first and the last to `make previous`.
+if os.environ.get("TEST_TIER") in ("quick", "ci"):
     LATER = LATER[-1:]
 KINDS = "configmaps,services,deployments,poddisruptionbudgets,hpa,networkpolicies,servicemonitors"
 MONITOR = "config: {monitor: {}}"

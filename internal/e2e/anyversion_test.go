@@ -31,7 +31,7 @@ var olderVersions = []int16{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 
 // TestKafka44 has the newest native broker.
 func TestKafka44(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka44)
@@ -43,9 +43,9 @@ func TestKafka44(t *testing.T) {
 
 // TestSASLAnyVersion has ACLs, and one broker for each way in which tiergate serves -6.
 func TestSASLAnyVersion(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
-	for _, version := range []string{kafka.Kafka38, kafka.Kafka41, kafka.Kafka44} {
+	for _, version := range stand.Repeats(kafka.Kafka38, kafka.Kafka41, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			ctx := realBrokers(t)
 			s := newSecured(t, ctx, version, withoutGSSAPI)
@@ -78,13 +78,13 @@ func testAnyVersion(t *testing.T, ctx context.Context, s *rig, mode string) {
 	if highest < codec.ListOffsetsPendingUpload {
 		d.native = dial(t, ctx, s.directA.Address())
 	}
-	if !stand.All() {
+	if !stand.Includes(stand.Release) {
 		d.versions = []int16{2, 6} // those of kcat and Sarama: one of each encoding
 	}
 	d.errors(t, ctx, s)
 	d.pipelined(t, ctx, s)
 	epochs := s.leaderEpochs(t, ctx)
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		d.states(t, ctx, s, epochs)
 	}
 	d.mixes(t, ctx, s, epochs, rand.New(rand.NewPCG(seed(t), 0)))

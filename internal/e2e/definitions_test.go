@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"tiergate/codec"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/rewrite"
 )
@@ -193,6 +194,7 @@ func notBrokers() map[string]string {
 // AddressBearers) against Kafka's own message definitions, those of the newest Kafka that
 // is served and those that the other tests run.
 func TestDefinitions(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	ctx := realBrokers(t)
 	for _, version := range []string{kafka.KafkaNewest, kafka.Kafka43, kafka.Kafka41, kafka.Kafka39} {
 		t.Run(version, func(t *testing.T) {
@@ -292,6 +294,7 @@ func checkBearer(t *testing.T, api string, b rewrite.AddressBearer, d, request d
 
 // The test above finds what it is to find.
 func TestDefinitionsFindAddresses(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	var d definition
 	must(t, json.Unmarshal([]byte(`{
 		"apiKey": 500, "type": "response", "name": "NewResponse", "validVersions": "0-3", "flexibleVersions": "0+",

@@ -8,10 +8,8 @@
 //
 // Each test of a version, such as TestKafka43, starts one broker, brings its logs into
 // every state of docs/earliest-pending-upload.md, and shares both among its
-// subtests. TestSeveralBrokers has a cluster of its own. `make test` runs TestKafka41 and
-// TestKafka43. CI adds TestKafka41Long and TestKafka43Long, and `make test-all` runs everything.
+// subtests. TestSeveralBrokers has a cluster of its own.
 //
 // The subtests "any version" compare the versions 1 to 10 of ListOffsets with version 11. CI has every version in
-// every log state, and two versions in the other comparisons. The flag -all adds the rest, TestKafka44 and
-// TestSASLAnyVersion.
+// every log state, and two versions in the other comparisons. The release tier adds the rest.
 package e2e

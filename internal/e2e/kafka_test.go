@@ -11,6 +11,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/testkit/logstates"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -50,6 +51,7 @@ func testLatestTieredOffsetOfAnUploadedTopic(t *testing.T, ctx context.Context, 
 
 // TestKafka43 has the native broker: the oracle.
 func TestKafka43(t *testing.T) {
+	stand.Tier(t, stand.Quick)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka43)
@@ -64,6 +66,7 @@ func TestKafka43(t *testing.T) {
 
 // TestKafka43Long has the tests with the native broker that take too long for `make test`.
 func TestKafka43Long(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka43)
@@ -73,10 +76,12 @@ func TestKafka43Long(t *testing.T) {
 		testNativeUntouched(t, ctx, s)
 	})
 	t.Run("freshness", func(t *testing.T) {
+		stand.Tier(t, stand.Release)
 		s.open(t, ctx, "always")
 		testFreshness(t, ctx, s, "always")
 	})
 	t.Run("differential", func(t *testing.T) {
+		stand.Tier(t, stand.Release)
 		s.open(t, ctx, "always")
 		testDifferential(t, ctx, s, 2)
 	})
@@ -84,6 +89,7 @@ func TestKafka43Long(t *testing.T) {
 
 // TestKafka41 has an older broker with ListOffsets v10.
 func TestKafka41(t *testing.T) {
+	stand.Tier(t, stand.Quick)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka41)
@@ -99,6 +105,7 @@ func TestKafka41(t *testing.T) {
 // TestKafka41Long has the tests with that broker that take too long for `make test`. Most need one broker
 // only, whatever its version.
 func TestKafka41Long(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka41)
@@ -116,6 +123,7 @@ func TestKafka41Long(t *testing.T) {
 
 // TestKafka39 has an older broker with ListOffsets v9, whose requests have no timeout.
 func TestKafka39(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newRig(t, kafka.Kafka39)

@@ -17,12 +17,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // The tests of this file are about the launcher, package loadtest/kafka. They start no tiergate.
 
 func TestThreeNodesOneKilled(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	ctx := realBrokers(t)
 	c, err := kafka.Launch(ctx, kafka.Options{Version: kafka.Kafka43, Logger: progress(), Nodes: []kafka.NodeOptions{
@@ -85,6 +87,7 @@ func advertisedOfNode1(t *testing.T, ctx context.Context, addr string) string {
 }
 
 func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	taken, err := net.Listen("tcp4", "127.0.0.1:0")
@@ -103,6 +106,7 @@ func TestABrokerThatDoesNotStartShowsItsLog(t *testing.T) {
 }
 
 func TestFetchOfACachedVersionNeedsNoMaven(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	ctx := realBrokers(t)
 	want, err := kafka.Fetch(ctx, kafka.Kafka41, progress())
 	must(t, err)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit/logstates"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -87,6 +88,7 @@ func shellLine(topic string, partition int32, offset int64) string {
 
 // TestWithoutJava runs this test binary again as on a machine without Java and Maven.
 func TestWithoutJava(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	realBrokers(t)
 	self, err := os.Executable()
 	must(t, err)

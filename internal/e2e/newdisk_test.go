@@ -24,6 +24,7 @@ import (
 
 // The launcher makes up for the election that the controller misses if it learns a new directory id too late.
 func TestSoleReplicaLeadsOnANewDisk(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	c, err := cluster.New(stand.Brokers(t, kafka.Options{

@@ -16,14 +16,21 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/logstates"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // TestKafka38 and TestKafka36 have brokers without -5: the newest, and the oldest with
 // tiered storage.
-func TestKafka38(t *testing.T) { testWithoutLatestTiered(t, kafka.Kafka38) }
+func TestKafka38(t *testing.T) {
+	stand.Tier(t, stand.CI)
+	testWithoutLatestTiered(t, kafka.Kafka38)
+}
 
-func TestKafka36(t *testing.T) { testWithoutLatestTiered(t, kafka.Kafka36) }
+func TestKafka36(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	testWithoutLatestTiered(t, kafka.Kafka36)
+}
 
 // testWithoutLatestTiered has tiergate serve -5 and -6 from the metadata topic.
 func testWithoutLatestTiered(t *testing.T, version string) {

@@ -27,6 +27,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/testkit/logstates"
 	"tiergate/internal/testkit/security"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -42,6 +43,7 @@ func mechanisms(user, password string) []sasl.Mechanism {
 
 // TestSASLKafka39 has the broker whose SaslHandshake still has version 0, and no -6.
 func TestSASLKafka39(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newSecured(t, ctx, kafka.Kafka39, withGSSAPI)
@@ -55,6 +57,7 @@ func TestSASLKafka39(t *testing.T) {
 // TestSASLKafka43 has the native broker: the oracle of what a user sees. tiergate makes
 // the responses all the same.
 func TestSASLKafka43(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
 	ctx := realBrokers(t)
 	s := newSecured(t, ctx, kafka.Kafka43, withoutGSSAPI)

@@ -4,7 +4,6 @@
 package repocheck
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"regexp"
@@ -78,8 +77,8 @@ func TestReleaseCheckResumes(t *testing.T) {
 	const commit = "; git add .; git -c user.name=a -c user.email=a@example.com commit -qm change"
 	// With short lists, the many runs of .ci/release take seconds.
 	const fewParts = `
-		sed -i.old 's/^parts=.*/parts=(rebuild identity "${recovery[@]:0:1}")/; s/^ci=.*/ci="ci-packages clients vuln"/' .ci/release
-		sed -i.old 's/^others=/night=(recovery-4.1.1 cross prepare stress); &/' .ci/release`
+		sed -i.old 's/^parts=.*/parts=(rebuild identity "${recovery[@]:0:1}") paired=()/; s/^ci=.*/ci="ci-packages vuln"/' .ci/release
+		sed -i.old 's/^checked=/night=(recovery-4.{1.1,4.0} cross prepare stress protect-pairs client-recovery-short) others=("${night[@]}"); &/' .ci/release`
 
 	dir := t.TempDir()
 	for _, step := range []struct {
@@ -115,32 +114,16 @@ func TestReleaseCheckResumes(t *testing.T) {
 	}
 }
 
-// A long test that neither the night nor the release check names would never run.
-func TestEveryLongTestRunsAtNight(t *testing.T) {
-	need(t, "bash")
-	makefile, err := os.ReadFile("Makefile")
-	testkit.Must(t, err)
-	_, section, _ := strings.Cut(string(makefile), "##@ Long tests")
-	section, _, _ = strings.Cut(section, "##@")
-
-	guests := strings.Fields(regexp.MustCompile(`GUESTS +:= (.*)`).FindStringSubmatch(section)[1])
-	standsFor := map[string]string{
-		"recovery":              "recovery-3.9.1 recovery-4.4.0 recovery-4.1.1",
-		"test-guests":           "guest-" + strings.Join(guests, " guest-"),
-		"protect-pairs":         "protect",
-		"client-recovery-short": "client-recovery",
-	}
-	night := outputOf(t, ".ci/release", "long")
-	targets := regexp.MustCompile(`(?m)^([a-z-]+):.*## `).FindAllStringSubmatch(section, -1)
-	if len(targets) == 0 {
-		t.Fatal("the Makefile has no section of long tests")
-	}
-	for _, target := range targets {
-		for name := range strings.FieldsSeq(cmp.Or(standsFor[target[1]], target[1])) {
-			if !slices.Contains(night, name) {
-				t.Errorf(".ci/release long does not print %s", name)
-			}
-		}
+func TestReleaseCheckPairsSuites(t *testing.T) {
+	// Each suite opens one end of a pipe, so it ends only if the other one runs beside it.
+	const script = `
+		sed -i.old 's/^parts=.*/parts=() paired=(suite-a suite-b)/; s/^ci=.*/ci=/' .ci/release
+		printf 'suite-a:\n\t@timeout 60 tee fail-pipe </dev/null\nsuite-b:\n\t@timeout 60 cat fail-pipe; false\n' >>Makefile
+		mkfifo fail-pipe; git add .; git -c user.name=a -c user.email=a@example.com commit -qm change
+		.ci/release`
+	made, output, err := inToyRepository(t, t.TempDir(), toyRepository+script)
+	if err == nil || !strings.HasSuffix(made, " dist") || !regexp.MustCompile(`\nsuite-a .* passed\nsuite-b .* FAILED\ndist .* passed\n`).MatchString(output) {
+		t.Errorf("made %q, and ended with %v:\n%s", made, err, output)
 	}
 }
 
@@ -219,7 +202,7 @@ func TestInputsOfParts(t *testing.T) {
 	}
 }
 
-// A new event must join one of the two lists in the Makefile.
+// A new event must join one of the two lists in mk/long.mk.
 func TestShortClientRecoveryHasEveryEvent(t *testing.T) {
 	need(t, "make")
 	var got []string

@@ -92,7 +92,7 @@ func builtClone(t *testing.T, bin string) string {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for name, target := range map[string]string{"bin": bin, "Makefile": root + "/Makefile", "deploy": root + "/deploy"} {
+	for name, target := range map[string]string{"bin": bin, "Makefile": root + "/Makefile", "mk": root + "/mk", "deploy": root + "/deploy"} {
 		if err := os.Symlink(target, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/report"
 )
@@ -19,6 +20,7 @@ import (
 // A thin slice of the table. Clients have more time than in the table: machines that run
 // tests are busy.
 func TestAttacksHold(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	dir := t.TempDir()
 	binary, err := gate.Binary(t.Context(), dir)
 	if err != nil {

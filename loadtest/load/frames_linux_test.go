@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/raw"
 	"tiergate/loadtest/report"
 )
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) {
 
 // Every kind of workload of frames runs through tiergate and io.Copy, and has its figures.
 func TestFrames(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	text := `
 name: frames
 clusters: [{kind: frames}]

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/report"
 )
@@ -36,6 +37,7 @@ const instancesPhase = `
 // No record is lost, doubled or reordered, and no offset is wrong, while simulated brokers are
 // reached through instances that come and go.
 func TestInstances(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	if err := gate.Missing(gate.HAProxy); err != nil {
 		if os.Getenv("CI") == "true" {
 			t.Fatal(err)

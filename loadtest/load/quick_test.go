@@ -21,6 +21,7 @@ import (
 
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/sim"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
 )
@@ -52,6 +53,7 @@ func (p logProgress) Second(s Second) {
 // TestQuick runs the scenario that needs only Go: every kind of workload with its verification,
 // directly and through tiergate, and faults.
 func TestQuick(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	s, err := Open("quick")
 	if err != nil {
 		t.Fatal(err)

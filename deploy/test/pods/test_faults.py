@@ -14,6 +14,7 @@ from cluster import (
 )
 from tools import blocks, wait_for
 
+TIER = "release"
 SINGLE = "single"
 
 

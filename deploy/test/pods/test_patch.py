@@ -6,6 +6,8 @@
 from cluster import StatefulSetTest
 from tools import ROOT
 
+TIER = "release"
+
 
 class PatchTest(StatefulSetTest):
     def test_the_broker_skips_what_is_uploaded(self) -> None:

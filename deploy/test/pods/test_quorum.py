@@ -5,6 +5,8 @@
 
 from cluster import PARTITIONS, RECORDS, TOPIC, StatefulSetTest
 
+TIER = "release"
+
 
 class QuorumTest(StatefulSetTest):
     def test_two_new_volumes_need_no_operator(self) -> None:

@@ -5,6 +5,8 @@
 
 from cluster import StatefulSetTest
 
+TIER = "ci"
+
 
 class ReplacedVolumeTest(StatefulSetTest):
     def test_the_broker_skips_what_is_uploaded(self) -> None:

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -56,7 +57,7 @@ func realBroker(t *testing.T) *broker {
 	check(t, authority.Write(b.caFile, b.ca.PEM()))
 	check(t, authority.Write(b.keyStore, must(b.ca.Issue(authority.Leaf{Name: "server", Hosts: []string{home}})).Keystore()))
 	var jvm []string
-	if *rounds > 0 {
+	if stand.Includes(stand.Release) {
 		// The launcher's default leaves out Java's optimizing compiler. TLS is then so slow that consumers wait for the broker.
 		jvm = []string{"-XX:TieredStopAtLevel=4"}
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"tiergate/internal/testkit/stand"
 )
 
 func loopbackRoutes(t *testing.T, targets ...target) (routes []*route) {
@@ -24,7 +26,7 @@ func loopbackRoutes(t *testing.T, targets ...target) (routes []*route) {
 
 // Consumers request 50 MiB each and pause: on new connections, and after each has read such a response.
 func TestMemoryOfPausedConsumers(t *testing.T) {
-	needRounds(t)
+	stand.Tier(t, stand.Release)
 	routes := loopbackRoutes(t, haproxyCopying, haproxySplicing, thisBuild())
 	for _, test := range []struct {
 		name                    string
@@ -76,7 +78,7 @@ func cpuSeconds(pid int) (seconds float64) {
 
 // Four consumers read responses as fast as they can. The proxies take turns, and each ratio compares two turns of one round.
 func TestCPUTimeOfFetches(t *testing.T) {
-	needRounds(t)
+	stand.Tier(t, stand.Release)
 	const consumers, bytesOfEach = 4, 96 * mib
 	const gb = consumers * bytesOfEach / 1e9
 	routes := loopbackRoutes(t, haproxySplicing, thisBuild())

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/raw"
@@ -137,7 +138,7 @@ func startBetween(t *testing.T, build target, brokerPort string) (port int) {
 
 // One connection moves large frames over a long link, with the limit and without it.
 func TestLongLink(t *testing.T) {
-	needRounds(t)
+	stand.Tier(t, stand.Release)
 	brokerPort := startSimulatedBroker(t)
 	mirror(t)
 	unlimited := target{name: "without the limit", binary: thisBuild().binary, limits: "{max_socket_buffer_bytes: 0}"}

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	rounds   = flag.Int("rounds", 0, "rounds of the measurements; 0 runs only the short test")
+	rounds   = flag.Int("rounds", 10, "rounds of the measurements")
 	baseline = flag.String("baseline", "", "other tiergate binaries to compare with, separated by commas")
 	// On a busy machine, the first TLS handshakes of a broker can outlast the default timeouts.
 	limits = flag.String("limits", "{dial_timeout: 1m, handshake_timeout: 1m}", "the limits in this tiergate's configuration")
@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 		fmt.Println(stand.LeftOut)
 		return
 	}
-	if err := netns.Check("ss"); err != nil && os.Getenv("CI") != "true" && *rounds == 0 {
+	if err := netns.Check("ss"); err != nil && os.Getenv("CI") != "true" && !stand.Includes(stand.Release) {
 		fmt.Println("the tests of socket buffers are left out:", err)
 		return
 	}
@@ -87,12 +87,6 @@ func runInNamespace() error {
 		return err
 	}
 	return tests.Err()
-}
-
-func needRounds(t *testing.T) {
-	if *rounds == 0 {
-		t.Skip("needs -rounds: make buffers")
-	}
 }
 
 func must[T any](value T, err error) T {

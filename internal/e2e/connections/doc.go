@@ -5,7 +5,7 @@
 // tests need Linux.
 //
 // By default it shows that 10,000 silent connections reach no broker, need little memory, and are served later.
-// The flag -all adds a storm of TLS handshakes, which takes some minutes (`make handshake-storm`).
+// The release tier adds a storm of TLS handshakes, which takes some minutes (`make handshake-storm`).
 // The benchmarks measure what a new connection and a handshake cost (`make connection-cost`).
 //
 // The flag -baseline names other tiergate binaries. Their results are reported beside those of this one, and not judged.

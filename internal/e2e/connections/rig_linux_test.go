@@ -28,7 +28,6 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/testkit"
-	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/machine"
@@ -44,7 +43,6 @@ var must = testkit.Must
 
 func TestMain(m *testing.M) {
 	raw.Main()
-	stand.All() // defines the flag -all
 	m.Run()
 }
 

@@ -53,6 +53,7 @@ const caseBatchBytes = 61 + 10*1009
 // TestFollowers rebuilds a real broker with the topics of all cases. Run itself checks that every
 // replica joins the ISR, and that as leader it delivers what the old leader did.
 func TestFollowers(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	withRule := []follower.Policy{follower.EarliestPendingUpload}
 	for _, c := range []struct {
@@ -110,6 +111,7 @@ func checkRebuild(t *testing.T, r follower.Row) {
 
 // TestCostComparesBothPaths checks that one path has tiergate in it and the other does not.
 func TestCostComparesBothPaths(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
 	costs, err := follower.MeasureCost(t.Context(), follower.CostOptions{
 		Version: kafka.Kafka41, Binary: stand.Binary(), Rounds: 1, Records: 5000, PacedRecords: 200,

@@ -25,6 +25,7 @@ const (
 )
 
 func TestBehindHAProxy(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	r, ctx := newRig(t), t.Context()
 	tiered := map[string]string{"remote.storage.enable": "true"}
 	testkit.Must(t, r.CreateTopic(ctx, "both", 1, 2, tiered))

@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -27,8 +26,6 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-var all = flag.Bool("all", false, "also let tiergate rebuild step in, in a network namespace; needs root, nftables and iproute2")
-
 const (
 	inner       = "INNER"
 	inNamespace = "TIERGATE_TEST_IN_NAMESPACE"
@@ -37,13 +34,15 @@ const (
 // TestBrokersOwnFiles has two brokers that replicate with Kerberos and mutual TLS. Their certificates have only a common
 // name, all their files have relative paths, and an override names the key store. That they replicate is the control.
 func TestBrokersOwnFiles(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	o := newOracle(t)
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	need(t, "kadmin.local", "krb5-admin-server")
 	if runtime.GOOS != "linux" {
 		t.Skip("a broker's process is found only on Linux")
 	}
-	if *all && os.Getenv(inNamespace) == "" {
+	// A release also lets tiergate rebuild step in, which needs root, nftables and iproute2.
+	if stand.Includes(stand.Release) && os.Getenv(inNamespace) == "" {
 		cmd := exec.Command("unshare", "--net", "sh", "-c", `ip link set lo up && exec "$0" -test.v -test.run "^$1\$"`, os.Args[0], t.Name())
 		cmd.Env = append(os.Environ(), inNamespace+"=true")
 		out, err := cmd.CombinedOutput()

@@ -47,6 +47,7 @@ type lab struct {
 }
 
 func TestClientIdentities(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	stand.NeedBrokers(t)
 	c := launch(t)
 	c.fill(t)

@@ -5,14 +5,14 @@
 // version, in front of the broker and through one tiergate whose listeners have all shapes.
 // What a client gets must be the same both ways, but for -6, which older brokers do not have.
 //
-// The subtest requesting.md runs the programs of that page. With -matrix, it also runs them without tiergate's flag,
+// The subtest requesting.md runs the programs of that page. For a release, it also runs them without tiergate's flag,
 // and tries the calls that refuse -6.
 //
 // TestFaults has the same clients produce and consume, both ways at the same time, while leaders
 // move, a broker is killed and tiergate restarts.
 //
-// `make matrix` runs it whole and writes bin/clients.md. Without the flag -matrix one broker
+// `make matrix` runs it whole and writes bin/clients.md. Except at night, one broker
 // version runs. To run a part again and keep the rest of the document:
 //
-//	go test -timeout 3h -v -run 'TestMatrix/4.1.1/kafkajs' ./internal/e2e/matrix -args -matrix -doc $PWD/bin/clients.md
+//	TEST_TIER=night go test -timeout 3h -v -run 'TestMatrix/4.1.1/kafkajs' ./internal/e2e/matrix -args -doc $PWD/bin/clients.md
 package matrix

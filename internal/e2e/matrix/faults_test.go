@@ -82,9 +82,7 @@ func faults() []string {
 // same time, while leaders move, a broker is killed and tiergate restarts. Through tiergate an
 // application must see no kind of error that it does not see directly, and nothing may be lost.
 func TestFaults(t *testing.T) {
-	if !*whole {
-		t.Skip("this test takes long and needs the flag -matrix: make faults")
-	}
+	stand.Tier(t, stand.Release)
 	all, err := clients.All()
 	must(t, err)
 	// Each of the command line tools ends after its job.
@@ -468,6 +466,7 @@ func (r *faultResults) text() string {
 }
 
 func TestUnexpectedErrors(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	const allDown = "ERROR: Local: All broker connections are down: 3/3 brokers are down: terminating"
 	const refused = "dial tcp 127.0.0.1:9192: connect: connection refused"
 	for _, c := range []struct {
@@ -494,6 +493,7 @@ func TestUnexpectedErrors(t *testing.T) {
 }
 
 func TestFaultText(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	one, two := clients.Client{Name: "one", Version: "1.0"}, clients.Client{Name: "two", Version: "2.0"}
 	three := clients.Client{Name: "three", Version: "3.0"}
 	r := faultResults{clients: []clients.Client{one, two, three}, rows: map[string]map[string]disturbance{"one 1.0": {

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,10 +23,11 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-var (
-	whole = flag.Bool("matrix", false, "run every version of the brokers")
-	doc   = flag.String("doc", "", "write the table into this document; with -run, the rest of it is from earlier runs")
-)
+var doc = flag.String("doc", "", "write the table into this document; with -run, the rest of it is from earlier runs")
+
+// forRelease matches the clients that CI leaves out. The one in Rust takes minutes to compile, and the others use a
+// library that CI tests in other versions.
+var forRelease = regexp.MustCompile(`^(rskafka|kafka-clients (3|4\.1)|kafka-python 2|connect-|flink-)`)
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, versions())) }
 
@@ -36,6 +38,7 @@ var must = testkit.Must
 // TestMatrix has every client call a broker directly and through tiergate. One broker runs at
 // a time, and one client.
 func TestMatrix(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	all, err := clients.All()
 	must(t, err)
 	root, err := kafka.Repository()
@@ -43,14 +46,18 @@ func TestMatrix(t *testing.T) {
 	earlier := filepath.Join(root, ".cache", "matrix.json")
 	r := &results{clients: all, cells: make(map[string]cell)}
 	must(t, recall(earlier, &r.cells))
+	wanted := stand.Repeats(append([]string{kafka.Kafka41}, versions()...)...)
 	for v, version := range versions() {
-		if !*whole && version != kafka.Kafka41 {
+		if !slices.Contains(wanted, version) {
 			continue
 		}
 		t.Run(version, func(t *testing.T) {
 			s := newRig(t, t.Context(), version)
 			for c, client := range all {
 				t.Run(client.Name+" "+client.Version, func(t *testing.T) {
+					if forRelease.MatchString(client.Name + " " + client.Version) {
+						stand.Tier(t, stand.Release)
+					}
 					r.cells[place(client, version)] = s.compare(t, client, shapeOf(c, v))
 					must(t, save(earlier, r.cells, "matrix", r.text(versions()))) // now, in case that the run is cut short
 				})

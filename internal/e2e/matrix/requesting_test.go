@@ -142,7 +142,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 			if r := s.runScript(t, client, e.file, e.source, bootstrap); r.ExitCode != 0 || !slices.Equal(sortedLines(r.Stdout), want) {
 				t.Errorf("%v\nwant %q", r, want)
 			}
-			if e.refusal == "" || !*whole {
+			if e.refusal == "" || !stand.Includes(stand.Release) {
 				return
 			}
 			r := s.runScript(t, client, e.file, e.source, withoutFlag)
@@ -153,9 +153,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 	}
 	for _, c := range refusingCalls {
 		t.Run(strings.TrimSpace(c.call+" "+c.version), func(t *testing.T) {
-			if !*whole {
-				t.Skip("runs with -matrix")
-			}
+			stand.Tier(t, stand.Release)
 			row := regexp.MustCompile("`" + regexp.QuoteMeta(c.call) + "` \\| `(.+)` \\|").FindStringSubmatch(page.section(t, "Calls that refuse -6"))
 			if row == nil {
 				t.Fatal("the page does not name this call")

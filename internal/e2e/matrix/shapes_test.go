@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit/clients"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -55,6 +56,7 @@ func versions() []string {
 // Every pair occurs: of client and version by the plan itself; here those with the two ways
 // of a shape.
 func TestPlanCoversPairs(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	all, err := clients.All()
 	must(t, err)
 	met := make(map[string]bool)

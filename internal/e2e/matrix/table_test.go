@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit/clients"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 	"tiergate/loadtest/load"
 )
@@ -138,6 +139,7 @@ func writeSection(file, mark, text string) error {
 }
 
 func TestDocumentIsCreated(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	file := filepath.Join(t.TempDir(), "bin", "clients.md")
 	must(t, writeSection(file, "matrix", "first"))
 	must(t, writeSection(file, "faults", "other"))
@@ -152,6 +154,7 @@ func TestDocumentIsCreated(t *testing.T) {
 }
 
 func TestText(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	one, two := clients.Client{Name: "one", Version: "1.0"}, clients.Client{Name: "two", Version: "2.0"}
 	r := results{clients: []clients.Client{one, two}, cells: map[string]cell{
 		place(one, kafka.Kafka39): {Shape: "direct, TLS", Pending: true},

@@ -15,6 +15,7 @@ import (
 
 	"tiergate/internal/lab/tierlog"
 	"tiergate/internal/testkit/logstates"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -33,6 +34,7 @@ var (
 // topic: unfinished, deleted, overlapping, of foreign epochs, with ends beyond the log. A
 // restarted broker reads the same records, and says what it makes of them.
 func TestRandomHistoriesBesideTheLeader(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	eachVersion(t, func(t *testing.T, version string) {
 		ctx := testContext(t)
 		b := newBench(t, version, nil)

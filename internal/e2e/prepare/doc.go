@@ -4,5 +4,5 @@
 // Package prepare tests `tiergate prepare` with real brokers, as a user without privileges. A topic whose name begins
 // with "alone-" is left out of each run, and shows what Kafka does alone.
 //
-// With -all it also runs other versions and protocols, faults, and Aiven's plug-in: `make prepare`.
+// The release tier adds other protocols, faults, and Aiven's plug-in, and the night adds other versions.
 package prepare

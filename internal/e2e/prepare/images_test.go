@@ -61,6 +61,7 @@ func (l *lab) loadProperties(jars kafka.Jars, file string) map[string]string {
 
 // TestDockerWrapper verifies the sample with which the package brokerfile tests its rules for variables.
 func TestDockerWrapper(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	l := newLab(t)
 	var sample struct {
 		Mounted               string
@@ -80,7 +81,7 @@ func TestDockerWrapper(t *testing.T) {
 }
 
 func TestImagesAndCordons(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka43, 2)
 	l.run("variables", configuredByVariables)
 	l.Must(l.Node(2).Stop(l.Ctx))

@@ -69,11 +69,13 @@ func (l *lab) startsAt(node int32, res result, topics map[string]*topic) {
 }
 
 func TestPrepare(t *testing.T) {
+	stand.Tier(t, stand.Quick)
 	l := launch(t, kafka.Kafka41, 2)
 	l.run("wiped", wipedDisk)
 }
 
 func TestPlan(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	l := launch(t, kafka.Kafka41, 2)
 	l.Must(l.Node(2).Stop(l.Ctx))
 	l.twoLogDirs(2)
@@ -84,8 +86,8 @@ func TestPlan(t *testing.T) {
 }
 
 func TestVersions(t *testing.T) {
-	stand.NeedAll(t)
-	for _, version := range []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
+	stand.Tier(t, stand.Release)
+	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 2)
 			l.run("a plan", planned)

@@ -26,13 +26,14 @@ import (
 )
 
 func TestRestore(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	l := launch(t, kafka.Kafka41, 3)
 	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })
 }
 
 func TestRestoreVersions(t *testing.T) {
-	stand.NeedAll(t)
-	for _, version := range []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44} {
+	stand.Tier(t, stand.Release)
+	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) {
 			l := launch(t, version, 4)
 			l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3, 4) })

@@ -54,7 +54,7 @@ func secured(protocol string) func(*lab, *kafka.Options) {
 }
 
 func TestSecuredListeners(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	t.Run("SSL", func(t *testing.T) { wipedDisk(launch(t, kafka.Kafka41, 2, secured("SSL"))) })
 	t.Run("SASL_SSL", func(t *testing.T) {
 		l := launch(t, kafka.Kafka41, 2, secured("SASL_SSL"))
@@ -69,7 +69,7 @@ func TestSecuredListeners(t *testing.T) {
 }
 
 func TestBehindServe(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	l := newLab(t)
 	c, err := replication.Launch(l.Ctx, replication.Options{Version: kafka.Kafka41, Binary: stand.Binary(), Mode: replication.Always, Properties: properties(2)})
 	l.Must(err)
@@ -110,7 +110,7 @@ func aiven(l *lab, o *kafka.Options) {
 }
 
 func TestAiven(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	l := launch(t, kafka.Kafka41, 3, aiven)
 	l.run("wiped", wipedDisk)
 	l.run("all replicas are lost", func(l *lab) { allLost(l, 2, 3) })

@@ -25,7 +25,7 @@ const orders = "orders"
 
 // TestPrintedSteps does what tiergate prints after a fault on machines, and shows what Kafka does alone after the same fault.
 func TestPrintedSteps(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	m := launchMachines(t)
 	m.play("unclean-elections", keepsALaggingReplicaFromLeading)
 	m.play("unclean-elections-kafka-alone", electsALaggingReplica)

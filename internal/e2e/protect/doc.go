@@ -11,14 +11,14 @@
 // The control runs only if the cluster has a defect that the scene may have.
 //
 // TestDynamicQuorum has no pods. It replaces the disks of voters on machines, and does the steps that tiergate prints.
-// It needs -all, and TestNewDiskOfAVoter is its shortest case.
+// It is in the release tier, and TestNewDiskOfAVoter is its shortest case.
 //
 // TestScenes has the cases that an earlier release got wrong. TestTable has the combinations of layout, stop, new
-// volumes and start, and its first rows cover all pairs of their values. -pairs stops after those rows.
-// By default only two scenes run.
+// volumes and start, and its first rows cover all pairs of their values. Only the night goes beyond those rows, unless it has -pairs.
+// CI has only two scenes.
 // `make protect` runs everything, and `make protect-delay` times the rows with intact volumes.
 // This runs one scene, and then a table that can be interrupted and resumed:
 //
-//	go test ./internal/e2e/protect -timeout 1h -v -run TestScenes/3.9.1/all-volumes-lost -args -all
-//	go test ./internal/e2e/protect -timeout 5h -v -run TestTable -args -all -passed /tmp/passed
+//	TEST_TIER=night go test ./internal/e2e/protect -timeout 1h -v -run TestScenes/3.9.1/all-volumes-lost
+//	TEST_TIER=night go test ./internal/e2e/protect -timeout 5h -v -run TestTable -args -passed /tmp/passed
 package protect

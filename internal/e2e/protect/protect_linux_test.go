@@ -52,7 +52,7 @@ func playAll(t *testing.T, version string, scenes []scene) {
 func playLayout(parent *testing.T, version string, l layout, scenes []scene) {
 	var c *lab
 	for _, sc := range scenes {
-		if sc.layout != l || !stand.All() && !sc.always {
+		if sc.layout != l || !stand.Includes(stand.Release) && !sc.always {
 			continue
 		}
 		parent.Run(sc.name, func(t *testing.T) {
@@ -132,6 +132,7 @@ func (sc scene) objections(got, alone outcome) (broken []string) {
 }
 
 func TestObjections(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	one := []int32{1}
 	lacksA, lacksB := outcome{defects: []string{"a"}}, outcome{defects: []string{"b"}}
 	tests := map[string]struct {

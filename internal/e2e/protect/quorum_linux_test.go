@@ -28,8 +28,9 @@ import (
 // nowhere is an address at which no broker listens.
 const nowhere = "127.0.0.1:1"
 
-// TestNewDiskOfAVoter is the one case of a dynamic quorum that runs without -all.
+// TestNewDiskOfAVoter is the one case of a dynamic quorum that runs in CI.
 func TestNewDiskOfAVoter(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	stand.NeedBrokers(t)
 	q := newQuorum(t, kafka.Kafka41)
 	q.startTogether()
@@ -37,7 +38,7 @@ func TestNewDiskOfAVoter(t *testing.T) {
 }
 
 func TestDynamicQuorum(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	t.Run("standalone-secured", func(t *testing.T) {
 		q := newQuorum(t, kafka.Kafka41)

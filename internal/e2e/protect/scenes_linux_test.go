@@ -35,7 +35,7 @@ type scene struct {
 	mayLose bool
 	// allDown is set if the fault leaves no broker running, and the scene may lose records.
 	allDown bool
-	// always makes the scene run without -all.
+	// always makes the scene run in CI too.
 	always bool
 }
 
@@ -74,12 +74,9 @@ var scenes = []scene{
 }
 
 func TestScenes(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Parallel()
-	versions := []string{kafka.Kafka41}
-	if stand.All() {
-		versions = append(versions, kafka.Kafka39, kafka.Kafka44)
-	}
-	for _, version := range versions {
+	for _, version := range stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(version, func(t *testing.T) { playAll(t, version, scenes) })
 	}
 }

@@ -15,16 +15,19 @@ import (
 )
 
 func TestTable(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	t.Parallel()
 	groups := groupByPairs(rows())
 	if *pairs {
 		groups = groups[:1]
+	} else if !*timed {
+		groups = stand.Repeats(groups...)
 	}
 	playAll(t, kafka.Kafka41, slices.Concat(groups...))
 }
 
 func TestFirstRowsCoverAllPairs(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	groups := groupByPairs(rows())
 	if got, want := len(slices.Concat(groups...)), len(rows()); got != want {
 		t.Errorf("the groups have %d rows, want %d", got, want)
@@ -45,6 +48,7 @@ func TestFirstRowsCoverAllPairs(t *testing.T) {
 
 // Each further control is one more chance to excuse a loss.
 func TestOnlyARaceOfAllVotersRepeatsTheControl(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for _, row := range rows() {
 		isRace := regexp.MustCompile(`^combined,(clean-stop|power-loss),2-new,`).MatchString(row.name)
 		if got := row.maxControls(); isRace != (got > 1) {

@@ -4,6 +4,6 @@
 // Package rebuild tests `tiergate rebuild` beside real brokers, each in a network namespace of its
 // own. It needs Linux, root, iproute2 and nft.
 //
-// One cluster runs by default. With -all, it also runs the other versions and protocols, unusual
+// One cluster runs in CI. The release tier adds the other versions and protocols, unusual
 // machines, slow storage, faults at random moments, and 1,000 partitions.
 package rebuild

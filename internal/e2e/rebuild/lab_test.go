@@ -237,7 +237,6 @@ var bystanders = []rebuildlab.Topic{{Name: "bystander-1", Partitions: 1, Replica
 // launchWatched starts three brokers that have the bystanders.
 func launchWatched(t *testing.T, o rebuildlab.Options) *lab {
 	t.Helper()
-	stand.NeedAll(t)
 	o.Version = kafka.Kafka41
 	l := launch(t, o)
 	l.Must(l.Fill(l.Ctx, bystanders...))

@@ -19,11 +19,13 @@ import (
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // TestMachines has brokers whose machine or settings are unusual.
 func TestMachines(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	l := launchWatched(t, rebuildlab.Options{})
 	l.compare("firewall", firewall)
 	l.run("a firewall comes later", laterFirewall)
@@ -189,6 +191,7 @@ func restartedFollower(l *lab, name string, with bool) {
 }
 
 func TestKeys(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	l := launchWatched(t, rebuildlab.Options{Security: rebuildlab.MutualTLS})
 	l.compare("renewed key", renewedKey)
 	l.run("the broker lacks rights", brokerLacksRights)

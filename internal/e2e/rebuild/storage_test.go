@@ -20,6 +20,7 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/testkit/stand"
 )
 
 var (
@@ -30,6 +31,7 @@ var (
 
 // TestStorage has a broker whose downloads from remote storage are slow, or fail after a while.
 func TestStorage(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	l := launchWatched(t, rebuildlab.Options{FaultyStorage: true, Properties: map[string]string{
 		"remote.log.manager.task.interval.ms": "2000", "log.retention.check.interval.ms": "2000",
 	}})

@@ -15,11 +15,13 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/lab/rebuildlab"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // TestVerdicts has runs whose result must not be an all-clear, or must name the true reason.
 func TestVerdicts(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	l := launchWatched(t, rebuildlab.Options{})
 	l.run("unreadable records", unreadableRecords)
 	l.run("two new replicas", twoNewReplicas)

@@ -13,15 +13,15 @@
 // a loss by a broker on which the command never ran: each scene has a ceiling for those, which is 0 unless a comment gives
 // the reason. Two known limits about transactions are counted apart: see the verdicts.
 //
-// With -all, six groups have offsets in every partition: they have read one of three histories, and commit with or
+// For a release, six groups have offsets in every partition: they have read one of three histories, and commit with or
 // without a leader epoch. If the operator has followed the output, a group that was reset, or whose partition came back
 // from remote storage, must skip no record. No other group may skip a record that it gets in the control.
 //
 // TestCrashesUnderLoad loses no disk. TestCombinedNodes has three nodes that are brokers and controllers, and loses the quorum.
 // The other tests have one or two partitions, on a smaller cluster.
 //
-// By default, two scenes run on one version, with the cases in knownLosses. `make recovery` runs all scenes on three
-// versions, with 371 partitions each. This runs one piece:
+// In CI, two scenes run with the cases in knownLosses. A release runs all scenes with 371 partitions each, and the night
+// adds two versions. This runs one piece:
 //
-//	go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$' -args -all
+//	go test ./internal/e2e/recovery -timeout 1h -v -run 'TestTable/4.1.1/^skips-2$'
 package recovery

@@ -157,7 +157,7 @@ func (c *lab) writeHistory(slots []*slot) donors {
 	d.stopped = c.copyDirectory(spare, emptyDonor)
 
 	c.awaitOffsets(all, codec.LatestTieredTimestamp, remoteEnd-1)
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		c.commitReaders(slots)
 	}
 	c.loseReplicas(slots)

@@ -22,9 +22,10 @@ import (
 // The next leader takes that segment for its log start, although its own log ends below it, and so uploads nothing.
 // Source: RemoteLogManager.findLogStartOffset.
 func TestLeftoverSegment(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	stand.NeedBrokers(t)
-	if !slices.Contains(versions(), kafka.Kafka39) {
-		t.Skip("make recovery-" + kafka.Kafka39 + " runs this test")
+	if *onKafka != "" && *onKafka != kafka.Kafka39 {
+		t.Skip("runs only on Kafka", kafka.Kafka39)
 	}
 	config := topicConfig{minISR: 2, trimmed: true}
 	p := partition{config.name(), 0}

@@ -27,7 +27,7 @@ type outcome struct {
 	turns []turn
 	// segments are the base offsets of the original segments that remote storage still has.
 	segments []int64
-	// positions are those of the groups before the first turn. They are empty without -all.
+	// positions are those of the groups before the first turn. They are empty in CI.
 	positions map[string]position
 }
 

@@ -18,20 +18,17 @@ import (
 )
 
 var (
-	size    = flag.Int("size", 9, "with -all: the partitions for each of the 40 combinations of topic and crossing")
+	size    = flag.Int("size", 9, "for a release: the partitions for each of the 40 combinations of topic and crossing")
 	onKafka = flag.String("kafka", "", "run only on this version of Kafka")
 )
 
 func TestMain(m *testing.M) { os.Exit(stand.Main(m, []string{kafka.Kafka41})) }
 
 func versions() []string {
-	switch {
-	case *onKafka != "":
+	if *onKafka != "" {
 		return []string{*onKafka}
-	case stand.All():
-		return []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44}
 	}
-	return []string{kafka.Kafka41}
+	return stand.Repeats(kafka.Kafka41, kafka.Kafka39, kafka.Kafka44)
 }
 
 // scene is one way in which an operator brings the brokers back.
@@ -41,7 +38,7 @@ type scene struct {
 	layout uint64
 	// order is that in which the brokers start, as far as the output has no say in it.
 	order []int32
-	// always makes the scene run without -all.
+	// always makes the scene run in CI too.
 	always bool
 	play   play
 	// actualOrder is set if Kafka refuses starts, and the brokers therefore come up in another order.
@@ -162,9 +159,10 @@ func listFalsely(node int32) play {
 }
 
 func TestTable(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	stand.NeedBrokers(t)
 	perCombination := 0
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		perCombination = *size
 	}
 	for _, version := range versions() {
@@ -174,7 +172,7 @@ func TestTable(t *testing.T) {
 			tb.donors = tb.writeHistory(tb.slots)
 			total := tally{}
 			for _, sc := range scenes {
-				if stand.All() || sc.always {
+				if stand.Includes(stand.Release) || sc.always {
 					t.Run(sc.name, func(t *testing.T) { maps.Copy(total, tb.run(t, sc)) })
 				}
 			}
@@ -224,7 +222,7 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 		verdicts[fmt.Sprint(sc.name, tc)] = v
 		judgments = append(judgments, j)
 	}
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		op.judgeGroups(judgments)
 	}
 
@@ -267,7 +265,7 @@ func (tb *table) conclude(promised map[partition]bool, finish func()) map[partit
 	clear(o.stuck) // A repair may have brought them back.
 	o.awaitFullISRs(partitions)
 	var positions map[subscription]position
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		positions = tb.positions(partitions)
 	}
 	outcomes := o.observe(partitions)

@@ -6,6 +6,8 @@ package recovery
 import (
 	"maps"
 	"testing"
+
+	"tiergate/internal/testkit/stand"
 )
 
 // outcomeUpTo returns the outcome in which each replica leads, works, and has the original records below end.
@@ -29,6 +31,7 @@ func outcomeUpTo(end int64) *outcome {
 }
 
 func TestVerdict(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	oneDisk := testCase{slot: &slot{crossing: nothing}, states: [3]state{complete, absent, absent}}
 	twoHistories := testCase{slot: &slot{crossing: nothing}, states: [3]state{oneNewRecord, absent, absent}}
 	noMarker := testCase{slot: &slot{crossing: committed}, states: [3]state{atRemoteEnd, absent, absent}}
@@ -132,6 +135,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestSkipFault(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	older := reader{history: olderLabel}
 	at := func(offset, end int64) *outcome {
 		o := outcomeUpTo(end)

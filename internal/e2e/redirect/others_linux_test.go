@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tiergate/internal/redirect"
+	"tiergate/internal/testkit/stand"
 )
 
 // foreign adds a table of another program, for the time of the test.
@@ -47,6 +48,7 @@ func server(t *testing.T, host string) netip.AddrPort {
 }
 
 func TestProbe(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for name, c := range map[string]struct {
 		chain string
 		want  error
@@ -75,6 +77,7 @@ func TestProbe(t *testing.T) {
 
 // Two brokers of one machine and user each have a table.
 func TestAProbeIsForItsOwnTable(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	to := server(t, "[2001:db8::1]")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -86,6 +89,7 @@ func TestAProbeIsForItsOwnTable(t *testing.T) {
 
 // The destination is a service address, as with kube-proxy.
 func TestATranslatedDestination(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for family, host := range map[string]string{"ip": "192.0.2.1", "ip6": "[2001:db8::1]"} {
 		t.Run(family, func(t *testing.T) {
 			behind := server(t, host)

@@ -24,6 +24,7 @@ import (
 	"tiergate/internal/lab/netns"
 	"tiergate/internal/redirect"
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 )
 
 const (
@@ -174,6 +175,7 @@ func rules(t *testing.T) string {
 }
 
 func TestRedirect(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	for _, host := range []string{"192.0.2.1", "[2001:db8::1]"} {
 		t.Run(host, func(t *testing.T) {
 			server, err := net.Listen("tcp", host+":0")
@@ -232,6 +234,7 @@ func TestRedirect(t *testing.T) {
 
 // This process has the redirected user, and its dials must not return to it.
 func TestOwnSocketsAreExempt(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	server, err := net.Listen("tcp", "192.0.2.1:0")
 	must(t, err)
 	serve(t, server, "server")
@@ -262,6 +265,7 @@ func TestOwnSocketsAreExempt(t *testing.T) {
 }
 
 func TestTableInUse(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	table, err := redirect.Open("test")
 	must(t, err)
 	defer table.Close()
@@ -275,6 +279,7 @@ func TestTableInUse(t *testing.T) {
 }
 
 func TestLockHolder(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	file, p := filepath.Join(t.TempDir(), ".lock"), start(t)
 	expect := func(want int) {
 		t.Helper()

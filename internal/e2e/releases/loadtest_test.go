@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/load"
 	"tiergate/loadtest/report"
 )
 
 func TestScenarioRuns(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		s := newScene(t, r)
 		s.output(t, "tiergate-loadtest run scenario.yaml --out out")
@@ -30,6 +32,7 @@ func TestScenarioRuns(t *testing.T) {
 
 // This scenario is only read: a run would need real brokers and other proxies.
 func TestScenarioKeys(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		if _, err := load.Open(r.path("scenario-keys.yaml")); err != nil {
 			t.Error(err)
@@ -39,6 +42,7 @@ func TestScenarioKeys(t *testing.T) {
 
 // The reader skips unknown keys, so a key that was renamed is missing when the report is written again.
 func TestReportKeys(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		run, err := report.ReadFile(r.path("report.json"))
 		testkit.Must(t, err)

@@ -151,6 +151,7 @@ func without(all, other []string) []string {
 
 // A misspelled line of changed.txt would excuse nothing, and be compared with nothing.
 func TestChangedNamesFacts(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		for _, line := range r.facts(t, "changed.txt") {
 			if file, fact, _ := strings.Cut(line, ": "); !slices.Contains(r.facts(t, file), fact) {

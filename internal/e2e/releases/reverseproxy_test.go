@@ -21,6 +21,7 @@ import (
 
 	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/fixture"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -66,6 +67,7 @@ const (
 
 // The admin port, without a password, by the ways on which people reach it.
 func TestAdminBehindProxies(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	s := newScene(t, "a56024c")
 	// The machine is "node", in namespaces of its own.
 	s.write(t, "hosts", []byte("127.0.0.1 localhost\n127.0.1.1 node.site.test node\n"))

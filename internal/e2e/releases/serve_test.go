@@ -17,11 +17,13 @@ import (
 	"testing"
 
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
 
 func TestCommands(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		s := newScene(t, r)
 		s.serve(t, filepath.Join(binaries, "tiergate"))
@@ -40,6 +42,7 @@ func TestCommands(t *testing.T) {
 
 // What a process with the configuration of a release shows to programs.
 func TestServe(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	forEachRelease(t, func(t *testing.T, r release) {
 		s := newScene(t, r)
 		g := s.serve(t, filepath.Join(binaries, "tiergate"))

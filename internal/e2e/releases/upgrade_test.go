@@ -24,6 +24,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/kafka"
 )
@@ -32,6 +33,7 @@ var previous = flag.String("previous", "", "`folders` with the binaries of relea
 
 // A process of each release hands its sockets over to today's binary while clients work.
 func TestUpgrade(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	if *previous == "" {
 		t.Fatal("no -previous: run .ci/previous upgrade")
 	}

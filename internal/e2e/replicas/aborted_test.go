@@ -10,12 +10,14 @@ import (
 	"testing"
 
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // A replica that is rebuilt from remote storage has no producer state. If it starts inside a
 // transaction that is aborted later, it does not know where that transaction began.
 func TestAbortedTransaction(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	c := launch(t, replication.Options{
 		Version: kafka.Kafka44, Mode: replication.Off,
 		Properties: map[string]string{replication.LastTieredOffset: "true"},

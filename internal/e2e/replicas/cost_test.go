@@ -28,6 +28,7 @@ var (
 
 // TestCostOfTheWay measures acks=all with one leader and one follower. Only the proxy between them changes.
 func TestCostOfTheWay(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	if *costFlag == 0 {
 		t.Skip("a measurement: make replica-cost")
 	}

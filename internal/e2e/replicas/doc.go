@@ -8,7 +8,7 @@
 //
 // TestFaults and TestHistoriesWithFaults add outages of remote storage, killed processes, quotas and
 // unclean elections. With replica_bootstrap: off they show Kafka's own defects, which
-// docs/kafka-defects.md describes. Most of that runs only with -all.
+// docs/kafka-defects.md describes. Most of that runs only in the release tier.
 //
 // TestNotWorseThanKafka and TestSequencesOfFaults have slow and silent storage, missing rights and emptied epoch files.
 //

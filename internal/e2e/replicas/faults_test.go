@@ -22,22 +22,22 @@ import (
 
 // TestFaults has one more fault while a replica is built. With the mode off, it asserts what Kafka alone does.
 func TestFaults(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	both := []replication.Mode{replication.Always, replication.Off}
-	for i, c := range []struct {
+	type setup struct {
 		name, version string
 		modes         []replication.Mode
 		properties    map[string]string
-	}{
+	}
+	setups := []setup{
 		{"4.1", kafka.Kafka41, both, nil},
 		{"3.9", kafka.Kafka39, both, nil},
 		{"4.4", kafka.Kafka44, both, nil},
 		{"4.4 with KIP-1023", kafka.Kafka44, []replication.Mode{replication.Requested, replication.Off}, map[string]string{replication.LastTieredOffset: "true"}},
-	} {
-		if !stand.All() {
-			if c.modes = c.modes[:1]; i > 0 {
-				t.Logf("%s runs with -all: make replica-faults", c.name)
-				continue
-			}
+	}
+	for i, c := range stand.Repeats(setups...) {
+		if !stand.Includes(stand.Release) {
+			c.modes = c.modes[:1]
 		}
 		t.Run(c.name, func(t *testing.T) {
 			f := launchFaulty(t, c.version, c.modes[0], c.properties)
@@ -55,8 +55,13 @@ func TestFaults(t *testing.T) {
 					}
 				})
 			}
-			if !stand.All() {
-				f.run("a random history", func(f *faulty) { historiesWithFaults(f, "sample", 12, 3) })
+			if i == 0 {
+				f.run("a random history", func(f *faulty) {
+					stand.Tier(f.T, stand.Release)
+					f.Must(f.SetMode(f.Ctx, replication.Always))
+					f.mode = replication.Always
+					historiesWithFaults(f, "sample", 12, 3)
+				})
 			}
 		})
 	}

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"tiergate/internal/lab/replication"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // TestOlderBrokers has followers that know nothing of KIP-1023, on one cluster.
 func TestOlderBrokers(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	var toBroker2 *relay
 	c := launch(t, replication.Options{
 		Version: kafka.Kafka41, Mode: replication.Always,
@@ -30,5 +32,8 @@ func TestOlderBrokers(t *testing.T) {
 	c.run("a repeated batch", repeatedBatch)
 	c.run("forgotten producers with transaction.version 1", func(c *lab) { forgottenProducers(c, 1) })
 	c.run("forgotten producers with transaction.version 2", func(c *lab) { forgottenProducers(c, 2) })
-	c.run("random histories", randomHistories)
+	c.run("random histories", func(c *lab) {
+		stand.Tier(c.T, stand.Release)
+		randomHistories(c)
+	})
 }

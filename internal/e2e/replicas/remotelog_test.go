@@ -18,7 +18,7 @@ import (
 
 // TestRemoteLogFaults checks the verdict of tiergate replicas --read after two ordinary operations.
 func TestRemoteLogFaults(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	c := launch(t, replication.Options{Version: *disksVersionFlag, Mode: replication.Off})
 	c.keepsTopics = true
 	c.run("a replica that was built after retention", builtAfterRetention)

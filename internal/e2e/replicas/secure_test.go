@@ -17,12 +17,14 @@ import (
 	"tiergate/internal/lab/replication"
 	"tiergate/internal/testkit"
 	"tiergate/internal/testkit/security"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
 // Brokers use SASL_SSL with ACLs. tiergate terminates TLS, and its lookups have the rights of the
 // follower's principal.
 func TestSASLOverTLS(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	dir := t.TempDir()
 	ca, keystore, password := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "broker.pem"), filepath.Join(dir, "password")
 	issuer, err := authority.New("brokers")

@@ -28,7 +28,7 @@ var sequencesFlag = flag.Int("sequences", 6, "how many random sequences TestSequ
 // TestSequencesOfFaults draws each kind of fault on its own, with a random beginning and end, while replicas are
 // added. Each sequence runs in both modes and with Kafka alone. internal/replica simulates many more.
 func TestSequencesOfFaults(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	c, seed := launchPair(t), cmp.Or(*seedFlag, rand.Uint64())
 	t.Logf("-seed %d", seed)
 	for i := range *sequencesFlag {

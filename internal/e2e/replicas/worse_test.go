@@ -68,10 +68,10 @@ func launchPair(t *testing.T) *pair {
 	return c
 }
 
-// with runs a subtest in a mode and, with -all, again with Kafka alone.
+// with runs a subtest in a mode and, for a release, again with Kafka alone.
 func (c *pair) with(mode replication.Mode, name string, test func(c *pair)) {
 	c.in(mode, name, test)
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		c.in(replication.Off, name, test)
 	}
 }
@@ -86,10 +86,11 @@ func (c *pair) in(mode replication.Mode, name string, test func(c *pair)) {
 
 // TestNotWorseThanKafka has what tiergate must leave alone, and what it must not hold up.
 func TestNotWorseThanKafka(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	c := launchPair(t)
 	c.with(replication.Requested, "a follower restarts without epochs", restartWithoutEpochs)
 	c.with(replication.Always, "slow storage", slowStorage)
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		c.with(replication.Always, "silent storage", silentStorage)
 	}
 }
@@ -250,11 +251,11 @@ func (c *pair) awaitEach(all []*partition) {
 	}
 }
 
-var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow storage with -all")
+var slowFlag = flag.Int("slow", 100, "how many replicas are built from slow storage for a release")
 
 func slowStorage(c *pair) {
 	n := int32(16)
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		n = int32(*slowFlag)
 	}
 	all := c.backlog(n)

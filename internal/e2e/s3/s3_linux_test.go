@@ -13,6 +13,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/overdue"
+	"tiergate/internal/testkit/stand"
 )
 
 const (
@@ -23,6 +24,7 @@ const (
 )
 
 func TestS3(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	l := launch(t)
 	l.createTopic(busy, steady, replaced)
 	l.createTopic(idle, steady, replaced)
@@ -41,7 +43,10 @@ func TestS3(t *testing.T) {
 	})
 	uploaded := int64(firstUploads)
 	for _, o := range outages {
-		l.run(o.name, func(l *lab) { uploaded = l.survive(o, uploaded) })
+		l.run(o.name, func(l *lab) {
+			stand.Tier(l.T, o.tier)
+			uploaded = l.survive(o, uploaded)
+		})
 	}
 	l.run("prepare", func(l *lab) { l.skip(uploaded) })
 	l.run("restore", (*lab).restore)

@@ -16,6 +16,7 @@ import (
 
 	"tiergate/internal/lab/cluster"
 	"tiergate/internal/overdue"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -139,12 +140,13 @@ func (l *lab) wantOnlyLoopback() {
 // outage is a way in which the server fails.
 type outage struct {
 	name       string
+	tier       stand.Level
 	begin, end func(*lab)
 	// cause is what tiergate must name. That takes over 2 minutes, so the other outages end earlier.
 	cause overdue.Cause
 }
 
 var outages = []outage{
-	{"S3 is down", func(l *lab) { l.server.process.Kill() }, (*lab).startServer, overdue.CopiesFail},
-	{"S3 is frozen", func(l *lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
+	{"S3 is down", stand.Release, func(l *lab) { l.server.process.Kill() }, (*lab).startServer, overdue.CopiesFail},
+	{"S3 is frozen", stand.CI, func(l *lab) { l.server.process.Signal(syscall.SIGSTOP) }, func(l *lab) { l.server.process.Signal(syscall.SIGCONT) }, ""},
 }

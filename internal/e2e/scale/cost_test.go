@@ -178,6 +178,7 @@ func (e estimate) within(bound float64) error {
 }
 
 func TestCostIsJudged(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	// The second broker needs a fifth more CPU time than the others.
 	own := [3]float64{1.2, 1 / 1.2, 1}
 	for _, c := range []struct {

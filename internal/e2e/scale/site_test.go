@@ -43,7 +43,7 @@ const (
 
 // TestMonitorAtScale judges the verdicts on whole leaders by the segment files of real brokers.
 func TestMonitorAtScale(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	s := newSite(t)
 	t.Run("one metadata replica", s.testSingleReplica)
 	s.replicateMetadata(t)

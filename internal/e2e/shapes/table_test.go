@@ -146,7 +146,10 @@ func (c *cell) returnToNode() {
 const cellsAtOnce = 24
 
 func TestTable(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.CI)
+	if !stand.BrokersWanted() {
+		t.Skip("fails beside the other packages of `go test ./...`: run `make test-shapes`")
+	}
 
 	slots := make(chan struct{}, cellsAtOnce)
 	var cells sync.WaitGroup

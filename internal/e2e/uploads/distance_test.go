@@ -26,7 +26,7 @@ func distantUsers() []user {
 		{name: "mbit6", bandwidth: 6 * mbit},
 		{name: "quota900", quota: 900_000},
 	}
-	if !stand.All() {
+	if !stand.Includes(stand.Release) {
 		return some
 	}
 	return append(some,

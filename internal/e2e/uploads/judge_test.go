@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tiergate/internal/overdue"
+	"tiergate/internal/testkit/stand"
 )
 
 // tolerance is how much later than the files a broker may show a change, such as a finished copy or a new config.
@@ -132,6 +133,7 @@ func (c claim) is(state overdue.State) bool {
 
 // The table passes only if the oracle finds no fault, so this shows that it can find each kind.
 func TestOracleFindsFaults(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	stuck := &row{state: overdue.Overdue, cause: overdue.CopyHangs}
 	falling := &row{state: overdue.CatchingUp}
 	copied := &row{state: overdue.OnTime}

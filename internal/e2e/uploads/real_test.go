@@ -53,6 +53,7 @@ type fleet struct {
 }
 
 func TestUploadsOfRealBrokers(t *testing.T) {
+	stand.Tier(t, stand.Release)
 	f := newFleet(t)
 	t.Run("one broker is silent", f.testSilentBroker)
 	t.Run("timestamps in the future", f.testKept)

@@ -29,13 +29,14 @@ const copyQuota, copyBytesPerSecond = "remote.log.manager.copy.max.bytes.per.sec
 // Every cause of late uploads happens at the same time as its healthy twins, and is then repaired as tiergate advises.
 // All that tiergate says meanwhile is compared with the segment files.
 //
-// With -all, three versions run with Kafka's own interval between copies, and each row gets first looks of its own.
+// For a release, Kafka has its own interval between copies, and each row gets first looks of its own.
 func TestLateUploads(t *testing.T) {
-	versions, copyInterval := []string{*version}, 5*time.Second
-	if stand.All() {
-		versions, copyInterval = []string{kafka.Kafka39, kafka.Kafka41, kafka.Kafka44}, 30*time.Second
+	stand.Tier(t, stand.CI)
+	copyInterval := 5 * time.Second
+	if stand.Includes(stand.Release) {
+		copyInterval = 30 * time.Second
 	}
-	for _, v := range versions {
+	for _, v := range stand.Repeats(*version, kafka.Kafka39, kafka.Kafka44) {
 		t.Run(v, func(t *testing.T) { newTable(t, v, copyInterval).play() })
 	}
 }
@@ -61,7 +62,7 @@ func (tb *table) play() {
 	tb.wantPendingBytes(monitor)
 	tb.awaitHeadline(server, `partitions are overdue, by up to \d+ minutes`)
 
-	if stand.All() {
+	if stand.Includes(stand.Release) {
 		tb.lookAtEachRow()
 		tb.buyTime()
 	}

@@ -31,6 +31,7 @@ type pair struct {
 
 // What `tiergate replicas` and the status page say of replicas that Kafka keeps in the ISR, or that they cannot see.
 func TestVerdictsOnRealBrokers(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	p := newPair(t)
 	t.Run("segments that one broker cannot read", p.testUnreadable)
 	t.Run("retention before remote storage", p.testEarlierRetention)

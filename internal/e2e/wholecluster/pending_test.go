@@ -16,6 +16,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lab/deletion"
 	"tiergate/internal/testkit"
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -175,6 +176,7 @@ func distinctOffsets(seen map[result]int) int {
 }
 
 func TestOnlyTheBrokersOwnRaceIsExcused(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	at := func(offset int64, epoch int32) result { return result{0, kafka.Position{Offset: offset, Epoch: epoch}} }
 	tests := map[string]struct {
 		got, oldPending, oldStart, newStart result

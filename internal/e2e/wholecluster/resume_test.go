@@ -56,7 +56,7 @@ func (c cast) only(roles ...string) {
 
 // TestClientsResume starts clients in every state in which tiergate refuses, hides or withholds something.
 func TestClientsResume(t *testing.T) {
-	stand.NeedAll(t)
+	stand.Tier(t, stand.Release)
 	w := startWhole(t, t.Context())
 	w.prepareResume(t, t.Context())
 	for _, state := range states {

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"testing"
 
+	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
 )
 
@@ -60,6 +61,7 @@ func readTargets(path string) (targets, error) {
 }
 
 func TestElsewhere(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	seen := targets{"127.0.0.1:9200": 3, "127.0.0.1": 1, "127.0.0.1:9300": 1, "broker-1.kafka.invalid": 2, "127.0.0.2:9200": 1}
 	got := fmt.Sprint(seen.elsewhere([]string{"127.0.0.1:9200", "127.0.0.1:9201"}))
 	if want := "[127.0.0.1:9300 127.0.0.2:9200 broker-1.kafka.invalid]"; got != want {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"tiergate/internal/testkit/stand"
 )
 
 var orders = [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
@@ -85,6 +87,7 @@ func (o *operator) follow(node int, d Decision) (stopped []int) {
 }
 
 func TestWhoFollowsTheOutputLosesNothing(t *testing.T) {
+	stand.Tier(t, stand.CI)
 	t.Run("most records first", func(t *testing.T) { losesNothing(t, mostRecordsFirst) })
 	t.Run("by start order", func(t *testing.T) { losesNothing(t, byStartOrder) })
 }
