@@ -20,6 +20,11 @@
 // TestCrashesUnderLoad loses no disk. TestCombinedNodes has three nodes that are brokers and controllers, and loses the quorum.
 // The other tests have one or two partitions, on a smaller cluster.
 //
+// If the operator leaves a broker out, 12 % of the 371 cases on Kafka 4.1.1 end worse off than with Kafka alone, unless that
+// broker stops within seconds. If it is falsely listed in --checked, 20 % do. That predicts nothing for a real cluster.
+//
+// On a busy machine, a case can fail because Kafka 4.4.0 loses a new upload, as it does without tiergate.
+//
 // In CI, two scenes run with the cases in knownLosses. A release runs all scenes with 371 partitions each, and the night
 // adds two versions. This runs one piece:
 //
