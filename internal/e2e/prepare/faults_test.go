@@ -195,7 +195,14 @@ func TestRandomHistories(t *testing.T) {
 		}
 	}
 	write := func(p *topic) *topic { return p.write(4) }
-	cut := func(p *topic) *topic { return p.deleteRecords(2) }
+	cut := func(p *topic) *topic {
+		// After an epoch without records, its leader is told to truncate, and ignores the log start in that response.
+		// Its fetch session does not repeat the log start before the next write, so DeleteRecords would time out.
+		if p.elected {
+			p.write(1)
+		}
+		return p.deleteRecords(2)
+	}
 	for round := range 4 {
 		all, later := shapes{}, shapes{}
 		for i := range 6 {

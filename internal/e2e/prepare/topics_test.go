@@ -55,6 +55,8 @@ type topic struct {
 	err      error
 	// start is where a replica is expected to begin. 0: it is left to Kafka.
 	start int64
+	// elected is true from an election until the next write.
+	elected bool
 }
 
 func (p *topic) do(f func() error) *topic {
@@ -90,6 +92,7 @@ func (p *topic) writeWith(client *kgo.Client, n int) error {
 			return err
 		}
 		p.end = written.Offset + 1
+		p.elected = false
 	}
 	return nil
 }
@@ -196,6 +199,7 @@ func (p *topic) deleteRecords(before int64) *topic {
 func (p *topic) newEpoch() *topic { return p.elect(p.replicas[1]).elect(p.replicas[0]) }
 
 func (p *topic) elect(node int32) *topic {
+	p.elected = true
 	return p.do(func() error { return p.l.Elect(p.l.Ctx, node, p.name) })
 }
 
