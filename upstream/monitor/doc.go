@@ -26,6 +26,14 @@
 // searches for topics that the service client is not allowed to describe (hidden.go). summary.go puts the results
 // into words, for the status page and the log.
 //
+// The topics and their configs are listed once a minute, and hidden topics are searched for every 10 minutes. After a
+// denial, that kind of request about the topic pauses, but one of these topics is tried every 25 s. If that works, all are
+// tried again. A denied __remote_log_metadata is tried at most every 10 minutes, and only while a partition may be late or
+// batches are large.
+//
+// If -6 has no offset, a partition has 0 pending records only if -5 is at the end of the log, the log is empty, or the
+// topic is not tiered. Otherwise the leader may just not know its uploads.
+//
 // Offsets only grow, and -5 <= -6 <= -1 always holds. The monitor requests them in that order, so the number of
 // pending records is never negative. If a broker does not support -6, internal/tieredoffsets computes it.
 //
@@ -50,13 +58,34 @@
 // counts only after a later probe with the pilot has taken its whole wait. Without a pilot, a group with a closed segment is
 // left to later rounds for as long as it is on time, because a healthy leader uploads that segment meanwhile.
 //
+// A topic without READ cannot be probed. Its partitions are unknown until more has been appended without an upload than
+// segment.bytes or segment.ms allow, and overdue 2 minutes later. Each upload begins that time again.
+//
+// # Copies that fail, hang or take long
+//
+// A copy hangs if it has been running for more than 2 minutes, and for twice as long as the other copies of its partition
+// and its leader. Until then it counts as catching up, for at most 30 minutes, if the monitor saw it begin on time. If several
+// copies are long and none has finished, they count as hanging after 15 minutes. Kafka 3.9 does not record that a copy has
+// failed, so a copy counts as failed when the next one starts.
+//
+// # Delayed uploads
+//
+// A delay counts from the highest timestamp in a segment, which no request returns. So the monitor reads the segment if the
+// delay may be over, or if segment.bytes is at most 16 MiB. Other partitions with a closed segment are delayed, unless
+// __remote_log_metadata shows a failing or hanging copy.
+//
 // # The pace
+//
+// A broker has 10 copy threads by default, and each stays with one partition for many segments. So the backlog of one
+// partition can fall while that of the leader grows, and the monitor judges the leader as a whole.
 //
 // While partitions are behind, the monitor adds up what their leader writes and uploads, and compares the totals after
 // uploads. The total falls or grows if it has moved one way for at least a minute, and by more than one segment for each
 // thread and one round's writes. That holds until uploads pause for 2 minutes, or for twice their usual distance, up to 30
 // minutes. Partitions with a cause of their own do not count. If the copies of several partitions have failed before uploads
-// resumed, those failures belong to an outage, and the partitions only wait for a thread.
+// resumed, those failures belong to an outage, and the partitions only wait for a thread. A partition's next turn shows
+// whether its copies still fail. Without __remote_log_metadata, waiting and failing look the same, and both are unknown
+// until the leader has caught up. If the total neither falls nor grows, late partitions are overdue.
 //
 // # The age
 //
