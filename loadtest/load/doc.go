@@ -19,14 +19,21 @@
 //   - Records are numbered per producer and partition, and have a checksum (see stamp). An acknowledged record that is
 //     not read back counts as lost. Duplicated, reordered and corrupt records are counted too.
 //   - The offsets for -6 are compared with offsets that the brokers themselves returned before and after the request
-//     (see bounds.go).
+//     (see bounds.go). They are read once a second. The offset and its leader epoch must lie between the two.
 //
 // On an existing cluster, every write is taken from a budget first. demand.go plans the writes, and allowance.go divides
 // the rest of the budget among the turns of producers without a fixed rate. reuse.go plans a run that is long enough to
-// use the room of its deleted topics again.
+// use the room of its deleted topics again. A deleted topic counts until its file.delete.delay.ms has passed, and the
+// brokers' free space shows that its files are gone. The free space is read once a second. The level at which a run stops
+// leaves a further tenth of it to other writers.
+//
+// Before it creates a topic, the run adapts to the cluster. It uses smaller batches if max.message.bytes requires that,
+// tries three replicas if a policy refuses the default replication factor, and sets cleanup.policy=delete if topics are
+// compacted by default. It does not start if an advertised address leads to another cluster, or if a topic exists already.
 //
 // A run passes only if it has done all that its scenario says. schedule.go counts the faults that were played, and
-// account.go compares each turn with its plan.
+// account.go compares each turn with its plan. A repetition of a fault may begin up to 10 s after the planned end of the
+// turn. If no occurrence of a cut has found an open connection, the last one waits 30 s for a connection.
 //
 // The harness uses tiergate from the outside, as users do. It starts the binary. Of the proxy's packages, it imports
 // only codec, upstream/login, internal/loginconfig, internal/lookup and the parsers in internal/input.

@@ -33,6 +33,10 @@
 // a bound of the scenario does not hold. Incomplete means that no check failed, but something
 // was not measured, or was cut short. Only Passed proves anything.
 //
+// Turns that were too short, incomplete or slowed down cannot tell most figures. A bound on longest_pause or peak_rss can
+// still be missed, and producers that were slowed down can still meet one on longest_pause. Short turns of frames-stalled
+// do show its memory, because the clients stall during the warm-up.
+//
 // # Statistics
 //
 // The confidence interval of a ratio is that of the sign test. A difference is significant if its interval excludes "no
