@@ -42,6 +42,12 @@
 // No leader epoch may begin at X. After an unclean election, the last remote segment can reach beyond X, with records
 // that the partition has lost. A follower would start at the end of that segment, and so miss the new records below it.
 //
+// Uploads must not be disabled. That is the first step in turning tiered storage off, after which a replica has only its
+// local records.
+//
+// Every other replica must be empty, or reach at least to the start. If one that ends below it became leader, the new
+// replica would be truncated, and lose its leader epochs.
+//
 // # The skipped records stay findable (metadata.go)
 //
 // A replica that has skipped finds its older records only through one partition of __remote_log_metadata. If that
@@ -75,6 +81,9 @@
 // still empty, and tries X for the last time. With KIP-1023 it cannot start at L if that is S;
 // it is rewound then, since a follower does not use KIP-1023 with a leader whose log ends at 0.
 // The time at X is 10 s, and doubles up to 80 s while the follower fails at L too. The last try has 3 s.
+//
+// If nothing is uploaded and S is above 0, Kafka lets a follower with KIP-1023 wait for an upload. If the rule applies to
+// its request, it starts at S instead.
 //
 // # Moving (move.go)
 //

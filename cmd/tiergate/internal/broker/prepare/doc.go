@@ -18,5 +18,35 @@
 //	                                       resets.go, stranger.go
 //	          what people read             text.go, recoverytext.go, reason.go
 //
+// # A prepared directory
+//
+// A run for a stopped broker waits until the controller has fenced it, and holds Kafka's lock. A prepared directory has an
+// empty segment at the replica's start, the topic id, and the leader's epochs, by which Kafka finds the remote segments.
+// A restore also sets the checkpoints of the log start and the high watermark. Other runs only lower a log start that is too
+// high, which can remain after a directory was deleted by hand.
+//
+// If a leader has just started and knows of no upload yet, the run waits until --wait is over. With --protect it does not
+// wait if another partition needs this broker to get a leader.
+//
+// An outdated directory does no harm. If the leader deletes its local segments past the prepared start before the broker
+// fetches, Kafka builds the replica as it would alone. A broker that starts drops the directory of a topic that was
+// deleted, or of a replica that was moved away.
+//
+// # --protect
+//
+// On a disk that Kafka has used, a broker that Kafka may elect is held back in these cases:
+//
+//   - Remote storage has records that the log lacks. Its metadata is read for at most 5 s.
+//   - The log is empty, and a running replica has records.
+//   - The log is gone, although Kafka's checkpoint says that it had records.
+//
+// The broker is also held back if its start would make Kafka elect a running replica that lacks uploaded records.
+//
+// On a new disk, a partition lets the broker start if it has a leader, or if Kafka will elect another broker. The broker
+// then stops being an eligible leader replica. It also starts if all other replicas run, and neither they nor remote
+// storage have records, since nothing can be saved.
+//
+// # Tests
+//
 // The tests use simulated brokers. testdata has whole outputs, which `go test -run TestOutput -update` rewrites.
 package prepare

@@ -13,6 +13,13 @@
 //	the result                  collect.go, result.go
 //	what people see             display.go, text.go
 //
+// A replica that skips drops its local log, reads its leader epochs from remote storage, and copies from the first offset
+// that is not uploaded yet. For the other replicas, the run looks again every 5 to 15 s whether they may skip. It reads the
+// broker list every 2 s, and resolves names every 10 s.
+//
+// The redirect ends with the process, because the kernel then removes the table. While the process is frozen, the table
+// redirects nothing after 5 s. If the process resumes, it redirects again. A connection straight to one of its ports is reset.
+//
 // # When it gives up
 //
 // Every second, the watch compares the ends of the broker's logs with those of their leaders. A download is the
@@ -27,5 +34,6 @@
 //   - If an in-sync replica is behind for 10 s, the redirect ends, whatever the cause. It stays during a download,
 //     because its end would not free the fetcher.
 //   - The redirect also ends if an in-sync replica returns no offsets for 20 s, if the broker dials a leader for 3 s
-//     and no Fetch gets through, if a test connection fails, or if a certificate is about to expire.
+//     and no Fetch gets through, if a test connection fails, after 10 failed TLS handshakes in 30 s, or if a
+//     certificate is about to expire.
 package rebuild

@@ -4,7 +4,8 @@
 // Package recovery decides what happens to one replica of a stopped broker: whether it is restored from remote storage,
 // and whether the broker may start. It has no I/O. This comment is the whole argument for its safety.
 //
-// X is the offset after the last upload. The local log is what Kafka will have after it has loaded the directory.
+// X is the offset after the last upload. The local log is what Kafka will have after it has loaded the directory. For example,
+// Kafka ignores a directory with another topic's id, and after an unclean shutdown it truncates a log at the first damaged batch.
 //
 // The remote log consists of the segments in __remote_log_metadata whose copy has finished, and whose deletion has not
 // begun. tiered.Segments.Log follows their newest leader epoch back, which leaves out a history that an unclean election
@@ -43,12 +44,22 @@
 //     If partitions disagree on that broker, the rule below holds back the next one, which has more.
 //
 // An action is safe only if the broker may start: a restored log that follows a short leader causes (3). So the caller
-// carries out no action of a restore while any partition holds the broker back.
+// carries out no action of a restore while any partition holds the broker back. It latches the disk instead. The latch
+// includes an empty file in __cluster_metadata-0, which makes Kafka exit before it registers, so an intact broker stays in the ELR.
+//
+// # Start orders
+//
+//  1. Kafka cannot elect the broker, and its log is kept. Once it runs, the others can compare their logs with it.
+//  2. Kafka can elect it, and its log has more than remote storage, or could not be compared.
+//  3. Kafka can elect it, and its log has only what remote storage has.
+//  4. Kafka cannot elect it, and its log has only what remote storage has.
 //
 // # The rule for a partition with a leader (Follow)
 //
 // If the leader lacks the end of the local log, a log without records is removed, because of (3). During a restore, a log
 // with records holds the broker back, because of (2), and a restored log gives way to a leader that has more, because of (4).
+// A log that has records but no leader epochs holds the broker back too. Directories that tiergate has written are compared
+// with the leader's log in every run, also outside a restore. If one is removed, Kafka copies the replica as usual.
 //
 // Without a quorum, an in-sync follower that will lead cannot be asked yet. It has all committed records, so the caller
 // does not wait for its response.
@@ -56,9 +67,14 @@
 // # An uncommitted tail
 //
 // Neither rule protects records above a replica's high watermark, once a later leader has written at their offsets.
-// Until then they are protected: the mark on the disk lags, so they look like committed records that the leader has lost.
+// Until then they are protected: the mark on the disk lags, and no request shows whether an election was clean, so they look
+// like committed records that the leader has lost.
 // After an unclean election, the records of the last 5 seconds before the crash can pass for such a tail.
-// Kafka may have acknowledged a tail with acks=1, so the caller reports it (Drop).
+// Kafka may have acknowledged a tail with acks=1, so the caller reports it (Drop). The number of records is an upper bound if
+// they are on another broker, if it is not certain where the logs part, or if counting fails or takes more than 5 seconds in all.
+//
+// If the later leader is down too, and its uploads have replaced the tail, the crashed broker's log counts as a short one.
+// It is restored, the tail is reported, and the old directory is kept.
 //
 // # A healthy cluster always starts
 //
