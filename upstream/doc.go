@@ -10,4 +10,24 @@
 //
 // The bytes of sessions do not pass through this package: a dialed connection belongs to the caller. The package
 // only watches whether the connection still leads to the right node.
+//
+// # Which broker is up
+//
+// A broker counts as up only after it has sent a Kafka response, because a load balancer completes TCP and TLS
+// handshakes even without a broker. The one exception is a TLS 1.3 alert that refuses tiergate's certificate, since
+// clients with an identity of their own do not need that certificate. health.go records the responses for each route.
+// That record decides the order of dials, the alert for an unreachable node, and readiness.
+//
+// A silent bootstrap broker is replaced only if it is frozen, which means that it serves nobody while another broker
+// responds. All sessions share the probes that tell a frozen broker from a busy one (evidence.go), because a probe for
+// each session would double the brokers' handshakes. dialer.go has the delays for a server that does not accept
+// connections.
+//
+// # Which broker is the right one
+//
+// A node is dialed at the address in the map. If that fails, the broker list is read again, at most ten times a second.
+//
+// The map may be stale, so a session that disagrees with the map only starts a check (nodeconn.go). The session requests
+// the broker list on its own connection, because a broker cannot be wrong about itself. Only if that list confirms the
+// mistake does the session deliver its open responses and close.
 package upstream

@@ -20,8 +20,29 @@
 // Schedule, to continue after the events of other connections. Afterwards the owner calls Watch, or Pause if it cannot
 // use more bytes now. Back-pressure comes from not reading: the TCP window closes, and the sender waits.
 //
+// # Events and system calls
+//
+// The loops use gnet's poller on every platform, but not gnet's engine. gnet.Engine cannot stop reading a connection,
+// and queues writes without limit.
+//
+// A loop is woken only for the events that the owner waits for. If each socket were registered once for both directions,
+// the bytes that arrive from one peer would cause events while the other peer takes none.
+//
 // gnet registers a socket for reading, for writing or for both, and a paused socket needs neither. So on Linux, this
 // package calls epoll_ctl on gnet's epoll instance itself. Without that descriptor, paused sockets cause useless events.
+//
+// A loop avoids system calls that would only find a socket empty or full. A peek also counts the socket's bytes
+// (TCP_INQ). The count is used only if it covers the whole frame, because a low-water mark over unread bytes delays
+// their ACK. After a short splice into a socket, the loop registers for writing, which makes the poller report any
+// room that is left.
+//
+// Tests can replace the System and the Poller. The model of sessions in package proxy runs without a socket that way.
+//
+// # TLS
+//
+// crypto/tls runs over a transport in memory, whose Read returns a temporary error when it has no more bytes. So the
+// loop itself decrypts and encrypts, and a connection needs no goroutine. Only handshakes run off the loop, with a
+// deadline.
 //
 // # Who owns the bytes
 //
