@@ -78,6 +78,21 @@ func (s *scene) losesAnotherLeader() {
 	})
 }
 
+func (s *scene) hasUnreadableEpochs() {
+	s.write(s.dirs[0]+"/orders-0/leader-epoch-checkpoint", []byte("damaged"))
+}
+
+func TestAnUnreadableLogIsNamed(t *testing.T) {
+	s, _, _ := lostScene(t)
+	s.JSON = false
+	s.hasCrashedWithATail()
+	s.hasUnreadableEpochs()
+	code, out := s.run(t.Context())
+	if code != 0 || !strings.Contains(out, "NOT COMPARED: 1 log") || !strings.Contains(out, "orders-0") || strings.Contains(out, "Nothing to do") {
+		t.Errorf("got exit code %d and\n%s", code, out)
+	}
+}
+
 func TestWhatAStartDrops(t *testing.T) {
 	crashed := func(change func(*scene)) func(*scene) {
 		return func(s *scene) {
@@ -111,6 +126,12 @@ func TestWhatAStartDrops(t *testing.T) {
 		"a hold":                   {change: crashed(func(s *scene) { s.end = 405 }), want: unknown, code: 2},
 		"a discarded log":          {change: crashed(func(s *scene) { s.DiscardLocal = []string{"orders"} }), want: none},
 		"a topic that is left out": {want: unknown, change: crashed(func(s *scene) { s.ExcludeTopic = []string{"orders"} })},
+		"an unreadable log":        {want: unknown, change: crashed((*scene).hasUnreadableEpochs)},
+		"an unreadable log without a leader": {want: unknown, change: func(s *scene) {
+			s.hasLongerLog()
+			s.hasUnreadableEpochs()
+			s.configs["remote.storage.enable"] = "false"
+		}},
 		"a filter that leaves no log out": {want: none, change: func(s *scene) {
 			hasTail()(s)
 			s.Topic = []string{"orders"}

@@ -87,6 +87,8 @@ type gatherer struct {
 	*site
 	// own are the partitions of the metadata topic that were last read from the broker's disk.
 	own map[lookup.Partition]*judgment
+	// unread are the logs of a restore that could not be read. Most of these judgments are not kept, since they need no action.
+	unread map[lookup.Partition]*judgment
 }
 
 func (g *gatherer) newJudgment(p *partition) *judgment {
@@ -141,6 +143,7 @@ func (g *gatherer) judgeLeaderless(ctx context.Context, loader *logdir.Loader, a
 	for _, j := range all {
 		j.decide(func() recovery.Decision { return recovery.Decide(j.facts) })
 	}
+	g.noteUnread(all)
 	g.settleEmptyMetadata(all)
 	unblockMetadata(all)
 	return all
@@ -383,6 +386,7 @@ func (g *gatherer) judgeFollowers(ctx context.Context, loader *logdir.Loader, al
 		j.decide(func() recovery.Decision { return recovery.Follow(j.facts.Flags, j.facts.Local, j.leaderSays.leader) })
 		j.Nodes = []int32{j.leader}
 	}
+	g.noteUnread(all)
 	return slices.DeleteFunc(all, func(j *judgment) bool {
 		// A presumed leader responds only once there is a quorum. It is in sync, so it has all committed records.
 		awaitsQuorum := j.presumed && j.Problem == recovery.SilentReplica

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"tiergate/internal/lookup"
 	"tiergate/internal/number"
 	"tiergate/internal/program"
 )
@@ -46,7 +47,7 @@ type run struct {
 }
 
 func newRun(s *site) *run {
-	return &run{site: s, gatherer: gatherer{site: s}, decider: decider{s}, writer: writer{site: s}}
+	return &run{site: s, gatherer: gatherer{site: s, unread: map[lookup.Partition]*judgment{}}, decider: decider{s}, writer: writer{site: s}}
 }
 
 // run returns the exit code, and an error that has not been printed yet.
