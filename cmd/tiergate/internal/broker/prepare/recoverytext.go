@@ -303,7 +303,7 @@ func (r *report) stepsText() string {
 		}
 		return filesText(s.Files)
 	}
-	text := next.Printer{Below: below}.Text(r.result.steps) // The display wraps the whole result.
+	text := next.Printer{Below: below}.Text(withFewFallbacks(r.result.steps)) // The display wraps the whole result.
 	hasCommands := slices.ContainsFunc(r.result.steps, func(s next.Step) bool { return s.Command != "" })
 	if hasCommands && r.kafka.CommandConfig != r.options.CommandConfig {
 		text += "client.properties stands for a file with your TLS and SASL settings for that listener.\n"

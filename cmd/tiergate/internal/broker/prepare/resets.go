@@ -11,6 +11,7 @@ import (
 
 	"tiergate/cmd/tiergate/internal/next"
 	"tiergate/cmd/tiergate/internal/terminal"
+	"tiergate/internal/program"
 )
 
 // resetKind says why a group is reset to its offset. The steps have this order.
@@ -85,6 +86,24 @@ func (r *report) resetSteps() []next.Step {
 
 	deferred := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g groupAhead) bool { return g.ResetTo != nil })
 	return slices.Concat(steps, deferredSteps(deferred), fallbacks)
+}
+
+// withFewFallbacks returns the steps for the text. The fallbacks are rarely needed, and there can be one for each group
+// in each partition. So the text has only maxRows of them, and a note on the others.
+func withFewFallbacks(steps []next.Step) []next.Step {
+	isFallback := func(s next.Step) bool { return s.Do == next.Fallback }
+	first := slices.IndexFunc(steps, isFallback)
+	others := slices.DeleteFunc(slices.Clone(steps), isFallback)
+	omitted := len(steps) - len(others) - maxRows
+	if omitted <= 0 {
+		return steps
+	}
+	shown := steps[first : first+maxRows] // resetSteps puts them next to each other.
+	rest := next.Step{
+		Text: shown[maxRows-1].Text,
+		Note: fmt.Sprintf("... and %s. To get all, run this command with --json BEFORE you start the broker.", program.Count(omitted, "more reset")),
+	}
+	return slices.Concat(others[:first], shown, []next.Step{rest}, others[first:])
 }
 
 // repeatsText says what a reset costs. Remote storage tells only offsets, of which some can be markers of transactions.

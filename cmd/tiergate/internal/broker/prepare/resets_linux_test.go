@@ -4,6 +4,8 @@
 package prepare
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -140,6 +142,52 @@ func TestNoResetBeforeTheLeadersTurn(t *testing.T) {
 	if verbsOf(res.Optional) != "fallback" || !slices.Equal(res.Optional[0].Nodes, []int32{2}) {
 		t.Errorf("the optional steps are %+v", res.Optional)
 	}
+}
+
+// hasGroups gives n groups the same position.
+func (s *scene) hasGroups(n int, at position) {
+	s.hasGroup(at)
+	respond := s.change
+	s.change = func(node int32, request kmsg.Request, response kmsg.Response) {
+		respond(node, request, response)
+		switch resp := response.(type) {
+		case *kmsg.ListGroupsResponse:
+			resp.Groups = nil
+			for i := range n {
+				resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: fmt.Sprint("billing-", i), ProtocolType: at.groupType})
+			}
+		case *kmsg.OffsetFetchResponse:
+			topics := resp.Groups[0].Topics
+			resp.Groups = nil
+			for _, g := range request.(*kmsg.OffsetFetchRequest).Groups {
+				resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, Topics: topics})
+			}
+		}
+	}
+}
+
+// The text has every reset that is due, but only some of those that are rarely needed. A second run has all in its JSON.
+func TestTheTextLimitsOnlyFallbackResets(t *testing.T) {
+	f := func(lastLeader int32, groups, wantPrinted int, wantRest string) {
+		t.Helper()
+		s, _, _ := lostScene(t)
+		s.isr = []int32{lastLeader}
+		s.hasGroups(groups, position{consumerGroup, 450, 4, 0})
+		s.JSON = false
+		_, out := s.run(t.Context())
+		rest := regexp.MustCompile(`and \d+ more resets?`).FindString(out)
+		if got := strings.Count(out, "--reset-offsets"); got != wantPrinted || rest != wantRest || !strings.Contains(out, "Start the producers") {
+			t.Errorf("%d groups: got %d resets and %q, want %d and %q", groups, got, rest, wantPrinted, wantRest)
+		}
+		s.JSON = true
+		s.run(t.Context())
+		if got := len(s.resets()) + len(s.lastResult().Optional); got != groups {
+			t.Errorf("the JSON has %d of %d resets", got, groups)
+		}
+	}
+	f(2, maxRows, maxRows, "")
+	f(2, maxRows+50, maxRows, "and 50 more resets")
+	f(self, maxRows+50, maxRows+50, "")
 }
 
 // The restored log has the offsets 50 to 399, and ends in epoch 4.
