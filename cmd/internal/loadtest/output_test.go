@@ -68,3 +68,30 @@ func TestAReportWithoutItsJSONStays(t *testing.T) {
 		t.Errorf("exit code %d, and the page has %d bytes\n%s", code, len(got), errs)
 	}
 }
+
+func TestOnlyACompleteRunGoesIntoTheDocument(t *testing.T) {
+	const page = "<!-- loadtest s: begin -->\nold\n<!-- loadtest s: end -->\n"
+	f := func(workload, bounds string, wantWritten bool) {
+		t.Helper()
+		dir := t.TempDir()
+		file := filepath.Join(dir, "s.yaml")
+		doc := filepath.Join(dir, "doc.md")
+		testkit.Must(t, os.WriteFile(doc, []byte(page), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(`name: s
+clusters: [{kind: sim}]
+targets: [{kind: direct}]
+phases: [{name: p, duration: 500ms, workloads: [{name: w, rate: 50, partitions: 1, in_flight: 100, `+workload+`}]}]
+bounds: [`+bounds+`]`), 0o600))
+		code, _, errs := command(t, "run", file, "--out", dir, "--doc", doc)
+		got, err := os.ReadFile(doc)
+		testkit.Must(t, err)
+		written := string(got) != page
+		if code != 2 || written != wantWritten || strings.Contains(errs, "stays as it is") == wantWritten {
+			t.Errorf("exit code %d, and the document is\n%s\n%s", code, got, errs)
+		}
+	}
+	const missed = "{text: speed, target: direct, workload: w, figure: rate, by: value, at_least: 1000000}"
+	f("kind: group-churn, every: 1h", "", false)
+	f("kind: group-churn, every: 1h", missed, false)
+	f("kind: produce", missed, true)
+}

@@ -12,6 +12,7 @@ import (
 	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/loadtest/load"
+	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
 )
 
@@ -132,8 +133,11 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	if r == nil {
 		return runErr
 	}
-	if runErr != nil || r.Interrupted {
-		c.Doc = "" // an incomplete run does not replace a complete one
+	// An incomplete run does not replace a complete one. The outcome of a run that has failed does not show that it is incomplete too.
+	isIncomplete := runErr != nil || r.Interrupted || len(r.Missing) > 0 || r.Result.Outcome == report.Incomplete
+	if isIncomplete && c.Doc != "" {
+		fmt.Fprintf(env.Err, "this run is incomplete, so %s stays as it is\n", c.Doc)
+		c.Doc = ""
 	}
 	return out.write(r, c.Doc, runErr)
 }
