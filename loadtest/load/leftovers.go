@@ -26,21 +26,30 @@ func (r *runner) lookForLeftovers(ctx context.Context, c *cluster) (shared []str
 		return nil
 	}
 
-	// The name of a turn's topic has a workload, a target and a random number.
-	ofTurn := regexp.MustCompile("^" + regexp.QuoteMeta(r.Scenario.prefix) + `.+-.+-[0-9a-f]{12,16}(-\d+)?$`)
 	var left []string
 	for _, name := range topics.Names() {
 		if r.Scenario.topic(name) != nil {
 			shared = append(shared, name)
-		} else if ofTurn.MatchString(name) {
+		} else if isOfTurn(name, r.Scenario.prefix) {
 			left = append(left, name)
 		}
 	}
 	if len(left) > 0 {
-		r.remark("cluster %s has topics of another load test; if that test is no longer running, delete them: %s",
+		r.remark("cluster %s has topics that are named like those of a load test; if an earlier run has left them and is no longer running, delete them: %s",
 			c.spec.Name, c.deleteCommand(left))
 	}
 	return shared
+}
+
+// afterPrefix matches the rest of the name of a turn's topic: a workload, a target and a random number.
+var afterPrefix = regexp.MustCompile(`^.+-.+-([0-9a-f]{15,16})(-\d+)?$`)
+
+// isOfTurn reports whether a topic is named like that of a turn. The user's own topics may have the prefix too, and the
+// run must not advise their deletion. So neither the end of a UUID nor a time counts as the random number.
+func isOfTurn(topic, prefix string) bool {
+	rest, hasPrefix := strings.CutPrefix(topic, prefix)
+	match := afterPrefix.FindStringSubmatch(rest)
+	return hasPrefix && match != nil && strings.ContainsAny(match[1], "abcdef")
 }
 
 // alreadyExist returns the error for shared topics that the cluster has already.

@@ -15,7 +15,9 @@ import (
 
 func TestLeftoversAreNamedAndStay(t *testing.T) {
 	w := startWatched(t, 10<<30)
-	for _, name := range []string{"team.a", "team.w-direct-9f3c52ab77e10001", "team.orders-eu-1", "load-w-direct-9f3c52ab77e10001"} {
+	// The team's own topics have the prefix too, and can end with a UUID or a time.
+	own := []string{"team.orders-eu-1", "team.replies-550e8400-e29b-41d4-a716-44665544a000", "team.orders-copy-202601041200", "team.orders-copy-20260104120000"}
+	for _, name := range append(own, "team.a", "team.w-direct-9f3c52ab77e10001", "load-w-direct-9f3c52ab77e10001") {
 		if err := w.AddTopics(sim.Topic{Name: name, Partitions: []*tierlog.Log{tierlog.New(0)}}); err != nil {
 			t.Fatal(err)
 		}

@@ -115,7 +115,8 @@ func Run(ctx context.Context, o Options) (*report.Run, error) {
 	if o.Now == nil {
 		o.Now = context.Background()
 	}
-	r := &runner{Options: o, clusters: make(map[string]*cluster), number: rand.Uint64() >> 16 << 16}
+	const letter = 0xa << 60 // In hexadecimal, the number has 16 digits and begins with a letter, as isOfTurn needs.
+	r := &runner{Options: o, clusters: make(map[string]*cluster), number: rand.Uint64()>>16<<16 | letter}
 	r.log = slog.New(slog.NewTextHandler(progressWriter{o.Progress}, &slog.HandlerOptions{Level: slog.LevelInfo, ReplaceAttr: plainAttributes}))
 	s, missing, err := o.Scenario.with(o)
 	if err != nil {
