@@ -58,6 +58,8 @@ type cluster struct {
 	// reuses is set if the room of deleted topics is used again, which makes leastBonus possible in every turn.
 	reuses     bool
 	leastBonus int64
+	// rest is the demand of the turns that have not begun. It is kept up to date only while reuses is set.
+	rest demand
 	// charged has what each topic has taken from the budget, without the records of shared topics.
 	charged map[string]int64
 	// deleteDelay is how long the brokers keep the files of a deleted topic.

@@ -188,6 +188,7 @@ func wholeBytes(size float64) int64 { return int64(min(size, 1<<62)) }
 func (r *runner) divideBudgets(remaining []Phase) {
 	for name, c := range r.clusters {
 		d := r.Scenario.demandOfPhases(name, remaining)
+		c.rest = d
 		if c.budget == nil || d.unbounded == 0 {
 			continue
 		}

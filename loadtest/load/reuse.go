@@ -105,7 +105,11 @@ func (u *turn) awaitRoom(ctx context.Context) error {
 		return nil
 	}
 	d := u.phase.demandOfTurn(u.target.spec.Name)
-	need := wholeBytes(d.bytes + u.Scenario.flowDuring(u.phase.turnSeconds()) + float64(d.unbounded)*float64(c.bonus))
+	d.bytes += u.Scenario.flowDuring(u.phase.turnSeconds())
+	need := wholeBytes(d.bytes + float64(d.unbounded)*float64(c.bonus))
+	rest := c.rest
+	c.rest.bytes -= d.bytes
+	c.rest.unbounded -= d.unbounded
 	if c.budget.Left() >= need {
 		return nil
 	}
@@ -114,14 +118,29 @@ func (u *turn) awaitRoom(ctx context.Context) error {
 	if failed := c.undeleted(); len(failed) > 0 {
 		c.deleteTopics(ctx, failed...)
 	}
-	if err := c.budget.Await(ctx, need); err != nil {
+	if err := c.budget.Await(ctx, need, wholeBytes(rest.bytes)); err != nil {
 		return err
+	}
+	if left := c.budget.Left(); left < need && left >= wholeBytes(rest.bytes) {
+		u.endReuse(c, rest)
+		return nil
 	}
 	if failed := c.undeleted(); len(failed) > 0 && c.budget.Left() < need {
 		return fmt.Errorf("the turn needs %s, but the limit on writes has only %s left, because topic %s was not deleted: %w",
 			number.Bytes(need), number.Bytes(c.budget.Left()), failed[0], c.remaining[failed[0]])
 	}
 	return nil
+}
+
+// endReuse divides what is left among the rest of the run, which fits without the room of deleted topics. On a cluster
+// that other clients fill, that room never shows.
+func (r *runner) endReuse(c *cluster, rest demand) {
+	r.remark("on cluster %s, the room of deleted topics has not come back, so they count for the rest of the run", c.spec.Name)
+	c.reuses = false
+	c.leastBonus = 0
+	if rest.unbounded > 0 {
+		c.bonus = rest.bonus(c.budget.Left())
+	}
 }
 
 // undeleted returns the topics whose deletion has failed.

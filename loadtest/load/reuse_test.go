@@ -45,8 +45,7 @@ func TestSoakReusesTheRoomOfDeletedTopics(t *testing.T) {
 	wantOutcome(t, r, err, report.Passed, "on the disks at one time")
 }
 
-func TestSoakStopsIfDeletionsFail(t *testing.T) {
-	w := startWatched(t, 10<<20)
+func (w *watched) refuseDeletions() {
 	w.Kfake().ControlKey(kmsg.DeleteTopics.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		w.Kfake().KeepControl()
 		resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
@@ -55,6 +54,24 @@ func TestSoakStopsIfDeletionsFail(t *testing.T) {
 		}
 		return resp, nil, true
 	})
+}
+
+// The shares of the turns count on the room of deleted topics, but the run fits into its limit without that room too.
+func TestARunThatFitsNeedsNoRoomBack(t *testing.T) {
+	w := startWatched(t, 10<<30)
+	w.refuseDeletions()
+	const limit = 8 << 20
+	r, err := w.run(t, Options{WriteLimit: limit}, `phases:
+  - {name: p, rounds: 3, duration: 300ms, workloads: [{kind: group-churn, every: 100ms, partitions: 1, in_flight: 100, configs: {file.delete.delay.ms: "0"}}]}`)
+	wantOutcome(t, r, err, report.Passed, "on the disks at one time")
+	if written, _ := w.seen(); written > limit {
+		t.Errorf("the run has written %d bytes", written)
+	}
+}
+
+func TestSoakStopsIfDeletionsFail(t *testing.T) {
+	w := startWatched(t, 10<<20)
+	w.refuseDeletions()
 	r, err := w.run(t, Options{}, soak)
 	if err == nil || !strings.Contains(err.Error(), "was not deleted: TOPIC_DELETION_DISABLED") {
 		t.Fatalf("error %v, want one that names the failed deletion", err)

@@ -32,8 +32,9 @@ func (b *Budget) Deleted(bytes int64, delay time.Duration) {
 }
 
 // Await waits until bytes are left, or until no deleted topic counts any more. If the room of deleted topics does not
-// come back, Await halts the run. Call it between turns, when all that was taken is on the disks.
-func (b *Budget) Await(ctx context.Context, bytes int64) error {
+// come back, Await halts the run, unless what is left covers rest, which is the least that all further turns need. Call
+// Await between turns, when all that was taken is on the disks.
+func (b *Budget) Await(ctx context.Context, bytes, rest int64) error {
 	deadline := time.Now().Add(removalTimeout)
 	if n := len(b.deleted); n > 0 && b.deleted[n-1].due.After(time.Now()) {
 		deadline = b.deleted[n-1].due.Add(removalTimeout)
@@ -44,6 +45,9 @@ func (b *Budget) Await(ctx context.Context, bytes int64) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
+			if b.Left() >= rest {
+				return nil
+			}
 			b.stop(fmt.Errorf("the next turn needs %s, but only %s of the limit is left, because the room of deleted topics "+
 				"has not come back within %v: %s; if other clients have taken that room, raise --write-limit",
 				number.Bytes(bytes), number.Bytes(b.Left()), removalTimeout, obstacle))

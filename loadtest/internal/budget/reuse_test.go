@@ -28,6 +28,7 @@ func TestPeakCountsOnlyIfAllDisksAreSeen(t *testing.T) {
 
 // The limit is 100 MiB with 2 replicas, and a deleted topic has taken 80 MiB of it. The next turn needs 50 MiB.
 func TestAwait(t *testing.T) {
+	rest := int64(21 * mebibyte)
 	f := func(then broker, after, wantWait time.Duration, wantLeft int64, wantReason string) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
@@ -45,7 +46,7 @@ func TestAwait(t *testing.T) {
 			time.AfterFunc(after-time.Millisecond, func() { large.become(then) })
 
 			began := time.Now()
-			err = b.Await(t.Context(), 50*mebibyte)
+			err = b.Await(t.Context(), 50*mebibyte, rest)
 			if waited := time.Since(began); waited != wantWait || b.Left() != wantLeft*mebibyte {
 				t.Errorf("%d MiB are left after %v, want %d after %v", b.Left()/mebibyte, waited, wantLeft, wantWait)
 			}
@@ -62,4 +63,8 @@ func TestAwait(t *testing.T) {
 	f(withFree(20000), time.Second, time.Minute, 100, "")
 	f(withFree(9000-160), time.Minute, giveUp, 20, "has not come back within 2m0s: a disk has 8.6 GiB free (/d0 of broker 1), and had 8.8 GiB")
 	f(down, time.Second, giveUp, 20, "the free space is unknown, because DescribeLogDirs failed at broker 1")
+
+	// Other clients have taken the room, but what is left is enough for all further turns.
+	rest = 20 * mebibyte
+	f(withFree(9000-160), time.Minute, giveUp, 20, "")
 }
