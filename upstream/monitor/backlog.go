@@ -72,6 +72,7 @@ type wait struct {
 	// Mark is an offset that was in the active segment, or had just arrived, at the time Marked. Probing it shows the next roll.
 	Mark   int64
 	Marked instant
+	Rise   rise
 	// Delays is true if the topic delayed uploads in the last round. A segment that is not known to be due is not due before
 	// Released, the last round with a delay or the first one without.
 	Delays   bool
@@ -138,6 +139,7 @@ func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 	}
 	l.WasBehind = l.behind()
 	l.Upload = 0
+	lastUpload := l.Uploaded
 	if first > l.First && first == p.LatestTiered+1 { // DeleteRecords moves First too.
 		l.Upload = first - l.First
 		l.Uploaded = now
@@ -149,6 +151,9 @@ func (l *backlog) observe(p *Partition, asked, now, overdueAfter instant) {
 	l.Asked, l.Seen = asked, now
 	l.Growth = 0
 	l.extend(p.End)
+	if l.Upload > 0 && l.Wait != nil {
+		l.followRise(lastUpload)
+	}
 }
 
 // elect keeps the times of the last leader, since the records have been waiting all the same.
@@ -219,7 +224,7 @@ func (l *backlog) probeEvery() instant { return min(l.After/4, 25_000) }
 // prove records that the segment was closed by a time.
 func (l *backlog) prove(at instant) {
 	if l.Wait == nil {
-		l.Wait = &wait{Mark: l.LogEnd - 1, Marked: l.Seen}
+		l.Wait = &wait{Mark: l.LogEnd - 1, Marked: l.Seen, Rise: riseFrom(sample{l.LogEnd - l.First, l.Seen})}
 	}
 	l.Wait.Proved = true
 	if l.Wait.ClosedBy == 0 || at < l.Wait.ClosedBy {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -35,6 +36,8 @@ type scene struct {
 	byTime, together bool
 	// Every copy fails for the time outage, from the first minute on.
 	outage instant
+	// The first partitions begin with these numbers of closed segments.
+	backlogs []int64
 	// Each of stuck is the fault of one partition, from the time stuckAt on.
 	stuck   []overdue.Cause
 	stuckAt instant
@@ -93,6 +96,9 @@ func (c scene) build() *site {
 		s.now += s.copyTime
 		s.record(l, remoterecord.CopyFinished)
 		l.pending++
+	}
+	for i, segments := range c.backlogs {
+		s.logs[i].born -= instant(segments) * c.period()
 	}
 	for i, at := range s.r.Perm(c.partitions)[:len(c.stuck)] {
 		l := s.logs[at]
@@ -370,5 +376,28 @@ func TestQueueAfterAnOutage(t *testing.T) {
 	for _, silent := range []bool{false, true} {
 		c := scene{partitions: 16, batch: 1e4, copyTime: 25 * second, speed: 10, outage: 80 * minute, silent: silent}
 		c.check(82*minute).wantBy(t, 3*minute, false, map[string]int{"catching_up": 16})
+	}
+}
+
+// The copies of one partition are too slow, while the total of its leader falls because other partitions catch up.
+func TestSlowPartitionOfALeaderThatCatchesUp(t *testing.T) {
+	for _, noMetadata := range []bool{false, true} {
+		c := hourly(100)
+		c.batch, c.byTime, c.noMetadata = 1e4, false, noMetadata
+		c.stuck, c.backlogs = []overdue.Cause{overdue.TooSlow}, []int64{700, 700, 700, 700}
+		want := map[string]int{"on_time": 95, "catching_up": 4, "overdue too_slow": 1}
+		c.watchFor = 20 * minute
+		c.wantBy(t, 4*minute, true, want)
+
+		for at := 10 * minute; at < 11*minute; at += 7 * second {
+			var last map[string]int
+			c.check(at).play(t, func(_ *site, _ instant, seen sighting) bool {
+				last = seen.count()
+				return last["unknown"] > 0 // A check ends with the first round that has all verdicts.
+			})
+			if !maps.Equal(last, want) {
+				t.Errorf("without metadata: %v: a check after %v ends with %v, want %v", noMetadata, at.sub(0), last, want)
+			}
+		}
 	}
 }
