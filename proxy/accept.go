@@ -310,7 +310,7 @@ func (a *arrival) refuse(err error) {
 		return
 	case errors.Is(err, errTooManySessions):
 		why = refusalSessions
-	case errors.Is(err, errTooManyOfClient):
+	case errors.Is(err, errTooManyOfClient), errors.Is(err, errSilentOfClient):
 		why = refusalClient
 	case errors.Is(err, errManyPending), errors.Is(err, errManySilent), errors.Is(err, errLargePending):
 		why = refusalPending

@@ -137,7 +137,8 @@ type Options struct {
 	// MaxDescriptors is the RLIMIT_NOFILE of the process. It bounds sessions (two descriptors each), pipes and pending
 	// connections, so that some descriptors are left for other uses. 0 means no limit.
 	MaxDescriptors int
-	// MaxSessionsPerClient bounds the sessions of one client address. 0 means no limit.
+	// MaxSessionsPerClient bounds the sessions of one client address. The address may keep 1,024 more connections than that
+	// waiting for their first request. 0 means no limit.
 	MaxSessionsPerClient int
 	// AcceptRate bounds the connections that all endpoints together accept per second. Further connections wait in the
 	// kernel's accept queue. 0 means no limit.

@@ -44,6 +44,7 @@ const maxPendingBytes = 32 << 20
 // first request, and never replaces that connection. So the timeouts are long, and these limits apply:
 //
 //   - Each connection costs a goroutine and a descriptor, so their number is limited: see pendingLimits.
+//   - With MaxSessionsPerClient, so is the number of those of one address: see surplus.
 //   - A TLS handshake costs 15 to 40 KiB more, so fewer connections may be in one. Further handshakes wait for a place.
 //   - The total of bytes that the clients have sent is limited. Above that limit, the connection that sent the most is
 //     reset.
@@ -110,8 +111,9 @@ type wait struct {
 	// handshake waiting before the current wait.
 	handshake bool
 	waited    time.Duration
-	// ready is when the wait for the first request began, or zero.
-	ready time.Time
+	// ready is when the wait for the first request began, or zero. address is the client's from then on.
+	ready   time.Time
+	address netip.Addr
 	// verifier is the endpoint for which a complete TLS handshake holds, or nil. subject is the client's.
 	verifier *endpoint
 	subject  identity.Subject
@@ -286,7 +288,7 @@ func (p *pending) identify(a *arrival) {
 // expectRequest is called when only the first request of an arrival is missing.
 func (p *pending) expectRequest(a *arrival) {
 	p.update(a, func(w *wait) {
-		w.ready = a.ready
+		w.ready, w.address = a.ready, addrOf(a.peer)
 		if a.secured != nil {
 			w.verifier, w.subject = a.endpoint, a.subject
 		}
@@ -335,7 +337,8 @@ func (p *pending) largest() (largest *arrival) {
 	return largest
 }
 
-// tick ends the connections whose time is over, and those whose clients have left a queue of handshakes.
+// tick ends the connections whose time is over, those that one client has too many of, and those whose clients have left
+// a queue of handshakes.
 func (p *pending) tick(now time.Time, opts *Options) {
 	over := map[error][]*arrival{}
 	var queued []*arrival
@@ -347,6 +350,7 @@ func (p *pending) tick(now time.Time, opts *Options) {
 			queued = append(queued, a)
 		}
 	}
+	over[errSilentOfClient] = p.surplus(now, opts.MaxSessionsPerClient)
 	p.mu.Unlock()
 
 	for why, arrivals := range over {
