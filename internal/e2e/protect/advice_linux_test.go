@@ -58,15 +58,15 @@ func (o *operator) wantRound(verbs string) {
 const uncleanElections = "unclean.leader.election.enable"
 
 // loseQuorumWithUncleanElections loses no disk. The only running replica lacks acknowledged records.
-func (m *machines) loseQuorumWithUncleanElections() {
+func (m *machines) loseQuorumWithUncleanElections(replicas ...int32) {
 	m.powerOn()
-	m.createTiered(orders, map[string]string{uncleanElections: "true"}, 3, 2, 1)
+	m.createTiered(orders, map[string]string{uncleanElections: "true"}, replicas...)
 	m.letNode1Lag(orders)
 	m.loseQuorum()
 }
 
 func keepsALaggingReplicaFromLeading(m *machines) {
-	m.loseQuorumWithUncleanElections()
+	m.loseQuorumWithUncleanElections(3, 2, 1)
 	o := &operator{machines: m}
 	o.restore(3, 2)
 	m.endLag(orders)
@@ -84,9 +84,12 @@ func keepsALaggingReplicaFromLeading(m *machines) {
 	}
 }
 
+// The node that brings the quorum back has no replica here. One with so few logs can start between two fencings, and be elected.
 func electsALaggingReplica(m *machines) {
-	m.loseQuorumWithUncleanElections()
-	m.start(2, 3)
+	m.loseQuorumWithUncleanElections(3, 1)
+	m.start(2)
+	m.awaitFenced()
+	m.start(3)
 	if m.kept(orders) == len(m.acknowledged[orders]) {
 		m.T.Error("the fault costs no record")
 	}
