@@ -141,7 +141,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		"Time until an event loop starts a new task, measured once a second for each loop in use. "+
 			"It grows when tiergate is short of CPU time.")))
 	m.sessions = gauges("sessions", "Sessions that are open now: a client connection and its broker connection.", "listener")
-	m.opened = counters("sessions_opened_total", "Client connections that were accepted.", "listener")
+	m.opened = counters("sessions_opened_total", "Client connections that became a session with their first request.", "listener")
 	m.ended = counters("sessions_ended_total", "Sessions that ended, by reason.", "reason")
 	m.frames = counters("frames_total",
 		"Client requests and their responses, by API. tiergate's own lookup requests are not counted.", "api", "direction")

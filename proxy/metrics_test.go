@@ -40,7 +40,7 @@ func TestMetrics(t *testing.T) {
 # HELP tiergate_sessions Sessions that are open now: a client connection and its broker connection.
 # TYPE tiergate_sessions gauge
 tiergate_sessions{listener="test"} 1
-# HELP tiergate_sessions_opened_total Client connections that were accepted.
+# HELP tiergate_sessions_opened_total Client connections that became a session with their first request.
 # TYPE tiergate_sessions_opened_total counter
 tiergate_sessions_opened_total{listener="test"} 2
 # HELP tiergate_frames_total Client requests and their responses, by API. tiergate's own lookup requests are not counted.
