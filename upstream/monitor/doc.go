@@ -68,6 +68,10 @@
 // copies are long and none has finished, they count as hanging after 15 minutes. Kafka 3.9 does not record that a copy has
 // failed, so a copy counts as failed when the next one starts.
 //
+// A partition has at most one copy thread, so its backlog can grow while the total of its leader falls. It is too slow if
+// that backlog has risen after two uploads without a fall, for a minute, and by more than one upload and one round's writes.
+// A first look does not call it catching up while its backlog has only risen.
+//
 // # Delayed uploads
 //
 // A delay counts from the highest timestamp in a segment, which no request returns. So the monitor reads the segment if the
