@@ -41,6 +41,7 @@ func TestDynamicQuorum(t *testing.T) {
 	stand.Tier(t, stand.Release)
 	t.Parallel()
 	t.Run("standalone-secured", func(t *testing.T) {
+		t.Parallel()
 		q := newQuorum(t, kafka.Kafka41)
 		q.secure()
 		q.writeFiles()
@@ -63,16 +64,18 @@ func TestDynamicQuorum(t *testing.T) {
 	})
 
 	// Kafka 4.1 ignores the setting for auto-join, so there the steps must still be printed.
-	for _, version := range []string{kafka.Kafka41, kafka.Kafka44} {
+	for _, version := range stand.Repeats(kafka.Kafka44, kafka.Kafka41) {
 		t.Run("auto-join-"+version, func(t *testing.T) {
+			t.Parallel()
 			q := newQuorum(t, version)
 			q.set(map[string]string{"controller.quorum.auto.join.enable": "true"})
 			q.startTogether()
 			q.replaceDisks(q.nodes...)
 		})
 	}
-	for _, version := range []string{kafka.Kafka39, kafka.Kafka44} {
+	for _, version := range stand.Repeats(kafka.Kafka39, kafka.Kafka44) {
 		t.Run("initial-controllers-"+version, func(t *testing.T) {
+			t.Parallel()
 			q := newQuorum(t, version)
 			q.startTogether()
 			q.keepsAVoterThatKeepsItsID()
@@ -81,6 +84,7 @@ func TestDynamicQuorum(t *testing.T) {
 		})
 	}
 	t.Run("kafka-alone", func(t *testing.T) {
+		t.Parallel()
 		q := newQuorum(t, kafka.Kafka41)
 		q.startTogether()
 		q.losesAndRegainsTheQuorum()
