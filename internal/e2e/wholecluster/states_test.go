@@ -157,6 +157,7 @@ var states = []struct {
 	}},
 	{"identity denied", func(s *scene) func() {
 		upstream, _ := s.useCertificates()
+		s.failHandshakes()
 		identity := settings{"allowed_subjects": []string{"CN=bob"}, "issuer": settings{"cert_file": s.keys.issuer}}
 		upstream["client_identity"] = identity
 		s.launch(refused, `reason="identity_denied"`)
