@@ -11,7 +11,8 @@
 // An operator who follows the output must get every record that a disk or remote storage had. An operator who does not
 // must be no worse off than in the control, which is the same run without tiergate. The only exception is
 // a loss by a broker on which the command never ran: each scene has a ceiling for those, which is 0 unless a comment gives
-// the reason. Two known limits about transactions are counted apart: see the verdicts.
+// the reason. Two known limits about transactions are counted apart: see the verdicts. Kafka alone does not always
+// lose the same records, so a case that is worse than the control is compared with a second run of the control.
 //
 // For a release, six groups have offsets in every partition: they have read one of three histories, and commit with or
 // without a leader epoch. If the operator has followed the output, a group that was reset, or whose partition came back

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -161,33 +162,63 @@ func listFalsely(node int32) play {
 func TestTable(t *testing.T) {
 	stand.Tier(t, stand.CI)
 	stand.NeedBrokers(t)
-	perCombination := 0
+	perCombination, clusters := 0, 1
 	if stand.Includes(stand.Release) {
-		perCombination = *size
+		// The scenes mostly wait for brokers, and take an hour and a half on one cluster.
+		perCombination, clusters = *size, 2
 	}
 	for _, version := range versions() {
 		t.Run(version, func(t *testing.T) {
-			c := launch(t, version, spare, nil)
-			tb := &table{lab: c, slots: newSlots(perCombination), controls: map[string]map[partition]*outcome{}}
-			tb.donors = tb.writeHistory(tb.slots)
-			total := tally{}
+			tables := make([]*table, clusters)
+			for i := range tables {
+				tables[i] = newTable(t, version, perCombination)
+			}
 			for _, sc := range scenes {
 				if stand.Includes(stand.Release) || sc.always {
-					t.Run(sc.name, func(t *testing.T) { maps.Copy(total, tb.run(t, sc)) })
+					tb := tables[sc.layout%uint64(clusters)] // Scenes that share a control stay together.
+					tb.scenes = append(tb.scenes, sc)
 				}
+			}
+
+			var running sync.WaitGroup
+			for _, tb := range tables {
+				running.Go(func() { tb.runAll(t) })
+			}
+			running.Wait()
+
+			total := tally{}
+			for _, tb := range tables {
+				maps.Copy(total, tb.verdicts)
 			}
 			fmt.Printf("Kafka %s: %s\n", version, total)
 		})
 	}
 }
 
-// table runs scenes on one version of Kafka.
+// table runs scenes on one cluster.
 type table struct {
 	*lab
-	slots  []*slot
-	donors donors
-	// controls are the outcomes with Kafka alone, by layout and order.
+	slots    []*slot
+	donors   donors
+	scenes   []scene
+	verdicts tally
+	// controls are the outcomes with Kafka alone, by layout, order and attempt.
 	controls map[string]map[partition]*outcome
+}
+
+func newTable(t *testing.T, version string, perCombination int) *table {
+	tb := &table{
+		lab: launch(t, version, spare, nil), slots: newSlots(perCombination),
+		verdicts: tally{}, controls: map[string]map[partition]*outcome{},
+	}
+	tb.donors = tb.writeHistory(tb.slots)
+	return tb
+}
+
+func (tb *table) runAll(t *testing.T) {
+	for _, sc := range tb.scenes {
+		t.Run(sc.name, func(t *testing.T) { maps.Copy(tb.verdicts, tb.run(t, sc)) })
+	}
 }
 
 func (tb *table) run(t *testing.T, sc scene) tally {
@@ -207,13 +238,16 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 			followed: followed[tc.partition], chosen: op.chosen[tc.partition], overruled: op.overruled[tc.partition],
 			falselyChecked: op.unseen != 0,
 			abortPrinted:   op.abortPrinted[tc.partition],
-			control:        func() *outcome { return tb.control(sc.layout, sc.order)[tc.partition] },
 		}
-		if sc.actualOrder != nil {
-			j.reordered = func() *outcome { return tb.control(sc.layout, sc.actualOrder)[tc.partition] }
-		}
+		j = tb.withControls(j, sc, 1)
 		v, why := j.verdict()
-		if v == failed || v == overruled {
+		if v.fails() && !j.followed {
+			// Kafka alone has races. If a follower is truncated below its local log, that raises its log start. It gets
+			// the old one back only if the leader's local retention comes before its next fetch.
+			t.Logf("%s is compared with a second control, because the first gave: %s", tc.partition, why)
+			v, why = tb.withControls(j, sc, 2).verdict()
+		}
+		if v.fails() {
 			t.Fail()
 		}
 		if why != "" {
@@ -233,9 +267,19 @@ func (tb *table) run(t *testing.T, sc scene) tally {
 	return verdicts
 }
 
+// withControls gives a judgment the controls of its scene. Each attempt has runs of its own.
+func (tb *table) withControls(j judgment, sc scene, attempt int) judgment {
+	p := j.partition
+	j.control = func() *outcome { return tb.control(sc.layout, sc.order, attempt)[p] }
+	if sc.actualOrder != nil {
+		j.reordered = func() *outcome { return tb.control(sc.layout, sc.actualOrder, attempt)[p] }
+	}
+	return j
+}
+
 // control starts the brokers in order, without tiergate.
-func (tb *table) control(seed uint64, order []int32) map[partition]*outcome {
-	key := fmt.Sprint(seed, order)
+func (tb *table) control(seed uint64, order []int32, attempt int) map[partition]*outcome {
+	key := fmt.Sprint(seed, order, attempt)
 	if tb.controls[key] == nil {
 		tb.T.Log("the control, without tiergate")
 		tb.begin(layout(tb.slots, seed))

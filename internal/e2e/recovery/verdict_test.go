@@ -31,6 +31,8 @@ const (
 	failed    verdict = "FAILED"
 )
 
+func (v verdict) fails() bool { return v == failed || v == overruled }
+
 // tally has the verdict of each case, by its description. So a case that ran twice counts once.
 type tally map[string]verdict
 
