@@ -194,10 +194,11 @@ class StatefulSetTest(PodTest):
         self.follow("Replace a volume")
         wait_for("the broker has a new volume", lambda: self.get(f"pvc data-kafka-{REPLACED}")["spec"].get("volumeName", old) != old)
 
-    def recreate(self, *objects: str) -> None:
+    def recreate(self, *objects: str, graceful: bool = False) -> None:
         """Deletes objects of the StatefulSet. kubectl's own wait can hang if a new object takes the name at once."""
         old = {name: self.get(name)["metadata"]["uid"] for name in objects}
-        self.shell.run(f"kubectl -n kafka delete --wait=false --grace-period=1 {' '.join(objects)}")
+        grace_period = "" if graceful else "--grace-period=1"
+        self.shell.run(f"kubectl -n kafka delete --wait=false {grace_period} {' '.join(objects)}")
         wait_for(f"these are new: {objects}", lambda: all(self.get(name)["metadata"]["uid"] != uid for name, uid in old.items()))
 
     def crash(self, *nodes: int) -> None:

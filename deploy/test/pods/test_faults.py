@@ -53,7 +53,7 @@ class FaultsTest(StatefulSetTest):
         self.assertEqual([remote_segments(partition) for partition in partitions], remote)
 
     def test_2_the_cluster_comes_up_after_all_pods_are_deleted(self) -> None:
-        self.shell.run("kubectl -n kafka delete pods --selector app=kafka")
+        self.recreate(*(f"pod/kafka-{node}" for node in range(3)), graceful=True)
         self.wait_until_ready()
         self.wait_until_in_sync()
         for node in range(3):

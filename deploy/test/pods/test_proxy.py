@@ -58,7 +58,7 @@ class ProxyTest(StatefulSetTest):
         self.apply(statefulset)
         self.install("sidecar", TIERGATE)
         for node in range(3):
-            self.shell.run(f"kubectl -n kafka delete pod kafka-{node}")
+            self.recreate(f"pod/kafka-{node}", graceful=True)
             self.wait_until_ready(f"kafka-{node}")
             self.wait_until_in_sync("gateway")
         self.shell.run("kubectl -n kafka patch statefulset kafka --patch 'spec: {updateStrategy: {type: RollingUpdate}}'")
