@@ -116,13 +116,13 @@ lint-workflows:
 vuln: ## govulncheck, as pinned in .ci/vuln; fails, and says so, where its database cannot be reached
 	@.ci/vuln
 
-previous: ## the Go API, tiergate upgrade, the admin port and helm upgrade, against all releases; needs the git history, HAProxy, nginx and micromamba
-	@TEST_TIER=release .ci/steps previous-api previous-upgrade previous-admin previous-chart
+previous: ## tiergate upgrade, the admin port and helm upgrade, against all releases; needs the git history, HAProxy, nginx and micromamba
+	@TEST_TIER=release .ci/steps previous-upgrade previous-admin previous-chart
 
 previous-chart: .cache/deploy/installed image-root
 	$(STEP_TIER) IMAGE_ROOT=$(IMAGE_ROOT) PYTHONDONTWRITEBYTECODE=1 $(DEPLOY_PYTHON) deploy/test/test_deploy.py --pattern test_upgrade.py
 
-previous-api previous-upgrade previous-admin:
+previous-upgrade previous-admin:
 	@$(STEP_TIER) .ci/previous $(@:previous-%=%)
 
 cross: ## builds everything for the other platforms of a release

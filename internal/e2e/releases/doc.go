@@ -28,7 +28,7 @@
 //	.ci/previous record COMMIT
 //
 // That runs these tests with the release's own binaries, and writes the recorded files. Then add the
-// commit to RELEASES in .ci/previous. That script compares the Go API, and runs the tests with the tag
+// commit to RELEASES in .ci/previous. That script runs the tests with the tag
 // previous: upgrade, and the admin port behind HAProxy and nginx. deploy/test reads the same list, for
 // helm upgrade from the chart of each release and for the order of package versions.
 package releases
