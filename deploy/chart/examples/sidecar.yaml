@@ -1,5 +1,5 @@
 # tiergate in the pods of the StatefulSet "kafka". Brokers listen on 19092 and advertise 9092.
-image: registry.example.com/tiergate:1.4.0
+image: registry.example.com/tiergate:2.0.0
 sidecarOf: kafka
 sidecarMethod: patch
 config:

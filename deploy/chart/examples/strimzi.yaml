@@ -1,6 +1,6 @@
 # A gateway for the Strimzi cluster "my-cluster", whose listener at 9093 has TLS and scram-sha-512.
 # docs/deployment.md has the steps.
-image: registry.example.com/tiergate:1.4.0
+image: registry.example.com/tiergate:2.0.0
 config:
   upstream:
     bootstrap_servers: ["my-cluster-kafka-bootstrap:9093"]
