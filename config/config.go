@@ -63,6 +63,7 @@ type Cluster struct {
 }
 
 func (c *Cluster) setDefaults() {
+	c.AnyListOffsetsVersion = true
 	c.Upstream = Upstream{MetadataRefresh: Duration(limits.MetadataRefresh), SendProxyProtocol: SendProxyProtocolOff}
 	c.Tiering = Tiering{
 		StatusTTL: Duration(limits.StatusTTL), UnknownTTL: Duration(limits.UnknownTTL),

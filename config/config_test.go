@@ -48,6 +48,7 @@ func TestParseReadmeFile(t *testing.T) {
 				ProxyProtocol: ProxyProtocolOff,
 			}},
 			EarliestPendingUpload: rewrite.PendingUploadAuto,
+			AnyListOffsetsVersion: true,
 			Tiering:               Tiering{StatusTTL: Duration(time.Second), UnknownTTL: Duration(5 * time.Second), MaxTopics: 20_000, MaxTieredPartitions: 200_000, MaxInFlightSegments: 100_000},
 		},
 		Limits: Limits{

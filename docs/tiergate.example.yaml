@@ -113,14 +113,14 @@ listeners:
       "10.0.0.10:9092": "10.0.0.10:19092"
 
 # For which brokers tiergate itself serves EARLIEST_PENDING_UPLOAD (-6):
-#   auto            Kafka 3.9 to 4.1; later brokers serve it themselves
-#   metadata_topic  as auto, and -5 and -6 for Kafka 3.6 to 3.8, from the topic __remote_log_metadata
+#   auto            Kafka 3.6 to 4.1; later brokers serve it themselves
+#   metadata_topic  as auto, but reads __remote_log_metadata for Kafka 3.6 to 3.8 before a request needs it
 #   always          later brokers too; for tests
 #   off             none
 # earliest_pending_upload: auto
 
 # Serves -6 to clients that lack version 11 of ListOffsets too, such as kcat. No broker does that.
-# any_list_offsets_version: false
+# any_list_offsets_version: true
 
 # Which followers skip what is in remote storage, where replication passes through tiergate:
 #   requested  those of Kafka 4.3 and later that request it (KIP-1023) while older brokers are left
@@ -135,9 +135,9 @@ tiering:
   # unknown_ttl: 5s
   # How many topics to remember.
   # max_topics: 20000
-  # With metadata_topic: for how many partitions to remember what is uploaded.
+  # With Kafka 3.6 to 3.8: for how many partitions to remember what is uploaded.
   # max_tiered_partitions: 200000
-  # With metadata_topic: how many uploads can be in progress.
+  # With Kafka 3.6 to 3.8: how many uploads can be in progress.
   # max_in_flight_segments: 100000
   # Tiered topics, for clusters that deny tiergate DESCRIBE_CONFIGS.
   tiered_topics: [orders, payments]

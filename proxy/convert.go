@@ -15,7 +15,24 @@ import (
 // This file serves -6 to clients that lack version 11 of ListOffsets (Rules.AnyListOffsetsVersion). Their request is
 // converted to version 11 and then handled like any other. Its response is converted back.
 
-// mayConvert reports whether ListOffsets requests of a version must be collected, because they may need conversion.
+// collectsForConversion reports whether the ListOffsets request that begins with head must be collected, because it may
+// need conversion. Most requests arrive in one read, and pass unchanged like any other.
+func (s *session) collectsForConversion(version int16, head []byte) bool {
+	if !s.mayConvert(version) {
+		return false
+	}
+	size := codec.SizeLen + int64(codec.Size(head))
+	if size <= int64(len(head)) {
+		_, needed := listoffsets.NeedsConversion(head[:size])
+		return needed
+	}
+	// A request that is too large to be collected may pass if the broker refuses the timestamps that its version lacks.
+	// Kafka 3.6 to 3.8 would take them for times.
+	support := s.conversation.Support()
+	return support != rewrite.SupportSynthesised && support != rewrite.SupportNative || s.requests.mayCollect(size) == nil
+}
+
+// mayConvert reports whether ListOffsets requests of a version are converted if they need it.
 func (s *session) mayConvert(version int16) bool {
 	return s.advertised.Rules.AnyListOffsetsVersion && listoffsets.Convertible(version) &&
 		s.endpoint.Rules.PendingUpload != rewrite.PendingUploadOff && s.conversation.Support() != rewrite.SupportNone
@@ -101,6 +118,6 @@ func (s *session) suggestConversion(version int16, head []byte) {
 		return
 	}
 	s.loop.server.log.Warn("a client requested -6 (earliest pending upload) with a ListOffsets version below 11, which no broker supports; "+
-		"to serve such clients, set any_list_offsets_version: true, or add --any-list-offsets-version to \"tiergate serve -b\"",
+		"to serve such clients, remove any_list_offsets_version: false from the configuration",
 		"listener", s.endpoint.Listener, "client", s.peer.String(), "client_id", s.names.clientID, "version", version)
 }

@@ -99,7 +99,7 @@ func TestRequestsThatAreNotConverted(t *testing.T) {
 		highest int16
 		frame   []byte
 	}{
-		{"by default", rewrite.Rules{}, 10, pending},
+		{"switched off", rewrite.Rules{}, 10, pending},
 		{"-6 is off", rewrite.Rules{AnyListOffsetsVersion: true, PendingUpload: rewrite.PendingUploadOff}, 11, pending},
 		{"the broker lacks the lookups", on, 8, pending},
 		{"version 0", on, 10, frameOfRequest(old.offsetsRequest(0, -6), 2)},
@@ -141,6 +141,26 @@ func TestConvertedRequestTooLarge(t *testing.T) {
 	compare(t, "a smaller request", mustRead(t, c), old.native(req, 1))
 }
 
+// The limits on collected bytes do not stop a request that needs no conversion, unless the broker could mistake a -6 in it
+// for a time.
+func TestLargeRequestPassesUncollected(t *testing.T) {
+	for highest := int16(8); highest <= 11; highest++ {
+		j := &journal{}
+		old, s := newConvertingServer(t, highest, partlyUploaded(), largeFrame/10, loggingTo(j), func(o *Options) { o.MaxUnauthenticatedBytes = 1500 })
+		c := connect(t, s)
+		mustWrite(t, c, frameOfRequest(&kmsg.ApiVersionsRequest{Version: 3}, 1))
+		mustRead(t, c)
+		latest := old.offsetsRequest(5, -1)
+		if highest == 8 {
+			mustWrite(t, c, frameOfRequest(latest, 2)[:1000])
+			j.awaitLine(t, "reason=held_too_large", "max_unauthenticated_bytes is 1500")
+			continue
+		}
+		mustWrite(t, c, frameOfRequest(latest, 2))
+		compare(t, "response", mustRead(t, c), responseFrame(2, old.listOffsets(latest)))
+	}
+}
+
 // A response that cannot be converted must not reach a client that would misread it.
 func TestInvalidResponseToConvertedRequest(t *testing.T) {
 	b := newBroker(t, scripted(map[int16][]byte{apiVersionsKey: responseFrame(0, versionsResponse(0, 11))}))
@@ -169,7 +189,7 @@ func TestConversionFollowsReload(t *testing.T) {
 		t.Helper()
 		mustWrite(t, c, frameOfRequest(req, 9))
 		compare(t, "response", mustRead(t, c), want)
-		if lines := j.with("WARN", "--any-list-offsets-version", "client_id=c version=2"); len(lines) != suggestions {
+		if lines := j.with("WARN", "remove any_list_offsets_version: false", "client_id=c version=2"); len(lines) != suggestions {
 			t.Fatalf("the log has %q, want %d lines", lines, suggestions)
 		}
 	}

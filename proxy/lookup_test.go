@@ -424,7 +424,7 @@ func TestRemoteStorageStatuses(t *testing.T) {
 		{"cached off", &fixedRemoteStorage{cached: off}, none, 0},
 		{"resolved on", &fixedRemoteStorage{resolved: on}, start, 0},
 		{"resolved off", &fixedRemoteStorage{resolved: off}, none, 0},
-		{"unknown", &fixedRemoteStorage{resolved: statusOfT(codec.RemoteStorageUnknown)}, none, 0},
+		{"unknown", &fixedRemoteStorage{resolved: statusOfT(codec.RemoteStorageUnknown)}, none, kerr.UnknownServerError.Code},
 		{"unavailable", &fixedRemoteStorage{resolved: statusOfT(codec.RemoteStorageUnavailable)}, none, kerr.OffsetNotAvailable.Code},
 		{"absent", &fixedRemoteStorage{}, none, kerr.OffsetNotAvailable.Code},
 		{"timeout", &fixedRemoteStorage{resolve: func(ctx context.Context, _ []string) { <-ctx.Done() }}, none, kerr.OffsetNotAvailable.Code},

@@ -58,7 +58,7 @@ func newLookupMetrics() lookupMetrics {
 		partitions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "tiergate", Name: "pending_upload_partitions_total",
 			Help: "Partitions that were requested, by outcome: an offset, none (-1) with the reason, or an error with its name. " +
-				"For none_unknown_remote_storage, grant tiergate DESCRIBE_CONFIGS.",
+				"With none_unknown_remote_storage and none_unknown_uploads, the client got UNKNOWN_SERVER_ERROR, and the log names the cause.",
 		}, []string{"outcome", "error"}),
 		conversionSuggested: new(atomic.Bool),
 	}
@@ -80,7 +80,7 @@ func (m *lookupMetrics) observe(r pendingupload.Report, took time.Duration) {
 	m.seconds.Observe(took.Seconds())
 	m.lookups.Observe(float64(r.Lookups))
 	m.epochRounds.Observe(float64(r.EpochRounds))
-	unreadable := r.Empty - r.Uploaded - r.Untiered - r.UnknownRemoteStorage - r.UnknownUploads
+	unreadable := r.Empty - r.Uploaded - r.Untiered
 	for outcome, n := range map[string]int{
 		outcomeOffset: r.Offsets, outcomeUploaded: r.Uploaded, outcomeUntiered: r.Untiered, outcomeUnreadable: max(0, unreadable),
 		outcomeUnknownStatus: r.UnknownRemoteStorage, outcomeUnknownUploaded: r.UnknownUploads,
@@ -90,6 +90,11 @@ func (m *lookupMetrics) observe(r pendingupload.Report, took time.Duration) {
 		}
 	}
 	for code, n := range r.Codes {
-		m.partitions.WithLabelValues(outcomeError, errorName(code)).Add(float64(n))
+		if code == kerr.UnknownServerError.Code {
+			n -= r.UnknownRemoteStorage + r.UnknownUploads // They have outcomes of their own.
+		}
+		if n > 0 {
+			m.partitions.WithLabelValues(outcomeError, errorName(code)).Add(float64(n))
+		}
 	}
 }

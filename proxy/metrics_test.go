@@ -70,7 +70,7 @@ tiergate_pending_upload_lookup_requests_bucket{le="20"} 1
 tiergate_pending_upload_lookup_requests_bucket{le="+Inf"} 1
 tiergate_pending_upload_lookup_requests_sum 5
 tiergate_pending_upload_lookup_requests_count 1
-# HELP tiergate_pending_upload_partitions_total Partitions that were requested, by outcome: an offset, none (-1) with the reason, or an error with its name. For none_unknown_remote_storage, grant tiergate DESCRIBE_CONFIGS.
+# HELP tiergate_pending_upload_partitions_total Partitions that were requested, by outcome: an offset, none (-1) with the reason, or an error with its name. With none_unknown_remote_storage and none_unknown_uploads, the client got UNKNOWN_SERVER_ERROR, and the log names the cause.
 # TYPE tiergate_pending_upload_partitions_total counter
 tiergate_pending_upload_partitions_total{error="",outcome="none_all_uploaded"} 0
 tiergate_pending_upload_partitions_total{error="",outcome="none_no_records"} 0

@@ -611,15 +611,19 @@ func (w *world) offset(req *kmsg.ListOffsetsRequest, topic string, part kmsg.Lis
 	none := tierlog.Response{Timestamp: -1, Offset: -1, Epoch: -1}
 	unavailable := none
 	unavailable.ErrorCode = kerr.OffsetNotAvailable.Code
+	undetermined := none
+	undetermined.ErrorCode = kerr.UnknownServerError.Code
 	switch {
 	case w.broker.max == 8 && w.uploads[topic] == uploadsUnavailable:
 		return unavailable
 	case w.broker.max == 8 && w.uploads[topic] == uploadsUnknown:
-		return none
+		return undetermined
 	case part.Timestamp == -5:
 		return log.ListOffset(part.Timestamp, req.IsolationLevel, req.ReplicaID, part.CurrentLeaderEpoch)
 	case topic == "v" && w.status["v"] == codec.RemoteStorageUnavailable:
 		return unavailable
+	case topic == "v" && w.status["v"] == codec.RemoteStorageUnknown:
+		return undetermined
 	case topic == "v" && w.status["v"] != codec.RemoteStorageEnabled:
 		return none
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -138,7 +139,11 @@ func TestUploadsThatCannotBe(t *testing.T) {
 	}, func(o *Options) { o.Registerer = registry })
 	c := connect(t, s)
 	mustWrite(t, c, frameOfRequest(old.offsetsRequest(11, -6), 8))
-	want := responseFrame(8, offsetsResponse(old.offsetsRequest(11, -6), none))
+	want := responseFrame(8, offsetsResponse(old.offsetsRequest(11, -6), func(topic string, p kmsg.ListOffsetsRequestTopicPartition) tierlog.Response {
+		r := none(topic, p)
+		r.ErrorCode = kerr.UnknownServerError.Code
+		return r
+	}))
 	compare(t, "-6", mustRead(t, c), want)
 	compareLines(t, u.requested, []string{"known", "current"})
 	await(t, "the metric", func() bool {

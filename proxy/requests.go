@@ -135,7 +135,7 @@ func (s requestHandler) treatment(e exchange, head []byte) (request, response re
 	s.follow() // a follower's connection lasts for days
 	if e.key == codec.KeyListOffsets {
 		s.suggestConversion(e.version, head)
-		if s.mayConvert(e.version) {
+		if s.collectsForConversion(e.version, head) {
 			request = rewrite.Hold
 		}
 	}

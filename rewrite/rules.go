@@ -9,16 +9,16 @@ import "tiergate/codec"
 type PendingUpload uint8
 
 const (
-	// PendingUploadAuto synthesises where the broker's own ListOffsets ends at 9 or
-	// 10, and touches nothing where the broker is native (11 and up).
+	// PendingUploadAuto synthesises where the broker's own ListOffsets ends at 8, 9 or 10, and touches nothing where the
+	// broker is native (11 and up). Version 8 needs Rules.Uploads.
 	PendingUploadAuto PendingUpload = iota
 	// PendingUploadAlways synthesises the response in front of native brokers too. It is meant for tests, where one
 	// broker then serves both the lookups and the native response to compare with.
 	PendingUploadAlways
 	// PendingUploadOff leaves ListOffsets and its row in ApiVersions alone.
 	PendingUploadOff
-	// PendingUploadMetadataTopic works like PendingUploadAuto, and also serves -5 and -6 in front of brokers that
-	// have neither (Kafka 3.6 to 3.8). It needs Rules.Uploads.
+	// PendingUploadMetadataTopic works like PendingUploadAuto. The owner of Rules.Uploads reads the metadata topic from
+	// the start, and not only once a request needs it.
 	PendingUploadMetadataTopic
 )
 

@@ -50,6 +50,8 @@ type Cluster struct {
 	system    *cache.Loading[string, codec.RemoteStorage] // one key: remoteStorageSystemEnable
 	wanted    chan struct{}                               // one element: refresh soon
 
+	lastDenied atomic.Pointer[deniedTopic]
+
 	evidence evidence
 
 	tieredReader *tieredReader // nil: Options.TieredOffsets are off
@@ -104,8 +106,11 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	bounds.MaxEntries = opts.MaxTopics
 	c.statuses = cache.NewLoading(c.loadStatuses, bounds)
 	c.lastKnown = cache.NewLoading[string, codec.RemoteStorage](nil, bounds)
-	if opts.TieredOffsets == TieredOffsetsFromMetadataTopic {
+	if opts.TieredOffsets != TieredOffsetsOff {
 		c.tieredReader = newTieredReader(c)
+	}
+	if opts.TieredOffsets == TieredOffsetsFromMetadataTopic {
+		c.tieredReader.demand.begin()
 	}
 	c.metrics = newMetrics(c)
 	c.dialer.dials = c.metrics.dials

@@ -390,6 +390,9 @@ func (c *Cluster) countStatuses(statuses map[string]codec.RemoteStorage, failure
 		c.metrics.unknown.WithLabelValues(string(f.reason)).Inc()
 		byReason[f.reason] = append(byReason[f.reason], f)
 	}
+	if denied := byReason[reasonDenied]; len(denied) > 0 {
+		c.lastDenied.Store(&deniedTopic{denied[0].topic, c.now()})
+	}
 	for why, failed := range byReason {
 		c.warnUnknown(why, failed)
 	}
@@ -409,7 +412,7 @@ func (c *Cluster) warnUnknown(why unknownReason, failed []failedStatus) {
 	}
 	response := "OFFSET_NOT_AVAILABLE"
 	if why.lasts() {
-		response = "offset -1"
+		response = "UNKNOWN_SERVER_ERROR"
 	}
 	c.opts.Logger.Warn("not known whether topics are tiered; where that decides, the response to -6 is "+response, about...)
 }

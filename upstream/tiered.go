@@ -11,13 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
-	"tiergate/internal/lookup"
-	"tiergate/internal/remotemetadata"
 )
 
 const (
@@ -48,6 +45,9 @@ const (
 	// TieredOffsetsFromMetadataTopic reads the topic from Start to Close: for brokers that
 	// have no -5 (Kafka 3.6 to 3.8). The service client needs READ on it.
 	TieredOffsetsFromMetadataTopic
+	// TieredOffsetsOnDemand begins to read the topic at the first call of NeedTieredOffsets. So a cluster that has newer
+	// brokers, no tiered topic or no client for -6 feels nothing of the reader.
+	TieredOffsetsOnDemand
 )
 
 // TopicPartition is a partition of a topic by the topic's id.
@@ -75,8 +75,8 @@ func (c *Cluster) AwaitTiered(ctx context.Context, partitions []TopicPartition) 
 	return c.tieredReader.await(ctx, partitions)
 }
 
-// TieredOffsetsReady returns nil while HighestTiered can tell: the whole topic has been
-// read, and its end seen within the last 5 s. Otherwise it says why not. It never blocks.
+// TieredOffsetsReady returns nil while HighestTiered can tell: the whole topic has been read, and its end seen within
+// the last 5 s. Otherwise it says why not, with an UnreadableError if waiting does not help. It never blocks.
 func (c *Cluster) TieredOffsetsReady() error {
 	if c.tieredReader == nil {
 		return errors.New("tiered offsets are not read")
@@ -100,6 +100,7 @@ type tieredReader struct {
 	cluster *Cluster
 	metrics *tieredMetrics
 	kick    chan struct{} // one element: compare with the end of the topic now
+	demand  demand
 
 	mu       sync.RWMutex
 	index    *tiered.Index // nil: nothing is read
@@ -121,7 +122,7 @@ type tieredSource struct {
 
 func newTieredReader(c *Cluster) *tieredReader {
 	r := &tieredReader{
-		cluster: c, kick: make(chan struct{}, 1), progress: make(chan struct{}),
+		cluster: c, kick: make(chan struct{}, 1), progress: make(chan struct{}), demand: newDemand(),
 		failed: errors.New("the topic " + codec.RemoteLogMetadata + " has not been read yet"),
 	}
 	r.metrics = newTieredMetrics(r)
@@ -132,6 +133,10 @@ func newTieredReader(c *Cluster) *tieredReader {
 // s first, then for 2 s, and so on up to 30 s.
 func (r *tieredReader) run(ctx context.Context) {
 	defer r.forget(errors.New("the reader of " + codec.RemoteLogMetadata + " has stopped")) // a closed Cluster may stay referenced
+	select {
+	case <-r.demand.needed:
+	case <-ctx.Done():
+	}
 	retry := minRefresh
 	for ctx.Err() == nil {
 		began := r.cluster.now()
@@ -167,7 +172,13 @@ func (r *tieredReader) forget(why error) (complete bool) {
 
 // ended is forget for a reading that has failed.
 func (r *tieredReader) ended(err error) (complete bool) {
+	err = r.cluster.unreadable(err)
 	complete = r.forget(err)
+	result := "OFFSET_NOT_AVAILABLE"
+	if IsUnreadable(err) {
+		result = "UNKNOWN_SERVER_ERROR"
+		r.demand.settle()
+	}
 	r.mu.Lock()
 	repeated := r.logged == err.Error()
 	r.logged = err.Error()
@@ -175,7 +186,7 @@ func (r *tieredReader) ended(err error) (complete bool) {
 	r.metrics.restarts.Inc()
 	if !repeated {
 		r.cluster.opts.Logger.Warn("__remote_log_metadata cannot be read; trying again; "+
-			"meanwhile -5 and -6 for Kafka 3.6 to 3.8 return OFFSET_NOT_AVAILABLE", "error", err)
+			"meanwhile -5 and -6 for Kafka 3.6 to 3.8 return "+result, "error", err)
 	}
 	return complete
 }
@@ -306,32 +317,14 @@ func (r *tieredReader) read(ctx context.Context) error {
 	return err
 }
 
-// stillDenied returns the last failure if that was a missing READ, and a Fetch shows that it is still missing. An empty
-// topic would otherwise count as read again and again, each time until the denial arrives.
-func (r *tieredReader) stillDenied(ctx context.Context, client *kgo.Client) error {
-	r.mu.RLock()
-	last := r.failed
-	r.mu.RUnlock()
-	if !errors.Is(last, kerr.TopicAuthorizationFailed) {
-		return nil
-	}
-	topic, err := remotemetadata.Describe(ctx, client)
-	if err != nil || topic.Sources[0].Leader < 0 {
-		return nil // The reading says what is wrong.
-	}
-	first := lookup.Rows([]lookup.Partition{{Topic: codec.RemoteLogMetadata}}, 0)[0]
-	_, err = lookup.FetchOneBatch(ctx, client.Broker(int(topic.Sources[0].Leader)), topic.ID, first)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return last
-	}
-	return nil
-}
-
 // open begins with an empty index, and has the client fetch every partition of the topic
 // that is there from its first record on.
 func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTopic, error) {
 	topic, err := describeMetadataTopic(ctx, client)
 	if err != nil {
+		return topic, err
+	}
+	if err := r.cluster.otherManager(ctx, topic.anyLeader()); err != nil {
 		return topic, err
 	}
 	starts, err := topic.starts(ctx, client)
@@ -350,7 +343,7 @@ func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTo
 			index.Fail(i, fmt.Errorf("the topic begins at offset %d: "+
 				"a finite retention (remote.log.metadata.topic.retention.ms) has removed records", start))
 			r.cluster.opts.Logger.Warn("records are missing at the start of __remote_log_metadata, "+
-				"so -5 and -6 return no offset for some partitions; "+
+				"so -5 and -6 return UNKNOWN_SERVER_ERROR for some partitions; "+
 				"set retention.ms of that topic to -1, so that no more get lost", "partition", i, "error", index.Fault(i))
 		}
 		index.Seek(i, start)
@@ -400,7 +393,7 @@ func (r *tieredReader) apply(source int32, records []*kgo.Record) {
 	}
 	if fault := r.index.Fault(source); before == nil && fault != nil {
 		r.cluster.opts.Logger.Warn("a record of __remote_log_metadata cannot be parsed, "+
-			"so -5 and -6 return no offset for some partitions; please report it",
+			"so -5 and -6 return UNKNOWN_SERVER_ERROR for some partitions; please report it",
 			"partition", source, "error", fault)
 	}
 	r.check(source)
@@ -420,6 +413,7 @@ func (r *tieredReader) check(source int32) {
 	}
 	r.complete = true
 	r.known = true
+	r.demand.settle()
 	r.logged = ""
 	n := r.index.Counts()
 	r.cluster.opts.Logger.Info("tiered offsets are known",

@@ -161,7 +161,8 @@ func TestTieredOffsetsWithoutTheTopicOrTheRightToReadIt(t *testing.T) {
 	log := &logged{}
 	c := m.reader(t, Options{Logger: log.logger()})
 	eventually(t, "the reason", func() bool {
-		return strings.Contains(c.TieredOffsetsReady().Error(), "topic __remote_log_metadata: UNKNOWN_TOPIC_OR_PARTITION")
+		err := c.TieredOffsetsReady()
+		return IsUnreadable(err) && strings.Contains(err.Error(), "there is no topic __remote_log_metadata: tiered storage is off")
 	})
 	if got := now(c, 1); got != "unknown" {
 		t.Errorf("got %q, want unknown", got)
@@ -428,7 +429,7 @@ func TestCheckTieredOffsets(t *testing.T) {
 		}
 		return resp, nil, len(resp.Topics) > 0
 	})
-	check(m, "[tiergate is not allowed to read __remote_log_metadata: grant READ on the topic to the service client (client id tiergate)]")
+	check(m, "[tiergate is not allowed to read __remote_log_metadata: grant READ on the topic to the service client (client id tiergate), which gets TOPIC_AUTHORIZATION_FAILED]")
 
 	custom := newMetadataLog(t, withTopic(), kfake.NumBrokers(1))
 	custom.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tiergate/codec"
@@ -34,9 +33,8 @@ func (c *Cluster) CheckTieredOffsets(ctx context.Context) []error {
 	defer cancel()
 	var faults []error
 	for _, node := range c.nodes.Snapshot() {
-		if class, ok := c.metadataManager(ctx, node.NodeID); ok && class != defaultManager {
-			faults = append(faults, fmt.Errorf("node %d has %s=%s: what is uploaded is not in the topic %s; only %s writes it",
-				node.NodeID, metadataManagerClass, class, codec.RemoteLogMetadata, defaultManager))
+		if err := c.otherManager(ctx, node.NodeID); err != nil {
+			faults = append(faults, err)
 		}
 	}
 	if len(faults) > 0 {
@@ -45,16 +43,37 @@ func (c *Cluster) CheckTieredOffsets(ctx context.Context) []error {
 	return c.readOnce(ctx)
 }
 
-// metadataManager returns the class of a broker's RemoteLogMetadataManager. ok is false if the broker does not
-// return it. The request needs DESCRIBE_CONFIGS on the cluster.
-func (c *Cluster) metadataManager(ctx context.Context, nodeID int32) (class string, ok bool) {
-	name := strconv.Itoa(int(nodeID))
-	resps, err := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker,
-		[]string{name}, []string{metadataManagerClass})
-	if err != nil || resps[name].ErrorCode != 0 {
-		return "", false
+// TieredOffsetsFaults returns what the running reader of __remote_log_metadata has found wrong, if waiting does not
+// help. It never blocks.
+func (c *Cluster) TieredOffsetsFaults() []error {
+	if err := c.TieredOffsetsReady(); IsUnreadable(err) {
+		return []error{err}
 	}
-	return configValue(resps[name], metadataManagerClass)
+	if c.tieredReader == nil {
+		return nil
+	}
+	c.tieredReader.mu.RLock()
+	defer c.tieredReader.mu.RUnlock()
+	return c.tieredReader.faults()
+}
+
+// otherManager returns an UnreadableError if a broker says that its RemoteLogMetadataManager does not write the topic.
+// The request needs DESCRIBE_CONFIGS on the cluster.
+func (c *Cluster) otherManager(ctx context.Context, nodeID int32) error {
+	if nodeID < 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.opts.RequestTimeout)
+	defer cancel()
+	name := strconv.Itoa(int(nodeID))
+	resps, _ := describeConfigs(ctx, c.client.Broker(int(nodeID)), kmsg.ConfigResourceTypeBroker,
+		[]string{name}, []string{metadataManagerClass})
+	class, said := configValue(resps[name], metadataManagerClass)
+	if !said || class == defaultManager {
+		return nil
+	}
+	return UnreadableError{fmt.Errorf("node %d has %s=%s: what is uploaded is not in the topic %s; only %s writes it",
+		nodeID, metadataManagerClass, class, codec.RemoteLogMetadata, defaultManager)}
 }
 
 // readOnce reads the topic until its end was seen, and returns what it found.
@@ -94,13 +113,10 @@ func (r *tieredReader) faults() []error {
 
 // explainTiered says what to do about an error of reading the topic.
 func (c *Cluster) explainTiered(err error) error {
+	err = c.unreadable(err)
 	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return fmt.Errorf("there is no topic %s: tiered storage is off in the brokers, or another RemoteLogMetadataManager is in use",
-			codec.RemoteLogMetadata)
-	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		return fmt.Errorf("tiergate is not allowed to read %s: grant READ on the topic to the service client (client id %s)",
-			codec.RemoteLogMetadata, c.opts.ClientID)
+	case IsUnreadable(err):
+		return err
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("%s was not read to its end within %v", codec.RemoteLogMetadata, checkPatience)
 	}

@@ -68,11 +68,18 @@ func (m *tieredMetrics) keep(x *tiered.Index) {
 
 // Describe is part of prometheus.Collector.
 func (m *tieredMetrics) Describe(to chan<- *prometheus.Desc) {
-	prometheus.DescribeByCollect(m, to)
+	m.connects.Describe(to)
+	m.restarts.Describe(to)
+	for _, d := range []*prometheus.Desc{m.recordsDesc, m.refusedDesc, m.evictionsDesc, m.lagDesc, m.partitionsDesc, m.inFlightDesc, m.readyDesc} {
+		to <- d
+	}
 }
 
-// Collect is part of prometheus.Collector.
+// Collect is part of prometheus.Collector. A reader that nobody needs has no series, so that no alert misses its results.
 func (m *tieredMetrics) Collect(to chan<- prometheus.Metric) {
+	if !isClosed(m.reader.demand.needed) {
+		return
+	}
 	ready := 0.0
 	if m.reader.ready() == nil {
 		ready = 1

@@ -5,6 +5,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,6 +18,8 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/lookup"
 )
+
+var errNoMetadataTopic = errors.New("there is no topic " + codec.RemoteLogMetadata)
 
 // metadataTopic is the topic __remote_log_metadata as a broker describes it.
 type metadataTopic struct {
@@ -46,15 +49,21 @@ func describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTop
 		if t.Topic == nil || *t.Topic != codec.RemoteLogMetadata {
 			continue
 		}
+		if t.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+			return metadataTopic{}, errNoMetadataTopic
+		}
 		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
 			return metadataTopic{}, fmt.Errorf("topic %s: %w", codec.RemoteLogMetadata, err)
 		}
-		if len(t.Partitions) > 0 {
-			return newMetadataTopic(t), nil
+		if described := newMetadataTopic(t); len(described.byLeader) > 0 {
+			return described, nil
 		}
 	}
 	return metadataTopic{}, fmt.Errorf("topic %s: the Metadata response describes no partition of it", codec.RemoteLogMetadata)
 }
+
+// anyLeader returns the leader of some partition, or -1 if no partition has one.
+func (m metadataTopic) anyLeader() int32 { return slices.Max(slices.Collect(maps.Keys(m.byLeader))) }
 
 // starts returns the first offset of each partition, by partition. The result lacks the partitions whose leader
 // returned no offset.

@@ -54,8 +54,7 @@ func (c *ServeCmd) Help() string {
 With --bootstrap-servers, tiergate uses the configuration that "tiergate init" would print: ` +
 		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
 		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need. ` +
-		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off. ` +
-		`With --any-list-offsets-version, clients that lack version 11 of ListOffsets can request -6 too.
+		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off.
 
 At the first signal /readyz returns 503, no further client is accepted, and requests in progress have limits.drain_timeout to finish. ` +
 		`A second signal closes all connections at once. SIGHUP reloads the configuration and the files of all tls blocks: see "tiergate reload". SIGUSR2 starts a new process that takes over: see "tiergate upgrade".

@@ -97,10 +97,7 @@ func TestStatusPage(t *testing.T) {
 	wantRows(t, page, "brokers",
 		`0\|`+words(brokers[0])+`\|.*\|by tiergate\|.* looks up -4, -2, -5 and -1 instead`,
 		`1\|`+words(brokers[1])+`\|.*\|by broker\|the broker supports -6; .*`,
-		`2\|`+words(brokers[2])+`\|.*\|unsupported\|.* needs Kafka 3\.9 or later.*`)
-	if !strings.Contains(page, "<li>-6 is unsupported at node 2") {
-		t.Errorf("no problem with node 2 in\n%s", page)
-	}
+		`2\|`+words(brokers[2])+`\|.*\|by tiergate\|.* from the topic __remote_log_metadata`)
 	if !strings.Contains(page, " Requests: 1. Mean response time: ") {
 		t.Errorf("no figures of -6 requests in\n%s", page)
 	}
@@ -276,7 +273,10 @@ func TestLargeClusterWithoutAFile(t *testing.T) {
 func TestStatusWithoutTheMetadataTopic(t *testing.T) {
 	t.Parallel()
 	p := serveBrokers(t, startSim(t, sim.Options{Version: sim.Kafka38, Topics: sim.SampleTopics(), SystemRemoteStorage: codec.RemoteStorageEnabled}))
-	awaitHeadline(t, p, "caution", `it is unknown whether 7 partitions are overdue: clicks-0: __remote_log_metadata has not been read yet; .*?`)
+	awaitHeadline(t, p, "trouble", `-5 and -6 cannot be computed for Kafka 3.6 to 3.8: there is no topic __remote_log_metadata: .*?`)
+	fixture.Await(t, "the monitor's doubt", func() bool {
+		return strings.Contains(p.get(t, "/status"), "it is unknown whether 7 partitions are overdue: clicks-0: __remote_log_metadata has not been read yet; ")
+	})
 }
 
 // A nearly full disk is trouble even if its broker leads nothing, and all uploads are on time.

@@ -133,7 +133,7 @@ groups:
         expr: sum by (instance, outcome) (increase(tiergate_pending_upload_partitions_total{outcome=~"none_unknown_.*"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} returns -1 for -6 because it lacks knowledge: {{ $labels.outcome }}"
+          summary: "{{ $labels.instance }} cannot compute -6, and returns an error: {{ $labels.outcome }}"
           runbook: docs/alerts.md#tiergatependinguploadunknown
       - alert: TiergateMetadataTopicUnread
         expr: (tiergate_upstream_tiered_ready or max_over_time(tiergate_upstream_tiered_ready[5m])) == 0

@@ -23,8 +23,8 @@ import (
 	"tiergate/loadtest/kafka"
 )
 
-// anyVersion is the key that these tests are about.
-const anyVersion = "any_list_offsets_version: true\n"
+// onlyVersion11 switches off what these tests are about.
+const onlyVersion11 = "any_list_offsets_version: false\n"
 
 // olderVersions are all versions of ListOffsets that tiergate converts.
 var olderVersions = []int16{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
@@ -50,28 +50,19 @@ func TestSASLAnyVersion(t *testing.T) {
 			ctx := realBrokers(t)
 			s := newSecured(t, ctx, version, withoutGSSAPI)
 			must(t, security.Allow(ctx, s.cluster, serviceUser, codec.RemoteLogMetadata, kadm.OpRead))
-			s.testAnyVersion(t, ctx, "metadata_topic") // In front of later brokers, this mode is the same as auto.
+			s.testAnyVersion(t, ctx, "auto")
 		})
 	}
 }
 
 // testAnyVersion compares the versions 1 to 10 with version 11. A native broker serves version 11 itself. In front of
 // an older broker, tiergate serves it, and the offsets are also compared with the model of a native broker. A reload
-// sets the key while the client's connection is open.
+// switches the conversion off while the client's connection is open.
 func testAnyVersion(t *testing.T, ctx context.Context, s *rig, mode string) {
 	s.open(t, ctx, mode)
-	if mode == "metadata_topic" {
-		s.gate.awaitTieredOffsets(t, ctx)
-	}
 	proxied, broker := dial(t, ctx, s.directA.Address()), dial(t, ctx, s.cluster.Node(nodeID).Address())
 	highest := offeredVersions(t, ctx, broker)[codec.KeyListOffsets]
 	ofReplica := s.replicaResults(t, ctx)
-	s.checkUnconverted(t, ctx, proxied, broker, highest)
-
-	s.gate.addKey(t, ctx, anyVersion)
-	if got := s.replicaResults(t, ctx); !slices.EqualFunc(got, ofReplica, slices.Equal) {
-		t.Errorf("a replica gets\n%+v\nand without the key\n%+v", got, ofReplica)
-	}
 	s.compareVersionsWithModel(t, ctx, proxied, highest)
 
 	d := differential{proxied: proxied, native: broker, versions: olderVersions, replicaIDs: []int32{consumer, -2}}
@@ -89,6 +80,12 @@ func testAnyVersion(t *testing.T, ctx context.Context, s *rig, mode string) {
 	}
 	d.mixes(t, ctx, s, epochs, rand.New(rand.NewPCG(seed(t), 0)))
 	t.Logf("any version in front of Kafka %s: %d comparisons, %d different", s.cluster.Jars().Version, d.comparisons, d.different)
+
+	s.gate.addKey(t, ctx, onlyVersion11)
+	s.checkUnconverted(t, ctx, proxied, broker, highest)
+	if got := s.replicaResults(t, ctx); !slices.EqualFunc(got, ofReplica, slices.Equal) {
+		t.Errorf("a replica gets\n%+v\nand without the conversion\n%+v", ofReplica, got)
+	}
 }
 
 // replicaResults returns what a replica gets for -6 of one log at each version.
@@ -119,7 +116,7 @@ func (s *rig) checkUnconverted(t *testing.T, ctx context.Context, proxied, broke
 		}
 	}
 	must(t, kafka.Poll(ctx, "the suggestion in the log", func(context.Context) error {
-		lines := slices.DeleteFunc(s.gate.warnings(t), func(line string) bool { return !strings.Contains(line, "--any-list-offsets-version") })
+		lines := slices.DeleteFunc(s.gate.warnings(t), func(line string) bool { return !strings.Contains(line, "any_list_offsets_version: false") })
 		if len(lines) != 1 {
 			return fmt.Errorf("got %q, want one line", lines)
 		}
@@ -180,12 +177,7 @@ func (s *secured) testAnyVersion(t *testing.T, ctx context.Context, mode string)
 		must(t, err)
 		return conn
 	}
-	on := s.tlsSide(saslTLS, mode)
-	on.more = anyVersion
-	g := s.guard(t, ctx, on)
-	if mode == "metadata_topic" && s.cluster.Jars().Version == kafka.Kafka38 {
-		g.awaitTieredOffsets(t, ctx)
-	}
+	g := s.guard(t, ctx, s.tlsSide(saslTLS, mode))
 	d := differential{proxied: login(g.node), native: login(s.cluster.Node(nodeID).ListenerAddress(saslTLS)), versions: olderVersions}
 	if offeredVersions(t, ctx, d.native)[codec.KeyListOffsets] < codec.ListOffsetsPendingUpload {
 		d.native = login(g.node)

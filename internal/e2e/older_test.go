@@ -41,7 +41,7 @@ func testWithoutLatestTiered(t *testing.T, version string) {
 	s := newRig(t, version, logstates.PeekJVM(ports[0]))
 	s.logs, err = logstates.Build(ctx, s.cluster, "state", logstates.Older(version))
 	must(t, err)
-	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "metadata_topic") })
+	t.Run("any version", func(t *testing.T) { testAnyVersion(t, ctx, s, "auto") })
 	for _, test := range []rigTest{
 		{"newcomer", func(t *testing.T) {
 			testNewcomer(t, ctx, s)

@@ -166,18 +166,22 @@ func (s *secured) testAuthorization(t *testing.T, ctx context.Context) {
 		sameResponse(t, ctx, direct, through, i, listOffsets(11, consumer, readUncommitted, requested...))
 	}
 
-	// A service client that may not request them either: what hangs on it is -1, and the log says why.
+	// A service client that may not request them either: what hangs on it is an error, and the log says why.
 	on.user = serviceWithoutConfigs
 	blind := s.guard(t, ctx, on)
 	resp, err := login(blind.node).Request(ctx, listOffsets(11, consumer, readUncommitted, all...))
 	must(t, err)
 	for _, got := range results(resp.(*kmsg.ListOffsetsResponse)) {
 		l := s.log(t, got.topic)
-		if known := l.State.Name == "uploaded, all still local"; got.errorCode != 0 || known != (got.position != kafka.NoPosition) {
-			t.Errorf("-6 of log state %q, when nobody may request configs: %+v, want an offset only where one is uploaded", l.State.Name, got)
+		wantCode := kerr.UnknownServerError.Code
+		if l.State.Name == "uploaded, all still local" {
+			wantCode = 0
+		}
+		if got.errorCode != wantCode || (wantCode == 0) != (got.position != kafka.NoPosition) {
+			t.Errorf("-6 of log state %q, when nobody may request configs: %+v, want an offset where one is uploaded, and else an error", l.State.Name, got)
 		}
 	}
-	const denied = "not known whether topics are tiered; where that decides, the response to -6 is offset -1"
+	const denied = "not known whether topics are tiered; where that decides, the response to -6 is UNKNOWN_SERVER_ERROR"
 	if lines := blind.awaitWarnings(t, ctx, 1); len(lines) != 1 || !strings.Contains(lines[0], denied) || !strings.Contains(lines[0], "reason=denied") {
 		t.Errorf("warnings:\n%s\nwant one: %s reason=denied", strings.Join(lines, "\n"), denied)
 	}

@@ -108,6 +108,7 @@ func newSecured(t *testing.T, ctx context.Context, version string, kerberos gssa
 			{Name: bothListener, Protocol: "SASL_SSL"},
 		}}},
 	}
+	options.JVM = append(options.JVM, "-Dorg.slf4j.simpleLogger.log.kafka.authorizer.logger=info") // logs denials
 	if kerberos == withGSSAPI {
 		var err error
 		s.kdc, err = security.StartKDC(ctx, t.TempDir(), progress(), kafkaPrincipal, alice)

@@ -56,7 +56,7 @@ func New(broker kmsg.Requestor, storage RemoteStorage, uploads Uploads) *Reader 
 }
 
 // Read returns the offset for a timestamp such as -6 of each partition, in the order of the partitions. If -6 depends on
-// a remote storage status that is not known, the partition has the error OFFSET_NOT_AVAILABLE.
+// a remote storage status that is not known, the partition has an error, as it has for a client of the proxy.
 func (r *Reader) Read(ctx context.Context, partitions []lookup.Partition, timestamp int64) ([]lookup.Offset, error) {
 	offsets, err := r.read(ctx, lookup.Rows(partitions, timestamp), timestamp)
 	if err != nil {
@@ -67,8 +67,11 @@ func (r *Reader) Read(ctx context.Context, partitions []lookup.Partition, timest
 
 // Computes reports whether the broker of the last successful Read lacks -6, so that the reader computes it.
 func (r *Reader) Computes() bool {
-	return r.talk.Support() == rewrite.SupportSynthesised || r.talk.Support() == rewrite.SupportMetadataTopic
+	return r.talk.Support() == rewrite.SupportSynthesised || r.ReadsMetadataTopic()
 }
+
+// ReadsMetadataTopic reports whether that broker also lacks -5, so that the reader takes it from its Uploads.
+func (r *Reader) ReadsMetadataTopic() bool { return r.talk.Support() == rewrite.SupportMetadataTopic }
 
 func (r *Reader) read(ctx context.Context, rows []lookup.Row, timestamp int64) ([]lookup.Offset, error) {
 	if r.talk.Support() == rewrite.SupportUnknown {
@@ -160,12 +163,7 @@ func (r *Reader) run(ctx context.Context, m *pendingupload.Machine) ([]byte, err
 		case pendingupload.AwaitRemoteStorage:
 			r.storage.ObserveRemoteStorage(m.Report().Tiered) // it counts where a status cannot be read
 			known := r.storage.ResolveRemoteStorage(ctx, m.Topics())
-			m.SetRemoteStorage(func(topic string) codec.RemoteStorage {
-				if known[topic] == codec.RemoteStorageUnknown {
-					return codec.RemoteStorageUnavailable // -1 would count as uploaded
-				}
-				return known[topic]
-			})
+			m.SetRemoteStorage(func(topic string) codec.RemoteStorage { return known[topic] })
 		case pendingupload.AwaitUploaded:
 			if err := r.takeUploads(ctx, m); err != nil {
 				return nil, err

@@ -158,7 +158,7 @@ func (m *Machine) judgeTopic(t *topic, status codec.RemoteStorage) {
 // judge decides a doubtful partition from the remote storage status of its topic.
 func (m *Machine) judge(p *partition, status codec.RemoteStorage) {
 	afterTwo := m.stage == twoLookups || m.stage == twoStatuses
-	if afterTwo && (status == codec.RemoteStorageEnabled || status == codec.RemoteStorageUnavailable) {
+	if afterTwo && status != codec.RemoteStorageDisabled {
 		p.outcome = undecided // four lookups may decide without the status: there may be nothing to read
 		return
 	}
@@ -170,8 +170,7 @@ func (m *Machine) judge(p *partition, status codec.RemoteStorage) {
 		p.outcome = empty
 		m.report.Untiered++
 	case codec.RemoteStorageUnknown:
-		p.flags &^= open
-		p.outcome = empty
+		p.fail(undetermined)
 		m.report.UnknownRemoteStorage++
 	case codec.RemoteStorageUnavailable:
 		fallthrough

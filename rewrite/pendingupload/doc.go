@@ -93,7 +93,8 @@
 //     gets UNKNOWN_SERVER_ERROR.
 //  2. If nothing is uploaded (-5 is negative), the result is the log start, provided that remote storage is on for
 //     the topic, the local log starts at the log start, and there is a record to read. Otherwise the result is
-//     none.
+//     none. If only the topic's status is missing to decide that, the result is an error: OFFSET_NOT_AVAILABLE if a
+//     retry may help, and otherwise UNKNOWN_SERVER_ERROR.
 //  3. If something is uploaded, the result is the offset after the last uploaded one, or the log start if that is
 //     higher. If the client may not read that offset, the result is none.
 //

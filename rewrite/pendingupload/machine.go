@@ -80,13 +80,12 @@ type Report struct {
 	Uploaded, Untiered int
 	// Codes are Errors by error code; nil if there is none.
 	Codes map[int16]int
-	// UnknownRemoteStorage is the number of partitions among Empty whose topic's
-	// remote.storage.enable was not known.
+	// UnknownRemoteStorage counts the Errors that arose because tiergate cannot read the topic's remote.storage.enable.
 	UnknownRemoteStorage int
 	// Tiered lists, once each, the topics for which -5 returned an offset. That proves that their remote storage is
 	// on.
 	Tiered []string
-	// UnknownUploads is the number of partitions that have no offset because their uploaded offsets are unknown.
+	// UnknownUploads counts the Errors that arose because tiergate cannot find out the uploaded offsets.
 	UnknownUploads int
 }
 
@@ -97,6 +96,9 @@ const (
 	unsupportedVersion int16 = 35
 	namedTwice         int16 = 42 // INVALID_REQUEST, of a partition that is named twice
 	offsetNotAvailable int16 = 78
+	// undetermined is the error for a result that tiergate cannot find out, also not in a retry. Neither Java's client
+	// nor librdkafka retries it. An authorization error would blame the client for an ACL that tiergate lacks.
+	undetermined = unknownServerError
 )
 
 // debuggingReplicaID is the replica id for which followers serve ListOffsets too. Two lookups are enough only on a

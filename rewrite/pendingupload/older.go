@@ -30,7 +30,7 @@ import "tiergate/codec"
 //
 // A broker deletes a local segment only after its upload is recorded. So if the local log starts above the log
 // start, and also above the offset after the result, the uploaded offsets are out of date. The machine then
-// requests them once more. If they are still out of date, the result is unknown.
+// requests them once more. If they are still out of date, the result is an error.
 
 const (
 	// lineageEpochs is the number of uploading epochs that one round requests.
@@ -53,6 +53,8 @@ type Uploaded struct {
 	Known bool
 	// Unavailable is true if the uploads are unknown for now. The client then gets a retriable error.
 	Unavailable bool
+	// UnknownRemoteStorage is true if the uploads are unknown because the topic's remote.storage.enable is.
+	UnknownRemoteStorage bool
 	// Epochs lists the epochs that uploaded something, the newest first.
 	Epochs []EpochOffset
 	// Cut is true if Epochs is incomplete. The missing epochs are older than all listed ones.
@@ -87,8 +89,6 @@ type olderPart struct {
 	uploaded Uploaded
 	// again is true if the uploaded offsets were requested a second time.
 	again bool
-	// unknown is true if the uploaded offsets could not be determined.
-	unknown bool
 }
 
 const (
@@ -174,6 +174,7 @@ func (m *Machine) takeLatestTiered() error {
 	m.latestTiered = nil
 	m.report.Lookups += made.report.Lookups
 	m.report.EpochRounds += made.report.EpochRounds
+	m.report.UnknownRemoteStorage = made.report.UnknownRemoteStorage
 	m.report.UnknownUploads = made.report.UnknownUploads
 	made.each(empty, func(k, topic int) {
 		m.takeNoUploads(made.topics.name(&made.topics.list[topic]), made.parts[k].index, &made.more[k])
@@ -181,21 +182,14 @@ func (m *Machine) takeLatestTiered() error {
 	return m.Step(made.response)
 }
 
-// takeNoUploads handles a partition for which the derived -5 has no offset: either nothing is uploaded, or the
-// uploads are unknown.
+// takeNoUploads handles a partition of which nothing is uploaded. That holds only for the start offsets that the inner
+// machine saw, because uploads above an earlier log start may have been deleted since.
 func (m *Machine) takeNoUploads(topic []byte, index int32, q *olderPart) {
 	t := m.topics.named(topic)
 	if t == nil {
 		return
 	}
-	switch i := m.find(t, int(t.first), index); {
-	case i < 0 || m.parts[i].outcome != undecided:
-	case q.unknown:
-		// Unknown uploads must not count as "nothing uploaded", which would make the log start the result.
-		m.parts[i].outcome = empty
-	default:
-		// "Nothing uploaded" holds only for the start offsets that the inner machine saw. Uploads above an earlier
-		// log start may have been deleted since.
+	if i := m.find(t, int(t.first), index); i >= 0 && m.parts[i].outcome == undecided {
 		m.result.put(i, point{q.local, q.localEpoch})
 		m.spare.put(i, point{q.start, q.startEpoch})
 	}
@@ -244,6 +238,9 @@ func (m *older) takeUploaded(uploaded []Uploaded) {
 		switch {
 		case q.uploaded.Unavailable:
 			p.fail(offsetNotAvailable)
+		case q.uploaded.UnknownRemoteStorage:
+			p.fail(undetermined)
+			m.report.UnknownRemoteStorage++
 		case !q.uploaded.Known, m.ids[topic] == [16]byte{}:
 			m.unknown(i)
 		}
@@ -273,10 +270,9 @@ func (m *older) named(i, topic int) Partition {
 	return Partition{Topic: m.name, TopicID: m.ids[topic], Partition: m.parts[i].index}
 }
 
-// unknown ends a partition whose uploads cannot be determined. Its result is none, never a guess.
+// unknown ends a partition whose uploads cannot be determined. Its result is an error, never a guess.
 func (m *older) unknown(i int) {
-	m.parts[i].outcome = empty
-	m.more[i].unknown = true
+	m.parts[i].fail(undetermined)
 	m.report.UnknownUploads++
 }
 

@@ -228,6 +228,10 @@ func at(offset int64, epoch int32) tierlog.Response {
 	return tierlog.Response{Timestamp: -1, Offset: offset, Epoch: epoch}
 }
 
+func failure(code int16) tierlog.Response {
+	return tierlog.Response{ErrorCode: code, Timestamp: -1, Offset: -1, Epoch: -1}
+}
+
 func TestOlderResponses(t *testing.T) {
 	epochs := func(e ...EpochOffset) uploads {
 		return func(Partition, bool) Uploaded { return Uploaded{Known: true, Epochs: e} }
@@ -250,10 +254,11 @@ func TestOlderResponses(t *testing.T) {
 		{"beyond the epoch's end", olderLog(), epochs(EpochOffset{2, 5000}), at(199, 2), at(200, 4), 6},
 		{"below the epoch's start", unclean, epochs(EpochOffset{2, 10}), at(10, 1), at(11, 1), 7},
 		{"nothing", unclean, epochs(), at(-1, -1), at(0, 1), 4},
-		{"not known", unclean, func(Partition, bool) Uploaded { return Uploaded{} }, at(-1, -1), at(-1, -1), 4},
+		{"not known", unclean, func(Partition, bool) Uploaded { return Uploaded{} }, failure(unknownServerError), failure(unknownServerError), 4},
+		{"the status is not known", unclean, func(Partition, bool) Uploaded { return Uploaded{UnknownRemoteStorage: true} }, failure(unknownServerError), failure(unknownServerError), 4},
 		{"older epochs are not known", unclean, func(Partition, bool) Uploaded {
 			return Uploaded{Known: true, Cut: true, Epochs: []EpochOffset{{9, 1}}}
-		}, at(-1, -1), at(-1, -1), 6},
+		}, failure(unknownServerError), failure(unknownServerError), 6},
 	} {
 		b := olderBroker(t, c.log)
 		got, m := olderResponse(t, b, codec.LatestTieredTimestamp, c.of, nil)
@@ -278,8 +283,8 @@ func TestOlderReaderThatLags(t *testing.T) {
 		unknown int
 	}{
 		{"and then does not", Uploaded{Known: true, Epochs: []EpochOffset{{2, 149}, {0, 99}}}, at(149, 2), at(150, 2), 0},
-		{"and still does", Uploaded{Known: true, Epochs: []EpochOffset{{0, 99}}}, at(-1, -1), at(-1, -1), 1},
-		{"and is gone", Uploaded{}, at(-1, -1), at(-1, -1), 1},
+		{"and still does", Uploaded{Known: true, Epochs: []EpochOffset{{0, 99}}}, failure(unknownServerError), failure(unknownServerError), 1},
+		{"and is gone", Uploaded{}, failure(unknownServerError), failure(unknownServerError), 1},
 	} {
 		for timestamp, want := range map[int64]tierlog.Response{codec.LatestTieredTimestamp: c.latest, codec.EarliestPendingUploadTimestamp: c.pending} {
 			for _, first := range []Uploaded{{Known: true}, {Known: true, Epochs: []EpochOffset{{0, 99}}}} {
@@ -307,8 +312,8 @@ func TestOlderTopicCreatedAnew(t *testing.T) {
 	for timestamp, confirmed := range map[int64]int{codec.LatestTieredTimestamp: 5, codec.EarliestPendingUploadTimestamp: 7} {
 		b := olderBroker(t, olderLog())
 		got, m := olderResponse(t, b, timestamp, b.uploads, func(requested int) { b.recreated = requested >= confirmed })
-		if got != at(-1, -1) || m.Report().UnknownUploads != 1 {
-			t.Errorf("timestamp %d: %+v, %d unknown; want none, 1", timestamp, got, m.Report().UnknownUploads)
+		if got != failure(offsetNotAvailable) || m.Report().UnknownUploads != 0 {
+			t.Errorf("timestamp %d: %+v, %d unknown; want an error that clients retry, 0", timestamp, got, m.Report().UnknownUploads)
 		}
 	}
 }

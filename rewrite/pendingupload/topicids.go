@@ -40,12 +40,12 @@ func (m *older) takeTopicIDs(frame []byte) error {
 		m.ids = ids
 		return err
 	}
-	// If a topic's id has changed, the topic was created again, and the uploads of its partitions are unknown.
+	// If a topic's id has changed, the topic was created again. The next request finds the uploads of the new one.
 	for n := range ids {
 		t := &m.topics.list[n]
 		for i := int(t.first); i < int(t.end); i++ {
 			if ids[n] != m.ids[n] && m.parts[i].outcome != failed {
-				m.unknown(i)
+				m.parts[i].fail(offsetNotAvailable)
 			}
 		}
 	}

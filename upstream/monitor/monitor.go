@@ -209,6 +209,7 @@ func (m *Monitor) run() {
 		ctx, cancel := context.WithTimeout(m.running, max(m.opts.Interval, minRoundTime))
 		err := m.round(ctx)
 		cancel()
+		withoutUploads = withoutUploads || m.awaitsUploads() // The round may have begun the reading.
 		ctx, cancel = context.WithTimeout(m.running, surveyTime)
 		m.surveyReplicas(ctx)
 		m.findHidden(ctx)

@@ -39,9 +39,11 @@ var (
 	errUploadsNotRead = errors.New("__remote_log_metadata has not been read yet; if that lasts, the log says why")
 )
 
-// explainUnavailable replaces the OFFSET_NOT_AVAILABLE of a computed -6, because Kafka's text for it blames an election.
+// explainUnavailable replaces tiergate's own errors of a computed offset, because Kafka's texts for them blame the broker.
 func (b *broker) explainUnavailable(ctx context.Context, partitions []*Partition) {
-	open := where(partitions, func(p *Partition) bool { return errors.Is(p.Err, kerr.OffsetNotAvailable) })
+	open := where(partitions, func(p *Partition) bool {
+		return errors.Is(p.Err, kerr.OffsetNotAvailable) || errors.Is(p.Err, kerr.UnknownServerError)
+	})
 	if len(open) == 0 || !b.reader.Computes() {
 		return
 	}
@@ -50,7 +52,7 @@ func (b *broker) explainUnavailable(ctx context.Context, partitions []*Partition
 		switch {
 		case storage[p.Topic] == codec.RemoteStorageUnknown:
 			p.Err = errNoConfig
-		case b.uploads != nil && !b.uploads.UploadsReady():
+		case b.reader.ReadsMetadataTopic() && !b.uploads.UploadsReady():
 			p.Err = errUploadsNotRead
 		}
 	}
@@ -93,8 +95,13 @@ func (b *broker) offset(ctx context.Context, partitions []*Partition, timestamp 
 	if err != nil {
 		return err
 	}
+	derived := timestamp <= codec.LatestTieredTimestamp && b.reader.ReadsMetadataTopic() && b.uploads.UploadsReady()
 	for i, p := range partitions {
-		if p.Err == nil {
+		switch {
+		case p.Err != nil:
+		case derived && errors.Is(offsets[i].Err, kerr.UnknownServerError):
+			*into(p) = -1 // The metadata topic does not show the uploads. The other offsets stay, and explainNone says why.
+		default:
 			*into(p), p.Err = offsets[i].Offset, offsets[i].Err
 		}
 	}

@@ -51,7 +51,7 @@ type example struct {
 	client, version string // Without a version, the client's first release runs.
 	file, source    string
 	output          string
-	// refusal is the error without --any-list-offsets-version. It is empty if the client needs no flag.
+	// refusal is the error of a broker for the client's version of ListOffsets. It is empty if the client has version 11.
 	refusal string
 }
 
@@ -120,6 +120,14 @@ const kafkaPythonConsumer = `
 from kafka import KafkaConsumer, TopicPartition
 KafkaConsumer(bootstrap_servers="127.0.0.1:9192", api_version=(2, 1)).offsets_for_times({TopicPartition("orders", 0): -6})`
 
+// TestRequestingPageOnOlderBrokers has the other two ways in which tiergate computes -6. TestMatrix has Kafka 4.1.
+func TestRequestingPageOnOlderBrokers(t *testing.T) {
+	stand.Tier(t, stand.Release)
+	for _, version := range []string{kafka.Kafka38, kafka.Kafka39} {
+		t.Run(version, func(t *testing.T) { newRig(t, t.Context(), version).testRequestingPage(t) })
+	}
+}
+
 // testRequestingPage runs the programs of docs/requesting.md. Only the addresses, the topic and the offset are
 // replaced. It adds a partition to the tiered topic, so it must run after the other clients.
 func (s *rig) testRequestingPage(t *testing.T) {
@@ -129,25 +137,22 @@ func (s *rig) testRequestingPage(t *testing.T) {
 	must(t, err)
 	page := manualPage(text)
 	s.addEmptyPartition(t)
-	withFlag, withoutFlag := s.serve(t, page.block(t, "Start the proxy", "sh")), s.bootstrap[shape{"rewriting", "plain"}]
+	proxy, broker := s.serve(t, page.block(t, "Start the proxy", "sh")), s.cluster.Node(nodeID)
 
 	for _, e := range page.examples(t) {
 		t.Run(strings.TrimSpace(e.client+" "+e.version)+" "+e.file, func(t *testing.T) {
 			client := findClient(t, e.client, e.version)
 			want := sortedLines(s.adapt(e.output, ""))
-			bootstrap := withFlag
-			if e.refusal == "" {
-				bootstrap = withoutFlag
-			}
-			if r := s.runScript(t, client, e.file, e.source, bootstrap); r.ExitCode != 0 || !slices.Equal(sortedLines(r.Stdout), want) {
+			if r := s.runScript(t, client, e.file, e.source, proxy); r.ExitCode != 0 || !slices.Equal(sortedLines(r.Stdout), want) {
 				t.Errorf("%v\nwant %q", r, want)
 			}
-			if e.refusal == "" || !stand.Includes(stand.Release) {
+			// Older brokers take -6 for a time.
+			if e.refusal == "" || !stand.Includes(stand.Release) || !kafka.AtLeast(broker.Version(), 3, 9) {
 				return
 			}
-			r := s.runScript(t, client, e.file, e.source, withoutFlag)
+			r := s.runScript(t, client, e.file, e.source, broker.Address())
 			if r.ExitCode == 0 || !strings.Contains(r.Stderr, e.refusal) || !strings.Contains(page.section(t, "Errors"), "`"+e.refusal+"`") {
-				t.Errorf("without the flag: %v\nwant %q, also on the page", r, e.refusal)
+				t.Errorf("directly: %v\nwant %q, also on the page", r, e.refusal)
 			}
 		})
 	}
@@ -158,7 +163,7 @@ func (s *rig) testRequestingPage(t *testing.T) {
 			if row == nil {
 				t.Fatal("the page does not name this call")
 			}
-			if r := s.runScript(t, findClient(t, c.client, c.version), c.file, c.source, withFlag); r.ExitCode == 0 || !strings.Contains(r.Stderr, row[1]) {
+			if r := s.runScript(t, findClient(t, c.client, c.version), c.file, c.source, proxy); r.ExitCode == 0 || !strings.Contains(r.Stderr, row[1]) {
 				t.Errorf("%v\nwant %q", r, row[1])
 			}
 		})

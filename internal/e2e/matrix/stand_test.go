@@ -149,9 +149,9 @@ func (s *rig) upload(t *testing.T, ctx context.Context) {
 	logs, err := logstates.Build(ctx, s.cluster, "tiered", logstates.Named("uploaded, all still local"))
 	must(t, err)
 	s.tiered = logs[0].Log
-	lookups, err := s.tiered.Lookups(ctx)
+	disk, err := s.tiered.Disk()
 	must(t, err)
-	s.pending = lookups.Tiered.Offset + 1
+	s.pending = disk.HighestUploaded() + 1
 }
 
 // config has two clusters, which are one: sessions to the brokers are plain or use TLS.

@@ -24,11 +24,11 @@ var pendingUploadMeanings = map[string]status.Cell{
 	"none_not_tiered":   {Text: "No offset (-1): remote storage is off for the topic."},
 	"none_no_records":   {Text: "No offset (-1): the partition is empty, or its leader knows of no upload although local records were deleted."},
 	"none_unknown_remote_storage": {
-		Text: "No offset (-1), but records may be pending: grant tiergate DESCRIBE_CONFIGS on the topic.",
+		Text: "UNKNOWN_SERVER_ERROR: tiergate cannot read whether the topic is tiered. Its user needs DESCRIBE_CONFIGS on the topic.",
 		Mark: status.Warn,
 	},
 	"none_unknown_uploads": {
-		Text: "No offset (-1), but records may be pending: __remote_log_metadata does not show what is uploaded.",
+		Text: "UNKNOWN_SERVER_ERROR: __remote_log_metadata cannot be read, or does not show what is uploaded.",
 		Mark: status.Warn,
 	},
 	"error": {Text: "The client got this error instead of an offset."},

@@ -140,9 +140,6 @@ upstream:
     bootstrap: "127.0.0.1:%d"
 %s`, program.Count(len(c.nodes), "broker"), list(c.servers), loginconfig.ConnectToKeys(c.connectTo)+login, c.listenerComment(),
 		at.bootstrap(), nodeKeys(ports))
-	if c.metadataTopic {
-		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
-	}
 	return text + fmt.Sprintf("admin:\n  address: %s\n", strictyaml.Quote(at.admin())) + c.featureKeys, nil
 }
 

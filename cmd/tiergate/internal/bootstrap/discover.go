@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -56,8 +55,6 @@ type Cluster struct {
 	nodes []int32
 	// keptPorts is that of Source.
 	keptPorts map[int32]int
-	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
-	metadataTopic bool
 	// featureKeys are the lines of the configuration for the Features.
 	featureKeys string
 	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration
@@ -99,7 +96,7 @@ func Discover(ctx context.Context, f Flags, features Features, software string, 
 	if c.nodes = slices.Compact(slices.Sorted(slices.Values(c.nodes))); len(c.nodes) == 0 {
 		return nil, UnreachableError{client.Explain(errors.New("the broker list is empty: try again when the brokers have started"))}
 	}
-	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
+	contactBrokers(ctx, client, c.nodes, notes)
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
@@ -148,12 +145,10 @@ func (c *Client) noteMisdirected(ctx context.Context, brokers []codec.Node, note
 	}
 }
 
-// anyWithoutTieredOffsets reports whether any broker has tiered storage but does not support ListOffsets -5. A broker
-// that does not respond is ignored here, because `tiergate check` reports it.
-func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32, notes io.Writer) bool {
+// contactBrokers sends each broker a request, so that the client knows which of them cannot be dialed.
+func contactBrokers(ctx context.Context, client *Client, nodes []int32, notes io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, versionsTime)
 	defer cancel()
-	var found atomic.Bool
 	var ended sync.Map
 	defer program.Waiting(notes, func() string {
 		silent := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { _, ok := ended.Load(id); return ok })
@@ -164,15 +159,9 @@ func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32,
 	for _, id := range nodes {
 		requests.Go(func() error {
 			defer ended.Store(id, true)
-			versions, err := client.Versions(ctx, id)
-			if err == nil {
-				if highest, _ := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); highest == codec.ListOffsetsLocal {
-					found.Store(true)
-				}
-			}
+			_, _ = client.Versions(ctx, id) // `tiergate check` reports a broker that does not respond.
 			return nil
 		})
 	}
 	_ = requests.Wait()
-	return found.Load()
 }

@@ -15,7 +15,7 @@ import (
 // Features are the flags that switch features of a generated configuration on or off.
 type Features struct {
 	NoMonitor             bool `help:"Turn off the upload monitor, which reports late uploads on the status page, in the log and in metrics."`
-	AnyListOffsetsVersion bool `help:"Also serve -6 to clients that lack version 11 of ListOffsets, such as kcat, librdkafka and Sarama."`
+	AnyListOffsetsVersion bool `help:"Write any_list_offsets_version: true, which is the default: clients that lack version 11 of ListOffsets get -6 too." hidden:""`
 }
 
 const (

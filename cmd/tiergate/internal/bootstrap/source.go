@@ -47,7 +47,7 @@ func NewSource(flag, argument string, cluster Flags, at Ports, features Features
 	case s.File != "" && s.NoMonitor:
 		return s, errors.New("--no-monitor works only with --bootstrap-servers: in a configuration file, remove the key monitor")
 	case s.File != "" && s.AnyListOffsetsVersion:
-		return s, errors.New("--any-list-offsets-version works only with --bootstrap-servers: in a configuration file, set any_list_offsets_version: true")
+		return s, errors.New("--any-list-offsets-version works only with --bootstrap-servers: in a configuration file, any_list_offsets_version is true by default")
 	}
 	return s, nil
 }

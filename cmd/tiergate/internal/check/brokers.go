@@ -143,7 +143,7 @@ func supportOf(c upstream.Capability, mode rewrite.PendingUpload) (by Support, w
 	return Unsupported, lacking(c)
 }
 
-// lacking returns what a broker lacks to support -6. A cause that no setting can change is reported first.
+// lacking returns what a broker lacks to support -6.
 func lacking(c upstream.Capability) string {
 	switch b := c.Versions; {
 	case b.ListOffsets.Highest < 0:
@@ -152,15 +152,8 @@ func lacking(c upstream.Capability) string {
 		return fmt.Sprintf("the broker's highest ListOffsets version is %d; tiered storage needs Kafka 3.6 or later", b.ListOffsets.Highest)
 	case !b.OffsetForLeaderEpoch.Has(codec.OffsetForLeaderEpochLookup):
 		return "the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6"
-	case !b.Metadata.Has(codec.MetadataTopicIDs):
-		return "the broker does not support Metadata version 12, which is needed for topic ids"
-	case c.RemoteStorage == codec.RemoteStorageDisabled:
-		return fmt.Sprintf("the broker's highest ListOffsets version is %d (Kafka 3.6 to 3.8), and its tiered storage is off: "+
-			"-6 needs remote.log.storage.system.enable=true there, and then earliest_pending_upload: metadata_topic", b.ListOffsets.Highest)
 	default:
-		return fmt.Sprintf("the broker's highest ListOffsets version is %d (Kafka 3.6 to 3.8); -6 is computed from -5 (latest tiered offset), "+
-			"which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both "+
-			"from the topic __remote_log_metadata", b.ListOffsets.Highest)
+		return "the broker does not support Metadata version 12, which is needed for topic ids"
 	}
 }
 

@@ -62,9 +62,7 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, 10), rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 9), rewrite.PendingUploadAlways, "by tiergate: the broker's highest ListOffsets version is 9; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 10), rewrite.PendingUploadOff, "off: earliest_pending_upload is off, and the broker does not support -6")
-	f(broker(1, 8), rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8); "+
-		"-6 is computed from -5 (latest tiered offset), which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both "+
-		"from the topic __remote_log_metadata")
+	f(broker(1, 8), rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(broker(1, 8), rewrite.PendingUploadMetadataTopic, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(broker(1, 9), rewrite.PendingUploadMetadataTopic, "by tiergate: the broker's highest ListOffsets version is 9; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 11), rewrite.PendingUploadMetadataTopic, "by broker: the broker supports -6; tiergate passes requests through unchanged")
@@ -73,14 +71,12 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, -1), rewrite.PendingUploadAuto, "unsupported: the broker does not support ListOffsets at all (is this a Kafka broker, and not the port of a controller?)")
 	f(noEpochs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	f(noTopicIDs, rewrite.PendingUploadMetadataTopic, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
-	// metadata_topic is advised only where it helps.
 	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
 	noTopicIDs.Versions = versions(8, 3, 12)
 	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	notTiered := broker(1, 8)
 	notTiered.RemoteStorage = codec.RemoteStorageDisabled
-	f(notTiered, rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8), and its tiered storage is off: "+
-		"-6 needs remote.log.storage.system.enable=true there, and then earliest_pending_upload: metadata_topic")
+	f(notTiered, rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(down, rewrite.PendingUploadAuto, "unreachable: connection refused")
 	f(down, rewrite.PendingUploadOff, "unreachable: connection refused")
 }
@@ -177,7 +173,7 @@ listeners:
 	down.Err = errors.New("kafka-7:9092: connection refused")
 	loop := broker(5, 10)
 	loop.Host, loop.Port, loop.NodeID = "kafka-3", 9203, 3
-	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(8, 4, 12), RemoteStorageErr: errors.New("no node id")}
+	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(7, 4, 12), RemoteStorageErr: errors.New("no node id")}
 	found := Report{Clusters: []Cluster{{
 		cfg: c, NamedCluster: c.All()[0],
 		nodes:  []upstream.Capability{own, off, unknown, twin, loop, down},
@@ -201,11 +197,11 @@ listeners:
 3     kafka-1:9092   kafka-3:9203                      4.0 or 4.1    up to 10     on              by tiergate  the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead
 3     kafka-3:9203   kafka-3:9203                      4.0 or 4.1    up to 10     on              by tiergate  the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead
 7     kafka-7:9092   no address on listener "clients"  -             -            -               unreachable  see below
-?     kafka-9:19092  (unchanged)                       3.6 to 3.8    up to 8      unknown         unsupported  see below
+?     kafka-9:19092  (unchanged)                       before 3.6    up to 7      unknown         unsupported  see below
 
 PROBLEM: node 3 (kafka-1:9092) has the same address as node 1 (kafka-1:9092), so clients cannot distinguish them: check advertised.listeners of the brokers
 PROBLEM: node 7 (kafka-7:9092) cannot be reached: kafka-7:9092: connection refused
-PROBLEM: -6 is unsupported at kafka-9:19092: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8); -6 is computed from -5 (latest tiered offset), which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both from the topic __remote_log_metadata
+PROBLEM: -6 is unsupported at kafka-9:19092: the broker's highest ListOffsets version is 7; tiered storage needs Kafka 3.6 or later
 PROBLEM: bootstrap server meter-0:9092 belongs to another cluster (metering) than kafka-1:9092 (orders), so clients would reach brokers of both: remove one of them
 PROBLEM: node 3 (kafka-3:9203) advertises the same address as listener "clients" does for it, so connections may reach the wrong one: if bootstrap_servers is an address of tiergate, set it to the brokers; otherwise change the host or ports of the listener
 PROBLEM: listener "clients" has no address for node 7 (kafka-7:9092), so clients cannot connect there: set nodes: "0.0.0.0:9200-9207"

@@ -77,7 +77,7 @@ func (b Cluster) problems() []string {
 		}
 		named[r.Address()] = name
 	}
-	list = slices.Concat(list, b.indistinct, b.identityProblems())
+	list = slices.Concat(list, b.indistinct, b.identityProblems(), b.configProblems())
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {
@@ -201,11 +201,7 @@ func (b Cluster) notes() []string {
 			list = append(list, text)
 		}
 	}
-	if b.denied && kinds[Synthesised] {
-		list = append(list,
-			"the service client may not read the configs of all topics, so -6 is -1 for partitions of such topics without an upload: "+
-				"grant it DESCRIBE_CONFIGS on the topics for which clients request -6, or list the tiered ones under tiering.tiered_topics")
-	}
+	list = append(list, b.configNotes()...)
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
 	}

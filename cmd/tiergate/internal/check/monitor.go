@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -33,7 +32,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 	var topics map[string]kmsg.MetadataResponseTopic
 	if err == nil {
 		defer client.Close()
-		topics, err = listTopics(ctx, client)
+		topics, err = lookup.Permissions(ctx, client)
 	}
 	if err != nil {
 		return []string{"the topics of the upload monitor cannot be listed: " + err.Error()}
@@ -57,10 +56,7 @@ func probeMonitor(ctx context.Context, of *clusters.Cluster) []string {
 					"patterns are not regular expressions: * stands for any text, ? for any character", pattern))
 		}
 	}
-	unread := slices.DeleteFunc(names, func(name string) bool {
-		allowed := topics[name].AuthorizedOperations
-		return allowed == math.MinInt32 || allowed&(1<<kmsg.ACLOperationRead) != 0 // MinInt32 means that the broker does not say
-	})
+	unread := slices.DeleteFunc(names, func(name string) bool { return !lookup.Denies(topics[name], kmsg.ACLOperationRead) })
 	if len(unread) > 0 {
 		notes = append(notes, fmt.Sprintf(
 			"the upload monitor has no age of pending records for %s, such as %q: grant READ on the topics to the service client",
@@ -89,20 +85,4 @@ func hiddenFrom(ctx context.Context, client survey.Client, m *config.Monitor, se
 		notes = append(notes, "the upload monitor sees only the topics that the service client may describe; with DESCRIBE on the cluster, the others would be named")
 	}
 	return notes
-}
-
-func listTopics(ctx context.Context, client kmsg.Requestor) (map[string]kmsg.MetadataResponseTopic, error) {
-	req := lookup.MetadataRequest(nil)
-	req.IncludeTopicAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	topics := map[string]kmsg.MetadataResponseTopic{}
-	for _, t := range resp.Topics {
-		if t.Topic != nil {
-			topics[*t.Topic] = t
-		}
-	}
-	return topics, nil
 }

@@ -55,8 +55,8 @@ type Cluster struct {
 	unverified []string
 	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
 	tiered []error
-	// denied is true if the service client may not read the configs of all topics.
-	denied bool
+	// configs says for which topics the service client cannot read whether they are tiered.
+	configs configAccess
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
 	// indistinct names brokers whose connections cannot be told apart.
@@ -119,9 +119,8 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 	if found.readsMetadataTopic() {
 		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
 	}
-	if found.listErr == nil && len(of.Tiering.TieredTopics) == 0 {
-		const topic = "tiergate-check" // the topic need not exist, because brokers check the permission first
-		found.denied = of.Brokers.ResolveRemoteStorage(ctx, []string{topic})[topic] == codec.RemoteStorageUnknown
+	if found.computes() && !found.configs.limited {
+		found.configs.list(ctx, of) // An ACL may deny single topics.
 	}
 	return found
 }
@@ -140,6 +139,10 @@ func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 				found.direct[address] = of.Brokers.CapabilityOf(ctx, address)
 			}
 		}
+	}
+	found.tiered = of.Brokers.TieredOffsetsFaults()
+	if found.computes() {
+		found.configs = probeConfigs(ctx, of)
 	}
 	return found
 }
@@ -167,11 +170,11 @@ func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cl
 }
 
 // readsMetadataTopic reports whether -5 and -6 of a broker are computed from the topic
-// __remote_log_metadata.
+// __remote_log_metadata. A broker without tiered storage has no tiered topic, and so needs no reading.
 func (b Cluster) readsMetadataTopic() bool {
 	return slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
 		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
-		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal
+		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal && r.RemoteStorage != codec.RemoteStorageDisabled
 	})
 }
 

@@ -113,8 +113,12 @@ func upstreamOptions(
 	if len(of.Upstream.ConnectTo) > 0 {
 		opts.ConnectTo = of.Upstream.ConnectTo.Lookup
 	}
-	if of.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic {
+	switch of.EarliestPendingUpload {
+	case rewrite.PendingUploadAuto, rewrite.PendingUploadAlways:
+		opts.TieredOffsets = upstream.TieredOffsetsOnDemand
+	case rewrite.PendingUploadMetadataTopic:
 		opts.TieredOffsets = upstream.TieredOffsetsFromMetadataTopic
+	case rewrite.PendingUploadOff:
 	}
 	return opts
 }

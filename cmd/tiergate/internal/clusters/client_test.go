@@ -26,9 +26,9 @@ func TestUpstreamOptions(t *testing.T) {
 		BootstrapServers: []string{"kafka-0:9092", "[2001:db8::1]:9092"},
 		DialTimeout:      2500 * time.Millisecond, RequestTimeout: 6 * time.Second, MetadataRefresh: 7 * time.Second,
 		StatusTTL: 8 * time.Second, UnknownTTL: 9 * time.Second, MaxTopics: 10, MaxTieredPartitions: 11, MaxInFlightSegments: 12,
-		TieredTopics: []string{"orders", "payments"},
-		Version:      "1.2.3",
-		Logger:       log, Registerer: metrics,
+		TieredTopics: []string{"orders", "payments"}, TieredOffsets: upstream.TieredOffsetsOnDemand,
+		Version: "1.2.3",
+		Logger:  log, Registerer: metrics,
 	}
 	if got := upstreamOptions(c, c.All()[0], "1.2.3", log, metrics); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -73,7 +73,10 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 	}
 	next.Start(context.WithoutCancel(ctx)) // the clients run until they are closed
 	if err = next.reachable(ctx, old); err == nil {
-		next.AwaitUploads(ctx)
+		next.AwaitUploads(ctx, func(c *Cluster) bool {
+			before := old.before(c.NamedCluster)
+			return before != nil && before.Brokers.TieredOffsetsKnown()
+		})
 		err = apply(next)
 	}
 	if err != nil {

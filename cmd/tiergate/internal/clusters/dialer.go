@@ -36,6 +36,10 @@ func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return Uplo
 
 func (d *dialer) TieredOffsetsKnown() bool { return d.brokers().TieredOffsetsKnown() }
 
+func (d *dialer) TieredOffsetsNeeded() bool { return d.brokers().TieredOffsetsNeeded() }
+
+func (d *dialer) NeedTieredOffsets(ctx context.Context) { d.brokers().NeedTieredOffsets(ctx) }
+
 func (d *dialer) DialBootstrap(ctx context.Context) (net.Conn, error) {
 	return d.brokers().DialBootstrap(ctx)
 }

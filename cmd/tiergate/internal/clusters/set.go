@@ -20,7 +20,7 @@ import (
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
 	"tiergate/proxy"
-	"tiergate/rewrite"
+	"tiergate/upstream"
 )
 
 // reachableTime bounds how long a reload or an upgrade waits for a broker list, and for __remote_log_metadata.
@@ -210,10 +210,17 @@ func (s *Set) AwaitBrokers(ctx context.Context) {
 }
 
 // AwaitUploads waits, for at most reachableTime, until __remote_log_metadata has been read in every cluster that
-// computes -6 from it. Until then, -6 returns OFFSET_NOT_AVAILABLE.
-func (s *Set) AwaitUploads(ctx context.Context) {
+// computes -6 from it. Until then, -6 returns OFFSET_NOT_AVAILABLE. known says for which clusters the previous
+// configuration or process has read that topic, so that their clients feel no gap.
+func (s *Set) AwaitUploads(ctx context.Context, known func(*Cluster) bool) {
+	for _, c := range s.Clusters {
+		if known(c) {
+			c.Brokers.NeedTieredOffsets(ctx)
+		}
+	}
 	s.awaitNone(ctx, reachableTime, func(c *Cluster) bool {
-		return c.EarliestPendingUpload == rewrite.PendingUploadMetadataTopic && !c.Brokers.TieredOffsetsKnown()
+		brokers := c.Brokers
+		return brokers.TieredOffsetsNeeded() && !brokers.TieredOffsetsKnown() && !upstream.IsUnreadable(brokers.TieredOffsetsReady())
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"tiergate/cache/tiered"
@@ -25,6 +26,7 @@ type reader struct {
 	err     error
 	awaited []upstream.TopicPartition
 	topics  []string
+	needed  bool
 }
 
 func (r *reader) ResolveRemoteStorage(_ context.Context, topics []string) map[string]codec.RemoteStorage {
@@ -46,6 +48,28 @@ func (r *reader) TieredOffsetsReady() error { return r.err }
 
 func (r *reader) TieredOffsetsKnown() bool { return r.err == nil }
 
+func (r *reader) TieredOffsetsNeeded() bool { return r.needed }
+
+func (r *reader) NeedTieredOffsets(context.Context) { r.needed = true }
+
+// describe returns a word for each result, and the epochs of a known one.
+func describe(all []pendingupload.Uploaded) string {
+	var words []string
+	for _, u := range all {
+		switch {
+		case u.Known:
+			words = append(words, fmt.Sprint(u.Epochs, u.Cut))
+		case u.Unavailable:
+			words = append(words, "unavailable")
+		case u.UnknownRemoteStorage:
+			words = append(words, "unknown status")
+		default:
+			words = append(words, "unknown")
+		}
+	}
+	return strings.Join(words, "; ")
+}
+
 func TestUploads(t *testing.T) {
 	id := [16]byte{7}
 	part := func(topic string, partition int32) pendingupload.Partition {
@@ -62,21 +86,21 @@ func TestUploads(t *testing.T) {
 	}
 	u := uploads{of}
 	all := []pendingupload.Partition{part("tiered", 0), part("tiered", 1), part("tiered", 2), part("local", 0), part("unknown", 0), part("unavailable", 0)}
-	const want = "[{true false [{3 30} {1 10}] true} {true false [] false} {false false [] false} {true false [] false} {false false [] false} {false true [] false}]"
-	if got := fmt.Sprint(u.ResolveUploads(t.Context(), all)); got != want {
+	const want = "[{3 30} {1 10}] true; [] false; unknown; [] false; unknown status; unavailable"
+	if got := describe(u.ResolveUploads(t.Context(), all)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if topics := []string{"tiered", "local", "unknown", "unavailable"}; !slices.Equal(of.topics, topics) || of.awaited != nil || !u.UploadsReady() {
 		t.Errorf("requested %q, awaited %v, ready %t", of.topics, of.awaited, u.UploadsReady())
 	}
-	if got := fmt.Sprint(u.ResolveCurrentUploads(t.Context(), all)); got != want || len(of.awaited) != len(all) || of.awaited[2].Partition != 2 {
+	if got := describe(u.ResolveCurrentUploads(t.Context(), all)); got != want || len(of.awaited) != len(all) || of.awaited[2].Partition != 2 {
 		t.Errorf("got  %s\nwant %s; awaited %v", got, want, of.awaited)
 	}
 	of.err = errors.New("not read")
-	if got := u.ResolveUploads(t.Context(), all[1:3]); fmt.Sprint(got) != "[{true false [] false} {false true [] false}]" {
+	if got := u.ResolveUploads(t.Context(), all[1:3]); describe(got) != "[] false; unavailable" {
 		t.Errorf("while the topic is not read: %v", got)
 	}
-	if got := u.ResolveCurrentUploads(t.Context(), all[:2]); u.UploadsReady() || fmt.Sprint(got) != "[{false true [] false} {false true [] false}]" {
+	if got := u.ResolveCurrentUploads(t.Context(), all[:2]); u.UploadsReady() || describe(got) != "unavailable; unavailable" {
 		t.Errorf("without a reader: %v", got)
 	}
 }
@@ -85,7 +109,7 @@ func TestUploads(t *testing.T) {
 func TestUploadsThatBecomeReadyMeanwhileAreUnavailable(t *testing.T) {
 	of := &becomesReady{reader{storage: map[string]codec.RemoteStorage{"t": codec.RemoteStorageEnabled}, err: errors.New("not read")}}
 	got := uploads{of}.ResolveUploads(t.Context(), []pendingupload.Partition{{Topic: "t"}})
-	if fmt.Sprint(got) != "[{false true [] false}]" {
+	if describe(got) != "unavailable" {
 		t.Errorf("got %v, want unavailable", got)
 	}
 }
@@ -98,18 +122,30 @@ func (r *becomesReady) HighestTiered(upstream.TopicPartition) (tiered.Highest, b
 	return tiered.Highest{}, false
 }
 
-func TestUploadsAreOffUnlessConfigured(t *testing.T) {
-	for mode, want := range map[rewrite.PendingUpload]bool{
-		rewrite.PendingUploadAuto: false, rewrite.PendingUploadAlways: false, rewrite.PendingUploadOff: false, rewrite.PendingUploadMetadataTopic: true,
+// Only a tiered topic makes tiergate read the metadata topic. If that is hopeless, clients are not told to retry.
+func TestUploadsAreReadOnDemand(t *testing.T) {
+	of := &reader{storage: map[string]codec.RemoteStorage{"tiered": codec.RemoteStorageEnabled, "local": codec.RemoteStorageDisabled}, err: upstream.UnreadableError{}}
+	u, local := uploads{of}, []pendingupload.Partition{{Topic: "local"}}
+	if got := describe(append(u.ResolveUploads(t.Context(), local), u.ResolveCurrentUploads(t.Context(), local)...)); got != "[] false; [] false" || of.needed || !u.UploadsReady() {
+		t.Errorf("without a tiered topic: %s, needed %t, ready %t", got, of.needed, u.UploadsReady())
+	}
+	if got := describe(u.ResolveUploads(t.Context(), append(local, pendingupload.Partition{Topic: "tiered"}))); got != "[] false; unknown" || !of.needed || u.UploadsReady() {
+		t.Errorf("with a tiered topic: %s, needed %t, ready %t", got, of.needed, u.UploadsReady())
+	}
+}
+
+func TestWhenTheMetadataTopicIsRead(t *testing.T) {
+	for mode, want := range map[rewrite.PendingUpload]upstream.TieredOffsets{
+		rewrite.PendingUploadAuto: upstream.TieredOffsetsOnDemand, rewrite.PendingUploadAlways: upstream.TieredOffsetsOnDemand,
+		rewrite.PendingUploadOff: upstream.TieredOffsetsOff, rewrite.PendingUploadMetadataTopic: upstream.TieredOffsetsFromMetadataTopic,
 	} {
 		of := config.NamedCluster{}
 		of.EarliestPendingUpload = mode
-		if got := UploadsOf(of.EarliestPendingUpload, &reader{}); (got != nil) != want {
+		if got := UploadsOf(of.EarliestPendingUpload, &reader{}); (got != nil) != (want != upstream.TieredOffsetsOff) {
 			t.Errorf("%s: %v", mode, got)
 		}
-		opts := upstreamOptions(&config.Config{}, of, "", nil, nil)
-		if got := opts.TieredOffsets == upstream.TieredOffsetsFromMetadataTopic; got != want {
-			t.Errorf("%s: the topic is read: %t", mode, got)
+		if got := upstreamOptions(&config.Config{}, of, "", nil, nil).TieredOffsets; got != want {
+			t.Errorf("%s: %d, want %d", mode, got, want)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (g *Gateway) listen(stop program.Stop) error {
 			return fmt.Errorf("the running process can read the broker list, and the new one cannot: %w", err)
 		}
 		first.AwaitBrokers(stop.Soon)
-		first.AwaitUploads(stop.Soon)
+		first.AwaitUploads(stop.Soon, func(c *clusters.Cluster) bool { return from.Cluster(string(c.Name)).UploadsKnown })
 		awaitMonitors(stop.Soon, first)
 	}
 	return explainListen(g.server.Start(), g.opts.From.Sockets())

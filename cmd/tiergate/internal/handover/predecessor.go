@@ -54,7 +54,7 @@ const (
 type Cluster struct {
 	Name string
 	// Listed is true if the process can read the broker list. UploadsKnown is true if it has read
-	// __remote_log_metadata, which only a successor of an earlier release needs to know.
+	// __remote_log_metadata, so that its successor must read that topic before it takes over.
 	Listed, UploadsKnown bool
 }
 

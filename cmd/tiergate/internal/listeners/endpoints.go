@@ -25,7 +25,7 @@ type Dialer interface {
 	rewrite.Nodes
 	proxy.RemoteStorage
 	replica.Brokers
-	// Uploads is nil unless -6 is computed from __remote_log_metadata in this mode.
+	// Uploads is nil if -6 is never computed from __remote_log_metadata in this mode.
 	Uploads(mode rewrite.PendingUpload) proxy.Uploads
 }
 

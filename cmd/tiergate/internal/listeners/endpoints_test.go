@@ -74,13 +74,13 @@ func (d *dialed) Uploads(rewrite.PendingUpload) proxy.Uploads { return nil }
 func TestEndpoints(t *testing.T) {
 	to := &dialed{}
 	rewriting := rewrite.Rules{
-		PendingUpload: rewrite.PendingUploadAlways,
+		PendingUpload: rewrite.PendingUploadAlways, AnyListOffsetsVersion: true,
 		Addresses: rewrite.PortRange{
 			Host: "2001:db8::7", FirstNodeID: 100, FirstPort: 9200, Count: 3,
 		},
 		Nodes: nodeKeeper{to, &refusing},
 	}
-	direct := rewrite.Rules{PendingUpload: rewrite.PendingUploadAlways}
+	direct := rewrite.Rules{PendingUpload: rewrite.PendingUploadAlways, AnyListOffsetsVersion: true}
 	want := []struct {
 		listener, address, broker, dials string
 		rules                            rewrite.Rules
@@ -146,6 +146,7 @@ func TestEndpointsOfEveryKind(t *testing.T) {
 	}
 	for i, w := range want {
 		g := got[i]
+		w.rules.AnyListOffsetsVersion = true
 		one.last, two.last = "", ""
 		if g.Dial != nil {
 			if _, err := g.Dial(t.Context()); !errors.Is(err, errDialed) {

@@ -52,8 +52,8 @@ func (c configs) read(ctx context.Context, topics []string) {
 func (c configs) explain(ctx context.Context, rows []*partitionRow) {
 	for _, r := range rows {
 		denied := c.topics[r.Topic].RemoteStorage == codec.RemoteStorageUnknown
-		// If the end has an offset, the error is not that of a new leader, but that of the missing status.
-		if denied && errors.Is(r.cells[columnPendingUpload].err, kerr.OffsetNotAvailable) && r.cells[columnEnd].state == cellReturned &&
+		// If the end has an offset, the error is not that of the broker, but that of the missing status.
+		if denied && errors.Is(r.cells[columnPendingUpload].err, kerr.UnknownServerError) && r.cells[columnEnd].state == cellReturned &&
 			r.cells[columnLatestTiered] == (cell{state: cellReturned, offset: -1}) {
 			r.cells[columnPendingUpload] = cell{state: cellUnknown, offset: -1}
 		}

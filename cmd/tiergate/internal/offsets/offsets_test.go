@@ -92,8 +92,7 @@ z               0       1           unreachable           unreachable           
 		t.Errorf("unreachable: got %q", got)
 	}
 	wantOld := "older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version 11: node 0 at kafka-0:9092 (Kafka 3.8, ListOffsets up to 8).\n" +
-		"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT. " +
-		"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic"
+		"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT"
 	if got := table.olderBrokers(); got != wantOld {
 		t.Errorf("got\n%s\nwant\n%s", got, wantOld)
 	}

@@ -40,6 +40,10 @@ func (t *offsetTable) unreachable() []string {
 			if c.state == cellFailed && !errors.As(c.err, &code) {
 				reasons[c.err.Error()] = true
 			}
+			if errors.Is(c.err, kerr.UnknownServerError) {
+				reasons["for the cause of UNKNOWN_SERVER_ERROR, read the log of the broker, or that of a tiergate in front of it: "+
+					"tiergate returns this error if it lacks an ACL to compute -5 or -6"] = true
+			}
 			if c.notLeader() {
 				reasons[fmt.Sprintf("%s: the broker says that it is not the leader; if that lasts, this address leads to another node than %d: "+
 					"check advertised.listeners, any port forward, and --connect-to, also that of a tiergate in between", r.server.address, r.leader)] = true
@@ -72,8 +76,7 @@ func (t *offsetTable) olderBrokers() string {
 	if len(names) > 0 {
 		texts = append(texts,
 			fmt.Sprintf("older brokers do not support EARLIEST_PENDING_UPLOAD (-6), which needs ListOffsets version %d: %s.\n"+
-				"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT. "+
-				"In a configuration for Kafka 3.6 to 3.8, also set earliest_pending_upload: metadata_topic",
+				"Run tiergate in front of them, and use its bootstrap address: tiergate serve --bootstrap-servers HOST:PORT",
 				codec.ListOffsetsPendingUpload, strings.Join(names, "; ")))
 	}
 	if len(hopeless) > 0 {
