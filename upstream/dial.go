@@ -32,11 +32,11 @@ const (
 // server whose broker is known to be silent, or is missing from the broker list, is tried last too. The error names
 // every address that was tried, and why it failed.
 //
-// All Dial methods may be called concurrently, but not on a loop: they block until ctx ends. The
-// connection is a Conn on which nothing was sent, and is the caller's. The error has a DialError
-// in its tree if an address was tried.
+// All Dial methods may be called concurrently, but not on a loop: they block until ctx ends. An address that does
+// not respond gets all the time until ctx's deadline. The connection is a Conn on which nothing was sent, and is the
+// caller's. The error has a DialError in its tree if an address was tried.
 func (c *Cluster) DialBootstrap(ctx context.Context) (net.Conn, error) {
-	conn, err := c.dialAny(ctx)
+	conn, err := persist(ctx, func() (net.Conn, error) { return c.dialAny(ctx) })
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +107,24 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 			return c.dialUnknown(ctx, nodeID, err)
 		}
 	}
+	conn, err := persist(ctx, func() (conn net.Conn, err error) {
+		if now, known := c.nodes.Get(nodeID); known {
+			node = now
+		}
+		conn, node, err = c.dialKnown(ctx, node)
+		return conn, err
+	})
+	switch {
+	case err == nil:
+		return conn, nil
+	case calledOff(ctx):
+		return nil, fmt.Errorf("node %d: %w", nodeID, err)
+	}
+	return nil, c.unreachable(nodeID, fmt.Errorf("node %d: %w%s", nodeID, err, c.hint(node, err)))
+}
+
+// dialKnown is one round of DialNode for a node of the map. It also returns the node's latest address.
+func (c *Cluster) dialKnown(ctx context.Context, node codec.Node) (net.Conn, codec.Node, error) {
 	conn, err := c.dialUntilMoved(ctx, node)
 	if err != nil {
 		if now, moved := c.movedTo(ctx, node); moved {
@@ -114,21 +132,18 @@ func (c *Cluster) DialNode(ctx context.Context, nodeID int32) (net.Conn, error) 
 			conn, err = c.dialUntilMoved(ctx, node)
 		}
 	}
-	last, ok := c.routes.lastReached.Peek(nodeID)
-	if err != nil && ok && last != node.Address() && c.refusedBy.Load() != nil {
-		// One stale response may have put an old address into the map, and no broker list corrects that.
+	if err == nil {
+		c.routes.lastReached.Add(node.NodeID, node.Address())
+		return c.forNode(conn, node.NodeID), node, nil
+	}
+
+	// One stale response may have put an old address into the map, and no broker list corrects that.
+	if last, ok := c.routes.lastReached.Peek(node.NodeID); ok && last != node.Address() && c.refusedBy.Load() != nil {
 		if conn, err := c.dialer.dial(ctx, last, targetNode); err == nil {
-			return c.asGuess(conn, nodeID), nil
+			return c.asGuess(conn, node.NodeID), node, nil
 		}
 	}
-	switch {
-	case err == nil:
-		c.routes.lastReached.Add(nodeID, node.Address())
-		return c.forNode(conn, nodeID), nil
-	case calledOff(ctx):
-		return nil, fmt.Errorf("node %d: %w", nodeID, err)
-	}
-	return nil, c.unreachable(nodeID, fmt.Errorf("node %d: %w%s", nodeID, err, c.hint(node, err)))
+	return nil, node, err
 }
 
 // hint returns what else is known about a failed dial, for the end of its error.
@@ -186,8 +201,8 @@ func (c *Cluster) listForUnknown(ctx context.Context) error {
 // dialUnknown is DialNode for a node that the map lacks. refreshed is the error of the broker list.
 //
 // Some clients never return to the bootstrap port. So if tiergate cannot log in, it dials any broker, and the session
-// reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess loses the requests with acks=0
-// that the client has sent by then, so no other failure is a reason to guess.
+// reads the broker list once its client has logged in: see nodeConn.Verify. A wrong guess costs the client its
+// connection, so no other failure is a reason to guess.
 func (c *Cluster) dialUnknown(ctx context.Context, nodeID int32, refreshed error) (net.Conn, error) {
 	lacksLogin := isLoginError(refreshed)
 	if lacksLogin && c.mayGuess() {
@@ -287,7 +302,7 @@ func (c *Cluster) unknownNode(nodeID int32, refreshed error) error {
 
 // DialAddress opens a connection to one address, host:port.
 func (c *Cluster) DialAddress(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := c.dialer.dial(ctx, address, targetAddress)
+	conn, err := persist(ctx, func() (net.Conn, error) { return c.dialer.dial(ctx, address, targetAddress) })
 	if err != nil {
 		return nil, err
 	}
