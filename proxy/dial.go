@@ -45,39 +45,79 @@ type brokerLink struct {
 	other Dial
 }
 
-// dial opens the broker connection off the loop. certificate is for Endpoint.Identities.
+// dial waits for a turn and opens the broker connection, off the loop. certificate is for Endpoint.Identities.
 func (s *session) dial(certificate *tls.Certificate) {
 	dial := s.endpoint.Dial
 	if byName := s.endpoint.DialName; byName != nil {
 		name := s.serverName()
 		dial = func(ctx context.Context) (net.Conn, error) { return byName(ctx, name) }
 	}
-	s.dialWith(dial, failover{certificate: certificate, left: maxFailovers})
-}
-
-// dialWith is dial for the first broker and for its replacements.
-func (s *session) dialWith(dial Dial, next failover) {
+	next := failover{certificate: certificate, left: maxFailovers}
+	broker, timeout := s.brokerName(), s.opts().DialTimeout
 	var link brokerLink
-	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
-		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next.certificate)
+	var mine *turn
+	var took time.Duration
+	now := s.loop.server.sys.now
+	s.offLoop(0, func(ctx context.Context) (err error) {
+		began := now()
+		var deadline time.Time
+		mine, deadline = s.endpoint.pacer.await(ctx, broker, shareOf(s.peer), timeout)
+		next.queued = now().Sub(began)
+		ctx, cancel := context.WithDeadline(ctx, deadline)
+		defer cancel()
+		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next)
+		if err == nil && s.endpoint.BrokerTLS != nil {
+			mine.acknowledge()
+		}
+		took = now().Sub(began) - next.queued
 		return err
 	}, func(err error) {
-		if link.other != nil && next.left > 0 && s.state != stateEnded {
-			next.left--
-			s.dialWith(link.other, next)
-			return
+		if s.departure.presence == clientHalfClosed && took < slowDial && next.queued < turnLifetime {
+			s.departure.presence = clientPresent
 		}
-
-		s.brokerRefused = refusedOf(link.conn)
-		s.watched, _ = link.conn.(dialed.Watched)
-		s.node, _ = link.conn.(dialed.Node)
-		if replaceable, ok := link.conn.(dialed.Replaceable); ok && next.left > 0 {
-			next.conn = replaceable
-			next.since = s.loop.server.sys.now()
-			s.failover = &next
+		s.turn = mine
+		s.adopt(link, next, err)
+		if !s.expectsQuickResponse() {
+			s.turn.release()
+			s.turn = nil
 		}
-		s.dialed(link.socket, next.requests, err)
 	})
+}
+
+// expectsQuickResponse reports whether the broker has a whole request to which it responds at once. The client decides
+// how long other requests take, and whether they get a response at all.
+func (s *session) expectsQuickResponse() bool {
+	first := s.exchanges.oldest()
+	return s.state == stateOpen && first != nil && repeatable(first.key) && s.awaitsResponse()
+}
+
+// redial opens the connection to a broker that replaces another one. The session has had its turn already.
+func (s *session) redial(dial Dial, next failover) {
+	var link brokerLink
+	s.offLoop(s.opts().DialTimeout, func(ctx context.Context) (err error) {
+		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next)
+		return err
+	}, func(err error) { s.adopt(link, next, err) })
+}
+
+// adopt takes the result of dial or redial.
+func (s *session) adopt(link brokerLink, next failover, err error) {
+	if link.other != nil && next.left > 0 && s.state != stateEnded {
+		next.left--
+		next.queued = 0
+		s.redial(link.other, next)
+		return
+	}
+
+	s.brokerRefused = refusedOf(link.conn)
+	s.watched, _ = link.conn.(dialed.Watched)
+	s.node, _ = link.conn.(dialed.Node)
+	if replaceable, ok := link.conn.(dialed.Replaceable); ok && next.left > 0 {
+		next.conn = replaceable
+		next.since = s.loop.server.sys.now()
+		s.failover = &next
+	}
+	s.dialed(link.socket, next.requests, err)
 }
 
 // refusedOf returns the function to call if the broker refuses TLS, or nil.
@@ -125,8 +165,9 @@ func (s *session) dialFailed(err error) {
 
 // dialed is the end of dial. repeated are the requests that an earlier broker has got.
 func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
+	now := s.loop.server.sys.now()
 	switch {
-	case s.state == stateEnded:
+	case s.state == stateEnded, err == nil && s.endIfOverdue(now):
 		if err == nil {
 			s.broker.Open(s.loop.reactor, socket, s)
 			s.broker.Close()
@@ -151,12 +192,13 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 		return
 	}
 	s.state = stateOpen
-	s.times.dialed = s.loop.server.sys.now()
+	s.times.dialed = now
 	s.requests.input.at = s.loop.watch.time() // of what came before the broker connection was there
 	if s.requests.stall == stallDial {
 		s.requests.stall = stallNone
 	}
 	s.broker.Write(repeated)
+	s.client.AssumeReadable() // The dial may have overtaken the event for the rest of the first request.
 	s.advance(&s.requests)
 	if s.state != stateEnded {
 		// A TLS handshake may have read ahead.
@@ -166,7 +208,7 @@ func (s *session) dialed(socket reactor.Socket, repeated []byte, err error) {
 
 // dialBroker opens a broker connection: PROXY protocol header and TLS included.
 func (e *endpoint) dialBroker(
-	ctx context.Context, dial Dial, peer, local net.Addr, certificate *tls.Certificate,
+	ctx context.Context, dial Dial, peer, local net.Addr, next failover,
 ) (link brokerLink, err error) {
 	c, err := dial(ctx)
 	if err != nil {
@@ -191,7 +233,7 @@ func (e *endpoint) dialBroker(
 	defer cancel()
 	other := make(chan Dial, 1)
 	if replaceable, ok := c.(dialed.Replaceable); ok {
-		watch := time.AfterFunc(silentHandshake, func() {
+		watch := time.AfterFunc(silentHandshake-next.queued, func() {
 			other <- replaceable.AwaitFrozen(ctx)
 			cancel()
 		})
@@ -199,7 +241,7 @@ func (e *endpoint) dialBroker(
 	}
 
 	at := c.RemoteAddr()
-	link.socket, err = e.brokerHandshake(ctx, c, name, certificate)
+	link.socket, err = e.brokerHandshake(ctx, c, name, next.certificate)
 	if err == nil {
 		return link, nil
 	}

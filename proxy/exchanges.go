@@ -23,6 +23,8 @@ const (
 	handleHandshake
 	// handleToken is for a SASL token without a Kafka header, which streams to the client.
 	handleToken
+	// handleAuthenticate collects a SaslAuthenticate response, which may have to wait: see verifyBeforeLogin.
+	handleAuthenticate
 )
 
 // exchange is a request without a response so far.

@@ -40,6 +40,9 @@ type failover struct {
 	// requests are all that the broker has got, and since is when it got the first.
 	requests []byte
 	since    time.Time
+	// queued is how long the session has waited for its turn. That counts as the broker's silence, or else the sessions
+	// of a burst would find a frozen broker out one window after the other.
+	queued time.Duration
 	// cancel ends AwaitFrozen. It is nil until that has begun.
 	cancel context.CancelFunc
 }
@@ -52,11 +55,15 @@ func (s *session) disarmFailover() {
 	s.failover = nil
 }
 
-// takes reports whether a request can be repeated. Clients begin with these APIs, and none of them
+// repeatable reports whether clients begin with an API. A broker responds to these requests at once, and none of them
 // does harm if two brokers get it.
+func repeatable(key int16) bool {
+	return key == apiVersionsKey || key == codec.KeyMetadata || key == saslHandshakeKey
+}
+
+// takes reports whether a request can be repeated.
 func (f *failover) takes(key int16, head []byte) bool {
-	repeatable := key == apiVersionsKey || key == codec.KeyMetadata || key == saslHandshakeKey
-	return repeatable && len(f.requests)+frameLen(head) <= maxRepeated
+	return repeatable(key) && len(f.requests)+frameLen(head) <= maxRepeated
 }
 
 // awaits reports whether a request that will be kept has not arrived whole.
@@ -96,7 +103,7 @@ func (s *session) reportHeard() bool {
 // broker meanwhile.
 func (s *session) failOverIfSilent() {
 	f := s.failover
-	if f == nil || f.cancel != nil || len(f.requests) == 0 || s.loop.now.Sub(f.since) < silentResponse {
+	if f == nil || f.cancel != nil || len(f.requests) == 0 || s.loop.now.Sub(f.since)+f.queued < silentResponse {
 		return
 	}
 
@@ -150,9 +157,10 @@ func (s *session) mayFailOver() bool {
 func (s *session) failOver(other Dial) {
 	f := s.failover
 	s.disarmFailover()
+	s.turn.release()
 	s.broker.Close()
 	s.state = stateDialing
 	s.requests.limited = false
 	s.responses.limited = false
-	s.dialWith(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
+	s.redial(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
 }

@@ -155,13 +155,13 @@ func (f *flow) pump(limit int) (moved int, err error) {
 		case f.to.HasUnsent():
 			return moved, nil
 		case f.done:
-			f.to.Shutdown()
+			f.passClose()
 			return moved, nil
 		case f.stall == stallClosed:
 			// When a broker reads the close, it may drop its TLS connection together with unsent responses. So the
 			// close is passed on only after the responses have arrived.
 			if f.session.state == stateClosing || f.session.responses.done {
-				f.to.Shutdown()
+				f.passClose()
 			}
 			f.discard()
 			return moved, nil
@@ -312,6 +312,26 @@ func (f *flow) keep(rest []byte) {
 	f.carry = append(f.carry[:0], rest...)
 }
 
+// readAhead adds the bytes of one read to those that are carried over, without scanning them.
+func (f *flow) readAhead() {
+	f.from.AssumeReadable()
+	f.starved = true
+	// After an error, the next call of fill reports the end.
+	if window, _ := f.fill(); len(window) > 0 {
+		f.keep(window)
+	}
+	f.starved = false
+}
+
+// passClose closes the direction to the flow's receiver. Like Conn.Shutdown, it must be repeated after unsent bytes.
+func (f *flow) passClose() {
+	if f.sender == PeerClient {
+		f.session.shutBroker()
+		return
+	}
+	f.to.Shutdown()
+}
+
 // finish passes the sender's close on to the other side, after all bytes that came before it.
 func (f *flow) finish(err error) {
 	if !errors.Is(err, reactor.ErrClosed) {
@@ -327,7 +347,7 @@ func (f *flow) finish(err error) {
 	f.carry = nil
 	f.frame.partial = nil
 	f.done = true
-	f.to.Shutdown()
+	f.passClose()
 }
 
 // discard reads and drops the bytes that still arrive in a closing session. Closing a socket with unread bytes would

@@ -97,7 +97,7 @@ func plainly(c *net.TCPConn) io.ReadWriter { return c }
 
 // Sessions that are cut at random, by either side, with FIN and RST, in the middle of
 // frames, lookups, dials and TLS handshakes, leave nothing behind: no session,
-// descriptor, pipe or goroutine (TestMain), and without the help of any timeout.
+// descriptor, pipe or goroutine (TestMain), and without the help of any timeout but handshakeGrace.
 func TestSessionsCutAtRandomLeaveNothing(t *testing.T) {
 	t.Run("plaintext", func(t *testing.T) {
 		cutAtRandom(t, cuts, plainly, plainly, func(*Options) {})
@@ -159,6 +159,10 @@ func cutAtRandom(t *testing.T, sessions uint64, client, server disguise, change 
 			onLoop(t, l, func() {
 				for se := range l.sessions {
 					left = append(left, se.String())
+					if se.ending.held {
+						se.times.dialed = time.Time{} // handshakeGrace is over.
+						l.guard(se, se.shutBroker)
+					}
 				}
 				open := l.reactor.State()
 				clean = clean && len(l.sessions) == 0 && open.Conns == 0 && open.Pipes == open.IdlePipes

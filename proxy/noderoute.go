@@ -4,23 +4,46 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 
 	"tiergate/internal/replica"
 )
 
 // verifyNode stalls the requests while the broker is asked who it is. It is called only in front of a request that
-// needs a login, because the broker is sure to accept other requests there too.
-func (s *session) verifyNode() {
+// needs a login, or at the end of a login, because the broker is sure to accept other requests there. The client gets
+// held only if the session continues.
+func (s *session) verifyNode(held []byte) {
 	var cause string
 	version := s.conversation.MetadataVersion()
-	s.converse(0, func(ctx context.Context, send replica.RoundTrip) error {
+	s.converse(len(held), func(ctx context.Context, send replica.RoundTrip) error {
 		cause = s.node.Verify(ctx, send, version)
 		return nil
 	}, func() ([]byte, error) {
+		if cause != "" && held != nil {
+			// The client would mistake an ordinary close for wrong credentials.
+			s.seen.served = false
+			s.client.ResetOnClose()
+		}
 		s.endIfMoved(cause)
-		return nil, nil
+		return held, nil
 	})
+}
+
+// verifyBeforeLogin takes a response of a login at a doubted broker, and returns what the client gets now. The last
+// response waits until the broker has said who it is. A client sends no record before that response, so it loses none
+// if it must connect again. A client that has not waited is left to the check in front of its next request.
+func (s *session) verifyBeforeLogin(e exchange, frame []byte) []byte {
+	if s.sasl.isLast == nil || !s.completesLogin(e, frame) {
+		return frame
+	}
+	s.sasl.isLast = nil
+	waits := s.exchanges.len() == 0 && s.requests.flowing() && s.requests.frame.left == 0
+	if !waits || s.state != stateOpen || !s.node.Doubted(s.loop.now) {
+		return frame
+	}
+	s.verifyNode(bytes.Clone(frame))
+	return nil
 }
 
 // seekNode is called at a tick if the broker has sent nothing since the last one.

@@ -165,6 +165,12 @@ func (s *session) tick() {
 	s.requests.frame.slow = true
 	s.responses.frame.slow = true
 	s.forgetCost()
+	if s.state == stateDialing && s.endIfOverdue(s.loop.now) {
+		return
+	}
+	if s.ending.held {
+		s.shutBroker()
+	}
 	s.linger()
 	s.requests.noteStall()
 	s.responses.noteStall()

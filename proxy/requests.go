@@ -34,11 +34,16 @@ func (s requestHandler) open(head []byte) (part, error) {
 		return 0, err
 	}
 	e := exchangeOf(head)
+	if s.departure.presence != clientPresent {
+		if drops, err := s.dropsLate(e.key, head); drops || err != nil {
+			return partSkim, err
+		}
+	}
 	if s.failover != nil && s.failover.awaits(e.key, head) {
 		return 0, errNeedMore
 	}
 	if s.node != nil && e.authenticated() && s.node.Doubted(s.loop.now) {
-		s.verifyNode()
+		s.verifyNode(nil)
 		return 0, errStalled
 	}
 	if e.key == apiVersionsKey || !s.requests.begun {
@@ -64,17 +69,16 @@ func (s requestHandler) open(head []byte) (part, error) {
 		s.requested(e, head)
 		return partHold, nil
 	}
-	if e.key == saslHandshakeKey && e.version == 0 {
-		mechanism, err := saslMechanism(head)
-		if err != nil {
+	switch e.key {
+	case saslHandshakeKey:
+		if err := s.beginLogin(&e, head); err != nil {
 			return 0, err
 		}
-		// What follows the response has other frames than this request: wait for it.
-		s.sasl.next = tokensOf(mechanism)
-		s.requests.stall = stallHandshake
-		e.handling = handleHandshake
-	}
-	if e.key == produceKey {
+	case saslAuthenticateKey:
+		if s.sasl.isLast != nil {
+			e.handling = handleAuthenticate
+		}
+	case produceKey:
 		responds, err := s.produce(&e, head)
 		if err != nil {
 			return 0, err
@@ -181,8 +185,11 @@ func (s requestHandler) produce(e *exchange, head []byte) (responds bool, err er
 // a response, the guess can be trusted.
 const maxSilent = 1024
 
-// collected takes a ListOffsets request, or a Fetch that may be a follower's.
+// collected takes a ListOffsets request, a Fetch that may be a follower's, or a request that dropsLate has chosen.
 func (s requestHandler) collected(frame []byte, _ int64) ([]byte, error) {
+	if s.departure.presence == clientGone {
+		return nil, nil
+	}
 	if codec.RequestKey(frame) == codec.KeyFetch {
 		return s.fetch(frame), nil
 	}

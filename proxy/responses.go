@@ -26,6 +26,8 @@ type responseHandler struct{ *session }
 func (s responseHandler) open(head []byte) (part, error) {
 	if !s.responses.begun {
 		s.disarmFailover()
+		s.turn.acknowledge()
+		s.turn = nil
 		if s.watched != nil {
 			s.watched.Responded()
 		}
@@ -49,6 +51,9 @@ func (s responseHandler) open(head []byte) (part, error) {
 		// This is a raw SASL token from the broker, which has a size but no header.
 		return partPass, nil
 	case e != nil && e.handling == handleToken:
+		if s.sasl.isLast != nil {
+			return partHold, nil
+		}
 		s.exchanges.pop()
 		return partPass, nil
 	}
@@ -119,7 +124,12 @@ func (s responseHandler) collected(frame []byte, more int64) ([]byte, error) {
 		s.passes(e.key)
 		s.saslResponded(frame)
 		return frame, nil
-	case handlePass, handleRewrite, handleFront, handleWalk, handleToken:
+	case handleAuthenticate:
+		s.passes(e.key)
+		return s.verifyBeforeLogin(e, frame), nil
+	case handleToken:
+		return s.verifyBeforeLogin(e, frame), nil
+	case handlePass, handleRewrite, handleFront, handleWalk:
 	}
 	var out []byte
 	var unmapped []int32

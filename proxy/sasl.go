@@ -4,6 +4,7 @@
 package proxy
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"tiergate/codec"
@@ -20,6 +21,9 @@ const (
 	saslHandshakeKey    = 17
 	saslAuthenticateKey = 36
 )
+
+// saslAuthenticateFlexible is the first version of SaslAuthenticate with tagged fields.
+const saslAuthenticateFlexible = 2
 
 // tokens says whether frames are raw SASL tokens now.
 type tokens uint8
@@ -41,6 +45,57 @@ type saslState struct {
 	tokens, next tokens
 	// brokerTokens is true if the broker may send tokens that have no exchange.
 	brokerTokens bool
+	// isLast is set during a login whose last response must wait: see verifyBeforeLogin.
+	isLast func(token []byte) bool
+}
+
+// beginLogin takes a SaslHandshake request. It may return errNeedMore.
+func (s *session) beginLogin(e *exchange, head []byte) error {
+	doubted := s.node != nil && !s.seen.authenticated && s.node.Doubted(s.loop.now)
+	if e.version != 0 && !doubted {
+		return nil
+	}
+	mechanism, err := saslMechanism(head)
+	if err != nil {
+		return err
+	}
+	if doubted {
+		s.sasl.isLast = lastTokenOf(mechanism)
+	}
+	if e.version == 0 {
+		// What follows the response has other frames than this request: wait for it.
+		s.sasl.next = tokensOf(mechanism)
+		s.requests.stall = stallHandshake
+		e.handling = handleHandshake
+	}
+	return nil
+}
+
+// lastTokenOf returns a function that recognises the broker's token which completes a login. It returns nil for an
+// unknown mechanism, because a request in the middle of a login would make the broker close the connection.
+// Sources: RFC 4616, RFC 5802 (server-final-message), RFC 7628 (3.2.2), RFC 4752 (3.2).
+func lastTokenOf(mechanism string) func(token []byte) bool {
+	switch mechanism {
+	case "PLAIN", "OAUTHBEARER", "GSSAPI":
+		return func(token []byte) bool { return len(token) == 0 }
+	case "SCRAM-SHA-256", "SCRAM-SHA-512":
+		return func(token []byte) bool { return bytes.HasPrefix(token, []byte("v=")) }
+	}
+	return nil
+}
+
+// completesLogin reports whether a whole response tells the client that it is logged in.
+func (s *session) completesLogin(e exchange, frame []byte) bool {
+	if e.handling == handleToken {
+		return s.sasl.isLast(frame[codec.SizeLen:])
+	}
+	c := codec.NewCursor(frame, codec.EncodingOf(e.version, saslAuthenticateFlexible))
+	c.Skip(codec.ResponseFixedLen)
+	c.Tags()
+	errorCode := c.Int16()
+	_ = c.String() // the error message
+	token := c.Bytes()
+	return c.Err() == nil && errorCode == 0 && s.sasl.isLast(token)
 }
 
 // saslMechanism returns the mechanism of a SaslHandshake request of version 0 or 1.

@@ -60,6 +60,8 @@ type session struct {
 	seeking bool
 	// failover is set while another broker may still take the place of this one.
 	failover *failover
+	// turn is set while the session waits for the first response of a plaintext broker: see pacing.go.
+	turn *turn
 	// requests flow from client to broker, responses the other way.
 	requests, responses flow
 	exchanges           exchanges
@@ -82,6 +84,8 @@ type session struct {
 	times  activity
 	memory usage
 	ending closeState
+
+	departure departure
 }
 
 // milestones are what has happened in a session at least once.
@@ -118,6 +122,7 @@ func newSession(l *loop, a *arrival) {
 	if !a.ready.IsZero() && a.ready.Before(l.now) {
 		s.times.opened = a.ready // FirstRequestTimeout runs from then on.
 	}
+	s.departure.at = l.server.sys.now()
 	s.conversation.Use(&l.scratch)
 	s.client.Open(l.reactor, a.socket, s)
 	s.requests = flow{
@@ -172,9 +177,7 @@ func (s *session) event(c *reactor.Conn, e reactor.Edges) {
 		return
 	}
 	if s.state == stateDialing {
-		if e.Failed {
-			s.end(reasonClientClosed, nil)
-		}
+		s.eventDuringDial(e)
 		return
 	}
 	moved := s.loop.reactor.Moved()

@@ -25,11 +25,29 @@ type closeState struct {
 	deadline time.Time
 	// moved is how many bytes had been received or acknowledged at the last tick. linger uses it to detect progress.
 	moved uint64
+	// held is set while shutBroker keeps the close back.
+	held bool
 }
 
 // closingTimeout is how long the peers have to close their side in stateClosing. A peer that has not received its last
 // bytes gets more time: see delivering.
 const closingTimeout = 2 * time.Second
+
+// handshakeGrace is how long a broker may need to finish a TLS handshake after the proxy has sent its last message.
+const handshakeGrace = 2 * time.Second
+
+// shutBroker closes the direction to the broker, unless the broker may still be in its TLS handshake. Kafka discards the
+// requests that it reads together with the end of the handshake and the close (SslTransportLayer.handshakeUnwrap). Those
+// often arrive together, because the client wrote and closed during the dial. So the close waits for the broker's first
+// response, or for handshakeGrace.
+func (s *session) shutBroker() {
+	unconfirmed := s.broker.Encrypted() && !s.responses.begun && !s.responses.done
+	matters := s.seen.oneWay || s.state == stateOpen && s.awaitsResponse()
+	s.ending.held = unconfirmed && matters && s.loop.now.Sub(s.times.dialed) < handshakeGrace
+	if !s.ending.held {
+		s.broker.Shutdown()
+	}
+}
 
 // errBrokerReset ends a session whose broker has reset the connection. The client then gets a reset too.
 var errBrokerReset = errors.New("connection reset")
@@ -75,9 +93,9 @@ func (s *session) settle() {
 			s.ending.first = &s.client
 		}
 	}
-	if s.ending.protocolErr != nil && s.client.HungUp() {
-		// Nothing is read from a client after its invalid bytes, so the flow of requests cannot pass its close on.
-		s.broker.Shutdown()
+	// Nothing is read from a client after its invalid bytes, so the flow of requests cannot pass its close on.
+	if s.ending.held || s.ending.protocolErr != nil && s.client.HungUp() {
+		s.shutBroker()
 	}
 	switch {
 	case s.requests.done && s.responses.done && !s.client.HasUnsent() && !s.broker.HasUnsent():
@@ -172,7 +190,7 @@ func (s *session) close(why reason) {
 	s.ending.deadline = s.loop.now.Add(closingTimeout)
 	s.requests.stall, s.responses.stall = stallClosed, stallClosed
 	s.client.Shutdown()
-	s.broker.Shutdown()
+	s.shutBroker()
 	s.requests.discard()
 	s.responses.discard()
 	s.settle()
@@ -186,7 +204,7 @@ func (s *session) delivering() bool {
 		return false
 	}
 	unread := s.requests.stall == stallNone && s.client.HungUp() && !s.requests.done
-	return unread || s.client.Delivering() || s.broker.Delivering()
+	return unread || s.ending.held || s.client.Delivering() || s.broker.Delivering()
 }
 
 // linger extends the deadline of a half-closed or closing session while bytes still move. After one side has closed its
@@ -222,6 +240,7 @@ func (s *session) end(why reason, err error) {
 	}
 	s.state = stateEnded
 	s.cancel()
+	s.turn.release()
 	if !s.seen.served && !why.refusal() && !errors.Is(err, errBrokerReset) {
 		// The client gets a reset only if it should try again, as it would with a broker that is down.
 		s.client.EndOnClose()

@@ -1,0 +1,159 @@
+// SPDX-FileCopyrightText: the tiergate authors
+// SPDX-License-Identifier: Apache-2.0
+
+package proxy
+
+import (
+	"context"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// pacedBroker simulates a broker with an accept queue, in the time of a synctest bubble.
+type pacedBroker struct {
+	pacer pacer
+	// acceptEvery is the time between two accepts, and latency is the time from an accept to the response.
+	acceptEvery time.Duration
+	latency     func(n int) time.Duration
+
+	mu sync.Mutex
+	// free is when the accept queue will be empty. longest is its greatest length.
+	free           time.Time
+	dials, longest int
+}
+
+const pacedTimeout = 10 * time.Second
+
+func always(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
+
+// visit does what a session does, and reports whether its client got a response.
+func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
+	mine, deadline := b.pacer.await(ctx, "broker", client, pacedTimeout)
+	defer mine.release()
+	if ctx.Err() != nil {
+		return false
+	}
+	b.mu.Lock()
+	queued := max(0, time.Until(b.free)) + b.acceptEvery
+	b.free = time.Now().Add(queued)
+	b.longest = max(b.longest, int(queued/b.acceptEvery))
+	b.dials++
+	took := queued + b.latency(b.dials)
+	b.mu.Unlock()
+
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	select {
+	case <-time.After(took):
+		mine.acknowledge()
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// burst starts clients that give up after patience and try again, and returns when all are served.
+func (b *pacedBroker) burst(t *testing.T, clients int, patience time.Duration) time.Duration {
+	began := time.Now()
+	var all sync.WaitGroup
+	for range clients {
+		all.Go(func() {
+			for served := false; !served && time.Since(began) < time.Hour; {
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				served = b.visit(ctx, netip.IPv4Unspecified())
+				cancel()
+			}
+		})
+	}
+	all.Wait()
+	return time.Since(began)
+}
+
+func TestBurstIsPaced(t *testing.T) {
+	const ms, instantly, kafkaBacklog = time.Millisecond, time.Microsecond, 50
+	for name, tc := range map[string]struct {
+		clients     int
+		patience    time.Duration
+		acceptEvery time.Duration
+		latency     func(n int) time.Duration
+		// The others are upper bounds.
+		took         time.Duration
+		queue, dials int
+	}{
+		"patient clients":        {3000, time.Minute, 2 * ms, always(ms), 6100 * ms, kafkaBacklog, 3000},
+		"clients that give up":   {3000, time.Second, 2 * ms, always(ms), 6500 * ms, kafkaBacklog, 3200},
+		"longer than a timeout":  {2000, time.Minute, 10 * ms, always(ms), 20100 * ms, kafkaBacklog, 2000},
+		"a distant broker":       {1000, time.Minute, instantly, always(200 * ms), 610 * ms, 1000, 1000},
+		"a very slow broker":     {1000, time.Minute, instantly, always(3 * time.Second), 12100 * ms, 1000, 1000},
+		"a broker that gets far": {2000, time.Minute, instantly, func(n int) time.Duration { return min(time.Duration(1+n/2*200), 200) * ms }, 4000 * ms, 2000, 2000},
+		"a few slow responses":   {1000, time.Minute, ms, func(n int) time.Duration { return time.Duration(n%10/9*900) * ms }, 2000 * ms, kafkaBacklog, 1000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &pacedBroker{acceptEvery: tc.acceptEvery, latency: tc.latency}
+				took := b.burst(t, tc.clients, tc.patience)
+				t.Logf("%v, a queue of %d, %d dials", took, b.longest, b.dials)
+				if took > tc.took || b.longest > tc.queue || b.dials > tc.dials {
+					t.Errorf("want at most %v, a queue of %d, and %d dials", tc.took, tc.queue, tc.dials)
+				}
+				if len(b.pacer.windows) != 0 {
+					t.Error("a window is left")
+				}
+			})
+		})
+	}
+}
+
+func TestOneAddressCannotTakeAllTurns(t *testing.T) {
+	for name, tc := range map[string]struct {
+		latency func(n int) time.Duration
+		want    time.Duration
+	}{
+		"a flood":                      {always(0), 100 * time.Millisecond},
+		"its requests get no response": {always(time.Hour), turnLifetime},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &pacedBroker{acceptEvery: 2 * time.Millisecond, latency: tc.latency}
+				var flood sync.WaitGroup
+				defer flood.Wait()
+				for range 2000 {
+					flood.Go(func() { b.visit(t.Context(), netip.IPv4Unspecified()) })
+				}
+				synctest.Wait()
+
+				began := time.Now()
+				mine, _ := b.pacer.await(t.Context(), "broker", netip.IPv6Loopback(), pacedTimeout)
+				mine.release()
+				if waited := time.Since(began); waited > tc.want {
+					t.Errorf("another address waited for %v, want at most %v", waited, tc.want)
+				}
+				began = time.Now()
+				mine, _ = b.pacer.await(t.Context(), "another broker", netip.IPv4Unspecified(), pacedTimeout)
+				mine.release()
+				if waited := time.Since(began); waited > 0 {
+					t.Errorf("the client of another broker waited for %v", waited)
+				}
+			})
+		})
+	}
+}
+
+// Every client of a silent broker is dialed, and fails after one timeout in all.
+func TestWaitingForASilentBrokerCountsAgainstTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &pacedBroker{acceptEvery: time.Microsecond, latency: always(time.Hour)}
+		began := time.Now()
+		var all sync.WaitGroup
+		for range 1000 {
+			all.Go(func() { b.visit(t.Context(), netip.IPv4Unspecified()) })
+		}
+		all.Wait()
+		if took := time.Since(began); took != pacedTimeout || b.dials != 1000 {
+			t.Errorf("%d dials failed after %v, want 1000 after %v", b.dials, took, pacedTimeout)
+		}
+	})
+}
