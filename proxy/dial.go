@@ -47,11 +47,7 @@ type brokerLink struct {
 
 // dial waits for a turn and opens the broker connection, off the loop. certificate is for Endpoint.Identities.
 func (s *session) dial(certificate *tls.Certificate) {
-	dial := s.endpoint.Dial
-	if byName := s.endpoint.DialName; byName != nil {
-		name := s.serverName()
-		dial = func(ctx context.Context) (net.Conn, error) { return byName(ctx, name) }
-	}
+	dial := s.dialer()
 	next := failover{certificate: certificate, left: maxFailovers}
 	broker, timeout := s.brokerName(), s.opts().DialTimeout
 	var link brokerLink
@@ -84,6 +80,16 @@ func (s *session) dial(certificate *tls.Certificate) {
 	})
 }
 
+// dialer returns the way to the broker that the client wants.
+func (s *session) dialer() Dial {
+	byName := s.endpoint.DialName
+	if byName == nil {
+		return s.endpoint.Dial
+	}
+	name := s.serverName()
+	return func(ctx context.Context) (net.Conn, error) { return byName(ctx, name) }
+}
+
 // expectsQuickResponse reports whether the broker has a whole request to which it responds at once. The client decides
 // how long other requests take, and whether they get a response at all.
 func (s *session) expectsQuickResponse() bool {
@@ -112,6 +118,10 @@ func (s *session) adopt(link brokerLink, next failover, err error) {
 	s.brokerRefused = refusedOf(link.conn)
 	s.watched, _ = link.conn.(dialed.Watched)
 	s.node, _ = link.conn.(dialed.Node)
+	s.reroute = nil
+	if s.node != nil && next.left > 0 && s.node.Doubted(s.loop.now) {
+		s.reroute = &failover{certificate: next.certificate}
+	}
 	if replaceable, ok := link.conn.(dialed.Replaceable); ok && next.left > 0 {
 		next.conn = replaceable
 		next.since = s.loop.server.sys.now()

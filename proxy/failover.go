@@ -157,10 +157,16 @@ func (s *session) mayFailOver() bool {
 func (s *session) failOver(other Dial) {
 	f := s.failover
 	s.disarmFailover()
+	s.replaceBroker(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
+}
+
+// replaceBroker closes the broker connection, and dials another one.
+func (s *session) replaceBroker(other Dial, next failover) {
 	s.turn.release()
 	s.broker.Close()
 	s.state = stateDialing
 	s.requests.limited = false
 	s.responses.limited = false
-	s.redial(other, failover{certificate: f.certificate, left: f.left - 1, requests: f.requests})
+	s.responses.begun = false
+	s.redial(other, next)
 }

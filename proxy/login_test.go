@@ -114,3 +114,19 @@ func TestRefusedLoginIsNotHeld(t *testing.T) {
 		}
 	}
 }
+
+// Without SASL, no response can be held back, and the client may have left before the broker is verified.
+func TestRecordsForAWrongBrokerReachTheRightOne(t *testing.T) {
+	zero, one := newNodes(t)
+	c := upstreamAt(t, zero.Address())
+	c.ObserveNodes(one.as(0), one.Node)
+	client := connect(t, newServer(t, toNode(c, 0), rewrite.Rules{}))
+	wantVersions(t, client)
+	mustWrite(t, client, produce(9, 2, 0, nil, nil, nil))
+	client.Close()
+
+	await(t, "node 0 gets the record", func() bool { return zero.served.Load() == 1 })
+	if got := one.served.Load(); got != 0 {
+		t.Errorf("the wrong broker has got %d requests", got)
+	}
+}

@@ -20,6 +20,10 @@ func (s *session) verifyNode(held []byte) {
 		cause = s.node.Verify(ctx, send, version)
 		return nil
 	}, func() ([]byte, error) {
+		if cause != "" && s.mayReroute() {
+			s.replaceBroker(s.dialer(), *s.reroute)
+			return nil, nil
+		}
 		if cause != "" && held != nil {
 			// The client would mistake an ordinary close for wrong credentials.
 			s.seen.served = false
@@ -28,6 +32,12 @@ func (s *session) verifyNode(held []byte) {
 		s.endIfMoved(cause)
 		return held, nil
 	})
+}
+
+// mayReroute reports whether the wrong broker has got nothing but ApiVersions, as with a login by certificate. The
+// session can then continue at the node's address, which Verify has learned, and the waiting requests are not lost.
+func (s *session) mayReroute() bool {
+	return s.reroute != nil && !s.seen.served && !s.seen.oneWay && s.exchanges.len() == 0 && !s.responses.done && !s.leaving()
 }
 
 // verifyBeforeLogin takes a response of a login at a doubted broker, and returns what the client gets now. The last

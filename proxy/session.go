@@ -60,6 +60,8 @@ type session struct {
 	seeking bool
 	// failover is set while another broker may still take the place of this one.
 	failover *failover
+	// reroute is set if the broker was doubted from the start. It is for one more dial: see mayReroute.
+	reroute *failover
 	// turn is set while the session waits for the first response of a plaintext broker: see pacing.go.
 	turn *turn
 	// requests flow from client to broker, responses the other way.
