@@ -85,6 +85,21 @@ type pair struct {
 	broken, ended, disturbed bool
 	// crazy: the broker has sent what is no frame.
 	crazy bool
+	// left: the client has closed or reset during the dial. waited: time has passed during the dial.
+	left, waited bool
+}
+
+// gaveUp reports whether the proxy may drop the requests that the client repeats elsewhere.
+func (p *pair) gaveUp() bool { return p.left && (p.waited || p.client.reset) }
+
+// dialing reports whether the session of a pair has no broker connection yet.
+func (w *world) dialing(p *pair) bool {
+	for s := range w.loop.sessions {
+		if s.peer.String() == p.name {
+			return s.state == stateDialing
+		}
+	}
+	return false
 }
 
 // forwarded is a request that the broker is to get, and its reply, maybe none.
@@ -720,6 +735,12 @@ func (w *world) brokerReads(p *pair, n int) {
 
 // brokerTakes takes a whole request: the client's next one, or a lookup.
 func (w *world) brokerTakes(p *pair, frame []byte) {
+	if i := slices.IndexFunc(p.forward, func(f forwarded) bool { return bytes.Equal(f.frame, frame) }); i > 0 && p.gaveUp() {
+		if slices.ContainsFunc(p.forward[:i], func(f forwarded) bool { return len(f.reply) == 0 }) {
+			w.fail("%s: a request with acks=0 was dropped", p.name)
+		}
+		p.forward = p.forward[i:]
+	}
 	if len(p.forward) > 0 && bytes.Equal(frame, p.forward[0].frame) {
 		if !p.crazy {
 			p.replies = append(p.replies, p.forward[0].reply...)
@@ -772,6 +793,7 @@ func (w *world) brokerSends(p *pair, n int) {
 func (w *world) leave() {
 	p, how := w.pair(), w.number(6, "how")
 	w.note("%s leaves: %d", p.name, how)
+	p.left = p.left || how <= 3 && w.dialing(p)
 	switch how {
 	case 0, 1:
 		// It ends after whole requests.
@@ -809,6 +831,9 @@ func (w *world) pass(d time.Duration) {
 }
 
 func (w *world) tick(d time.Duration) {
+	for _, p := range w.pairs {
+		p.waited = p.waited || w.dialing(p)
+	}
 	w.os.now = w.os.now.Add(d)
 	w.loop.tick(w.os.now)
 }
@@ -1009,7 +1034,7 @@ func (w *world) checkCork(f *flow) {
 // expected reports whether all that a client requested must arrive.
 func (w *world) expected(p *pair) bool {
 	reason := w.reasons[p.name]
-	return !p.disturbed && !p.client.failed && (p.broker == nil || !p.broker.failed) && reason != "buffer_full" && reason != "dial_failed" && reason != "local_shortage"
+	return !p.disturbed && !p.gaveUp() && !p.client.failed && (p.broker == nil || !p.broker.failed) && reason != "buffer_full" && reason != "dial_failed" && reason != "local_shortage"
 }
 
 // least is how much an expected client must get: all, but for a broker that has broken, and

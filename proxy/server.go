@@ -328,7 +328,9 @@ func (l *loop) drain() {
 	for s := range l.sessions {
 		l.guard(s, func() {
 			if s.state == stateDialing {
-				s.end(reasonDrained, nil)
+				if !s.mayHoldOneWay() { // The client would never repeat such a record.
+					s.end(reasonDrained, nil)
+				}
 				return
 			}
 			s.settle()
