@@ -35,6 +35,11 @@
 // closed socket when the peer sends anything, and Kafka clients do send requests before they have read earlier
 // responses.
 //
+// # Before the broker connection is open
+//
+// A session waits for its turn before it dials, so that a burst does not overflow the broker's accept queue
+// (pacing.go). If its client leaves meanwhile, the session still delivers the records with acks=0 (departure.go).
+//
 // # Large frames
 //
 // A large frame that passes unchanged is spliced through a pipe. The next frame is probably large too, so its head is
