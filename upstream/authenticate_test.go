@@ -230,3 +230,58 @@ func TestRefusedTokenIsNotUsedAgain(t *testing.T) {
 		t.Errorf("%d tokens, want a new one after the first refusal", got)
 	}
 }
+
+// However often the broker list is requested, a login that fails without a refusal is tried twice, and then pauses.
+// A pause lasts at least a second, which gives the limit on a slow machine too.
+func TestFailedLoginsArePaused(t *testing.T) {
+	var tries atomic.Int32
+	endpoint := func(status int) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") != "" { // Each try has a second request, with the secret in the form.
+				tries.Add(1)
+			}
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	oauth := func(url string) *login.SASL {
+		return &login.SASL{Mechanism: login.OAuthBearer, Username: "id", Password: password("s"), TokenEndpoint: url}
+	}
+	for want, sasl := range map[string]*login.SASL{
+		"status 429":         oauth(endpoint(http.StatusTooManyRequests)),
+		"status 403":         oauth(endpoint(http.StatusForbidden)),
+		"connection refused": oauth("http://" + refusing(t)),
+		"no such file":       {Mechanism: login.Plain, Username: "tiergate", Password: login.SecretFile(filepath.Join(t.TempDir(), "gone"))},
+		"during the login":   {Mechanism: login.Plain, Username: "tiergate", Password: password("makes kfake hang up")},
+	} {
+		k := newKafka(t, kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret"))
+		var handshakes atomic.Int32
+		k.ControlKey(int16(kmsg.SASLHandshake), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			k.KeepControl()
+			handshakes.Add(1)
+			return req.ResponseKind(), nil, sasl.Mechanism == login.OAuthBearer // kfake lacks this mechanism
+		})
+		tries.Store(0)
+		began := time.Now()
+		c := clusterWith(t, k, sasl)
+		withheld := 0
+		for ctx := testContext(t); withheld < 50; {
+			if ctx.Err() != nil {
+				t.Fatalf("%s: logins are not paused", want)
+			}
+			_, err := c.requestBrokerList(ctx)
+			paused, ok := errors.AsType[*lockout.Error](err)
+			if !ok || !paused.Withheld {
+				continue
+			}
+			withheld++
+			if !strings.Contains(err.Error(), want) || paused.Refused || c.opts.logins.paused() {
+				t.Fatalf("got %v, want %q, which is no refusal; the metric shows a pause: %t", err, want, c.opts.logins.paused())
+			}
+		}
+		if most := 2 + int32(time.Since(began)/time.Second); handshakes.Load() > most || tries.Load() > most {
+			t.Errorf("%s: %d logins and %d tries at the endpoint, want at most %d", want, handshakes.Load(), tries.Load(), most)
+		}
+	}
+}

@@ -5,8 +5,10 @@ package lockout
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -20,7 +22,7 @@ const (
 	maxTurn = 2 * time.Second
 	// maxWait bounds the wait for a turn.
 	maxWait = 10 * time.Second
-	// maxResponse bounds a response to SaslAuthenticate that is examined. A refusal has about 100 bytes.
+	// maxResponse bounds a response during a login that is examined. A refusal has about 100 bytes.
 	maxResponse = 64 << 10
 )
 
@@ -39,7 +41,7 @@ type conn struct {
 	mu sync.Mutex
 	// secret is that of the last SaslHandshake.
 	secret Secret
-	// login is nil unless the secret has been sent, and the outcome is not known yet.
+	// login is nil unless a login has begun, and its outcome is not known yet.
 	login *brokerLogin
 	// loggedIn says that the connection is in the guard's count.
 	loggedIn bool
@@ -47,8 +49,9 @@ type conn struct {
 
 type brokerLogin struct {
 	endTurn func()
-	// response has what was read since the last SaslAuthenticate request, which had this version.
+	// response has what was read since the login's last request, which had this key and version.
 	response []byte
+	key      kmsg.Key
 	version  int16
 }
 
@@ -75,10 +78,16 @@ func (c *conn) Write(request []byte) (int, error) {
 // handshake comes before the mechanism reads its secret, and before it requests a ticket or a token.
 func (c *conn) handshake() error {
 	secret := c.guard.secret()
+	if err := c.withhold(secret); err != nil {
+		return err
+	}
+	secret.state().begin(c.address)
+
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.secret = secret
-	c.mu.Unlock()
-	return c.withhold(secret)
+	c.login = &brokerLogin{endTurn: func() {}, key: kmsg.SASLHandshake}
+	return nil
 }
 
 // withhold returns an error if the secret is paused for this broker.
@@ -104,7 +113,7 @@ func (e brokerError) Unwrap() error { return e.op }
 func (c *conn) authenticate(version int16) error {
 	c.mu.Lock()
 	secret := c.secret
-	laterStep := c.login != nil
+	laterStep := c.login != nil && c.login.key == kmsg.SASLAuthenticate
 	if laterStep {
 		c.login.response = nil
 	}
@@ -123,7 +132,7 @@ func (c *conn) authenticate(version int16) error {
 	time.AfterFunc(maxTurn, endTurn)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.login = &brokerLogin{endTurn: endTurn, version: version}
+	c.login = &brokerLogin{endTurn: endTurn, key: kmsg.SASLAuthenticate, version: version}
 	return nil
 }
 
@@ -167,32 +176,48 @@ func (c *conn) Read(b []byte) (int, error) {
 		return n, err
 	}
 	c.login.response = append(c.login.response, b[:n]...)
-	if cause := refusalIn(c.login.response, c.login.version); cause != nil {
+	switch cause := errorIn(c.login.response, c.login.key, c.login.version); {
+	case errors.Is(cause, kerr.SaslAuthenticationFailed):
 		c.guard.brokerRefusals.Add(1)
 		c.guard.note(c.secret.refused(c.address, cause, c.guard.mechanism.failureOf(cause)))
-		c.endLogin()
+	case cause != nil:
+		c.guard.note(c.secret.failed(c.address, cause))
+	case endedByPeer(err):
+		c.guard.note(c.secret.failed(c.address, fmt.Errorf("the broker closed the connection during the login: %w", err)))
+	default:
+		return n, err
 	}
+	c.endLogin()
 	return n, err
 }
 
-// refusalIn returns an error if frame is a whole response to SaslAuthenticate that refuses the login.
-func refusalIn(frame []byte, version int16) error {
+// endedByPeer reports whether a read has failed because of the broker. kgo cancels a read with a deadline.
+func endedByPeer(err error) bool {
+	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, net.ErrClosed)
+}
+
+// errorIn returns the error of a response to SaslHandshake or SaslAuthenticate, if frame has the whole response.
+func errorIn(frame []byte, key kmsg.Key, version int16) error {
 	r := kbin.Reader{Src: frame}
 	if size := r.Int32(); int(size) > len(r.Src) {
 		return nil
 	}
 	r.Int32() // the correlation id
+	if key == kmsg.SASLHandshake {
+		return kerr.ErrorForCode(r.Int16())
+	}
 	resp := kmsg.SASLAuthenticateResponse{Version: version}
 	if resp.IsFlexible() {
 		kmsg.SkipTags(&r)
 	}
-	if resp.ReadFrom(r.Src) != nil || resp.ErrorCode != kerr.SaslAuthenticationFailed.Code {
+	if resp.ReadFrom(r.Src) != nil {
 		return nil
 	}
-	if resp.ErrorMessage == nil {
-		return kerr.SaslAuthenticationFailed
+	err := kerr.ErrorForCode(resp.ErrorCode)
+	if err == nil || resp.ErrorMessage == nil {
+		return err
 	}
-	return fmt.Errorf("%w: %s", kerr.SaslAuthenticationFailed, *resp.ErrorMessage)
+	return fmt.Errorf("%w: %s", err, *resp.ErrorMessage)
 }
 
 func (c *conn) Close() error {

@@ -85,8 +85,8 @@ func (g *Guard) Dialed(c net.Conn, address string) net.Conn {
 	return &conn{Conn: c, guard: g, address: address, closed: closed, cancel: cancel}
 }
 
-// NewMechanism returns the mechanism for one client. Through it, the guard also learns of the refusals of
-// a KDC or a token endpoint.
+// NewMechanism returns the mechanism for one client. Through it, the guard also learns of the failures of
+// a KDC, a token endpoint or the secret's file.
 //
 // After a broker's refusal, build is called again. That discards cached tickets and tokens: they may be
 // outdated although the secret is right, and would then cause one pause after the other.
@@ -148,22 +148,50 @@ func (m *clientMechanism) current() (sasl.Mechanism, error) {
 }
 
 func (m *clientMechanism) Authenticate(ctx context.Context, address string) (sasl.Session, []byte, error) {
+	secret := m.guard.secret()
+	failed := func(err error) error {
+		if ofIssuer, ok := errors.AsType[*Error](err); ok {
+			m.guard.note(ofIssuer)
+		}
+		// kgo retries every error of a mechanism, each time on a new connection. The broker's pause ends that.
+		if err != nil && ctx.Err() == nil {
+			m.guard.note(secret.failed(address, err))
+		}
+		return err
+	}
+
 	mechanism, err := m.current()
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, failed(err)
 	}
 	session, first, err := mechanism.Authenticate(ctx, address)
-	if refused, ok := errors.AsType[*Error](err); ok {
-		m.guard.note(refused)
+	if err != nil {
+		return nil, nil, failed(err)
 	}
-	return session, first, err
+	return watchedSession{session, failed}, first, nil
 }
 
-// Paused reports whether logins are paused, at one broker or at all. It does not block.
+// watchedSession passes the errors of a login's later steps through failed.
+type watchedSession struct {
+	sasl.Session
+	failed func(error) error
+}
+
+func (s watchedSession) Challenge(challenge []byte) (done bool, response []byte, err error) {
+	done, response, err = s.Session.Challenge(challenge)
+	return done, response, s.failed(err)
+}
+
+// Paused reports whether logins are paused after a refusal, at one broker or at all. It does not block.
 func (g *Guard) Paused() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.pauses) > 0
+	for _, e := range g.pauses {
+		if e.Refused {
+			return true
+		}
+	}
+	return false
 }
 
 func (g *Guard) secret() Secret {
@@ -178,9 +206,9 @@ func (g *Guard) hasOtherBroker(secret Secret) bool {
 	return g.loggedIn.Load() > 0 || slices.ContainsFunc(g.cluster, isOpen)
 }
 
-// note takes the error of a login that was refused or withheld.
+// note takes the error of a login that has failed or was withheld.
 func (g *Guard) note(e *Error) {
-	if !e.Withheld && g.events.Refused != nil {
+	if e.Refused && !e.Withheld && g.events.Refused != nil {
 		g.events.Refused(e)
 	}
 	g.mu.Lock()

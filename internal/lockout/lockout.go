@@ -9,8 +9,9 @@
 // clients together: those of several clusters, and those from before a reload. Only hashes of
 // secrets are kept.
 //
-// A refusal is an explicit response. A server that is down, silent or hangs up causes no pause.
-// Only a refusal that can lock an account causes a pause of more than some seconds: see Failure.
+// A refusal is an explicit response. Only a refusal that can lock an account causes a pause of more
+// than some seconds: see Failure. Every other failure causes a short pause, because kgo would
+// otherwise repeat the login many times a second.
 package lockout
 
 import (
@@ -19,6 +20,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 )
@@ -30,7 +32,8 @@ const maxSecrets = 1000
 type Failure uint8
 
 const (
-	// Unavailable means that the server has refused nothing. No pause follows.
+	// Unavailable means that the server has refused nothing: it is down, overloaded or has hung up, or the
+	// secret cannot be read. The first such failure causes no pause. Later ones pause that server for 1 to 10 s.
 	Unavailable Failure = iota
 	// Uncounted is a refusal that locks no account, or that does not clearly call the secret wrong.
 	// Only that server is paused, for 1 to 10 s.
@@ -82,7 +85,7 @@ func (s Secret) state() *state {
 const issuer = ""
 
 // Login sends the secret to a KDC or a token endpoint by calling login, unless the secret is paused.
-// If login fails, it also returns the kind of the failure. Both a refusal and a pause give an *Error.
+// If login fails, it also returns the kind of the failure. Both a failure and a pause give an *Error.
 func (s Secret) Login(ctx context.Context, login func() (Failure, error)) error {
 	endTurn, err := s.state().awaitTurn(ctx)
 	if err != nil {
@@ -98,23 +101,23 @@ func (s Secret) Login(ctx context.Context, login func() (Failure, error)) error 
 		s.state().accepted(issuer)
 		return nil
 	}
-	if failure != Unavailable {
-		return s.refused(issuer, err, failure)
+	if failure == Unavailable {
+		return s.failed(issuer, err)
 	}
-	return err
+	return s.refused(issuer, err, failure)
 }
 
 // paused returns an error if the secret may not be sent to a server now, or else nil.
 func (s Secret) paused(server string) *Error {
 	last, until := s.state().pauseOf(server)
 	if !time.Now().Before(until) {
-		return nil
+		return s.pausedAfterFailure(server)
 	}
 	cause := last.cause
 	if last.server != server {
 		cause = fmt.Errorf("%w (from %s)", cause, last.server)
 	}
-	return &Error{Until: until, Withheld: true, cause: cause, secret: s, server: server}
+	return &Error{Until: until, Refused: true, Withheld: true, cause: cause, secret: s, server: server}
 }
 
 // refused begins a pause.
@@ -122,17 +125,19 @@ func (s Secret) refused(server string, cause error, failure Failure) *Error {
 	st := s.state()
 	repeated := st.refused(refusal{server, cause}, failure)
 	_, until := st.pauseOf(server)
-	return &Error{Until: until, Repeated: repeated, failure: failure, cause: cause, secret: s, server: server}
+	return &Error{Until: until, Refused: true, Repeated: repeated, failure: failure, cause: cause, secret: s, server: server}
 }
 
 // errBusy ends the wait for a turn.
 var errBusy = errors.New("no response yet to an earlier login with the same secret")
 
-// Error is a login that was refused, or one that was not tried because of an earlier refusal.
+// Error is a login that has failed, or one that was not tried because of an earlier failure.
 type Error struct {
 	// Until is the end of the pause.
 	Until time.Time
-	// Withheld says that the secret was not sent. The cause is then the earlier refusal.
+	// Refused says that a server has refused the secret. Otherwise the failure is of the kind Unavailable.
+	Refused bool
+	// Withheld says that the secret was not sent. The cause is then the earlier failure.
 	Withheld bool
 	// Repeated says that this server has also refused the previous login, and that the pause is a short one.
 	Repeated bool
@@ -144,10 +149,12 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	if !e.Withheld {
-		return e.cause.Error()
+	const paused = "; logins are paused until "
+	text := e.cause.Error()
+	if !e.Withheld || !e.Refused || strings.Contains(text, paused) { // The cause can be the pause at the issuer.
+		return text
 	}
-	return fmt.Sprintf("%v; logins are paused until %s UTC, or until the secret changes", e.cause, e.Until.UTC().Format(time.TimeOnly))
+	return text + paused + e.Until.UTC().Format(time.TimeOnly) + " UTC, or until the secret changes"
 }
 
 func (e *Error) Unwrap() error { return e.cause }

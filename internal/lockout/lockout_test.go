@@ -44,7 +44,7 @@ func TestPausesGrow(t *testing.T) {
 	}{
 		{failure: Counted, step: time.Minute, want: "[0s 5m0s 35m0s 2h35m0s 8h35m0s 14h35m0s 20h35m0s]"},
 		{failure: Uncounted, step: time.Second, want: "[0s 1s 3s 7s 15s 25s 35s]"},
-		{failure: Unavailable, step: time.Second, want: "[0s 1s 2s 3s 4s 5s 6s]"},
+		{failure: Unavailable, step: time.Second, want: "[0s 1s 2s 4s 8s 16s 26s]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			secret := newSecret()
@@ -134,7 +134,7 @@ func TestLoginsThatBeginTogether(t *testing.T) {
 	}{
 		{errWrong, 1, time.Second},
 		{nil, 8, 2 * time.Second}, // after the first success the others overlap
-		{errors.New("no response"), 8, 8 * time.Second},
+		{errors.New("no response"), 2, 2 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			secret := newSecret()
@@ -358,11 +358,11 @@ func TestRefusalIn(t *testing.T) {
 		frame = resp.AppendTo(frame)
 		frame[3] = byte(len(frame) - 4)
 		for n := range len(frame) {
-			if err := refusalIn(frame[:n], version); err != nil {
+			if err := errorIn(frame[:n], kmsg.SASLAuthenticate, version); err != nil {
 				t.Errorf("version %d, %d bytes of %x: %v", version, n, frame, err)
 			}
 		}
-		if err := refusalIn(frame, version); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		if err := errorIn(frame, kmsg.SASLAuthenticate, version); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("version %d, %x: got %v, want a refusal", version, frame, err)
 		}
 	}

@@ -67,13 +67,16 @@ type state struct {
 	mu sync.Mutex
 	// refusers has the short pause of each server whose last response was a refusal.
 	refusers map[string]streak
+	// failures has the short pause of each server whose last login has failed without a refusal.
+	failures map[string]streak
+	repeats  repeats
 	// Like a directory's count, strikes end with any successful login.
 	strikes      strikes
 	trustedUntil time.Time
 }
 
 func newState() *state {
-	return &state{turn: make(chan struct{}, 1), refusers: map[string]streak{}}
+	return &state{turn: make(chan struct{}, 1), refusers: map[string]streak{}, failures: map[string]streak{}}
 }
 
 // awaitTurn returns when a login may begin. The caller ends its turn, which it may do more than once.
@@ -139,6 +142,8 @@ func (s *state) accepted(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.refusers, server)
+	delete(s.failures, server)
+	s.repeats = repeats{}
 	s.strikes = strikes{}
 	s.trustedUntil = time.Now().Add(trustedFor)
 }
@@ -155,6 +160,8 @@ func (s *state) refused(by refusal, failure Failure) (repeated bool) {
 		return true // this login began before the pause
 	}
 
+	delete(s.failures, by.server)
+	s.repeats.failures++
 	own.last = by
 	own.refusals++
 	own.until = now.Add(backoff.after(own.refusals))

@@ -71,6 +71,7 @@ func TestTokenEndpointRefusals(t *testing.T) {
 		began := time.Now()
 		err := login("first")
 		refused, paused := errors.AsType[*lockout.Error](err)
+		paused = paused && refused.Refused
 		if paused != (c.pause > 0) || !strings.Contains(fmt.Sprint(err), "status "+c.shown) {
 			t.Fatalf("%+v: %v; paused: %t", c, err, paused)
 		}

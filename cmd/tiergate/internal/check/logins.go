@@ -17,7 +17,7 @@ func (f Report) PausedLogins() []string { return f.each(Cluster.pausedLogins) }
 func (b Cluster) pausedLogins() []string {
 	var until time.Time
 	for _, r := range b.rows() {
-		if paused, ok := errors.AsType[*lockout.Error](r.Err); ok && paused.Until.After(until) {
+		if paused, ok := errors.AsType[*lockout.Error](r.Err); ok && paused.Refused && paused.Until.After(until) {
 			until = paused.Until
 		}
 	}

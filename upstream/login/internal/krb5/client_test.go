@@ -124,6 +124,7 @@ func TestWhichErrorsPauseLogins(t *testing.T) {
 		began := time.Now()
 		err := kdc.authenticate("broker.a")
 		refused, paused := errors.AsType[*lockout.Error](err)
+		paused = paused && refused.Refused
 		if err == nil || paused != (want > 0) {
 			t.Fatalf("code %d: %v; paused: %t", code, err, paused)
 		}
