@@ -122,6 +122,11 @@ type observed struct {
 	nodes map[int32]string
 }
 
+func (o *observed) ObserveBrokers(_ string, brokers []codec.Node) bool {
+	o.ObserveNodes(brokers...)
+	return true
+}
+
 func (o *observed) ObserveNodes(named ...codec.Node) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -26,6 +26,8 @@ type addressEdits struct {
 	outdated bool
 	// named lists the nodes with their original addresses, for Rules.Nodes.
 	named []codec.Node
+	// clusterID is that of the last broker list. It outlives its response, so that it need not be allocated again.
+	clusterID string
 	// text holds the encoded addresses that the edits insert, one after the other.
 	text []byte
 	// dropEndpoints replaces the node endpoints with an empty array. The endpoints are only a hint, so clients work
@@ -47,8 +49,8 @@ type Scratch struct {
 	lists [4]brokerList
 }
 
-// brokerList remembers the start of a Metadata response, up to the end of its brokers, and the rewritten form of
-// those bytes. Nearly all responses start with the same bytes. Not parsing them again saves half the cost of
+// brokerList remembers the start of a Metadata response, up to the end of its cluster id, and the rewritten form
+// of those bytes. Nearly all responses start with the same bytes. Not parsing them again saves half the cost of
 // rewriting.
 type brokerList struct {
 	rules   *Rules
@@ -56,6 +58,7 @@ type brokerList struct {
 	// came and went are the original and the rewritten bytes that follow codec.ResponseFixedLen.
 	came, went []byte
 	named      []codec.Node
+	clusterID  string
 	unmapped   []int32
 }
 
@@ -77,6 +80,7 @@ func (l *brokerList) repeat(a *addressEdits, version int16, front []byte) bool {
 	}
 	a.replace(codec.ResponseFixedLen, codec.ResponseFixedLen+len(l.came), l.went)
 	a.named = append(a.named, l.named...)
+	a.clusterID = l.clusterID
 	a.unmapped = append(a.unmapped, l.unmapped...)
 	return true
 }
@@ -93,6 +97,7 @@ func (l *brokerList) keep(a *addressEdits, version int16, front []byte, n int, o
 	l.came = append(l.came[:0], front[codec.ResponseFixedLen:n]...)
 	l.went = append(l.went[:0], went...)
 	l.named = append(l.named[:0], a.named...)
+	l.clusterID = a.clusterID
 	l.unmapped = append(l.unmapped[:0], a.unmapped...)
 }
 
@@ -115,7 +120,9 @@ func (s *Scratch) begin(rules *Rules) *addressEdits {
 	if a.out == nil {
 		a.out = make([]byte, 0, SharedResult)
 	}
-	*a = addressEdits{rules: rules, edits: a.edits[:0], named: a.named[:0], refused: a.refused[:0], text: a.text[:0], out: a.out}
+	*a = addressEdits{
+		rules: rules, edits: a.edits[:0], named: a.named[:0], clusterID: a.clusterID, refused: a.refused[:0], text: a.text[:0], out: a.out,
+	}
 	return a
 }
 
@@ -139,6 +146,32 @@ func (a *addressEdits) observe() {
 		a.rules.Nodes.ObserveNodes(a.named...)
 	}
 }
+
+// cluster takes the cluster id of a broker list, or nil if the response has none.
+func (a *addressEdits) cluster(id []byte) {
+	if a.clusterID != string(id) {
+		a.clusterID = string(id)
+	}
+}
+
+// observeBrokers is observe for a broker list. It fails if the list is that of another cluster.
+func (a *addressEdits) observeBrokers() error {
+	if len(a.named) > 0 && !a.rules.Nodes.ObserveBrokers(a.clusterID, a.named) {
+		return foreignError{}
+	}
+	return nil
+}
+
+// foreignError ends a session that has reached another cluster. Its client would take the advertised addresses for
+// that cluster's brokers, and write to the wrong ones.
+type foreignError struct{}
+
+func (foreignError) Error() string {
+	return "the broker belongs to another cluster than the one that tiergate serves"
+}
+
+// Moved tells package proxy that the response is not at fault.
+func (foreignError) Moved() bool { return true }
 
 // fate says what happens to the address of a node.
 type fate uint8

@@ -203,6 +203,7 @@ func (v *Conversation) Response(key, version int16, frame []byte) (out []byte, u
 // If front ends before the last address does, the error is codec.ErrShort, not wrapped. Each call parses from the
 // start, so call again only when front has doubled or holds the whole frame. Other results and errors are those of
 // Response. FindCoordinator also fails if the client must connect again to learn its coordinator's address.
+// Metadata and DescribeCluster fail if they are from another cluster: see Nodes.
 //
 // In Metadata the brokers come before the topics, so front stays small however many partitions there are. The other
 // responses with this treatment have addresses at their end or in every element, so front must hold the whole
@@ -230,7 +231,11 @@ func (v *Conversation) Front(key, version int16, front []byte, more int64) (out 
 	case c.Err() != nil:
 		return nil, nil, fmt.Errorf("%s v%d response: %w", codec.KeyName(key), version, c.Err())
 	}
-	a.observe()
+	if key != codec.KeyMetadata && key != codec.KeyDescribeCluster {
+		a.observe()
+	} else if err := a.observeBrokers(); err != nil {
+		return nil, nil, err
+	}
 	if a.outdated {
 		return nil, nil, outdatedError{}
 	}

@@ -19,7 +19,7 @@ func describeClusterAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 	if version >= 1 && c.Int8() == endpointsOfControllers {
 		return
 	}
-	_ = c.String() // cluster id
+	a.cluster(c.String())
 	a.controller(c)
 	var named, unmapped int
 	a.nodes(c, 11, func() {

@@ -69,7 +69,7 @@ func TestFrontCutAtEachByte(t *testing.T) {
 	})
 }
 
-// The front of a Metadata response ends with its brokers, or with the controller's id where
+// The front of a Metadata response ends with its cluster id, or with the controller's id where
 // nodes are hidden, however large the topics are.
 func TestFrontOfMetadataEndsBeforeTopics(t *testing.T) {
 	for version := int16(0); version <= addressAPIOf(codec.KeyMetadata).known; version++ {
@@ -87,8 +87,8 @@ func TestFrontOfMetadataEndsBeforeTopics(t *testing.T) {
 				}
 			}
 			want := len(frame) - topicsLen(version)
-			if mode == UnmappedReject {
-				want -= afterBrokersLen(version)
+			if mode == UnmappedReject && version >= 1 {
+				want -= 4 // the controller's id
 			}
 			if n != want {
 				t.Errorf("v%d, mode %s: the front ends at byte %d, want %d: %x", version, mode, n, want, frame)
@@ -121,21 +121,6 @@ func topicsLen(version int16) int {
 	return n + 1
 }
 
-// afterBrokersLen is the length of cluster id and controller id.
-func afterBrokersLen(version int16) int {
-	switch {
-	case version == 0:
-		return 0
-	case version == 1:
-		return 4
-	case version < 9:
-		return 2 + 4
-	}
-	return 1 + 4
-}
-
-// What no frame of its size can hold is an error as soon as it is there, and not once the
-// whole frame came.
 func TestFrontRefusesAtOnce(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -158,7 +143,7 @@ func TestFrontRefusesAtOnce(t *testing.T) {
 
 // A frame that is nearly as large as frames can be has no room for longer addresses.
 func TestFrontWithoutRoom(t *testing.T) {
-	front := append([]byte{0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 7}, unhex(t, "00 00000000 02 00000001 02 62 00002384 00 00")...)
+	front := append([]byte{0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 7}, unhex(t, "00 00000000 02 00000001 02 62 00002384 00 00 00")...)
 	for _, host := range []string{"p", "proxy"} {
 		v := NewConversation(&Rules{Addresses: fleet{host: host}})
 		out, _, err := v.Front(codec.KeyMetadata, 12, front, math.MaxInt32+codec.SizeLen-int64(len(front)))
@@ -269,6 +254,11 @@ func TestRepeatedBrokerLists(t *testing.T) {
 // nodeCalls records the number of nodes in each call.
 type nodeCalls []int
 
+func (c *nodeCalls) ObserveBrokers(_ string, brokers []codec.Node) bool {
+	c.ObserveNodes(brokers...)
+	return true
+}
+
 func (c *nodeCalls) ObserveNodes(named ...codec.Node) { *c = append(*c, len(named)) }
 
 // Rules.Nodes gets all brokers of a response in one call, because each call may copy the node map.
@@ -285,5 +275,43 @@ func TestNodesAreObservedInOneCall(t *testing.T) {
 	}
 	if !slices.Equal(calls, nodeCalls{brokers}) {
 		t.Errorf("%d calls, want one with all %d nodes", len(calls), brokers)
+	}
+}
+
+// oneCluster is a Nodes that accepts the broker lists of one cluster, and those without a cluster id.
+type oneCluster struct {
+	nodeCalls
+	ids []string
+}
+
+func (c *oneCluster) ObserveBrokers(clusterID string, _ []codec.Node) bool {
+	c.ids = append(c.ids, clusterID)
+	return clusterID != "theirs"
+}
+
+// Both clusters have the same brokers, and the responses share a Scratch, which remembers broker lists.
+func TestBrokerListOfAnotherClusterIsRefused(t *testing.T) {
+	metadata := func(version int16, id string) kmsg.Response {
+		return &kmsg.MetadataResponse{Version: version, ClusterID: &id, Brokers: []kmsg.MetadataResponseBroker{{Host: "b", Port: 1}}}
+	}
+	described := func(id string) kmsg.Response {
+		return &kmsg.DescribeClusterResponse{ClusterID: id, Brokers: []kmsg.DescribeClusterResponseBroker{{Host: "b", Port: 1}}}
+	}
+	nodes := new(oneCluster)
+	v := NewConversation(&Rules{Addresses: fleet{host: "proxy"}, Nodes: nodes})
+	v.scratch = new(Scratch)
+	want := []string{"ours", "theirs", "ours", "", "theirs", "", "ours", "theirs", "ours"}
+	for i, r := range []kmsg.Response{
+		metadata(12, "ours"), metadata(12, "theirs"), metadata(12, "ours"), metadata(1, "theirs"), metadata(2, "theirs"),
+		metadata(1, "theirs"), described("ours"), described("theirs"), metadata(12, "ours"),
+	} {
+		frame := frameOf(r, codec.EncodingOf(r.GetVersion(), addressAPIOf(r.Key()).firstFlexible))
+		_, _, err := v.Response(r.Key(), r.GetVersion(), frame)
+		if refused := errors.Is(err, foreignError{}); refused != (want[i] == "theirs") || !refused && err != nil {
+			t.Errorf("response %d, of cluster %q: %v", i, want[i], err)
+		}
+	}
+	if !slices.Equal(nodes.ids, want) || len(nodes.nodeCalls) > 0 {
+		t.Errorf("cluster ids %q, want %q; %d calls without one", nodes.ids, want, len(nodes.nodeCalls))
 	}
 }

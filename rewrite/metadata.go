@@ -5,7 +5,7 @@ package rewrite
 
 import "tiergate/codec"
 
-// metadataAddresses walks a Metadata response (key 3) up to the end of its brokers. The brokers come before the
+// metadataAddresses walks a Metadata response (key 3) up to the end of its cluster id. That comes before the
 // topics, so the cost does not depend on the number of partitions. With UnmappedHide, the walk continues to the
 // controller id. Source: MetadataResponse.json.
 func metadataAddresses(version int16, c *codec.Cursor, a *addressEdits) {
@@ -17,11 +17,12 @@ func metadataAddresses(version int16, c *codec.Cursor, a *addressEdits) {
 			_ = c.String() // rack
 		}
 	})
-	if version < 1 || a.rules.Unmapped != UnmappedHide {
-		return
-	}
+	var clusterID []byte
 	if version >= 2 {
-		_ = c.String() // cluster id
+		clusterID = c.String()
 	}
-	a.controller(c)
+	a.cluster(clusterID)
+	if version >= 1 && a.rules.Unmapped == UnmappedHide {
+		a.controller(c)
+	}
 }

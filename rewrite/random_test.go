@@ -172,6 +172,11 @@ func (f fleet) Advertised(nodeID int32) (host string, port int32, mapped bool) {
 
 func (f fleet) Growth() int { return f.growth }
 
+func (f fleet) ObserveBrokers(_ string, brokers []codec.Node) bool {
+	f.ObserveNodes(brokers...)
+	return true
+}
+
 func (f fleet) ObserveNodes(named ...codec.Node) {
 	if f.observed == nil {
 		return

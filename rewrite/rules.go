@@ -71,7 +71,11 @@ func (u *Unmapped) UnmarshalText(text []byte) error {
 
 // Nodes is told which brokers the responses name. Event loops call it, so it must never block.
 type Nodes interface {
-	// ObserveNodes gets all nodes of one response, without racks, and does not keep the slice.
+	// ObserveBrokers gets the broker list of a Metadata or DescribeCluster response, without racks, and does not keep
+	// the slice. clusterID is empty if the response has none. If the result is false, the response is from another
+	// cluster than the one that the advertised addresses lead to, and does not reach the client.
+	ObserveBrokers(clusterID string, brokers []codec.Node) bool
+	// ObserveNodes gets all nodes of any other response, in the same way.
 	ObserveNodes(named ...codec.Node)
 }
 

@@ -4,9 +4,9 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -25,14 +25,12 @@ type Client struct {
 	cluster *Cluster
 	current atomic.Pointer[kgo.Client]
 	fresh   atomic.Bool // the next Metadata request is for the bootstrap servers
-	// clusterID is that of the bootstrap servers.
-	clusterID atomic.Pointer[string]
 }
 
 // NewClient returns a client that connects as the service client does, over connections of its
 // own. The caller closes it.
 func (c *Cluster) NewClient() (*Client, error) {
-	first, err := c.newServiceClient(c.opts.BootstrapServers...)
+	first, err := c.newServiceClient(c.seeds()...)
 	if err != nil {
 		return nil, err
 	}
@@ -79,21 +77,18 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Respo
 	if !fresh {
 		resp, err = c.send(ctx, req)
 	}
-	// An advertised address may lead to another cluster. Only the bootstrap servers can say that ours has a new id.
-	if fresh || err == nil && c.isForeign(resp) {
+	// An advertised address may lead to another cluster. Only the bootstrap servers can say that ours was replaced.
+	if fresh || err == nil && !c.isOurs(resp) {
 		fresh = true
 		resp, err = c.restart(ctx, req)
 	}
 	c.fresh.Store(err != nil && !fresh)
-	if err == nil {
-		c.clusterID.Store(cmp.Or(resp.(*kmsg.MetadataResponse).ClusterID, c.clusterID.Load()))
-	}
 	return resp, err
 }
 
-func (c *Client) isForeign(resp kmsg.Response) bool {
-	ours, theirs := c.clusterID.Load(), resp.(*kmsg.MetadataResponse).ClusterID
-	return ours != nil && theirs != nil && *ours != *theirs
+func (c *Client) isOurs(resp kmsg.Response) bool {
+	id := resp.(*kmsg.MetadataResponse).ClusterID
+	return id == nil || *id == "" || c.cluster.confirm(*id)
 }
 
 // send sends a request again if its client was replaced meanwhile, or if kgo has given up on a cluster that works. kgo
@@ -103,25 +98,67 @@ func (c *Client) send(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 		client := c.current.Load()
 		resp, err := client.Request(ctx, req)
 		replaced := errors.Is(err, kgo.ErrClientClosed) && c.current.Load() != client
-		works := c.cluster.id.Load() != nil && c.cluster.refusedBy.Load() == nil
-		unlucky := works && tries < maxTries && errors.As(err, new(brokerDialError))
+		unlucky := c.cluster.hasList() && tries < maxTries && errors.As(err, new(brokerDialError))
 		if !replaced && !unlucky {
 			return resp, err
 		}
 	}
 }
 
-// restart sends a request with a new client, which replaces the current one if a broker responds.
+// restart sends a Metadata request with a new client, which replaces the current one if a broker responds. If the
+// bootstrap servers lead to another cluster, the new client stays with ours, unless that has stopped.
 func (c *Client) restart(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	client, err := c.cluster.newServiceClient(c.cluster.opts.BootstrapServers...)
+	client, resp, err := c.open(ctx, req, c.cluster.opts.BootstrapServers...)
 	if err != nil {
 		return nil, err
+	}
+	if c.isOurs(resp) {
+		c.current.Swap(client).Close()
+		return resp, nil
+	}
+
+	theirs := brokersIn(resp.(*kmsg.MetadataResponse))
+	survivor, err := c.cluster.survivor(ctx)
+	if err == nil && survivor == "" {
+		c.cluster.moveTo(theirs)
+		c.current.Swap(client).Close()
+		return resp, nil
+	}
+	client.Close()
+	c.cluster.warnOfForeign(theirs.clusterID)
+	if len(c.cluster.foreignServers()) == 0 {
+		c.cluster.avoidServers(theirs.clusterID)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.rejoin(ctx, req, survivor)
+}
+
+// rejoin is restart at one address of our cluster.
+func (c *Client) rejoin(ctx context.Context, req kmsg.Request, address string) (kmsg.Response, error) {
+	client, resp, err := c.open(ctx, req, address)
+	if err != nil {
+		return nil, err
+	}
+	if !c.isOurs(resp) {
+		client.Close()
+		return nil, fmt.Errorf("%s: %w", address, errForeign)
+	}
+	c.current.Swap(client).Close()
+	return resp, nil
+}
+
+// open returns a new client together with its first response.
+func (c *Client) open(ctx context.Context, req kmsg.Request, servers ...string) (*kgo.Client, kmsg.Response, error) {
+	client, err := c.cluster.newServiceClient(servers...)
+	if err != nil {
+		return nil, nil, err
 	}
 	resp, err := client.Request(ctx, req)
 	if err != nil {
 		client.Close()
-		return nil, err
+		return nil, nil, err
 	}
-	c.current.Swap(client).Close()
-	return resp, nil
+	return client, resp, nil
 }

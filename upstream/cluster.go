@@ -51,10 +51,12 @@ type Cluster struct {
 	wanted    chan struct{}                               // one element: refresh soon
 
 	evidence evidence
+	foreign  foreigners
 
 	tieredReader *tieredReader // nil: Options.TieredOffsets are off
 
-	id         atomic.Pointer[string]    // the cluster id in the last broker list
+	id         atomic.Pointer[string]    // the id of the cluster that is served; see clusterid.go
+	listed     atomic.Bool               // the service client has had a broker list
 	nextServer atomic.Uint32             // where the next DialBootstrap begins
 	refusedBy  atomic.Pointer[error]     // the last refresh, if it failed
 	lostSince  atomic.Pointer[time.Time] // see mayGuess
@@ -88,6 +90,7 @@ func newCluster(opts Options, now func() time.Time) (*Cluster, error) {
 	for _, topic := range opts.TieredTopics {
 		c.tiered[topic] = struct{}{}
 	}
+	c.foreign.suspected = make(chan struct{}, 1)
 	c.health = newHealthTable(now)
 	c.dialer = &dialer{opts: &c.opts, health: c.health}
 	c.silent = &silence{cluster: c}
@@ -127,6 +130,7 @@ func (c *Cluster) Start(ctx context.Context) {
 			loop(ctx)
 		}
 		c.loops.Go(func() { run(c.keepNodes) })
+		c.loops.Go(func() { run(c.watchServers) })
 		if c.tieredReader != nil {
 			c.loops.Go(func() { run(c.tieredReader.run) })
 		}
@@ -155,10 +159,8 @@ func (c *Cluster) Close() {
 // must not write to it, and may keep it. It never blocks.
 func (c *Cluster) Nodes() []codec.Node { return c.nodes.Snapshot() }
 
-// ObserveNodes learns the brokers that one response to a client names, with their real
-// addresses. It never blocks: loops call it. What names no broker (node id -1, no host)
-// is ignored.
-func (c *Cluster) ObserveNodes(named ...codec.Node) {
+// learn gives the node map the brokers that a response of our cluster names.
+func (c *Cluster) learn(named []codec.Node) {
 	if c.nodes.Observe(named...) {
 		c.routes.changes.Add(1)
 	}

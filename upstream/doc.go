@@ -30,4 +30,13 @@
 // The map may be stale, so a session that disagrees with the map only starts a check (nodeconn.go). The session requests
 // the broker list on its own connection, because a broker cannot be wrong about itself. Only if that list confirms the
 // mistake does the session deliver its open responses and close.
+//
+// # Which cluster is the right one
+//
+// A node's port says nothing about the cluster that its client has bootstrapped from, so a Cluster serves one Kafka
+// cluster at a time: that of the first cluster id that it sees (clusterid.go). A broker list with another id neither
+// enters the node map nor reaches its client. New sessions then go to the known brokers instead of the bootstrap servers.
+//
+// The other cluster takes over once the first one has stopped. The service client decides that with new connections to
+// the known brokers. If it has no broker list, as without a login, the responses to sessions decide.
 package upstream

@@ -50,10 +50,18 @@ func (c *Cluster) Missing() []Missing {
 	return all
 }
 
-// Inherit copies the node map and the missing brokers from another Cluster for the same Kafka cluster. Without
-// that, c would never learn of a broker that is down when c starts. Once from is closed, c also watches the
-// sessions that from has dialed. Call Inherit before Start.
+func (m *missingNodes) forget() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	clear(m.byID)
+}
+
+// Inherit copies the cluster id, the node map and the missing brokers from another Cluster for the same Kafka
+// cluster. Without that, c would never learn of a broker that is down when c starts. Once from is closed, c also
+// watches the sessions that from has dialed. Call Inherit before Start.
 func (c *Cluster) Inherit(from *Cluster) {
+	c.id.Store(from.id.Load())
+	c.foreign.servers.Store(from.foreign.servers.Load())
 	c.nodes.CopyFrom(&from.nodes)
 	c.routes = from.routes
 	c.routes.share(c)

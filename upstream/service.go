@@ -138,6 +138,7 @@ func (c *Cluster) loadBrokerList(ctx context.Context, kinds []listKind) map[list
 			c.countedAt, counts = now, 1
 		}
 		changed := c.syncNodes(live, counts)
+		c.listed.Store(true)
 		c.noteMissing(live)
 		if last := c.refusedBy.Swap(nil); last != nil || changed {
 			c.opts.Logger.Info("brokers of the cluster", "nodes", describe(c.nodes.Snapshot()))
@@ -157,9 +158,6 @@ func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 	// The error is only that of the last broker that was tried, so it does not show whether any has responded.
 	if err != nil && c.dialer.contacts.Load() != contacts {
 		err = loginError{err}
-	}
-	if list.clusterID != "" {
-		c.id.Store(&list.clusterID)
 	}
 	return list.nodes, err
 }
@@ -188,6 +186,10 @@ func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedB
 	if len(resp.Brokers) == 0 {
 		return listedBrokers{}, errors.New("no broker list: the response to a Metadata request names no broker")
 	}
+	return brokersIn(resp), nil
+}
+
+func brokersIn(resp *kmsg.MetadataResponse) listedBrokers {
 	live := make([]codec.Node, len(resp.Brokers))
 	for i, b := range resp.Brokers {
 		live[i] = codec.Node{NodeID: b.NodeID, Host: b.Host, Port: b.Port}
@@ -199,7 +201,7 @@ func (c *Cluster) listBrokers(ctx context.Context, from kmsg.Requestor) (listedB
 	if resp.ClusterID != nil {
 		list.clusterID = *resp.ClusterID
 	}
-	return list, nil
+	return list
 }
 
 // loginError is the failure of a request to which a broker has responded without the broker list. Such a broker wants

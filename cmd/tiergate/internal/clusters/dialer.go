@@ -52,6 +52,10 @@ func (d *dialer) Request(ctx context.Context, nodeID int32, req kmsg.Request) (k
 	return d.brokers().Request(ctx, nodeID, req)
 }
 
+func (d *dialer) ObserveBrokers(clusterID string, brokers []codec.Node) bool {
+	return d.brokers().ObserveBrokers(clusterID, brokers)
+}
+
 func (d *dialer) ObserveNodes(named ...codec.Node) { d.brokers().ObserveNodes(named...) }
 
 func (d *dialer) CachedRemoteStorage(topic string) codec.RemoteStorage {

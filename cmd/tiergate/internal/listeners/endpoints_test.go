@@ -59,6 +59,11 @@ func (d *dialed) DialAddress(_ context.Context, address string) (net.Conn, error
 	return nil, errDialed
 }
 
+func (d *dialed) ObserveBrokers(_ string, brokers []codec.Node) bool {
+	d.ObserveNodes(brokers...)
+	return true
+}
+
 func (d *dialed) ObserveNodes(...codec.Node) {}
 
 func (d *dialed) CachedRemoteStorage(string) codec.RemoteStorage { return codec.RemoteStorageUnknown }
