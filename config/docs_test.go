@@ -57,8 +57,8 @@ func defaultOf(t *testing.T, key string) string {
 func keysWithRows() []string {
 	passwords := strictyaml.Names(strictyaml.FieldsOf(reflect.TypeFor[TLSPasswords]()))
 	return slices.DeleteFunc(Keys(), func(key string) bool {
-		block, name, _ := strings.Cut(key, ".tls.")
-		return block != "upstream" && slices.Contains(passwords, name)
+		block, name, _ := strings.Cut(key, "tls.")
+		return block != "upstream." && slices.Contains(passwords, name)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"tiergate/config"
@@ -24,6 +25,8 @@ type block struct {
 	text string
 	// todo is what the user must do before it works.
 	todo []string
+	// prefix tells the variables and missing files of this block from those of another one.
+	prefix string
 }
 
 // set adds a key unless its value is empty.
@@ -59,7 +62,7 @@ func variableOf(key string) string { return "TIERGATE_" + strings.ToUpper(key) }
 // variable adds a key that names an environment variable. It is used for a secret that is in no file that a
 // configuration could read.
 func (b *block) variable(key, what string) {
-	name := variableOf(key)
+	name := variableOf(b.prefix + key)
 	b.text += fmt.Sprintf("    %s_env: %s # set this variable to %s\n", key, name, what)
 	b.todo = append(b.todo, fmt.Sprintf("set the environment variable %s to %s", name, what))
 }
@@ -81,6 +84,7 @@ func (b *block) password(key, name string) {
 
 // missing adds the key of a file that the user must write.
 func (b *block) missing(key, name, what string) {
+	name = b.prefix + name
 	b.text += fmt.Sprintf("    %s: %s # write %s of the properties to this file\n", key, name, what)
 	b.todo = append(b.todo, fmt.Sprintf("write %s of the properties to %s, beside the configuration", what, name))
 }
@@ -90,7 +94,6 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 	if t == nil {
 		return b
 	}
-	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
 	if slices.Equal(t.CipherSuites, ciphersuite.OfVersion(nil, tls.VersionTLS13)) {
 		b.set("min_version", string(config.TLSVersion13))
 	} else {
@@ -99,8 +102,27 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 	if t.Insecure {
 		b.text += "    insecure_skip_verify: true\n"
 		t = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}
-		ca = ""
+		f.TLSCA = ""
 	}
+	b.stores(t, f, strconv.Quote(f.CommandConfig))
+	if t.AnyHost && len(t.CAs) > 0 {
+		b.text += "    skip_hostname_verification: true\n"
+	}
+	head := "  tls:\n"
+	if b.text == "" {
+		head = "  tls: {}\n"
+	}
+	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate from the system's CAs
+		head = "  # Unlike with the properties, host names are verified: " +
+			"set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
+	}
+	b.text = head + b.text
+	return b
+}
+
+// stores adds the keys for CAs and for a client certificate. source says where the properties have their passwords.
+func (b *block) stores(t *login.TLS, f login.Flags, source string) {
+	ca, cert := cmp.Or(f.TLSCA, t.CAFile), cmp.Or(f.TLSCert, t.CertFile)
 	b.file("ca_file", ca)
 	b.file("cert_file", cert)
 	b.file("key_file", cmp.Or(f.TLSKey, t.KeyFile))
@@ -120,22 +142,37 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 			used = len(t.CAs) > 0
 		}
 		if property := "ssl." + key + ".password"; used && slices.Contains(t.Passwords, property) {
-			b.variable(key+"_password", fmt.Sprintf("the value of %s in %q", property, f.CommandConfig))
+			b.variable(key+"_password", fmt.Sprintf("the value of %s in %s", property, source))
 		}
 	}
-	if t.AnyHost && len(t.CAs) > 0 {
-		b.text += "    skip_hostname_verification: true\n"
+}
+
+// tokenTLS adds the block token_endpoint_tls, unless it would be empty.
+func (b *block) tokenTLS(s *login.SASL, commandConfig string) {
+	t := tokenTLSOf(s)
+	if t == nil {
+		return
 	}
-	head := "  tls:\n"
-	if b.text == "" {
-		head = "  tls: {}\n"
+	inner := block{prefix: "token_endpoint_"}
+	inner.stores(t, login.Flags{}, fmt.Sprintf("sasl.jaas.config of %q", commandConfig))
+	inner.list("cipher_suites", t.CipherSuites)
+	if inner.text == "" {
+		return
 	}
-	if t.AnyHost && len(t.CAs) == 0 { // anybody can get a certificate from the system's CAs
-		head = "  # Unlike with the properties, host names are verified: " +
-			"set server_name to a name in the brokers' certificates, or ca_file and skip_hostname_verification.\n" + head
+	b.text += "    token_endpoint_tls:\n"
+	for line := range strings.Lines(inner.text) {
+		b.text += "  " + line
 	}
-	b.text = head + b.text
-	return b
+	b.todo = append(b.todo, inner.todo...)
+}
+
+// tokenTLSOf returns the TLS settings for the token endpoint, or nil. Those of properties have been read, and cannot fail.
+func tokenTLSOf(s *login.SASL) *login.TLS {
+	if s == nil || s.TokenTLS == nil {
+		return nil
+	}
+	t, _ := s.TokenTLS()
+	return t
 }
 
 // saslBlock returns upstream.sasl; it may be empty. endpoint returns the YAML value for the URL of a token endpoint.
@@ -162,6 +199,7 @@ func saslBlock(s *login.SASL, f login.Flags, endpoint func(url string) string) (
 	if s.TokenEndpoint != "" {
 		b.text += fmt.Sprintf("    token_endpoint: %s\n", endpoint(s.TokenEndpoint))
 	}
+	b.tokenTLS(s, f.CommandConfig)
 	b.list("scopes", s.Scopes)
 	var extensions []string
 	for _, name := range slices.Sorted(maps.Keys(s.Extensions)) {

@@ -56,9 +56,16 @@ func Export(l login.Login, dir string) (yaml string, env []string, err error) {
 		return "", nil, err
 	}
 	if l.TLS != nil {
-		if l.TLS, err = asPEM(l.TLS, dir); err != nil {
+		if l.TLS, err = asPEM(l.TLS, dir, ""); err != nil {
 			return "", nil, err
 		}
+	}
+	if t := tokenTLSOf(l.SASL); t != nil {
+		if t, err = asPEM(t, dir, "token_endpoint_"); err != nil {
+			return "", nil, err
+		}
+		l.SASL = new(*l.SASL)
+		l.SASL.TokenTLS = func() (*login.TLS, error) { return t, nil }
 	}
 
 	if s := l.SASL; s != nil && s.Kerberos == nil && s.Username != "" {
@@ -78,8 +85,8 @@ func Export(l login.Login, dir string) (yaml string, env []string, err error) {
 	return yaml, env, nil
 }
 
-// asPEM returns the same settings with files in dir, which need no password.
-func asPEM(original *login.TLS, dir string) (*login.TLS, error) {
+// asPEM returns the same settings with files in dir, which need no password. Their names begin with prefix.
+func asPEM(original *login.TLS, dir, prefix string) (*login.TLS, error) {
 	t := *original
 	t.Passwords = nil
 	t.KeyAlias = ""
@@ -89,7 +96,7 @@ func asPEM(original *login.TLS, dir string) (*login.TLS, error) {
 		for _, ca := range t.CAs {
 			cas = append(cas, ca.Raw)
 		}
-		t.CAFile = filepath.Join(dir, "ca.pem")
+		t.CAFile = filepath.Join(dir, prefix+"ca.pem")
 		if err := writePEM(t.CAFile, "CERTIFICATE", cas...); err != nil {
 			return nil, err
 		}
@@ -102,11 +109,11 @@ func asPEM(original *login.TLS, dir string) (*login.TLS, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.KeyFile = filepath.Join(dir, "client.key")
+	t.KeyFile = filepath.Join(dir, prefix+"client.key")
 	if err := writePEM(t.KeyFile, "PRIVATE KEY", key); err != nil {
 		return nil, err
 	}
-	t.CertFile = filepath.Join(dir, "client.pem")
+	t.CertFile = filepath.Join(dir, prefix+"client.pem")
 	return &t, writePEM(t.CertFile, "CERTIFICATE", t.Certificate.Certificate...)
 }
 

@@ -6,6 +6,7 @@ package loginconfig
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"strings"
 	"testing"
@@ -93,6 +94,46 @@ func TestEnabledProtocolsAreExported(t *testing.T) {
 		got, _, err := Export(l, t.TempDir())
 		if err != nil || !strings.HasPrefix(got, want) || strings.Contains(got, "TLS_AES_") {
 			t.Errorf("%s: %s (%v), want\n%s", protocols, got, err, want)
+		}
+	}
+}
+
+// The token endpoint has its own block, files and variables, beside those for the brokers.
+func TestTLSOfTheTokenEndpoint(t *testing.T) {
+	trusting := func(name string) *login.TLS {
+		ca, err := authority.New(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		block, _ := pem.Decode(ca.PEM())
+		return &login.TLS{CAs: []*x509.Certificate{{Raw: block.Bytes}}, CAFile: "/" + name + ".jks", Passwords: []string{"ssl.truststore.password"}}
+	}
+	ofEndpoint := trusting("endpoint")
+	l := login.Login{TLS: trusting("brokers"), SASL: &login.SASL{
+		Mechanism: login.OAuthBearer, Username: "id", Password: func() (string, error) { return "s", nil },
+		TokenEndpoint: "https://idp.invalid/token", TokenTLS: func() (*login.TLS, error) { return ofEndpoint, nil },
+	}}
+
+	const want = "    token_endpoint_tls:\n      ca_file: \"/endpoint.jks\"\n      truststore_password_env: TIERGATE_TOKEN_ENDPOINT_TRUSTSTORE_PASSWORD #"
+	if keys := Translate(l, login.Flags{CommandConfig: "client.properties"}); !strings.Contains(keys.YAML, want) || len(keys.ToDo) != 3 {
+		t.Errorf("%s%q\nwant three steps, and\n%s", keys.YAML, keys.ToDo, want)
+	}
+
+	yaml, env, err := Export(l, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	cfg, err := config.Parse("exported", []byte("monitor: {}\nupstream:\n  bootstrap_servers: [kafka:9092]\n"+yaml))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, file := range map[string]config.File{"brokers": cfg.Upstream.TLS.CAFile, "endpoint": cfg.Upstream.SASL.TokenEndpointTLS.CAFile} {
+		if _, cas, err := config.ReadCAs(file); err != nil || cas[0].Subject.CommonName != name {
+			t.Errorf("%s does not have the CA of the %s: %v", file, name, err)
 		}
 	}
 }

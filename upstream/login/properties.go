@@ -21,32 +21,6 @@ import (
 // maxFileSize bounds a properties file, a password and a token.
 const maxFileSize textfile.MiB = 4
 
-// unsupported are properties that change how a client connects, and are not supported.
-func unsupported() map[string]string {
-	return map[string]string{ //nolint:gosec // G101: names of properties, no credentials
-		"ssl.engine.factory.class":             "give PEM, PKCS #12 or JKS files instead",
-		"ssl.provider":                         "give PEM, PKCS #12 or JKS files instead",
-		"sasl.login.class":                     "use one of Kafka's own login modules",
-		"sasl.oauthbearer.assertion.file":      "use client credentials or a token file",
-		"sasl.oauthbearer.jwt.retriever.class": "use client credentials or a token file, which need no class",
-	}
-}
-
-// callbackHandlers are classes whose work is done here. Source: the packages
-// org.apache.kafka.common.security.oauthbearer, in Kafka 3 with "secured", aws-msk-iam-auth, and
-// strimzi-kafka-oauth.
-func callbackHandlers() []string {
-	return []string{
-		"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
-		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
-		"software.amazon.msk.auth.iam.IAMClientCallbackHandler",
-		"io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler",
-	}
-}
-
-// mskOAuthHandler signs IAM requests as tokens for OAUTHBEARER.
-const mskOAuthHandler = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler"
-
 // javaProperties are the properties of a file. Those that were read are removed.
 type javaProperties map[string]string
 
@@ -126,22 +100,10 @@ func (p javaProperties) login(j Java) (l Login, err error) {
 		return l, err
 	}
 	maps.DeleteFunc(p, func(key, _ string) bool { return strings.HasPrefix(key, "config.providers") })
-	var faults []error
-	hints := unsupported()
-	for _, key := range slices.Sorted(maps.Keys(hints)) {
-		if p.take(key) != "" {
-			faults = append(faults, fmt.Errorf("%s is not supported: %s", key, hints[key]))
-		}
+	if err := p.mskOAuth(); err != nil {
+		return l, err
 	}
-	for _, key := range []string{"sasl.login.callback.handler.class", "sasl.client.callback.handler.class"} {
-		switch class := p.take(key); {
-		case class == mskOAuthHandler:
-			return l, fmt.Errorf("%s is MSK's IAM by way of OAUTHBEARER, which is not supported: set sasl.mechanism=AWS_MSK_IAM, which "+
-				"uses the same port and credentials, and remove the callback handlers", key)
-		case class != "" && !slices.Contains(callbackHandlers(), class):
-			faults = append(faults, fmt.Errorf("%s=%s is not supported: tiergate cannot run Java classes", key, class))
-		}
-	}
+	faults := p.classes()
 	// Both are read in any case, so that keys without effect under this protocol are not reported.
 	secured, err := p.tls(j)
 	authentication, saslErr := p.sasl(j)
@@ -226,6 +188,7 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 		t.KeyFile = p.take("ssl.key.location")
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
+	faults = append(faults, p.revocation(j, &t))
 	p.cipherSuites(&t)
 	faults = append(faults, p.enabledProtocols(&t))
 	const identification = "ssl.endpoint.identification.algorithm"
@@ -233,6 +196,22 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 	algorithm := p.take(identification)
 	t.AnyHost = given && algorithm == "" || strings.EqualFold(algorithm, "none") // the second is librdkafka's
 	return &t, errors.Join(faults...)
+}
+
+// revocation handles the settings with which a client refuses revoked certificates. tiergate does not check that.
+func (p javaProperties) revocation(j Java, t *TLS) error {
+	if t.Insecure {
+		return nil // The client would accept a revoked certificate too.
+	}
+	// This option is for a whole process, such as a broker, whose properties cannot turn it off for tiergate.
+	if option := "com.sun.net.ssl.checkRevocation"; strings.EqualFold(j.System[option], "true") {
+		t.Warnings = append(t.Warnings, "-D"+option+" has no effect here: tiergate does not check whether a server's certificate is revoked")
+	}
+	if p.take("ssl.crl.location") != "" {
+		return errors.New("ssl.crl.location is not supported: tiergate does not check whether a server's certificate is revoked; " +
+			"to connect without that check, use a copy of the file without this key")
+	}
+	return nil
 }
 
 // sasl takes the keys of Kafka's Java clients, and in second place those of librdkafka and Strimzi.
@@ -248,7 +227,7 @@ func (p javaProperties) sasl(j Java) (*SASL, error) {
 	}
 	options, err := parseJAAS(jaas)
 	// With any mechanism, so that these keys are not reported.
-	oauthErr := p.oauth(s, options)
+	oauthErr := p.oauth(j, s, options)
 	ticketed, kerberosErr := p.kerberos(j, options)
 	switch {
 	case staticErr != nil && s.Mechanism != AWSMSKIAM && s.Mechanism != OAuthBearer:
@@ -315,7 +294,7 @@ func withoutScheme(name string) string {
 }
 
 // oauth takes the keys of OAUTHBEARER. options are those of the login module.
-func (p javaProperties) oauth(s *SASL, options map[string]string) error {
+func (p javaProperties) oauth(j Java, s *SASL, options map[string]string) error {
 	const prefix = "sasl.oauthbearer."
 	extensions := map[string]string{}
 	for _, pair := range parse.List(p.take(prefix + "extensions")) {
@@ -346,11 +325,10 @@ func (p javaProperties) oauth(s *SASL, options map[string]string) error {
 			return fmt.Errorf("sasl.jaas.config: %s is not supported: use client credentials, or a token file", key)
 		}
 	}
-	if options["oauth.ssl.truststore.location"] != "" {
-		return errors.New("sasl.jaas.config: oauth.ssl.truststore.location is not supported: remove it, and name a PEM file " +
-			"with the CAs of the token endpoint in the environment variable SSL_CERT_FILE")
+	if err := s.setEndpoint(endpoint); err != nil {
+		return err
 	}
-	return s.setEndpoint(endpoint)
+	return p.tokenTLS(j, s, options)
 }
 
 // setEndpoint sets where tokens come from: for Kafka, the URL of a file is a token file.

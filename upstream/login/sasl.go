@@ -69,6 +69,8 @@ type SASL struct {
 	// 4.4), and Scopes are what is requested there; none: the endpoint's default.
 	TokenEndpoint string
 	Scopes        []string
+	// TokenTLS returns the TLS settings for one request to TokenEndpoint. If it is nil, the system's CAs are used.
+	TokenTLS func() (*TLS, error)
 	// Extensions are sent next to the token (KIP-342).
 	Extensions map[string]string
 	// DelegationToken says that Username and Password are the id and the HMAC of a delegation token
@@ -215,6 +217,10 @@ func (e endpoint) Token() (*oauth2.Token, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), tokenTimeout)
 	defer cancel()
+	ctx, err = e.withClient(ctx)
+	if err != nil {
+		return nil, err
+	}
 
 	var token *oauth2.Token
 	request := func() (failure lockout.Failure, err error) {
@@ -311,6 +317,9 @@ func (e endpoint) explain(err error, secret string) error {
 	var refused *oauth2.RetrieveError
 	if !errors.As(err, &refused) {
 		err = withoutURL(err)
+		if explained := explainTokenTLS(err); explained != nil {
+			return explained
+		}
 		if _, network := errors.AsType[*net.OpError](err); network { // no text of the endpoint
 			return err
 		}
