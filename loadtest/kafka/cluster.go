@@ -36,6 +36,8 @@ const (
 type Options struct {
 	// Version is the Kafka version, such as Kafka41.
 	Version string
+	// ClusterID is a Kafka Uuid, which is 22 characters of base64. The default is the same for all clusters.
+	ClusterID string
 	// Nodes are the nodes of the cluster. The default is one node with id 1.
 	Nodes []NodeOptions
 	// TieredStorage applies to every node. It is off by default.
@@ -305,7 +307,7 @@ func (c *Cluster) Admin() *kadm.Client { return c.admin }
 func (c *Cluster) Jars() Jars { return c.jars }
 
 // ClusterID is the cluster id of every cluster of this package.
-func (c *Cluster) ClusterID() string { return clusterID }
+func (c *Cluster) ClusterID() string { return cmp.Or(c.options.ClusterID, clusterID) }
 
 // Node returns the node with that id; nil when there is none.
 func (c *Cluster) Node(nodeID int32) *Node {

@@ -185,7 +185,8 @@ func (n *Node) Wipe(ctx context.Context) error {
 
 // format writes the metadata that a KRaft node needs before its first start.
 func (n *Node) format(ctx context.Context) error {
-	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: []string{"format", "-t", clusterID, "-c", n.PropertiesPath()}})
+	args := []string{"format", "-t", n.cluster.ClusterID(), "-c", n.PropertiesPath()}
+	r, err := n.jars.Run(ctx, Tool{Class: "kafka.tools.StorageTool", Args: args})
 	if err == nil && r.ExitCode != 0 {
 		err = errors.New(r.String())
 	}

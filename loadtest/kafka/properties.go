@@ -12,8 +12,7 @@ import (
 	"strings"
 )
 
-// clusterID is an arbitrary Kafka Uuid, which is 22 characters of base64. All clusters can share it, because they never
-// connect to each other.
+// clusterID is the default of Options.ClusterID. Clusters can share it, because they never connect to each other.
 const clusterID = "dGllcmdhdGUtdGVzdHMtMQ"
 
 // baseProperties make a small, quick broker and controller.
