@@ -89,4 +89,12 @@ func (l *logins) dialed(conn net.Conn, address string) net.Conn {
 	return l.guard.Dialed(conn, address)
 }
 
+// passOver returns an error if a dial is of no use, because its login would be withheld.
+func (l *logins) passOver(address string) error {
+	if l.guard == nil {
+		return nil
+	}
+	return l.guard.PassOver(address)
+}
+
 func (l *logins) paused() bool { return l.guard != nil && l.guard.Paused() }

@@ -18,6 +18,7 @@ import (
 
 	"tiergate/cache"
 	"tiergate/codec"
+	"tiergate/internal/lockout"
 	"tiergate/internal/lookup"
 	"tiergate/upstream/login"
 )
@@ -156,7 +157,7 @@ func (c *Cluster) requestBrokerList(ctx context.Context) ([]codec.Node, error) {
 	contacts := c.dialer.contacts.Load()
 	list, err := c.listBrokers(ctx, c.client)
 	// The error is only that of the last broker that was tried, so it does not show whether any has responded.
-	if err != nil && c.dialer.contacts.Load() != contacts {
+	if err != nil && c.dialer.contacts.Load() != contacts || errors.As(err, new(*lockout.Error)) {
 		err = loginError{err}
 	}
 	return list.nodes, err

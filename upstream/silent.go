@@ -131,10 +131,13 @@ func (s *silence) close() {
 	s.probes.Wait()
 }
 
-// dial is dialService for brokers that are not silent.
+// dial is dialService for brokers that are neither silent nor passed over because of a paused login.
 func (s *silence) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if err := s.refusal(address); err != nil {
 		return nil, brokerDialError{&net.OpError{Op: "dial", Net: network, Err: err}}
+	}
+	if err := s.cluster.opts.logins.passOver(address); err != nil {
+		return nil, err
 	}
 	began := time.Now()
 	conn, err := s.cluster.dialer.dialService(ctx, network, address)

@@ -4,6 +4,7 @@
 package lockout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,8 +98,24 @@ func (c *conn) withhold(secret Secret) error {
 		return nil
 	}
 	c.guard.note(paused)
-	if secret.state().pausesAll() || !c.guard.hasOtherBroker(secret) {
-		return paused
+	return cmp.Or(c.guard.passOver(paused), error(paused))
+}
+
+// PassOver returns an error if logins at a broker are paused, and kgo should take its request to another broker. A
+// dialer calls it first, because kgo may come back to the same broker many times for one request. If no other broker
+// is left, the dial goes on: its outcome shows whether the broker is up, and the request then fails for good.
+func (g *Guard) PassOver(address string) error {
+	paused := g.secret().paused(address)
+	if paused == nil {
+		return nil
+	}
+	g.note(paused)
+	return g.passOver(paused)
+}
+
+func (g *Guard) passOver(paused *Error) error {
+	if paused.secret.state().pausesAll() || !g.hasOtherBroker(paused.secret) {
+		return nil
 	}
 	return brokerError{&net.OpError{Op: "write", Net: "tcp", Err: paused}}
 }

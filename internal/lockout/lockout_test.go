@@ -313,6 +313,9 @@ func TestRequestsPassOverAPausedBroker(t *testing.T) {
 			if _, got := errors.AsType[*net.OpError](err); got != want || !errors.Is(err, errWrong) {
 				t.Errorf("%s: %v; passes over: %t, want %t", when, err, got, want)
 			}
+			if err := guard.PassOver("a"); (err != nil) != want {
+				t.Errorf("%s: before the dial: %v; want it passed over: %t", when, err, want)
+			}
 		}
 
 		guard.secret().refused("a", errWrong, Uncounted)
