@@ -83,6 +83,8 @@ type SASL struct {
 	// TokenEndpoint issues tokens for OAUTHBEARER. Username is the client id then, and the
 	// password is the client secret.
 	TokenEndpoint TokenEndpoint `yaml:"token_endpoint"`
+	// TokenEndpointTLS is nil if the system's CAs verify TokenEndpoint, and it wants no client certificate.
+	TokenEndpointTLS *TokenEndpointTLS `yaml:"token_endpoint_tls"`
 	// Scopes are requested from TokenEndpoint.
 	Scopes []Text `yaml:"scopes"`
 	// Extensions are sent beside each token for OAUTHBEARER.

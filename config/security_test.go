@@ -213,7 +213,7 @@ func TestSecurityFaults(t *testing.T) {
 		`f:3:80: upstream.sasl.password_env: conflicts with password_file: remove one of them`)
 	upstream("sasl: {mechanism: PLAIN, username: u, password: secret}",
 		"f:3:9: upstream.sasl: missing password: want password_file, or password_env with the name of an environment variable",
-		`f:3:41: upstream.sasl.password: unknown key: want one of mechanism, username, password_file, password_env, token_file, token_endpoint, scopes, extensions, keytab_file, service_name, krb5_conf_file`)
+		`f:3:41: upstream.sasl.password: unknown key: want one of mechanism, username, password_file, password_env, token_file, token_endpoint, token_endpoint_tls, scopes, extensions, keytab_file, service_name, krb5_conf_file`)
 	upstream("sasl: {mechanism: OAUTHBEARER}",
 		"f:3:9: upstream.sasl: missing token: want token_file, or token_endpoint with username (the client id) and the client secret")
 	upstream("sasl: {mechanism: OAUTHBEARER, token_file: password, username: u}",

@@ -199,6 +199,7 @@ func (d *decoder) scheme(path, block string) {
 
 func (d *decoder) sasl(path string, s *SASL) {
 	d.resolve(&s.TokenFile)
+	d.tokenEndpointTLS(path, s)
 	if d.Missing(path + ".mechanism") {
 		d.Fault(path+".mechanism", "missing: want %s", option{&s.Mechanism}.wanted())
 	}

@@ -59,6 +59,8 @@ upstream:
   # for the client id in username and the client secret in password_file.
   #   token_file: secrets/token
   #   token_endpoint: https://idp.example.com/oauth2/token
+  #   token_endpoint_tls:               # only for a private CA or a client certificate; the keys are those of tls
+  #     ca_file: certs/idp-ca.pem
   #   scopes: [kafka]
   #   extensions: [logicalCluster=lkc-1234]
   # For GSSAPI (Kerberos), with the principal in username:

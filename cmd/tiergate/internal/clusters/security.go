@@ -69,6 +69,7 @@ func authentication(of *config.SASL) *login.SASL {
 	s := &login.SASL{
 		Mechanism: login.Mechanism(of.Mechanism), Username: string(of.Username), Password: of.Password,
 		TokenFile: string(of.TokenFile), TokenEndpoint: string(of.TokenEndpoint), Scopes: texts(of.Scopes), Extensions: map[string]string{},
+		TokenTLS: tokenTLS(of.TokenEndpointTLS),
 	}
 	if of.Mechanism == config.SASLGSSAPI {
 		s.Kerberos = &login.Kerberos{Keytab: string(of.KeytabFile), Service: string(of.ServiceName), Config: string(of.Krb5ConfFile)}
