@@ -170,7 +170,7 @@ func TestKeyStores(t *testing.T) {
 		"cert_file: ca-first.jks, keystore_password_file: " + file + ", ca_file: trust.jks",
 		"cert_file: client.pem, key_file: aes256.key, key_password_env: PASSWORD, ca_file: trust.p12, truststore_password_env: PASSWORD",
 	} {
-		c, err := Parse("../internal/input/tlsfile/testdata/f", []byte(secured("  tls: {"+block+"}\n", "")))
+		c, err := Parse("../internal/input/tlsfile/testdata/f", []byte(secured("  tls: {share_identity: true, "+block+"}\n", "")))
 		if err != nil {
 			t.Fatal(err)
 		}

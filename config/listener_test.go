@@ -289,6 +289,7 @@ func TestClusterSecurity(t *testing.T) {
 	dir := certificateFiles(t)
 	yaml := strings.NewReplacer(
 		"metadata_refresh: 7s", "tls: {ca_file: ca.pem}, sasl: {mechanism: PLAIN, username: me, password_file: password}",
+		`"h:2-3", advertised_host: h`, `"h:2-3", advertised_host: h, tls: false`,
 		`"h:5-6", advertised_host: h`, `"h:5-6", advertised_host: h, tls: {cert_file: a.pem, key_file: b.key}`,
 	).Replace(twoClusters)
 	file := filepath.Join(dir, "f")

@@ -49,7 +49,8 @@ type UpstreamTLS struct {
 	KeyFile  File `yaml:"key_file"`
 	// KeyAlias chooses one key of a key store. If it is empty, tiergate uses the key whose CA the broker names.
 	KeyAlias Text `yaml:"key_alias"`
-	// ShareIdentity confirms that clients are meant to get the permissions of the client certificate.
+	// ShareIdentity lets sessions use the client certificate. A cluster with that certificate and listeners needs
+	// either ShareIdentity or ClientIdentity.
 	ShareIdentity bool `yaml:"share_identity"`
 	// ServerName is the name that every broker's certificate must have; empty: the host
 	// that was dialed.

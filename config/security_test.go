@@ -70,7 +70,7 @@ func rsaKey(t *testing.T) []byte {
 // secured is a file with blocks put in at the places where they belong.
 func secured(upstream, listener string) string {
 	return "upstream:\n  bootstrap_servers: [\"kafka-0:9092\"]\n" + upstream +
-		"listeners:\n  - name: a\n    direct: {\"0.0.0.0:9092\": \"kafka-0:9092\"}\n" + listener
+		"listeners:\n  - name: a\n    direct: {\"127.0.0.1:9092\": \"kafka-0:9092\"}\n" + listener
 }
 
 func TestSecurity(t *testing.T) {
@@ -85,8 +85,8 @@ func TestSecurity(t *testing.T) {
 	}{
 		{"  tls: {}\n", "", &UpstreamTLS{MinVersion: "1.2"}, nil, nil},
 		{
-			"  tls: {ca_file: ca.pem, cert_file: both.pem, key_file: both.pem, server_name: kafka.internal, min_version: 1.3}\n", "",
-			&UpstreamTLS{CAFile: in("ca.pem"), CertFile: in("both.pem"), KeyFile: in("both.pem"), ServerName: "kafka.internal", MinVersion: "1.3"},
+			"  tls: {ca_file: ca.pem, cert_file: both.pem, key_file: both.pem, share_identity: true, server_name: kafka.internal, min_version: 1.3}\n", "",
+			&UpstreamTLS{CAFile: in("ca.pem"), CertFile: in("both.pem"), KeyFile: in("both.pem"), ShareIdentity: true, ServerName: "kafka.internal", MinVersion: "1.3"},
 			nil, nil,
 		},
 		{

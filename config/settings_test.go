@@ -99,7 +99,7 @@ func TestSettingsHideSecrets(t *testing.T) {
 		"{mechanism: OAUTHBEARER, token_file: hunter2}":                                                                                "token_file",
 		"{mechanism: OAUTHBEARER, username: u, password_file: hunter2, token_endpoint: \"https://idp.example.com/token?key=hunter2\"}": "password_file",
 	} {
-		got := settingsOf(t, filepath.Join(dir, "f"), secured("  tls: {ca_file: ca.pem, cert_file: a.pem, key_file: a.key}\n  sasl: "+sasl+"\n", "")+"admin: {password_file: hunter2}\n")
+		got := settingsOf(t, filepath.Join(dir, "f"), secured("  tls: {ca_file: ca.pem, cert_file: a.pem, key_file: a.key, share_identity: true}\n  sasl: "+sasl+"\n", "")+"admin: {password_file: hunter2}\n")
 		if strings.Contains(got, secret) || strings.Contains(got, "PRIVATE") {
 			t.Errorf("%s: a secret in\n%s", sasl, got)
 		}

@@ -32,6 +32,7 @@ func (d *decoder) security(c located) {
 	if t := c.Upstream.TLS; t != nil && t.ClientIdentity != nil {
 		d.clientIdentity(c)
 	}
+	d.access(c)
 }
 
 // admin checks the files of the block admin.

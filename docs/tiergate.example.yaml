@@ -26,7 +26,7 @@ upstream:
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
   #   key_file: tls/tiergate.key        # default: the key in cert_file
   #   key_alias: kafka                  # for a store with several keys
-  #   share_identity: false             # true: clients are meant to have the permissions of cert_file
+  #   share_identity: false             # true: all clients use cert_file; cert_file needs this or client_identity
   #   server_name: kafka.internal       # default: the host that is dialed
   #   skip_hostname_verification: false # true: verifies the CA only
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
@@ -95,6 +95,7 @@ listeners:
     #   node_host: b$(node_id).kafka.example.com
     #   advertised_port: 443            # default: the port of bind
     # TLS with clients. Changed files are loaded without a restart.
+    # With upstream.tls, a listener beyond loopback needs this block, or tls: false.
     # tls:
     #   cert_file: tls/server.pem       # valid for advertised_host; followed by its intermediates
     #   key_file: tls/server.key

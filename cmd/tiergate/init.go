@@ -26,6 +26,8 @@ func (c *InitCmd) Help() string {
 		`The configuration refers to secrets by file or environment variable, and never contains one. ` +
 		`Notes on standard error say which variables to set.
 
+If the login has a client certificate, the file must say whether clients may use it. Add --share-identity, or choose in the file.
+
 Example:
 
     tiergate init --bootstrap-servers kafka:9092 > tiergate.yaml
@@ -55,7 +57,7 @@ func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
 	if err != nil {
 		return err
 	}
-	for _, note := range cluster.InitNotes() {
+	for _, note := range cluster.InitNotes(c.Ports) {
 		fmt.Fprintln(streams.Err, "note: before you use the configuration,", note)
 	}
 	_, err = io.WriteString(streams.Out, text)

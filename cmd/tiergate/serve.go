@@ -54,6 +54,7 @@ func (c *ServeCmd) Help() string {
 With --bootstrap-servers, tiergate uses the configuration that "tiergate init" would print: ` +
 		`one port on 127.0.0.1 for each broker that it finds at the start. ` +
 		`These ports have no TLS, and clients log in with their own SASL. tiergate prints the settings that clients need. ` +
+		`If the login has a client certificate, all clients would use it, so tiergate starts only with --share-identity. ` +
 		`The upload monitor is on, so the status page says whether uploads to remote storage are late. --no-monitor turns it off. ` +
 		`With --any-list-offsets-version, clients that lack version 11 of ListOffsets can request -6 too.
 

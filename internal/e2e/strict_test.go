@@ -89,7 +89,7 @@ func (s *secured) testCertificateAndSASL(t *testing.T, ctx context.Context) {
 
 	on := s.tlsSide(bothListener, "auto")
 	on.client = fmt.Sprintf("    tls: {cert_file: %q, key_file: %q, client_ca_file: %q}\n", s.file("gate.pem"), s.file("gate.key"), s.file("ca.pem"))
-	on.upstream = fmt.Sprintf("  tls: {ca_file: %q, cert_file: %q, key_file: %q}\n", s.file("ca.pem"), s.file("gate.pem"), s.file("gate.key"))
+	on.upstream = fmt.Sprintf("  tls: {ca_file: %q, cert_file: %q, key_file: %q, share_identity: true}\n", s.file("ca.pem"), s.file("gate.pem"), s.file("gate.key"))
 	g := s.guard(t, ctx, on)
 	g.tls.Certificates = append(g.tls.Certificates, pair.TLS())
 	testCheck(t, ctx, g)
@@ -111,7 +111,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 	must(t, authority.Write(s.file(alice), []byte(passwordOf(alice))))
 	s.testOffsets(t, ctx, g, "--tls-ca", s.file("ca.pem"), "--tls-cert", s.file("client.pem"), "--tls-key", s.file("client.pem"),
 		"--sasl-mechanism", "SCRAM-SHA-512", "--sasl-username", alice, "--sasl-password-file", s.file(alice))
-	s.testLoad(t, ctx, broker, "--command-config", config(loader))
+	s.testLoad(t, ctx, broker, "--command-config", config(loader), "--share-identity")
 }
 
 // testCheck runs `tiergate check` with the configuration of a running tiergate. It reads the

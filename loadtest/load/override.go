@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"tiergate/internal/loginconfig"
 	"tiergate/loadtest/gate"
 )
 
@@ -50,6 +51,9 @@ func (s *Scenario) with(o Options) (*Scenario, []string, error) {
 	})
 	if len(c.Targets) == 0 {
 		return nil, nil, fmt.Errorf("scenario %s: no target is left (%s)", s.Name, missing)
+	}
+	if slices.ContainsFunc(c.Targets, c.lendsCertificate) {
+		return nil, nil, loginconfig.ErrUndecided
 	}
 	c.Clusters = slices.DeleteFunc(c.Clusters, func(k Cluster) bool {
 		return !slices.ContainsFunc(c.Targets, func(t Target) bool { return t.Cluster == k.Name })
@@ -185,13 +189,20 @@ func (s *Scenario) impossible(t Target) string {
 	return ""
 }
 
-// setAccess applies Options.Login and Options.ConnectTo to the existing clusters. It refuses options that need such a
+// lendsCertificate reports whether a target would use the client certificate of the login without the user's consent.
+func (s *Scenario) lendsCertificate(t Target) bool {
+	c := s.cluster(t.Cluster)
+	return t.Kind == TargetTiergate && c.sharing.Undecided(c.login)
+}
+
+// setAccess applies the login and Options.ConnectTo to the existing clusters. It refuses options that need such a
 // cluster if there is none.
 func (s *Scenario) setAccess(o Options) error {
 	applied := false
 	for i := range s.Clusters {
 		if c := &s.Clusters[i]; c.Kind == ClusterExisting {
 			c.login = o.Login
+			c.sharing = o.Sharing
 			c.connectTo = o.ConnectTo
 			applied = true
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/config"
+	"tiergate/internal/loginconfig"
 	"tiergate/loadtest/gate"
 	"tiergate/loadtest/internal/budget"
 	"tiergate/loadtest/machine"
@@ -40,6 +41,8 @@ type Options struct {
 	Targets []string
 	// Login is how clients connect to existing clusters and external targets.
 	Login login.Login
+	// Sharing lets a tiergate that the run starts use the client certificate of Login for its clients.
+	Sharing loginconfig.Sharing
 	// ConnectTo has the addresses of existing clusters and external targets that are dialed at another host and port.
 	ConnectTo config.ConnectTo
 	// WriteLimit is the most that the run writes to an existing cluster, in bytes before replication. With 0, the limit

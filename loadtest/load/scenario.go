@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tiergate/config"
+	"tiergate/internal/loginconfig"
 	"tiergate/loadtest/fault"
 	"tiergate/loadtest/report"
 	"tiergate/upstream/login"
@@ -53,8 +54,9 @@ type Cluster struct {
 	Properties map[string]string `yaml:"properties"`
 	// Bootstrap are the addresses of an existing cluster.
 	Bootstrap []string `yaml:"bootstrap" for:"existing"`
-	// login and connectTo are how clients connect to an existing cluster. They come from Options.
+	// login, sharing and connectTo are how clients connect to an existing cluster. They come from Options.
 	login     login.Login
+	sharing   loginconfig.Sharing
 	connectTo config.ConnectTo
 }
 

@@ -22,6 +22,7 @@ type RunCmd struct {
 	Cluster     string `help:"Overrides the scenario's clusters: real (started here; needs Java 17 and Maven), sim (simulated in this process), or HOST:PORT,... of an existing cluster." placeholder:"real|sim|HOST:PORT"`
 	login.Flags `embed:"" group:"Connecting to an existing cluster with TLS and SASL"`
 	Forwards    loginconfig.Forwards `embed:""`
+	Sharing     loginconfig.Sharing  `embed:""`
 	WriteLimit  string               `help:"The most that the run has on the disks of an existing cluster, before replication, such as 2GiB. With its replicas, it may be up to half of the free space of the fullest disk. Default: a tenth of that space, or 40MiB if the space is unknown." placeholder:"SIZE"`
 	Prefix      string               `help:"Begins the names of the run's topics, groups and transactional ids. Default: load-." placeholder:"TEXT"`
 	Target      []string             `help:"Use only this target, by name. May be repeated." placeholder:"NAME"`
@@ -110,7 +111,7 @@ func (c *RunCmd) Run(stop program.Stop, env *Env) error {
 	}
 	o := load.Options{
 		Scenario: scenario, Tool: env.build(), Cluster: c.Cluster, Login: as, Targets: c.Target, Duration: c.Duration, Rounds: c.Rounds, Phases: c.Phase,
-		ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
+		Sharing: c.Sharing, ConnectTo: connectTo, WriteLimit: c.writeLimit, Prefix: c.Prefix, Profile: c.Profile, Now: stop.Now,
 	}
 	plan, err := load.Plan(o) // also for a real run, which must not create its directory if it is refused
 	if err != nil {

@@ -321,7 +321,7 @@ func TestConfigurations(t *testing.T) {
 		"kafka from TLS 1.3, skip false, roots true, ALPN []; kafka from TLS 1.3, skip false, roots true, ALPN []")
 	f("  tls: {insecure_skip_verify: true}\n", "", broker,
 		"kafka-0 from TLS 1.2, skip true, roots false, ALPN []; kafka-1 from TLS 1.2, skip true, roots false, ALPN []")
-	f("  tls: {cert_file: tls.crt, key_file: tls.key}\n", "", func(b *bed) string {
+	f("  tls: {cert_file: tls.crt, key_file: tls.key, share_identity: true}\n", "", func(b *bed) string {
 		c, err := b.Broker("")("kafka-0").GetClientCertificate(&tls.CertificateRequestInfo{})
 		return fmt.Sprint(c.Leaf.Subject, err)
 	}, "CN=both <nil>")

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -205,20 +204,13 @@ func (f front) client(name string) client {
 	return client{address: kafka.Loopback(f.ports[1]), tls: f.tls(name)}
 }
 
-func (f front) awaitLog(t *testing.T, text string) {
-	t.Helper()
-	await(t, "the log line "+text, func(context.Context) error {
-		return equal(strings.Contains(string(value(os.ReadFile(filepath.Clean(f.LogPath())))(t)), text), true)
-	})
-}
-
-// check runs `tiergate check`. Its lines with PROBLEM and INSECURE must have the wanted texts, in order.
+// check runs `tiergate check`. Its lines with PROBLEM must have the wanted texts, in order.
 func (f front) check(t *testing.T, exitCode int, want ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), stand.Binary(), "check", "--config", f.ConfigPath())
 	out, err := cmd.CombinedOutput()
 	found := slices.DeleteFunc(strings.Split(string(out), "\n"), func(line string) bool {
-		return !strings.HasPrefix(line, "PROBLEM:") && !strings.HasPrefix(line, "INSECURE:")
+		return !strings.HasPrefix(line, "PROBLEM:")
 	})
 	if cmd.ProcessState.ExitCode() != exitCode || !slices.EqualFunc(found, want, strings.Contains) {
 		t.Errorf("check ended with %v, want exit code %d and %q:\n%s", err, exitCode, want, out)
@@ -263,21 +255,23 @@ func (c lab) hostName(t *testing.T) {
 	c.newFront(t, "share_identity: true", c.listenerTLS()).check(t, 2, "skip_hostname_verification")
 }
 
-// Without client_identity, a client without any credential has the rights of tiergate.
+// With share_identity, a client without any credential has the rights of tiergate.
 func (c lab) sharedIdentity(t *testing.T) {
-	const warning = "every client tiergate's permissions, even a client without any credential"
-	f := c.newFront(t, anyHost, fmt.Sprintf("tls: {cert_file: %q}", c.file("broker.pem")))
-	f.check(t, 0, warning)
+	anybody := fmt.Sprintf("tls: {cert_file: %q}", c.file("broker.pem"))
+	c.newFront(t, anyHost, anybody).check(t, 1)
+	f := c.newFront(t, anyHost+", share_identity: true", anybody)
+	f.check(t, 0)
 	f.start(t)
-	f.awaitLog(t, warning)
 	nobody := f.client("no certificate")
 	must(t, equal(nobody.produce(t.Context(), sharedTopic), "written"))
 
 	keys := forwarding("allowed_subjects: ['*'], " + c.issuer("issuer.pem"))
-	must(t, f.Configure(f.config(keys, fmt.Sprintf("tls: {cert_file: %q}", c.file("broker.pem")))))
+	must(t, f.Configure(f.config(keys, anybody)))
 	f.check(t, 1) // a listener that wants no certificate cannot have client_identity
 	must(t, f.Configure(f.config(keys, c.listenerTLS())))
 	must(t, f.Reload(t.Context()))
+	must(t, f.Configure(f.config(anyHost, anybody)))
+	wantText(t, "a reload without a choice", fmt.Sprint(f.Reload(t.Context())), "share_identity: true")
 	must(t, equal(nobody.produce(t.Context(), sharedTopic), "refused"))
 	must(t, equal(f.client("allowed").produce(t.Context(), sharedTopic), "TOPIC_AUTHORIZATION_FAILED"))
 }

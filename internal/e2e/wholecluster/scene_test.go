@@ -85,7 +85,7 @@ func (s *scene) useSASL() {
 
 // useCertificates switches on mutual TLS on both sides of tiergate, and returns the two blocks.
 func (s *scene) useCertificates() (upstream, listener settings) {
-	upstream = settings{"ca_file": s.keys.ca, "cert_file": s.keys.server}
+	upstream = settings{"ca_file": s.keys.ca, "cert_file": s.keys.server, "share_identity": true}
 	listener = settings{"cert_file": s.keys.server, "client_ca_file": s.keys.ca}
 	s.upstream["bootstrap_servers"] = s.addresses(withCertificates)
 	s.upstream["tls"] = upstream

@@ -160,6 +160,7 @@ var states = []struct {
 		s.failHandshakes()
 		identity := settings{"allowed_subjects": []string{"CN=bob"}, "issuer": settings{"cert_file": s.keys.issuer}}
 		upstream["client_identity"] = identity
+		delete(upstream, "share_identity")
 		s.launch(refused, `reason="identity_denied"`)
 		return s.reloadAfter(func() { identity["allowed_subjects"] = []string{"CN=" + user} })
 	}},
@@ -167,6 +168,7 @@ var states = []struct {
 		upstream, _ := s.useCertificates()
 		identity := settings{"allowed_subjects": []string{"*"}, "certificates": []settings{{"cert_file": s.keys.server}}}
 		upstream["client_identity"] = identity
+		delete(upstream, "share_identity")
 		s.launch(refused, `reason="identity_unavailable"`)
 		return s.reloadAfter(func() { identity["issuer"] = settings{"cert_file": s.keys.issuer} })
 	}},

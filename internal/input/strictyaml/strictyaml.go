@@ -64,6 +64,8 @@ type Decoder struct {
 	// Faulty are the paths of invalid values. They are reported already, and faults that
 	// follow from them are not reported.
 	Faulty map[string]bool
+	// Off are the paths of optional blocks that the file switches off with false. Otherwise they count as missing.
+	Off map[string]bool
 	// Texts is the text of each scalar value, by path, with its variables replaced.
 	Texts map[string]string
 
@@ -89,7 +91,7 @@ type Decoder struct {
 // NewDecoder returns a decoder whose faults begin with the name of the file.
 func NewDecoder(file string, schema Schema) *Decoder {
 	return &Decoder{
-		Places: map[string]Place{}, Faulty: map[string]bool{}, Texts: map[string]string{},
+		Places: map[string]Place{}, Faulty: map[string]bool{}, Off: map[string]bool{}, Texts: map[string]string{},
 		schema: schema, file: file, expanded: map[string]expansion{}, switches: map[string]bool{},
 	}
 }

@@ -61,6 +61,7 @@ func (d *Decoder) optional(path string, n *Node, into reflect.Value) {
 		if on, err := parse.Bool(n.Value); err == nil && len(strings.TrimSpace(n.Value)) > 1 {
 			if !on {
 				delete(d.Places, path)
+				d.Off[path] = true
 				return
 			}
 			n = &Node{Kind: yaml.MappingNode, Line: n.Line, Column: n.Column}

@@ -20,10 +20,12 @@ import (
 	"tiergate/upstream/login"
 )
 
-// Ports are the flags that say where a generated configuration listens. All ports are on loopback.
+// Ports are the flags that say where a generated configuration listens, and what its clients get there. All ports are on loopback.
 type Ports struct {
 	Port  uint16 `placeholder:"PORT" help:"Port on 127.0.0.1 that clients connect to. The brokers' ports follow it. Default: 9192."`
 	Admin string `placeholder:"HOST:PORT" help:"Address of the admin port (admin.address). Default: 127.0.0.1:9644."`
+
+	loginconfig.Sharing `embed:""`
 }
 
 func (p Ports) bootstrap() int { return int(cmp.Or(p.Port, defaultPort)) }
@@ -47,12 +49,21 @@ func (c *Cluster) Init(at Ports) (string, error) {
 	if _, err := c.parse(at, ""); err != nil { // the files of the login may be those of another machine
 		return "", err
 	}
-	return c.text(at, loginconfig.Translate(c.login, c.flags).YAML)
+	return c.text(at, c.loginKeys(at))
+}
+
+// loginKeys returns the keys of upstream for the login.
+func (c *Cluster) loginKeys(at Ports) string {
+	return at.Apply(c.login, loginconfig.Translate(c.login, c.flags).YAML)
 }
 
 // InitNotes say what the user must do before the file of Init works.
-func (c *Cluster) InitNotes() []string {
+func (c *Cluster) InitNotes(at Ports) []string {
 	notes := loginconfig.Translate(c.login, c.flags).ToDo
+	if at.Undecided(c.login) {
+		notes = append(notes, "choose share_identity or client_identity in upstream.tls, as the comments there explain; "+
+			"--share-identity writes the former")
+	}
 	if c.onlyAsJava {
 		notes = append(notes, "give the brokers' certificates their host names as subject alternative names, "+
 			"which a configuration requires, or set upstream.tls.skip_hostname_verification")
@@ -63,7 +74,11 @@ func (c *Cluster) InitNotes() []string {
 // Config returns the configuration whose text Init returns. If the login has settings that a configuration cannot
 // express, Config also returns the login.
 func (c *Cluster) Config(at Ports) (cfg *config.Config, beside login.Login, err error) {
-	if c.flags.CommandConfig != "" || len(c.InitNotes()) > 0 {
+	if at.Undecided(c.login) {
+		return nil, beside, fmt.Errorf("%w. To let each client keep its own identity instead, "+
+			`run "tiergate init" with the same flags, and choose client_identity in its file`, loginconfig.ErrUndecided)
+	}
+	if c.flags.CommandConfig != "" || len(c.InitNotes(at)) > 0 {
 		beside = c.login
 	}
 	cfg, err = c.config(at, beside)
@@ -74,11 +89,12 @@ func (c *Cluster) config(at Ports, beside login.Login) (*config.Config, error) {
 	if beside != (login.Login{}) {
 		return c.parse(at, "")
 	}
-	return c.parse(at, loginconfig.Translate(c.login, c.flags).YAML)
+	return c.parse(at, c.loginKeys(at))
 }
 
 // withoutPorts is Config without listeners and admin port.
 func (c *Cluster) withoutPorts(at Ports) (*config.Config, login.Login, error) {
+	at.ShareIdentity = true // No client will connect.
 	elsewhere := *c
 	elsewhere.servers = []string{"broker.invalid:9092"} // a configuration refuses brokers at its own ports
 	cfg, beside, err := elsewhere.Config(at)
@@ -103,9 +119,6 @@ func (l Loaded) Insecure() []string {
 	}
 	if as.TLS != nil {
 		of.Upstream.TLS = &config.UpstreamTLS{InsecureSkipVerify: as.TLS.Insecure}
-		if as.TLS.Certificate != nil {
-			of.Upstream.TLS.CertFile = "--command-config"
-		}
 	}
 	if as.SASL != nil {
 		of.Upstream.SASL = &config.SASL{Mechanism: config.SASLMechanism(as.SASL.Mechanism)}

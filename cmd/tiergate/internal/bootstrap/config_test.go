@@ -6,6 +6,7 @@ package bootstrap
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	"tiergate/cmd/tiergate/internal/listeners"
+	"tiergate/internal/loginconfig"
 	"tiergate/upstream/login"
 )
 
@@ -84,13 +86,11 @@ func TestLoginOfProperties(t *testing.T) {
 			t.Errorf("%v\n%swant %s, and no secret", err, text, want)
 		}
 	}
-	c.login.SASL = nil
-	cfg, as, err := c.Config(Ports{})
-	if err != nil {
-		t.Fatal(err)
+	if _, _, err := c.Config(Ports{}); !errors.Is(err, loginconfig.ErrUndecided) {
+		t.Errorf("got %v, want the refusal to lend the certificate", err)
 	}
-	if got := (Loaded{Config: cfg, Login: as}).Insecure(); len(got) != 1 || !strings.Contains(got[0], "give every client tiergate's permissions") {
-		t.Errorf("warnings %q, want that of a shared certificate", got)
+	if _, _, err := c.withoutPorts(Ports{}); err != nil {
+		t.Errorf("check lends nothing, but got %v", err)
 	}
 }
 

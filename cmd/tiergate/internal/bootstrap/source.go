@@ -42,6 +42,8 @@ func NewSource(flag, argument string, cluster Flags, at Ports, features Features
 		return s, fmt.Errorf("two configurations, %q and %q: want one", flag, argument)
 	case s.File == "" && len(s.BootstrapServers) == 0:
 		return s, errors.New("want a configuration (--config FILE) or brokers (--bootstrap-servers HOST:PORT)")
+	case s.File != "" && s.ShareIdentity:
+		return s, errors.New("--share-identity works only with --bootstrap-servers: in a configuration file, set upstream.tls.share_identity: true")
 	case s.File != "" && (len(s.BootstrapServers) > 0 || len(s.ConnectTo) > 0 || cluster.Flags != login.Flags{} || at != Ports{}):
 		return s, errors.New("a configuration file already sets the brokers, TLS, SASL and ports: use either the file or the flags")
 	case s.File != "" && s.NoMonitor:

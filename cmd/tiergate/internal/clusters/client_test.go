@@ -78,15 +78,6 @@ func TestSASLExtensions(t *testing.T) {
 	}
 }
 
-// With SASL at the brokers' port, each client has its own user.
-func TestCertificateBesideSASL(t *testing.T) {
-	sasl := config.NamedCluster{}
-	sasl.Upstream.TLS, sasl.Upstream.SASL = &config.UpstreamTLS{CertFile: "tls.crt"}, &config.SASL{Mechanism: config.SASLPlain}
-	if got := Insecure(sasl); got != nil {
-		t.Errorf("got %q, want no warning", got)
-	}
-}
-
 // The headers are those of sections 2.1 and 2.2 of HAProxy's proxy-protocol.txt.
 func TestLocalHeader(t *testing.T) {
 	for send, want := range map[config.SendProxyProtocol]string{

@@ -105,10 +105,6 @@ func Insecure(of config.NamedCluster) []string {
 			"upstream.tls.insecure_skip_verify is true, so broker certificates are not verified, and an attacker on the network "+
 				"can read and change all traffic, passwords included; remove it, and set upstream.tls.ca_file to the CA of the brokers")
 	}
-	// On a port with SASL, the broker takes the user from SASL, so the service client needs SASL too.
-	if tls != nil && tls.CertFile != "" && sasl == nil && !tls.ShareIdentity && tls.ClientIdentity == nil && len(of.Listeners) > 0 {
-		list = append(list, sharedIdentity(of.Listeners))
-	}
 	if tls == nil && sasl != nil && sasl.Mechanism == config.SASLPlain {
 		list = append(list, "upstream.sasl uses PLAIN without upstream.tls, so the password is sent unencrypted; "+
 			"configure upstream.tls, or use a SCRAM mechanism")
@@ -117,20 +113,4 @@ func Insecure(of config.NamedCluster) []string {
 		list = append(list, "upstream.sasl uses OAUTHBEARER without upstream.tls, so the token is sent unencrypted; configure upstream.tls")
 	}
 	return list
-}
-
-// sharedIdentity says who gets the permissions of tiergate's client certificate.
-func sharedIdentity(listeners []config.Listener) string {
-	var open []string
-	for _, l := range listeners {
-		if l.TLS == nil || l.TLS.ClientAuth != config.ClientAuthRequire {
-			open = append(open, "listener "+string(l.Name))
-		}
-	}
-	text := "upstream.tls.cert_file is set without upstream.sasl, " +
-		"so brokers that identify users by certificate give every client tiergate's permissions"
-	if len(open) > 0 {
-		text += ", even a client without any credential (" + strings.Join(open, ", ") + ")"
-	}
-	return text + "; set upstream.tls.client_identity, use a broker port with SASL, or set upstream.tls.share_identity: true if this is intended"
 }
