@@ -53,6 +53,7 @@ Exit codes:
     1   the configuration is invalid
     2   a broker cannot be reached, has no port, shares its address with another one, or -6 is unsupported there;
         or the brokers belong to several clusters; or a certificate has expired;
+        or clients would refuse the certificate of a listener;
         or a broker refuses a certificate of client_identity
     64  invalid command line`
 }

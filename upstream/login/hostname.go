@@ -39,6 +39,11 @@ func verifyServer(sent []*x509.Certificate, roots *x509.CertPool, host string) e
 	return err
 }
 
+// NamesHost reports whether a certificate is valid for a host by the rules of Go or by those of Java.
+func NamesHost(c *x509.Certificate, host string) bool {
+	return c.VerifyHostname(host) == nil || javaMatches(c, strings.ToLower(strings.TrimSuffix(host, ".")))
+}
+
 // javaMatches reports whether a host matches a certificate by the rules that Java has and Go lacks: the common name
 // counts if there are no DNS names, and the first label may contain a star. Neither rule applies to an IP address.
 // Source: sun.security.util.HostnameChecker.

@@ -2,7 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package certs keeps the TLS configurations of a proxy current. It reloads the certificate and key files when they
-// change. If the new files are invalid, it keeps the previous configuration.
+// change. If the new files are invalid, or if clients would refuse a renewed certificate, it keeps the previous
+// configuration.
 //
 // The contents of the files are compared every few seconds. Polling works on every file system, and it notices renamed
 // files, rewritten files, and Kubernetes secrets, where a link to a directory is replaced.
@@ -53,6 +54,10 @@ type source struct {
 	files   []config.File
 	load    func() (*material, error)
 	current atomic.Pointer[material]
+	// hosts returns the hosts that clients verify. It is nil unless the block is that of a server.
+	hosts func() []string
+	// reported is failed, once that has been logged.
+	reported atomic.Pointer[error]
 
 	// Store.mu guards the fields below.
 
@@ -60,7 +65,8 @@ type source struct {
 	seen [sha256.Size]byte
 	// failed is why those files could not be loaded, or nil.
 	failed error
-	warned bool
+	// held was loaded from those files, but is worse than current. That can change with the time or the brokers.
+	held *material
 	// expired holds the certificate warnings that have already been logged.
 	expired map[string]bool
 }
@@ -152,7 +158,9 @@ func (s *Store) addCluster(of config.NamedCluster) {
 // addServer adds the tls block of a server.
 func (s *Store) addServer(name string, labels []string, t *config.ListenerTLS) *source {
 	files := append(t.PasswordFiles(), t.CertFile, t.KeyFile, t.ClientCAFile, t.ClientCRLFile)
-	return s.add(name, labels, files, func() (*material, error) { return loadListener(name, t) })
+	src := s.add(name, labels, files, func() (*material, error) { return loadListener(name, t) })
+	src.hosts = func() []string { return nil }
+	return src
 }
 
 func (s *Store) add(name string, labels []string, files []config.File, load func() (*material, error)) *source {
@@ -244,24 +252,34 @@ func (s *Store) poll() {
 		switch now := fingerprint(src.files); {
 		case now != src.seen:
 			src.seen = now
-			src.warned = false
 			s.reload(src)
-		case src.failed != nil && !src.warned:
+		case src.held != nil && src.regression(src.current.Load(), src.held, s.now()) == nil:
+			s.use(src, src.held)
+		case src.failed != nil && src.reported.Load() == nil:
 			s.warnFailed(src)
 		}
 	}
 	s.warnExpired()
 }
 
-// reload loads a new configuration. If that fails, it keeps the old one.
+// reload loads a new configuration. If that fails, or if the new one is worse, it keeps the old one.
 func (s *Store) reload(src *source) {
-	m, err := src.load()
-	src.failed = err
-	if err != nil {
-		return
+	src.reported.Store(nil)
+	src.held, src.failed = src.load()
+	if src.failed == nil {
+		src.failed = src.regression(src.current.Load(), src.held, s.now())
 	}
+	if src.failed == nil {
+		s.use(src, src.held)
+	}
+}
+
+// use gives a configuration to new connections.
+func (s *Store) use(src *source, m *material) {
 	src.current.Store(m)
-	src.warned = false
+	src.held = nil
+	src.failed = nil
+	src.reported.Store(nil)
 	clear(src.expired)
 	s.metrics.reloads.WithLabelValues(resultOK).Inc()
 	attrs := []any{"for", src.name}
@@ -278,7 +296,7 @@ func (s *Store) reload(src *source) {
 }
 
 func (s *Store) warnFailed(src *source) {
-	src.warned = true
+	src.reported.Store(new(src.failed))
 	s.metrics.reloads.WithLabelValues(resultFailed).Inc()
 	s.log.Warn("TLS files could not be reloaded; the previous ones stay in use", "for", src.name, "error", src.failed)
 }

@@ -86,7 +86,7 @@ func (b *bench) faults() []fault {
 		{
 			name: "certificate has expired", metric: daysLeft, alert: "TiergateCertificateExpired", also: []string{"TiergateConnectionsRefused"},
 			log: "a certificate has expired", status: "expired",
-			begin: func(context.Context) error { return b.certify("fourth", -1) }, end: renew,
+			begin: func(context.Context) error { return b.certifyFor("fourth", 30*time.Second) }, end: renew,
 		},
 		{
 			name: "reload of an invalid configuration", metric: "tiergate_config_last_reload_successful", alert: "TiergateReloadFailed",

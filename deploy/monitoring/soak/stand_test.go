@@ -182,9 +182,13 @@ func (b *bench) nodes(last int) string {
 
 // certify gives the listener a certificate that expires in some days.
 func (b *bench) certify(name string, days int) error {
-	day := 24 * time.Hour
+	return b.certifyFor(name, time.Duration(days)*24*time.Hour+time.Hour)
+}
+
+// certifyFor gives the listener a certificate that is valid now, because tiergate loads no other one.
+func (b *bench) certifyFor(name string, left time.Duration) error {
 	pair, err := b.ca.Issue(authority.Leaf{
-		Name: name, Hosts: []string{"127.0.0.1"}, NotBefore: time.Now().Add(-90 * day), NotAfter: time.Now().Add(time.Duration(days)*day + time.Hour),
+		Name: name, Hosts: []string{"127.0.0.1"}, NotBefore: time.Now().AddDate(0, 0, -90), NotAfter: time.Now().Add(left),
 	})
 	if err != nil {
 		return err

@@ -39,6 +39,8 @@ type Leaf struct {
 	RawSubject []byte
 	// CA makes it an intermediate authority.
 	CA bool
+	// ClientOnly leaves serverAuth out of its extendedKeyUsage.
+	ClientOnly bool
 	// Extensions are added, such as name constraints.
 	Extensions []pkix.Extension
 }
@@ -83,6 +85,9 @@ func template(leaf Leaf) *x509.Certificate {
 		BasicConstraintsValid: true,
 		RawSubject:            leaf.RawSubject,
 		ExtraExtensions:       leaf.Extensions,
+	}
+	if leaf.ClientOnly {
+		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	}
 	if leaf.CA {
 		t.IsCA = true

@@ -28,7 +28,7 @@ func (s *statusPage) collect(ctx context.Context, q query) (status.Page, error) 
 	}
 	now, of := time.Now(), s.gateway.Snapshot()
 	found, at := s.brokers(ctx, of.Set)
-	report := check.Report{Clusters: found, Certificates: of.TLS.Lives()}
+	report := check.Report{Clusters: found, Certificates: of.TLS.Lives(), TLS: of.TLS}
 	uploads, replicas := monitorsOf(of.Clusters), surveyedOf(of.Clusters)
 	p := status.Page{
 		Host: s.host, Version: of.Version, At: now, Fault: of.NotReady,

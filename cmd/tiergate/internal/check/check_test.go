@@ -314,7 +314,7 @@ func TestCheckOfSeveralClusters(t *testing.T) {
 	all := c.All()
 	lost := broker(3, -1)
 	lost.Err = errors.New("refused")
-	found := Report{own: misnamed(c, tls), Clusters: []Cluster{
+	found := Report{TLS: tls, Clusters: []Cluster{
 		{cfg: c, NamedCluster: all[0], nodes: []upstream.Capability{broker(0, 10), lost, broker(7, 10)}},
 		{cfg: c, NamedCluster: all[1], nodes: []upstream.Capability{broker(0, 9)}, direct: map[string]upstream.Capability{"two-1:19092": broker(1, 11)}},
 	}}
@@ -331,12 +331,12 @@ two      0     kafka-0:9092  b0.two.example.com:443                             
 two      1     kafka-1:9092  (unchanged)                                                         4.2 or later  up to 11     on              by broker    the broker supports -6; tiergate passes requests through unchanged
 
 PROBLEM: cluster "one": node 3 (kafka-3:9092) cannot be reached: refused
+PROBLEM: cluster "two": listener "names": its certificate (CN=tiergate) is not valid for the advertised host b0.two.example.com, so clients that verify host names (the default) refuse it: use a certificate that has the advertised hosts in subjectAltName
 note: cluster "one": listener "range" has no address for node 3 (kafka-3:9092), node 7 (kafka-7:9092), so they are hidden from clients (unmapped_nodes: hide)
 note: cluster "one": listener "addresses" has no address for node 0 (kafka-0:9092), node 7 (kafka-7:9092), so these addresses are passed through to clients (unmapped_nodes: passthrough)
 note: cluster "two": clients of 10.0.0.9:9092 leave tiergate after the first response, because node 1 advertises its own address two-1:19092: set advertised.listeners of the broker to an address of tiergate, or use a listener that rewrites addresses
-note: listener "names": its certificate (CN=tiergate) is not valid for sni.node_host, such as b0.two.example.com, so clients that verify host names (the default) refuse it: use a certificate that has this name in subjectAltName
 
-1 problem found.
+2 problems found.
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -356,5 +356,31 @@ func TestHostsStayText(t *testing.T) {
 	}
 	if got := out.String(); strings.Count(got, oddHostEscaped) != 4 || strings.ContainsAny(got, "\x1b\u009b\t\r\x7f\u202e") {
 		t.Errorf("got %q, want %s in both tables, a problem and a note", got, oddHostEscaped)
+	}
+}
+
+// Clients of a direct listener verify the hosts that the brokers advertise, and a sidecar needs only one of them.
+func TestCertificateOfADirectListener(t *testing.T) {
+	c, l := fixture.Listener(t, `{name: a, direct: {"0.0.0.0:9092": "127.0.0.1:19092"}}`)
+	found := Cluster{
+		cfg: c, NamedCluster: c.All()[0], nodes: []upstream.Capability{broker(0, 10), broker(1, 10)},
+		direct: map[string]upstream.Capability{"127.0.0.1:19092": {NodeID: -1}},
+	}
+	for _, test := range []struct {
+		leaf            authority.Leaf
+		problems, notes int
+	}{
+		{authority.Leaf{Hosts: []string{"kafka-1"}}, 0, 0},
+		{authority.Leaf{Hosts: []string{"kafka-7"}}, 1, 0},
+		{authority.Leaf{Name: "kafka-1"}, 0, 1},
+	} {
+		pair, err := authority.SelfSigned(test.leaf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		problems, notes := found.certificateProblems(l, pair.Certificate), found.certificateNotes(l, pair.Certificate)
+		if len(problems) != test.problems || len(notes) != test.notes {
+			t.Errorf("%+v: problems %q, notes %q", test.leaf, problems, notes)
+		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 
 // Problems are faults that clients notice.
 func (f Report) Problems() []string {
-	return slices.Concat(f.failed, f.each(Cluster.problems), expired(f.Certificates, time.Now()))
+	return slices.Concat(f.failed, f.each(Cluster.problems), expired(f.Certificates, time.Now()), f.refusedCertificates())
 }
 
 // warnings are the insecure settings.
@@ -35,7 +35,7 @@ func (f Report) warnings() []string {
 
 // notes are what an operator should know but may intend.
 func (f Report) notes() []string {
-	return slices.Concat(f.each(Cluster.notes), f.own, expiring(f.Certificates, time.Now()))
+	return slices.Concat(f.each(Cluster.notes), f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
 }
 
 // each returns the lines of every cluster, each after the cluster's name if it has one.

@@ -28,6 +28,8 @@ type Report struct {
 	// Clusters are in the order of the configuration.
 	Clusters     []Cluster
 	Certificates []certs.Life
+	// TLS has the certificates of the listeners. If it is nil, they are not checked.
+	TLS *certs.Store
 	// own are notes on the configuration itself.
 	own []string
 	// bare is true if the user gave only brokers, and no configuration. insecure then lists the insecure settings of
@@ -90,8 +92,9 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	defer current.Close()
 	set := current.Load()
 	found.Certificates = set.TLS.Lives()
+	found.TLS = set.TLS
 	found.insecure = loaded.Insecure()
-	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
+	found.own = slices.Concat(cfg.Notes(), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)

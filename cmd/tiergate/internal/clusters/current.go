@@ -72,7 +72,11 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 		return err
 	}
 	next.Start(context.WithoutCancel(ctx)) // the clients run until they are closed
-	if err = next.reachable(ctx, old); err == nil {
+	err = next.reachable(ctx, old)
+	if err == nil {
+		err = next.TLS.CanReplace(old.TLS)
+	}
+	if err == nil {
 		next.AwaitUploads(ctx)
 		err = apply(next)
 	}
@@ -119,5 +123,6 @@ func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
 		}
 		next.Clusters = append(next.Clusters, one)
 	}
+	next.setHosts(next.TLS, cfg)
 	return next, nil
 }

@@ -227,9 +227,13 @@ func fixedKeys(old, next *config.Config) []string {
 }
 
 func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
+	const failure = "the upgrade failed: no new process has taken over; this one continues to serve clients"
 	g.changes.begin()
-	g.log.Info("starting a new process, which takes over the listening sockets")
 	s := g.Current()
+	if err := s.CheckSuccessor(g.opts.Load); err != nil {
+		return g.failed(failure, err)
+	}
+	g.log.Info("starting a new process, which takes over the listening sockets")
 	var known []handover.Cluster
 	for i, err := range s.List(ctx, func(*clusters.Cluster) bool { return true }) {
 		known = append(known,
@@ -238,7 +242,7 @@ func (g *Gateway) upgrade(ctx context.Context, admin net.Listener) error {
 	pid, err := handover.StartSuccessor(ctx, s.Config.Admin.Address.String(), g.opts.NodePorts, known,
 		append([]net.Listener{admin}, g.server.Listeners()...), saveMonitors(s))
 	if err != nil {
-		return g.failed("the upgrade failed: no new process has taken over; this one continues to serve clients", err)
+		return g.failed(failure, err)
 	}
 	g.changes.successor <- pid
 	return nil

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/rewrite"
 )
@@ -107,4 +108,26 @@ func Hosts(l config.Listener) []Host {
 	case config.KindDirect:
 	}
 	return nil
+}
+
+// VerifiedHosts lists the hosts for which clients of a listener verify its certificate, given the cluster's nodes.
+// Clients of a direct listener get the nodes' own hosts, of which only some may lead to this tiergate.
+func VerifiedHosts(l config.Listener, nodes []codec.Node) []string {
+	var hosts []string
+	switch l.Kind() {
+	case config.KindSNI:
+		hosts = append(hosts, string(l.SNI.BootstrapHost))
+		for _, n := range nodes {
+			hosts = append(hosts, l.SNI.NodeHost.Host(n.NodeID))
+		}
+	case config.KindDirect:
+		for _, n := range nodes {
+			hosts = append(hosts, n.Host)
+		}
+	case config.KindRange, config.KindAddresses:
+		for _, h := range Hosts(l) {
+			hosts = append(hosts, h.Name)
+		}
+	}
+	return hosts
 }
