@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
+	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 
@@ -106,4 +108,28 @@ func notFromPages(to http.HandlerFunc) http.HandlerFunc {
 		}
 		to(w, r)
 	}
+}
+
+// loopbackOrPassword keeps a page that names clients and topics from other machines, unless guard protects it.
+func loopbackOrPassword(cfg *config.Admin, to http.Handler) http.Handler {
+	if cfg.PasswordFile != "" {
+		return to
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !overLoopback(r) {
+			http.Error(w, "this page names clients and topics, so without a password it is served only at a loopback address. "+
+				"Set admin.password_file, and upgrade or restart tiergate. "+
+				"Or, if admin.address is 0.0.0.0, connect to 127.0.0.1, for example with kubectl port-forward or ssh -L", http.StatusForbidden)
+			return
+		}
+		to.ServeHTTP(w, r)
+	})
+}
+
+// overLoopback reports whether both ends of a request's connection have loopback addresses. The client's address alone
+// is not enough, because Istio's sidecar forwards the requests of other pods from 127.0.0.6 to the pod's address.
+func overLoopback(r *http.Request) bool {
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	remote, _ := netip.ParseAddrPort(r.RemoteAddr)
+	return local != nil && local.IP.IsLoopback() && remote.Addr().IsLoopback()
 }

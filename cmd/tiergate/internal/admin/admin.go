@@ -122,7 +122,7 @@ func (s *server) routes(cfg *config.Admin) http.Handler {
 		guarded.HandleFunc("GET /debug/pprof/trace", notFromOtherSites(cfg, lasting(pprof.Trace)))
 	}
 	guarded.HandleFunc("GET /alerts.yaml", alerts)
-	guarded.Handle("GET /status", s.status)
+	guarded.Handle("GET /status", loopbackOrPassword(cfg, s.status))
 	guarded.Handle("GET /{$}", http.RedirectHandler("status", http.StatusFound))
 
 	mux := http.NewServeMux()
