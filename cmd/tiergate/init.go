@@ -22,6 +22,7 @@ type InitCmd struct {
 // Help returns the text for --help.
 func (c *InitCmd) Help() string {
 	return `Reads the broker list, and prints a configuration with a port of 127.0.0.1 for each broker. ` +
+		`It names three brokers as bootstrap servers, so that tiergate can start while one is down. ` +
 		`The upload monitor is on in it, unless you add --no-monitor. ` +
 		`The configuration refers to secrets by file or environment variable, and never contains one. ` +
 		`Notes on standard error say which variables to set.
@@ -49,7 +50,7 @@ func (c *InitCmd) Validate() error {
 
 // Run prints the configuration.
 func (c *InitCmd) Run(ctx context.Context, streams *Streams) error {
-	cluster, err := bootstrap.Discover(ctx, c.Flags, c.Features, build().Software(), streams.Err)
+	cluster, err := bootstrap.DiscoverForFile(ctx, c.Flags, c.Features, build().Software(), streams.Err)
 	if err != nil {
 		return err
 	}

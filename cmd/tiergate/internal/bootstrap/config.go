@@ -151,8 +151,8 @@ upstream:
   # For clients on other machines, listen on 0.0.0.0 and advertise a name of this machine.
 %s  - name: clients
     bootstrap: "127.0.0.1:%d"
-%s`, program.Count(len(c.nodes), "broker"), list(c.servers), loginconfig.ConnectToKeys(c.connectTo)+login, c.listenerComment(),
-		at.bootstrap(), nodeKeys(ports))
+%s`, program.Count(len(c.nodes), "broker"), list(slices.Concat(c.servers, c.spareServers)), loginconfig.ConnectToKeys(c.connectTo)+login,
+		c.listenerComment(), at.bootstrap(), nodeKeys(ports))
 	if c.metadataTopic {
 		text += "earliest_pending_upload: metadata_topic # for Kafka 3.6 to 3.8; it needs READ on __remote_log_metadata\n"
 	}

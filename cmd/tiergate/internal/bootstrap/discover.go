@@ -4,6 +4,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,10 +31,13 @@ const (
 	// listTime bounds the request for the broker list, and versionsTime those for the brokers' versions.
 	listTime     = 20 * time.Second
 	versionsTime = 10 * time.Second
-	// identifyTime bounds the requests that show where --connect-to leads. Their connections are open by then.
+	// identifyTime bounds the requests that show where an address leads. Their connections are open by then.
 	identifyTime = 3 * time.Second
 	// maxProbes bounds the brokers that are asked at once.
 	maxProbes = 32
+	// fileServers is the number of brokers that a file names as bootstrap servers, so that tiergate can start while two
+	// of them are down.
+	fileServers = 3
 )
 
 // Flags are the command-line flags that name a cluster.
@@ -52,6 +56,8 @@ type Cluster struct {
 	flags     login.Flags
 	login     login.Login
 	connectTo config.ConnectTo
+	// spareServers are further bootstrap servers for a file.
+	spareServers []string
 	// nodes are the ids of the brokers, sorted.
 	nodes []int32
 	// keptPorts is that of Source.
@@ -72,6 +78,16 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func Discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
+	return discover(ctx, f, features, software, notes, 0)
+}
+
+// DiscoverForFile is Discover for a configuration that outlives this process, and so needs several bootstrap servers.
+func DiscoverForFile(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
+	return discover(ctx, f, features, software, notes, fileServers)
+}
+
+// discover looks for as many brokers as servers says, to make them bootstrap servers.
+func discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer, servers int) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
@@ -103,8 +119,39 @@ func Discover(ctx context.Context, f Flags, features Features, software string, 
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
+	c.spareServers = client.spareServers(ctx, lookup.Brokers(resp), servers)
 	c.featureKeys = features.keys(ctx, client)
 	return c, nil
+}
+
+// spareServers returns the advertised addresses that the bootstrap servers lack to name the wanted number of brokers.
+// A server that no broker advertises does not count, because it may be another name of a broker that is added.
+func (c *Client) spareServers(ctx context.Context, brokers []codec.Node, wanted int) []string {
+	if len(brokers) < 2 || len(c.servers) >= wanted {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(brokers), func(b codec.Node) bool {
+		return slices.ContainsFunc(c.servers, func(server string) bool { return strings.EqualFold(server, b.Address()) })
+	})
+	slices.SortFunc(others, func(a, b codec.Node) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	missing := wanted - (len(brokers) - len(others))
+
+	ctx, cancel := context.WithTimeout(ctx, versionsTime)
+	defer cancel()
+	var spare []string
+	for _, b := range others {
+		if len(spare) < missing && !slices.Contains(spare, b.Address()) && c.leadsToCluster(ctx, b) {
+			spare = append(spare, b.Address())
+		}
+	}
+	return spare
+}
+
+// leadsToCluster reports whether a broker of this cluster responds at a node's advertised address.
+func (c *Client) leadsToCluster(ctx context.Context, node codec.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	defer cancel()
+	return c.dialFailure(node.Address()) == nil && c.VerifyCluster(ctx, node.NodeID) == nil
 }
 
 // noteUnreachable names the brokers that could not be dialed at their advertised addresses. Behind a port forward,
