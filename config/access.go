@@ -5,8 +5,10 @@ package config
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
+	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
 )
 
@@ -57,4 +59,26 @@ func (l Listener) BeyondLoopback() bool {
 		hosts = append(hosts, r.Listen.Host)
 	}
 	return slices.ContainsFunc(hosts, func(host string) bool { return host != "" && !isLoopback(host) })
+}
+
+// OnLoopback reports whether a broker's address is known to lead to this machine, without a lookup in DNS.
+func (u Upstream) OnLoopback(address string) bool {
+	host, _, _ := parse.Address(u.ConnectTo.Lookup(address))
+	if ips := u.Hosts.Lookup(host); ips != nil {
+		return !slices.ContainsFunc(ips, func(ip netip.Addr) bool { return !ip.IsLoopback() })
+	}
+	return isLoopback(host)
+}
+
+// ChoosesPlaintext reports whether a cluster has upstream.tls: false, and does not merely lack that key.
+func (c *Config) ChoosesPlaintext(cluster Name) bool { return slices.Contains(c.plaintext, cluster) }
+
+func (d *decoder) plaintextClusters(c *Config) []Name {
+	var names []Name
+	for _, at := range d.clusters(c) {
+		if d.Off[strictyaml.Join(at.path, "upstream.tls")] {
+			names = append(names, at.Name)
+		}
+	}
+	return names
 }

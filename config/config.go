@@ -38,6 +38,8 @@ type Config struct {
 	notes []string
 	// spellings holds, by path, the values that contain variables, as they are written in the file.
 	spellings map[string]string
+	// plaintext are the clusters that have upstream.tls: false.
+	plaintext []Name
 }
 
 // All returns every cluster, in the order of the file. A file with one cluster at the top

@@ -28,7 +28,7 @@ func sameAs(t *testing.T, clean, typed string) {
 		t.Errorf("%s\n%v", typed, err)
 		return
 	}
-	if got.notes, got.spellings = nil, nil; !reflect.DeepEqual(got, want) {
+	if got.notes, got.spellings, got.plaintext = nil, nil, nil; !reflect.DeepEqual(got, want) {
 		t.Errorf("%s\ngot  %+v\nwant %+v", typed, got, want)
 	}
 }

@@ -36,6 +36,7 @@ func Parse(file string, data []byte) (*Config, error) {
 	}
 	c.notes = d.Notes()
 	c.spellings = d.Spellings()
+	c.plaintext = d.plaintextClusters(&c)
 	return &c, nil
 }
 

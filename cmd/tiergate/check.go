@@ -34,7 +34,7 @@ func (c *CheckCmd) Help() string {
 	return `Checks the file, then connects to every broker of the cluster. Prints the address that is advertised for each broker, and how ` +
 		`EARLIEST_PENDING_UPLOAD (-6) is served there: by the broker, by tiergate, or not at all, and why. ` +
 		`It also says whether replication passes through tiergate, and whether replicas can skip uploaded records. ` +
-		`It opens no port, so it can run beside a serving tiergate. Problems, insecure settings and notes are printed below the tables, one per line. ` +
+		`It opens no port, so it can run beside a serving tiergate. Problems, warnings and notes are printed below the tables, one per line. ` +
 		`Only a line with "PROBLEM" changes the exit code. If the terminal is too small, some details are left out. ` +
 		`Output to a pipe is always complete.
 
@@ -54,7 +54,9 @@ Exit codes:
     2   a broker cannot be reached, has no port, shares its address with another one, or -6 is unsupported there;
         or the brokers belong to several clusters; or a certificate has expired;
         or clients would refuse the certificate of a listener;
-        or a broker refuses a certificate of client_identity
+        or a broker refuses a certificate of client_identity;
+        or an ACL allows the address that tiergate connects from;
+        or tiergate's password or token would cross the network unencrypted
     64  invalid command line`
 }
 

@@ -202,7 +202,7 @@ func startSim(t *testing.T, opts sim.Options) *sim.Cluster {
 func startTwoListeners(t *testing.T, cluster *sim.Cluster, host, settings string) (p *process, at func(i int) string) {
 	t.Helper()
 	name, _, _ := strings.Cut(host, ".")
-	leaf, err := authority.SelfSigned(authority.Leaf{Name: name, Hosts: []string{host}})
+	leaf, err := authority.SelfSigned(authority.Leaf{Name: name, Hosts: []string{host, "*." + host}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,11 @@ func (c *Cluster) Init(at Ports) (string, error) {
 
 // loginKeys returns the keys of upstream for the login.
 func (c *Cluster) loginKeys(at Ports) string {
-	return at.Apply(c.login, loginconfig.Translate(c.login, c.flags).YAML)
+	keys := at.Apply(c.login, loginconfig.Translate(c.login, c.flags).YAML)
+	if s := c.login.SASL; c.login.TLS == nil && s != nil && (s.Mechanism == login.Plain || s.Mechanism == login.OAuthBearer) {
+		return "  tls: false # this port of the brokers has no TLS, so the secret of sasl is sent unencrypted\n" + keys
+	}
+	return keys
 }
 
 // InitNotes say what the user must do before the file of Init works.

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/certs"
-	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/lab/authority"
@@ -241,7 +240,7 @@ func TestCheckReportsBootstrapOfDirectListeners(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	found.direct["kafka-1:9092"] = upstream.Capability{NodeID: -1, Host: "kafka-1", Port: 9092, Versions: broker(1, 10).Versions}
-	if got := conclusion(found.problems(), clusters.Insecure(found.NamedCluster), found.risks, found.notes()); got != "OK." {
+	if got := conclusion(found.problems(), found.risks, found.notes()); got != "OK." {
 		t.Errorf("got %q", got)
 	}
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/codec"
 	"tiergate/config"
@@ -23,19 +22,14 @@ import (
 	"tiergate/upstream"
 )
 
-// Problems are faults that clients notice.
+// Problems are faults that clients notice, and hazards that nobody has chosen.
 func (f Report) Problems() []string {
 	return slices.Concat(f.failed, f.each(Cluster.problems), expired(f.Certificates, time.Now()), f.refusedCertificates())
 }
 
-// warnings are the insecure settings.
-func (f Report) warnings() []string {
-	return append(f.each(func(b Cluster) []string { return clusters.Insecure(b.NamedCluster) }), f.insecure...)
-}
-
 // notes are what an operator should know but may intend.
 func (f Report) notes() []string {
-	return slices.Concat(f.each(Cluster.notes), f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
+	return slices.Concat(f.each(Cluster.notes), f.insecureLogin, f.own, f.eachCertificate(Cluster.certificateNotes), expiring(f.Certificates, time.Now()))
 }
 
 // each returns the lines of every cluster, each after the cluster's name if it has one.
@@ -77,7 +71,7 @@ func (b Cluster) problems() []string {
 		}
 		named[r.Address()] = name
 	}
-	list = slices.Concat(list, b.indistinct, b.identityProblems())
+	list = slices.Concat(list, b.indistinct, b.identityProblems(), b.accessProblems())
 	var first upstream.BootstrapServer
 	for _, s := range b.servers {
 		switch {
@@ -209,7 +203,7 @@ func (b Cluster) notes() []string {
 	if b.risksErr != nil {
 		list = append(list, b.risksErr.Error())
 	}
-	list = slices.Concat(list, b.unverified, b.monitor, b.bypasses(), b.identityNotes())
+	list = slices.Concat(list, b.unverified, b.monitor, b.bypasses(), b.identityNotes(), b.accessNotes())
 	if kinds[Native] && kinds[Synthesised] {
 		list = append(list, "some brokers support -6 and some do not, as during a rolling upgrade; tiergate decides this per connection")
 	}

@@ -55,7 +55,7 @@ type brokerJSON struct {
 func (f Report) PrintJSON(w io.Writer) error {
 	all := reportJSON{
 		Clusters: []clusterJSON{}, Problems: printable(f.Problems()),
-		Insecure: printable(f.warnings()), Notes: printable(f.notes()),
+		Insecure: printable(f.insecure()), Notes: printable(f.notes()),
 	}
 	all.OK = len(all.Problems) == 0
 	all.Warnings = printable(f.risks())

@@ -164,13 +164,12 @@ func (f Report) addresses() []listeners.Row {
 // verdict returns the end of the report: the problems, warnings and notes, and the conclusion.
 func (f Report) verdict() string {
 	problems := f.Problems()
-	warnings := f.warnings()
 	notes := f.notes()
-	text := labelled("PROBLEM", problems) + labelled("INSECURE", warnings) + labelled("WARNING", f.risks()) + labelled("note", notes)
+	text := labelled("PROBLEM", problems) + labelled("WARNING", f.risks()) + labelled("note", notes)
 	if text != "" {
 		text = "\n" + text
 	}
-	text += "\n" + conclusion(problems, warnings, f.risks(), notes) + "\n"
+	text += "\n" + conclusion(problems, f.risks(), notes) + "\n"
 	if f.bare && len(problems) == 0 {
 		text += "Next: \"tiergate serve\" or \"tiergate init\", with the same flags.\n"
 	}
@@ -202,12 +201,10 @@ func DryRun(w io.Writer, cfg *config.Config, file string) error {
 	return err
 }
 
-func conclusion(problems, warnings, risks, notes []string) string {
+func conclusion(problems, risks, notes []string) string {
 	switch {
 	case len(problems) > 0:
 		return program.Count(len(problems), "problem") + " found."
-	case len(warnings) > 0:
-		return "OK, but INSECURE: see above."
 	case len(risks) > 0:
 		return "OK, but see the warnings."
 	case len(notes) > 0:

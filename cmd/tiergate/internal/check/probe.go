@@ -32,10 +32,10 @@ type Report struct {
 	TLS *certs.Store
 	// own are notes on the configuration itself.
 	own []string
-	// bare is true if the user gave only brokers, and no configuration. insecure then lists the insecure settings of
-	// the login, and failed says why no broker can be reached.
-	bare             bool
-	insecure, failed []string
+	// bare is true if the user gave only brokers, and no configuration. insecureLogin then lists the insecure settings
+	// of the login, and failed says why no broker can be reached.
+	bare                  bool
+	insecureLogin, failed []string
 }
 
 // Cluster has the results of check for one cluster.
@@ -70,6 +70,7 @@ type Cluster struct {
 	risksErr error
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
+	hostACLs   hostACLs
 }
 
 // Run checks a configuration and the brokers of its clusters. software is the version that is sent to the brokers.
@@ -93,13 +94,14 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	set := current.Load()
 	found.Certificates = set.TLS.Lives()
 	found.TLS = set.TLS
-	found.insecure = loaded.Insecure()
+	found.insecureLogin = loaded.Insecure()
 	found.own = slices.Concat(cfg.Notes(), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
 		probed.bare = found.bare
 		probed.probeClusterIDs(ctx, current)
+		probed.probeHostACLs(ctx, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
