@@ -4,8 +4,10 @@
 package admin
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/base64"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -147,4 +149,25 @@ func TestPassword(t *testing.T) {
 	f(http.StatusFound, "Bearer renewed")
 	write("")
 	f(http.StatusServiceUnavailable, "Bearer ")
+}
+
+// Without a password, the status page is served only if both ends of the connection are on loopback.
+func TestStatusPageStaysOnLoopback(t *testing.T) {
+	from := func(remote, local, path string) *http.Request {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(local), Port: 9644})
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil)
+		r.RemoteAddr = net.JoinHostPort(remote, "40000")
+		r.Header.Set("X-Forwarded-For", "127.0.0.1")
+		return r
+	}
+	routes := routesOf(t, config.Admin{})
+	wantStatus(t, http.StatusForbidden, routes, from("10.0.0.8", "10.0.0.7", "/status"))
+	wantStatus(t, http.StatusForbidden, routes, from("127.0.0.6", "10.0.0.7", "/status")) // through Istio's sidecar
+	wantStatus(t, http.StatusOK, routes, from("10.0.0.8", "10.0.0.7", "/alerts.yaml"))
+
+	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	for _, address := range []string{"127.0.0.1", "::1"} {
+		wantStatus(t, http.StatusOK, loopbackOrPassword(&config.Admin{}, page), from(address, address, "/status"))
+	}
+	wantStatus(t, http.StatusOK, loopbackOrPassword(&config.Admin{PasswordFile: "password"}, page), from("10.0.0.8", "10.0.0.7", "/status"))
 }
