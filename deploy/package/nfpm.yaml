@@ -40,12 +40,12 @@ contents:
   - {src: dist/tiergate.zsh, dst: /usr/share/zsh/vendor-completions/_tiergate, file_info: {mode: 0644}}
   - {src: dist/tiergate.fish, dst: /usr/share/fish/vendor_completions.d/tiergate.fish, file_info: {mode: 0644}}
 scripts:
-  postinstall: deploy/package/units-changed
+  postinstall: deploy/package/after-installation
   preremove: deploy/package/before-removal
   postremove: deploy/package/units-changed
 overrides:
   deb:
     scripts:
-      postinstall: deploy/package/after-deb-installation
+      postinstall: deploy/package/after-installation
       preremove: deploy/package/before-removal
       postremove: deploy/package/after-deb-removal

@@ -1,9 +1,10 @@
 # SPDX-FileCopyrightText: the tiergate authors
 # SPDX-License-Identifier: Apache-2.0
 
-"""Checks the versions of the .deb and the .rpm with dpkg and rpm, and the pages that the packages contain."""
+"""Checks the versions of the .deb and the .rpm with dpkg and rpm, their script, and the pages that they contain."""
 
 import itertools
+import os
 import posixpath
 import re
 import shlex
@@ -66,6 +67,27 @@ class VersionTest(unittest.TestCase):
         versions = [self.shell.run(f"{step}; {VERSION}").strip() for step in steps]
         self.assert_ascending(versions)
         self.assertLessEqual({"0.0.1~rc1", "0.0.1", "0.10.0"}, set(versions))
+
+
+class InstallationTest(unittest.TestCase):
+    def test_the_installation_checks_the_configuration(self) -> None:
+        folder = tempfile.TemporaryDirectory()
+        self.addCleanup(folder.cleanup)
+        shell = Shell(Path(folder.name))
+        tiergate = shlex.quote(str(ROOT / os.environ["IMAGE_ROOT"] / "usr/bin/tiergate"))
+        shell.run(f"""mkdir -p etc/tiergate usr/bin usr/share/tiergate
+            ln -s {tiergate} usr/bin/tiergate
+            cp deploy/package/tiergate.yaml usr/share/tiergate""")
+
+        def install(arguments: str) -> str:
+            return shell.run(f"DPKG_ROOT=$PWD sh deploy/package/after-installation {arguments} 2>&1")
+
+        self.assertEqual(install("configure"), "")
+        shell.run("sed -i 's/^upstream:$/&\\n  tls: {}/' etc/tiergate/tiergate.yaml")
+        for upgrade in ("configure 1.4.0", "2"):  # of dpkg and of rpm
+            self.assertRegex(install(upgrade), r"(?s)^WARNING.*listeners\[0\]\.tls: missing.*would not start again")
+        shell.run("sed -i 's/^    advertised_host.*/&\\n    tls: false/' etc/tiergate/tiergate.yaml")
+        self.assertEqual(install("configure 1.4.0"), "")
 
 
 class ContentsTest(unittest.TestCase):
