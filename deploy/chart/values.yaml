@@ -32,9 +32,10 @@ prepare:
 
 # Required, unless the release is only for prepare: tiergate.yaml, with the keys of docs/configuration.md.
 # The chart reads from it the ports of the Service and of the probes, and the time that a pod has to stop.
+# In its values, ${POD_IP} is the address of the pod.
 config:
   admin:
-    address: "0.0.0.0:9644" # so that probes and Prometheus reach it
+    address: "0.0.0.0:9644" # for probes and Prometheus; /status needs password_file, or kubectl port-forward
 
 # Names of Secrets. Their files are mounted at /secrets/NAME/, where config can refer to them.
 secrets: []

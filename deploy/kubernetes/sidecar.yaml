@@ -12,11 +12,11 @@ data:
       address: 0.0.0.0:9644
     listeners:
     - direct:
-        0.0.0.0:9092: 127.0.0.1:19092
+        0.0.0.0:9092: ${POD_IP}:19092
       name: broker
     upstream:
       bootstrap_servers:
-      - 127.0.0.1:19092
+      - ${POD_IP}:19092
 ---
 # Strategic merge patches for the brokers' StatefulSet, for `kubectl patch`.
 apiVersion: v1
@@ -35,13 +35,18 @@ data:
           labels:
             tiergate: "tiergate-sidecar"
           annotations:
-            tiergate/config: "721fabafd6acec28"
+            tiergate/config: "97c4acf6af6b0ba2"
         spec:
           initContainers:
             - {name: tiergate, $patch: delete}
             - name: tiergate
               image: registry.example.com/tiergate:1.4.0
               args: [serve, --config, /etc/tiergate/tiergate.yaml]
+              env:
+                - name: POD_IP
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: status.podIP
               ports:
                 - {name: admin, containerPort: 9644}
               livenessProbe:

@@ -182,7 +182,8 @@ def configure(text):
 class ImageTest(unittest.TestCase):
     def dry_run(self, text, arguments):
         configure(text)
-        done = subprocess.run(container([*arguments, "--dry-run"]), capture_output=True, text=True, check=False)
+        done = subprocess.run(container([*arguments, "--dry-run"]), capture_output=True, text=True, check=False,
+                              env=os.environ | {"POD_IP": "10.0.0.7"})
         self.assertEqual((done.returncode, done.stderr), (0, ""), text)
 
     def test_configurations_are_valid(self):

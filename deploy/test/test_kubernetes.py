@@ -98,7 +98,7 @@ class KubernetesTest(ServerTest):
         pod = second["spec"]["template"]["spec"]
         [tiergate] = pod["initContainers"]
         self.assertEqual((tiergate["image"], tiergate["restartPolicy"]), ("tiergate:new", "Always"))
-        self.assertNotIn("env", tiergate)
+        self.assertEqual([variable["name"] for variable in tiergate["env"]], ["POD_IP"])
         self.assertCountEqual([v["name"] for v in pod["volumes"]], ["data", "tiergate"])
         self.assertEqual(pod["containers"], broker)
 

@@ -156,6 +156,9 @@ class ValuesTest(ShellTest):
             (GATEWAY, "config: {listeners: [{bootstrap: '0.0.0.0:9201', nodes: '0.0.0.0:9200-9209'}]}", "duplicate port 9201"),
             (GATEWAY, "config: {limits: {drain_timeout: 30}}", 'drain_timeout: invalid duration "30"'),
             (example("gateway-sni"), "secrets: [kafka]", "add kafka-tls to secrets"),
+            (GATEWAY, "config: {upstream: {tls: {cert_file: a}}}", "client_identity.*share_identity: true"),
+            (GATEWAY, "config: {upstream: {tls: {}}}", "0.0.0.0:9092 unencrypted.*tls: false"),
+            (SIDECAR, "config: {upstream: {tls: true}}", "0.0.0.0:9092 unencrypted.*tls: false"),
             (GATEWAY, "env: [{name: A, value: 1}]", "/env/0/value"),
             (GATEWAY, "volumes: [{name: tiergate}]", 'duplicate name "tiergate"'),
             (GATEWAY, "volumeMounts: [{name: a, mountPath: /a}]", 'no volume "a"'),
@@ -173,6 +176,16 @@ class ValuesTest(ShellTest):
             with self.subTest(values), self.assertRaisesRegex(CommandError, fault):
                 self.shell.render(base, values)
 
+    def test_a_sidecar_dials_the_address_of_its_pod(self) -> None:
+        """With 127.0.0.1, an ACL for that host would apply to every client."""
+        own = {"name": "POD_IP", "value": "10.0.0.7"}
+        charts = {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}
+        for env, want in (([], charts), ([own], own)):
+            objects = self.shell.render(SIDECAR, yaml.safe_dump({"sidecarMethod": "apply", "env": env}))
+            [tiergate] = objects["StatefulSet", "kafka"]["spec"]["template"]["spec"]["initContainers"]
+            self.assertEqual(tiergate["env"], [want])
+            self.assertNotIn("127.0.0.1", configs(objects)["tiergate"])
+
     def test_images_have_the_version_of_the_chart(self) -> None:
         version = yaml.safe_load((CHART / "Chart.yaml").read_text())["version"]
         self.assertEqual({yaml.safe_load(example(name))["image"].split(":")[1] for name in examples()}, {version})
@@ -187,7 +200,7 @@ class ConfigurationsTest(ShellTest):
             cp tls.crt ca.pem""")
         (self.shell.folder / "tiergate.yaml").write_text(re.sub(r"/secrets/[\w.-]+", ".", config))
         tiergate = ROOT / os.environ["IMAGE_ROOT"] / "usr/bin/tiergate"
-        self.shell.run(f"{shlex.quote(str(tiergate))} serve --config tiergate.yaml --dry-run")
+        self.shell.run(f"POD_IP=10.0.0.7 {shlex.quote(str(tiergate))} serve --config tiergate.yaml --dry-run")
 
     def test_configurations_of_the_chart(self) -> None:
         # The monitor's pod gets client_identity too, but no listener.
@@ -207,6 +220,16 @@ class ConfigurationsTest(ShellTest):
             for config in found.values():
                 with self.subTest(config):
                     self.dry_run(config)
+
+    def test_the_chart_accepts_stated_choices(self) -> None:
+        for tls, listener in (
+            ("{cert_file: tls.crt, key_file: tls.key, share_identity: true}", "direct: {'[::]:9093': 'a:1'}, tls: false"),
+            ("{}", "direct: {'127.0.0.1:9093': 'a:1'}"),
+            ("false", "direct: {'[::]:9093': 'a:1'}"),
+        ):
+            values = f"config: {{upstream: {{tls: {tls}}}, listeners: [{{name: a, {listener}}}]}}"
+            with self.subTest(values):
+                self.dry_run(configs(self.shell.render(GATEWAY, values))["tiergate"])
 
     def test_sidecar_for_replication(self) -> None:
         [values] = blocks("deployment.md", "Kubernetes: a sidecar for replication", "yaml")

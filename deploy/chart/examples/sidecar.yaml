@@ -2,9 +2,11 @@
 image: registry.example.com/tiergate:1.4.0
 sidecarOf: kafka
 sidecarMethod: patch
+# The chart sets POD_IP. Do not dial 127.0.0.1, or ACLs for that host would apply to every client.
+# If the pods have IPv6 addresses, write "[${POD_IP}]:19092".
 config:
   upstream:
-    bootstrap_servers: ["127.0.0.1:19092"]
+    bootstrap_servers: ["${POD_IP}:19092"]
   listeners:
     - name: broker
-      direct: {"0.0.0.0:9092": "127.0.0.1:19092"}
+      direct: {"0.0.0.0:9092": "${POD_IP}:19092"}

@@ -63,6 +63,11 @@ args: [serve, --config, /etc/tiergate/tiergate.yaml]
 {{- if and $untuned ($resources.requests).cpu (not $chosen) }}
 {{- $env = append $env (fromYaml "{name: GOMAXPROCS, valueFrom: {resourceFieldRef: {resource: requests.cpu, divisor: '1'}}}") }}
 {{- end }}
+{{- $needsPodIP := contains "${POD_IP}" (toJson .config) }}
+{{- range $env }}{{ $needsPodIP = and $needsPodIP (ne .name "POD_IP") }}{{ end }}
+{{- if $needsPodIP }}
+{{- $env = append $env (fromYaml "{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}") }}
+{{- end }}
 {{- with $env }}
 env: {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -25,6 +25,25 @@
   {{- end }}
 {{- end }}
 
+{{- /* tiergate refuses these too, but only in its pod, where a sidecar would take the broker's port down. */}}
+{{- range $cluster := $values.config.clusters | default (list $values.config) }}
+  {{- $upstream := $cluster.upstream | default dict }}
+  {{- $tls := kindIs "map" $upstream.tls | ternary $upstream.tls dict }}
+  {{- $encrypted := or (kindIs "map" $upstream.tls) (eq (toString $upstream.tls) "true") }}
+  {{- if and $encrypted $cluster.listeners (not $tls.client_identity) (not $own) }}
+    {{- if and $tls.cert_file (not $tls.share_identity) }}
+      {{- fail "config: every client would reach the brokers with upstream.tls.cert_file, even a client without a certificate: set upstream.tls.client_identity, so that each client keeps its own identity, or upstream.tls.share_identity: true" }}
+    {{- end }}
+    {{- range $listener := $cluster.listeners }}
+    {{- range include "tiergate.ports" (dict "Values" (dict "config" (dict "listeners" (list $listener)))) | fromJsonArray }}
+      {{- if not (or (hasKey $listener "tls") (include "tiergate.loopback" .bind)) }}
+        {{- fail (printf "config: the brokers have TLS, but clients would send passwords and records to %s unencrypted: give that listener tls: {cert_file: FILE, key_file: FILE}, or tls: false if this network needs no encryption" .bind) }}
+      {{- end }}
+    {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* Files. */}}
 {{- $volumes := list }}
 {{- range include "tiergate.volumes" (dict "root" . "name" .Release.Name) | fromYamlArray }}
