@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"tiergate/codec"
 	"tiergate/internal/lab/cluster"
@@ -32,6 +33,7 @@ type client struct {
 	tls     *tls.Config // nil: plaintext
 	// direct: the broker has no -6, so the client computes it from -5.
 	direct bool
+	sasl   sasl.Mechanism // nil: none
 }
 
 // try writes to one topic and reads the other, which does not change.
@@ -48,6 +50,11 @@ func (c client) request(ctx context.Context, req kmsg.Request, version int16, de
 	conn, err := kafka.DialTLS(ctx, c.address, "test", c.tls)
 	if err == nil {
 		defer conn.Close()
+	}
+	if err == nil && c.sasl != nil {
+		_, err = conn.Authenticate(ctx, kafka.SASLHandshakeV1, c.sasl)
+	}
+	if err == nil {
 		resp, err = conn.Request(ctx, req)
 	}
 	switch {

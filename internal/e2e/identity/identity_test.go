@@ -152,7 +152,7 @@ func (c lab) directOutcomes(t *testing.T) map[string]outcome {
 	t.Helper()
 	all := map[string]outcome{}
 	for name := range c.clients {
-		all[name] = client{c.Node(1).ListenerAddress(clientListener), c.tls(name), true}.try(t.Context())
+		all[name] = client{address: c.Node(1).ListenerAddress(clientListener), tls: c.tls(name), direct: true}.try(t.Context())
 	}
 	served := outcome{"written", all["allowed"].consume, fmt.Sprint("offset ", uploaded)}
 	want := map[string]outcome{
