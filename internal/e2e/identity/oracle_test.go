@@ -147,6 +147,9 @@ func (o *oracle) newProxy(t *testing.T, listener, upstreamTLS, listenerTLS strin
 	if !strings.HasPrefix(upstreamTLS, "cert_file") {
 		upstreamTLS += ", cert_file: tiergate.pem"
 	}
+	if !strings.Contains(upstreamTLS, "client_identity") {
+		upstreamTLS += ", share_identity: true"
+	}
 	config := patientLimits + fmt.Sprintf("upstream: {bootstrap_servers: [%q], tls: {%s}}\nlisteners:\n", o.address(listener), upstreamTLS)
 	for i, port := range value(kafka.FreePorts(addresses))(t) {
 		p.addresses = append(p.addresses, kafka.Loopback(port))

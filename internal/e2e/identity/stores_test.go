@@ -206,7 +206,7 @@ KafkaClient {
 	})
 	t.Run("sessions", func(t *testing.T) {
 		for keys, want := range map[string]string{"foreign.jks": "User:CN=producer", "two.pkcs12": "set key_alias", "two.pkcs12, key_alias: Producer": "User:CN=producer"} {
-			p := o.newProxy(t, bySubject, "cert_file: "+keys+", keystore_password_file: store-password, ca_file: [foreign.pem, hashed], share_identity: true", verifying, 1)
+			p := o.newProxy(t, bySubject, "cert_file: "+keys+", keystore_password_file: store-password, ca_file: [foreign.pem, hashed]", verifying, 1)
 			if strings.HasPrefix(want, "User:") {
 				wantText(t, keys, p.start(t).outcome(t, 0, sign(t, o.root, subject("CN=any"))), want)
 			} else {
