@@ -80,7 +80,8 @@ func newTerminal(t *testing.T, bin string) *terminal {
 	admin := "127.0.0.1:" + port(9)
 	return &terminal{
 		t: t, dir: builtClone(t, bin), bin: bin, admin: admin, ports: fmt.Sprintf("--port %s --admin %s ", port(0), admin),
-		real: strings.NewReplacer("kafka-0:9092", cluster.Addresses()[0], ":9192", ":"+port(0), ":9193", ":"+port(1), "-9200", "-"+port(8), ":9644", ":"+port(9)),
+		real: strings.NewReplacer("kafka-0:9092", cluster.Addresses()[0], "kafka-1:9092", cluster.Addresses()[1], "kafka-2:9092", cluster.Addresses()[2],
+			":9192", ":"+port(0), ":9193", ":"+port(1), "-9200", "-"+port(8), ":9644", ":"+port(9)),
 	}
 }
 
