@@ -28,12 +28,14 @@ type Report struct {
 	// Clusters are in the order of the configuration.
 	Clusters     []Cluster
 	Certificates []certs.Life
+	// TLS has the certificates of the listeners. If it is nil, they are not checked.
+	TLS *certs.Store
 	// own are notes on the configuration itself.
 	own []string
-	// bare is true if the user gave only brokers, and no configuration. insecure then lists the insecure settings of
-	// the login, and failed says why no broker can be reached.
-	bare             bool
-	insecure, failed []string
+	// bare is true if the user gave only brokers, and no configuration. insecureLogin then lists the insecure settings
+	// of the login, and failed says why no broker can be reached.
+	bare                  bool
+	insecureLogin, failed []string
 }
 
 // Cluster has the results of check for one cluster.
@@ -68,6 +70,7 @@ type Cluster struct {
 	risksErr error
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
+	hostACLs   hostACLs
 }
 
 // Run checks a configuration and the brokers of its clusters. software is the version that is sent to the brokers.
@@ -90,13 +93,15 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	defer current.Close()
 	set := current.Load()
 	found.Certificates = set.TLS.Lives()
-	found.insecure = loaded.Insecure()
-	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
+	found.TLS = set.TLS
+	found.insecureLogin = loaded.Insecure()
+	found.own = slices.Concat(cfg.Notes(), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
 		probed.bare = found.bare
 		probed.probeClusterIDs(ctx, current)
+		probed.probeHostACLs(ctx, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
