@@ -11,7 +11,6 @@ import (
 
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
-	"tiergate/internal/input/strictyaml"
 )
 
 // cipherSuites are names of TLS cipher suites, separated by commas. Empty means the defaults of crypto/tls. It is not a
@@ -35,21 +34,6 @@ func (s *cipherSuites) parse(text string) error {
 	}
 	*s = cipherSuites(strings.Join(names, ", "))
 	return nil
-}
-
-// cipherSuiteList reads the form with a list.
-func (d *decoder) cipherSuiteList(path string, n *strictyaml.Node, into *cipherSuites) bool {
-	if !strictyaml.IsList(n) {
-		return false
-	}
-	var items []cipherSuites
-	d.Value(path, n, &items)
-	var all []string
-	for _, item := range items {
-		all = append(all, parse.List(string(item))...)
-	}
-	*into = cipherSuites(strings.Join(all, ", "))
-	return true
 }
 
 // cipherSuites checks the suites of the tls block at path, and notes effects that their names do not show.

@@ -9,9 +9,11 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/strictyaml"
+	"tiergate/internal/input/tlsgroup"
 )
 
 // decoder adds the types of Config to the YAML decoder, and checks the result.
@@ -109,14 +111,31 @@ func (d *decoder) custom(path string, n *strictyaml.Node, target any) bool {
 	case *File:
 		return d.fileList(path, n, target)
 	case *HostPatterns:
-		return d.hostPatterns(path, n, target)
+		return joinList(d, path, n, target)
 	case *cipherSuites:
-		return d.cipherSuiteList(path, n, target)
+		return joinList(d, path, n, target)
+	case *tlsGroups:
+		return joinList(d, path, n, target)
 	case *[]SubjectPattern:
 		return d.splitSubject(path, n)
 	default:
 		return false
 	}
+	return true
+}
+
+// joinList reads a list into a text that separates its items by commas. It returns false if n is no list.
+func joinList[T ~string](d *decoder, path string, n *strictyaml.Node, into *T) bool {
+	if !strictyaml.IsList(n) {
+		return false
+	}
+	var items []T
+	d.Value(path, n, &items)
+	var all []string
+	for _, item := range items {
+		all = append(all, parse.List(string(item))...)
+	}
+	*into = T(strings.Join(all, ", "))
 	return true
 }
 
@@ -185,6 +204,8 @@ func wanted(target any) string {
 		return wantIPAddress + ", or a list of them"
 	case *[]cipherSuites:
 		return wantCipherSuites
+	case *[]tlsGroups:
+		return tlsgroup.Wanted
 	case *[]Text:
 		return "a list of text, e.g. [kafka]"
 	case *[]Extension:

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"tiergate/internal/input/parse"
-	"tiergate/internal/input/strictyaml"
 )
 
 // HostPatterns are DNS names in lower case, separated by commas. *.example.com stands for every name
@@ -43,18 +42,3 @@ func (p *HostPatterns) parse(text string) error {
 
 func (*HostPatterns) kind() string   { return "host" }
 func (*HostPatterns) wanted() string { return wantHostPatterns }
-
-// hostPatterns reads the form with a list.
-func (d *decoder) hostPatterns(path string, n *strictyaml.Node, into *HostPatterns) bool {
-	if !strictyaml.IsList(n) {
-		return false
-	}
-	var items []HostPatterns
-	d.Value(path, n, &items)
-	var all []string
-	for _, item := range items {
-		all = append(all, parse.List(string(item))...)
-	}
-	*into = HostPatterns(strings.Join(all, ", "))
-	return true
-}

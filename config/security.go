@@ -63,6 +63,8 @@ type UpstreamTLS struct {
 	MinVersion TLSVersion `yaml:"min_version"`
 	// CipherSuites are the names of the offered suites, as in ListenerTLS.
 	CipherSuites cipherSuites `yaml:"cipher_suites"`
+	// Groups are the names of the offered groups for the key exchange, separated by commas.
+	Groups tlsGroups `yaml:"groups"`
 	TLSPasswords
 	// ClientIdentity makes each session connect with the subject of its client. If it is nil, sessions connect with
 	// CertFile.

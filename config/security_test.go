@@ -187,7 +187,7 @@ func TestSecurityFaults(t *testing.T) {
 	const fileWanted = "want the name of a file that contains the password, not the password itself"
 	upstream := func(block string, want ...string) { t.Helper(); check(secured("  "+block+"\n", ""), want...) }
 	upstream("tls:", "f:3:7: upstream.tls: missing keys: want a mapping with the keys ca_file, cert_file, key_file, key_alias, share_identity, server_name, "+
-		"skip_hostname_verification, insecure_skip_verify, min_version, cipher_suites, "+passwords+", client_identity, {} for all defaults, or remove the key")
+		"skip_hostname_verification, insecure_skip_verify, min_version, cipher_suites, groups, "+passwords+", client_identity, {} for all defaults, or remove the key")
 	upstream("tls: {ca_file: none.pem}", `f:3:18: upstream.tls.ca_file: "none.pem" cannot be read: no such file or directory`)
 	upstream("tls: {share_identity: true}", "f:3:25: upstream.tls.share_identity: has no effect without cert_file: remove it")
 	upstream("tls: {cert_file: a.pem}", "f:3:8: upstream.tls.key_file: "+noKey+keyWanted)

@@ -32,6 +32,7 @@ upstream:
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
   #   min_version: "1.2"                # or "1.3"
   #   cipher_suites: [default]          # names as in Java or Go
+  #   groups: [X25519, P-256, P-384]    # for a router that cannot read a large TLS hello; default: also ML-KEM
   #   client_identity:                  # brokers see the subject of each client's certificate
   #     allowed_subjects: ["CN=billing,O=example", "CN=*,OU=apps,O=example"]
   #     allowed_uris: ["spiffe://example.org/ns/*/sa/billing"]

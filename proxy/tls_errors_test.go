@@ -37,6 +37,8 @@ func newAuthority(t *testing.T, name string) *authority.Authority {
 	return ca
 }
 
+const largeHello = "; if a router in between cannot read a large TLS hello, try upstream.tls.groups: [X25519,P-256,P-384]"
+
 // shake runs a handshake over loopback, reads a byte behind it on either side, and
 // returns how each side failed, "" if it did not.
 func shake(t *testing.T, client, server *tls.Config) (clientErr, serverErr string) {
@@ -118,7 +120,7 @@ func TestTLSWords(t *testing.T) {
 		},
 		{
 			"wrong host", &tls.Config{RootCAs: ca.Pool(), ServerName: "kafka-0"}, server(good),
-			"the broker's certificate (CN=broker) is for kafka.example.com, 10.0.0.1 and not for kafka-0", refused("bad certificate"),
+			"the broker's certificate (CN=broker) is for kafka.example.com, 10.0.0.1 and not for kafka-0" + largeHello, refused("bad certificate"),
 		},
 		{
 			"wrong address", &tls.Config{RootCAs: ca.Pool(), ServerName: "10.0.0.2"}, server(good),
@@ -162,7 +164,7 @@ func TestTLSWords(t *testing.T) {
 			"no common suite",
 			&tls.Config{MaxVersion: tls.VersionTLS12, InsecureSkipVerify: true, CipherSuites: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256}},
 			&tls.Config{Certificates: []tls.Certificate{good}},
-			"the broker finds no TLS version or cipher that both support (alert: handshake failure)",
+			"the broker finds no TLS version or cipher that both support (alert: handshake failure)" + largeHello,
 			"the client offers no cipher suite that this listener accepts and that fits its certificate; see cipher_suites " +
 				"(client offered: TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256)",
 		},
@@ -206,6 +208,6 @@ func TestTLSWordsForeign(t *testing.T) {
 	f(PeerClient, "\x16", "the client closed the connection during the handshake")
 	f(PeerClient, "PROXY TCP4 10.0.0.1 10.0.0.2 1 2\r\n", `PROXY protocol header on a listener without proxy_protocol: the first bytes are "PROX"`)
 	f(PeerClient, "GET / HTTP/1.1\r\n\r\n", "the client does not use TLS: the first bytes are 474554202f")
-	f(PeerBroker, "", "the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port")
+	f(PeerBroker, "", "the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port"+largeHello)
 	f(PeerBroker, "HTTP/1.1 400 Bad Request\r\n\r\n", "the broker does not use TLS: the first bytes are 485454502f")
 }

@@ -56,7 +56,8 @@ func (c *Cluster) dialAny(ctx context.Context) (net.Conn, error) {
 }
 
 // firstBrokers returns the bootstrap servers, followed by a few current brokers of the cluster, because over the
-// years all configured servers may be replaced. Servers that are known to be silent or missing, or that may lead to another cluster, come last.
+// years all configured servers may be replaced. Servers that are known to be silent or missing, or that may lead to
+// another cluster, come last.
 func (c *Cluster) firstBrokers() []route {
 	turn := int(c.nextServer.Add(1) - 1)
 	servers := rotate(c.opts.BootstrapServers, turn)

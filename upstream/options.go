@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tiergate/codec"
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/internal/limits"
 	"tiergate/upstream/login"
 )
@@ -99,7 +100,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Explain = func(err error) error { return err }
 	}
 	if o.Names == (login.Names{}) {
-		o.Names = login.Names{TLS: "upstream.tls", SASL: "upstream.sasl"}
+		o.Names = login.Names{TLS: "upstream.tls", SASL: "upstream.sasl", Groups: tlsgroup.SmallInConfig}
 	}
 	if o.ClientID == "" {
 		o.ClientID = "tiergate"

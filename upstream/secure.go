@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/internal/tcp"
 	"tiergate/upstream/login"
 )
@@ -66,7 +67,7 @@ func (d *dialer) secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	broker := conn.(*brokerConn)
 	mistake := fmt.Sprintf("it may require TLS (%s)", d.opts.Names.TLS)
 	if d.opts.TLS != nil {
-		mistake = "it may have no TLS on this port"
+		mistake = "it may have no TLS on this port" + tlsgroup.Hint(d.opts.Names.Groups)
 	}
 	conn = d.unconfirmed(conn, broker, mistake)
 	if err := sendPreamble(ctx, conn, d.opts.Preamble); err != nil {

@@ -315,7 +315,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 		},
 		{
 			"TLS to a plaintext port", nil, block,
-			"the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port",
+			"the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port" + largeHello,
 		},
 		{"plaintext to a TLS port", &good, "", plainFirst},
 	} {
@@ -345,7 +345,7 @@ func TestBrokerSideTLSFaults(t *testing.T) {
 			}
 			own := "BROKER: TLS handshake: " + c.want
 			if c.broker == nil {
-				own = closed + "have no TLS on this port"
+				own = closed + "have no TLS on this port" + largeHello
 			}
 			g.wantWarnings(t, service+own+`"`, session+`BROKER: TLS handshake: `+c.want+`" suppressed=0`)
 		})

@@ -44,6 +44,7 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 		service = `msg="no broker list from the cluster; trying again until there is one" error="no broker list: `
 		dialing = `msg="session closed: the broker cannot be reached" listener=clients broker=bootstrap reason=dial_failed error="`
 	)
+	const largeHello = "; if a router in between cannot read a large TLS hello, try upstream.tls.groups: [X25519,P-256,P-384]"
 	tlsBlock := fmt.Sprintf("  tls: {ca_file: %q}\n", s.file("ca.pem"))
 	for _, c := range []struct {
 		name, listener, upstream string
@@ -51,8 +52,9 @@ func (s *secured) testFaults(t *testing.T, ctx context.Context) {
 	}{
 		{
 			"TLS to a plaintext port", "PLAINTEXT", tlsBlock,
-			service + `BROKER: the connection was accepted and then closed without a response; if the broker is running, it may have no TLS on this port"`,
-			dialing + `BROKER: TLS handshake: the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port" suppressed=0`,
+			service + `BROKER: the connection was accepted and then closed without a response; if the broker is running, it may have no TLS on this port` + largeHello + `"`,
+			dialing + `BROKER: TLS handshake: the broker closed the connection during the handshake; if the broker is running, it may have no TLS on this port` +
+				largeHello + `" suppressed=0`,
 		},
 		{
 			"plaintext to a TLS port", saslTLS, "", service + `the broker speaks TLS on this port, and there is no upstream.tls"`,

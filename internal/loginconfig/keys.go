@@ -99,6 +99,7 @@ func tlsBlock(t *login.TLS, f login.Flags) (b block) {
 	} else {
 		b.list("cipher_suites", t.CipherSuites)
 	}
+	b.list("groups", t.Groups)
 	if t.Insecure {
 		b.text += "    insecure_skip_verify: true\n"
 		t = &login.TLS{Certificate: t.Certificate, KeyFile: t.KeyFile, KeyAlias: t.KeyAlias, Passwords: t.Passwords}

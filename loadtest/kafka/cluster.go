@@ -306,7 +306,7 @@ func (c *Cluster) Admin() *kadm.Client { return c.admin }
 // Jars returns the jars that the cluster began with, for tools of the same version.
 func (c *Cluster) Jars() Jars { return c.jars }
 
-// ClusterID is the cluster id of every cluster of this package.
+// ClusterID is Options.ClusterID, or its default.
 func (c *Cluster) ClusterID() string { return cmp.Or(c.options.ClusterID, clusterID) }
 
 // Node returns the node with that id; nil when there is none.

@@ -28,6 +28,8 @@ type Names struct {
 	CA, Certificate string
 	// AnyHost says how to turn off the check of host names. It is empty if that is not possible.
 	AnyHost string
+	// Groups is the setting, with its value, that makes the TLS hello small. It is empty if there is none.
+	Groups string
 }
 
 // Explainer puts the errors of a client that a broker refuses into plain words.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/input/tlsgroup"
 )
 
 // Flags are the command line of a Login, for kong.
@@ -23,6 +24,7 @@ type Flags struct {
 	TLSKeyAlias       string    `name:"tls-key-alias" placeholder:"NAME" help:"The key to use if --tls-cert is a store with several keys. Default: the key whose CA the broker names."`
 	TLSPasswordFile   string    `name:"tls-password-file" placeholder:"FILE" help:"File with the password of --tls-cert or --tls-key."`
 	TLSCAPasswordFile string    `name:"tls-ca-password-file" placeholder:"FILE" help:"File with the password of --tls-ca."`
+	TLSGroups         string    `name:"tls-groups" placeholder:"LIST" help:"Groups for the key exchange, such as X25519,P-256,P-384. Default: also those with ML-KEM."`
 	SASLMechanism     Mechanism `name:"sasl-mechanism" placeholder:"NAME" help:"PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM."`
 	SASLUsername      string    `name:"sasl-username" placeholder:"NAME" help:"User name for PLAIN and SCRAM; the principal for GSSAPI."`
 	SASLPasswordFile  string    `name:"sasl-password-file" placeholder:"FILE" help:"File with the password for PLAIN and SCRAM."`
@@ -35,6 +37,7 @@ type Flags struct {
 func FlagNames() Names {
 	return Names{
 		TLS: "--tls or --command-config", SASL: "--sasl-mechanism", User: "the --sasl flags", CA: "--tls-ca", Certificate: "--tls-cert",
+		Groups: "--tls-groups " + tlsgroup.Small,
 	}
 }
 
@@ -47,6 +50,7 @@ func (f Flags) Names() Names {
 		TLS: "security.protocol SSL or SASL_SSL in " + f.CommandConfig, SASL: "security.protocol with SASL in " + f.CommandConfig,
 		User: f.CommandConfig, CA: "the trust store of " + f.CommandConfig, Certificate: "the key store of " + f.CommandConfig,
 		AnyHost: "an empty ssl.endpoint.identification.algorithm in " + f.CommandConfig,
+		Groups:  "ssl.curves.list=" + strings.ReplaceAll(tlsgroup.Small, ",", ":") + " in " + f.CommandConfig,
 	}
 }
 
@@ -84,7 +88,7 @@ func (f Flags) tls() (*TLS, error) {
 		return nil, errors.New("--tls-cert is missing")
 	case f.TLSCA == "" && f.TLSCAPasswordFile != "":
 		return nil, errors.New("--tls-ca is missing")
-	case !f.TLS && f.TLSCA == "" && f.TLSCert == "":
+	case !f.TLS && cmp.Or(f.TLSCA, f.TLSCert, f.TLSGroups) == "":
 		return nil, nil // plaintext
 	}
 	ofCAs, caErr := passwordOf("--tls-ca-password-file", f.TLSCAPasswordFile)
@@ -94,6 +98,11 @@ func (f Flags) tls() (*TLS, error) {
 		return nil, err
 	}
 	var t TLS
+	if f.TLSGroups != "" {
+		if t.Groups, err = tlsgroup.Parse(f.TLSGroups); err != nil {
+			return nil, fmt.Errorf("--tls-groups: %w", err)
+		}
+	}
 	if f.TLSCA != "" {
 		if err = t.readCAs(f.TLSCA, ofCAs); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)

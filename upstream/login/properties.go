@@ -189,7 +189,7 @@ func (p javaProperties) tls(j Java) (*TLS, error) {
 		note("ssl.certificate.location", t.readKeys(t.CertFile, t.KeyFile, opening))
 	}
 	faults = append(faults, p.revocation(j, &t))
-	p.cipherSuites(&t)
+	p.algorithms(&t)
 	faults = append(faults, p.enabledProtocols(&t))
 	const identification = "ssl.endpoint.identification.algorithm"
 	_, given := p[identification]

@@ -12,27 +12,35 @@ import (
 
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/input/tlsgroup"
 )
 
-// cipherSuites takes the suites that crypto/tls has. If it has none of them, the key is left, and so is reported as
-// ignored. That includes the expressions of OpenSSL, which librdkafka has under the same key.
-func (p javaProperties) cipherSuites(t *TLS) {
-	const key = "ssl.cipher.suites"
+// algorithms takes the cipher suites, and librdkafka's groups for the key exchange.
+func (p javaProperties) algorithms(t *TLS) {
+	const suites, groups = "ssl.cipher.suites", "ssl.curves.list"
+	t.CipherSuites = p.supported(t, suites, "suites", parse.List(p[suites]), func(name string) bool { return ciphersuite.Lookup(name) != nil })
+	t.Groups = p.supported(t, groups, "groups", tlsgroup.Split(p[groups]), tlsgroup.IsKnown)
+}
+
+// supported returns those names of a key that crypto/tls has. If it has none of them, the key is left, and so is
+// reported as ignored. That includes the expressions of OpenSSL, which librdkafka accepts.
+func (p javaProperties) supported(t *TLS, key, kind string, names []string, isKnown func(string) bool) (known []string) {
 	var unknown []string
-	for _, name := range parse.List(p[key]) {
-		if ciphersuite.Lookup(name) == nil {
-			unknown = append(unknown, name)
+	for _, name := range names {
+		if isKnown(name) {
+			known = append(known, name)
 		} else {
-			t.CipherSuites = append(t.CipherSuites, name)
+			unknown = append(unknown, name)
 		}
 	}
-	if len(t.CipherSuites) == 0 {
-		return
+	if len(known) == 0 {
+		return nil
 	}
 	p.take(key)
 	if len(unknown) > 0 {
-		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: unsupported suites are left out: %q", key, unknown))
+		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: unsupported %s are left out: %q", key, kind, unknown))
 	}
+	return known
 }
 
 // enabledProtocols switches off a version of TLS that ssl.enabled.protocols lacks, by removing its suites. If the key names

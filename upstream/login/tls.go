@@ -13,6 +13,7 @@ import (
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/textfile"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/input/tlsgroup"
 )
 
 // TLS is how a client verifies brokers, and how it identifies itself.
@@ -36,6 +37,8 @@ type TLS struct {
 	// CipherSuites are the names of the offered suites, as in ssl.cipher.suites. Default: those of crypto/tls.
 	// A version of TLS is off if none of its suites is named, which is how ssl.enabled.protocols takes effect.
 	CipherSuites []string
+	// Groups are the names of the offered groups for the key exchange. Default: those of crypto/tls.
+	Groups []string
 	// Warnings say which entries of the files are not used.
 	Warnings []string
 
@@ -45,7 +48,7 @@ type TLS struct {
 
 // Config returns a new configuration for handshakes with brokers. The dialer sets ServerName, which Go then checks.
 func (t *TLS) Config() *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	c := &tls.Config{MinVersion: tls.VersionTLS12, CurvePreferences: tlsgroup.IDs(t.Groups)}
 	ciphersuite.Apply(c, t.CipherSuites)
 	if len(t.CAs) > 0 {
 		c.RootCAs = tlsfile.Pool(t.CAs)

@@ -29,6 +29,7 @@ import (
 	"tiergate/config"
 	"tiergate/internal/firstbyte"
 	"tiergate/internal/input/parse"
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/internal/lockout"
 	"tiergate/internal/lookup"
 	"tiergate/internal/program"
@@ -190,6 +191,9 @@ func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn
 	defer func() { _ = conn.SetDeadline(time.Time{}) }()
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
+		if errors.Is(err, tcp.ErrClosedAtOnce) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("%w%s", err, tlsgroup.Hint(c.flags.Names().Groups))
+		}
 		return nil, err
 	}
 	verifiesHost := !c.login.TLS.AnyHost && !c.login.TLS.Insecure

@@ -12,6 +12,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"tiergate/config"
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/proxy"
 	"tiergate/upstream"
 	"tiergate/upstream/login"
@@ -44,6 +45,7 @@ func ExplainTLSAs(names login.Names) func(error) error {
 		anyHost = "; replace it, or set " + names.AnyHost
 	}
 	words := strings.NewReplacer(
+		tlsgroup.Hint(tlsgroup.SmallInConfig), tlsgroup.Hint(names.Groups),
 		"upstream.tls.ca_file", cmp.Or(names.CA, names.TLS),
 		"; replace it, or set upstream.tls.skip_hostname_verification", anyHost,
 		"upstream.tls", cmp.Or(names.Certificate, names.TLS),

@@ -77,6 +77,7 @@ func (r *reader) takeTLS(b *Broker, s settings, of string) error {
 	anyHost := isSet && strings.TrimSpace(algorithm) == ""
 	b.TLS = combined(trust.TLS, key.TLS)
 	b.TLS.AnyHost = b.TLS.AnyHost || anyHost
+	b.TLS.Groups = given.Groups
 	if r.Login.CommandConfig != "" && r.flags.TLS != nil { // it is complete
 		return nil
 	}
@@ -92,6 +93,7 @@ func (r *reader) takeTLS(b *Broker, s settings, of string) error {
 	}
 	b.Client.TLS = combined(trust.TLS, key.TLS)
 	b.Client.TLS.AnyHost = b.TLS.AnyHost
+	b.Client.TLS.Groups = given.Groups
 	b.Names.AnyHost = ""
 	return nil
 }
