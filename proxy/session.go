@@ -149,6 +149,7 @@ func newSession(l *loop, a *arrival) {
 	s.requests.input.bytes = uint64(len(a.prefix))
 	l.count.bytes[PeerClient] += uint64(len(a.prefix))
 	s.account()
+	s.noteDormancy()
 	if !s.endIfRevoked() { // by a reload during its handshake
 		s.dial(a.certificate)
 	}
