@@ -149,7 +149,7 @@ func newSession(l *loop, a *arrival) {
 	s.requests.input.bytes = uint64(len(a.prefix))
 	l.count.bytes[PeerClient] += uint64(len(a.prefix))
 	s.account()
-	s.noteDormancy()
+	s.beginDormancy(a)
 	if !s.endIfRevoked() { // by a reload during its handshake
 		s.dial(a.certificate)
 	}
