@@ -119,6 +119,7 @@ func (d *decoder) cluster(c located, names map[Name]string) {
 			"no upload is recorded",
 		},
 	})
+	d.longEnough(strictyaml.Join(c.path, "upstream.metadata_refresh"), c.Upstream.MetadataRefresh)
 	if m := c.Monitor; m != nil {
 		if m.Interval > 0 && time.Duration(m.Interval) < shortestInterval {
 			path := strictyaml.Join(c.path, "monitor.interval")
@@ -317,6 +318,19 @@ func (d *decoder) positive(numbers []positive) {
 	}
 }
 
+// shortestWait is the least time for anything that involves a peer.
+const shortestWait = Duration(time.Millisecond)
+
+// longEnough rejects a time that is above zero, but in which no peer can respond.
+func (d *decoder) longEnough(path string, wait Duration) {
+	if d.Given(path) && wait > 0 && wait < shortestWait {
+		d.Fault(path, "invalid time %q: want at least %v, because no peer responds sooner", d.Texts[path], shortestWait)
+	}
+}
+
+// minUnauthenticated detects a limit without its unit (4 for 4MiB). ListOffsets for a few partitions is smaller.
+const minUnauthenticated Size = 1 << 10
+
 func (d *decoder) limits(l Limits) {
 	d.positive([]positive{
 		{"limits.max_request_bytes", int64(l.MaxRequestBytes), wantPositiveSize, "every request is rejected"},
@@ -340,6 +354,17 @@ func (d *decoder) limits(l Limits) {
 			"open exchanges are cut off at the stop (a second signal stops at once too)",
 		},
 	})
+	d.longEnough("limits.handshake_timeout", l.HandshakeTimeout)
+	d.longEnough("limits.client_handshake_timeout", l.ClientHandshakeTimeout)
+	d.longEnough("limits.idle_timeout", l.IdleTimeout)
+	d.longEnough("limits.dial_timeout", l.DialTimeout)
+	d.longEnough("limits.remote_storage_timeout", l.RemoteStorageTimeout)
+	d.longEnough("limits.first_request_timeout", l.FirstRequestTimeout)
+	d.longEnough("limits.progress_timeout", l.ProgressTimeout)
+	d.longEnough("limits.lookup_timeout", l.LookupTimeout)
+	if path := "limits.max_unauthenticated_bytes"; d.Given(path) && l.MaxUnauthenticatedBytes < minUnauthenticated {
+		d.Fault(path, "invalid size %q: too small for a ListOffsets request; want %v or more: %s", d.Texts[path], minUnauthenticated, wantSize)
+	}
 	if path, size := "limits.max_socket_buffer_bytes", l.MaxSocketBufferBytes; d.Given(path) &&
 		size != 0 && (size < 1<<20 || size > 512<<20) {
 		d.Fault(path, "invalid value %q: want 0 (the kernel's own limits), or 1MiB to 512MiB", d.Texts[path])

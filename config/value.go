@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"time"
 
 	"tiergate/codec"
 	"tiergate/internal/input/parse"
@@ -57,6 +58,13 @@ func scalarOf(target any) scalar {
 
 // maxFrameSize is the largest value of the size field of a Kafka frame, an INT32.
 const maxFrameSize = math.MaxInt32
+
+// A larger time or size counts as one of these, which are as good as no limit. People write the largest integer to mean
+// that, and the sums and multiples that tiergate computes from a key must not overflow.
+const (
+	longestDuration = 10 * 365 * 24 * time.Hour
+	largestSize     = 1 << 50
+)
 
 const (
 	wantHostPort     = `host:port, e.g. "kafka-0:9092"`
@@ -201,7 +209,7 @@ func (*Duration) wanted() string { return wantDuration }
 func (d *Duration) parse(text string) error {
 	parsed, err := parse.Duration(text)
 	if err == nil {
-		*d = Duration(parsed)
+		*d = Duration(min(parsed, longestDuration))
 	} else if meansNoLimit(text) {
 		err = errors.New("this time cannot be turned off")
 	}
@@ -215,7 +223,7 @@ func (*Size) wanted() string { return wantSize }
 func (s *Size) parse(text string) error {
 	parsed, err := parse.Size(text)
 	if err == nil {
-		*s = Size(parsed)
+		*s = Size(min(parsed, largestSize))
 	}
 	return parse.Explain(err, wantSize)
 }

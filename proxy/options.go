@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"runtime"
 	"time"
@@ -150,7 +151,7 @@ type Options struct {
 	// the client.
 	MaxInflight int
 	// MaxPipes bounds the pipes of all loops together (Linux only). Large frames are spliced through pipes of 512 KiB,
-	// and are copied if no pipe is left. A negative value means no pipes.
+	// and are copied if no pipe is left. A negative value means no pipes. Under gVisor, there are none either.
 	MaxPipes int
 	// MaxSocketBufferBytes limits the receive buffer of a socket, and limits its unsent bytes to half as much (Linux
 	// only). A negative value leaves the buffers to the kernel.
@@ -250,8 +251,10 @@ func (o *Options) capacity() capacity {
 			sessions = possible
 		}
 	}
+	// Either option may be the largest integer, so the sum must not overflow.
+	silent := min(cmp.Or(o.MaxSessions, limits.MaxSilentConnections), math.MaxInt-o.MaxPendingConnections)
 	return capacity{sessions: sessions, pending: pendingLimits{
-		connections: o.MaxPendingConnections + cmp.Or(o.MaxSessions, limits.MaxSilentConnections),
+		connections: o.MaxPendingConnections + silent,
 		handshakes:  o.MaxPendingConnections,
 		descriptors: descriptors,
 		slots:       min(o.MaxHandshakes, slotsPerProcessor*max(o.Loops, runtime.GOMAXPROCS(0))),

@@ -34,7 +34,7 @@ func (p *pending) surplus(now time.Time, maxSessionsPerClient int) (surplus []*a
 		}
 	}
 	for _, all := range silent {
-		if n := len(all) - silentAllowance - maxSessionsPerClient; n > 0 {
+		if n := max(0, len(all)-silentAllowance) - maxSessionsPerClient; n > 0 {
 			slices.SortFunc(all, func(a, b *arrival) int { return p.all[b].ready.Compare(p.all[a].ready) })
 			surplus = append(surplus, all[:n]...)
 		}
