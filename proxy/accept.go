@@ -9,11 +9,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"time"
 
+	"tiergate/codec"
 	"tiergate/internal/identity"
 	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
@@ -57,6 +56,8 @@ type arrival struct {
 	peer, local net.Addr
 	// prefix are bytes that were read, and that belong to the next step: the TLS handshake, or the session.
 	prefix []byte
+	// scant is set if a client without TLS has sent fewer bytes than the shortest request has.
+	scant bool
 	// secured is set once the TLS handshake is complete.
 	secured *clientHandshake
 	// ready is when the wait for the first request began.
@@ -160,6 +161,7 @@ func (a *arrival) prepare(ctx context.Context) error {
 // detach prepares the socket and the certificate for the session.
 func (a *arrival) detach(ctx context.Context) (err error) {
 	if a.secured == nil {
+		a.scant = !hasUnread(a.conn, codec.RequestFixedLen-len(a.prefix))
 		a.socket, err = reactor.Detach(a.conn, nil)
 		return err
 	}
@@ -217,9 +219,8 @@ func (a *arrival) awaitFirstByte() error {
 
 // explainSilence returns why no first byte has come.
 func (a *arrival) explainSilence(err error) error {
-	var failed *os.SyscallError
 	switch {
-	case peerClosed(err), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &failed):
+	case peerGone(err):
 		return errSilent
 	case a.secured != nil:
 		return brokenTLS{err}

@@ -12,9 +12,11 @@ import (
 	"io"
 	"net"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"tiergate/internal/tcp"
 	"tiergate/proxy/reactor"
 )
 
@@ -27,6 +29,14 @@ const recordHandshake = 22
 // helloRetry begins the random bytes of a ServerHello that only requests another ClientHello (RFC 8446, 4.1.3). They
 // follow the headers of the record and the message, and the version.
 const helloRetry, helloRandomAt = "\xcf\x21\xad\x74\xe5\x9a\x61\x11", 5 + 4 + 2
+
+// sealedAlert is the header of a record of TLS 1.3 that has room for just an alert. No other record of a handshake is so
+// short (RFC 8446, 5.2).
+const sealedAlert = "\x17\x03\x03\x00\x13"
+
+// probeFlight is the most that a health check without a certificate sends in the second half of a TLS 1.3 handshake:
+// ChangeCipherSpec, an empty Certificate, Finished with SHA-384, and close_notify.
+const probeFlight = 6 + 30 + 74 + 24
 
 // tlsSession is the result of a handshake.
 type tlsSession struct {
@@ -74,6 +84,9 @@ type clientHandshake struct {
 	// unsigned is set until the client is sent its ServerHello. Until then, a client that has closed its direction cannot
 	// finish. It is never set for a client that does not speak TLS, which needs its explanation in the log.
 	unsigned bool
+	// flight counts the bytes that the client has sent since the last write. probe is the result of leavesByItself.
+	flight int
+	probe  bool
 	tlsSession
 }
 
@@ -86,7 +99,10 @@ func (a *arrival) secure(ctx context.Context) error {
 		p.door.gaveUp()
 		p.slots.gaveUp()
 	}
-	if err != nil {
+	switch {
+	case err != nil && c.probe && lacksCertificate(err):
+		return errSilent
+	case err != nil:
 		return err
 	}
 	p.endHandshake(a)
@@ -135,11 +151,11 @@ func (c *clientHandshake) Read(b []byte) (int, error) {
 	}
 	if c.hasSlot {
 		if readable, _ := pollClient(c.Conn); readable {
-			return c.a.read(b)
+			return c.readFlight(b)
 		}
 		c.releaseSlot()
 	}
-	n, err := c.a.read(b)
+	n, err := c.readFlight(b)
 	if err != nil {
 		return n, err
 	}
@@ -149,13 +165,43 @@ func (c *clientHandshake) Read(b []byte) (int, error) {
 	return n, nil
 }
 
+func (c *clientHandshake) readFlight(b []byte) (int, error) {
+	n, err := c.a.read(b)
+	c.flight += n
+	return n, err
+}
+
 // Write is called by crypto/tls when it has computed its next messages.
 func (c *clientHandshake) Write(b []byte) (int, error) {
 	if len(b) > helloRandomAt && b[0] == recordHandshake && !bytes.HasPrefix(b[helloRandomAt:], []byte(helloRetry)) {
 		c.unsigned = false
 	}
 	c.releaseSlot()
-	return c.Conn.Write(b)
+	if bytes.HasPrefix(b, []byte(sealedAlert)) && c.a.secured == nil {
+		c.probe = c.leavesByItself()
+	}
+	c.flight = 0
+	n, err := c.Conn.Write(b)
+	if tcp.ClosedByPeer(err) {
+		// A client of TLS 1.3 has finished before its certificate is verified, so it may have left before its session ticket
+		// is written. The next read finds out whether it has sent a request, or nothing, or only half a handshake.
+		return len(b), nil
+	}
+	return n, err
+}
+
+// leavesByItself reports whether a client that is about to be refused closes the connection by itself, without a request.
+// In TLS 1.3, a health check without a certificate, such as HAProxy's check-ssl, does that and takes its handshake for a
+// success. Any other client closes too once it has the alert, so the alert waits for the request, or for minWait.
+func (c *clientHandshake) leavesByItself() bool {
+	_ = c.SetReadDeadline(time.Now().Add(minWait))
+	var dropped [4096]byte // A request that is left unread would cause a reset, which can overtake the alert.
+	for c.flight <= probeFlight {
+		if _, err := c.readFlight(dropped[:]); err != nil {
+			return peerGone(err)
+		}
+	}
+	return false
 }
 
 // Close is called by crypto/tls. If the handshake timed out or tiergate is stopping, Close resets the connection,
@@ -199,15 +245,7 @@ func (c *clientHandshake) releaseSlot() {
 // pollClient reports whether a read would return at once, and whether the client has closed its direction, even behind
 // bytes that are unread. Both are false if that is not known.
 func pollClient(c net.Conn) (readable, left bool) {
-	conn, ok := c.(syscall.Conn)
-	if !ok {
-		return false, false
-	}
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return false, false
-	}
-	_ = raw.Control(func(fd uintptr) {
+	withDescriptor(c, func(fd uintptr) {
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN | pollPeerClosed}}
 		if _, err := unix.Poll(fds, 0); err == nil {
 			readable = fds[0].Revents&unix.POLLIN != 0
@@ -215,4 +253,25 @@ func pollClient(c net.Conn) (readable, left bool) {
 		}
 	})
 	return readable, left
+}
+
+// hasUnread reports whether at least n bytes wait in the socket. It leaves them there.
+func hasUnread(c net.Conn, n int) bool {
+	if n <= 0 {
+		return true
+	}
+	found := 0
+	withDescriptor(c, func(fd uintptr) { found, _, _ = unix.Recvfrom(int(fd), make([]byte, n), unix.MSG_PEEK) })
+	return found == n
+}
+
+// withDescriptor calls f with the descriptor of c, unless c has none or is closed. The descriptor does not block.
+func withDescriptor(c net.Conn, f func(fd uintptr)) {
+	conn, ok := c.(syscall.Conn)
+	if !ok {
+		return
+	}
+	if raw, err := conn.SyscallConn(); err == nil {
+		_ = raw.Control(f)
+	}
 }

@@ -12,10 +12,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"github.com/pires/go-proxyproto"
-	"golang.org/x/sys/unix"
 )
 
 // Sizes in a header of the PROXY protocol (HAProxy's proxy-protocol.txt, 2.1 and 2.2), in
@@ -37,7 +37,7 @@ func (a *arrival) readHeader() error {
 		b, err = a.more(b, len(proxyproto.SIGV2))
 	}
 	switch {
-	case err != nil && len(b) == 0 && peerClosed(err):
+	case err != nil && len(b) == 0 && peerGone(err):
 		return errSilent
 	case err != nil:
 	case bytes.HasPrefix(b, proxyproto.SIGV2):
@@ -141,7 +141,9 @@ func sendHeader(ctx context.Context, c net.Conn, version SendProxy, peer, local 
 	return c.SetWriteDeadline(time.Time{})
 }
 
-// peerClosed reports whether a read failed because the peer closed or reset the connection.
-func peerClosed(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET)
+// peerGone reports whether a read failed because the peer has closed or reset the connection, or has vanished. Keepalive
+// reports the last as ETIMEDOUT, or as the error of an ICMP message.
+func peerGone(err error) bool {
+	_, failed := errors.AsType[*os.SyscallError](err)
+	return failed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

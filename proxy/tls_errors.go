@@ -81,7 +81,7 @@ func ExplainTLS(with Peer, err error) error {
 	case strings.Contains(text, "invalid PrintableString"):
 		text = fmt.Sprintf("the %s sent a certificate with an invalid PrintableString in a name, such as one with _ or @; "+
 			"want it as UTF8String", with)
-	case strings.Contains(text, "client didn't provide a certificate"):
+	case lacksCertificate(err):
 		text = "the client sent no certificate, and this listener wants one (client_auth: require); " +
 			"a client also sends none if its key is RSA-PSS or Ed448, or if its CA is not in client_ca_file"
 	case strings.Contains(text, "no cipher suite supported by both"):
@@ -91,6 +91,14 @@ func ExplainTLS(with Peer, err error) error {
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version, or cipher_suites has no suite of its versions", with)
 	}
 	return &explainedError{text, err}
+}
+
+// lacksCertificate reports whether crypto/tls has refused a client without a certificate. It has no value for that error.
+func lacksCertificate(err error) bool {
+	if explained, ok := errors.AsType[*explainedError](err); ok {
+		err = explained.cause
+	}
+	return strings.Contains(err.Error(), "client didn't provide a certificate")
 }
 
 // maxOfferedSuites limits a log line, because a client can offer thousands.
