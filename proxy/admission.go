@@ -47,7 +47,8 @@ var refusals = []string{
 // others out, and a health check, which has one connection, is always served. IPv6 addresses are grouped by their
 // /64, because a client can choose any address in it. Such an address or group is called a share.
 //
-// Dormant sessions make room before all others, also for a client of their own address: see mayDisplace.
+// Dormant sessions, which are stuck or lack their first request, make room before all others, also for a client of their
+// own address: see mayDisplace.
 type admission struct {
 	mu sync.Mutex
 	// max limits all sessions, and maxPerClient those of one address. 0 means no limit.
@@ -188,14 +189,12 @@ func (a *admission) limit() int {
 
 // admit counts a session in. At the limit it may displace dormant sessions, or else sessions of another address.
 func (s *Server) admit(peer net.Addr) error {
-	err := s.admission.enter(peer)
-	if !errors.Is(err, errTooManySessions) {
-		return err
-	}
-	// Only one newcomer displaces at a time. Otherwise each of many newcomers would close a batch of its own.
+	// Newcomers enter one at a time. Otherwise each would close a batch of its own, and a flood would take the places that
+	// another client has just freed.
 	s.displacing.Lock()
 	defer s.displacing.Unlock()
-	if err = s.admission.enter(peer); !errors.Is(err, errTooManySessions) {
+	err := s.admission.enter(peer)
+	if !errors.Is(err, errTooManySessions) {
 		return err
 	}
 	// The first attempt may only find that the chosen sessions have woken since the last tick.

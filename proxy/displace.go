@@ -21,7 +21,7 @@ const (
 	floodPart = 8
 )
 
-// mayDisplace is the rule at every limit: a newcomer displaces only connections of its own share, or of a share that has
+// mayDisplace is the rule at every limit: a newcomer displaces connections of its own share, or of a share that has
 // more connections. own and theirs count what the limit counts, without the newcomer.
 func mayDisplace(newcomer netip.Addr, own int, share netip.Addr, theirs int) bool {
 	return share == newcomer || theirs > own
@@ -33,25 +33,30 @@ type contest struct {
 	// own is how many connections the newcomer's share had before. held returns that number for any share.
 	own  int
 	held func(netip.Addr) int
-	// among counts the connections that could make room.
-	among *tally
+	// among counts the connections that could make room. ownAmong is how many of them the newcomer's share had before.
+	among    *tally
+	ownAmong int
 	// handshakes is set at the limit of handshakes, and urgent if the newcomer has a request already.
 	handshakes, urgent bool
 }
 
 func (p *pending) amongAll(newcomer netip.Addr, own int) contest {
-	return contest{newcomer: newcomer, own: own, held: p.held, among: &p.connections}
+	return contest{newcomer: newcomer, own: own, held: p.held, among: &p.connections, ownAmong: p.connections.shares[newcomer]}
 }
 
 // amongHandshakes leaves sessions out of the count. Otherwise a few stalled handshakes from each of several addresses
 // would lock out every host that has many sessions.
 func (p *pending) amongHandshakes(newcomer netip.Addr) contest {
 	held := func(share netip.Addr) int { return p.handshakes.shares[share] }
-	return contest{newcomer: newcomer, own: held(newcomer), held: held, among: &p.handshakes, handshakes: true}
+	own := held(newcomer)
+	return contest{newcomer: newcomer, own: own, held: held, among: &p.handshakes, ownAmong: own, handshakes: true}
 }
 
+// mayDisplace applies the rule twice: to the pending connections alone, and to all connections. Without the first, a host
+// with many sessions would be locked out by silent connections of smaller hosts. Without the second, a host that opens a
+// few connections at once would displace itself, and not a larger host that has one silent connection.
 func (c *contest) mayDisplace(share netip.Addr) bool {
-	return mayDisplace(c.newcomer, c.own, share, c.held(share))
+	return mayDisplace(c.newcomer, c.ownAmong, share, c.among.shares[share]) || mayDisplace(c.newcomer, c.own, share, c.held(share))
 }
 
 // spares reports whether a connection keeps its place for now.

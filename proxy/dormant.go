@@ -24,6 +24,23 @@ func (s *session) stuck() bool {
 	return false
 }
 
+// firstSegment is how many bytes fit in the smallest TCP segment that every host must take (RFC 9293, 3.7.1). A first
+// request that stops earlier is not waiting for a slow network.
+const firstSegment = 536
+
+// lacksRequest reports whether the client has sent only a few bytes, which are no complete request. Such a session is
+// dormant without any wait, because a program can open connections faster than any wait would end.
+func (s *session) lacksRequest() bool {
+	f := &s.requests
+	switch {
+	case s.state == stateDialing:
+		return s.dormant && !f.begun // The client is not read during the dial, so the result of beginDormancy stands.
+	case f.input.bytes >= firstSegment || !f.flowing():
+		return false
+	}
+	return !f.begun || f.input.frames == 1 && f.frame.left > 0
+}
+
 // endIfStuck ends a leaving session that would only use up DrainTimeout. That includes a client that has stopped within a
 // streamed request, although it occupies no memory.
 func (s *session) endIfStuck() {
@@ -43,10 +60,19 @@ func (s *session) endIfStuck() {
 	}
 }
 
-// noteDormancy brings s.dormant and the count in admission up to date.
+// beginDormancy makes a new session dormant if its first bytes cannot be a request. With TLS, the next tick finds that out.
+func (s *session) beginDormancy(a *arrival) {
+	if a.scant {
+		s.dormant = true
+		s.loop.server.admission.countDormant(shareOf(s.peer), 1)
+	}
+}
+
+// noteDormancy brings s.dormant and the count in admission up to date. It runs at each tick, before a session is displaced,
+// and at its end, so requests do not pay for it.
 func (s *session) noteDormancy() {
 	was := s.dormant
-	s.dormant = s.state == stateOpen && s.stuck()
+	s.dormant = s.state == stateOpen && s.stuck() || s.lacksRequest()
 	switch {
 	case s.dormant && !was:
 		s.loop.server.admission.countDormant(shareOf(s.peer), 1)

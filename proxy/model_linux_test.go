@@ -376,7 +376,7 @@ func (w *world) seat(addr *net.TCPAddr) bool {
 	largest := 0
 	var dormant []*session
 	for s := range w.loop.sessions {
-		if s.dormant && s.state == stateOpen && s.stuck() {
+		if s.dormant && (s.state == stateOpen && s.stuck() || s.lacksRequest()) {
 			dormant = append(dormant, s)
 		}
 		before[s] = s.idle()

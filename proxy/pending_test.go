@@ -398,7 +398,8 @@ func TestNewPendingConnectionsGoLast(t *testing.T) {
 	})
 }
 
-// Whatever comes and goes, the limits hold, and no newcomer displaces an address that has fewer connections than its own.
+// Whatever comes and goes, the limits hold, and no newcomer displaces an address that has both fewer pending connections
+// and fewer connections in all than its own.
 func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const descriptors = 300
@@ -413,12 +414,13 @@ func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 			for _, v := range silent {
 				held[v.peer.String()]++
 			}
+			heldPending := maps.Clone(held)
 			for _, peer := range sessions {
 				held[peer.String()]++
 			}
 
 			newcomer := newVisitor(byte(rnd.IntN(1 + rnd.IntN(100))))
-			own := held[newcomer.peer.String()]
+			own, ownPending := held[newcomer.peer.String()], heldPending[newcomer.peer.String()]
 			err := p.enter(t.Context(), newcomer.arrival)
 			switch {
 			case err != nil:
@@ -440,7 +442,7 @@ func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 					return false
 				}
 				displaced++
-				if theirs := held[v.peer.String()]; v.peer.String() != newcomer.peer.String() && theirs < own {
+				if theirs := held[v.peer.String()]; theirs < own && heldPending[v.peer.String()] < ownPending {
 					t.Fatalf("step %d: an address with %d connections displaced one with %d", step, own, theirs)
 				}
 				return true
@@ -453,8 +455,8 @@ func TestNewcomersDisplaceNoSmallerAddress(t *testing.T) {
 				t.Fatalf("step %d: %d are pending, %d silent, and %d have sessions", step, p.count(), len(silent), len(sessions))
 			}
 		}
-		if displaced == 0 || refusals == 0 {
-			t.Errorf("%d were displaced and %d refused, want some of each", displaced, refusals)
+		if displaced == 0 || refusals > 0 {
+			t.Errorf("%d were displaced and %d refused, want some and none", displaced, refusals)
 		}
 	})
 }
