@@ -63,10 +63,10 @@ const loopTimeout = 4 * time.Second
 // Serve returns the function that starts the admin port of a gateway.
 func Serve(g Gateway) gateway.ServeAdmin {
 	return func(socket net.Listener, log *slog.Logger, metrics prometheus.Registerer) gateway.Admin {
-		limited := newLimitedListener(socket, metrics)
+		limited := newLimitedListener(balancedListener{socket}, metrics)
 		s := &server{gateway: g, log: log, status: newStatusPage(g), socket: limited, closed: make(chan struct{}), Server: http.Server{
 			ReadTimeout: ReadTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
-			ConnState: limited.changed, ErrorLog: slog.NewLogLogger(withoutClientFaults{log.Handler()}, slog.LevelWarn),
+			ConnState: limited.changed, ConnContext: withConn, ErrorLog: slog.NewLogLogger(withoutClientFaults{log.Handler()}, slog.LevelWarn),
 		}}
 		s.machine = machineNames(s.status.host, os.DirFS("/"))
 		cfg := g.Current().Config.Admin // a reload does not change it
@@ -132,9 +132,15 @@ func (s *server) routes(cfg *config.Admin) http.Handler {
 		mux.Handle("/", guard(cfg, guarded))
 	}
 	mux.Handle("GET /process", s.notRebound(http.HandlerFunc(s.process))) // for `tiergate reload` and `tiergate upgrade`
-	mux.HandleFunc("GET /healthz", s.healthz)
-	mux.HandleFunc("GET /readyz", s.readyz)
-	return mux
+
+	all := http.NewServeMux()
+	all.Handle("/", notRelayed(mux))
+	// HAProxy's `option httpchk` sends OPTIONS unless it names a method. GET includes HEAD.
+	for _, method := range []string{http.MethodGet, http.MethodOptions} {
+		all.HandleFunc(method+" /healthz", s.healthz)
+		all.HandleFunc(method+" /readyz", s.readyz)
+	}
+	return all
 }
 
 func (s *server) healthz(w http.ResponseWriter, r *http.Request) {

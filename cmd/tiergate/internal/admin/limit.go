@@ -4,7 +4,6 @@
 package admin
 
 import (
-	"crypto/tls"
 	"net"
 	"net/http"
 	"slices"
@@ -87,9 +86,7 @@ func (l *limitedListener) open() int {
 
 // changed is the ConnState hook of the http.Server.
 func (l *limitedListener) changed(c net.Conn, state http.ConnState) {
-	if secured, ok := c.(*tls.Conn); ok {
-		c = secured.NetConn()
-	}
+	c = belowTLS(c)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !remove(&l.idle, c) && !remove(&l.active, c) {
