@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"tiergate/proxy/reactor"
 )
 
 // defaultTickEvery is how often deadlines are looked at and metrics brought up to date.
@@ -46,7 +48,7 @@ type Server struct {
 	active    atomic.Int32
 	next      atomic.Uint32
 	admission admission
-	// displacing is locked while sessions are ended for others.
+	// displacing is locked while a newcomer enters, for which other sessions may be ended.
 	displacing sync.Mutex
 	// moving is locked while sessions are between loops, and by whoever must find all of them.
 	moving sync.Mutex
@@ -83,6 +85,10 @@ func New(opts Options) (*Server, error) {
 	opts.Loops = cmp.Or(opts.Loops, runtime.GOMAXPROCS(0))
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.MaxPipes >= 0 && reactor.UnderGVisor() {
+		opts.MaxPipes = -1
+		opts.Logger.Info("large frames are copied, because splice changes bytes in some releases of gVisor")
 	}
 	err := opts.complete()
 	if err != nil {

@@ -10,6 +10,9 @@ import "sync/atomic"
 // CanSplice says whether the system can move bytes between sockets without copying them.
 const CanSplice = false
 
+// UnderGVisor is false, because gVisor runs only programs for Linux.
+func UnderGVisor() bool { return false }
+
 func (*System) addPipes()      {}
 func (*System) addLowWater()   {}
 func (*System) addBuffers()    {}
