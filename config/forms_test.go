@@ -28,7 +28,7 @@ func sameAs(t *testing.T, clean, typed string) {
 		t.Errorf("%s\n%v", typed, err)
 		return
 	}
-	if got.notes, got.spellings = nil, nil; !reflect.DeepEqual(got, want) {
+	if got.notes, got.spellings, got.plaintext = nil, nil, nil; !reflect.DeepEqual(got, want) {
 		t.Errorf("%s\ngot  %+v\nwant %+v", typed, got, want)
 	}
 }
@@ -170,7 +170,7 @@ func TestKeyStores(t *testing.T) {
 		"cert_file: ca-first.jks, keystore_password_file: " + file + ", ca_file: trust.jks",
 		"cert_file: client.pem, key_file: aes256.key, key_password_env: PASSWORD, ca_file: trust.p12, truststore_password_env: PASSWORD",
 	} {
-		c, err := Parse("../internal/input/tlsfile/testdata/f", []byte(secured("  tls: {"+block+"}\n", "")))
+		c, err := Parse("../internal/input/tlsfile/testdata/f", []byte(secured("  tls: {share_identity: true, "+block+"}\n", "")))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,7 +26,7 @@ upstream:
   #   cert_file: tls/tiergate.pem       # client certificate, for brokers that require one (mTLS)
   #   key_file: tls/tiergate.key        # default: the key in cert_file
   #   key_alias: kafka                  # for a store with several keys
-  #   share_identity: false             # true: clients are meant to have the permissions of cert_file
+  #   share_identity: false             # true: all clients use cert_file; cert_file needs this or client_identity
   #   server_name: kafka.internal       # default: the host that is dialed
   #   skip_hostname_verification: false # true: verifies the CA only
   #   insecure_skip_verify: false       # true: accepts any certificate; for tests only
@@ -59,6 +59,8 @@ upstream:
   # for the client id in username and the client secret in password_file.
   #   token_file: secrets/token
   #   token_endpoint: https://idp.example.com/oauth2/token
+  #   token_endpoint_tls:               # only for a private CA or a client certificate; the keys are those of tls
+  #     ca_file: certs/idp-ca.pem
   #   scopes: [kafka]
   #   extensions: [logicalCluster=lkc-1234]
   # For GSSAPI (Kerberos), with the principal in username:
@@ -95,6 +97,7 @@ listeners:
     #   node_host: b$(node_id).kafka.example.com
     #   advertised_port: 443            # default: the port of bind
     # TLS with clients. Changed files are loaded without a restart.
+    # With upstream.tls, a listener beyond loopback needs this block, or tls: false.
     # tls:
     #   cert_file: tls/server.pem       # valid for advertised_host; followed by its intermediates
     #   key_file: tls/server.key
@@ -113,14 +116,14 @@ listeners:
       "10.0.0.10:9092": "10.0.0.10:19092"
 
 # For which brokers tiergate itself serves EARLIEST_PENDING_UPLOAD (-6):
-#   auto            Kafka 3.9 to 4.1; later brokers serve it themselves
-#   metadata_topic  as auto, and -5 and -6 for Kafka 3.6 to 3.8, from the topic __remote_log_metadata
+#   auto            Kafka 3.6 to 4.1; later brokers serve it themselves
+#   metadata_topic  as auto, but reads __remote_log_metadata for Kafka 3.6 to 3.8 before a request needs it
 #   always          later brokers too; for tests
 #   off             none
 # earliest_pending_upload: auto
 
 # Serves -6 to clients that lack version 11 of ListOffsets too, such as kcat. No broker does that.
-# any_list_offsets_version: false
+# any_list_offsets_version: true
 
 # Which followers skip what is in remote storage, where replication passes through tiergate:
 #   requested  those of Kafka 4.3 and later that request it (KIP-1023) while older brokers are left
@@ -135,9 +138,9 @@ tiering:
   # unknown_ttl: 5s
   # How many topics to remember.
   # max_topics: 20000
-  # With metadata_topic: for how many partitions to remember what is uploaded.
+  # With Kafka 3.6 to 3.8: for how many partitions to remember what is uploaded.
   # max_tiered_partitions: 200000
-  # With metadata_topic: how many uploads can be in progress.
+  # With Kafka 3.6 to 3.8: how many uploads can be in progress.
   # max_in_flight_segments: 100000
   # Tiered topics, for clusters that deny tiergate DESCRIBE_CONFIGS.
   tiered_topics: [orders, payments]

@@ -4,6 +4,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,10 +30,13 @@ const (
 	// listTime bounds the request for the broker list, and versionsTime those for the brokers' versions.
 	listTime     = 20 * time.Second
 	versionsTime = 10 * time.Second
-	// identifyTime bounds the requests that show where --connect-to leads. Their connections are open by then.
+	// identifyTime bounds the requests that show where an address leads. Their connections are open by then.
 	identifyTime = 3 * time.Second
 	// maxProbes bounds the brokers that are asked at once.
 	maxProbes = 32
+	// fileServers is the number of brokers that a file names as bootstrap servers, so that tiergate can start while two
+	// of them are down.
+	fileServers = 3
 )
 
 // Flags are the command-line flags that name a cluster.
@@ -52,12 +55,12 @@ type Cluster struct {
 	flags     login.Flags
 	login     login.Login
 	connectTo config.ConnectTo
+	// spareServers are further bootstrap servers for a file.
+	spareServers []string
 	// nodes are the ids of the brokers, sorted.
 	nodes []int32
 	// keptPorts is that of Source.
 	keptPorts map[int32]int
-	// metadataTopic is true if a broker runs Kafka 3.6 to 3.8.
-	metadataTopic bool
 	// featureKeys are the lines of the configuration for the Features.
 	featureKeys string
 	// onlyAsJava is true if a broker's certificate has the host name in a form that Java accepts and a configuration
@@ -72,6 +75,16 @@ func (f Flags) Discover(ctx context.Context, software string, notes io.Writer) (
 
 // Discover reads the broker list. Notes on the flags and on long waits are written to notes.
 func Discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
+	return discover(ctx, f, features, software, notes, 0)
+}
+
+// DiscoverForFile is Discover for a configuration that outlives this process, and so needs several bootstrap servers.
+func DiscoverForFile(ctx context.Context, f Flags, features Features, software string, notes io.Writer) (*Cluster, error) {
+	return discover(ctx, f, features, software, notes, fileServers)
+}
+
+// discover looks for as many brokers as servers says, to make them bootstrap servers.
+func discover(ctx context.Context, f Flags, features Features, software string, notes io.Writer, servers int) (*Cluster, error) {
 	client, err := Open(ctx, f.BootstrapServers, f.Flags, Options{ClientID: "tiergate", Software: software, Timeout: listTime, Forwards: f.Forwards})
 	if err != nil {
 		return nil, err
@@ -99,12 +112,43 @@ func Discover(ctx context.Context, f Flags, features Features, software string, 
 	if c.nodes = slices.Compact(slices.Sorted(slices.Values(c.nodes))); len(c.nodes) == 0 {
 		return nil, UnreachableError{client.Explain(errors.New("the broker list is empty: try again when the brokers have started"))}
 	}
-	c.metadataTopic = anyWithoutTieredOffsets(ctx, client, c.nodes, notes)
+	contactBrokers(ctx, client, c.nodes, notes)
 	c.onlyAsJava = client.onlyAsJava.Load()
 	client.noteUnreachable(lookup.Brokers(resp), notes)
 	client.noteMisdirected(ctx, lookup.Brokers(resp), notes)
+	c.spareServers = client.spareServers(ctx, lookup.Brokers(resp), servers)
 	c.featureKeys = features.keys(ctx, client)
 	return c, nil
+}
+
+// spareServers returns the advertised addresses that the bootstrap servers lack to name the wanted number of brokers.
+// A server that no broker advertises does not count, because it may be another name of a broker that is added.
+func (c *Client) spareServers(ctx context.Context, brokers []codec.Node, wanted int) []string {
+	if len(brokers) < 2 || len(c.servers) >= wanted {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(brokers), func(b codec.Node) bool {
+		return slices.ContainsFunc(c.servers, func(server string) bool { return strings.EqualFold(server, b.Address()) })
+	})
+	slices.SortFunc(others, func(a, b codec.Node) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	missing := wanted - (len(brokers) - len(others))
+
+	ctx, cancel := context.WithTimeout(ctx, versionsTime)
+	defer cancel()
+	var spare []string
+	for _, b := range others {
+		if len(spare) < missing && !slices.Contains(spare, b.Address()) && c.leadsToCluster(ctx, b) {
+			spare = append(spare, b.Address())
+		}
+	}
+	return spare
+}
+
+// leadsToCluster reports whether a broker of this cluster responds at a node's advertised address.
+func (c *Client) leadsToCluster(ctx context.Context, node codec.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	defer cancel()
+	return c.dialFailure(node.Address()) == nil && c.VerifyCluster(ctx, node.NodeID) == nil
 }
 
 // noteUnreachable names the brokers that could not be dialed at their advertised addresses. Behind a port forward,
@@ -148,12 +192,10 @@ func (c *Client) noteMisdirected(ctx context.Context, brokers []codec.Node, note
 	}
 }
 
-// anyWithoutTieredOffsets reports whether any broker has tiered storage but does not support ListOffsets -5. A broker
-// that does not respond is ignored here, because `tiergate check` reports it.
-func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32, notes io.Writer) bool {
+// contactBrokers sends each broker a request, so that the client knows which of them cannot be dialed.
+func contactBrokers(ctx context.Context, client *Client, nodes []int32, notes io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, versionsTime)
 	defer cancel()
-	var found atomic.Bool
 	var ended sync.Map
 	defer program.Waiting(notes, func() string {
 		silent := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { _, ok := ended.Load(id); return ok })
@@ -164,15 +206,9 @@ func anyWithoutTieredOffsets(ctx context.Context, client *Client, nodes []int32,
 	for _, id := range nodes {
 		requests.Go(func() error {
 			defer ended.Store(id, true)
-			versions, err := client.Versions(ctx, id)
-			if err == nil {
-				if highest, _ := versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets)); highest == codec.ListOffsetsLocal {
-					found.Store(true)
-				}
-			}
+			_, _ = client.Versions(ctx, id) // `tiergate check` reports a broker that does not respond.
 			return nil
 		})
 	}
 	_ = requests.Wait()
-	return found.Load()
 }

@@ -28,12 +28,14 @@ type Report struct {
 	// Clusters are in the order of the configuration.
 	Clusters     []Cluster
 	Certificates []certs.Life
+	// TLS has the certificates of the listeners. If it is nil, they are not checked.
+	TLS *certs.Store
 	// own are notes on the configuration itself.
 	own []string
-	// bare is true if the user gave only brokers, and no configuration. insecure then lists the insecure settings of
-	// the login, and failed says why no broker can be reached.
-	bare             bool
-	insecure, failed []string
+	// bare is true if the user gave only brokers, and no configuration. insecureLogin then lists the insecure settings
+	// of the login, and failed says why no broker can be reached.
+	bare                  bool
+	insecureLogin, failed []string
 }
 
 // Cluster has the results of check for one cluster.
@@ -55,8 +57,8 @@ type Cluster struct {
 	unverified []string
 	// tiered is why the uploaded offsets cannot be read, for brokers that do not support -5.
 	tiered []error
-	// denied is true if the service client may not read the configs of all topics.
-	denied bool
+	// configs says for which topics the service client cannot read whether they are tiered.
+	configs configAccess
 	// replicas are the addresses of direct listeners.
 	replicas []replicaRoute
 	// indistinct names brokers whose connections cannot be told apart.
@@ -68,6 +70,7 @@ type Cluster struct {
 	risksErr error
 	// identities are the tests of upstream.tls.client_identity.
 	identities []clusters.IdentityCheck
+	hostACLs   hostACLs
 }
 
 // Run checks a configuration and the brokers of its clusters. software is the version that is sent to the brokers.
@@ -90,13 +93,15 @@ func Run(ctx context.Context, source bootstrap.Source, software string, notes io
 	defer current.Close()
 	set := current.Load()
 	found.Certificates = set.TLS.Lives()
-	found.insecure = loaded.Insecure()
-	found.own = slices.Concat(cfg.Notes(), misnamed(cfg, set.TLS), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
+	found.TLS = set.TLS
+	found.insecureLogin = loaded.Insecure()
+	found.own = slices.Concat(cfg.Notes(), invalidNames(cfg), localPorts(listeners.Ports(cfg)))
 	defer program.Waiting(notes, func() string { return "the checks of the brokers" })()
 	for _, one := range set.Clusters {
 		probed := probeBrokers(ctx, cfg, one)
 		probed.bare = found.bare
 		probed.probeClusterIDs(ctx, current)
+		probed.probeHostACLs(ctx, one)
 		probed.identities = set.CheckIdentities(ctx, one, probed.reachable())
 		found.Clusters = append(found.Clusters, probed)
 	}
@@ -119,9 +124,8 @@ func probeBrokers(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 	if found.readsMetadataTopic() {
 		found.tiered = of.Brokers.CheckTieredOffsets(ctx)
 	}
-	if found.listErr == nil && len(of.Tiering.TieredTopics) == 0 {
-		const topic = "tiergate-check" // the topic need not exist, because brokers check the permission first
-		found.denied = of.Brokers.ResolveRemoteStorage(ctx, []string{topic})[topic] == codec.RemoteStorageUnknown
+	if found.computes() && !found.configs.limited {
+		found.configs.list(ctx, of) // An ACL may deny single topics.
 	}
 	return found
 }
@@ -140,6 +144,10 @@ func Capabilities(ctx context.Context, cfg *config.Config, of *clusters.Cluster)
 				found.direct[address] = of.Brokers.CapabilityOf(ctx, address)
 			}
 		}
+	}
+	found.tiered = of.Brokers.TieredOffsetsFaults()
+	if found.computes() {
+		found.configs = probeConfigs(ctx, of)
 	}
 	return found
 }
@@ -167,11 +175,11 @@ func Unprobed(cfg *config.Config, of config.NamedCluster, nodes []codec.Node) Cl
 }
 
 // readsMetadataTopic reports whether -5 and -6 of a broker are computed from the topic
-// __remote_log_metadata.
+// __remote_log_metadata. A broker without tiered storage has no tiered topic, and so needs no reading.
 func (b Cluster) readsMetadataTopic() bool {
 	return slices.ContainsFunc(b.rows(), func(r brokerRow) bool {
 		by, _ := supportOf(r.Capability, b.EarliestPendingUpload)
-		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal
+		return by == Synthesised && r.Versions.ListOffsets.Highest == codec.ListOffsetsLocal && r.RemoteStorage != codec.RemoteStorageDisabled
 	})
 }
 

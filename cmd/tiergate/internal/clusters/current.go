@@ -72,8 +72,15 @@ func (c *Current) Replace(ctx context.Context, cfg *config.Config, apply func(*S
 		return err
 	}
 	next.Start(context.WithoutCancel(ctx)) // the clients run until they are closed
-	if err = next.reachable(ctx, old); err == nil {
-		next.AwaitUploads(ctx)
+	err = next.reachable(ctx, old)
+	if err == nil {
+		err = next.TLS.CanReplace(old.TLS)
+	}
+	if err == nil {
+		next.AwaitUploads(ctx, func(c *Cluster) bool {
+			before := old.before(c.NamedCluster)
+			return before != nil && before.Brokers.TieredOffsetsKnown()
+		})
 		err = apply(next)
 	}
 	if err != nil {
@@ -119,5 +126,6 @@ func (c *Current) prepare(cfg *config.Config, old *Set) (_ *Set, err error) {
 		}
 		next.Clusters = append(next.Clusters, one)
 	}
+	next.setHosts(next.TLS, cfg)
 	return next, nil
 }

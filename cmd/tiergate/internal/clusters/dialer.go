@@ -36,6 +36,10 @@ func (d *dialer) Uploads(mode rewrite.PendingUpload) proxy.Uploads { return Uplo
 
 func (d *dialer) TieredOffsetsKnown() bool { return d.brokers().TieredOffsetsKnown() }
 
+func (d *dialer) TieredOffsetsNeeded() bool { return d.brokers().TieredOffsetsNeeded() }
+
+func (d *dialer) NeedTieredOffsets(ctx context.Context) { d.brokers().NeedTieredOffsets(ctx) }
+
 func (d *dialer) DialBootstrap(ctx context.Context) (net.Conn, error) {
 	return d.brokers().DialBootstrap(ctx)
 }
@@ -50,6 +54,10 @@ func (d *dialer) DialAddress(ctx context.Context, address string) (net.Conn, err
 
 func (d *dialer) Request(ctx context.Context, nodeID int32, req kmsg.Request) (kmsg.Response, error) {
 	return d.brokers().Request(ctx, nodeID, req)
+}
+
+func (d *dialer) ObserveBrokers(clusterID string, brokers []codec.Node) bool {
+	return d.brokers().ObserveBrokers(clusterID, brokers)
 }
 
 func (d *dialer) ObserveNodes(named ...codec.Node) { d.brokers().ObserveNodes(named...) }
