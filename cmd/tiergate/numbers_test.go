@@ -32,6 +32,7 @@ import (
 	"tiergate/internal/lab/authority"
 	"tiergate/internal/lab/sim"
 	"tiergate/internal/testkit/fixture"
+	"tiergate/internal/testkit/stand"
 )
 
 // numericKey is a key whose value is a number, a time or a size.
@@ -141,6 +142,7 @@ func numberStands(t *testing.T) (stands map[string]numberStand, files map[string
 
 // At 0, 1 and the largest values, every numeric key either works or is refused by its name.
 func TestNumericKeysAtTheirExtremes(t *testing.T) {
+	stand.Tier(t, stand.Release) // It starts more than a hundred processes.
 	stands, files := numberStands(t)
 	dir := t.TempDir()
 	for name, text := range files {
@@ -154,13 +156,13 @@ func TestNumericKeysAtTheirExtremes(t *testing.T) {
 		}
 		t.Run(strings.Join(key.path, "."), func(t *testing.T) {
 			found := false
-			for name, stand := range stands {
-				if setIn(stand.decode(t, 0), "", key.path, "0") == "" {
+			for name, s := range stands {
+				if setIn(s.decode(t, 0), "", key.path, "0") == "" {
 					continue
 				}
 				found = true
 				for _, text := range key.extremes() {
-					t.Run(text+" with "+name, func(t *testing.T) { stand.try(t, dir, key, text) })
+					t.Run(text+" with "+name, func(t *testing.T) { s.try(t, dir, key, text) })
 				}
 			}
 			if !found {
