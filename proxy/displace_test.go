@@ -122,7 +122,8 @@ func TestIncompleteFirstRequestsMakeRoom(t *testing.T) {
 	})
 }
 
-// That holds while the broker is slow to accept, too. A client that has sent its request keeps its place meanwhile.
+// That holds while the broker is slow to accept, too. A client whose request is complete keeps its place meanwhile,
+// even if it began with two bytes.
 func TestTwoBytesMakeRoomDuringTheDial(t *testing.T) {
 	b, accepting := newEcho(t), make(chan struct{})
 	s := newServerWithoutTicks(t, func(ctx context.Context) (net.Conn, error) {
@@ -134,9 +135,10 @@ func TestTwoBytesMakeRoomDuringTheDial(t *testing.T) {
 		}
 	}, rewrite.Rules{}, func(o *Options) { o.MaxSessions, o.DialTimeout = 2, patience })
 	first, broken := connect(t, s), connect(t, s)
-	mustWrite(t, first, request(30, 1, 1))
+	mustWrite(t, first, request(30, 1, 1)[:2])
 	mustWrite(t, broken, []byte{0, 0})
 	awaitSessions(t, s, 2)
+	mustWrite(t, first, request(30, 1, 1)[2:])
 
 	second := connect(t, s)
 	mustWrite(t, second, request(30, 1, 1))
@@ -148,6 +150,26 @@ func TestTwoBytesMakeRoomDuringTheDial(t *testing.T) {
 	close(accepting)
 	wantEcho(t, first, 1)
 	wantEcho(t, second, 1)
+}
+
+// The broker cannot respond to an incomplete request, so such a session must not keep its turn to dial.
+func TestIncompleteFirstRequestsKeepNoTurn(t *testing.T) {
+	frame := request(apiVersionsKey, 0, 1, make([]byte, 100)...)
+	for _, sent := range []int{2, codec.RequestFixedLen + 1, len(frame) - 1} {
+		t.Run(fmt.Sprint(sent), func(t *testing.T) {
+			s := newServerWithoutTicks(t, newEcho(t).dial, rewrite.Rules{})
+			for range minWindow {
+				mustWrite(t, connect(t, s), frame[:sent])
+			}
+			awaitOpen(t, s, minWindow)
+			p := &s.endpoints[0].pacer
+			await(t, "no turn is taken", func() bool {
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return len(p.windows) == 0
+			})
+		})
+	}
 }
 
 // A first request that has come in pieces is a request, and one that is large may be waiting for the network. Nor does a
@@ -173,6 +195,17 @@ func TestFirstRequestsThatKeepTheirPlace(t *testing.T) {
 	mustRead(t, slow)
 	mustWrite(t, other, small[4:])
 	wantEcho(t, other, 1)
+}
+
+// People write the largest integer to mean no limit.
+func TestLargestLimitsOfConnections(t *testing.T) {
+	for _, set := range []func(*Options){
+		func(o *Options) { o.MaxSessions = math.MaxInt },
+		func(o *Options) { o.MaxPendingConnections = math.MaxInt },
+		func(o *Options) { o.MaxSessions, o.MaxPendingConnections = math.MaxInt, math.MaxInt },
+	} {
+		served(t, connect(t, newServer(t, newEcho(t).dial, rewrite.Rules{}, set)))
+	}
 }
 
 // The largest limit for one address ends none of the silent connections of a crowded /64.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"tiergate/codec"
 )
 
 // stuckFor is the time without minProgress after which a session is stuck, and counts as dormant. A broker keeps such a
@@ -34,7 +36,7 @@ func (s *session) lacksRequest() bool {
 	f := &s.requests
 	switch {
 	case s.state == stateDialing:
-		return s.dormant && !f.begun // The client is not read during the dial, so the result of beginDormancy stands.
+		return s.dormant && !f.begun && len(f.carry) < codec.RequestFixedLen // Other clients are not read during the dial.
 	case f.input.bytes >= firstSegment || !f.flowing():
 		return false
 	}
@@ -72,6 +74,10 @@ func (s *session) beginDormancy(a *arrival) {
 // and at its end, so requests do not pay for it.
 func (s *session) noteDormancy() {
 	was := s.dormant
+	if was && s.state == stateDialing && s.lacksRequest() {
+		s.requests.readAhead() // The rest of the request may have come while the session waits for its turn.
+		s.account()
+	}
 	s.dormant = s.state == stateOpen && s.stuck() || s.lacksRequest()
 	switch {
 	case s.dormant && !was:

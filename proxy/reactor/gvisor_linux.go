@@ -5,7 +5,7 @@ package reactor
 
 import "golang.org/x/sys/unix"
 
-// gVisorVersion is the kernel version that every release of gVisor reports to uname (pkg/sentry/syscalls/linux/linux64.go).
+// gVisorVersion is the kernel version that gVisor reports to uname (pkg/sentry/syscalls/linux/linux64.go).
 const gVisorVersion = "#1 SMP Sun Jan 10 15:06:54 PST 2016"
 
 // UnderGVisor reports whether the process runs in gVisor. There, splice must not be used: the release of December 2022
