@@ -5,10 +5,14 @@ package upstream
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tiergate/internal/lockout"
 )
 
 // deniedFor is how long DeniedConfigs tries a topic again after a lookup was denied. The topic may have been deleted since.
@@ -42,4 +46,20 @@ func (c *Cluster) DeniedConfigs(ctx context.Context) (limited bool, denied []str
 		}
 	}
 	return limited, denied
+}
+
+// lastingLoginFailure returns the cause and the remedy if a request of the service client has failed with err because of
+// its login, and a retry would not help. Otherwise it returns nil.
+func (c *Cluster) lastingLoginFailure(err error) error {
+	if err == nil {
+		return nil
+	}
+	if paused, ok := errors.AsType[*lockout.Error](err); ok && paused.Refused || errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return fmt.Errorf("the login of the service client is refused, so correct upstream.sasl: %w", err)
+	}
+	// A broker that restarts also hangs up, but the service client has had a broker list before that.
+	if last := c.refusedBy.Load(); last != nil && isLoginError(*last) && c.opts.SASL == nil && !c.listed.Load() {
+		return fmt.Errorf("the brokers want a login, so give the service client one with upstream.sasl: %w", err)
+	}
+	return nil
 }

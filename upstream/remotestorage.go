@@ -146,6 +146,7 @@ type unknownReason string
 const (
 	reasonNone         unknownReason = ""
 	reasonDenied       unknownReason = "denied"        // DESCRIBE_CONFIGS is not granted
+	reasonLogin        unknownReason = "login"         // the service client has no login, or it is refused
 	reasonUnknownTopic unknownReason = "unknown_topic" // the broker knows no such topic
 	reasonBrokerError  unknownReason = "broker_error"  // any other error code
 	reasonTimeout      unknownReason = "timeout"       // no response in time
@@ -155,13 +156,13 @@ const (
 )
 
 var unknownReasons = []unknownReason{
-	reasonDenied, reasonUnknownTopic, reasonBrokerError, reasonTimeout, reasonUnreachable, reasonAbsent, reasonNoConfig,
+	reasonDenied, reasonLogin, reasonUnknownTopic, reasonBrokerError, reasonTimeout, reasonUnreachable, reasonAbsent, reasonNoConfig,
 }
 
 // lasts reports whether another lookup of the topic would fail in the same way. The other reasons may pass soon,
 // for example if no broker was reachable, or if one broker's view of the topic is out of date.
 func (r unknownReason) lasts() bool {
-	return r == reasonDenied || r == reasonAbsent || r == reasonNoConfig
+	return r == reasonDenied || r == reasonLogin || r == reasonAbsent || r == reasonNoConfig
 }
 
 // failedStatus is a status that could not be had.
@@ -230,11 +231,15 @@ func (c *Cluster) remember(
 func (c *Cluster) requestTopics(ctx context.Context, topics []string) (map[string]codec.RemoteStorage, []failedStatus) {
 	c.metrics.requests.Inc()
 	resps, err := describeConfigs(ctx, c.client, kmsg.ConfigResourceTypeTopic, topics, []string{remoteStorageEnable, cleanupPolicy})
+	loginErr := c.lastingLoginFailure(err)
 	statuses := make(map[string]codec.RemoteStorage, len(topics))
 	var failures []failedStatus
 	for _, topic := range topics {
 		status, why := codec.RemoteStorageUnavailable, failedStatus{topic: topic, err: err}
-		if err != nil {
+		if loginErr != nil {
+			why.reason = reasonLogin
+			why.err = loginErr
+		} else if err != nil {
 			why.reason = requestFailure(err)
 		} else if resp, ok := resps[topic]; ok {
 			status, why.reason, why.err = topicStatus(resp)

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/codec"
+	"tiergate/upstream/login"
 )
 
 // statuses are those of topics. One that is absent is unavailable.
@@ -426,6 +427,26 @@ func TestStatusesOfACluster(t *testing.T) {
 		c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), RequestTimeout: 100 * time.Millisecond, Registerer: registry}, time.Now)
 		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unavailable})
 		wantCounted(t, registry, "tiergate_upstream_remote_storage_failures_total", map[string]float64{"timeout": 1})
+	})
+	t.Run("that refuses the login", func(t *testing.T) {
+		k := saslKafka(t)
+		refuseLogins(k, func(int32, string) bool { return true })
+		c := clusterWith(t, k, &login.SASL{Mechanism: login.Plain, Username: "tiergate", Password: password("wrong")})
+		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
+		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"b"}), statuses{"b": unknown})
+	})
+	t.Run("that wants a login", func(t *testing.T) {
+		k := kfake.MustCluster(kfake.EnableSASL(), kfake.Superuser("PLAIN", "tiergate", "secret"))
+		t.Cleanup(k.Close)
+		log := &logged{}
+		c := newTestCluster(t, Options{BootstrapServers: k.ListenAddrs(), Logger: log.logger()}, time.Now)
+		if err := c.BrokerList(testContext(t)); err == nil {
+			t.Fatal("a broker list without a login")
+		}
+		wantStatuses(t, c.ResolveRemoteStorage(testContext(t), []string{"a"}), statuses{"a": unknown})
+		if remedies := log.lines("give the service client one with upstream.sasl"); len(remedies) != 1 {
+			t.Errorf("want one remedy in the log:\n%s", log.buf.String())
+		}
 	})
 	t.Run("whose first server is down", func(t *testing.T) {
 		k := newKafka(t)

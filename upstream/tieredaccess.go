@@ -29,9 +29,11 @@ func IsUnreadable(err error) bool { return errors.As(err, new(UnreadableError)) 
 
 // unreadable turns an error of reading the topic into an UnreadableError, if another reading would fail in the same way.
 func (c *Cluster) unreadable(err error) error {
-	switch {
+	switch loginErr := c.lastingLoginFailure(err); {
 	case IsUnreadable(err):
 		return err
+	case loginErr != nil:
+		return UnreadableError{loginErr}
 	case errors.Is(err, errNoMetadataTopic):
 		return UnreadableError{fmt.Errorf("%w: tiered storage is off in the brokers, or another RemoteLogMetadataManager is in use", err)}
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
