@@ -102,9 +102,12 @@ func (c *conn) withhold(secret Secret) error {
 }
 
 // PassOver returns an error if logins at a broker are paused, and kgo should take its request to another broker. A
-// dialer calls it first, because kgo may come back to the same broker many times for one request. If no other broker
-// is left, the dial goes on: its outcome shows whether the broker is up, and the request then fails for good.
+// dialer calls it first, because kgo may come back to the same broker many times for one request. If no connection is
+// logged in, the dial goes on: it may be the only sign that the cluster is up, which readiness depends on.
 func (g *Guard) PassOver(address string) error {
+	if g.loggedIn.Load() == 0 {
+		return nil
+	}
 	paused := g.secret().paused(address)
 	if paused == nil {
 		return nil

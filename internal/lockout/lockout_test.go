@@ -307,29 +307,29 @@ func TestRequestsPassOverAPausedBroker(t *testing.T) {
 			_, err := conn.Write(new(kmsg.RequestFormatter).AppendRequest(nil, key.Request(), 1))
 			return err
 		}
-		check := func(when string, want bool) {
+		check := func(when string, want, withoutDial bool) {
 			synctest.Wait()
 			err := send(guard.Dialed(sink{}, "a"), kmsg.SASLHandshake)
 			if _, got := errors.AsType[*net.OpError](err); got != want || !errors.Is(err, errWrong) {
 				t.Errorf("%s: %v; passes over: %t, want %t", when, err, got, want)
 			}
-			if err := guard.PassOver("a"); (err != nil) != want {
-				t.Errorf("%s: before the dial: %v; want it passed over: %t", when, err, want)
+			if err := guard.PassOver("a"); (err != nil) != withoutDial {
+				t.Errorf("%s: before the dial: %v; want it passed over: %t", when, err, withoutDial)
 			}
 		}
 
 		guard.secret().refused("a", errWrong, Uncounted)
-		check("one bootstrap server is left", true)
+		check("one bootstrap server is left", true, false)
 		guard.secret().refused("b", errWrong, Uncounted)
-		check("none is left", false)
+		check("none is left", false, false)
 
 		other := guard.Dialed(sink{}, "c")
 		for _, key := range []kmsg.Key{kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.Metadata} {
 			send(other, key)
 		}
-		check("another broker is connected", true)
+		check("another broker is connected", true, true)
 		other.Close()
-		check("its connection has ended", false)
+		check("its connection has ended", false, false)
 	})
 }
 
