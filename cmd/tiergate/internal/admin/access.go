@@ -111,13 +111,15 @@ func notFromPages(to http.HandlerFunc) http.HandlerFunc {
 }
 
 // loopbackOrPassword keeps a page that names clients and topics from other machines, unless guard protects it.
+// A client certificate that admin.tls.client_ca_file has verified is as good as the password.
 func loopbackOrPassword(cfg *config.Admin, to http.Handler) http.Handler {
 	if cfg.PasswordFile != "" {
 		return to
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !overLoopback(r) {
-			http.Error(w, "this page names clients and topics, so without a password it is served only at a loopback address. "+
+		verified := r.TLS != nil && len(r.TLS.VerifiedChains) > 0
+		if !verified && !overLoopback(r) {
+			http.Error(w, "this page names clients and topics, so without a password or a client certificate it is served only over loopback. "+
 				"Set admin.password_file, and upgrade or restart tiergate. "+
 				"Or, if admin.address is 0.0.0.0, connect to 127.0.0.1, for example with kubectl port-forward or ssh -L", http.StatusForbidden)
 			return

@@ -6,6 +6,7 @@ package admin
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"net"
 	"net/http"
@@ -151,7 +152,7 @@ func TestPassword(t *testing.T) {
 	f(http.StatusServiceUnavailable, "Bearer ")
 }
 
-// Without a password, the status page is served only if both ends of the connection are on loopback.
+// Without a password or a verified certificate, the status page is served only if both ends of the connection are on loopback.
 func TestStatusPageStaysOnLoopback(t *testing.T) {
 	from := func(remote, local, path string) *http.Request {
 		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(local), Port: 9644})
@@ -170,4 +171,10 @@ func TestStatusPageStaysOnLoopback(t *testing.T) {
 		wantStatus(t, http.StatusOK, loopbackOrPassword(&config.Admin{}, page), from(address, address, "/status"))
 	}
 	wantStatus(t, http.StatusOK, loopbackOrPassword(&config.Admin{PasswordFile: "password"}, page), from("10.0.0.8", "10.0.0.7", "/status"))
+
+	encrypted := from("10.0.0.8", "10.0.0.7", "/status")
+	encrypted.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{}}}
+	wantStatus(t, http.StatusForbidden, routes, encrypted)
+	encrypted.TLS.VerifiedChains = [][]*x509.Certificate{encrypted.TLS.PeerCertificates}
+	wantStatus(t, http.StatusOK, loopbackOrPassword(&config.Admin{}, page), encrypted)
 }
