@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Package certs keeps the TLS configurations of a proxy current. It reloads the certificate and key files when they
-// change. If the new files are invalid, or if clients would refuse a renewed certificate, it keeps the previous
+// change. If the new files are invalid, or if peers would refuse a renewed certificate, it keeps the previous
 // configuration.
 //
 // The contents of the files are compared every few seconds. Polling works on every file system, and it notices renamed
@@ -74,7 +74,7 @@ type source struct {
 // material is a configuration with its certificates.
 type material struct {
 	config *tls.Config
-	leaf   *x509.Certificate // nil: no certificate is sent
+	leaf   *x509.Certificate // nil: no certificate is sent, or the peer chooses among several
 	lives  []Life
 	// warnings are logged after a reload. At the start they are among the notes of the configuration.
 	warnings []string

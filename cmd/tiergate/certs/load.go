@@ -106,7 +106,9 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		// The Certificates field would not do: if the issuer is not in the broker's list of CAs, crypto/tls would
 		// silently send no certificate.
 		c.GetClientCertificate = keys.Choose
-		m.leaf = keys.First().Leaf
+		if len(keys.All()) == 1 {
+			m.leaf = keys.First().Leaf
+		}
 		// If the file has several keys, an expired key may be one that is never used.
 		last := slices.MaxFunc(keys.All(), func(a, b *tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) })
 		m.lives = append(m.lives, chainLife(name, *last))

@@ -24,7 +24,7 @@ func (s *Store) SetHosts(listener config.Name, hosts func() []string) {
 // HasServers reports whether a listener or the admin port has a certificate.
 func (s *Store) HasServers() bool { return len(s.listeners) > 0 || s.admin != nil }
 
-// CanReplace returns an error if clients would refuse a certificate of s, but accept the one that it replaces in old.
+// CanReplace returns an error if peers would refuse a certificate of s, but accept the one that it replaces in old.
 func (s *Store) CanReplace(old *Store) error {
 	for _, src := range s.all {
 		i := slices.IndexFunc(old.all, func(before *source) bool { return before.name == src.name })
@@ -49,14 +49,31 @@ func (s *Store) Refusals() []string {
 	return list
 }
 
-// regression says why clients of a server would refuse the next certificate although they accept the old one, or
-// returns nil. It does not compare the CAs, because only the clients know which ones they trust.
+// role is the side of a handshake that a certificate is for.
+type role struct {
+	usage x509.ExtKeyUsage
+	// usageName is the name of usage in RFC 5280, and peers are those who verify the certificate.
+	usageName, peers string
+}
+
+var (
+	asServer = role{x509.ExtKeyUsageServerAuth, "serverAuth", "clients"}
+	asClient = role{x509.ExtKeyUsageClientAuth, "clientAuth", "brokers"}
+)
+
+// regression says why peers would refuse the next certificate although they accept the old one, or returns nil. It does
+// not compare the CAs, because only the peers know which ones they trust.
 func (src *source) regression(old, next *material, now time.Time) error {
-	if src.hosts == nil || old.unusable(now) != "" {
+	as := asClient
+	var hosts []string
+	if src.hosts != nil {
+		as = asServer
+		hosts = src.hosts()
+	}
+	if old.leaf == nil || next.leaf == nil || old.unusable(as, now) != "" {
 		return nil
 	}
-	why := next.unusable(now)
-	hosts := src.hosts()
+	why := next.unusable(as, now)
 	lost := slices.IndexFunc(hosts, func(host string) bool {
 		return old.leaf.VerifyHostname(host) == nil && next.leaf.VerifyHostname(host) != nil ||
 			login.NamesHost(old.leaf, host) && !login.NamesHost(next.leaf, host)
@@ -67,25 +84,28 @@ func (src *source) regression(old, next *material, now time.Time) error {
 	if why == "" {
 		return nil
 	}
-	return fmt.Errorf("the new certificate (%s) %s, so clients would refuse it: replace cert_file, or restart tiergate to use it anyway",
-		next.leaf.Subject, why)
+	return fmt.Errorf("the new certificate (%s) %s, so %s would refuse it: replace cert_file, or restart tiergate to use it anyway",
+		next.leaf.Subject, why, as.peers)
 }
 
-// unusable says why clients refuse the certificate of a server under any name, or returns "".
-func (m *material) unusable(now time.Time) string {
-	switch life := m.lives[0]; {
-	case now.After(life.NotAfter):
+// unusable says why peers refuse the certificate under any name, or returns "".
+func (m *material) unusable(as role, now time.Time) string {
+	switch {
+	case slices.ContainsFunc(m.lives, func(l Life) bool { return l.Key == "cert_file" && now.After(l.NotAfter) }):
 		return "has expired"
 	case now.Before(m.leaf.NotBefore):
 		return "is not valid before " + m.leaf.NotBefore.Format(time.RFC3339)
-	case !ForServers(m.leaf):
-		return "lacks serverAuth in its extendedKeyUsage"
+	case !as.allowedBy(m.leaf):
+		return fmt.Sprintf("lacks %s in its extendedKeyUsage", as.usageName)
 	}
 	return ""
 }
 
-// ForServers reports whether the extendedKeyUsage of a certificate allows a TLS server (RFC 5280, section 4.2.1.12).
-func ForServers(c *x509.Certificate) bool {
+// allowedBy reports whether the extendedKeyUsage of a certificate allows the role (RFC 5280, section 4.2.1.12).
+func (r role) allowedBy(c *x509.Certificate) bool {
 	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
-		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+		slices.Contains(c.ExtKeyUsage, r.usage) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
+
+// ForServers reports whether the extendedKeyUsage of a certificate allows a TLS server.
+func ForServers(c *x509.Certificate) bool { return asServer.allowedBy(c) }

@@ -4,6 +4,7 @@
 package certs
 
 import (
+	"crypto/tls"
 	"strings"
 	"testing"
 
@@ -80,6 +81,33 @@ func TestRenewalIsNeverWorse(t *testing.T) {
 				t.Errorf("clients get %s, want %s; the refusals are %q, want %q", r.shown(), want, refusals, c.refusal)
 			}
 		})
+	}
+}
+
+// If the brokers refused tiergate's own certificate, all listeners would fail.
+func TestRenewalTowardsBrokers(t *testing.T) {
+	forServers := leaf("new", 5, 30)
+	forServers.ServerOnly = true
+	for name, c := range map[string]struct {
+		next           authority.Leaf
+		shown, refusal string
+	}{
+		"only serverAuth": {forServers, "old", "lacks clientAuth in its extendedKeyUsage, so brokers would refuse it"},
+		"expired":         {leaf("new", 5, 9), "old", "has expired"},
+		"not valid yet":   {leaf("new", 11, 30), "old", "is not valid before"},
+		"other names":     {leaf("new", 5, 30), "new", ""},
+	} {
+		const block = "  tls: {cert_file: tls.crt, key_file: tls.key, share_identity: true}\n"
+		r := &renewable{bed: newBed(t, block, "", pairFiles(ofNewCA(t, leaf("old", 5, 20, advertised))))}
+		r.renew(c.next)
+		pair, err := r.Broker("")("kafka-0").GetClientCertificate(&tls.CertificateRequestInfo{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown, refusals := pair.Leaf.Subject.CommonName, strings.Join(r.Refusals(), "\n")
+		if shown != c.shown || !strings.Contains(refusals, c.refusal) || (refusals == "") != (c.refusal == "") {
+			t.Errorf("%s: brokers get %s, want %s; the refusals are %q, want %q", name, shown, c.shown, refusals, c.refusal)
+		}
 	}
 }
 

@@ -39,8 +39,8 @@ type Leaf struct {
 	RawSubject []byte
 	// CA makes it an intermediate authority.
 	CA bool
-	// ClientOnly leaves serverAuth out of its extendedKeyUsage.
-	ClientOnly bool
+	// ClientOnly leaves serverAuth out of its extendedKeyUsage, and ServerOnly leaves clientAuth out.
+	ClientOnly, ServerOnly bool
 	// Extensions are added, such as name constraints.
 	Extensions []pkix.Extension
 }
@@ -88,6 +88,9 @@ func template(leaf Leaf) *x509.Certificate {
 	}
 	if leaf.ClientOnly {
 		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	}
+	if leaf.ServerOnly {
+		t.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	}
 	if leaf.CA {
 		t.IsCA = true
