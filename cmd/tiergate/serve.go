@@ -18,6 +18,7 @@ import (
 	"tiergate/cmd/tiergate/internal/handover"
 	"tiergate/cmd/tiergate/output"
 	"tiergate/config"
+	"tiergate/internal/loginconfig"
 	"tiergate/internal/program"
 	"tiergate/proxy"
 )
@@ -103,6 +104,9 @@ func (c *ServeCmd) run(stop program.Stop, opts gateway.Options) error {
 		source.KeptPorts = kept
 	}
 	loaded, err := source.Load(stop.Soon, opts.Build.Software(), opts.Err)
+	if errors.Is(err, loginconfig.ErrUndecided) && opts.From.There() {
+		return fmt.Errorf("%w. An upgrade keeps the command line, so stop tiergate and start it again", err)
+	}
 	if err != nil {
 		return err
 	}
