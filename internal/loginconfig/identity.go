@@ -22,7 +22,7 @@ func (s Sharing) Undecided(l login.Login) bool { return HasCertificate(l) && !s.
 func HasCertificate(l login.Login) bool { return l.TLS != nil && l.TLS.Certificate != nil }
 
 // ErrUndecided refuses to serve with a login that is Undecided.
-var ErrUndecided = errors.New("tiergate would connect every client to the brokers with your client certificate, " +
+var ErrUndecided = errors.New("every client would reach the brokers with your client certificate, " +
 	"so any user of this machine could use that certificate. If that is intended, add --share-identity")
 
 // choices are the lines of upstream.tls for a login that is Undecided.
