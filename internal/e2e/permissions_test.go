@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +24,11 @@ import (
 	"tiergate/internal/testkit/security"
 	"tiergate/internal/testkit/stand"
 	"tiergate/loadtest/kafka"
+)
+
+const (
+	uploadedState = "uploaded, all still local"
+	localState    = "tiered, only the active segment"
 )
 
 // TestMissingPermissions grants tiergate's user one ACL after the other. Until it has all, -6 is an error wherever it depends
@@ -38,7 +45,7 @@ func TestMissingPermissions(t *testing.T) {
 			conn := dial(t, ctx, g.node)
 			_, err := conn.Authenticate(ctx, kafka.SASLHandshakeV1, mechanisms(alice, passwordOf(alice))[1])
 			must(t, err)
-			disk, err := s.logs[0].Disk()
+			disk, err := s.logIn(t, uploadedState).Disk()
 			must(t, err)
 			uploaded, unknown := fmt.Sprint(disk.HighestUploaded()+1), kerr.UnknownServerError.Message
 
@@ -48,6 +55,7 @@ func TestMissingPermissions(t *testing.T) {
 				s.awaitPending(t, ctx, conn, uploaded, unknown, unknown)
 			}
 			g.wantRemedy(t, ctx, "DESCRIBE_CONFIGS on the topics")
+			s.wantNoRetries(t, ctx, g)
 			denied := s.denials(t, codec.RemoteLogMetadata)
 			must(t, security.Allow(ctx, s.cluster, serviceWithoutConfigs, openPrefix, kadm.OpDescribe, kadm.OpDescribeConfigs))
 
@@ -76,6 +84,48 @@ func TestMissingPermissions(t *testing.T) {
 	}
 }
 
+func (s *secured) logIn(t *testing.T, state string) logstates.StateLog {
+	t.Helper()
+	i := slices.IndexFunc(s.logs, func(l logstates.StateLog) bool { return l.State.Name == state })
+	if i < 0 {
+		t.Fatalf("no log is in the state %q", state)
+	}
+	return s.logs[i]
+}
+
+// wantNoRetries expects that Java and librdkafka report the error after one request.
+func (s *secured) wantNoRetries(t *testing.T, ctx context.Context, g *guard) {
+	t.Helper()
+	failures := func() int {
+		return g.counter(t, ctx, "tiergate_pending_upload_partitions_total", `outcome="none_unknown_remote_storage"`)
+	}
+	topic, before := s.logIn(t, localState).Topic, failures()
+
+	properties := filepath.Join(t.TempDir(), "client.properties")
+	must(t, os.WriteFile(properties, fmt.Appendf(nil, `security.protocol=SASL_PLAINTEXT
+sasl.mechanism=PLAIN
+sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;
+`, alice, passwordOf(alice)), 0o600))
+	java, err := jars(t, ctx, kafka.Kafka43).Run(ctx, kafka.Tool{Class: getOffsetShell, Args: []string{
+		"--bootstrap-server", g.bootstrap, "--command-config", properties, "--topic", topic, "--time", "earliest-pending-upload",
+	}})
+	must(t, err)
+	if java.Stdout != "" || !strings.Contains(java.Stderr, "UnknownServerException") {
+		t.Errorf("Java: %v\nwant UnknownServerException", java)
+	}
+
+	out, err := exec.CommandContext(ctx, "kcat", "-b", g.bootstrap, "-Q", "-t", topic+":0:-6", "-X", "security.protocol=SASL_PLAINTEXT",
+		"-X", "sasl.mechanism=PLAIN", "-X", "sasl.username="+alice, "-X", "sasl.password="+passwordOf(alice)).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "Unknown broker error") {
+		t.Errorf("kcat: %v: %s\nwant an unknown broker error", err, out)
+	}
+
+	must(t, kafka.Poll(ctx, "the metrics", func(context.Context) error { return failUnless(failures() >= before+2) }))
+	if n := failures() - before; n != 2 {
+		t.Errorf("the two clients have sent %v requests, want 2", n)
+	}
+}
+
 // denials counts the broker's log lines about denied requests for a topic.
 func (s *secured) denials(t *testing.T, topic string) int {
 	t.Helper()
@@ -95,7 +145,7 @@ func failUnless(done bool) error {
 // with uploads, a tiered one without, and one that is not tiered. No other offset may come meanwhile.
 func (s *secured) awaitPending(t *testing.T, ctx context.Context, conn *kafka.Conn, uploaded, local, plain string) {
 	t.Helper()
-	wanted := map[string]string{"uploaded, all still local": uploaded, "tiered, only the active segment": local, logstates.NotTiered: plain}
+	wanted := map[string]string{uploadedState: uploaded, localState: local, logstates.NotTiered: plain}
 	var all []want
 	for _, l := range s.logs {
 		all = append(all, pending(l.Topic))
