@@ -262,16 +262,21 @@ func (s *Store) poll() {
 	s.warnExpired()
 }
 
-// reload loads a new configuration. If that fails, or if the new one is worse, it keeps the old one.
+// reload loads a new configuration. If that fails, it keeps the old one. If the new certificate is worse, it keeps only the
+// old certificate.
 func (s *Store) reload(src *source) {
 	src.reported.Store(nil)
 	src.held, src.failed = src.load()
-	if src.failed == nil {
-		src.failed = src.regression(src.current.Load(), src.held, s.now())
+	if src.failed != nil {
+		return
 	}
-	if src.failed == nil {
-		s.use(src, src.held)
+	old := src.current.Load()
+	src.failed = src.regression(old, src.held, s.now())
+	if src.failed != nil {
+		src.current.Store(src.held.withCertificateOf(old))
+		return
 	}
+	s.use(src, src.held)
 }
 
 // use gives a configuration to new connections.

@@ -88,6 +88,18 @@ func (src *source) regression(old, next *material, now time.Time) error {
 		next.leaf.Subject, why, as.peers)
 }
 
+// withCertificateOf returns a copy of m that shows the certificate of old. A new CA or revocation list must not wait for
+// a certificate that is held back.
+func (m *material) withCertificateOf(old *material) *material {
+	c := m.config.Clone()
+	c.Certificates = old.config.Certificates
+	c.GetClientCertificate = old.config.GetClientCertificate
+	lives := slices.Clone(m.lives)
+	own := slices.IndexFunc(lives, func(l Life) bool { return l.Key == "cert_file" })
+	lives[own] = old.lives[own] // Both come from one tls block, so they list the same files.
+	return &material{config: c, leaf: old.leaf, lives: lives, failing: old.failing}
+}
+
 // unusable says why peers refuse the certificate under any name, or returns "".
 func (m *material) unusable(as role, now time.Time) string {
 	switch {

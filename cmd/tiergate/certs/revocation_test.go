@@ -12,6 +12,7 @@ import (
 
 	"tiergate/internal/input/tlsfile"
 	"tiergate/internal/lab/authority"
+	"tiergate/internal/testkit"
 )
 
 // A new list takes effect when its file alone changes. A damaged one leaves the last in force.
@@ -41,5 +42,28 @@ func TestRotationOfRevocations(t *testing.T) {
 		if err := b.Listener("clients")().VerifyConnection(tls.ConnectionState{VerifiedChains: chains}); !errors.Is(err, step.want) {
 			t.Errorf("step %d: error %v, want %v", i, err, step.want)
 		}
+	}
+}
+
+// A client is revoked while the listener's renewed certificate is held back.
+func TestRevocationBesideHeldRenewal(t *testing.T) {
+	ca := newAuthority(t, "ca")
+	alice := issueLeaf(t, ca, authority.Leaf{Name: "alice"})
+	none, err := ca.Revoke(time.Now())
+	testkit.Must(t, err)
+	revoked, err := ca.Revoke(time.Now(), alice)
+	testkit.Must(t, err)
+	chains, err := alice.Certificate.Verify(x509.VerifyOptions{Roots: ca.Pool()})
+	testkit.Must(t, err)
+	b := newBed(t, "", "    tls: {cert_file: server.pem, client_ca_file: ca.pem, client_crl_file: ca.crl}\n", map[string][]byte{
+		"server.pem": issueLeaf(t, ca, leaf("old", 5, 20)).Keystore(), "ca.pem": ca.PEM(), "ca.crl": none,
+	})
+
+	b.write("server.pem", issueLeaf(t, ca, leaf("new", 5, 9)).Keystore())
+	b.write("ca.crl", revoked)
+	b.poll()
+	err = b.Listener("clients")().VerifyConnection(tls.ConnectionState{VerifiedChains: chains})
+	if b.shown() != "old" || !errors.Is(err, tlsfile.ErrRevocation) {
+		t.Errorf("clients get the certificate %s, and the revoked one gets %v; want old, and a refusal", b.shown(), err)
 	}
 }
