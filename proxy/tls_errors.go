@@ -12,6 +12,7 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 
 	"tiergate/codec"
 	"tiergate/internal/identity"
+	"tiergate/internal/input/tlsgroup"
 )
 
 // Peer is the other end of a connection: a client or a broker.
@@ -69,7 +71,7 @@ func ExplainTLS(with Peer, err error) error {
 		if with == PeerClient {
 			text = "the client did not end the handshake within client_handshake_timeout"
 		}
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case endedEarly(err):
 		text = fmt.Sprintf("the %s closed the connection during the handshake", with)
 		if with == PeerBroker {
 			// A Kafka port without TLS reads the first bytes as a frame of 369 MB.
@@ -90,7 +92,27 @@ func ExplainTLS(with Peer, err error) error {
 		strings.Contains(text, "older than TLS 1.3"):
 		text = fmt.Sprintf("the %s does not offer min_version or a later TLS version, or cipher_suites has no suite of its versions", with)
 	}
+	if with == PeerBroker && mayBeRouter(err) {
+		text += tlsgroup.Hint(tlsgroup.SmallInConfig)
+	}
 	return &explainedError{text, err}
+}
+
+func endedEarly(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// mayBeRouter reports whether a router that finds no server name in the hello can be the cause. Such a router hangs up,
+// stays silent, sends an alert, or chooses its default server.
+func mayBeRouter(err error) bool {
+	if wrong, ok := errors.AsType[x509.HostnameError](err); ok {
+		// An address is not sent as a server name, and a certificate without DNS names has a remedy of its own.
+		return net.ParseIP(wrong.Host) == nil && len(wrong.Certificate.DNSNames) > 0
+	}
+	if remote, ok := errors.AsType[*net.OpError](err); ok && remote.Op == "remote error" {
+		return slices.Contains([]string{"tls: handshake failure", "tls: unrecognized name", "tls: error decoding message"}, remote.Err.Error())
+	}
+	return endedEarly(err) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // lacksCertificate reports whether crypto/tls has refused a client without a certificate. It has no value for that error.

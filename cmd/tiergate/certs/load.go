@@ -14,6 +14,7 @@ import (
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/upstream/login"
 )
 
@@ -82,6 +83,7 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 // is configured. Sessions are not resumed: there are few brokers, and connections are long.
 func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 	c := base(t.MinVersion, string(t.CipherSuites))
+	c.CurvePreferences = tlsgroup.IDs(tlsgroup.Split(string(t.Groups)))
 	c.ServerName = string(t.ServerName)
 	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
 	m := &material{config: c}
