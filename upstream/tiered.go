@@ -277,7 +277,7 @@ func (r *tieredReader) verifiedSince(since time.Time, partitions []TopicPartitio
 
 // read reads the topic until it fails or ctx ends.
 func (r *tieredReader) read(ctx context.Context) error {
-	opts, err := r.cluster.serviceOptions(r.cluster.opts.BootstrapServers...)
+	opts, err := r.cluster.serviceOptions(r.cluster.seeds()...)
 	if err != nil {
 		return err
 	}
@@ -320,7 +320,7 @@ func (r *tieredReader) read(ctx context.Context) error {
 // open begins with an empty index, and has the client fetch every partition of the topic
 // that is there from its first record on.
 func (r *tieredReader) open(ctx context.Context, client *kgo.Client) (metadataTopic, error) {
-	topic, err := describeMetadataTopic(ctx, client)
+	topic, err := r.cluster.describeMetadataTopic(ctx, client)
 	if err != nil {
 		return topic, err
 	}
@@ -460,7 +460,10 @@ func (r *tieredReader) verifyOnce(ctx context.Context, client *kgo.Client, topic
 	// the others' responses until they are too old.
 	brief, cancel := context.WithTimeout(ctx, 2*verifyEvery)
 	defer cancel()
-	now, err := describeMetadataTopic(brief, client)
+	now, err := r.cluster.describeMetadataTopic(brief, client)
+	if errors.Is(err, errForeign) {
+		return false, err
+	}
 	if err == nil && (now.id != topic.id || now.partitions != topic.partitions) {
 		return true, errors.New("the topic was created anew or has more partitions: it is read again from its start")
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tiergate/cache/tiered"
 	"tiergate/codec"
@@ -521,4 +522,25 @@ func TestAwaitTieredPausesBetweenRequests(t *testing.T) {
 			t.Errorf("%d requests, want 10", kicks)
 		}
 	})
+}
+
+// The bootstrap address moves to another cluster before the reader begins.
+func TestTieredOffsetsAreThoseOfTheServedCluster(t *testing.T) {
+	old := kfake.MaxVersions(kversion.V3_8_0())
+	first, second := newMetadataLog(t, withTopic(), old, kfake.ClusterID("first")), newMetadataLog(t, withTopic(), old, kfake.ClusterID("second"))
+	first.write(t, uploaded(1, 100), tierlog.CopySegmentStarted, tierlog.CopySegmentFinished)
+	var broker atomic.Pointer[string]
+	broker.Store(&first.ListenAddrs()[0])
+	opts := Options{BootstrapServers: []string{balancer}, Own: leadsTo(&broker), TieredOffsets: TieredOffsetsFromMetadataTopic}
+	c := newTestCluster(t, opts, time.Now)
+	if err := c.BrokerList(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+
+	broker.Store(&second.ListenAddrs()[0])
+	c.Start(t.Context())
+	eventually(t, "readiness", func() bool { return c.TieredOffsetsReady() == nil })
+	if got := shown(t, c, 1); got != "0 100" {
+		t.Errorf("got %q, want the first cluster's upload", got)
+	}
 }

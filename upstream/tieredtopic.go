@@ -40,10 +40,15 @@ func newMetadataTopic(described kmsg.MetadataResponseTopic) metadataTopic {
 }
 
 // describeMetadataTopic sends its request to any broker. It needs DESCRIBE on the topic, which READ implies.
-func describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTopic, error) {
+func (c *Cluster) describeMetadataTopic(ctx context.Context, client *kgo.Client) (metadataTopic, error) {
 	resp, err := lookup.MetadataRequest([]string{codec.RemoteLogMetadata}).RequestWith(ctx, client)
 	if err != nil {
 		return metadataTopic{}, fmt.Errorf("topic %s: %w", codec.RemoteLogMetadata, err)
+	}
+	// Another cluster's topic knows none of our partitions, so they would all seem to have no upload.
+	if !c.client.isOurs(resp) {
+		c.avoidServers(*resp.ClusterID)
+		return metadataTopic{}, errForeign
 	}
 	for _, t := range resp.Topics {
 		if t.Topic == nil || *t.Topic != codec.RemoteLogMetadata {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -44,7 +45,7 @@ func TestEndsDialADeadLeaderOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	topic, err := describeMetadataTopic(testContext(t), client)
+	topic, err := newTestCluster(t, Options{BootstrapServers: addresses}, time.Now).describeMetadataTopic(testContext(t), client)
 	if err != nil {
 		t.Fatal(err)
 	}
