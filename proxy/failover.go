@@ -11,6 +11,7 @@ import (
 	"tiergate/codec"
 	"tiergate/internal/dialed"
 	"tiergate/internal/tcp"
+	"tiergate/proxy/reactor"
 )
 
 // A frozen broker still accepts connections, and so does a forwarder whose broker is down. A client that knows
@@ -169,4 +170,7 @@ func (s *session) replaceBroker(other Dial, next failover) {
 	s.responses.limited = false
 	s.responses.begun = false
 	s.redial(other, next)
+	if s.client.HungUp() {
+		s.eventDuringDial(reactor.Edges{HungUp: true}) // That event has come already, and will not come again.
+	}
 }

@@ -48,7 +48,7 @@ func (l saslLogin) frames() (requests, responses [][]byte) {
 func (l saslLogin) before(t *testing.T, n *simulatedNode) codec.Node {
 	t.Helper()
 	requests, responses := l.frames()
-	at := netip.MustParseAddrPort(newBroker(t, func(c *net.TCPConn) {
+	return nodeAt(0, newBroker(t, func(c *net.TCPConn) {
 		for i, want := range requests {
 			if got, _ := readFrame(c); !bytes.Equal(got, want) {
 				return
@@ -56,8 +56,12 @@ func (l saslLogin) before(t *testing.T, n *simulatedNode) codec.Node {
 			c.Write(responses[i])
 		}
 		n.serve(c)
-	}).listener.Addr().String())
-	return codec.Node{Host: at.Addr().String(), Port: int32(at.Port())}
+	}))
+}
+
+func nodeAt(id int32, b *broker) codec.Node {
+	at := netip.MustParseAddrPort(b.listener.Addr().String())
+	return codec.Node{NodeID: id, Host: at.Addr().String(), Port: int32(at.Port())}
 }
 
 // A client that is told that it is logged in may send records with acks=0, which a wrong broker would lose.
@@ -70,6 +74,7 @@ func TestDoubtedBrokerIsVerifiedBeforeTheLoginEnds(t *testing.T) {
 		"SCRAM, raw":               {"SCRAM-SHA-256", -1, scram},
 		"OAUTHBEARER":              {"OAUTHBEARER", 1, []string{""}},
 		"GSSAPI":                   {"GSSAPI", 2, []string{"\x60reply", "\x05layers", ""}},
+		"AWS_MSK_IAM":              {"AWS_MSK_IAM", 1, []string{`{"version":"2020_10_22"}`}},
 		"another mechanism, later": {"OTHER", 1, []string{"", "done"}},
 	} {
 		for outcome, id := range map[string]int32{"right": 0, "wrong": 1} {
@@ -112,21 +117,5 @@ func TestRefusedLoginIsNotHeld(t *testing.T) {
 		if s.completesLogin(exchange{handling: handleAuthenticate}, responseFrame(1, &refusal)) {
 			t.Errorf("%+v counts as the end of a login", refusal)
 		}
-	}
-}
-
-// Without SASL, no response can be held back, and the client may have left before the broker is verified.
-func TestRecordsForAWrongBrokerReachTheRightOne(t *testing.T) {
-	zero, one := newNodes(t)
-	c := upstreamAt(t, zero.Address())
-	c.ObserveNodes(one.as(0), one.Node)
-	client := connect(t, newServer(t, toNode(c, 0), rewrite.Rules{}))
-	wantVersions(t, client)
-	mustWrite(t, client, produce(9, 2, 0, nil, nil, nil))
-	client.Close()
-
-	await(t, "node 0 gets the record", func() bool { return zero.served.Load() == 1 })
-	if got := one.served.Load(); got != 0 {
-		t.Errorf("the wrong broker has got %d requests", got)
 	}
 }

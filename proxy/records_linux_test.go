@@ -292,3 +292,37 @@ func TestRequestsOfAClientThatLeftDuringTheDial(t *testing.T) {
 		})
 	}
 }
+
+// Without SASL, no response can be held back, and the client may have left before the broker is verified. Its record with
+// acks=0 must arrive then. It repeats its other write elsewhere.
+func TestRecordsForAWrongBrokerReachTheRightOne(t *testing.T) {
+	for name, leave := range map[string]func(*net.TCPConn){"a close": func(c *net.TCPConn) { c.Close() }, "a reset": reset} {
+		t.Run(name, func(t *testing.T) {
+			zero, one := newNodes(t)
+			right, left := newStoringBroker(t, nil), make(chan struct{})
+			wrong := newBroker(t, func(c *net.TCPConn) {
+				readFrame(c)
+				c.Write(response(1, 0, 0, 0, 0, 0, 0))
+				<-left
+				one.serve(c)
+			})
+			one.advertise("ours", nodeAt(0, right.broker), nodeAt(1, wrong))
+			c := upstreamAt(t, zero.Address())
+			c.ObserveNodes(nodeAt(0, wrong), nodeAt(1, wrong))
+			s := newServer(t, toNode(c, 0), rewrite.Rules{})
+			client := connect(t, s)
+			wantVersions(t, client)
+			mustWrite(t, client, slices.Concat(produce(9, 2, -1, nil, nil, nil), record(100, 10)))
+			leave(client)
+			awaitOnLoop(t, s, "the proxy has seen the client leave", func(l *loop) bool { return only(l).client.HungUp() })
+			close(left)
+
+			if oneWay, others := right.requests(t, 1); !slices.Equal(oneWay, []int32{100}) || len(others) > 0 {
+				t.Errorf("node 0 has got the records %v and the requests %v, want only the record 100", oneWay, others)
+			}
+			if got := one.served.Load(); got != 0 {
+				t.Errorf("the wrong broker has got %d requests", got)
+			}
+		})
+	}
+}

@@ -73,13 +73,15 @@ func (s *session) beginLogin(e *exchange, head []byte) error {
 
 // lastTokenOf returns a function that recognises the broker's token which completes a login. It returns nil for an
 // unknown mechanism, because a request in the middle of a login would make the broker close the connection.
-// Sources: RFC 4616, RFC 5802 (server-final-message), RFC 7628 (3.2.2), RFC 4752 (3.2).
+// Sources: RFC 4616, RFC 5802 (server-final-message), RFC 7628 (3.2.2), RFC 4752 (3.2), franz-go's sasl/aws.
 func lastTokenOf(mechanism string) func(token []byte) bool {
 	switch mechanism {
 	case "PLAIN", "OAUTHBEARER", "GSSAPI":
 		return func(token []byte) bool { return len(token) == 0 }
 	case "SCRAM-SHA-256", "SCRAM-SHA-512":
 		return func(token []byte) bool { return bytes.HasPrefix(token, []byte("v=")) }
+	case "AWS_MSK_IAM":
+		return func(token []byte) bool { return len(token) > 0 }
 	}
 	return nil
 }
