@@ -6,6 +6,7 @@ package connections
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -51,6 +52,7 @@ func TestNewConnectionsToKafka(t *testing.T) {
 	c, all := newCluster(t), ways(t)
 	for name, test := range map[string]func(*testing.T, way){
 		"clients write and leave":           c.writeAndLeave,
+		"scripts write one record each":     c.runScripts,
 		"tiergate guesses the broker":       c.writeAtAGuessedBroker,
 		"silent connections speak together": c.speakTogether,
 		"the broker pauses":                 c.connectDuringAPause,
@@ -59,6 +61,7 @@ func TestNewConnectionsToKafka(t *testing.T) {
 			t.Run(name+"/"+w.name, func(t *testing.T) { test(t, w) })
 		}
 	}
+	t.Run("the broker is down", func(t *testing.T) { c.connectAfterACrash(t, all[1:]) })
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -140,10 +143,16 @@ func (c *cluster) count(t *testing.T, w way, what string, records int64, write f
 	}
 }
 
+// tlsKeys returns the keys that give both sides of tiergate TLS.
+func (c *cluster) tlsKeys() (upstream, listener string) {
+	return fmt.Sprintf("tls: {ca_file: %q}", c.caFile), fmt.Sprintf("tls: {cert_file: %q}", c.keystore)
+}
+
 // secured returns the address for TLS clients of node 2. tiergate reaches the broker with TLS too.
 func (c *cluster) secured(t *testing.T, w way) string {
 	t.Helper()
-	return w.to(t, c.Node(2).ListenerAddress(withTLS), fmt.Sprintf("tls: {ca_file: %q}", c.caFile), fmt.Sprintf("tls: {cert_file: %q}", c.keystore))
+	upstream, listener := c.tlsKeys()
+	return w.to(t, c.Node(2).ListenerAddress(withTLS), upstream, listener)
 }
 
 func (c *cluster) writeAndLeave(t *testing.T, w way) {
@@ -174,11 +183,7 @@ func (c *cluster) writeAtAGuessedBroker(t *testing.T, w way) {
 	} {
 		address := c.Node(2).ListenerAddress(withLogin)
 		if w.binary != "" {
-			ports := freePorts(t, 3)
-			w.start(t, fmt.Sprintf(`upstream: {bootstrap_servers: [%q]}
-listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1}]
-`, c.Node(1).ListenerAddress(withLogin), kafka.Loopback(ports[0]), ports[1], ports[2]))
-			address = kafka.Loopback(ports[2])
+			_, address = w.toCluster(t, []string{c.Node(1).ListenerAddress(withLogin)}, "", "")
 		}
 		c.count(t, w, mechanism.Name(), clients, func() {
 			for range clients {
@@ -221,6 +226,32 @@ func (c *cluster) connectDuringAPause(t *testing.T, w way) {
 	failed, took := together(clients, func(int) error { return client.visit(t.Context(), patience) })
 	testkit.AwaitTrue(t, t.Context(), "the broker runs again", resumed.Load)
 	report(t, w, clients, failed, took)
+}
+
+// connectAfterACrash has a burst at the port of a node that refuses connections. It leaves node 2 down.
+func (c *cluster) connectAfterACrash(t *testing.T, all []way) {
+	const clients = 1000
+	addresses := make([]string, len(all))
+	for i, w := range all {
+		_, addresses[i] = w.toCluster(t, []string{c.Node(1).Address()}, "", "")
+		must(t, (&rig{address: addresses[i]}).visit(t.Context(), patience))
+	}
+	c.Node(2).Kill()
+	for i, w := range all {
+		client := &rig{address: addresses[i]}
+		var resets atomic.Int32
+		_, took := together(clients, func(int) error {
+			err := client.visit(t.Context(), patience)
+			if errors.Is(err, syscall.ECONNRESET) {
+				resets.Add(1)
+			}
+			return err
+		})
+		t.Logf("%s: %d of %d clients were reset, and the last one took %v", w.name, resets.Load(), clients, took)
+		if w.judged && resets.Load() != clients {
+			t.Error("want all clients reset")
+		}
+	}
 }
 
 func report(t *testing.T, w way, clients int, failed int32, took time.Duration) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -55,6 +56,17 @@ func (w way) to(tb testing.TB, broker, upstream, listener string) string {
 	return address
 }
 
+// toCluster starts tiergate with a port for the nodes 1 and 2. It returns the bootstrap address, and that of node 2.
+func (w way) toCluster(tb testing.TB, servers []string, upstream, listener string) (bootstrap, node string) {
+	tb.Helper()
+	ports := freePorts(tb, 3)
+	bootstrap = kafka.Loopback(ports[0])
+	w.start(tb, fmt.Sprintf(`upstream: {bootstrap_servers: [%s], %s}
+listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%d", first_node_id: 1, advertised_host: 127.0.0.1, %s}]
+`, strings.Join(servers, ", "), upstream, bootstrap, ports[1], ports[2], listener))
+	return bootstrap, kafka.Loopback(ports[2])
+}
+
 func (w way) start(tb testing.TB, config string) {
 	tb.Helper()
 	g, err := gate.Start(tb.Context(), gate.Options{Binary: w.binary, Folder: tb.TempDir(), Config: config})
@@ -90,6 +102,7 @@ type slowBroker struct {
 	// acceptEvery is the time between two accepts, and latency is the time from a request to its response.
 	acceptEvery, latency time.Duration
 	accepted             atomic.Int32
+	listener             net.Listener
 }
 
 // listenWithBacklog opens a port with an accept queue of that length.
@@ -106,11 +119,11 @@ func listenWithBacklog(t *testing.T, backlog int) net.Listener {
 
 func (b *slowBroker) start(t *testing.T) (address string) {
 	t.Helper()
-	listener := listenWithBacklog(t, 50)
+	b.listener = listenWithBacklog(t, 50)
 	go func() {
 		for next := time.Now(); ; next = next.Add(b.acceptEvery) {
 			time.Sleep(time.Until(next)) //nolint:forbidigo // The broker accepts at a fixed rate.
-			c, err := listener.Accept()
+			c, err := b.listener.Accept()
 			if err != nil {
 				return
 			}
@@ -121,7 +134,7 @@ func (b *slowBroker) start(t *testing.T) (address string) {
 			go b.respond(c)
 		}
 	}()
-	return listener.Addr().String()
+	return b.listener.Addr().String()
 }
 
 // respond serves one ApiVersions request.
@@ -184,24 +197,26 @@ func TestBurstAtADeadBootstrapServer(t *testing.T) {
 	withBacklog := func(n int) func(*testing.T) string {
 		return func(t *testing.T) string { return listenWithBacklog(t, n).Addr().String() }
 	}
-	healthy := func(t *testing.T) string { return new(slowBroker).start(t) }
 	all := ways(t)[1:]
 	for name, tc := range map[string]struct {
-		first, second func(*testing.T) string
-		failed        int32
+		dead func(*testing.T) string
+		// otherStops makes the second server refuse connections too, once tiergate is ready.
+		otherStops bool
+		failed     int32
 	}{
-		"it refuses":       {first: refusing, second: healthy},
-		"it drops packets": {first: withBacklog(0), second: healthy},
-		"it is frozen":     {first: withBacklog(clients), second: healthy},
-		"all refuse":       {first: refusing, second: refusing, failed: clients},
+		"it refuses":       {dead: refusing},
+		"it drops packets": {dead: withBacklog(0)},
+		"it is frozen":     {dead: withBacklog(clients)},
+		"all refuse":       {dead: refusing, otherStops: true, failed: clients},
 	} {
 		for _, w := range all {
 			t.Run(name+"/"+w.name, func(t *testing.T) {
-				ports := freePorts(t, 2)
-				w.start(t, fmt.Sprintf(`upstream: {bootstrap_servers: [%q, %q]}
-listeners: [{name: clients, bootstrap: %q, nodes: "127.0.0.1:%d-%[4]d", advertised_host: 127.0.0.1}]
-`, tc.first(t), tc.second(t), kafka.Loopback(ports[0]), ports[1]))
-				client := &rig{address: kafka.Loopback(ports[0])}
+				other := new(slowBroker)
+				bootstrap, _ := w.toCluster(t, []string{tc.dead(t), other.start(t)}, "", "")
+				if tc.otherStops {
+					must(t, other.listener.Close())
+				}
+				client := &rig{address: bootstrap}
 				failed, took := together(clients, func(int) error { return client.visit(t.Context(), patience) })
 				t.Logf("%d of %d clients failed, and the last one took %v", failed, clients, took)
 				if w.judged && failed != tc.failed {
