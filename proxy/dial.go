@@ -61,7 +61,11 @@ func (s *session) dial(certificate *tls.Certificate) {
 		next.queued = now().Sub(began)
 		ctx, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		link, err = s.endpoint.dialBroker(ctx, dial, s.peer, s.local, next)
+		connect := func(ctx context.Context) (net.Conn, error) {
+			defer mine.noteConnected()
+			return dial(ctx)
+		}
+		link, err = s.endpoint.dialBroker(ctx, connect, s.peer, s.local, next)
 		if err == nil && s.endpoint.BrokerTLS != nil {
 			mine.acknowledge()
 		}

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +19,9 @@ import (
 // A window limits the connections that the broker has not acknowledged, much like TCP's congestion window. The
 // acknowledgement is the broker's TLS handshake or its first response. It is cumulative, because a broker accepts
 // connections in order. So one slow request or one lost packet holds nobody up.
+//
+// The window grows while acknowledgements stay quick. But on a busy machine, the first ones are slow too, and a full queue
+// then looks no slower. So the window also shrinks if a connection is overtaken before its TCP handshake has ended.
 const (
 	// minWindow leaves room in the accept queue for a broker's bootstrap and node ports, and for other clients.
 	minWindow = 16
@@ -54,6 +58,8 @@ type window struct {
 	confirmed time.Time
 	// probing is set while the window empties, so that a single connection can measure the base without a queue.
 	probing bool
+	// overflowed is set once a SYN seems to have been dropped. From then on, the window at most doubles in a round trip.
+	overflowed bool
 	// heard is the time of the last acknowledgement.
 	heard time.Time
 	// expiry ends the turns that are older than turnLifetime. It runs only while sessions wait.
@@ -66,6 +72,8 @@ type turn struct {
 	began  time.Time
 	// probe is set if the connection measures the base. ended is set once its session has reported the result.
 	probe, ended bool
+	// connected is set once the TCP handshake has ended.
+	connected atomic.Bool
 }
 
 // await blocks until a client may dial a broker, or ctx ends. It returns the deadline for that dial. Waiting counts
@@ -149,6 +157,13 @@ func (w *window) leave(began time.Time) time.Time {
 	return w.silentSince(began)
 }
 
+// noteConnected reports that the connection is in the broker's accept queue, or beyond it.
+func (t *turn) noteConnected() {
+	if t != nil {
+		t.connected.Store(true)
+	}
+}
+
 // acknowledge reports that the broker has accepted the connection, and so all earlier ones too.
 func (t *turn) acknowledge() {
 	t.end(func(w *window, i int) {
@@ -162,6 +177,7 @@ func (t *turn) acknowledge() {
 			return // A connection that was overtaken has not waited in the accept queue.
 		}
 		w.shrink(took)
+		w.backOff(w.sent[:i])
 		w.free(0, i+1)
 	})
 }
@@ -201,8 +217,22 @@ func (w *window) grow(took time.Duration) {
 		w.base = took
 	}
 	w.confirmed = w.heard
-	if w.waiting > 0 {
+	switch {
+	case w.waiting == 0:
+	case w.overflowed:
+		w.resize(w.size + 1)
+	default:
 		w.resize(w.size + windowStep)
+	}
+}
+
+// backOff halves the window for each overtaken connection whose SYN has had no response.
+func (w *window) backOff(overtaken []*turn) {
+	for _, t := range overtaken {
+		if !t.connected.Load() {
+			w.overflowed = true
+			w.resize(max(minWindow, w.size/2))
+		}
 	}
 }
 

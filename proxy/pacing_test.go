@@ -18,16 +18,24 @@ type pacedBroker struct {
 	// acceptEvery is the time between two accepts, and latency is the time from an accept to the response.
 	acceptEvery time.Duration
 	latency     func(n int) time.Duration
+	// backlog limits the accept queue, unless it is 0.
+	backlog int
 
 	mu sync.Mutex
 	// free is when the accept queue will be empty. longest is its greatest length.
 	free           time.Time
 	dials, longest int
+	// dropped counts the connections that have found the queue full.
+	dropped int
 }
 
 const pacedTimeout = 10 * time.Second
 
 func always(d time.Duration) func(int) time.Duration { return func(int) time.Duration { return d } }
+
+func (b *pacedBroker) full() bool {
+	return b.backlog > 0 && time.Until(b.free) >= time.Duration(b.backlog)*b.acceptEvery
+}
 
 // visit does what a session does, and reports whether its client got a response.
 func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
@@ -37,6 +45,15 @@ func (b *pacedBroker) visit(ctx context.Context, client netip.Addr) bool {
 		return false
 	}
 	b.mu.Lock()
+	if b.full() {
+		b.dropped++
+	}
+	for b.full() {
+		b.mu.Unlock()
+		time.Sleep(time.Second) //nolint:forbidigo // The kernel repeats the SYN.
+		b.mu.Lock()
+	}
+	mine.noteConnected()
 	queued := max(0, time.Until(b.free)) + b.acceptEvery
 	b.free = time.Now().Add(queued)
 	b.longest = max(b.longest, int(queued/b.acceptEvery))
@@ -101,6 +118,26 @@ func TestBurstIsPaced(t *testing.T) {
 				}
 				if len(b.pacer.windows) != 0 {
 					t.Error("a window is left")
+				}
+			})
+		})
+	}
+}
+
+// On a busy machine, the first responses take as long as those behind a full accept queue. That delay fades.
+func TestBurstIsPacedAfterSlowFirstResponses(t *testing.T) {
+	const clients = 3000
+	for _, ms := range []int{60, 100, 150, 200} {
+		delay := time.Duration(ms) * time.Millisecond
+		t.Run(delay.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := &pacedBroker{acceptEvery: 2 * time.Millisecond, backlog: 50, latency: func(n int) time.Duration {
+					return max(0, delay-time.Duration(n)*time.Millisecond)
+				}}
+				took := b.burst(t, clients, time.Minute)
+				t.Logf("%v, %d connections found the queue full", took, b.dropped)
+				if b.dropped > clients/5 {
+					t.Errorf("want at most %d", clients/5)
 				}
 			})
 		})
