@@ -29,6 +29,8 @@ const (
 	// ExitCutShort means that the command was stopped before all requests had finished. A service manager counts it as
 	// a success. The code is not 2, because Go exits with 2 after a panic.
 	ExitCutShort = 3
+	// ExitCannotTell: the command has found no problem, but cannot rule one out.
+	ExitCannotTell = 5
 	// ExitUsage: the command line is invalid; EX_USAGE of sysexits.h.
 	ExitUsage = 64
 )
