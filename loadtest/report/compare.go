@@ -129,9 +129,11 @@ func (c Comparison) Regressions() []Change {
 	return found
 }
 
-// Regressed reports whether there are regressions or failures. It decides the exit code of
-// `loadtest compare`.
+// Regressed reports whether there are regressions or failures.
 func (c Comparison) Regressed() bool { return len(c.Regressions()) > 0 || len(c.Failures) > 0 }
+
+// AllClear reports whether a regression is ruled out. That needs complete runs that can tell every figure.
+func (c Comparison) AllClear() bool { return !c.Regressed() && c.reservation() == "" }
 
 func changes(a, b *Run, target, workload string) []Change {
 	var found []Change
@@ -356,13 +358,20 @@ func (c Comparison) Text() string {
 	return b.String()
 }
 
-// headline is the result in a sentence. It says "no regression" only if both runs are complete, and can tell every figure.
+// headline is the result in a sentence.
 func (c Comparison) headline() string {
 	switch regressions := len(c.Regressions()); {
 	case len(c.Failures) > 0:
 		return "FAILED: the verification of the second run failed."
 	case regressions > 0:
 		return count(regressions, "regression") + " that chance does not explain."
+	}
+	return cmp.Or(c.reservation(), fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure")))
+}
+
+// reservation says in a sentence why the runs cannot rule out a regression. It is empty if they can.
+func (c Comparison) reservation() string {
+	switch {
 	case len(c.Changes) == 0:
 		return "The runs have no figure in common."
 	case c.doubted() > 0:
@@ -374,7 +383,7 @@ func (c Comparison) headline() string {
 	case len(c.open()) > 0:
 		return "No regression is proven, but the runs have too few rounds to rule one out."
 	}
-	return fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure"))
+	return ""
 }
 
 // open says which figures may hide a regression, and how many rounds would tell. It returns sentences without a full stop.

@@ -60,6 +60,31 @@ func TestCompareTellsChangeFromSpread(t *testing.T) {
 	f([]int64{100, 110, 120}, []int64{50}, "too few rounds 0.455", false)
 }
 
+func TestAllClearNeedsProof(t *testing.T) {
+	six := func() *Run { return single(TargetExternal, 100, 102, 104, 106, 108, 110) }
+	incomplete, other := six(), six()
+	incomplete.Result.Outcome = Incomplete
+	other.Targets[0].Name = "other"
+	for name, c := range map[string]struct {
+		a, b *Run
+		want bool
+	}{
+		"the same":              {six(), six(), true},
+		"better":                {six(), single(TargetExternal, 130, 132, 134, 136, 138, 140), true},
+		"worse":                 {six(), single(TargetExternal, 70, 72, 74, 76, 78, 80), false},
+		"perhaps worse":         {six(), single(TargetExternal, 70, 72, 74, 76, 108, 110), false},
+		"one round, much worse": {single(TargetExternal, 150), single(TargetExternal, 10), false},
+		"one round, the same":   {single(TargetExternal, 150), single(TargetExternal, 150), false},
+		"incomplete":            {six(), incomplete, false},
+		"nothing in common":     {six(), other, false},
+	} {
+		got := Compare(c.a, c.b)
+		if got.AllClear() != c.want || strings.HasPrefix(got.headline(), "No regression in ") != c.want {
+			t.Errorf("%s: all clear: %v, want %v: %s", name, got.AllClear(), c.want, got.headline())
+		}
+	}
+}
+
 // many returns a run with 16 figures. speed is called for each round of each.
 func many(rounds int, speed func(workload int) int64) *Run {
 	r := single(TargetExternal)

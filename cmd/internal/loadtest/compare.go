@@ -28,9 +28,10 @@ Example:
 
 Exit codes:
 
-    0   no regression is proven, possibly for lack of rounds, or because a run is incomplete
+    0   no regression: both runs are complete, and have enough rounds to show one
     1   a report could not be read
     2   a regression is proven, or the verification of the later run failed
+    5   it cannot tell, for example for lack of rounds, or because a run is incomplete
     64  invalid command line`
 }
 
@@ -48,8 +49,11 @@ func (c *CompareCmd) Run(env *Env) error {
 	if _, err := io.WriteString(env.Out, comparison.Text()); err != nil {
 		return err
 	}
-	if comparison.Regressed() {
+	switch {
+	case comparison.Regressed():
 		return &program.Exit{Code: program.ExitIncomplete}
+	case !comparison.AllClear():
+		return &program.Exit{Code: program.ExitCannotTell}
 	}
 	return nil
 }

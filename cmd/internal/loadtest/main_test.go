@@ -153,8 +153,8 @@ phases: [{name: p, duration: 3s, workloads: [{kind: produce, rate: 200, partitio
 	if err != nil || !bytes.Contains(inserted, []byte("### Load test: small")) || bytes.Contains(inserted, []byte("old")) || !bytes.HasSuffix(inserted, []byte("behind\n")) {
 		t.Errorf("doc: %v\n%s", err, inserted)
 	}
-	if code, printed, errs = command(t, "compare", json, json); code != program.ExitOK {
-		t.Errorf("compare with itself: exit code %d\n%s\n%s", code, printed, errs)
+	if code, printed, errs = command(t, "compare", json, json); code != program.ExitCannotTell {
+		t.Errorf("compare with itself, with too few rounds: exit code %d\n%s\n%s", code, printed, errs)
 	}
 }
 
