@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -52,11 +53,17 @@ func isOfTurn(topic, prefix string) bool {
 	return hasPrefix && match != nil && strings.ContainsAny(match[1], "abcdef")
 }
 
-// alreadyExist returns the error for shared topics that the cluster has already.
-func (c *cluster) alreadyExist(topics []string) error {
-	return fmt.Errorf("cannot create %s (%s), and a run uses only topics that it has created; choose other names with --prefix, "+
-		"or, if an earlier run has left these topics and is no longer running, delete them: %s",
-		strings.Join(topics, ", "), kerr.TopicAlreadyExists.Message, c.deleteCommand(topics))
+// alreadyExist returns the error for shared topics that the cluster has already. A topic without the run's prefix may be
+// one of the cluster's owner, so it gets no command that deletes it.
+func (c *cluster) alreadyExist(topics []string, prefix string) error {
+	remedy := "choose other names with --prefix"
+	prefixed := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !strings.HasPrefix(topic, prefix) })
+	if len(prefixed) > 0 {
+		remedy += fmt.Sprintf(", or, if an earlier run has left the topics that begin with %q and is no longer running, delete them: %s",
+			prefix, c.deleteCommand(prefixed))
+	}
+	return fmt.Errorf("cannot create %s (%s), and a run uses only topics that it has created; %s",
+		strings.Join(topics, ", "), kerr.TopicAlreadyExists.Message, remedy)
 }
 
 // deleteCommand returns the command that deletes exactly these topics. Kafka's tool takes a regular expression, in

@@ -35,3 +35,21 @@ func TestLeftoversAreNamedAndStay(t *testing.T) {
 		t.Errorf("the notes lack the remedy:\n%s", notes)
 	}
 }
+
+func TestNoCommandDeletesATopicWithoutThePrefix(t *testing.T) {
+	w := startWatched(t, 10<<30)
+	for _, name := range []string{"history", "load-a"} {
+		if err := w.AddTopics(sim.Topic{Name: name, Partitions: []*tierlog.Log{tierlog.New(0)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for topics, end := range map[string]string{
+		"{name: history}":                 "; choose other names with --prefix",
+		"{name: history}, {name: load-a}": " --delete --topic 'load-a'",
+	} {
+		_, err := w.run(t, Options{}, "topics: ["+topics+"]\nphases: [{name: p, workloads: [{kind: produce}]}]")
+		if err == nil || !strings.Contains(err.Error(), "cannot create history") || !strings.HasSuffix(err.Error(), end) {
+			t.Errorf("%s: error %v, want one that ends with %q", topics, err, end)
+		}
+	}
+}

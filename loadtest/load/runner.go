@@ -298,7 +298,7 @@ func (r *runner) createTopics(ctx context.Context, c *cluster) error {
 	existing := r.lookForLeftovers(ctx, c)
 	topics, err := r.fit(ctx, c)
 	if errors.Is(err, kerr.TopicAlreadyExists) && len(existing) > 0 {
-		err = c.alreadyExist(existing)
+		err = c.alreadyExist(existing, r.Scenario.prefix)
 	}
 	if err == nil {
 		err = r.limitWrites(ctx, c, topics)
