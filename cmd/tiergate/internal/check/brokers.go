@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kversion"
+
 	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/cmd/tiergate/internal/listeners"
 	"tiergate/codec"
@@ -181,7 +183,7 @@ var plainGuess = regexp.MustCompile(`^(at least )?v([0-9]+\.[0-9]+)$`)
 // The estimate is based on the KIPs of the constants in package codec, and on ListOffsetsRequest.json at the releases'
 // tags.
 func Release(guess string, listOffsetsMax int16) string {
-	if m := plainGuess.FindStringSubmatch(guess); m != nil {
+	if m := plainGuess.FindStringSubmatch(guess); m != nil && hasListOffsets(m[2], listOffsetsMax) {
 		return m[1] + m[2]
 	}
 	switch {
@@ -197,6 +199,17 @@ func Release(guess string, listOffsetsMax int16) string {
 		return "before 3.6"
 	}
 	return "-"
+}
+
+// hasListOffsets reports whether a version of ListOffsets is the highest one of a release. During a rolling upgrade, a broker
+// lowers the versions of the APIs that it forwards to an older controller, and the guess can then be several releases too low.
+func hasListOffsets(release string, highest int16) bool {
+	versions := kversion.FromString(release)
+	if versions == nil {
+		return false
+	}
+	want, _ := versions.LookupMaxKeyVersion(codec.KeyListOffsets)
+	return highest == want
 }
 
 func upTo(version int16) string {
