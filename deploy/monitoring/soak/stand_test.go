@@ -81,6 +81,7 @@ func newBench(t *testing.T, ctx context.Context) *bench {
 func (b *bench) startBrokers(ctx context.Context) {
 	b.t.Helper()
 	properties := security.AuthorizerProperties()
+	properties["super.users"] += ";User:" + alice // The load test then watches the disks, also while a broker is stopped.
 	maps.Copy(properties, security.SASLProperties(clients, nil, 0))
 	maps.Copy(properties, map[string]string{"offsets.topic.replication.factor": "2", "transaction.state.log.replication.factor": "2"})
 	listeners := []kafka.Listener{{Name: clients, Protocol: "SASL_PLAINTEXT"}}
@@ -93,9 +94,6 @@ func (b *bench) startBrokers(ctx context.Context) {
 		must(b.t, security.AddScramUser(ctx, b.cluster, user, password))
 	}
 	must(b.t, b.grant(ctx))
-	// With DESCRIBE on the cluster, the load test would watch the disk of a stopped broker too. It forgets that broker
-	// within 5 minutes, which are 50 for the rules, so that TiergateBrokerUnreachable would fire.
-	must(b.t, security.Allow(ctx, b.cluster, alice, "*", kadm.OpAll))
 	must(b.t, b.cluster.CreateTopic(ctx, largeTopic, 2, 1, nil))
 	producer, err := b.cluster.Client(kgo.ProducerBatchMaxBytes(1 << 20))
 	must(b.t, err)
@@ -282,7 +280,6 @@ phases:
 		defer close(done)
 		r, err := load.Run(ctx, load.Options{
 			Scenario: scenario, Login: login.Login{TLS: &login.TLS{CAs: []*x509.Certificate{ca}}, SASL: clientLogin()}, Folder: b.t.TempDir(), Progress: progress{},
-			WriteLimit: 1 << 30,
 		})
 		if err != nil {
 			b.t.Errorf("traffic: %v", err)

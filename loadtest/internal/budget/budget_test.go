@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,12 @@ import (
 // broker is a simulated broker that responds to DescribeLogDirs.
 type broker func(ctx context.Context) (*kmsg.DescribeLogDirsResponse, error)
 
-func (b broker) Request(ctx context.Context, _ kmsg.Request) (kmsg.Response, error) { return b(ctx) }
+func (b broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if req.Key() != kmsg.DescribeLogDirs.Int16() {
+		return nil, errors.ErrUnsupported
+	}
+	return b(ctx)
+}
 
 // offline stands for the free space of a log directory that has failed.
 const offline = -2
@@ -163,5 +169,51 @@ func TestWatch(t *testing.T) {
 		step(small, hanging, nil)
 		step(large, withFree(799), ErrHalted,
 			"the run stopped writing, because a disk has only 799 MiB free (/d0 of broker 1); before the run, that broker had 4.9 GiB")
+	})
+}
+
+// lister is node 0, which also responds to Metadata. It lists node 1 unless that is stopped.
+type lister struct {
+	broker
+	stopped *atomic.Bool
+}
+
+func (l lister) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if req.Key() != kmsg.Metadata.Int16() {
+		return l.broker.Request(ctx, req)
+	}
+	if l.stopped.Load() {
+		return &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: 0}}}, nil
+	}
+	return &kmsg.MetadataResponse{Brokers: []kmsg.MetadataResponseBroker{{NodeID: 0}, {NodeID: 1}}}, nil
+}
+
+func TestWatchLeavesAStoppedBrokerAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stopped atomic.Bool
+		var dials atomic.Int32
+		other := &changing{now: withFree(1000)}
+		room := ReadRoom(t.Context(), map[int32]kmsg.Requestor{0: lister{withFree(1000), &stopped}, 1: broker(other.respond)})
+		b, err := New(room, Request{Replicas: 1}, func(error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stopped.Store(true)
+		other.become(func(ctx context.Context) (*kmsg.DescribeLogDirsResponse, error) {
+			dials.Add(1)
+			return down(ctx)
+		})
+		go b.Watch(t.Context(), t.Logf)
+		<-time.After(time.Hour)
+		if got := dials.Load(); got != 1 {
+			t.Errorf("the stopped broker was dialed %d times, want once", got)
+		}
+
+		other.become(withFree(10))
+		stopped.Store(false)
+		<-time.After(3 * watchEvery)
+		if err := b.Take(1); !errors.Is(err, ErrHalted) {
+			t.Errorf("the broker has returned with a full disk, and Take returns %v", err)
+		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -117,29 +118,55 @@ func (b *Budget) floor() int64 {
 // Watch halts the run if a disk falls below the floor. It returns when ctx ends, or at once if no free space is known.
 // Each broker has its own goroutine, so that one that hangs does not hide the others. say gets lines for the user.
 func (b *Budget) Watch(ctx context.Context, say func(format string, args ...any)) {
-	var wg sync.WaitGroup
+	var all []*watched
 	for _, d := range b.room.disks {
-		wg.Go(func() { b.watchBroker(ctx, d, say) })
+		all = append(all, &watched{disk: d})
+	}
+	var wg sync.WaitGroup
+	for _, w := range all {
+		wg.Go(func() { b.watchBroker(ctx, w, all, say) })
 	}
 	wg.Wait()
 }
 
-// watchBroker goes on after a failed request, because the broker may be restarting, and the limit holds anyway.
-func (b *Budget) watchBroker(ctx context.Context, before disk, say func(format string, args ...any)) {
+// watched is a broker's disk before the run, and whether the last request to that broker has failed.
+type watched struct {
+	disk
+	failing atomic.Bool
+}
+
+// isStopped reports whether a broker is missing from the broker list. Only a broker that responds is asked for that list.
+func isStopped(ctx context.Context, nodeID int32, all []*watched) bool {
+	i := slices.IndexFunc(all, func(w *watched) bool { return !w.failing.Load() })
+	if i < 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	list, err := lookup.Metadata(ctx, all[i].broker, []string{})
+	return err == nil && !slices.ContainsFunc(list.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == nodeID })
+}
+
+// watchBroker goes on after a failed request, because the broker may be restarting, and the limit holds anyway. It does not
+// dial a stopped broker, since a proxy in between would take each attempt for a client that cannot reach its broker.
+func (b *Budget) watchBroker(ctx context.Context, before *watched, all []*watched, say func(format string, args ...any)) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
-	failing := false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
+		failing := before.failing.Load()
+		if failing && isStopped(ctx, before.nodeID, all) {
+			continue
+		}
 		now, err := fullestDisk(ctx, before.nodeID, before.broker)
 		if err != nil && !failing && ctx.Err() == nil {
 			say("the free space of broker %d is unknown for now, because %v", before.nodeID, err)
 		}
-		failing = err != nil
+		before.failing.Store(err != nil)
 		if err == nil && now.free < b.floor() {
 			b.stop(fmt.Errorf("the run stopped writing, because a disk has only %s; before the run, that broker had %s",
 				now, number.Bytes(before.free)))
