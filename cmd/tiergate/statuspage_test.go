@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -233,6 +235,18 @@ func TestStatusOfAMonitorThatWatchesNothing(t *testing.T) {
 	if strings.Contains(page, "needs DESCRIBE") || strings.Contains(page, "uploads read") {
 		t.Errorf("the page blames a permission, or claims a measurement:\n%s", page)
 	}
+}
+
+// The page is green only where `offsets --check` exits with 0.
+func TestStatusIfACLsMayHideTopics(t *testing.T) {
+	t.Parallel()
+	cluster := sampleCluster(t, sim.Kafka41)
+	hide(cluster, "payments", "tiergate-probe")
+	cluster.Kfake().Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeLogDirs}, Err: kerr.ClusterAuthorizationFailed, Count: -1})
+	all, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {interval: 100ms}`)
+	awaitHeadline(t, all, "caution", `ACLs may hide topics from the monitor: grant .*?`)
+	named, _ := startTwoListeners(t, cluster, "gate.test", `monitor: {topics: [orders], interval: 100ms}`)
+	awaitHeadline(t, named, "calm", `No problem found\. The uploads of 3 partitions are on time\.`)
 }
 
 // serveBrokers runs `serve -b` in front of a cluster.

@@ -4,7 +4,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -20,8 +19,8 @@ type surveyed struct {
 	states  map[survey.State]int
 	offline int
 	hidden  []string
-	// limited is true if further topics may be hidden from a monitor.
-	limited bool
+	// limited is true if further topics may be hidden from a monitor, and unsearched if a monitor does not know that yet.
+	limited, unsearched bool
 }
 
 func surveyedOf(all []*clusters.Cluster) surveyed {
@@ -30,10 +29,11 @@ func surveyedOf(all []*clusters.Cluster) surveyed {
 		for state, n := range one.Monitor.ReplicaStates() {
 			s.states[state] += n
 		}
-		hidden, _ := one.Monitor.Hidden()
+		hidden, searched := one.Monitor.Hidden()
 		s.offline += one.Monitor.OfflineReplicas()
 		s.hidden = append(s.hidden, hidden.Topics...)
 		s.limited = s.limited || hidden.Unlisted != nil
+		s.unsearched = s.unsearched || !searched && len(one.Monitor.Partitions()) > 0
 	}
 	return s
 }
@@ -59,12 +59,19 @@ func (s surveyed) problems() (list []string) {
 	return list
 }
 
-// doubts returns the caution on topics that the monitor may not describe, if there are any.
+// doubts returns the cautions on topics that the monitor may not describe. `offsets --check` exits with 5 in the same cases.
 func (s surveyed) doubts() (list []string) {
 	if len(s.hidden) > 0 {
 		list = append(list,
 			fmt.Sprintf("the monitor cannot see %s, such as %q: grant DESCRIBE to the service client, or use monitor.exclude_topics",
 				program.Count(len(s.hidden), "topic"), s.hidden[0]))
+	}
+	if s.limited {
+		list = append(list, "ACLs may hide topics from the monitor: "+
+			"grant the service client DESCRIBE on all topics or on the cluster, or name the topics in monitor.topics")
+	}
+	if s.unsearched {
+		list = append(list, "ACLs may hide topics from the monitor, and the search for them has not finished")
 	}
 	return list
 }
@@ -78,12 +85,8 @@ func (s surveyed) facts() []status.Fact {
 			parts = append(parts, number.Grouped(n)+" "+string(state))
 		}
 	}
-	if len(parts) == 0 && !s.limited {
+	if len(parts) == 0 {
 		return nil
 	}
-	f := status.Fact{Name: "Monitored replicas", Value: cmp.Or(strings.Join(parts, ", "), "none")}
-	if s.limited {
-		f.Note = "Some topics may be hidden from the upload monitor."
-	}
-	return []status.Fact{f}
+	return []status.Fact{{Name: "Monitored replicas", Value: strings.Join(parts, ", ")}}
 }
