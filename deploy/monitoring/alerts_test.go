@@ -47,6 +47,7 @@ var faults = map[string]fault{
 	"TiergateOverdueUnknown":        {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 _x61"},
 	"TiergateUploadsStuck":          {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
 	"TiergateUploadsBehind":         {`tiergate_monitor_topic_upload_overdue_seconds{topic="t"}`, "60x121", "0x60 0+10x60"},
+	"TiergateUploadsCatchingUp":     {`tiergate_monitor_partition_states{state="catching_up"}`, still, "0x60 1x60"},
 	"TiergateDiskFilling":           {`tiergate_monitor_log_dir_usable_bytes{node="1",dir="/logs"}`, "200x121", "200x60 200-2x60"},
 	"TiergateLocalRetentionOverdue": {`tiergate_monitor_topic_local_retention_overdue_seconds{topic="t"}`, still, "0x60 0+60x60"},
 	"TiergateReplicaHeldBack":       {`tiergate_replicas_held_back{topic="t",reason="no_epochs"}`, "1x3 _x118", "_x61 1x60"},

@@ -20,6 +20,8 @@ const (
 	without = `tiergate_monitor_partitions_without_offsets `
 	unaware = `tiergate_monitor_partitions_unknown{reason="leader_unaware"} `
 	silent  = `tiergate_monitor_partitions_unknown{reason="no_offsets"} `
+
+	catching = `tiergate_monitor_partition_states{state="catching_up"} `
 )
 
 // Each state of uploads has its own alert, or none.
@@ -49,8 +51,11 @@ func TestUploadAlerts(t *testing.T) {
 		"stuck":            {[]string{due + "0+60x60 0x30"}, behind + " 13-61 " + stuck + " 18-61"},
 		"a tenth too slow": {[]string{due + "0+6x60 0x30"}, behind + " 31-61"},
 		"stuck, and then catching up": {
-			[]string{due + "0+60x29 0x60", `tiergate_monitor_partition_states{state="catching_up"} 0x29 1x60`}, behind + " 13-30 " + stuck + " 18-30",
+			[]string{due + "0+60x29 0x60", catching + "0x29 1x60"}, behind + " 13-30 " + stuck + " 18-30",
 		},
+		"catching up for 50 minutes":      {series: []string{due + "0x90", catching + "0x9 3x49 0x30"}},
+		"catching up for long":            {[]string{due + "0x90", catching + "0x9 3x69 0x10"}, "TiergateUploadsCatchingUp 70-84"},
+		"and unknown in between":          {[]string{due + "0x90", catching + "0x9 3x29 0 0 3x37 0x10"}, "TiergateUploadsCatchingUp 70-84"},
 		"stuck, and then one slow upload": {[]string{due + "0+60x29 0+60x6 0x53"}, behind + " 13-30 " + stuck + " 18-30"},
 		"stuck, and the brokers freeze": {
 			[]string{due + "0+60x19 _x3 1380+60x37 0x30", unread + "0x19 1x2 0x67", without + "0x19 1x2 0x67"}, behind + " 13-61 " + stuck + " 18-61",
