@@ -51,11 +51,11 @@ Examples:
 
 Exit codes:
 
-    0   every offset was returned; with --check, no partition is overdue
+    0   every offset was returned; with --check, no partition is overdue or catching up
     1   no broker can be reached, or a topic does not exist
     2   some offsets are missing because of errors, or because a broker is too old
     4   with --check: a partition is overdue
-    5   with --check: it cannot tell whether a partition is overdue, or finds no tiered partition
+    5   with --check: a partition is catching up or has no verdict, or none is tiered
     64  invalid command line`
 }
 

@@ -20,6 +20,18 @@ const After, LeastAfter = 2 * time.Minute, 30 * time.Second
 // FetchBudget is the default, and the least, of the bytes of records that may be fetched from each leader in 30 seconds.
 const FetchBudget = 8 << 20
 
+// maxLatency is the longest response time for which TimeFor makes room.
+const maxLatency = 5 * time.Second
+
+// TimeFor returns the time limit for a series of requests to a broker that has taken latency to respond. The limit is least,
+// unless the broker is so slow that the series would never end within that time.
+func TimeFor(requests int, latency, least time.Duration) time.Duration {
+	return max(least, time.Duration(requests)*min(latency, maxLatency))
+}
+
+// These are the requests to one broker, with those that open a connection, that a whole round and a lookup beside it may need.
+const RoundRequests, LookupRequests = 32, 8
+
 // Settings change how verdicts are made. The zero value has the defaults.
 type Settings struct {
 	// After and FetchBudget replace the constants of those names.
@@ -42,7 +54,8 @@ const (
 	OnTime State = "on_time"
 	// Overdue: a closed segment has been due for longer than After.
 	Overdue State = "overdue"
-	// CatchingUp: closed segments wait, but copies finish, and the backlog of the partition or of its leader falls.
+	// CatchingUp: closed segments wait, but copies finish, and the backlog of the partition or of its leader falls. That is
+	// an estimate, so it keeps the alerts quiet, but is no all-clear.
 	CatchingUp State = "catching_up"
 	// Delayed: the topic delays uploads with remote.copy.lag.ms or remote.copy.lag.bytes. Nothing suggests that the delay
 	// of its oldest closed segment is over, but that is not verified.
@@ -139,6 +152,10 @@ func (t *Tally) Add(v Verdict) {
 
 // Count returns the number of partitions in a state.
 func (t *Tally) Count(s State) int { return t.counts[s] }
+
+// AllClear reports whether no partition is overdue, or may be. A delayed partition is the only one that is cleared without a
+// proof, because its proof would mean reading every segment.
+func (t *Tally) AllClear() bool { return t.Count(Overdue)+t.Count(Unknown)+t.Count(CatchingUp) == 0 }
 
 // By returns a text such as "by up to 18 minutes" for the partitions that are overdue.
 func (t *Tally) By() string {

@@ -49,3 +49,13 @@ func TestTrouble(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeFor(t *testing.T) {
+	for latency, want := range map[time.Duration]time.Duration{
+		time.Millisecond: 30 * time.Second, 3 * time.Second: 96 * time.Second, time.Hour: 160 * time.Second,
+	} {
+		if got := TimeFor(RoundRequests, latency, 30*time.Second); got != want {
+			t.Errorf("responses after %v: a round may take %v, want %v", latency, got, want)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func (tb *table) check(u user, flags ...string) look {
 	switch {
 	case has(overdue.Overdue):
 		want = exitLate
-	case has(overdue.Unknown):
+	case has(overdue.Unknown), has(overdue.CatchingUp):
 		want = exitCannotTell
 	}
 	if l.code != want && tb.running.Err() == nil {

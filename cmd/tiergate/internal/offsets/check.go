@@ -22,7 +22,7 @@ import (
 // manager counts as a success.
 const (
 	exitLate       = 4
-	exitCannotTell = 5
+	exitCannotTell = program.ExitCannotTell
 )
 
 const (
@@ -74,7 +74,7 @@ func (c *Options) repeatUntilSettled(ctx context.Context, client *bootstrap.Clie
 		case err != nil:
 			waitsFor = "the brokers: " + err.Error()
 		default:
-			rd := verdicts.addVerdicts(ctx, table, c.roundTime())
+			rd := verdicts.addVerdicts(ctx, table, overdue.TimeFor(overdue.RoundRequests, table.latency(), c.roundTime()))
 			turnsLate := rd.exitCode() == exitLate && (last == nil || last.exitCode() != exitLate)
 			if turnsLate { // The operator should not wait for that news.
 				noted = time.Time{}
@@ -116,20 +116,22 @@ func (rd *round) waitsFor() string {
 	case rd.exitCode() == exitLate:
 	case len(open) > 0:
 		return fmt.Sprintf("a verdict on %s, such as %s: %s", countPartitions(len(open)), open[0].place(), open[0].finding())
+	case uploads.Count(overdue.CatchingUp) > 0:
+		return countPartitions(uploads.Count(overdue.CatchingUp)) + " to catch up"
 	case errors.Is(rd.hidden.Unlisted, errNotSearched):
 		return "the search for hidden topics"
 	}
 	return ""
 }
 
-// exitCode is 0 only if there are tiered partitions, and none can be overdue. Disks do not count: their space needs
+// exitCode is 0 only if there are tiered partitions, and none can be late. Disks do not count: their space needs
 // an ACL of its own, so 0 could not vouch for them.
 func (rd *round) exitCode() int {
 	uploads, _ := rd.tally()
 	switch {
 	case uploads.Count(overdue.Overdue) > 0:
 		return exitLate
-	case uploads.Count(overdue.Unknown) > 0, rd.hidden.Any(), !slices.ContainsFunc(rd.rows, (*partitionRow).tiered):
+	case !uploads.AllClear(), rd.hidden.Any(), !slices.ContainsFunc(rd.rows, (*partitionRow).tiered):
 		return exitCannotTell
 	}
 	return program.ExitOK

@@ -73,7 +73,7 @@ func (c *Options) timeout() time.Duration {
 	return defaultTimeout
 }
 
-// roundTime bounds the requests for one table. A check must have time for several.
+// roundTime is how long a silent broker may hold up a table. A check must have time for several tables.
 func (c *Options) roundTime() time.Duration {
 	if c.Check {
 		return min(c.timeout(), defaultTimeout)
@@ -146,12 +146,12 @@ func (c *Options) once(ctx context.Context, client *bootstrap.Client, size termi
 	return &program.Exit{Code: program.ExitIncomplete, Err: table.reasons()}
 }
 
-// request returns the table, within roundTime.
+// request returns the table, within the timeout.
 func (c *Options) request(ctx context.Context, client *bootstrap.Client, retryFor time.Duration) (*offsetTable, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.roundTime())
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	c.denied.BeginRound(time.Now())
-	table, err := requestOffsets(ctx, client, &c.denied, c.Topic, retryFor)
+	table, err := source{client, &c.denied, c.roundTime()}.table(ctx, c.Topic, retryFor)
 	if err != nil {
 		return nil, client.Explain(err)
 	}

@@ -138,7 +138,7 @@ func TestRequestOffsets(t *testing.T) {
 	}
 	defer client.Close()
 
-	table, err := requestOffsets(t.Context(), client, &denial.Topics{}, nil, time.Second)
+	table, err := source{client, &denial.Topics{}, time.Minute}.table(t.Context(), nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +155,7 @@ func TestRequestOffsets(t *testing.T) {
 			t.Errorf("row %d: %q, want orders %d from 0 to %s", i, r.line(), i, wantEnd)
 		}
 	}
-	table, err = requestOffsets(t.Context(), client, &denial.Topics{}, []string{"__consumer_offsets"}, time.Second)
+	table, err = source{client, &denial.Topics{}, time.Minute}.table(t.Context(), []string{"__consumer_offsets"}, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestLeaderThatHasPaused(t *testing.T) {
 	leader := netip.MustParseAddrPort(cluster.ListenAddrs()[cluster.LeaderFor("orders", 0)])
 	client.OnBrokerConnect(kgo.BrokerMetadata{Host: leader.Addr().String(), Port: int32(leader.Port())}, 0, nil, os.ErrDeadlineExceeded)
 
-	table, err := requestOffsets(t.Context(), client, &denial.Topics{}, nil, time.Second)
+	table, err := source{client, &denial.Topics{}, time.Minute}.table(t.Context(), nil, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,6 +63,9 @@ func (rd *round) headline() string {
 		doubt := overdue.Doubt(unknown)
 		sentences = append(sentences, strings.ToUpper(doubt[:1])+doubt[1:]+".")
 	}
+	if n := uploads.Count(overdue.CatchingUp); n > 0 {
+		sentences = append(sentences, share(n, partitions)+" catching up, and not on time yet.")
+	}
 	anyTiered := slices.ContainsFunc(rd.rows, (*partitionRow).tiered)
 	switch {
 	case len(sentences) > 0:

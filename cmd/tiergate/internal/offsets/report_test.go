@@ -110,7 +110,7 @@ func TestExitCodes(t *testing.T) {
 		code    int
 		waits   bool
 	}{
-		{overdue.Verdict{State: overdue.CatchingUp}, 0, false},
+		{overdue.Verdict{State: overdue.CatchingUp}, 5, true},
 		{overdue.Verdict{State: overdue.Delayed}, 0, false},
 		{overdue.Verdict{State: overdue.CopyDisabled}, 0, false},
 		{overdue.Verdict{State: overdue.Unknown, Gap: overdue.NoAge, Evidence: overdue.Evidence{Cause: overdue.OpenTransaction}}, 5, true},
@@ -126,6 +126,14 @@ func TestExitCodes(t *testing.T) {
 			!strings.Contains(text, c.verdict.Finding()) || !strings.Contains(text, "nearly full") {
 			t.Errorf("%+v: exit code %d, want %d; waits for %q\n%s", c.verdict, rd.exitCode(), c.code, rd.waitsFor(), text)
 		}
+	}
+}
+
+func TestHeadlineWhileCatchingUp(t *testing.T) {
+	rd := roundOf(judged("good", 0, 1, overdue.Verdict{State: overdue.OnTime}), judged("history", 0, 1, overdue.Verdict{State: overdue.CatchingUp}))
+	const want = "1 of 2 partitions is catching up, and not on time yet. 1 of 2 partitions is on time."
+	if got := rd.headline(); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q at its start", got, want)
 	}
 }
 

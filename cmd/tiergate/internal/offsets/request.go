@@ -26,22 +26,34 @@ import (
 // The pause before a partition is read again begins at minPause, and doubles up to maxPause.
 const minPause, maxPause = 100 * time.Millisecond, 2 * time.Second
 
-// requestOffsets returns the table of some topics, or of all. Partitions with errors that may pass, as after a change
-// of the leader, are read again for up to retryFor. denied are the topics whose configs are not requested.
-func requestOffsets(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, topics []string, retryFor time.Duration) (*offsetTable, error) {
-	topics, err := expand(ctx, client, topics)
+// source requests tables.
+type source struct {
+	client *bootstrap.Client
+	// denied are the topics whose configs are not requested.
+	denied *denial.Topics
+	// stepTime bounds each step of a table, such as one column of a leader. So a silent leader holds up a table only for that
+	// time, while a slow one gets to its end.
+	stepTime time.Duration
+}
+
+// table returns the table of some topics, or of all. Partitions with errors that may pass, as after a change of the leader,
+// are read again for up to retryFor.
+func (s source) table(ctx context.Context, topics []string, retryFor time.Duration) (*offsetTable, error) {
+	step, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	topics, err := expand(step, s.client, topics)
 	if err != nil {
 		return nil, err
 	}
-	t, err := locate(ctx, client, topics)
+	t, err := locate(step, s.client, topics)
 	if err != nil {
 		return nil, err
 	}
 	t.began = time.Now()
 	// Each leader gets the whole timeout, so a leader that does not respond affects only its own partitions.
 	eachLeader(t.rows, func(rows []*partitionRow) {
-		if readLeader(ctx, client, denied, rows) {
-			retry(ctx, client, denied, rows, time.Now().Add(retryFor))
+		if s.readLeader(ctx, rows) {
+			s.retry(ctx, rows, time.Now().Add(retryFor))
 		}
 	})
 	t.ended = time.Now()
@@ -101,20 +113,22 @@ func eachLeader(rows []*partitionRow, read func([]*partitionRow)) {
 	leaders.Wait()
 }
 
-// readLeader fills in the offsets of one leader's partitions. It returns false if the leader cannot be reached.
-func readLeader(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, rows []*partitionRow) (reached bool) {
+// readLeader fills in the offsets of one leader's partitions. It returns false if the leader cannot be reached, or is silent.
+func (s source) readLeader(ctx context.Context, rows []*partitionRow) (reached bool) {
 	ctx = bootstrap.Patient(ctx)
 	id, leader := rows[0].leader, rows[0].server
 	fail := func(err error) {
-		err = cmp.Or(client.Unreachable(leader.address), fmt.Errorf("%s: %w", leader.address, inWords(err)))
+		err = cmp.Or(s.client.Unreachable(leader.address), fmt.Errorf("%s: %w", leader.address, inWords(err)))
 		for _, r := range rows {
 			r.fail(err)
 		}
 	}
-	versions, err := client.Versions(ctx, id)
+	step, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	versions, err := s.client.Versions(step, id)
 	if err == nil {
 		// The node id needs no check, because only the leader of a partition returns its offsets.
-		err = client.VerifyCluster(ctx, id)
+		err = s.client.VerifyCluster(step, id)
 	}
 	if err != nil {
 		fail(err)
@@ -122,12 +136,14 @@ func readLeader(ctx context.Context, client *bootstrap.Client, denied *denial.To
 	}
 	leader.release = versions.VersionGuess()
 	leader.listOffsets, _ = versions.LookupMaxKeyVersion(int16(kmsg.ListOffsets))
-	configs := newConfigs(denial.Configs{Requestor: brokerOf(client, id), Denied: denied})
-	if err := readColumns(ctx, tieredoffsets.New(brokerOf(client, id), configs, nil), rows); err != nil {
+	configs := newConfigs(denial.Configs{Requestor: brokerOf(s.client, id), Denied: s.denied})
+	if err := s.readColumns(ctx, tieredoffsets.New(brokerOf(s.client, id), configs, nil), rows); err != nil {
 		fail(err)
-		return true
+		return !errors.Is(err, context.DeadlineExceeded)
 	}
-	configs.explain(ctx, rows)
+	step, cancel = context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
+	configs.explain(step, rows)
 	return true
 }
 
@@ -135,14 +151,16 @@ func brokerOf(client *bootstrap.Client, id int32) kmsg.Requestor {
 	return lookup.Reconnecting{Requestor: client.Broker(int(id))}
 }
 
-func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*partitionRow) error {
+func (s source) readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*partitionRow) error {
 	ids := make([]lookup.Partition, len(rows))
 	for i, r := range rows {
 		ids[i] = r.Partition
 	}
 	for col, of := range columns() {
 		began := time.Now()
-		offsets, err := reader.Read(ctx, ids, of.timestamp)
+		step, cancel := context.WithTimeout(ctx, s.stepTime)
+		offsets, err := reader.Read(step, ids, of.timestamp)
+		cancel()
 		latency := time.Since(began)
 		unsupported := errors.Is(err, tieredoffsets.ErrUnsupported)
 		if err != nil && !unsupported {
@@ -166,7 +184,9 @@ func readColumns(ctx context.Context, reader *tieredoffsets.Reader, rows []*part
 }
 
 // retry reads rows again from their current leaders, for as long as they have errors that may pass.
-func retry(ctx context.Context, client *bootstrap.Client, denied *denial.Topics, rows []*partitionRow, until time.Time) {
+func (s source) retry(ctx context.Context, rows []*partitionRow, until time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, s.stepTime)
+	defer cancel()
 	for pause := minPause; time.Until(until) > pause; pause = min(2*pause, maxPause) {
 		rows = rowsWith(rows, func(r *partitionRow) bool {
 			return slices.ContainsFunc(r.cells[:], func(c cell) bool { return c.state == cellFailed && !c.hopeless() })
@@ -174,7 +194,7 @@ func retry(ctx context.Context, client *bootstrap.Client, denied *denial.Topics,
 		if len(rows) == 0 || program.Sleep(ctx, pause) != nil {
 			return
 		}
-		current, err := locate(ctx, client, topicsOf(rows))
+		current, err := locate(ctx, s.client, topicsOf(rows))
 		if err != nil {
 			return
 		}
@@ -183,7 +203,7 @@ func retry(ctx context.Context, client *bootstrap.Client, denied *denial.Topics,
 			failed[r.Partition] = r
 		}
 		eachLeader(rowsWith(current.rows, func(r *partitionRow) bool { return failed[r.Partition] != nil }), func(again []*partitionRow) {
-			if !readLeader(ctx, client, denied, again) || ctx.Err() != nil {
+			if !s.readLeader(ctx, again) || ctx.Err() != nil {
 				return // The earlier error says more than a timeout.
 			}
 			for _, r := range again {

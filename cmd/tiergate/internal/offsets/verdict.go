@@ -69,7 +69,7 @@ func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Durat
 	defer cancel()
 	rd := &round{offsetTable: t}
 	var others sync.WaitGroup
-	others.Go(func() { j.findHidden(limited, topicsOf(t.rows)) })
+	others.Go(func() { j.findHidden(limited, t) })
 
 	j.settings.Disks.Nodes = t.nodes
 	samples := make([]overdue.Sample, len(t.rows))
@@ -96,11 +96,12 @@ func (j *judge) addVerdicts(ctx context.Context, t *offsetTable, wait time.Durat
 	return rd
 }
 
-func (j *judge) findHidden(ctx context.Context, seen []string) {
+func (j *judge) findHidden(ctx context.Context, t *offsetTable) {
 	if time.Since(j.searched) < hiddenEvery {
 		return
 	}
-	found, err := survey.FindHidden(ctx, j.Client, j.patterns, seen, survey.Options{Timeout: sideTime})
+	opts := survey.Options{Timeout: overdue.TimeFor(overdue.LookupRequests, t.latency(), sideTime)}
+	found, err := survey.FindHidden(ctx, j.Client, j.patterns, topicsOf(t.rows), opts)
 	switch err = cmp.Or(err, ctx.Err()); {
 	case err == nil:
 		j.hidden, j.searched = found, time.Now()
@@ -176,6 +177,14 @@ func (r *partitionRow) finding() string {
 		}
 	}
 	return text
+}
+
+// latency returns how long the slowest leader has taken to return the ends of its partitions.
+func (t *offsetTable) latency() (slowest time.Duration) {
+	for _, r := range t.rows {
+		slowest = max(slowest, r.latency)
+	}
+	return slowest
 }
 
 // tally counts the verdicts of the partitions that may be tiered, and returns their number too.
