@@ -215,7 +215,7 @@ func (q *inquiry) answerEnded(ctx context.Context, i int) {
 	}
 	ended := func() bool { return q.batch <= q.belowFetchMax || one.exceedsSegment(q.configs[one.Topic]) }
 	var longer []byte
-	if !ended() && q.pilot != nil && q.pilot.identity() != one.identity() { // The pilot is new, and spares the longer response.
+	if !ended() && q.canPilot() && q.pilot.identity() != one.identity() { // The pilot is new, and spares the longer response.
 		q.open = slices.Insert(q.open, 0, one)
 		return
 	}

@@ -70,14 +70,20 @@ func (b *broker) tryPilot(ctx context.Context, candidate question) {
 
 // piloted returns the questions of a probe, beginning with the pilot. A request cannot name a partition twice, so a question
 // about the pilot's partition takes its place.
-func (b *broker) piloted(questions []question) (_ []question, hasPilot bool) {
-	if b.pilot == nil {
+func (q *inquiry) piloted(questions []question) (_ []question, hasPilot bool) {
+	if !q.canPilot() {
 		return questions, false
 	}
-	if i := slices.IndexFunc(questions, func(q question) bool { return q.identity() == b.pilot.identity() }); i >= 0 {
+	if i := slices.IndexFunc(questions, func(one question) bool { return one.identity() == q.pilot.identity() }); i >= 0 {
 		return slices.Concat(questions[i:], questions[:i]), false
 	}
-	return slices.Concat([]question{*b.pilot}, questions), true
+	return slices.Concat([]question{*q.pilot}, questions), true
+}
+
+// canPilot reports whether there is a pilot below the horizon. One above it ends every probe at once (DelayedFetch.tryComplete).
+// A pilot is below its high watermark, but only __remote_log_metadata is sure to have no open transaction.
+func (q *inquiry) canPilot() bool {
+	return q.pilot != nil && (q.to != lastStable || q.pilot.Topic == codec.RemoteLogMetadata)
 }
 
 // metadataLogs implements segments.

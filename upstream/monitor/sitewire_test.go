@@ -196,7 +196,7 @@ func (n siteNode) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 }
 
 // fetch has the rules of ReplicaManager.readFromLog and DelayedFetch.tryComplete: only the first partition with records
-// gets a batch above its limit, and a probe ends as soon as an offset is in an older segment than the horizon.
+// gets a batch above its limit, and a probe ends as soon as an offset is in an older segment than the horizon, or above it.
 func (n siteNode) fetch(req *kmsg.FetchRequest) (_ kmsg.Response, wait time.Duration) {
 	resp, to := &kmsg.FetchResponse{}, horizonOf(req.ReplicaID, req.IsolationLevel)
 	wait = time.Duration(req.MaxWaitMillis) * time.Millisecond
@@ -232,11 +232,11 @@ func (n siteNode) fetch(req *kmsg.FetchRequest) (_ kmsg.Response, wait time.Dura
 	return resp, wait
 }
 
-// untilOlder returns the time until an offset is in an older segment than a horizon.
+// untilOlder returns the time until an offset is in an older segment than a horizon, or above it.
 func (l *siteLog) untilOlder(offset int64, to horizon, now instant) time.Duration {
 	segment := offset / l.perSegment
 	switch {
-	case segment < l.closed(to, now):
+	case segment < l.closed(to, now), offset > l.end(to, now):
 		return 0
 	case l.end(to, now+day) == l.end(to, now):
 		return time.Hour
