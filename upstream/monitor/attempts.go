@@ -42,7 +42,7 @@ func (m *Monitor) findAttempts(ctx context.Context, all []*Partition) {
 	if len(all) == 0 || now.Before(m.attemptsAfter) || denied && !slices.ContainsFunc(all, isLate) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptsTime)
+	ctx, cancel := context.WithTimeout(ctx, m.timeFor(overdue.LookupRequests, attemptsTime))
 	defer cancel()
 	broker := func(id int32) kmsg.Requestor { return m.node(id) }
 	err := m.tail.Read(ctx, counted{m.opts.Client, m.metrics.requests}, broker, func(yield func(remotemetadata.ID, bool) bool) {

@@ -88,7 +88,7 @@ func (m *Monitor) findTransactions(ctx context.Context, all []*Partition) {
 	if len(all) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, transactionsTime)
+	ctx, cancel := context.WithTimeout(ctx, m.timeFor(overdue.LookupRequests, transactionsTime))
 	defer cancel()
 
 	held := map[int64][]*blocker{}

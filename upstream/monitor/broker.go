@@ -43,7 +43,7 @@ type broker struct {
 	// dirs are the log directories of the last round. hasAllDirs is true if the space of each one is known.
 	dirs       []LogDir
 	hasAllDirs bool
-	// latency is how long the last request for offsets took, and transfer how long the downloads of recent probes did.
+	// latency is how long the last response with offsets took, and transfer how long the downloads of recent probes did.
 	latency, transfer time.Duration
 	// belowFetchMax is the most bytes that are known to be less than the broker's fetch.max.bytes.
 	belowFetchMax int
@@ -109,9 +109,19 @@ func (b *broker) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	b.node.requests.Inc()
 	began := time.Now()
 	resp, err := b.node.RetriableRequest(ctx, req)
-	b.latency = time.Since(began)
+	if err == nil {
+		b.latency = time.Since(began)
+	}
 	if b.silence != nil && errors.Is(err, context.DeadlineExceeded) {
-		b.silence.Unanswered(b.id, b.latency)
+		b.silence.Unanswered(b.id, time.Since(began))
 	}
 	return resp, err
+}
+
+// timeFor is overdue.TimeFor for the slowest leader. A silent one does not count.
+func (m *Monitor) timeFor(requests int, least time.Duration) time.Duration {
+	for _, b := range m.brokers {
+		least = overdue.TimeFor(requests, b.latency, least)
+	}
+	return least
 }

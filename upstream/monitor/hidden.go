@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"tiergate/internal/overdue"
 	"tiergate/internal/survey"
 )
 
@@ -22,8 +23,11 @@ func (m *Monitor) findHidden(ctx context.Context) {
 	if m.discovered.IsZero() || now.Sub(m.searched) < hiddenEvery {
 		return
 	}
+	limit := m.timeFor(overdue.LookupRequests, surveyTime)
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	found, err := survey.FindHidden(ctx, m.opts.Client, m.opts.Topics, m.listed,
-		survey.Options{Timeout: surveyTime / 3, OnRequest: m.metrics.requests.Inc})
+		survey.Options{Timeout: limit / 3, OnRequest: m.metrics.requests.Inc})
 	if err != nil || ctx.Err() != nil {
 		return // the round reports a cluster that does not respond
 	}

@@ -206,13 +206,13 @@ func (m *Monitor) run() {
 	defer ticker.Stop()
 	for {
 		withoutUploads := m.awaitsUploads()
-		ctx, cancel := context.WithTimeout(m.running, max(m.opts.Interval, minRoundTime))
+		ctx, cancel := context.WithTimeout(m.running, m.timeFor(overdue.RoundRequests, max(m.opts.Interval, minRoundTime)))
 		err := m.round(ctx)
 		cancel()
 		ctx, cancel = context.WithTimeout(m.running, surveyTime)
 		m.surveyReplicas(ctx)
-		m.findHidden(ctx)
 		cancel()
+		m.findHidden(m.running)
 		if m.running.Err() != nil {
 			return
 		}
