@@ -70,7 +70,6 @@
 //
 // A partition has at most one copy thread, so its backlog can grow while the total of its leader falls. It is too slow if
 // that backlog has risen after two uploads without a fall, for a minute, and by more than one upload and one round's writes.
-// A first look does not call it catching up while its backlog has only risen.
 //
 // # Delayed uploads
 //
@@ -80,16 +79,19 @@
 //
 // # The pace
 //
-// A broker has 10 copy threads by default, and each stays with one partition for many segments. So the backlog of one
-// partition can fall while that of the leader grows, and the monitor judges the leader as a whole.
+// A broker has a pool of copy threads, and each stays with one partition for many segments. So the backlog of one partition
+// can fall while that of the leader grows, and the monitor judges the leader as a whole. The pace is an estimate. It keeps
+// the alerts quiet during a recovery, but it never makes a partition on time.
 //
 // While partitions are behind, the monitor adds up what their leader writes and uploads, and compares the totals after
-// uploads. The total falls or grows if it has moved one way for at least a minute, and by more than one segment for each
-// thread and one round's writes. That holds until uploads pause for 2 minutes, or for twice their usual distance, up to 30
-// minutes. Partitions with a cause of their own do not count. If the copies of several partitions have failed before uploads
-// resumed, those failures belong to an outage, and the partitions only wait for a thread. A partition's next turn shows
-// whether its copies still fail. Without __remote_log_metadata, waiting and failing look the same, and both are unknown
-// until the leader has caught up. If the total neither falls nor grows, late partitions are overdue.
+// uploads. The total falls or grows if it has moved one way by more than its noise, for at least a minute, and for one upload
+// of each thread. The threads are counted as the partitions whose copies are running or have finished lately. A direction
+// holds until uploads pause for 2 minutes, or for twice their usual distance, up to 30 minutes.
+//
+// Partitions with a cause of their own do not count. If the copies of several partitions have failed before uploads resumed,
+// those failures belong to an outage, and the partitions only wait for a thread. A partition's next turn shows whether its
+// copies still fail. Without __remote_log_metadata, waiting and failing look the same, and both are unknown until the leader
+// has caught up. If the total neither falls nor grows, late partitions are overdue.
 //
 // # The age
 //

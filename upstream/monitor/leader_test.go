@@ -4,6 +4,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -26,6 +27,8 @@ type scene struct {
 	seed       uint64
 	partitions int
 	batch      int64
+	// threads is the size of the pool for copies, or 0 for Kafka's default.
+	threads int
 	// speed is what storage takes, as a multiple of what producers write. With quota, a copy quota sets that speed, and
 	// otherwise the threads do.
 	speed    float64
@@ -41,6 +44,8 @@ type scene struct {
 	// Each of stuck is the fault of one partition, from the time stuckAt on.
 	stuck   []overdue.Cause
 	stuckAt instant
+	// smallStuck gives the first stuck partition small batches.
+	smallStuck bool
 	// At moveAt, unless that is 0, a third of the partitions get another leader.
 	moveAt instant
 
@@ -51,17 +56,20 @@ type scene struct {
 	fetchBudget                 int64
 }
 
+func (c scene) pool() int { return cmp.Or(c.threads, poolSize) }
+
 // period returns the time in which producers fill a segment.
 func (c scene) period() instant {
-	threads := float64(min(c.partitions, poolSize))
+	threads := float64(min(c.partitions, c.pool()))
 	return instant(float64(c.copyTime) * c.speed * float64(c.partitions) / threads)
 }
 
 func (c scene) build() *site {
 	s := &site{r: rand.New(rand.NewPCG(c.seed, 4)), now: instantOf(time.Now()), byName: map[string][]*siteLog{}}
+	s.threads = c.pool()
 	s.copyTime, s.jitter, s.silent = c.copyTime, c.jitter, c.silent
 	if c.quota {
-		s.copyTime, s.quotaGap = second, c.copyTime/instant(min(c.partitions, poolSize))
+		s.copyTime, s.quotaGap = second, c.copyTime/instant(min(c.partitions, c.pool()))
 	}
 	if c.outage > 0 {
 		s.outageFrom, s.outageTo = s.now+minute, s.now+minute+c.outage
@@ -103,6 +111,9 @@ func (c scene) build() *site {
 	for i, at := range s.r.Perm(c.partitions)[:len(c.stuck)] {
 		l := s.logs[at]
 		l.fault, l.faultFrom = c.stuck[i], s.now+c.stuckAt
+		if c.smallStuck && i == 0 {
+			l.batch = 100
+		}
 		if l.fault == overdue.TooSlow {
 			l.gap = float64(20*second) / float64(perSegment)
 		}
@@ -142,7 +153,7 @@ func (c scene) play(t *testing.T, look func(s *site, began instant, seen sightin
 			pause(time.Until(next.time()))
 			s.run()
 			seen := s.offsets()
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), overdue.TimeFor(overdue.RoundRequests, c.latency, 30*time.Second))
 			seen.verdicts = tracker.Update(ctx, seen.samples, time.Now(), time.Now())
 			cancel()
 			for _, p := range tracker.m.partitions {
@@ -191,6 +202,15 @@ func (seen sighting) count() map[string]int {
 	return counts
 }
 
+// clears reports whether `offsets --check` would end with the exit code 0.
+func (seen sighting) clears() bool {
+	var tally overdue.Tally
+	for _, v := range seen.verdicts {
+		tally.Add(v)
+	}
+	return tally.AllClear()
+}
+
 func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 
 // between returns a number whose logarithm is evenly distributed.
@@ -222,6 +242,9 @@ func randomScene(seed uint64) scene {
 	}
 	if r.IntN(3) == 0 { // This is `offsets --check`.
 		c.watchFor, c.interval = 3*minute, 5*second
+	}
+	if r.IntN(4) > 0 {
+		c.threads = 1 + r.IntN(64)
 	}
 	return c
 }
@@ -332,6 +355,17 @@ func TestStuckPartitionsAmongLargeBatches(t *testing.T) {
 	}
 }
 
+// Without the metadata topic, the partition with small batches gives the pilot, which lies above its last stable offset.
+func TestTransactionInThePilotsPartition(t *testing.T) {
+	c := hourly(10)
+	c.stuck, c.stuckAt = []overdue.Cause{overdue.OpenTransaction, overdue.OpenTransaction}, 2*minute
+	c.noMetadata, c.smallStuck = true, true
+	c.watchAt = 15 * minute
+	want := map[string]int{"on_time": 8, "overdue open_transaction": 2}
+	c.wantBy(t, 3*minute, true, want)
+	c.check(15*minute).wantBy(t, 3*minute, false, want)
+}
+
 // An age costs a batch. By default, a leader gets about 14 ages a minute with batches of 1 MB.
 func TestAgesOfLargeBatches(t *testing.T) {
 	for _, c := range []struct {
@@ -393,11 +427,49 @@ func TestSlowPartitionOfALeaderThatCatchesUp(t *testing.T) {
 			var last map[string]int
 			c.check(at).play(t, func(_ *site, _ instant, seen sighting) bool {
 				last = seen.count()
-				return last["unknown"] > 0 // A check ends with the first round that has all verdicts.
+				return !seen.clears()
 			})
 			if !maps.Equal(last, want) {
 				t.Errorf("without metadata: %v: a check after %v ends with %v, want %v", noMetadata, at.sub(0), last, want)
 			}
 		}
+	}
+}
+
+// Each of 40 threads takes 4 minutes for a copy. They finish at about the same time, so the total falls in bursts.
+func TestBurstsOfALargePool(t *testing.T) {
+	for seed := range uint64(4) {
+		c := scene{seed: seed, partitions: 40, threads: 40, batch: 1e4, copyTime: 4 * minute, jitter: 0.1, speed: 0.8}
+		c.backlogs = slices.Repeat([]int64{8}, c.partitions)
+		c.noMetadata, c.watchFor, c.interval = seed%2 == 1, 30*minute, 30*second
+		c.play(t, func(_ *site, began instant, seen sighting) bool {
+			if got := seen.count(); got["catching_up"] > 0 {
+				t.Errorf("seed %d: the backlog grows, but after %v the partitions are %v", seed, seen.at.sub(began), got)
+			}
+			return !t.Failed()
+		})
+
+		c.speed, c.backlogs = 4, slices.Repeat([]int64{20}, c.partitions)
+		c.play(t, func(_ *site, began instant, seen sighting) bool {
+			// TiergateUploadsBehind would fire after 12 minutes.
+			if got := seen.count(); seen.at-began >= 10*minute && got["catching_up"]+got["unknown"] < c.partitions {
+				t.Errorf("seed %d: the backlog falls, but after %v the partitions are %v", seed, seen.at.sub(began), got)
+			}
+			return !t.Failed()
+		})
+	}
+}
+
+func TestLeaderThatRespondsSlowly(t *testing.T) {
+	c := hourly(3)
+	c.batch, c.silent, c.latency = 1e4, true, 3*time.Second
+	c.stuck, c.stuckAt = []overdue.Cause{overdue.CopyHangs}, minute
+	var last map[string]int
+	c.play(t, func(_ *site, _ instant, seen sighting) bool {
+		last = seen.count()
+		return true
+	})
+	if want := map[string]int{"on_time": 2, "overdue copy_hangs": 1}; !maps.Equal(last, want) {
+		t.Errorf("the partitions are %v, want %v", last, want)
 	}
 }

@@ -61,6 +61,9 @@ func (o *oracle) fault(s *site, began instant, seen sighting) string {
 			return fmt.Sprintf("%s-%d (%s), due for %v: %s: %s: %s", l.topic, l.index, l.fault, seen.due[i].sub(0), fault, outcome(v), v.Finding())
 		}
 	}
+	if longest := slices.Max(seen.due); seen.clears() && longest > after+siteStep {
+		return fmt.Sprintf("a check would exit with 0, although a segment has been due for %v", longest.sub(0))
+	}
 	o.failed = map[*siteLog]bool{}
 	for _, l := range s.logs {
 		o.failed[l] = l.failed
@@ -70,7 +73,7 @@ func (o *oracle) fault(s *site, began instant, seen sighting) string {
 
 // burst is the bytes of one copy on each thread, or what producers write between two runs of a task if that is more.
 func (o *oracle) burst(s *site) int64 {
-	segments := max(min(o.partitions, poolSize), o.partitions*int(taskInterval)/int(o.period()))
+	segments := max(min(o.partitions, o.pool()), o.partitions*int(taskInterval)/int(o.period()))
 	return int64(segments) * s.logs[0].perSegment * o.batch
 }
 
@@ -88,7 +91,7 @@ func (o *oracle) change(node int32, within instant) int64 {
 // overloaded reports whether storage takes clearly less than node 0's producers write. A stuck partition leaves its share of a
 // quota to the others.
 func (o *oracle) overloaded() bool {
-	return o.speed <= 0.8 && o.moveAt == 0 && (!o.quota || len(o.stuck) == 0 || o.partitions > poolSize)
+	return o.speed <= 0.8 && o.moveAt == 0 && (!o.quota || len(o.stuck) == 0 || o.partitions > o.pool())
 }
 
 func (o *oracle) untrue(s *site, l *siteLog, due instant, v overdue.Verdict) string {

@@ -14,8 +14,6 @@ const (
 	leastSpan = instant(60_000)
 	// A direction ends after a pause without uploads, which is between these limits.
 	leastPause, maxPause = instant(2 * 60_000), instant(30 * 60_000)
-	// copyThreads is the default of remote.log.manager.copier.thread.pool.size. That many copies can finish together.
-	copyThreads = 10
 )
 
 // direction says how a leader's backlog develops while copies finish.
@@ -34,15 +32,16 @@ type pace struct {
 	Leader int32
 	// Total adds up what was written and subtracts what was uploaded, so partitions that come or go do not move it. It counts
 	// bytes, or records if sizes are unknown. Totals has its values after recent uploads. They can differ by Noise although the
-	// speeds are equal.
-	Total, Noise int64
-	Totals       []sample
+	// speeds are equal. Uploaded and Uploads are the same for the uploads alone.
+	Total, Uploaded, Noise int64
+	Totals, Uploads        []sample
 	// Queue is true if Totals include partitions that were on time.
 	Queue bool
 	// Moved is the time of the last upload. Longest is the longest recent time between two. Uploads have had no break since
-	// Resumed. Outage is true if the copies of several partitions had failed until then.
-	Moved, Longest, Resumed instant
-	Outage                  bool
+	// Resumed. Outage is true if the copies of several partitions had failed until then. Paused is the end of the last time
+	// between two uploads that was unusually long.
+	Moved, Longest, Resumed, Paused instant
+	Outage                          bool
 	// Direction holds for Pause after the time Decided.
 	Direction      direction
 	Decided, Pause instant
@@ -121,22 +120,25 @@ func (t *pace) add(now instant, partitions []*Partition, configs map[string]topi
 		segment = max(segment, min(upload, cmp.Or(c.segmentBytes, upload)))
 	}
 	t.Total += written - uploaded
+	t.Uploaded += uploaded
 	if t.Moved == now && uploaded > 0 {
 		if t.Queue && behind == 1 { // The totals of all partitions would hide the direction of the last one.
 			t.Totals, t.Noise = nil, 0
 		}
 		t.Queue = queue || t.Queue && behind > 1
-		// A round sees an upload late, and finds the other threads anywhere in their copies.
-		t.Noise = max(t.Noise, written+(min(behind, copyThreads)-1)*segment)
-		t.compare(now)
+		// A round sees an upload late, and finds the other threads anywhere in their copies. If these are not in step, most of
+		// that cancels out. If they are, the total falls in a burst, so a comparison must reach back beyond it.
+		others := max(len(where(partitions, (*Partition).mayHaveThread))-1, 0)
+		t.Noise = max(t.Noise, written+int64(math.Sqrt(float64(others))*float64(segment)))
+		t.compare(now, min(now-leastSpan, t.burstBegan(now, int64(others)*segment)))
 	}
 }
 
 // noteUpload records an upload of a partition that was behind.
 func (t *pace) noteUpload(now, longest instant) {
 	gap := now - cmp.Or(t.Moved, now)
-	if gap > pauseAfter(t.Longest) { // What piled up in an outage says nothing about the speed of copies.
-		t.Totals = nil
+	if gap > pauseAfter(t.Longest) {
+		t.Paused = now
 	}
 	t.Noise = int64(float64(t.Noise) * math.Exp2(-float64(gap)/float64(leastSpan))) // Half of it is forgotten in that time.
 	if gap > longest || t.Moved == 0 {
@@ -162,8 +164,20 @@ func (t *pace) recall(now, longest instant, partitions []*Partition) {
 	}
 }
 
-// compare looks back for a total from which the current one differs by more than Noise, without a return in between.
-func (t *pace) compare(now instant) {
+// burstBegan adds the current uploads, and returns the last time since which more than a burst has been uploaded, or 0.
+func (t *pace) burstBegan(now instant, burst int64) instant {
+	t.Uploads = thin(slices.Concat(t.Uploads, []sample{{t.Uploaded, now}}))
+	for _, earlier := range slices.Backward(t.Uploads) {
+		if t.Uploaded-earlier.Offset > burst {
+			return earlier.At
+		}
+	}
+	return 0
+}
+
+// compare looks for a total, from the time latest or before, from which the current one differs by more than Noise, without a
+// return in between.
+func (t *pace) compare(now, latest instant) {
 	for len(t.Totals) > 1 && now-t.Totals[0].At > maxPause {
 		t.Totals = t.Totals[1:]
 	}
@@ -171,10 +185,11 @@ func (t *pace) compare(now instant) {
 	later, gap := now, instant(0)
 	for _, earlier := range slices.Backward(t.Totals) {
 		lowest = lowest && t.Total < earlier.Offset
-		highest = highest && t.Total > earlier.Offset
+		// What piled up in an outage says nothing about the speed of copies.
+		highest = highest && t.Total > earlier.Offset && earlier.At >= t.Paused
 		gap = max(gap, later-earlier.At)
 		later = earlier.At
-		if now-earlier.At >= leastSpan && (lowest && earlier.Offset-t.Total > t.Noise || highest && t.Total-earlier.Offset > t.Noise) {
+		if earlier.At <= latest && (lowest && earlier.Offset-t.Total > t.Noise || highest && t.Total-earlier.Offset > t.Noise) {
 			t.Direction = direction(cmp.Compare(t.Total, earlier.Offset)) //nolint:gosec // It is -1 or 1.
 			t.Decided = now
 			t.Pause = pauseAfter(gap)
@@ -193,6 +208,12 @@ func (p *Partition) trend() direction {
 }
 
 func (p *Partition) behind() bool { return p.backlog.behind() }
+
+// mayHaveThread reports whether the partition is behind, and its copies have been seen running or finishing.
+func (p *Partition) mayHaveThread() bool {
+	l := &p.backlog
+	return l.behind() && (l.Wait.Attempts.runs() || l.Seen-l.Uploaded <= leastPause)
+}
 
 // lacksThread reports whether the partition is behind, and may have had no copy thread for that long.
 func (p *Partition) lacksThread() bool {

@@ -35,8 +35,3 @@ func (l *backlog) followRise(last instant) {
 func (l *backlog) outgrowsCopies() bool {
 	return l.Wait.Rise.Grows && l.Seen-l.Uploaded <= l.Wait.Rise.Pause
 }
-
-// mayOutgrowCopies reports whether the partition has not been seen on time, and its uploads have left more than there was.
-func (l *backlog) mayOutgrowCopies() bool {
-	return l.NotDue == 0 && l.Wait.Rise.High > l.Wait.Rise.Low.Offset
-}

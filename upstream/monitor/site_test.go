@@ -31,6 +31,8 @@ type site struct {
 	byName  map[string][]*siteLog
 	leaders [2]siteLeader
 
+	// threads is the size of each leader's pool for copies.
+	threads int
 	// copyTime is the mean time of a copy, which varies by the share jitter. Under a quota, copies begin quotaGap apart.
 	copyTime, quotaGap instant
 	jitter             float64
@@ -128,7 +130,7 @@ func (s *site) step(l *siteLeader) {
 		}
 	}
 	l.running = busy
-	for len(l.running) < poolSize && len(l.queue) > 0 && l.queue[0].at <= s.now {
+	for len(l.running) < s.threads && len(l.queue) > 0 && l.queue[0].at <= s.now {
 		t := l.queue[0]
 		l.queue = l.queue[1:]
 		t.upTo = t.closed(lastStable, s.now)

@@ -85,7 +85,6 @@ func (p *Partition) verdictOnClosed(c topicConfig) overdue.Verdict {
 	case v.Cause != "" || v.Frozen:
 	case isOverdue && l.outgrowsCopies():
 		v.Evidence = overdue.Evidence{Cause: overdue.TooSlow}
-	case !isOverdue && l.mayOutgrowCopies(): // A check would end with the all-clear before that is known.
 	case trend == falling && uploads:
 		return overdue.Verdict{State: overdue.CatchingUp}
 	case l.copyIsUsual():
