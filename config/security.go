@@ -49,7 +49,8 @@ type UpstreamTLS struct {
 	KeyFile  File `yaml:"key_file"`
 	// KeyAlias chooses one key of a key store. If it is empty, tiergate uses the key whose CA the broker names.
 	KeyAlias Text `yaml:"key_alias"`
-	// ShareIdentity confirms that clients are meant to get the permissions of the client certificate.
+	// ShareIdentity lets sessions use the client certificate. A cluster with that certificate and listeners needs
+	// either ShareIdentity or ClientIdentity.
 	ShareIdentity bool `yaml:"share_identity"`
 	// ServerName is the name that every broker's certificate must have; empty: the host
 	// that was dialed.
@@ -83,6 +84,8 @@ type SASL struct {
 	// TokenEndpoint issues tokens for OAUTHBEARER. Username is the client id then, and the
 	// password is the client secret.
 	TokenEndpoint TokenEndpoint `yaml:"token_endpoint"`
+	// TokenEndpointTLS is nil if the system's CAs verify TokenEndpoint, and it wants no client certificate.
+	TokenEndpointTLS *TokenEndpointTLS `yaml:"token_endpoint_tls"`
 	// Scopes are requested from TokenEndpoint.
 	Scopes []Text `yaml:"scopes"`
 	// Extensions are sent beside each token for OAUTHBEARER.

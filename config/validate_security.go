@@ -32,6 +32,7 @@ func (d *decoder) security(c located) {
 	if t := c.Upstream.TLS; t != nil && t.ClientIdentity != nil {
 		d.clientIdentity(c)
 	}
+	d.access(c)
 }
 
 // admin checks the files of the block admin.
@@ -199,6 +200,7 @@ func (d *decoder) scheme(path, block string) {
 
 func (d *decoder) sasl(path string, s *SASL) {
 	d.resolve(&s.TokenFile)
+	d.tokenEndpointTLS(path, s)
 	if d.Missing(path + ".mechanism") {
 		d.Fault(path+".mechanism", "missing: want %s", option{&s.Mechanism}.wanted())
 	}

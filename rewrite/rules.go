@@ -9,16 +9,16 @@ import "tiergate/codec"
 type PendingUpload uint8
 
 const (
-	// PendingUploadAuto synthesises where the broker's own ListOffsets ends at 9 or
-	// 10, and touches nothing where the broker is native (11 and up).
+	// PendingUploadAuto synthesises where the broker's own ListOffsets ends at 8, 9 or 10, and touches nothing where the
+	// broker is native (11 and up). Version 8 needs Rules.Uploads.
 	PendingUploadAuto PendingUpload = iota
 	// PendingUploadAlways synthesises the response in front of native brokers too. It is meant for tests, where one
 	// broker then serves both the lookups and the native response to compare with.
 	PendingUploadAlways
 	// PendingUploadOff leaves ListOffsets and its row in ApiVersions alone.
 	PendingUploadOff
-	// PendingUploadMetadataTopic works like PendingUploadAuto, and also serves -5 and -6 in front of brokers that
-	// have neither (Kafka 3.6 to 3.8). It needs Rules.Uploads.
+	// PendingUploadMetadataTopic works like PendingUploadAuto. The owner of Rules.Uploads reads the metadata topic from
+	// the start, and not only once a request needs it.
 	PendingUploadMetadataTopic
 )
 
@@ -71,7 +71,11 @@ func (u *Unmapped) UnmarshalText(text []byte) error {
 
 // Nodes is told which brokers the responses name. Event loops call it, so it must never block.
 type Nodes interface {
-	// ObserveNodes gets all nodes of one response, without racks, and does not keep the slice.
+	// ObserveBrokers gets the broker list of a Metadata or DescribeCluster response, without racks, and does not keep
+	// the slice. clusterID is empty if the response has none. If the result is false, the response is from another
+	// cluster than the one that the advertised addresses lead to, and does not reach the client.
+	ObserveBrokers(clusterID string, brokers []codec.Node) bool
+	// ObserveNodes gets all nodes of any other response, in the same way.
 	ObserveNodes(named ...codec.Node)
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tiergate/cmd/tiergate/certs"
-	"tiergate/cmd/tiergate/internal/clusters"
 	"tiergate/codec"
 	"tiergate/config"
 	"tiergate/internal/lab/authority"
@@ -62,9 +61,7 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, 10), rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 9), rewrite.PendingUploadAlways, "by tiergate: the broker's highest ListOffsets version is 9; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 10), rewrite.PendingUploadOff, "off: earliest_pending_upload is off, and the broker does not support -6")
-	f(broker(1, 8), rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8); "+
-		"-6 is computed from -5 (latest tiered offset), which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both "+
-		"from the topic __remote_log_metadata")
+	f(broker(1, 8), rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(broker(1, 8), rewrite.PendingUploadMetadataTopic, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(broker(1, 9), rewrite.PendingUploadMetadataTopic, "by tiergate: the broker's highest ListOffsets version is 9; tiergate looks up -4, -2, -5 and -1 instead")
 	f(broker(1, 11), rewrite.PendingUploadMetadataTopic, "by broker: the broker supports -6; tiergate passes requests through unchanged")
@@ -73,14 +70,12 @@ func TestSupportOf(t *testing.T) {
 	f(broker(1, -1), rewrite.PendingUploadAuto, "unsupported: the broker does not support ListOffsets at all (is this a Kafka broker, and not the port of a controller?)")
 	f(noEpochs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	f(noTopicIDs, rewrite.PendingUploadMetadataTopic, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
-	// metadata_topic is advised only where it helps.
 	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support Metadata version 12, which is needed for topic ids")
 	noTopicIDs.Versions = versions(8, 3, 12)
 	f(noTopicIDs, rewrite.PendingUploadAuto, "unsupported: the broker does not support OffsetForLeaderEpoch version 4, which is needed for the leader epoch of -6")
 	notTiered := broker(1, 8)
 	notTiered.RemoteStorage = codec.RemoteStorageDisabled
-	f(notTiered, rewrite.PendingUploadAuto, "unsupported: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8), and its tiered storage is off: "+
-		"-6 needs remote.log.storage.system.enable=true there, and then earliest_pending_upload: metadata_topic")
+	f(notTiered, rewrite.PendingUploadAuto, "by tiergate: the broker's highest ListOffsets version is 8; tiergate computes -5 and -6 from the topic __remote_log_metadata")
 	f(down, rewrite.PendingUploadAuto, "unreachable: connection refused")
 	f(down, rewrite.PendingUploadOff, "unreachable: connection refused")
 }
@@ -177,7 +172,7 @@ listeners:
 	down.Err = errors.New("kafka-7:9092: connection refused")
 	loop := broker(5, 10)
 	loop.Host, loop.Port, loop.NodeID = "kafka-3", 9203, 3
-	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(8, 4, 12), RemoteStorageErr: errors.New("no node id")}
+	moved := upstream.Capability{NodeID: -1, Host: "kafka-9", Port: 19092, Versions: versions(7, 4, 12), RemoteStorageErr: errors.New("no node id")}
 	found := Report{Clusters: []Cluster{{
 		cfg: c, NamedCluster: c.All()[0],
 		nodes:  []upstream.Capability{own, off, unknown, twin, loop, down},
@@ -201,11 +196,11 @@ listeners:
 3     kafka-1:9092   kafka-3:9203                      4.0 or 4.1    up to 10     on              by tiergate  the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead
 3     kafka-3:9203   kafka-3:9203                      4.0 or 4.1    up to 10     on              by tiergate  the broker's highest ListOffsets version is 10; tiergate looks up -4, -2, -5 and -1 instead
 7     kafka-7:9092   no address on listener "clients"  -             -            -               unreachable  see below
-?     kafka-9:19092  (unchanged)                       3.6 to 3.8    up to 8      unknown         unsupported  see below
+?     kafka-9:19092  (unchanged)                       before 3.6    up to 7      unknown         unsupported  see below
 
 PROBLEM: node 3 (kafka-1:9092) has the same address as node 1 (kafka-1:9092), so clients cannot distinguish them: check advertised.listeners of the brokers
 PROBLEM: node 7 (kafka-7:9092) cannot be reached: kafka-7:9092: connection refused
-PROBLEM: -6 is unsupported at kafka-9:19092: the broker's highest ListOffsets version is 8 (Kafka 3.6 to 3.8); -6 is computed from -5 (latest tiered offset), which needs Kafka 3.9 or later. With earliest_pending_upload: metadata_topic, tiergate computes both from the topic __remote_log_metadata
+PROBLEM: -6 is unsupported at kafka-9:19092: the broker's highest ListOffsets version is 7; tiered storage needs Kafka 3.6 or later
 PROBLEM: bootstrap server meter-0:9092 belongs to another cluster (metering) than kafka-1:9092 (orders), so clients would reach brokers of both: remove one of them
 PROBLEM: node 3 (kafka-3:9203) advertises the same address as listener "clients" does for it, so connections may reach the wrong one: if bootstrap_servers is an address of tiergate, set it to the brokers; otherwise change the host or ports of the listener
 PROBLEM: listener "clients" has no address for node 7 (kafka-7:9092), so clients cannot connect there: set nodes: "0.0.0.0:9200-9207"
@@ -241,7 +236,7 @@ func TestCheckReportsBootstrapOfDirectListeners(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	found.direct["kafka-1:9092"] = upstream.Capability{NodeID: -1, Host: "kafka-1", Port: 9092, Versions: broker(1, 10).Versions}
-	if got := conclusion(found.problems(), clusters.Insecure(found.NamedCluster), found.risks, found.notes()); got != "OK." {
+	if got := conclusion(found.problems(), found.risks, found.notes()); got != "OK." {
 		t.Errorf("got %q", got)
 	}
 }
@@ -314,7 +309,7 @@ func TestCheckOfSeveralClusters(t *testing.T) {
 	all := c.All()
 	lost := broker(3, -1)
 	lost.Err = errors.New("refused")
-	found := Report{own: misnamed(c, tls), Clusters: []Cluster{
+	found := Report{TLS: tls, Clusters: []Cluster{
 		{cfg: c, NamedCluster: all[0], nodes: []upstream.Capability{broker(0, 10), lost, broker(7, 10)}},
 		{cfg: c, NamedCluster: all[1], nodes: []upstream.Capability{broker(0, 9)}, direct: map[string]upstream.Capability{"two-1:19092": broker(1, 11)}},
 	}}
@@ -331,12 +326,12 @@ two      0     kafka-0:9092  b0.two.example.com:443                             
 two      1     kafka-1:9092  (unchanged)                                                         4.2 or later  up to 11     on              by broker    the broker supports -6; tiergate passes requests through unchanged
 
 PROBLEM: cluster "one": node 3 (kafka-3:9092) cannot be reached: refused
+PROBLEM: cluster "two": listener "names": its certificate (CN=tiergate) is not valid for the advertised host b0.two.example.com, so clients that verify host names (the default) refuse it: use a certificate that has the advertised hosts in subjectAltName
 note: cluster "one": listener "range" has no address for node 3 (kafka-3:9092), node 7 (kafka-7:9092), so they are hidden from clients (unmapped_nodes: hide)
 note: cluster "one": listener "addresses" has no address for node 0 (kafka-0:9092), node 7 (kafka-7:9092), so these addresses are passed through to clients (unmapped_nodes: passthrough)
 note: cluster "two": clients of 10.0.0.9:9092 leave tiergate after the first response, because node 1 advertises its own address two-1:19092: set advertised.listeners of the broker to an address of tiergate, or use a listener that rewrites addresses
-note: listener "names": its certificate (CN=tiergate) is not valid for sni.node_host, such as b0.two.example.com, so clients that verify host names (the default) refuse it: use a certificate that has this name in subjectAltName
 
-1 problem found.
+2 problems found.
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -356,5 +351,31 @@ func TestHostsStayText(t *testing.T) {
 	}
 	if got := out.String(); strings.Count(got, oddHostEscaped) != 4 || strings.ContainsAny(got, "\x1b\u009b\t\r\x7f\u202e") {
 		t.Errorf("got %q, want %s in both tables, a problem and a note", got, oddHostEscaped)
+	}
+}
+
+// Clients of a direct listener verify the hosts that the brokers advertise, and a sidecar needs only one of them.
+func TestCertificateOfADirectListener(t *testing.T) {
+	c, l := fixture.Listener(t, `{name: a, direct: {"0.0.0.0:9092": "127.0.0.1:19092"}}`)
+	found := Cluster{
+		cfg: c, NamedCluster: c.All()[0], nodes: []upstream.Capability{broker(0, 10), broker(1, 10)},
+		direct: map[string]upstream.Capability{"127.0.0.1:19092": {NodeID: -1}},
+	}
+	for _, test := range []struct {
+		leaf            authority.Leaf
+		problems, notes int
+	}{
+		{authority.Leaf{Hosts: []string{"kafka-1"}}, 0, 0},
+		{authority.Leaf{Hosts: []string{"kafka-7"}}, 1, 0},
+		{authority.Leaf{Name: "kafka-1"}, 0, 1},
+	} {
+		pair, err := authority.SelfSigned(test.leaf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		problems, notes := found.certificateProblems(l, pair.Certificate), found.certificateNotes(l, pair.Certificate)
+		if len(problems) != test.problems || len(notes) != test.notes {
+			t.Errorf("%+v: problems %q, notes %q", test.leaf, problems, notes)
+		}
 	}
 }

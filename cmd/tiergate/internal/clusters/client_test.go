@@ -26,9 +26,9 @@ func TestUpstreamOptions(t *testing.T) {
 		BootstrapServers: []string{"kafka-0:9092", "[2001:db8::1]:9092"},
 		DialTimeout:      2500 * time.Millisecond, RequestTimeout: 6 * time.Second, MetadataRefresh: 7 * time.Second,
 		StatusTTL: 8 * time.Second, UnknownTTL: 9 * time.Second, MaxTopics: 10, MaxTieredPartitions: 11, MaxInFlightSegments: 12,
-		TieredTopics: []string{"orders", "payments"},
-		Version:      "1.2.3",
-		Logger:       log, Registerer: metrics,
+		TieredTopics: []string{"orders", "payments"}, TieredOffsets: upstream.TieredOffsetsOnDemand,
+		Version: "1.2.3",
+		Logger:  log, Registerer: metrics,
 	}
 	if got := upstreamOptions(c, c.All()[0], "1.2.3", log, metrics); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
@@ -75,15 +75,6 @@ func TestSASLExtensions(t *testing.T) {
 	_, first, err := mechanism.Authenticate(t.Context(), "broker:9092")
 	if want := "n,,\x01auth=Bearer secret\x01identityPoolId=a=b\x01logicalCluster=lkc-1\x01\x01"; string(first) != want || err != nil {
 		t.Errorf("got  %q, %v\nwant %q", first, err, want)
-	}
-}
-
-// With SASL at the brokers' port, each client has its own user.
-func TestCertificateBesideSASL(t *testing.T) {
-	sasl := config.NamedCluster{}
-	sasl.Upstream.TLS, sasl.Upstream.SASL = &config.UpstreamTLS{CertFile: "tls.crt"}, &config.SASL{Mechanism: config.SASLPlain}
-	if got := Insecure(sasl); got != nil {
-		t.Errorf("got %q, want no warning", got)
 	}
 }
 
