@@ -209,10 +209,12 @@ func (p *Partition) trend() direction {
 
 func (p *Partition) behind() bool { return p.backlog.behind() }
 
-// mayHaveThread reports whether the partition is behind, and its copies have been seen running or finishing.
+// mayHaveThread reports whether the partition is behind, and its copies have been seen running or finishing. Without
+// __remote_log_metadata, a running copy cannot be seen, so an upload counts for longer.
 func (p *Partition) mayHaveThread() bool {
 	l := &p.backlog
-	return l.behind() && (l.Wait.Attempts.runs() || l.Seen-l.Uploaded <= leastPause)
+	idle := l.Seen - l.Uploaded
+	return l.behind() && (l.Wait.Attempts.runs() || idle <= leastSpan || idle <= leastPause && p.copyTime == 0)
 }
 
 // lacksThread reports whether the partition is behind, and may have had no copy thread for that long.
