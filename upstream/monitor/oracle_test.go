@@ -97,7 +97,8 @@ func (o *oracle) overloaded() bool {
 func (o *oracle) untrue(s *site, l *siteLog, due instant, v overdue.Verdict) string {
 	stuck := l.fault != "" && l.fault != overdue.TooSlow && l.faultFrom <= s.now
 	// The round has taken some time, in which the first copy after the failures may have finished.
-	inOutage := o.outage > 0 && (l.failed || o.failed[l])
+	failed := l.failed || o.failed[l]
+	inOutage := o.outage > 0 && failed
 	switch {
 	case v.State == overdue.OnTime && due > after+siteStep:
 		return "a false all-clear"
@@ -107,7 +108,7 @@ func (o *oracle) untrue(s *site, l *siteLog, due instant, v overdue.Verdict) str
 		return "the backlog grows"
 	case v.Cause == "" || v.Cause == l.fault && l.faultFrom <= s.now || v.Cause == overdue.CopiesFail && inOutage:
 	case v.Cause == overdue.TooSlow && (!stuck || o.speed < 1.5) && o.mayGrow(l.node):
-	case v.Cause == overdue.CopyHangs && o.silent && l.failed: // Kafka 3.9 shows a failure only with the next attempt.
+	case v.Cause == overdue.CopyHangs && o.silent && failed: // Kafka 3.9 shows a failure only with the next attempt.
 	case v.Cause == overdue.CopyHangs && o.copyTime*13/10 > after && !o.quota && o.partitions < 3: // There is no other copy to compare with.
 	default:
 		return "a wrong cause"
@@ -267,7 +268,7 @@ func (o *oracle) overBudget(s *site) string {
 	limit := max(documentedBytes, o.fetchBudget, int64(written/100))
 	last := len(o.rounds) - 1
 	for first, earlier := range o.rounds {
-		windows := 1 + float64(o.rounds[last].at-earlier.at)/30_000
+		windows := 1 + float64(o.rounds[last].at+siteStep-earlier.at)/30_000 // The site's time is rounded down to its step.
 		bytes := o.fetched[last][0]
 		if first > 0 {
 			bytes -= o.fetched[first-1][0]
