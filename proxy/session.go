@@ -156,6 +156,7 @@ func newSession(l *loop, a *arrival) {
 	s.requests.input.bytes = uint64(len(a.prefix))
 	l.count.bytes[PeerClient] += uint64(len(a.prefix))
 	s.account()
+	s.beginDormancy(a)
 	if !s.endIfRevoked() { // by a reload during its handshake
 		s.dial(a.certificate)
 	}

@@ -14,6 +14,7 @@ import (
 	"tiergate/internal/input/ciphersuite"
 	"tiergate/internal/input/parse"
 	"tiergate/internal/input/tlsfile"
+	"tiergate/internal/input/tlsgroup"
 	"tiergate/upstream/login"
 )
 
@@ -82,6 +83,7 @@ func loadListener(name string, t *config.ListenerTLS) (*material, error) {
 // is configured. Sessions are not resumed: there are few brokers, and connections are long.
 func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 	c := base(t.MinVersion, string(t.CipherSuites))
+	c.CurvePreferences = tlsgroup.IDs(tlsgroup.Split(string(t.Groups)))
 	c.ServerName = string(t.ServerName)
 	c.InsecureSkipVerify = t.InsecureSkipVerify // set by the operator; a warning is logged at the start
 	m := &material{config: c}
@@ -106,7 +108,9 @@ func loadUpstream(name string, t *config.UpstreamTLS) (*material, error) {
 		// The Certificates field would not do: if the issuer is not in the broker's list of CAs, crypto/tls would
 		// silently send no certificate.
 		c.GetClientCertificate = keys.Choose
-		m.leaf = keys.First().Leaf
+		if len(keys.All()) == 1 {
+			m.leaf = keys.First().Leaf
+		}
 		// If the file has several keys, an expired key may be one that is never used.
 		last := slices.MaxFunc(keys.All(), func(a, b *tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) })
 		m.lives = append(m.lives, chainLife(name, *last))
