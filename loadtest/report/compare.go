@@ -60,6 +60,8 @@ type Change struct {
 	// starved is set for records at full speed on a machine that was the limit. The size of their batches, and so the
 	// proxy's work for each byte, then depends on what else the machine runs.
 	starved bool
+	// masked is set if only a machine that was the limit keeps the change from being judged.
+	masked bool
 	// needed is the estimated number of rounds that would decide an Undecided change.
 	needed int
 	// doubt is set if the turns of either run do not show the figure.
@@ -157,6 +159,7 @@ func changes(a, b *Run, target, workload string) []Change {
 			change.Beside = divisor
 		case saturated && !f.used():
 			change.Context = true
+			change.masked = !context
 		}
 		change.measure(first, second)
 		if change.A.Known() && change.B.Known() && (change.A.Median != 0 || change.B.Median != 0) {
@@ -382,6 +385,8 @@ func (c Comparison) reservation() string {
 		return "The runs have only figures in common that show the brokers and the machine."
 	case len(c.open()) > 0:
 		return "No regression is proven, but the runs have too few rounds to rule one out."
+	case slices.ContainsFunc(c.Changes, func(change Change) bool { return change.masked && change.looksWorse() }):
+		return "No regression is proven, but a figure is worse in a phase in which the machine was the limit."
 	}
 	return ""
 }

@@ -255,6 +255,22 @@ func TestCompareOnASaturatedMachine(t *testing.T) {
 	}
 }
 
+// CPU time and memory are still judged on such a machine, but they say nothing about a latency that has risen.
+func TestWorseFigureOnASaturatedMachineIsNoAllClear(t *testing.T) {
+	before := single(TargetExternal, 100, 102, 104, 106, 108, 110)
+	for want, after := range map[bool]*Run{
+		true:  single(TargetExternal, 100, 102, 104, 106, 108, 110),
+		false: single(TargetExternal, 70, 72, 74, 76, 78, 80),
+	} {
+		after.Targets[0].Turns = []Turn{{Phase: "main", Round: 1, Seconds: 1, MachineBusy: 0.95}}
+		c := Compare(before, after)
+		c.Changes = append(c.Changes, Change{Figure: FigurePeakRSS, Ratio: 1, Tendency: Same})
+		if c.AllClear() != want {
+			t.Errorf("all clear: %v, want %v: %s", c.AllClear(), want, c.headline())
+		}
+	}
+}
+
 func TestCompareNotes(t *testing.T) {
 	a, b := handmade(), handmade()
 	b.Scenario.Text = "name: other"
