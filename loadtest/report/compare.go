@@ -60,6 +60,8 @@ type Change struct {
 	// starved is set for records at full speed on a machine that was the limit. The size of their batches, and so the
 	// proxy's work for each byte, then depends on what else the machine runs.
 	starved bool
+	// masked is set if only a machine that was the limit keeps the change from being judged.
+	masked bool
 	// needed is the estimated number of rounds that would decide an Undecided change.
 	needed int
 	// doubt is set if the turns of either run do not show the figure.
@@ -129,9 +131,11 @@ func (c Comparison) Regressions() []Change {
 	return found
 }
 
-// Regressed reports whether there are regressions or failures. It decides the exit code of
-// `loadtest compare`.
+// Regressed reports whether there are regressions or failures.
 func (c Comparison) Regressed() bool { return len(c.Regressions()) > 0 || len(c.Failures) > 0 }
+
+// AllClear reports whether a regression is ruled out. That needs complete runs that can tell every figure.
+func (c Comparison) AllClear() bool { return !c.Regressed() && c.reservation() == "" }
 
 func changes(a, b *Run, target, workload string) []Change {
 	var found []Change
@@ -155,6 +159,7 @@ func changes(a, b *Run, target, workload string) []Change {
 			change.Beside = divisor
 		case saturated && !f.used():
 			change.Context = true
+			change.masked = !context
 		}
 		change.measure(first, second)
 		if change.A.Known() && change.B.Known() && (change.A.Median != 0 || change.B.Median != 0) {
@@ -356,13 +361,20 @@ func (c Comparison) Text() string {
 	return b.String()
 }
 
-// headline is the result in a sentence. It says "no regression" only if both runs are complete, and can tell every figure.
+// headline is the result in a sentence.
 func (c Comparison) headline() string {
 	switch regressions := len(c.Regressions()); {
 	case len(c.Failures) > 0:
 		return "FAILED: the verification of the second run failed."
 	case regressions > 0:
 		return count(regressions, "regression") + " that chance does not explain."
+	}
+	return cmp.Or(c.reservation(), fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure")))
+}
+
+// reservation says in a sentence why the runs cannot rule out a regression. It is empty if they can.
+func (c Comparison) reservation() string {
+	switch {
 	case len(c.Changes) == 0:
 		return "The runs have no figure in common."
 	case c.doubted() > 0:
@@ -373,8 +385,10 @@ func (c Comparison) headline() string {
 		return "The runs have only figures in common that show the brokers and the machine."
 	case len(c.open()) > 0:
 		return "No regression is proven, but the runs have too few rounds to rule one out."
+	case slices.ContainsFunc(c.Changes, func(change Change) bool { return change.masked && change.looksWorse() }):
+		return "No regression is proven, but a figure is worse in a phase in which the machine was the limit."
 	}
-	return fmt.Sprintf("No regression in %s.", count(len(c.judged()), "figure"))
+	return ""
 }
 
 // open says which figures may hide a regression, and how many rounds would tell. It returns sentences without a full stop.

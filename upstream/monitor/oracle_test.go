@@ -61,6 +61,9 @@ func (o *oracle) fault(s *site, began instant, seen sighting) string {
 			return fmt.Sprintf("%s-%d (%s), due for %v: %s: %s: %s", l.topic, l.index, l.fault, seen.due[i].sub(0), fault, outcome(v), v.Finding())
 		}
 	}
+	if longest := slices.Max(seen.due); seen.clears() && longest > after+siteStep {
+		return fmt.Sprintf("a check would exit with 0, although a segment has been due for %v", longest.sub(0))
+	}
 	o.failed = map[*siteLog]bool{}
 	for _, l := range s.logs {
 		o.failed[l] = l.failed
@@ -70,7 +73,7 @@ func (o *oracle) fault(s *site, began instant, seen sighting) string {
 
 // burst is the bytes of one copy on each thread, or what producers write between two runs of a task if that is more.
 func (o *oracle) burst(s *site) int64 {
-	segments := max(min(o.partitions, poolSize), o.partitions*int(taskInterval)/int(o.period()))
+	segments := max(min(o.partitions, o.pool()), o.partitions*int(taskInterval)/int(o.period()))
 	return int64(segments) * s.logs[0].perSegment * o.batch
 }
 
@@ -88,13 +91,14 @@ func (o *oracle) change(node int32, within instant) int64 {
 // overloaded reports whether storage takes clearly less than node 0's producers write. A stuck partition leaves its share of a
 // quota to the others.
 func (o *oracle) overloaded() bool {
-	return o.speed <= 0.8 && o.moveAt == 0 && (!o.quota || len(o.stuck) == 0 || o.partitions > poolSize)
+	return o.speed <= 0.8 && o.moveAt == 0 && (!o.quota || len(o.stuck) == 0 || o.partitions > o.pool())
 }
 
 func (o *oracle) untrue(s *site, l *siteLog, due instant, v overdue.Verdict) string {
 	stuck := l.fault != "" && l.fault != overdue.TooSlow && l.faultFrom <= s.now
 	// The round has taken some time, in which the first copy after the failures may have finished.
-	inOutage := o.outage > 0 && (l.failed || o.failed[l])
+	failed := l.failed || o.failed[l]
+	inOutage := o.outage > 0 && failed
 	switch {
 	case v.State == overdue.OnTime && due > after+siteStep:
 		return "a false all-clear"
@@ -104,7 +108,7 @@ func (o *oracle) untrue(s *site, l *siteLog, due instant, v overdue.Verdict) str
 		return "the backlog grows"
 	case v.Cause == "" || v.Cause == l.fault && l.faultFrom <= s.now || v.Cause == overdue.CopiesFail && inOutage:
 	case v.Cause == overdue.TooSlow && (!stuck || o.speed < 1.5) && o.mayGrow(l.node):
-	case v.Cause == overdue.CopyHangs && o.silent && l.failed: // Kafka 3.9 shows a failure only with the next attempt.
+	case v.Cause == overdue.CopyHangs && o.silent && failed: // Kafka 3.9 shows a failure only with the next attempt.
 	case v.Cause == overdue.CopyHangs && o.copyTime*13/10 > after && !o.quota && o.partitions < 3: // There is no other copy to compare with.
 	default:
 		return "a wrong cause"
@@ -264,7 +268,7 @@ func (o *oracle) overBudget(s *site) string {
 	limit := max(documentedBytes, o.fetchBudget, int64(written/100))
 	last := len(o.rounds) - 1
 	for first, earlier := range o.rounds {
-		windows := 1 + float64(o.rounds[last].at-earlier.at)/30_000
+		windows := 1 + float64(o.rounds[last].at+siteStep-earlier.at)/30_000 // The site's time is rounded down to its step.
 		bytes := o.fetched[last][0]
 		if first > 0 {
 			bytes -= o.fetched[first-1][0]
